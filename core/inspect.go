@@ -19,11 +19,15 @@ type SoftState struct {
 }
 
 // SoftState returns the current SoftState. It allocates nothing.
-func (r *Raft) SoftState() SoftState {
-	return SoftState{
-		Role: r.role, Term: r.term, Leader: r.leader, Commit: r.log.commitIndex,
-		Configuration: r.latestConfiguration().EntryID, Successor: r.transfer.target,
-	}
+func (r *Raft) SoftState() (s SoftState) {
+	r.readSoftState(&s)
+	return s
+}
+
+// readSoftState fills s in place: a struct that is built field by field, and copied at once, makes the processor wait for its own stores.
+func (r *Raft) readSoftState(s *SoftState) {
+	s.Role, s.Term, s.Leader, s.Commit = r.role, r.term, r.leader, r.log.commitIndex
+	s.Configuration, s.Successor = r.latestConfiguration().EntryID, r.transfer.target
 }
 
 // Status describes a replica at one moment, for logs, metrics and tests.
@@ -64,7 +68,7 @@ func (r *Raft) UnappliedBytes() uint64 { return r.log.unappliedBytes() }
 
 // Status returns the current Status. It allocates nothing.
 func (r *Raft) Status() (s Status) {
-	s.SoftState = r.SoftState()
+	r.readSoftState(&s.SoftState)
 	s.ID, s.Vote, s.Halted = r.cfg.ID, r.vote, r.halted
 	s.First, s.Last, s.LastDigest = r.log.base.Index+1, r.log.last(), r.log.lastDigest()
 	s.Snapshot = r.snapshot.EntryID

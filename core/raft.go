@@ -295,7 +295,8 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.refuseAll(in, out, RefusedHalted)
 		return ErrHalted
 	}
-	before := r.visibleState()
+	var before SoftState
+	r.readSoftState(&before)
 	r.appendedFrom = 0
 	reports := r.handleReports(in, out)
 	var err error
@@ -336,7 +337,7 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.refuseAll(in, out, RefusedHalted)
 		return ErrHalted
 	}
-	r.finish(before, out)
+	r.finish(&before, out)
 	return err
 }
 
@@ -470,20 +471,8 @@ func (r *Raft) handleApplied(i Index) {
 	r.log.appliedIndex = max(r.log.appliedIndex, i)
 }
 
-// visibleState is what finish compares to report changes in the Ready.
-type visibleState struct {
-	term          Term
-	role          Role
-	leader        ReplicaID
-	configuration EntryID
-}
-
-func (r *Raft) visibleState() visibleState {
-	return visibleState{r.term, r.role, r.leader, r.latestConfiguration().EntryID}
-}
-
 // finish completes the Ready: the write, entries to apply, and what has changed since before.
-func (r *Raft) finish(before visibleState, out *Ready) {
+func (r *Raft) finish(before *SoftState, out *Ready) {
 	if r.role == RoleLeader {
 		r.advanceChange(out)
 	}
@@ -511,10 +500,10 @@ func (r *Raft) finish(before visibleState, out *Ready) {
 		out.Committed, _ = l.page(l.applyingIndex+1, l.commitIndex, r.cfg.Limits.ApplyBytes)
 		l.applyingIndex += Index(len(out.Committed))
 	}
-	out.LeaderChanged = r.role != before.role || r.leader != before.leader || r.term != before.term
-	out.LostLeadership = before.role == RoleLeader && r.role != RoleLeader
+	out.LeaderChanged = r.role != before.Role || r.leader != before.Leader || r.term != before.Term
+	out.LostLeadership = before.Role == RoleLeader && r.role != RoleLeader
 	out.Leader, out.Term = r.leader, r.term
-	if c := r.latestConfiguration(); c.EntryID != before.configuration {
+	if c := r.latestConfiguration(); c.EntryID != before.Configuration {
 		out.ConfigurationSet, out.Configuration = true, *c
 	}
 	out.WantJitter, r.jitterWanted = r.jitterUsed, r.jitterUsed

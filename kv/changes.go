@@ -162,7 +162,7 @@ type changeList struct {
 	pages      []*[pageChanges]EntryChange
 }
 
-const pageChanges = 256
+const pageChanges = 32
 
 func (l *changeList) at(place uint64) *EntryChange {
 	return &l.pages[place/pageChanges-l.begin/pageChanges][place%pageChanges]

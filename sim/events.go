@@ -67,30 +67,31 @@ const nearMax = 64
 
 func (q *queue) push(at uint64, kind eventKind, who uint8, arg uint32) {
 	q.seq++
-	e := event{at: at, seq: q.seq, arg: arg, kind: kind, who: who}
 	if len(q.far) > 0 && at >= q.near[0].at {
-		q.put(e)
+		q.put(event{at: at, seq: q.seq, arg: arg, kind: kind, who: who})
 		return
 	}
-	i := len(q.near)
-	q.near = append(q.near, e)
-	for i > 0 && q.near[i-1].at <= at {
-		q.near[i] = q.near[i-1]
-		i--
+	q.near = append(q.near, event{})
+	near := q.near
+	i := len(near) - 1
+	for ; i > 0 && near[i-1].at <= at; i-- {
+		near[i] = near[i-1]
 	}
-	q.near[i] = e
+	e := &near[i]
+	e.at, e.seq, e.arg, e.kind, e.who = at, q.seq, arg, kind, who
 	if len(q.near) > nearMax {
 		q.put(q.near[0])
 		q.near = q.near[:copy(q.near, q.near[1:])]
 	}
 }
 
-func (q *queue) pop() (event, bool) {
+// pop moves the next event to e, and reports whether there is one.
+func (q *queue) pop(e *event) bool {
 	n := len(q.near) - 1
 	if n < 0 {
-		return event{}, false
+		return false
 	}
-	e := q.near[n]
+	*e = q.near[n]
 	q.near = q.near[:n]
 	if n == 0 && len(q.far) > 0 {
 		for len(q.far) > 0 && len(q.near) < nearMax/2 {
@@ -98,7 +99,7 @@ func (q *queue) pop() (event, bool) {
 		}
 		slices.Reverse(q.near)
 	}
-	return e, true
+	return true
 }
 
 // put adds e to the heap, where it rises from the bottom.

@@ -19,7 +19,8 @@ func TestQueueIsInOrder(t *testing.T) {
 			made++
 			continue
 		}
-		e, ok := q.pop()
+		var e event
+		ok := q.pop(&e)
 		if !ok {
 			t.Fatalf("empty after %d of %d", taken, made)
 		}
@@ -29,7 +30,7 @@ func TestQueueIsInOrder(t *testing.T) {
 		last = e
 		taken++
 	}
-	if _, ok := q.pop(); ok {
+	if q.pop(new(event)) {
 		t.Fatal("more events than were made")
 	}
 }
@@ -49,7 +50,8 @@ func TestQueueHastens(t *testing.T) {
 	q.hasten(eventPacket, 300)
 	var last event
 	for n := range 500 {
-		e, ok := q.pop()
+		var e event
+		ok := q.pop(&e)
 		want := at[e.arg]
 		if e.kind == eventPacket {
 			want = min(want, 300)

@@ -98,8 +98,8 @@ func (p phase) String() string { return [...]string{"faults", "healed", "end"}[p
 // step takes the next event and reports whether there was one. An event goes to one
 // replica, or to the world outside the replicas.
 func (w *world) step() bool {
-	e, ok := w.queue.pop()
-	if !ok {
+	var e event
+	if !w.queue.pop(&e) {
 		return false
 	}
 	w.now = e.at

@@ -35,7 +35,7 @@ func (m *Mem) Crash(choose func(n int) int) *Mem {
 	c := NewMem()
 	c.Room, c.BlockBytes = m.Room, m.BlockBytes
 	left := map[*inode]*inode{}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
+	for _, name := range sortedNames(names) {
 		n := names[name]
 		if left[n] == nil {
 			left[n] = n.crash(choose, m.BlockBytes)
@@ -49,7 +49,7 @@ func (m *Mem) Crash(choose func(n int) int) *Mem {
 func (m *Mem) Durable() *Mem {
 	c := NewMem()
 	c.BlockBytes = m.BlockBytes
-	for _, name := range slices.Sorted(maps.Keys(m.disk)) {
+	for _, name := range sortedNames(m.disk) {
 		n := m.disk[name].durable()
 		c.names[name], c.disk[name] = n, n
 	}

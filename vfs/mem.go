@@ -57,7 +57,7 @@ func NewMem() *Mem { return &Mem{names: map[string]*inode{}, disk: map[string]*i
 
 // Clone returns a directory in the same state. The two share nothing.
 func (m *Mem) Clone() *Mem {
-	seen := map[*inode]*inode{}
+	seen := make(map[*inode]*inode, len(m.names))
 	copied := func(n *inode) *inode {
 		if n == nil {
 			return nil
@@ -68,12 +68,12 @@ func (m *Mem) Clone() *Mem {
 		}
 		return seen[n]
 	}
-	c := &Mem{names: map[string]*inode{}, disk: map[string]*inode{}, Room: m.Room, BlockBytes: m.BlockBytes, Fault: m.Fault, failed: m.failed}
-	for _, name := range slices.Sorted(maps.Keys(m.names)) {
-		c.names[name] = copied(m.names[name])
+	c := &Mem{names: maps.Clone(m.names), disk: maps.Clone(m.disk), Room: m.Room, BlockBytes: m.BlockBytes, Fault: m.Fault, failed: m.failed}
+	for name, n := range m.names { // order does not show: each is copied alone
+		c.names[name] = copied(n)
 	}
-	for _, name := range slices.Sorted(maps.Keys(m.disk)) {
-		c.disk[name] = copied(m.disk[name])
+	for name, n := range m.disk { // order does not show: each is copied alone
+		c.disk[name] = copied(n)
 	}
 	for _, v := range m.moved {
 		c.moved = append(c.moved, move{v.from, v.to, copied(v.inode)})
@@ -161,7 +161,16 @@ func (v *move) apply(names map[string]*inode) {
 }
 
 // Names implements Dir.
-func (m *Mem) Names() ([]string, error) { return slices.Sorted(maps.Keys(m.names)), nil }
+func (m *Mem) Names() ([]string, error) { return sortedNames(m.names), nil }
+
+func sortedNames(files map[string]*inode) []string {
+	names := make([]string, 0, len(files))
+	for name := range files { // order does not show: they are sorted
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
 
 // Sync implements Dir.
 func (m *Mem) Sync() error {
@@ -374,6 +383,12 @@ func (n *inode) write(p []byte, off int) {
 		return
 	}
 	end, old := off+len(p), len(n.data)
+	if off == old && !n.shared { // no zeros are needed, and a file that grows in pieces is not copied for each
+		n.sizes = append(n.sizes, old)
+		n.unsynced.note(n.data, old, end, end)
+		n.data, n.blank = append(n.data, p...), 0
+		return
+	}
 	if end > old {
 		n.resize(end)
 	}

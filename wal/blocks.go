@@ -52,7 +52,10 @@ type codec struct {
 func (c *codec) compress(b []byte) ([]byte, error) {
 	if c.encoder == nil {
 		var err error
-		if c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest)); err != nil {
+		// The default window would cost 8 MiB, and nothing refers to anything outside its block.
+		c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
+			zstd.WithWindowSize(blockBytes), zstd.WithLowerEncoderMem(true))
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -154,9 +154,10 @@ const (
 	phaseCut
 )
 
-func (s *state) encode() []byte {
+// encode returns the contents of a file of the state, in the memory of b if that is enough.
+func (s *state) encode(b []byte) []byte {
 	le := binary.LittleEndian
-	b := le.AppendUint64(make([]byte, 0, int(s.block)+vfs.SectorBytes), stateMagic)
+	b = le.AppendUint64(slices.Grow(b[:0], int(s.block)+vfs.SectorBytes), stateMagic)
 	b = append(b, s.life[:]...)
 	h := &s.hard
 	for _, v := range [...]uint64{s.number, uint64(s.boot), s.ballot, uint64(h.Term), uint64(h.Vote), uint64(h.Commit),
@@ -164,6 +165,7 @@ func (s *state) encode() []byte {
 		b = le.AppendUint64(b, v)
 	}
 	b = le.AppendUint64(b, digest.Finish(digest.Bytes(stateMagic, b)))
+	clear(b[len(b):s.block])
 	return append(b[:s.block], b[:vfs.SectorBytes]...)
 }
 

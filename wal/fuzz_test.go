@@ -62,7 +62,7 @@ func FuzzSegment(f *testing.F) {
 // No bytes pass for a state, or for founding members, that would be written otherwise.
 func FuzzState(f *testing.F) {
 	s := state{life: Life{1}, number: 3, boot: 2, block: vfs.SectorBytes, hard: core.HardState{Term: 4, Vote: 1}}
-	f.Add(s.encode())
+	f.Add(s.encode(nil))
 	f.Add(encodeFounding(&storagetest.Founding, vfs.SectorBytes))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= stateBytes {
@@ -70,7 +70,7 @@ func FuzzState(f *testing.F) {
 			binary.LittleEndian.PutUint64(c, stateMagic)
 			binary.LittleEndian.PutUint64(c[stateBytes-8:], digest.Finish(digest.Bytes(stateMagic, c[:stateBytes-8])))
 			if s, ok := decodeState(c); ok && s.block == vfs.SectorBytes && s.phase <= phaseCut {
-				if again := s.encode(); !bytes.Equal(again[:stateBytes], c[:stateBytes]) {
+				if again := s.encode(nil); !bytes.Equal(again[:stateBytes], c[:stateBytes]) {
 					t.Fatalf("%x decodes as %+v, which is %x", c[:stateBytes], s, again[:stateBytes])
 				}
 			}

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -208,6 +209,9 @@ func (m *image) replay(b []byte, first bool) string {
 					return "bad entry"
 				}
 				b = rest
+				if len(m.entries) == cap(m.entries) { // append grows by a quarter, and would copy each entry four times
+					m.entries = slices.Grow(m.entries, len(m.entries))
+				}
 				m.entries = append(m.entries, e)
 				m.trail.add(positionOf(&e))
 			}

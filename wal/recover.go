@@ -310,7 +310,7 @@ func (l *Log) found() error {
 			return err
 		}
 		l.copies[i] = f
-		if _, err := f.WriteAt(l.state.encode(), 0); err != nil {
+		if err := l.writeCopy(i); err != nil {
 			return err
 		}
 		if err := f.Sync(); err != nil {

@@ -1,6 +1,8 @@
 package wal
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,21 +23,24 @@ type start struct {
 // one: what came after is cut off.
 func (l *Log) noteStart(n uint64) {
 	last := l.image.last()
-	for i := range l.starts {
-		if l.starts[i].last.Index > last.Index {
-			l.starts[i].last = last
-		}
+	for i := len(l.starts) - 1; i >= 0 && l.starts[i].last.Index > last.Index; i-- {
+		l.starts[i].last = last
 	}
 	l.starts = append(l.starts, start{n, last})
 }
 
-func segmentName(n uint64) string { return fmt.Sprintf("log-%016x", n) }
+func segmentName(n uint64) string {
+	return "log-" + hex.EncodeToString(binary.BigEndian.AppendUint64(nil, n))
+}
 
 // segmentNumber returns the number in the name of a segment.
 func segmentNumber(name string) (uint64, bool) {
 	text, ok := strings.CutPrefix(name, "log-")
+	if !ok {
+		return 0, false
+	}
 	n, err := strconv.ParseUint(text, 16, 64)
-	return n, ok && err == nil && segmentName(n) == name
+	return n, err == nil && segmentName(n) == name
 }
 
 // newName is a file that is to become a segment.

@@ -21,13 +21,16 @@ type incoming struct {
 	failed bool
 }
 
-func snapshotName(n uint64) string { return fmt.Sprintf("snapshot-%d", n) }
+func snapshotName(n uint64) string { return "snapshot-" + strconv.FormatUint(n, 10) }
 
 // snapshotNumber returns the number in the name of a snapshot file.
 func snapshotNumber(name string) (uint64, bool) {
 	text, ok := strings.CutPrefix(name, "snapshot-")
+	if !ok {
+		return 0, false
+	}
 	n, err := strconv.ParseUint(text, 10, 64)
-	return n, ok && err == nil && snapshotName(n) == name
+	return n, err == nil && snapshotName(n) == name
 }
 
 // Locker is what a Log needs of a sync.Mutex.

@@ -169,7 +169,13 @@ func (l *Log) vote(h *core.HardState) error {
 	l.state.ballot = max(l.state.ballot, uint64(l.state.boot)<<32) + 1
 	l.state.hard, l.next.ballot = *h, l.state.ballot
 	l.voted = true
-	_, err := l.copies[0].WriteAt(l.state.encode(), 0)
+	return l.writeCopy(0)
+}
+
+// writeCopy writes the state to one of its files, without a sync.
+func (l *Log) writeCopy(i int) error {
+	l.bytes = l.state.encode(l.bytes)
+	_, err := l.copies[i].WriteAt(l.bytes, 0)
 	return err
 }
 
@@ -178,7 +184,7 @@ func (l *Log) writeState() error {
 	l.state.number++
 	l.state.durable, l.state.last, l.marked = l.synced, l.image.end(), l.offset
 	l.voted = true
-	if _, err := l.copies[0].WriteAt(l.state.encode(), 0); err != nil {
+	if err := l.writeCopy(0); err != nil {
 		return err
 	}
 	return l.syncState()
@@ -188,7 +194,7 @@ func (l *Log) syncState() error {
 	if err := l.copies[0].Sync(); err != nil {
 		return err
 	}
-	if _, err := l.copies[1].WriteAt(l.state.encode(), 0); err != nil {
+	if err := l.writeCopy(1); err != nil {
 		return err
 	}
 	l.voted = false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core/ids"
 )
@@ -63,6 +64,7 @@ func Decode(b []byte) (Configuration, error) {
 	c := Configuration{EntryID: ids.EntryID{Term: ids.Term(d.u64()), Index: ids.Index(d.u64())}, Highest: ids.ReplicaID(d.u64())}
 	for _, set := range [...]*[]ids.ReplicaID{&c.Voters, &c.Outgoing, &c.Learners} {
 		n := d.count(8)
+		*set = slices.Grow(*set, n)
 		for range n {
 			*set = append(*set, ids.ReplicaID(d.u64()))
 		}
@@ -72,6 +74,7 @@ func Decode(b []byte) (Configuration, error) {
 		c.Planned = append(c.Planned, Planned{OperationKind(d.u8()), ids.ReplicaID(d.u64())})
 	}
 	n = d.count(10)
+	c.Members = slices.Grow(c.Members, n)
 	for range n {
 		m := Member{ID: ids.ReplicaID(d.u64()), Priority: d.u8()}
 		m.Address = string(d.bytes(int(d.u8())))

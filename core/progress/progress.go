@@ -287,6 +287,9 @@ func (w *Window) Reset() { w.first, w.size, w.bytes = 0, 0, 0 }
 
 // Clone returns a copy that shares nothing with w.
 func (w *Window) Clone() Window {
+	if w.size == 0 {
+		return NewWindow(w.messagesMax, w.bytesMax)
+	}
 	c := *w
 	c.ring = append([]flight(nil), w.ring...)
 	return c
