@@ -179,6 +179,9 @@ type source struct {
 // errBlock: a snapshot file is not as it was written.
 var errBlock = fmt.Errorf("%w: a snapshot has another digest", replica.ErrCorrupt)
 
+// unreadable is the error of bytes that the disk does not give back.
+func unreadable(err error) error { return fmt.Errorf("%w: %w", replica.ErrCorrupt, err) }
+
 // openSource reads the table and the description of a snapshot file.
 func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error) {
 	size, err := f.Size()
@@ -191,7 +194,7 @@ func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error)
 		return nil, errBlock
 	}
 	if _, err := f.ReadAt(tail, size-snapshotTailBytes); err != nil && err != io.EOF {
-		return nil, err
+		return nil, unreadable(err)
 	}
 	table, blocks := le.Uint64(tail[32:]), le.Uint64(tail[40:])
 	if le.Uint64(tail) != snapshotMagic || Life(tail[8:24]) != life || le.Uint64(tail[24:]) != number ||
@@ -200,7 +203,7 @@ func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error)
 	}
 	b := make([]byte, uint64(size)-table)
 	if _, err := f.ReadAt(b, int64(table)); err != nil && err != io.EOF {
-		return nil, err
+		return nil, unreadable(err)
 	}
 	if digest.Finish(digest.Bytes(snapshotMagic, b[:len(b)-8])) != le.Uint64(b[len(b)-8:]) {
 		return nil, errBlock
@@ -234,7 +237,7 @@ func (s *source) load(i int) error {
 	}
 	s.data = s.data[:n]
 	if _, err := s.file.ReadAt(s.data, k.offset); err != nil && err != io.EOF {
-		return err
+		return unreadable(err)
 	}
 	if digest.Bytes(blockSeed(s.life, s.number, i), s.data) != k.digest {
 		return errBlock

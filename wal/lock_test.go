@@ -13,7 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
-// While the log goes on, another thread saves snapshots, and a third one reads the latest. The race detector watches.
+// While the log goes on, another thread saves snapshots, and a third one reads the latest while the one before is released. The race detector watches.
 func TestSnapshotsOnOtherThreads(t *testing.T) {
 	dir, err := osfs.Open(filepath.Join(t.TempDir(), "data"))
 	if err != nil {
@@ -42,6 +42,7 @@ func TestSnapshotsOnOtherThreads(t *testing.T) {
 		write(replica.Write{Entries: []core.Entry{e}})
 	}
 	state := bytes.Repeat([]byte("state"), 20_000)
+	var before []core.Snapshot
 	for range 15 {
 		grow()
 		s := core.Snapshot{EntryID: last.EntryID, Digest: last.Digest, Configuration: storagetest.Founding}
@@ -63,9 +64,14 @@ func TestSnapshotsOnOtherThreads(t *testing.T) {
 			} else if b, err := io.ReadAll(r); err != nil || !bytes.Equal(b, state) || r.Close() != nil {
 				t.Errorf("%d bytes, %v", len(b), err)
 			}
+			chunk := make([]byte, 5)
+			if _, err := l.ReadSnapshot(&s, 5, chunk); err != nil || string(chunk) != "state" {
+				t.Errorf("the chunk %q, %v", chunk, err)
+			}
 			close(read)
 		}()
-		grow()
+		write(replica.Write{Released: before})
+		before = []core.Snapshot{s}
 		<-read
 	}
 	if err := l.Close(); err != nil {

@@ -14,7 +14,8 @@ import (
 // lostPart says from where on a log cannot be read, although it was durable.
 type lostPart struct {
 	segment uint64
-	at      int // zero: nothing of the segment is left
+	at      int      // zero: nothing of the segment is left
+	later   []uint64 // the segments after it
 }
 
 // rewrite is a segment in which something was rebuilt, and its contents now.
@@ -24,7 +25,7 @@ type rewrite struct {
 }
 
 // readLog reads the segments up to the first damage.
-func (l *Log) readLog() (*lostPart, error) {
+func (l *Log) readLog(names []string) (*lostPart, error) {
 	for n := l.state.firstSegment; n <= l.state.segments; n++ {
 		data, err := readAll(l.dir, segmentName(n))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -41,7 +42,11 @@ func (l *Log) readLog() (*lostPart, error) {
 			continue
 		}
 		at := int(l.offset)
-		missing := l.promised(n, data, at)
+		later := l.segmentsAfter(n, names)
+		missing, err := l.promised(n, data, at, later)
+		if err != nil {
+			return nil, err
+		}
 		kind := replica.RepairMissing
 		if missing.Term == core.TermUnknown {
 			kind = replica.RepairTail
@@ -49,7 +54,7 @@ func (l *Log) readLog() (*lostPart, error) {
 		l.miss(missing, replica.Repair{Kind: kind, File: segmentName(n), Offset: int64(at), What: what})
 		// What was committed later may have taken the place of what the log ends with now.
 		l.state.hard.Commit = min(l.state.hard.Commit, l.next.commit)
-		return &lostPart{n, at}, nil
+		return &lostPart{n, at, later}, nil
 	}
 	return nil, nil
 }
@@ -165,7 +170,7 @@ func (l *Log) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebui
 
 // promised names the last entry that was acknowledged, as far as that can be told, if the frame at an offset
 // of segment n was durable and cannot be read. Zero: nothing that was durable is missing.
-func (l *Log) promised(n uint64, data []byte, at int) core.EntryID {
+func (l *Log) promised(n uint64, data []byte, at int, later []uint64) (core.EntryID, error) {
 	s := &l.state
 	latest, seen := frame{}, false // seen: the last segment is there up to its end
 	look := func(k uint64, data []byte, at int) {
@@ -177,19 +182,22 @@ func (l *Log) promised(n uint64, data []byte, at int) core.EntryID {
 		}
 	}
 	look(n, data, at)
-	for _, k := range l.segmentsAfter(n) {
-		data, _ = readAll(l.dir, segmentName(k))
+	for _, k := range later {
+		data, err := readAll(l.dir, segmentName(k))
+		if inaccessible(err) {
+			return core.EntryID{}, err
+		}
 		look(k, data, 0)
 	}
 	switch {
 	case s.durable < max(l.next.number, 1) && latest.number == 0 && !l.lacksCommitted():
-		return core.EntryID{}
+		return core.EntryID{}, nil
 	case s.phase == phaseClosed && s.durable >= latest.number:
-		return s.last
+		return s.last, nil
 	case s.durable > latest.number || latest.number == 0 || !seen:
-		return core.EntryID{Term: core.TermUnknown}
+		return core.EntryID{Term: core.TermUnknown}, nil
 	}
-	return latest.last
+	return latest.last, nil
 }
 
 // lacksCommitted reports whether neither the log, as far as it was read, nor the latest snapshot reaches the commit index. That one never lies
@@ -199,11 +207,7 @@ func (l *Log) lacksCommitted() bool {
 }
 
 // segmentsAfter returns the segments after n that there are, of those that there must be.
-func (l *Log) segmentsAfter(n uint64) (list []uint64) {
-	if n >= l.state.segments {
-		return nil
-	}
-	names, _ := l.dir.Names()
+func (l *Log) segmentsAfter(n uint64, names []string) (list []uint64) {
 	for _, name := range names {
 		if k, ok := segmentNumber(name); ok && k > n && k <= l.state.segments {
 			list = append(list, k)

@@ -35,6 +35,8 @@ import (
 // durable at least every MiB (markEvery), and when the log is closed: that window is no larger.
 //
 // The latest snapshot. If it cannot be read, another one will do, or none: what it held is missing.
+//
+// A file that is there and cannot be opened is not damaged: the start fails, and the next one may succeed.
 
 // DamageError is the error of Open if nothing safe can be done with what the disk holds. Nothing has
 // been changed.
@@ -66,14 +68,7 @@ var stateNames = [2]string{"vote-0", "vote-1"}
 func (l *Log) Open() (replica.Opened, error) {
 	o, err := l.open()
 	if err != nil {
-		if l.segment != nil {
-			_ = l.segment.Close()
-		}
-		for _, f := range l.copies {
-			if f != nil {
-				_ = f.Close()
-			}
-		}
+		_ = l.closeFiles()
 		if errors.Is(err, vfs.ErrFull) {
 			err = fmt.Errorf("%w: %w", replica.ErrFull, err)
 		}
@@ -113,7 +108,7 @@ func (l *Log) open() (replica.Opened, error) {
 
 // read finds out what the log and the snapshots hold.
 func (l *Log) read(names []string) error {
-	lost, err := l.readLog()
+	lost, err := l.readLog(names)
 	if err != nil {
 		return err
 	}
@@ -121,7 +116,9 @@ func (l *Log) read(names []string) error {
 		return err
 	}
 	l.here = l.image
-	l.findSnapshot(names, lost != nil || l.image.hole || l.state.phase == phaseCut)
+	if err := l.findSnapshot(names, lost != nil || l.image.hole || l.state.phase == phaseCut); err != nil {
+		return err
+	}
 	if !l.image.begun {
 		l.image = l.here
 	}
@@ -227,7 +224,25 @@ func (l *Log) readState(names []string) error {
 			l.noteCopies(stateNames[i], data)
 		}
 	}
+	// The second file is written when the first is durable. If that has begun, it may not have ended.
+	first, _ := latestState(files[0], state{})
+	if second, _ := latestState(files[1], state{}); second.number == 0 || second.number == first.number {
+		l.second = first.encode(nil)
+	}
 	return nil
+}
+
+// secureSecond makes the second file of the state durable, if only the first is sure to be. That one is written next, and a power loss
+// then would leave neither.
+func (l *Log) secureSecond() error {
+	if l.second == nil {
+		return nil
+	}
+	if _, err := l.copies[1].WriteAt(l.second, 0); err != nil {
+		return err
+	}
+	l.second = nil
+	return l.copies[1].Sync()
 }
 
 // noteCopies notes which copies of the state are damaged in a file: it has one in each of its first two blocks.
@@ -280,6 +295,9 @@ func lifeOf(data []byte) (life Life) {
 
 // found makes an empty directory that of a new replica.
 func (l *Log) found() error {
+	if err := l.closeFiles(); err != nil { // of a first start that was cut short
+		return err
+	}
 	names, err := l.dir.Names()
 	if err != nil {
 		return err
@@ -332,10 +350,13 @@ func (l *Log) beginAnew(n uint64) error {
 
 // findSnapshot checks the latest snapshot. If it cannot be read, or if what is missing of the log may
 // tell of a later one, it takes the latest of those that are there.
-func (l *Log) findSnapshot(names []string, lost bool) {
+func (l *Log) findSnapshot(names []string, lost bool) error {
 	m := &l.here
 	if m.latest.file != 0 {
 		s, err := l.verify(m.latest.file)
+		if inaccessible(err) {
+			return err
+		}
 		if err != nil || !s.Same(&m.latest.Snapshot) {
 			missing := m.end()
 			switch {
@@ -354,14 +375,18 @@ func (l *Log) findSnapshot(names []string, lost bool) {
 		}
 	}
 	if !lost {
-		return
+		return nil
 	}
 	for _, name := range names {
 		n, ok := snapshotNumber(name)
 		if !ok {
 			continue
 		}
-		if s, err := l.verify(n); err == nil && s.Index > m.latest.Index {
+		s, err := l.verify(n)
+		if inaccessible(err) {
+			return err
+		}
+		if err == nil && s.Index > m.latest.Index {
 			m.latest = stored{s, n}
 		}
 	}
@@ -373,6 +398,13 @@ func (l *Log) findSnapshot(names []string, lost bool) {
 		m.beginAt(atSnapshot(&m.latest.Snapshot), false)
 		l.state.hard.Commit = min(l.state.hard.Commit, m.base.Index)
 	}
+	return nil
+}
+
+// inaccessible reports whether err says nothing about what a file holds: there is no permission, say, or too many are open. To take that
+// for damage would give up what is still there.
+func inaccessible(err error) bool {
+	return err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, replica.ErrCorrupt)
 }
 
 // miss notes that what was acknowledged up to id is not all there any more.
@@ -408,6 +440,9 @@ func (l *Log) goOn(lost *lostPart) error {
 				return err
 			}
 		}
+	}
+	if err := l.secureSecond(); err != nil {
+		return err
 	}
 	l.next.number = max(l.next.number, 1) // nothing may have been read
 	clean := l.state.durable == l.next.number-1
@@ -458,11 +493,10 @@ func (l *Log) putAside(lost *lostPart) error {
 			return err
 		}
 	}
-	kept := lost.segment
+	away := lost.later
 	if lost.at == 0 {
-		kept--
+		away = append([]uint64{lost.segment}, away...)
 	}
-	away := l.segmentsAfter(kept)
 	l.state.segments, l.state.phase = lost.segment, phaseCut
 	if err := l.writeState(); err != nil {
 		return err
@@ -536,7 +570,9 @@ func (l *Log) removeOthers() error {
 		}
 		k, snapshot := snapshotNumber(name)
 		if snapshot && k != l.spoilt {
-			if _, err := l.verify(k); err != nil {
+			if _, err := l.verify(k); inaccessible(err) {
+				return err
+			} else if err != nil {
 				l.mended(replica.RepairTorn, name, 0, "a snapshot was cut short")
 			}
 		}

@@ -70,6 +70,9 @@ func (l *Log) room(content int) error {
 	if err == nil {
 		err = l.roll(f, name, size)
 	}
+	if err != nil && f != nil {
+		_ = f.Close() // it may not have become the segment
+	}
 	return l.fail(err)
 }
 

@@ -194,10 +194,7 @@ func (l *Log) removeReleased() error {
 		if n == 0 {
 			continue // the founding snapshot
 		}
-		if l.sending != nil && l.sending.number == n {
-			_ = l.sending.Close()
-			l.sending = nil
-		}
+		l.keepSending(l.takeSending()) // an open file would keep its room
 		if err := l.dir.Remove(snapshotName(n)); err != nil {
 			return err
 		}
@@ -236,17 +233,41 @@ func (l *Log) openSnapshot(n uint64) (*source, error) {
 
 // ReadSnapshot implements replica.Storage.
 func (l *Log) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error) {
-	if l.sending == nil || !l.sending.Same(s) {
-		from, err := l.source(s)
-		if err != nil {
+	from := l.takeSending() // a Sync must not close it meanwhile
+	if from != nil && !from.Same(s) {
+		_ = from.Close()
+		from = nil
+	}
+	if from == nil {
+		var err error
+		if from, err = l.source(s); err != nil {
 			return 0, err
 		}
-		if l.sending != nil {
-			_ = l.sending.Close()
-		}
-		l.sending = from
 	}
-	return l.sending.readAt(p, offset)
+	defer l.keepSending(from)
+	return from.readAt(p, offset)
+}
+
+// takeSending returns the snapshot that was read last, or nil. It is the caller's now.
+func (l *Log) takeSending() (s *source) {
+	defer l.guard()()
+	s, l.sending = l.sending, nil
+	return s
+}
+
+// keepSending keeps s open for the next ReadSnapshot, unless it has been released or another one is kept. It may be nil.
+func (l *Log) keepSending(s *source) {
+	if s == nil {
+		return
+	}
+	release := l.guard()
+	keep := l.sending == nil && slices.ContainsFunc(l.snapshots, func(k stored) bool { return k.file == s.number })
+	if keep {
+		l.sending = s
+	}
+	if release(); !keep {
+		_ = s.Close()
+	}
 }
 
 // OpenSnapshot implements replica.Storage.

@@ -24,13 +24,13 @@ type Options struct {
 	// zero: 4 KiB, the physical sector of most disks today. It is a multiple of vfs.SectorBytes, up to 1 MiB, and stays
 	// what it was when the directory was made.
 	BlockBytes int
-	// Lock, for example a sync.Mutex, lets other threads call SaveSnapshot and OpenSnapshot while the owner is
+	// Lock, for example a sync.Mutex, lets other threads call SaveSnapshot, ReadSnapshot and OpenSnapshot while the owner is
 	// in another method. It is held for moments only.
 	Lock Locker
 }
 
 // Log is a replica.Storage in a directory. It has one owner, who calls one method at a time. With Options.Lock, other
-// threads may save and open snapshots meanwhile.
+// threads may save, read and open snapshots meanwhile.
 type Log struct {
 	dir     vfs.Dir
 	options Options
@@ -64,6 +64,7 @@ type Log struct {
 	damaged  bool             // there are damaged files that were put aside
 	spoilt   uint64           // the snapshot file that this start has found damaged
 	missed   bool             // this start has found that something is missing
+	second   []byte           // what this start writes to the second file of the state before all else; nil: nothing
 	founding core.Configuration
 	// here is what is left of the log and the snapshots; image is what the files say, also of what cannot be
 	// read any more.
@@ -297,7 +298,24 @@ func (l *Log) Close() error {
 		}
 	}
 	l.opened = false
-	return errors.Join(err, l.segment.Close(), l.copies[0].Close(), l.copies[1].Close())
+	return errors.Join(err, l.closeFiles())
+}
+
+// closeFiles closes all that are open.
+func (l *Log) closeFiles() (err error) {
+	files := []vfs.File{l.segment, l.copies[0], l.copies[1]}
+	if s := l.takeSending(); s != nil {
+		files = append(files, s.file)
+	}
+	if l.incoming != nil {
+		files = append(files, l.incoming.to.file)
+	}
+	for _, f := range files {
+		if f != nil {
+			err = errors.Join(err, f.Close())
+		}
+	}
+	return err
 }
 
 // Written returns how many bytes were in the log when it was opened, and have been written to it since. Each sync writes whole

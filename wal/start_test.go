@@ -1,0 +1,99 @@
+package wal
+
+import (
+	"errors"
+	"io/fs"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// endAtSync lets the nth sync of a file of the state fail, which ends the process.
+func endAtSync(files *vfs.Mem, n int) {
+	files.Fault = func(o vfs.Op) vfs.Fault {
+		if o.Kind == vfs.OpSync && (o.Name == stateNames[0] || o.Name == stateNames[1]) {
+			if n--; n == 0 {
+				return vfs.FaultError
+			}
+		}
+		return vfs.FaultNone
+	}
+}
+
+// A process ends while it writes a vote, with a power loss or without, and power is lost while the next one starts. Each may spoil one
+// file of the state, but not one each.
+func TestVoteSurvivesTwoPowerLosses(t *testing.T) {
+	for first := 1; first <= 2; first++ {
+		w := newWorkload()
+		vote := func(term core.Term) func() error {
+			return func() error {
+				return w.write(replica.Write{HardStateSet: true, HardState: core.HardState{Term: term, Vote: 1}})
+			}
+		}
+		all(t, w.begin, vote(1), w.sync, vote(2))
+		if endAtSync(w.files, first); w.sync() == nil {
+			t.Fatal("the vote was synced")
+		}
+		disks := []*vfs.Mem{w.files.Clone()}
+		vfs.Enumerate(100, func(choose func(int) int) { disks = append(disks, w.files.Crash(choose)) })
+		for _, disk := range disks {
+			for second := 1; second <= 3; second++ {
+				files := disk.Clone()
+				files.Restart()
+				endAtSync(files, second)
+				_, _ = New(files, w.options).Open()
+				vfs.Enumerate(1000, func(choose func(int) int) {
+					if o, err := New(files.Crash(choose), w.options).Open(); err != nil || o.State.HardState.Vote != 1 {
+						t.Fatalf("after sync %d of a vote and sync %d of a start: %+v, %v", first, second, o.State.HardState, err)
+					}
+				})
+			}
+		}
+	}
+}
+
+// forbidden is a directory in which one file may not be opened.
+type forbidden struct {
+	vfs.Dir
+	name string
+}
+
+func (d forbidden) Open(name string) (vfs.File, error) {
+	if name == d.name {
+		return nil, fs.ErrPermission
+	}
+	return d.Dir.Open(name)
+}
+
+// A file that belongs to another user, as after a backup was copied back, is not damaged: nothing is given up for it.
+func TestFileThatCannotBeOpenedIsNotLost(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	all(t, w.publish(w.tail, w.tail.Index), w.sync)
+	names, _ := w.files.Names()
+	for _, name := range names {
+		w.files.Restart()
+		if _, err := New(forbidden{w.files, name}, w.options).Open(); !errors.Is(err, fs.ErrPermission) || w.files.InUse != 0 {
+			t.Errorf("a start that may not open %s: %v, with %d files left open", name, err, w.files.InUse)
+		}
+	}
+	if o := w.open(t); o.State.Snapshot.Index != 1 || len(o.Repairs) > 0 {
+		t.Errorf("then a start finds the snapshot %v, and %v", o.State.Snapshot.EntryID, o.Repairs)
+	}
+}
+
+// Also those of snapshots that are being sent and received.
+func TestCloseLeavesNoFileOpen(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	all(t, w.publish(w.tail, 0), w.sync)
+	s := w.open(t).State.Snapshot
+	_, err := w.log.ReadSnapshot(&s, 0, make([]byte, 1))
+	s.Index++
+	err = errors.Join(err, w.write(replica.Write{ChunkSet: true, Chunk: core.SnapshotChunk{Snapshot: s, Data: []byte("s")}}), w.log.Close())
+	if err != nil || w.files.InUse != 0 {
+		t.Errorf("%d files are open; error: %v", w.files.InUse, err)
+	}
+}
