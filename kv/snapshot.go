@@ -184,6 +184,9 @@ func (m *Machine) restored(s *blockReader) (*Machine, error) {
 	fresh.sweepMax = m.sweepMax
 	if e := m.records.engine; e != nil {
 		fresh.records = records{engine: newEngineRecords(e.engine)}
+		if err := fresh.Err(); err != nil {
+			return nil, err
+		}
 	}
 	fresh.index, fresh.time, fresh.revision = h[3], h[4], h[5]
 	sessions, keys, want := h[6], h[7], h[8]
