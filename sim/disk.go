@@ -35,11 +35,16 @@ type writes struct {
 	waiting   []*replica.Write
 	failing   bool // the next sync fails
 	failed    bool // the sync under way has ended with an error
+	// Since its tick busySince the replica has had writes that it does not know to be durable; busyTicksMax is the longest such time.
+	busySince, busyTicksMax uint64
 }
 
 // append takes a write. It is not durable before a sync. If the disk has no room, the write waits, and
 // with it those that follow.
 func (d *disk) append(h *host, wr *replica.Write) {
+	if h.writes.told == h.writes.submitted {
+		h.writes.busySince = h.clock.delivered
+	}
 	h.writes.submitted++
 	if next := h.writes.submitted; wr.Seq != next {
 		h.w.failAt(Safety, h.index, PropertyWriteOrder, fmt.Sprintf("write %d is submitted, but write %d is the next one", wr.Seq, next))

@@ -17,6 +17,7 @@
 //
 //	host.go             a machine, and the process on it: ticks, crashes, pauses
 //	packets.go          messages on their way between replicas
+//	reactions.go        what a replica does about a message at once
 //	frames.go late.go   connections that cut them anywhere; what comes too late
 //	told.go reasons.go  what a replica tells its host, and answers
 //	attentive.go        hosts that act on what they are told
@@ -53,6 +54,15 @@
 //	preference.go       a drill for voters of higher priority
 //	spending.go         counts what replicas send, and how long they take, while nothing is wrong
 //	directed.go         faults and changes by a schedule
+//
+// Trials: errors that happen to a copy of what the run has made.
+//
+//	trial.go            when there is one
+//	trial_forgeries.go trial_mistakes.go   messages, and reports of a host, that cannot be
+//	trial_requests.go trial_rescue.go      what operators seldom ask for, and silence
+//	trial_dir.go trial_start.go trial_writes.go   a directory that fails, at a start and after it
+//	trial_inspection.go what waldump says of a disk
+//	trial_store.go trial_engine.go trial_json.go   the store kv on an engine that fails, and its encodings
 //
 // What is decided before a run begins:
 //

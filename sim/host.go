@@ -158,6 +158,7 @@ func (h *host) start() {
 	if h.machine.machine == nil && !h.machine.renew() {
 		return
 	}
+	h.maybeTryDisk()
 	config := h.config()
 	config.Jitter = h.drawJitter()
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied}
@@ -179,6 +180,9 @@ func (h *host) start() {
 	h.awaited.begun = h.clock.delivered
 	h.planTick()
 	s := r.Core().Status()
+	if s.DurableTerm < s.Term { // it waits for a write from its first tick on, however late that comes
+		h.writes.busyTicksMax = never
+	}
 	w.emit(TraceStart, h.index, uint64(h.incarnation), uint64(s.Last.Index), uint64(s.Term), uint64(s.Snapshot.Index))
 	w.spending.on = false
 	w.checker.OnRestart(h.index)
@@ -427,6 +431,7 @@ func (h *host) drain() {
 		case h.writes.told < h.writes.synced:
 			before := h.writes.told
 			h.writes.told = h.writes.synced
+			h.writes.busyTicksMax = max(h.writes.busyTicksMax, h.clock.delivered-h.writes.busySince)
 			h.w.checker.OnCompleted(h.index, h.writes.told)
 			h.replica.Completed(h.writes.told, nil)
 			h.reportAgain(before)

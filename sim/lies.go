@@ -22,13 +22,8 @@ type liar struct {
 	core *core.Raft
 	id   core.ReplicaID
 	term core.Term
-	h    uint64
 	lie  core.Message
-}
-
-func (l *liar) below(n uint64) uint64 {
-	l.h = digest.Word(l.h, n)
-	return digest.Finish(l.h) % n
+	dice
 }
 
 // hearLies starts the replica of h on disk, has it listen to a liar, and returns what it heard. An
@@ -42,7 +37,7 @@ func (h *host) hearLies(disk *replica.Memory) (heard []core.Message, err error) 
 	if err != nil {
 		return nil, err
 	}
-	l := liar{core: r.Core(), id: h.id%core.ReplicaID(len(h.w.hosts)) + 1, h: digest.Word(h.w.hash, uint64(h.index))}
+	l := liar{core: r.Core(), id: h.id%core.ReplicaID(len(h.w.hosts)) + 1, dice: dice(digest.Word(h.w.hash, uint64(h.index)))}
 	l.term = r.Core().Status().Term + 1
 	for range 1 + l.below(liesMax) {
 		if l.below(3) == 0 {

@@ -164,13 +164,12 @@ func (h *host) receive(slot uint32, at uint64) {
 		if w.sink != nil {
 			w.tell(TraceEvent{Kind: TraceDeliver, Replica: h.index, Words: [4]uint64{uint64(m.From)}, Message: m})
 		}
+		h.maybeTryCore(m)
 		w.checker.OnReceive(h.index, m)
 		if m.Kind == core.KindReadIndexResponse {
 			h.keepAnswer(m, p)
 		}
-		if err := h.replica.Receive(m); err != nil && h.replica.Halted() == nil {
-			w.checker.OnError(h.index, err)
-		}
+		h.react(m)
 	}
 	w.packets.release(slot)
 }

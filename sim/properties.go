@@ -16,7 +16,7 @@ var (
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",
 		Meaning: "Each election timeout rests on a new random number."}
 	PropertyPromises = check.Property{Name: "Promises Kept",
-		Meaning: "A healed cluster does what it is asked for, and in time: docs/promises.md."}
+		Meaning: "Replicas do what they are asked for, and in time: docs/promises.md."}
 	PropertyWaste = check.Property{Name: "No Waste",
 		Meaning: "While nothing is wrong, replicas send each other no more than their work needs."}
 	PropertyPartialConnectivity = check.Property{Name: "Partial Connectivity",
@@ -94,6 +94,20 @@ var (
 		Meaning: "A log writes and syncs its files no more often than the writes need that it is given."}
 	PropertyLeftovers = check.Property{Name: "No Leftovers",
 		Meaning: "On a disk there are no files but those that its replica needs."}
+
+	// What trials demand.
+	PropertyForgeries = check.Property{Name: "Forgeries Rejected",
+		Meaning: "A message that no replica could have sent is rejected, and changes nothing."}
+	PropertyMistakes = check.Property{Name: "Mistakes Named",
+		Meaning: "A core that its host tells something impossible does not start, or halts, and says why."}
+	PropertyFileErrors = check.Property{Name: "File Errors",
+		Meaning: "Whichever call of a file fails, the log reports it, writes nothing more, and loses nothing by it."}
+	PropertyInspection = check.Property{Name: "True Inspection",
+		Meaning: "What waldump says of a directory is what a start finds there."}
+	PropertyRescue = check.Property{Name: "Rescue",
+		Meaning: "A member that is rescued leads alone, and commits all that it had."}
+	PropertyStore = check.Property{Name: "Same Store",
+		Meaning: "The store answers alike however its keys are kept and its commands are written, and reports an engine or a snapshot that fails."}
 
 	// What the user of the simulator brings.
 	PropertyReplies = check.Property{Name: "Replies",

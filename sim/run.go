@@ -230,6 +230,7 @@ func (w *world) build() {
 	if o.ChecksOff || o.ClientsOnly {
 		w.checker.Off()
 	}
+	w.trials.begin(w)
 	w.newInvariants()
 	w.newClients()
 }
@@ -336,6 +337,7 @@ func (w *world) judge() {
 	case r.Verdict != linearizability.Ok:
 		w.fail(Unknown, PropertyLinearizability, fmt.Sprintf("no verdict after %d steps of the model", r.Steps))
 	}
+	w.maybeTryState()
 }
 
 // stretch returns the time from the first call to the last return of the operations that

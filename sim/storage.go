@@ -249,21 +249,24 @@ func (t *twin) losePower(w *world) {
 
 // adopt has the memory hold what own, which was opened on this disk or on a copy, has found.
 func (t *twin) adopt(own replica.Storage, found *replica.Opened) error {
-	var data []byte
-	if s := &found.State.Snapshot; s.Index > 0 {
-		r, err := own.OpenSnapshot(s)
-		if err != nil {
-			return err
-		}
-		if data, err = io.ReadAll(r); err != nil {
-			return err
-		}
-		if err := r.Close(); err != nil {
-			return err
-		}
+	data, err := snapshotBytes(own, &found.State.Snapshot)
+	if err == nil {
+		t.memory.Replace(found, data)
 	}
-	t.memory.Replace(found, data)
-	return nil
+	return err
+}
+
+// snapshotBytes returns the stream of a snapshot; nil if s is none.
+func snapshotBytes(from replica.Storage, s *core.Snapshot) ([]byte, error) {
+	if s.IsZero() {
+		return nil, nil
+	}
+	r, err := from.OpenSnapshot(s)
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(r)
+	return data, errors.Join(err, r.Close())
 }
 
 // rollBack puts the disk back to a backup; nil: to an empty one. The boot number goes back too, unless

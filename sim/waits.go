@@ -16,8 +16,8 @@ import (
 type readWaits struct {
 	out     int // all of them
 	queried int // those that the state machine has got
-	// request is the number of the latest request for a read index. The first read that waits for one does so since asked at the latest.
-	request uint64
+	// request is the latest request for a read index. The first read that waits for one does so since asked at the latest.
+	request core.ReadID
 	asked   uint64
 	term    core.Term
 	// stuck: there are reads that have their read index and are not with the state machine, and none has left them since.
@@ -52,8 +52,8 @@ func (r *readWaits) noteRead(now uint64) {
 
 // noteRequest notes that a follower asks for a read index.
 func (r *readWaits) noteRequest(m *core.Message, now uint64) {
-	if n := m.ReadIndex.ID.Counter; n != r.request {
-		r.request, r.asked = n, now
+	if id := m.ReadIndex.ID; id != r.request {
+		r.request, r.asked = id, now
 	}
 }
 

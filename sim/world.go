@@ -58,6 +58,7 @@ type world struct {
 	drilled     drilled
 	spending    spending
 	directed    directed
+	trials      trials
 	checker     *check.Checker
 
 	invariants invariants

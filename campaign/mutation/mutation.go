@@ -14,4 +14,4 @@ package mutation
 var Packages = []string{"core/...", "replica", "kv", "wire", "wal"}
 
 // suites are packages with more tests for one of these.
-var suites = map[string][]string{"kv": {"kv/bolt"}, "wal": {"cmd/waldump"}}
+var suites = map[string][]string{"kv": {"kv/kvtest", "kv/bolt"}, "wal": {"cmd/waldump"}}

@@ -98,7 +98,7 @@ func (s *Source) list(ctx context.Context, packages []string) (rooms []room, exp
 			return nil, nil, err
 		}
 		exports[r.ImportPath] = r.Export
-		if !r.DepOnly && !strings.HasSuffix(r.ImportPath, "test") { // core/coretest is only for tests
+		if !r.DepOnly && !strings.HasSuffix(r.ImportPath, "/coretest") { // which is only for tests
 			rooms = append(rooms, r)
 		}
 	}

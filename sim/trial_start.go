@@ -1,0 +1,120 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// specimen is a copy of a disk for trials, and what a start makes of it if nothing fails.
+type specimen struct {
+	files   *vfs.Mem // all durable
+	options wal.Options
+	started failingDir // the files after that start, and its calls
+	found   replica.Opened
+	err     error
+}
+
+func newSpecimen(disk *logDisk) *specimen {
+	s := &specimen{files: disk.files.Clone().Crash(func(int) int { return 0 }), options: disk.options}
+	s.files.Room = 0
+	s.started.files = s.files.Clone()
+	s.found, s.err = wal.New(&s.started, s.options).Open()
+	return s
+}
+
+// startAgain ends the process that has the files, with a power loss or without, and returns what the next one finds.
+func (s *specimen) startAgain(files *vfs.Mem, d *dice) (replica.Opened, error) {
+	if files.Restart(); d.oneIn(2) {
+		files = files.Crash(d.within)
+	}
+	return wal.New(files, s.options).Open()
+}
+
+// tryStart lets one call of a start fail. The start reports that, and the next one finds what this one would have found.
+func (s *specimen) tryStart(d *dice) error {
+	for range 3 {
+		dir := &failingDir{files: s.files.Clone(), failAt: s.started.drawCall(d)}
+		found, err := wal.New(dir, s.options).Open()
+		switch {
+		case err == nil && (dir.failed.changes() || !sameState(&found.State, &s.found.State)):
+			return fmt.Errorf("a start cannot %v, and goes on with %s%s; without the error it finds %s",
+				dir.failed, stateText(&found.State), repairsText(found.Repairs), stateText(&s.found.State))
+		case err != nil && !errors.Is(err, errCall):
+			return fmt.Errorf("a start cannot %v, and gives another reason: %w", dir.failed, err)
+		case err != nil && dir.files.InUse != 0:
+			return fmt.Errorf("a start cannot %v, and leaves %d files open", dir.failed, dir.files.InUse)
+		}
+		if found, err = s.startAgain(dir.files, d); err != nil {
+			return fmt.Errorf("a start cannot %v, and the next one fails too: %w", dir.failed, err)
+		}
+		if !keepsPromises(&found.State, &s.found.State) && !s.keepsEarlierVote(&found.State) {
+			return fmt.Errorf("a start cannot %v, and the next one finds %s%s; want %s%s",
+				dir.failed, stateText(&found.State), repairsText(found.Repairs), stateText(&s.found.State), repairsText(s.found.Repairs))
+		}
+	}
+	return nil
+}
+
+// without returns the specimen without some of its files.
+func (s *specimen) without(names ...string) *specimen {
+	disk := logDisk{files: s.files.Clone(), options: s.options}
+	for _, name := range names {
+		_ = disk.files.Remove(name) // it may be lost already
+	}
+	return newSpecimen(&disk)
+}
+
+// keepsEarlierVote is keepsPromises without a vote that has reached only the first of its two files: nobody has heard of that.
+func (s *specimen) keepsEarlierVote(found *core.State) bool {
+	earlier := s.without("vote-0")
+	return earlier.err == nil && keepsPromises(found, &earlier.found.State)
+}
+
+// keepsPromises reports whether found has the vote and the log of want. If entries are missing, it is enough that it knows of all.
+func keepsPromises(found, want *core.State) bool {
+	f, w := &found.HardState, &want.HardState
+	if w.Missing == (core.EntryID{}) {
+		return f.Term == w.Term && f.Vote == w.Vote && f.Missing == w.Missing && sameLog(found, want)
+	}
+	return f.Term == w.Term && f.Vote == w.Vote && f.Missing.UpToDate(w.Missing)
+}
+
+// tryCopies damages one copy of the vote, or of the founding members. A start says where, loses nothing, and mends it.
+func (s *specimen) tryCopies(d *dice) error {
+	disk := logDisk{files: s.started.files.Clone(), options: s.options}
+	name := []string{"vote-0", "vote-1", "founding"}[d.within(3)]
+	data, _ := disk.files.Read(name)
+	at := d.within(2) * s.options.BlockBytes
+	if name == "founding" {
+		at = d.within(2) * len(data) / 2
+	}
+	if slices.ContainsFunc(s.found.Repairs, func(r replica.Repair) bool { return r.Kind == replica.RepairFounding }) {
+		return nil
+	}
+	data[at+d.within(32)] ^= 1
+	if disk.files.Put(name, data); name != "founding" && at == 0 && d.oneIn(2) {
+		_ = disk.files.Remove(name) // it is there
+	}
+	damaged := newSpecimen(&disk)
+	r := damaged.found.Repairs
+	if damaged.err != nil || !keepsPromises(&damaged.found.State, &s.found.State) ||
+		!slices.ContainsFunc(r, func(r replica.Repair) bool { return copied(r) && r.File == name && r.Offset == int64(at) }) {
+		return fmt.Errorf("%s is damaged at %d, and a start finds %s%s, error %v; want %s, and that copy mended",
+			name, at, stateText(&damaged.found.State), repairsText(r), damaged.err, stateText(&s.found.State))
+	}
+	if again, err := s.startAgain(damaged.started.files, d); err != nil || slices.ContainsFunc(again.Repairs, copied) {
+		return fmt.Errorf("a start has mended %s, and the next one finds%s; error: %v", name, repairsText(again.Repairs), err)
+	}
+	if d.oneIn(4) {
+		return errors.Join(damaged.tryInspection(d), damaged.tryStart(d))
+	}
+	return nil
+}
+
+func copied(r replica.Repair) bool { return r.Kind == replica.RepairCopy }

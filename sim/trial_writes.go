@@ -1,0 +1,244 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// tryWrites gives a log writes of all kinds, and then the same again while one call of its directory fails. The log reports that, writes
+// nothing more, and the next start finds all that was synced.
+func (s *specimen) tryWrites(d *dice) error {
+	script := *d
+	whole := &failingDir{files: s.files.Clone()}
+	err := s.write(whole, script)
+	for i := 0; i < 3 && err == nil; i++ {
+		dir := &failingDir{files: s.files.Clone(), failAt: whole.drawCall(d)}
+		if err = s.write(dir, script); err != nil {
+			err = fmt.Errorf("the log cannot %v: %w", dir.failed, err)
+		}
+	}
+	return err
+}
+
+// logWriter writes to a log as a replica might, and to the memory beside it.
+type logWriter struct {
+	dice
+	dir    *failingDir
+	log    *wal.Log
+	memory replica.Memory
+	seq    uint64
+	hard   core.HardState
+	last   core.Entry
+	latest core.Snapshot
+	data   []byte // of latest
+	held   int    // how often the lock is
+	fenced bool   // Append or Sync has failed
+}
+
+func (w *logWriter) Lock()   { w.held++ }
+func (w *logWriter) Unlock() { w.held-- }
+
+// write opens the log in dir, writes what the dice say up to the first error, and starts again.
+func (s *specimen) write(dir *failingDir, script dice) error {
+	w := &logWriter{dice: script, dir: dir}
+	if err := w.open(s.options); err != nil {
+		return err
+	}
+	steps := [...]func() error{w.appendEntry, w.appendEntry, w.appendEntry, w.vote, w.save, w.save, w.receive, w.read}
+	var err error
+	for i := 0; i < 12 && err == nil; i++ {
+		err = steps[w.within(len(steps))]()
+	}
+	if err == nil && dir.failAt == 0 {
+		err = w.disorder()
+	}
+	if w.fenced && (w.log.Append(&replica.Write{Seq: w.seq + 1}) == nil || w.log.Sync(w.seq) == nil || w.log.SaveSnapshot(&w.latest, heard(nil)) == nil) {
+		return fmt.Errorf("it takes more writes after the error: %w", err)
+	}
+	if closed := w.log.Close(); err == nil {
+		err = closed
+	}
+	switch {
+	case err != nil && !errors.Is(err, errCall):
+		return err
+	case err == nil && dir.failed != nil && dir.failed.changes():
+		return errors.New("it reports no error")
+	case dir.files.InUse != 0 || w.held != 0:
+		return fmt.Errorf("the log is closed, but has %d files open and holds its lock %d times", dir.files.InUse, w.held)
+	}
+	found, err := s.startAgain(dir.files, &w.dice)
+	if err != nil {
+		return fmt.Errorf("the next start fails: %w", err)
+	}
+	if _, _, ok := survivors(&w.memory, &found.State); !ok {
+		synced, _ := after(&w.memory, 0, 0)
+		return fmt.Errorf("the next start finds %s%s; synced was %s", stateText(&found.State), repairsText(found.Repairs), stateText(&synced))
+	}
+	return nil
+}
+
+func (w *logWriter) open(o wal.Options) error {
+	o.Lock, o.SegmentBytes = w, 8*int64(o.BlockBytes)
+	w.log, w.dir.spared = wal.New(w.dir, o), true
+	found, err := w.log.Open()
+	if err != nil {
+		return err
+	}
+	st := &found.State
+	if w.data, err = snapshotBytes(w.log, &st.Snapshot); err != nil {
+		return err
+	}
+	w.dir.spared, w.dir.reads = false, true
+	w.hard, w.latest, w.last = st.HardState, st.Snapshot, core.Entry{EntryID: st.Base, Digest: st.BaseDigest, Time: st.BaseTime}
+	if n := len(st.Entries); n > 0 {
+		w.last = st.Entries[n-1]
+	}
+	w.memory.Replace(&found, w.data)
+	_, err = w.memory.Open()
+	return err
+}
+
+// put appends a write and syncs it.
+func (w *logWriter) put(wr replica.Write) error {
+	w.seq++
+	wr.Seq = w.seq
+	want := wr
+	if err := w.memory.Append(&want); err != nil {
+		return err
+	}
+	err := w.log.Append(&wr)
+	switch {
+	case err != nil:
+	case wr.SnapshotFailed == want.SnapshotFailed:
+		err = w.log.Sync(w.seq)
+	case wr.SnapshotFailed && w.dir.failed != nil:
+		return errCall
+	default:
+		return fmt.Errorf("the log sets SnapshotFailed to %t, want %t", wr.SnapshotFailed, want.SnapshotFailed)
+	}
+	if w.fenced = err != nil; w.fenced {
+		return err
+	}
+	return w.memory.Sync(w.seq)
+}
+
+// content returns up to 32 KiB, mostly few.
+func (w *logWriter) content() []byte {
+	return bytes.Repeat([]byte{byte(w.below(256)), 1}, 1+w.within(1<<w.below(15)))
+}
+
+func (w *logWriter) advance() {
+	e := core.Entry{Kind: core.EntryCommand, Time: w.last.Time + 1, Data: w.content()}
+	e.Term, e.Index = max(w.hard.Term, w.last.Term, 1), w.last.Index+1
+	e.Digest = e.Chain(w.last.Digest)
+	w.last = e
+}
+
+func (w *logWriter) appendEntry() error {
+	w.advance()
+	return w.put(replica.Write{Entries: []core.Entry{w.last}})
+}
+
+func (w *logWriter) vote() error {
+	w.hard = core.HardState{Term: w.hard.Term + 1, Vote: 1, Commit: w.last.Index}
+	return w.put(replica.Write{HardStateSet: true, HardState: w.hard})
+}
+
+// snapshot makes one at the last entry the latest, and returns what is to be released for it.
+func (w *logWriter) snapshot() (released []core.Snapshot) {
+	if !w.latest.IsZero() {
+		released = append(released, w.latest)
+	}
+	w.data = w.content()
+	var sum replica.Checksum
+	_, _ = sum.Write(w.data)
+	w.latest = core.Snapshot{EntryID: w.last.EntryID, Digest: w.last.Digest, Time: w.last.Time, Size: sum.Size(), Checksum: sum.Sum64(),
+		Configuration: core.Configuration{Voters: []core.ReplicaID{1}}}
+	return released
+}
+
+func (w *logWriter) save() error {
+	if err := w.appendEntry(); err != nil {
+		return err
+	}
+	released := w.snapshot()
+	for range 1 + w.below(2) { // the second replaces the first
+		if err := errors.Join(w.memory.SaveSnapshot(&w.latest, heard(w.data)), w.log.SaveSnapshot(&w.latest, heard(w.data))); err != nil {
+			return err
+		}
+	}
+	return w.put(replica.Write{PublishSet: true, Publish: w.latest, Compact: w.last.Index, Released: released})
+}
+
+func (w *logWriter) chunk(offset uint64, data []byte) replica.Write {
+	return replica.Write{ChunkSet: true, Chunk: core.SnapshotChunk{Snapshot: w.latest, Offset: offset, Data: data, Last: offset+uint64(len(data)) == w.latest.Size}}
+}
+
+func (w *logWriter) receive() error {
+	w.advance()
+	released := w.snapshot()
+	if w.oneIn(2) {
+		w.dir.spared = true // a snapshot with other bytes fails in any case
+		err := w.put(w.chunk(0, make([]byte, len(w.data))))
+		if w.dir.spared = false; err != nil {
+			return err
+		}
+	}
+	for _, wr := range []replica.Write{w.chunk(0, w.data[:1]), w.chunk(1, w.data[1:]), {Reset: true, ResetTo: w.latest, Released: released}} {
+		if err := w.put(wr); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *logWriter) read() error {
+	if w.latest.IsZero() {
+		return nil
+	}
+	at, p := w.within(len(w.data)+1), make([]byte, 64)
+	for _, s := range []replica.Storage{w.log, &w.memory} {
+		n, err := s.ReadSnapshot(&w.latest, uint64(at), p)
+		if err != nil {
+			return err
+		}
+		if want := w.data[at:min(at+len(p), len(w.data))]; !bytes.Equal(p[:n], want) {
+			return fmt.Errorf("%T reads %x at %d of a snapshot, want %x", s, p[:n], at, want)
+		}
+		if _, err := s.ReadSnapshot(&core.Snapshot{EntryID: w.latest.EntryID, Size: w.latest.Size + 1}, 0, p); !errors.Is(err, replica.ErrNoSnapshot) {
+			return fmt.Errorf("%T reads a snapshot that it does not have; error: %v", s, err)
+		}
+	}
+	return nil
+}
+
+// disorder appends a write that cannot follow the others; replica.Storage says which these are.
+func (w *logWriter) disorder() error {
+	later := w.latest
+	later.Index = w.last.Index + 1
+	wrong := []replica.Write{
+		{}, {Entries: []core.Entry{w.last}}, {Truncate: w.last.Index + 2}, {Compact: w.latest.Index + 1},
+		{Reset: true, ResetTo: later}, w.chunk(1, nil), {PublishSet: true, Publish: later},
+	}
+	i := w.within(len(wrong))
+	wr, want := &wrong[i], replica.ErrWriteOrder
+	if wr.Seq = w.seq; i > 0 {
+		wr.Seq++
+	}
+	if wr.PublishSet {
+		want = replica.ErrNoSnapshot
+	}
+	w.dir.spared = true
+	defer func() { w.dir.spared = false }()
+	for _, s := range []replica.Storage{w.log, &w.memory} {
+		if err := s.Append(wr); !errors.Is(err, want) {
+			return fmt.Errorf("after write %d, with a log up to %v, %T answers %+v with %v; want %v", w.seq, w.last.EntryID, s, *wr, err, want)
+		}
+	}
+	return nil
+}
