@@ -177,6 +177,9 @@ func Start(c Config) (_ *Server, err error) {
 	l := &loop{s: s, tick: c.Tick}
 	if l.replica, err = s.open(l); err != nil {
 		_ = c.Listener.Close()
+		if s.storage != nil {
+			_ = s.storage.Close()
+		}
 		if s.dir != nil {
 			_ = s.dir.Close()
 		}

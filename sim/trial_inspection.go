@@ -52,7 +52,8 @@ func (s *specimen) tryInspection(d *dice) error {
 		return err
 	}
 	if v.Start == wal.StartFine && v.LastIndex > 0 && d.oneIn(4) {
-		if err := again.read(s.without("vote-0", "vote-1").files); err != nil || again.verdict.Start != wal.StartRefuses ||
+		files := s.files.Clone()
+		if err := errors.Join(files.Remove("vote-0"), files.Remove("vote-1"), again.read(files)); err != nil || again.verdict.Start != wal.StartRefuses ||
 			len(again.verdict.Damage) == 0 || len(again.frames) < len(in.frames) || !slices.Equal(again.snapshots, in.snapshots) {
 			return fmt.Errorf("without term and vote the verdict is %+v, with %d of %d frames and the snapshots %+v; error: %v",
 				again.verdict, len(again.frames), len(in.frames), again.snapshots, err)
@@ -60,8 +61,8 @@ func (s *specimen) tryInspection(d *dice) error {
 		return nil
 	}
 	dir := &failingDir{files: s.files.Clone(), failAt: whole.drawCall(d)}
-	if err := again.read(dir); err == nil && (again.verdict == nil || again.verdict.Start != v.Start || again.verdict.LogBytes != v.LogBytes ||
-		len(again.frames) != len(in.frames) || len(again.snapshots) != len(in.snapshots)) {
+	if err := again.read(dir); err == nil && (again.verdict == nil || again.verdict.Missing != v.Missing || again.verdict.LastIndex != v.LastIndex || again.verdict.LogBytes != v.LogBytes ||
+		len(again.frames) != len(in.frames) || !slices.Equal(again.snapshots, in.snapshots)) {
 		return fmt.Errorf("an inspection cannot %v, and reports no error but %+v with %d frames; want %+v with %d", dir.failed, again.verdict, len(again.frames), v, len(in.frames))
 	}
 	return nil

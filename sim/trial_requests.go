@@ -20,7 +20,7 @@ func (h *host) tryRequests(d *dice) error {
 		return err
 	}
 	switch st := c.Status(); {
-	case d.oneIn(4):
+	case d.oneIn(4) && settings.ElectionTicks < 1<<16: // with room for longer ones
 		return c.trySettings()
 	case st.Role == core.RoleLeader && st.Successor == 0 && d.oneIn(2):
 		return c.tryResignation(d)

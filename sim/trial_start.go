@@ -36,7 +36,8 @@ func (s *specimen) startAgain(files *vfs.Mem, d *dice) (replica.Opened, error) {
 	return wal.New(files, s.options).Open()
 }
 
-// tryStart lets one call of a start fail. The start reports that, and the next one finds what this one would have found.
+// tryStart lets one call of a start fail. The start reports that, and the next one finds what this one would have found, and keeps
+// what it writes.
 func (s *specimen) tryStart(d *dice) error {
 	for range 3 {
 		dir := &failingDir{files: s.files.Clone(), failAt: s.started.drawCall(d)}
@@ -50,6 +51,11 @@ func (s *specimen) tryStart(d *dice) error {
 		case err != nil && dir.files.InUse != 0:
 			return fmt.Errorf("a start cannot %v, and leaves %d files open", dir.failed, dir.files.InUse)
 		}
+		next := &failingDir{files: dir.files.Clone()}
+		next.files.Restart()
+		if err := s.write(next, *d, 1); err != nil {
+			return fmt.Errorf("a start cannot %v, and the next one writes something: %w", dir.failed, err)
+		}
 		if found, err = s.startAgain(dir.files, d); err != nil {
 			return fmt.Errorf("a start cannot %v, and the next one fails too: %w", dir.failed, err)
 		}
@@ -61,19 +67,18 @@ func (s *specimen) tryStart(d *dice) error {
 	return nil
 }
 
-// without returns the specimen without some of its files.
-func (s *specimen) without(names ...string) *specimen {
-	disk := logDisk{files: s.files.Clone(), options: s.options}
-	for _, name := range names {
-		_ = disk.files.Remove(name) // it may be lost already
-	}
-	return newSpecimen(&disk)
-}
-
 // keepsEarlierVote is keepsPromises without a vote that has reached only the first of its two files: nobody has heard of that.
 func (s *specimen) keepsEarlierVote(found *core.State) bool {
-	earlier := s.without("vote-0")
-	return earlier.err == nil && keepsPromises(found, &earlier.found.State)
+	for _, lost := range [][2]int{{0, 1}, {1, 2}, {0, 2}} { // its two blocks may have different ones
+		disk := logDisk{files: s.files.Clone(), options: s.options}
+		data, _ := disk.files.Read("vote-0")
+		clear(data[min(lost[0]*s.options.BlockBytes, len(data)):min(lost[1]*s.options.BlockBytes, len(data))])
+		disk.files.Put("vote-0", data)
+		if earlier, err := disk.Start().Open(); err == nil && keepsPromises(found, &earlier.State) {
+			return true
+		}
+	}
+	return false
 }
 
 // keepsPromises reports whether found has the vote and the log of want. If entries are missing, it is enough that it knows of all.

@@ -13,12 +13,13 @@ import (
 // tryWrites gives a log writes of all kinds, and then the same again while one call of its directory fails. The log reports that, writes
 // nothing more, and the next start finds all that was synced.
 func (s *specimen) tryWrites(d *dice) error {
+	const steps = 12
 	script := *d
 	whole := &failingDir{files: s.files.Clone()}
-	err := s.write(whole, script)
+	err := s.write(whole, script, steps)
 	for i := 0; i < 3 && err == nil; i++ {
 		dir := &failingDir{files: s.files.Clone(), failAt: whole.drawCall(d)}
-		if err = s.write(dir, script); err != nil {
+		if err = s.write(dir, script, steps); err != nil {
 			err = fmt.Errorf("the log cannot %v: %w", dir.failed, err)
 		}
 	}
@@ -43,16 +44,16 @@ type logWriter struct {
 func (w *logWriter) Lock()   { w.held++ }
 func (w *logWriter) Unlock() { w.held-- }
 
-// write opens the log in dir, writes what the dice say up to the first error, and starts again.
-func (s *specimen) write(dir *failingDir, script dice) error {
+// write opens the log in dir, takes so many steps that the dice choose, up to the first error, and starts again.
+func (s *specimen) write(dir *failingDir, script dice, steps int) error {
 	w := &logWriter{dice: script, dir: dir}
 	if err := w.open(s.options); err != nil {
 		return err
 	}
-	steps := [...]func() error{w.appendEntry, w.appendEntry, w.appendEntry, w.vote, w.save, w.save, w.receive, w.read}
+	kinds := [...]func() error{w.appendEntry, w.appendEntry, w.appendEntry, w.vote, w.save, w.save, w.receive, w.read}
 	var err error
-	for i := 0; i < 12 && err == nil; i++ {
-		err = steps[w.within(len(steps))]()
+	for i := 0; i < steps && err == nil; i++ {
+		err = kinds[w.within(len(kinds))]()
 	}
 	if err == nil && dir.failAt == 0 {
 		err = w.disorder()

@@ -290,6 +290,9 @@ func explainSnapshot(l *Log, n uint64) (SnapshotFile, error) {
 		return f, err
 	}
 	s, err := l.openSnapshot(n)
+	if inaccessible(err) {
+		return f, err
+	}
 	if err == nil {
 		defer s.Close()
 		f.Entry, f.StateBytes, f.Blocks, f.Voters = s.EntryID.String(), s.Size, len(s.blocks)-1, len(s.Configuration.Voters)

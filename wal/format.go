@@ -207,5 +207,5 @@ func decodeState(b []byte) (s state, ok bool) {
 		Missing: core.EntryID{Term: core.Term(v(6)), Index: core.Index(v(7))}}
 	s.durable, s.last, s.phase = v(8), core.EntryID{Term: core.Term(v(9)), Index: core.Index(v(10))}, phase(v(11))
 	s.firstSegment, s.segments, s.block = v(12), v(13), v(14)
-	return s, isBlock(s.block) && s.firstSegment > 0 && s.firstSegment <= s.segments && s.segments < 1<<63
+	return s, s.number > 0 && isBlock(s.block) && s.firstSegment > 0 && s.firstSegment <= s.segments && s.segments < 1<<63
 }

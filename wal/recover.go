@@ -71,6 +71,8 @@ func (l *Log) Open() (replica.Opened, error) {
 		_ = l.closeFiles()
 		if errors.Is(err, vfs.ErrFull) {
 			err = fmt.Errorf("%w: %w", replica.ErrFull, err)
+		} else if e, ok := errors.AsType[*fs.PathError](err); ok && e.Op == "open" {
+			err = fmt.Errorf("%w; if the file is there and cannot be made readable, move it out of the directory: then it counts as missing", err)
 		}
 		return replica.Opened{}, err
 	}
@@ -436,10 +438,11 @@ func (l *Log) goOn(lost *lostPart) error {
 				return err
 			}
 			l.copies[i] = f
-			if err := l.dir.Sync(); err != nil {
-				return err
-			}
 		}
+	}
+	// The process before may have ended between a change of names and its sync. What is written to such a file would go with its name.
+	if err := l.dir.Sync(); err != nil {
+		return err
 	}
 	if err := l.secureSecond(); err != nil {
 		return err
@@ -570,9 +573,7 @@ func (l *Log) removeOthers() error {
 		}
 		k, snapshot := snapshotNumber(name)
 		if snapshot && k != l.spoilt {
-			if _, err := l.verify(k); inaccessible(err) {
-				return err
-			} else if err != nil {
+			if _, err := l.verify(k); errors.Is(err, replica.ErrCorrupt) {
 				l.mended(replica.RepairTorn, name, 0, "a snapshot was cut short")
 			}
 		}

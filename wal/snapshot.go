@@ -205,18 +205,23 @@ func (l *Log) removeReleased() error {
 
 // source opens the file of a snapshot.
 func (l *Log) source(s *core.Snapshot) (*source, error) {
-	release := l.guard()
-	file := uint64(0)
-	for i := range l.snapshots {
-		if k := &l.snapshots[i]; k.Same(s) {
-			file = k.file
+	if file := l.fileOf(s); file != 0 {
+		if from, err := l.openSnapshot(file); err == nil || l.fileOf(s) != 0 { // it may have been released meanwhile
+			return from, err
 		}
 	}
-	release()
-	if file == 0 {
-		return nil, replica.ErrNoSnapshot
+	return nil, replica.ErrNoSnapshot
+}
+
+// fileOf returns the number of the file of a snapshot; zero: there is none.
+func (l *Log) fileOf(s *core.Snapshot) uint64 {
+	defer l.guard()()
+	for i := range l.snapshots {
+		if k := &l.snapshots[i]; k.Same(s) {
+			return k.file
+		}
 	}
-	return l.openSnapshot(file)
+	return 0
 }
 
 func (l *Log) openSnapshot(n uint64) (*source, error) {

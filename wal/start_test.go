@@ -97,3 +97,42 @@ func TestCloseLeavesNoFileOpen(t *testing.T) {
 		t.Errorf("%d files are open; error: %v", w.files.InUse, err)
 	}
 }
+
+// A start puts a mended segment in the place of a damaged one, and ends before that name is durable. The next one finds nothing to mend.
+func TestStartMakesNamesDurable(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	all(t, w.log.Close)
+	data, _ := w.files.Read(segmentName(1))
+	data[0] ^= 1
+	w.files.Put(segmentName(1), data)
+	renamed := false
+	w.files.Fault = func(o vfs.Op) vfs.Fault {
+		if renamed {
+			return vfs.FaultError
+		}
+		renamed = o.Kind == vfs.OpRename
+		return vfs.FaultNone
+	}
+	if w.begin() == nil {
+		t.Fatal("the start was not cut short")
+	}
+	w.files.Fault = nil
+	w.open(t)
+	all(t, w.grow(10), w.sync)
+	w.files = w.files.Durable()
+	if st := w.open(t).State; len(st.Entries) != 2 {
+		t.Errorf("after a power loss %d of 2 entries are there, and %v is said to be missing", len(st.Entries), st.HardState.Missing)
+	}
+}
+
+// No log writes the number zero, which stands for no state at all.
+func TestStateWithoutANumberIsDamaged(t *testing.T) {
+	files, s := vfs.NewMem(), state{firstSegment: 1, segments: 1, block: vfs.SectorBytes}
+	for _, name := range stateNames {
+		files.Put(name, s.encode(nil))
+	}
+	if _, err := New(files, Options{}).Open(); !errors.Is(err, replica.ErrCorrupt) {
+		t.Errorf("Open returns %v", err)
+	}
+}

@@ -310,6 +310,7 @@ func (l *Log) closeFiles() (err error) {
 	if l.incoming != nil {
 		files = append(files, l.incoming.to.file)
 	}
+	l.segment, l.copies, l.incoming = nil, [2]vfs.File{}, nil
 	for _, f := range files {
 		if f != nil {
 			err = errors.Join(err, f.Close())

@@ -156,3 +156,14 @@ func TestEngineForgets(t *testing.T) {
 		}
 	}
 }
+
+// A snapshot without keys asks nothing of the engine but that it is cleared.
+func TestEngineFailsToClear(t *testing.T) {
+	var empty bytes.Buffer
+	if _, err := kv.New(kv.DefaultLimits()).Snapshot().WriteTo(&empty); err != nil {
+		t.Fatal(err)
+	}
+	if err := kv.NewOn(kv.DefaultLimits(), &failing{left: 1}).Restore(&empty); !errors.Is(err, errFull) {
+		t.Errorf("Restore returns %v", err)
+	}
+}
