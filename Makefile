@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs arch scale
+.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation arch scale
 
 all: check test
 
@@ -72,21 +72,33 @@ arch:
 	else echo "arm64       skipped: no qemu-aarch64-static (package qemu-user-static)"; fi
 
 # A hunt under a real Slurm, with tasks that are preempted, and the manifests for Kubernetes by its own code, in a module of its own.
-# Needs the packages slurmctld, slurmd, slurm-client and munge, and root.
+# Needs the packages slurmctld, slurmd, slurm-client and munge, and root. make scale HUNT='--seeds 20000'
+HUNT ?= --seeds 480
 scale:
-	$(GO) test ./deploy -run Slurm -slurm -v -count 1
+	$(GO) test ./deploy -run Slurm -slurm='$(HUNT)' -v -count 1 -timeout 3h
 	cd deploy/kubernetes && $(GO) test -count 1 .
 
 # The log after a power loss at every moment, in a million different states, and with every bit of it damaged.
 states:
 	SEAWORTHY_STATES=1000000 SEAWORTHY_STRIDE=1 $(GO) test -run 'Every' -v -timeout 30m ./wal
 
-# Each bug of the bank from two bases, with a focus on what it needs and without, a minute of CPU time for each hunt,
-# with a table.
+# The bugs of the bank that are not of our own making, and those of hosts that sleep.
+ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
+# After so much CPU time a row is hunted from no further base; 0: from all twenty, which takes hours.
+ROWCPU ?= 10s
+# With the profile, building a row takes longer than hunting it.
+BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
+
+# Each of them from twenty bases, with a focus on what it needs and without, for a minute of CPU time each, with a table.
 bugs:
 	@mkdir -p .cache
-	$(GO) run ./cmd/bugbank hunt --both --json --bases 1,100001 --cpu 1m --parallel 2 > .cache/bugs.jsonl
-	$(GO) run ./cmd/bugbank table .cache/bugs.jsonl > docs/bugs.md
+	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu 1m --row-cpu $(ROWCPU) > .cache/bugs.jsonl
+	$(BUGBANK) table .cache/bugs.jsonl > docs/bugs.md
+	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
+
+# Which of them a hunt misses when one kind of fault is left out.
+ablation:
+	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/ablation.md
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
@@ -96,10 +108,15 @@ bench:
 profile:
 	cd sim && GOGC=400 $(GO) test -run '^$$' -bench 'Simulation$$|Seeds$$' -cpu 1 -benchtime 150x -cpuprofile ../cmd/simrun/default.pgo -o /dev/null .
 
-# Simulated seconds per second of CPU time, as simrun has them. Look at the best of several: other work on the machine shows.
+# Simulated seconds per second of CPU time, as simrun has them, in turn with those of a bare loop of etcd's raft. On a shared machine
+# both change by half from one minute to the next, and their ratio much less.
 speed:
-	cd sim && GOGC=400 $(GO) test -run '^$$' -bench 'Simulation$$' -cpu 1 -benchtime 20x -count 5 -pgo ../cmd/simrun/default.pgo .
-	cd bench/etcd36 && GOGC=400 GOMAXPROCS=1 $(GO) run ./bare
+	@mkdir -p .cache
+	$(GO) test -c -pgo cmd/simrun/default.pgo -o .cache/sim.test ./sim
+	cd bench/etcd36 && $(GO) build -o ../../.cache/bare ./bare
+	@export GOGC=400 GOMAXPROCS=1; for round in 1 2 3 4 5 6 7 8 9; do \
+		{ .cache/sim.test -test.run '^$$' -test.bench 'Simulation$$' -test.benchtime 12x; .cache/bare -rounds 9; } | grep -o '[0-9.]* sim-s/cpu-s' | paste -s -; \
+	done | awk '{ printf "%.2f  %4.0f sim-s/cpu-s, the bare loop %4.0f\n", $$1 / $$3, $$1, $$3 }' | sort -n
 
 # The core beside those of others, each measured in turn. They are in modules of
 # their own, so that nobody else needs them.

@@ -9,17 +9,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"strings"
 	"testing"
 	"time"
 )
 
-var slurm = flag.Bool("slurm", false, "run a hunt under a Slurm of its own, with a task that is preempted; it takes a few minutes")
+var slurm = flag.String("slurm", "", "run a hunt with these `flags`, such as --seeds 480, under a Slurm of its own, with tasks that are preempted")
 
 // A hunt under a real Slurm, one of whose tasks is preempted, comes to the result of one process.
 func TestSlurm(t *testing.T) {
-	if !*slurm {
+	if *slurm == "" {
 		t.Skip("without -slurm")
 	}
 	if runtime.GOOS != "linux" || os.Getuid() != 0 {
@@ -30,8 +31,12 @@ func TestSlurm(t *testing.T) {
 			t.Skipf("%v: install the packages slurmctld, slurmd, slurm-client and munge", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
-	defer cancel()
+	ctx := t.Context()
+	if end, ok := t.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, end.Add(-time.Minute)) // in time to stop the daemons
+		defer cancel()
+	}
 	dir := startSlurm(ctx, t)
 
 	// The same way as in the comment of hunt.sh.
@@ -47,8 +52,8 @@ func TestSlurm(t *testing.T) {
 		cmd.Env = append(os.Environ(), "SLURM_CONF="+filepath.Join(dir, "slurm.conf"))
 		return strings.TrimSpace(output(t, cmd))
 	}
-	const seeds = "240"
-	job := run("sbatch", "--parsable", "--array=1-4", "--cpus-per-task=1", script, "--seeds", seeds, "--json")
+	flags := append(strings.Fields(*slurm), "--json")
+	job := run("sbatch", append([]string{"--parsable", "--cpus-per-task=1", script}, flags...)...)
 
 	// The first two shards have all processors. Once both have come to something, another job needs these.
 	logs := func(task int) string {
@@ -60,26 +65,29 @@ func TestSlurm(t *testing.T) {
 	})
 	run("sbatch", "--wait", "--partition=day", "--ntasks=2", "--output=day.log", "--wrap", "squeue")
 	until(ctx, t, "the array is done", func() bool { return run("squeue", "--noheader") == "" })
-	for task := 1; task <= 4; task++ {
+	for task := 1; task <= 8; task++ {
 		preempted := strings.Contains(logs(task), "goes on after the first")
-		if text := logs(task); preempted != (task <= 2) || !strings.Contains(text, fmt.Sprintf("shard %d/4, from SLURM_ARRAY_TASK_ID=%d", task, task)) {
+		if text := logs(task); preempted != (task <= 2) || !strings.Contains(text, fmt.Sprintf("shard %d/8, from SLURM_ARRAY_TASK_ID=%d", task, task)) {
 			t.Errorf("task %d:\n%s", task, text)
 		}
 	}
 
-	hash := func(args ...string) string {
-		lines := strings.Split(run("./simrun", args...), "\n")
-		var last struct {
-			Seeds     uint64 `json:"seeds"`
-			TraceHash string `json:"trace_hash"`
-		}
-		if err := json.Unmarshal([]byte(lines[len(lines)-1]), &last); err != nil || fmt.Sprint(last.Seeds) != seeds {
-			t.Fatalf("%v: %s", err, lines[len(lines)-1])
-		}
-		return last.TraceHash
+	type summary struct {
+		Seeds         uint64
+		TraceHash     string `json:"trace_hash"`
+		Marks, Faults map[string]uint64
 	}
-	if merged, whole := hash("merge", "simrun-out", "--json"), hash("hunt", "--seeds", seeds, "--json"); merged != whole {
-		t.Errorf("the array has the trace hash %s, one process %s", merged, whole)
+	summarize := func(args ...string) (s summary) {
+		out := run("./simrun", args...)
+		last := out[strings.LastIndexByte(out, '\n')+1:]
+		if err := json.Unmarshal([]byte(last), &s); err != nil || len(s.Marks) == 0 {
+			t.Fatalf("%v: %s", err, last)
+		}
+		t.Logf("%s: %d seeds, trace hash %s", args[0], s.Seeds, s.TraceHash)
+		return s
+	}
+	if merged, whole := summarize("merge", "simrun-out", "--json"), summarize(append([]string{"hunt"}, flags...)...); !reflect.DeepEqual(merged, whole) {
+		t.Errorf("the array comes to %+v, one process to %+v", merged, whole)
 	}
 }
 
@@ -160,7 +168,7 @@ func until(ctx context.Context, t *testing.T, what string, done func() bool) {
 		select {
 		case <-ctx.Done():
 			t.Fatalf("%s: not in time", what)
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

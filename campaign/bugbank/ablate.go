@@ -119,6 +119,7 @@ func (a *Ablation) WriteMarkdown(w io.Writer) error {
 	if len(a.rare) > 0 {
 		fmt.Fprintf(&b, "\nThe plain hunt needs longer for %d others, which say nothing here: %s.\n", len(a.rare), strings.Join(a.rare, " "))
 	}
+	b.WriteString("\nA bug whose runs are rare may be missed by chance, and is then missed in unrelated lines too. `make ablation` makes this page.\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
@@ -32,6 +33,9 @@ type CampaignOptions struct {
 	HuntOptions
 	// Bases are the first seeds, one hunt each; they replace Base.
 	Bases []uint64
+	// RowCPU is the CPU time after which a row is hunted from no further base, once it was from two; hunts with a focus and
+	// without have as much each. 0 means no limit.
+	RowCPU time.Duration
 	// Both: each row is hunted with a focus and without; this replaces Focus.
 	Both bool
 	// Parallel is how many rows are hunted at the same time; 0 means one per core. With
@@ -41,6 +45,9 @@ type CampaignOptions struct {
 	// at the same time.
 	Each func(*Bug, *Detection) error
 }
+
+// basesMin is from how many bases a row is hunted whatever it costs.
+const basesMin = 2
 
 // Check returns an error that tells the user what is wrong with the options for a hunt
 // of these rows.
@@ -56,8 +63,8 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 	switch {
 	case len(o.Bases) == 0:
 		return errors.New("no bases: there must be at least one")
-	case o.CPU < 0:
-		return fmt.Errorf("%s of CPU time: must not be negative", o.CPU)
+	case o.CPU < 0 || o.RowCPU < 0:
+		return fmt.Errorf("%s of CPU time: must not be negative", min(o.CPU, o.RowCPU))
 	case o.Limit < 0:
 		return fmt.Errorf("a limit of %s: must not be negative", o.Limit)
 	}
@@ -77,7 +84,7 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 	return campaign.CheckDir(o.Dir)
 }
 
-// HuntAll builds each row, hunts it from all bases, replays the finds, and sums up. The
+// HuntAll builds each row, hunts it from all bases, replays its first find, and sums up. The
 // rows must be of one bank, at least one, and the options must have passed Check. Programs
 // are built in dir. An error with one row does not keep the others from being hunted, but
 // if the code without a bug cannot be built, there is no hunt and no table. Seeds that fail
@@ -135,36 +142,34 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 		return nil, err
 	}
 	defer func() { _ = os.Remove(program) }()
-	hunts := make([]HuntOptions, 0, 2*len(o.Bases))
-	for _, base := range o.Bases {
-		h := o.HuntOptions
-		h.Base = base
-		if o.Both {
-			h.Focus = r.Needs != ""
-			hunts = append(hunts, h)
-			if !h.Focus {
+	focuses := []bool{o.Focus}
+	if o.Both {
+		focuses = slices.Compact([]bool{r.Needs != "", false})
+	}
+	for _, focus := range focuses {
+		h, spent, replayed := o.HuntOptions, 0.0, false
+		h.Focus = focus
+		for i, base := range o.Bases {
+			if i >= basesMin && o.RowCPU > 0 && spent >= o.RowCPU.Seconds() {
+				break
+			}
+			h.Base = base
+			f, err := r.Hunt(ctx, program, unmutated, h)
+			if err == nil && f.Found && !replayed {
+				err = r.Replay(ctx, program, f)
+				h.Dir, replayed = "", true // a folder takes longer than most finds
+			}
+			if all = errors.Join(all, err); ctx.Err() != nil {
+				return finds, all
+			}
+			if f == nil {
 				continue
 			}
-			h.Focus = false
-		}
-		hunts = append(hunts, h)
-	}
-	for _, h := range hunts {
-		f, err := r.Hunt(ctx, program, unmutated, h)
-		if err == nil && f.Found {
-			err = r.Replay(ctx, program, f)
-		}
-		all = errors.Join(all, err)
-		if ctx.Err() != nil {
-			break
-		}
-		if f == nil {
-			continue
-		}
-		finds = append(finds, f)
-		if o.Each != nil {
-			if err := o.Each(r, f); err != nil {
-				return finds, errors.Join(all, err)
+			finds, spent = append(finds, f), spent+f.CPUSeconds
+			if o.Each != nil {
+				if err := o.Each(r, f); err != nil {
+					return finds, errors.Join(all, err)
+				}
 			}
 		}
 	}

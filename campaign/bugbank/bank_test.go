@@ -358,7 +358,8 @@ func TestHuntAll(t *testing.T) {
 	seen := map[string]int{}
 	table, err := HuntAll(t.Context(), rows, t.TempDir(), CampaignOptions{
 		HuntOptions: HuntOptions{Seeds: 10, Limit: time.Minute},
-		Bases:       []uint64{1, 7},
+		Bases:       []uint64{1, 7, 13},
+		RowCPU:      time.Millisecond, // for two of them
 		Each:        func(_ *Bug, f *Detection) error { seen[fmt.Sprint(f.Bug, " ", f.Base, " ", f.Found)]++; return nil },
 	})
 	if err != nil {
@@ -373,9 +374,10 @@ func TestHuntAll(t *testing.T) {
 	}
 	want := `# How long the bugs of the bank stay hidden
 
-Each row was hunted from the seeds 1 and 7 by a plain hunt; the last column is with ` + "`--focus`" + ` on what it needs, if it was hunted so.
-Seeds and CPU seconds are medians; a hunt without a find counts as longer than any other.
-Found from most of the bases: 1 of 1.
+Each row was hunted from the seeds 1, 7 and 13 by a plain hunt, and in the last columns with a focus on what it needs.
+"found" has the finds and the hunts; these are fewer if the row had used up its time. Seeds, deliveries and CPU seconds are the
+median and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.
+Found from most of the bases: 1 of 1; of the hard ones, 0 of 0.
 
 ## By layer
 
@@ -387,15 +389,15 @@ Medians of the rows below, and the row that took most seeds.
 
 ## sums
 
-| row | difficulty | needs | found | seeds | CPU s | check | with ` + "`--focus`" + `: found, seeds, CPU s |
-|---|---|---|---|---|---|---|---|
-| B001 | easy | X | 2/2 | 3 | 1.0 | Sums x2 | - |
+| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s |
+|---|---|---|---|---|---|---|---|---|---|---|---|
+| B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X | - | - | - | - |
 
 ## controls
 
-| row | difficulty | needs | found | seeds | CPU s | check | with ` + "`--focus`" + `: found, seeds, CPU s |
-|---|---|---|---|---|---|---|---|
-| C1 | control | X | 0/2 | >10 | >2.0 | - | - |
+| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s |
+|---|---|---|---|---|---|---|---|---|---|---|---|
+| C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X | - | - | - | - |
 `
 	if page.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", page.String(), want)
@@ -418,7 +420,7 @@ func TestReadTable(t *testing.T) {
 	if err := table.WriteMarkdown(&page); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"from the seeds 1 and 7 by", "| B002 | easy |  | 2/2 | 5 |", "| 2/2, 2, 0.0 |"} {
+	for _, want := range []string{"from the seeds 1 and 7 by", "| B002 | easy | 2/2 | 5, 5 |", "| 2/2 | 2, 2 | 0, 0 | 0.0, 0.0 |"} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("no %q in\n%s", want, page.String())
 		}

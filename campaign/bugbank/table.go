@@ -106,19 +106,57 @@ func foundIn(hunts []*Detection) string {
 	return fmt.Sprintf("%d/%d", n, len(hunts))
 }
 
-// medians returns the seeds, the CPU seconds and the deliveries of the median hunt. A
-// hunt without a find counts as longer than any other, so a median may be "more than"
-// what was spent.
-func medians(hunts []*Detection) (seeds, cpu, deliveries string) {
-	m := medianFind(hunts)
-	if m == nil {
-		return "-", "-", "-"
+// measure is one thing that a hunt costs, and how many decimals of it are shown.
+type measure struct {
+	of       func(*Detection) float64
+	decimals int
+}
+
+var (
+	inSeeds      = measure{func(f *Detection) float64 { return float64(f.Seeds) }, 0}
+	inDeliveries = measure{func(f *Detection) float64 { return float64(f.Deliveries) }, 0}
+	inCPUSeconds = measure{func(f *Detection) float64 { return math.Round(f.CPUSeconds*10) / 10 }, 1}
+)
+
+// percentile returns the cheapest hunt that costs more than so many percent of them; nil if there are none. A hunt without a find
+// counts as dearer than any other.
+func (m measure) percentile(hunts []*Detection, percent int) *Detection {
+	if len(hunts) == 0 {
+		return nil
 	}
-	more := ""
-	if !m.Found {
+	return slices.SortedStableFunc(slices.Values(hunts), func(a, b *Detection) int {
+		if a.Found != b.Found {
+			if a.Found {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Compare(m.of(a), m.of(b))
+	})[len(hunts)*percent/100]
+}
+
+// text returns a percentile, with ">" if the bug was not found within it.
+func (m measure) text(hunts []*Detection, percent int) string {
+	f, more := m.percentile(hunts, percent), ""
+	if f == nil {
+		return "-"
+	}
+	if !f.Found {
 		more = ">"
 	}
-	return fmt.Sprintf("%s%d", more, m.Seeds), fmt.Sprintf("%s%.1f", more, m.CPUSeconds), fmt.Sprintf("%s%d", more, m.Deliveries)
+	return fmt.Sprintf("%s%.*f", more, m.decimals, m.of(f))
+}
+
+// cells returns the four cells that the page has for some hunts.
+func cells(hunts []*Detection) string {
+	if len(hunts) == 0 {
+		return "- | - | - | -"
+	}
+	text := foundIn(hunts)
+	for _, m := range []measure{inSeeds, inDeliveries, inCPUSeconds} {
+		text += " | " + m.text(hunts, 50) + ", " + m.text(hunts, 90)
+	}
+	return text
 }
 
 // Write writes the table as text: for each row what a find took, and how often
@@ -128,7 +166,7 @@ func (t *Table) Write(w io.Writer) error {
 	fmt.Fprintln(tw, "row\tlayer\tdifficulty\tfound\tseeds (median)\tCPU s (median)\tdeliveries (median)\tcheck")
 	for i := range t.rows {
 		r := &t.rows[i]
-		seeds, cpu, deliveries := medians(r.finds)
+		seeds, cpu, deliveries := inSeeds.text(r.finds, 50), inCPUSeconds.text(r.finds, 50), inDeliveries.text(r.finds, 50)
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 			r.row.ID, r.row.Layer, r.row.Difficulty, foundIn(r.finds), seeds, cpu, deliveries, r.checks())
 	}
@@ -172,10 +210,10 @@ func (t *Table) writeFailsWithoutBug(w io.Writer, line string) error {
 func (t *Table) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString("# How long the bugs of the bank stay hidden\n\n")
-	fmt.Fprintf(&b, "Each row was hunted from the seeds %s by a plain hunt; the last column is with `--focus` on what it needs, if it was hunted so.\n", list(t.bases))
-	b.WriteString("Seeds and CPU seconds are medians; a hunt without a find counts as longer than any other.\n")
+	fmt.Fprintf(&b, "Each row was hunted from the seeds %s by a plain hunt, and in the last columns with a focus on what it needs.\n", list(t.bases))
+	b.WriteString("\"found\" has the finds and the hunts; these are fewer if the row had used up its time. Seeds, deliveries and CPU seconds are the\nmedian and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.\n")
 	var layers []string
-	bugs, found := 0, 0
+	bugs, found, hard, hardFound := 0, 0, 0, 0
 	for i := range t.rows {
 		r := &t.rows[i]
 		if layer := r.section(); !slices.Contains(layers, layer) {
@@ -184,29 +222,25 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 		if r.row.Control() {
 			continue
 		}
-		bugs++
-		if m := medianFind(r.finds); m != nil && m.Found {
-			found++
+		mostly := 0
+		if m := inSeeds.percentile(r.finds, 50); m != nil && m.Found {
+			mostly = 1
+		}
+		if bugs, found = bugs+1, found+mostly; strings.HasPrefix(r.row.Difficulty, "hard") {
+			hard, hardFound = hard+1, hardFound+mostly
 		}
 	}
-	fmt.Fprintf(&b, "Found from most of the bases: %d of %d.\n", found, bugs)
+	fmt.Fprintf(&b, "Found from most of the bases: %d of %d; of the hard ones, %d of %d.\n", found, bugs, hardFound, hard)
 	_ = t.writeFailsWithoutBug(&b, "- `%s` (%s)\n") // a strings.Builder never fails
 	b.WriteString(layersHeading)
 	b.WriteString(layerTable(t.took()))
 	slices.SortStableFunc(layers, func(x, y string) int { return cmp.Compare(order(x), order(y)) })
 	for _, layer := range layers {
 		fmt.Fprintf(&b, "\n## %s\n\n", layer)
-		b.WriteString("| row | difficulty | needs | found | seeds | CPU s | check | with `--focus`: found, seeds, CPU s |\n|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s |\n|---|---|---|---|---|---|---|---|---|---|---|---|\n")
 		for i := range t.rows {
 			if r := &t.rows[i]; r.section() == layer {
-				seeds, cpu, _ := medians(r.finds)
-				focused := "-"
-				if len(r.focused) > 0 {
-					seeds, cpu, _ := medians(r.focused)
-					focused = foundIn(r.focused) + ", " + seeds + ", " + cpu
-				}
-				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s | %s |\n",
-					r.row.ID, r.row.Difficulty, r.row.Needs, foundIn(r.finds), seeds, cpu, r.checks(), focused)
+				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", r.row.ID, r.row.Difficulty, cells(r.finds), r.checks(), r.row.Needs, cells(r.focused))
 			}
 		}
 	}
@@ -230,11 +264,11 @@ func (t *Table) took() []took {
 	var all []took
 	for i := range t.rows {
 		r := &t.rows[i]
-		m := medianFind(r.finds)
+		m := inSeeds.percentile(r.finds, 50)
 		if r.row.Control() || m == nil {
 			continue
 		}
-		tenths := math.Round(m.CPUSeconds*10) / 10 // rounded as on the page, so that its order agrees with its numbers
+		tenths := inCPUSeconds.of(inCPUSeconds.percentile(r.finds, 50)) // rounded as on the page, so that its order agrees with its numbers
 		all = append(all, took{r.row.Layer, r.row.ID, !slices.ContainsFunc(r.finds, func(f *Detection) bool { return !f.Found }), m.Found, m.Seeds, tenths})
 	}
 	return all
@@ -324,25 +358,6 @@ func list(numbers []uint64) string {
 		fmt.Fprint(&b, n)
 	}
 	return b.String()
-}
-
-// medianFind returns the median hunt by number of seeds; of two in the middle,
-// the later one.
-func medianFind(finds []*Detection) *Detection {
-	if len(finds) == 0 {
-		return nil
-	}
-	sorted := slices.Clone(finds)
-	slices.SortStableFunc(sorted, func(a, b *Detection) int {
-		if a.Found != b.Found {
-			if a.Found {
-				return -1
-			}
-			return 1
-		}
-		return cmp.Compare(a.Seeds, b.Seeds)
-	})
-	return sorted[len(sorted)/2]
 }
 
 // checks lists the checks that fired, the most frequent first, and marks those that the

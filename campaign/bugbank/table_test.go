@@ -13,22 +13,23 @@ func readTook(t *testing.T, page string) []took {
 	t.Helper()
 	var all []took
 	layer := ""
+	median := func(cell string) string { return strings.Split(cell, ", ")[0] }
 	for _, line := range strings.Split(page, "\n") {
 		if title, ok := strings.CutPrefix(line, "## "); ok {
 			layer = title
 		}
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		if len(cells) != 8 || cells[0] == "row" || layer == controls {
+		if len(cells) != 12 || cells[0] == "row" || layer == controls {
 			continue
 		}
 		r := took{layer: layer, row: cells[0]}
-		found, bases, _ := strings.Cut(cells[3], "/")
+		found, bases, _ := strings.Cut(cells[2], "/")
 		r.always = found == bases
-		seeds, more := strings.CutPrefix(cells[4], ">")
+		seeds, more := strings.CutPrefix(median(cells[3]), ">")
 		r.found = !more
 		var err1, err2 error
 		r.seeds, err1 = strconv.ParseUint(seeds, 10, 64)
-		r.cpuSeconds, err2 = strconv.ParseFloat(strings.TrimPrefix(cells[5], ">"), 64)
+		r.cpuSeconds, err2 = strconv.ParseFloat(strings.TrimPrefix(median(cells[5]), ">"), 64)
 		if err1 != nil || err2 != nil {
 			t.Fatalf("%q: %v, %v", line, err1, err2)
 		}
@@ -58,5 +59,16 @@ func TestLayersAgreeWithRows(t *testing.T) {
 		if !strings.Contains(text, want) {
 			t.Errorf("the layers of %s are not those of the rows; this is what belongs there:\n%s", name, want)
 		}
+	}
+}
+
+// Each measure has its own order, and a hunt without a find is the dearest, however soon it gave up.
+func TestPercentiles(t *testing.T) {
+	hunts := []*Detection{{Seeds: 1, Deliveries: 1, CPUSeconds: 1}}
+	for n := range uint64(9) {
+		hunts = append(hunts, &Detection{Found: true, Seeds: 1 + n, Deliveries: 90 - 10*n, CPUSeconds: 0.5})
+	}
+	if got, want := cells(hunts), "9/10 | 6, >1 | 60, >1 | 0.5, >1.0"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -27,7 +27,6 @@ func ablate() *cobra.Command {
 				return err
 			}
 			defer done()
-			o.Dir = dir
 			a, err := bugbank.Ablate(cmd.Context(), rows, dir, o, func(f *bugbank.Detection) {
 				what := "missed"
 				if f.Found {

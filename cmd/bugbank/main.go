@@ -205,11 +205,12 @@ func hunt() *cobra.Command {
 		Use:   "hunt [ROW...]",
 		Short: "Run seeds until they find the bugs, and print a table",
 		Long: `hunt builds simrun with the bug of each row, runs seeds from each base on until
-one fails, and replays that seed. A seed that fails without the bug too does not
-count: the hunt goes on after it, and the exit code is 1, because such a seed
-shows a mistake in the code or a false alarm of the simulator. Several rows are
-hunted at the same time, one per core, each with one worker, so that the CPU
-seconds of each hunt can be compared.`,
+one fails. The first find of a row leaves a folder, and is replayed from that.
+
+A seed that fails without the bug too does not count: the hunt goes on after it,
+and the exit code is 1, because such a seed shows a mistake in the code or a
+false alarm of the simulator. Several rows are hunted at the same time, one per
+core, each with one worker, so that the CPU seconds of each hunt can be compared.`,
 		Example: `  bugbank hunt
   bugbank hunt B040 B041 --bases 1,100001 --seeds 500
   bugbank hunt --json > finds.jsonl`,
@@ -261,6 +262,7 @@ seconds of each hunt can be compared.`,
 	f.Var((*seeds)(&o.Bases), "bases", "first `seeds`, one hunt each")
 	f.Uint64Var(&o.Seeds, "seeds", 0, "maximum number of `seeds` per hunt (default: that of the row)")
 	f.DurationVar(&o.CPU, "cpu", 0, "maximum CPU `time` per hunt, such as 90s; the last seeds may exceed it (default: no limit)")
+	f.DurationVar(&o.RowCPU, "row-cpu", 0, "CPU `time` after which a row is hunted from no further base, once it was from two (default: no limit)")
 	f.IntVar(&o.Parallel, "parallel", 0, "number of `rows` hunted at the same time (default: one per core)")
 	f.IntVar(&o.Jobs, "jobs", 0, "number of `workers` per hunt (default: one, or one per core if rows are hunted one by one)")
 	f.BoolVar(&o.Focus, "focus", false, "give every scenario the features that the row needs")
