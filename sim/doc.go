@@ -61,6 +61,7 @@
 //	trial_forgeries.go trial_mistakes.go   messages, and reports of a host, that cannot be
 //	trial_requests.go trial_rescue.go      what operators seldom ask for, and silence
 //	trial_dir.go trial_start.go trial_writes.go   a directory that fails, at a start and after it
+//	trial_damage.go     damage whose outcome is known exactly
 //	trial_inspection.go what waldump says of a disk
 //	trial_store.go trial_engine.go trial_json.go   the store kv on an engine that fails, and its encodings
 //

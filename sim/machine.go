@@ -19,12 +19,13 @@ type tracedMachine struct {
 	applied core.EntryID // the last entry, at the end of the last task
 	// restored is 1 + the position in world.restored of the snapshot that its state began
 	// with; zero: it began as a new state machine.
-	restored int32
-	task     *replica.Task // being run
-	at       int           // of its entries, the next one to be applied
-	replies  replies
-	failing  bool // with the next task that changes or reads the state
-	broken   bool // it has failed
+	restored  int32
+	task      *replica.Task // being run
+	at        int           // of its entries, the next one to be applied
+	replies   replies
+	snapshots int  // that are not closed
+	failing   bool // with the next task that changes or reads the state
+	broken    bool // it has failed
 }
 
 // failingMachine is a state machine that has just failed.
@@ -69,7 +70,8 @@ func (m *tracedMachine) Query(query, reply []byte) []byte {
 // Snapshot implements replica.StateMachine. Those of two replicas in the same state differ, as they may: the chunks of
 // one must not be mixed with those of the other.
 func (m *tracedMachine) Snapshot() io.WriterTo {
-	s := m.machine.Snapshot()
+	own := m.machine.Snapshot()
+	s := own
 	if m.h.w.scenario.StateElsewhere {
 		s = elsewhere{m.h.w, m.task.Snapshot.EntryID, s}
 	} else {
@@ -78,7 +80,24 @@ func (m *tracedMachine) Snapshot() io.WriterTo {
 	if n := m.h.w.scenario.HugeBytes; n > 0 {
 		s = huge{s, m.h.w, n}
 	}
-	return s
+	m.snapshots++
+	return closing{s, own, m}
+}
+
+// closing is a snapshot that has to be closed, and then closes the state machine's own, if that has to be.
+type closing struct {
+	io.WriterTo
+	own     io.WriterTo
+	machine *tracedMachine
+}
+
+// Close implements io.Closer.
+func (s closing) Close() error {
+	s.machine.snapshots--
+	if c, ok := s.own.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
 }
 
 // Restore implements replica.StateMachine.

@@ -31,6 +31,9 @@ type awaited struct {
 // saved reports a finished save to the replica, which has to tell at once if it has failed.
 func (h *host) saved(t *replica.Task) {
 	err := t.Err() // the task is the replica's again afterwards
+	if n := h.machine.snapshots; n != 0 {
+		h.w.failAt(Safety, h.index, PropertyPromises, fmt.Sprintf("it has saved a snapshot, and %d of its state machine are not closed", n))
+	}
 	h.awaited.failed = nil
 	h.replica.Applied(t)
 	if told := h.awaited.failed; !errors.Is(told, err) && h.replica.Halted() == nil {

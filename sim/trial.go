@@ -91,6 +91,7 @@ func (h *host) maybeTryDisk() {
 		h.tried(PropertyFileErrors, s.tryStart(d))
 		h.tried(PropertyFileErrors, s.tryWrites(d))
 		h.tried(PropertyStorage, s.tryCopies(d))
+		h.tried(PropertyStorage, s.tryFrame(d))
 	}
 }
 

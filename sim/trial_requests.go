@@ -19,14 +19,22 @@ func (h *host) tryRequests(d *dice) error {
 	if err := c.step(core.Input{Kind: core.InputConfigure, Settings: settings}); err != nil {
 		return err
 	}
+	if err := errors.Join(c.tryLateReports(), c.trySnapshot()); err != nil {
+		return err
+	}
 	switch st := c.Status(); {
 	case d.oneIn(4) && settings.ElectionTicks < 1<<16: // with room for longer ones
 		return c.trySettings()
 	case st.Role == core.RoleLeader && st.Successor == 0 && d.oneIn(2):
 		return c.tryResignation(d)
+	case st.Role == core.RoleLeader && d.oneIn(2):
+		return c.tryWindows(d)
 	case st.Role == core.RoleLeader && st.Persisted == st.Last.Index:
 		return c.tryStall()
 	case st.Role != core.RoleLeader && st.DurableTerm == st.Term && h.writes.told == h.writes.submitted && h.layer == nil:
+		if st.Leader != 0 && d.oneIn(3) {
+			return c.tryRead()
+		}
 		return c.trySilence(h.writes.busyTicksMax, h.resigned)
 	}
 	return nil
@@ -125,6 +133,89 @@ func (c *loneCore) trySilence(busyTicks uint64, resigned bool) error {
 		if now := c.Status(); now.Leader != 0 || campaigns && round == before {
 			return fmt.Errorf("it was a %v, has heard nobody for %d ticks, and begins no round of pre-votes: %+v", st.Role, wait, now)
 		}
+	}
+	if campaigns && !c.repeats(core.KindRequestVote) {
+		return errors.New("nobody answers its request for pre-votes, and it does not ask again within two heartbeats")
+	}
+	return nil
+}
+
+// repeats reports whether a message of that kind is sent within two heartbeat intervals.
+func (c *loneCore) repeats(kind core.MessageKind) bool {
+	return c.step(core.Input{Kind: core.InputTick, Ticks: 2 * c.Settings().HeartbeatTicks}) == nil &&
+		slices.ContainsFunc(c.out.Messages, func(m core.Message) bool { return m.Kind == kind })
+}
+
+// tryRead: a follower asks its leader again for as long as a read waits.
+func (c *loneCore) tryRead() error {
+	err := c.step(core.Input{Kind: core.InputRead})
+	if err == nil && !c.repeats(core.KindReadIndex) && c.Status().ReadsWaiting > 0 {
+		return errors.New("its request for a read index is not answered, and it does not ask again within two heartbeats")
+	}
+	return err
+}
+
+// tryWindows: of one proposal after another, peers that do not answer get what their windows hold, in messages or in bytes, and one more at most.
+func (c *loneCore) tryWindows(d *dice) error {
+	const holds = 2
+	s := c.Settings()
+	if d.oneIn(2) {
+		s.Limits.InflightMessages = holds
+	} else {
+		s.Limits.InflightBytes = holds * new(core.Entry).Bytes()
+	}
+	err := c.step(core.Input{Kind: core.InputConfigure, Settings: s})
+	for i := 0; i < 3*holds && err == nil; i++ {
+		err = c.step(core.Input{Kind: core.InputPropose, Proposals: make([]core.Proposal, 1)})
+		for _, m := range c.out.Messages {
+			if i > holds && len(m.AppendEntries.Entries) > 0 {
+				return fmt.Errorf("replica %d has answered none of %d appends, and is sent %v; the limits are %+v", m.To, i, &m, s.Limits)
+			}
+		}
+	}
+	return err
+}
+
+// tryLateReports: what a host has reported before, or what later reports have overtaken, changes nothing.
+func (c *loneCore) tryLateReports() error {
+	st := c.Status()
+	late := []core.Input{{Kind: core.InputPersisted, Persisted: core.Persisted{Term: st.DurableTerm}}, {Kind: core.InputApplied, Applied: st.Applied / 2}}
+	if old := c.Snapshot(); st.First > 2 {
+		old.Index = st.First - 2
+		late = append(late, core.Input{Kind: core.InputSnapshotTaken, Snapshot: old})
+	}
+	for _, in := range late {
+		err := c.step(in)
+		if now := c.Status(); err != nil || now.DurableTerm != st.DurableTerm || now.DurableVote != st.DurableVote || now.Applied != st.Applied || now.Snapshot != st.Snapshot {
+			return fmt.Errorf("a late report of kind %d changes %+v into %+v; error: %v", in.Kind, st, now, err)
+		}
+	}
+	return nil
+}
+
+// trySnapshot: a leader that takes a snapshot goes on sending the one before, unless it still sends an even older one. A peer that had to
+// begin anew each time might never get one.
+func (c *loneCore) trySnapshot() error {
+	st := c.Status()
+	streams := func() (latest, others int) {
+		c.Peers(func(p *progress.Progress) {
+			if p.State == progress.Snapshot && p.Stream.ID == st.Snapshot {
+				latest++
+			} else if p.State == progress.Snapshot {
+				others++
+			}
+		})
+		return latest, others
+	}
+	before, older := streams()
+	s, ok := c.SnapshotAt(st.Applied)
+	if before == 0 || older > 0 || !ok || s.Index <= st.Snapshot.Index {
+		return nil
+	}
+	err := c.step(core.Input{Kind: core.InputSnapshotTaken, Snapshot: s})
+	released := slices.ContainsFunc(c.out.Released, func(s core.Snapshot) bool { return s.EntryID == st.Snapshot })
+	if after, _ := streams(); err != nil || after != before || released {
+		return fmt.Errorf("%d peers receive its snapshot %v, and %d after it has taken another; released: %t, error: %v", before, st.Snapshot, after, released, err)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -89,37 +88,3 @@ func keepsPromises(found, want *core.State) bool {
 	}
 	return f.Term == w.Term && f.Vote == w.Vote && f.Missing.UpToDate(w.Missing)
 }
-
-// tryCopies damages one copy of the vote, or of the founding members. A start says where, loses nothing, and mends it.
-func (s *specimen) tryCopies(d *dice) error {
-	disk := logDisk{files: s.started.files.Clone(), options: s.options}
-	name := []string{"vote-0", "vote-1", "founding"}[d.within(3)]
-	data, _ := disk.files.Read(name)
-	at := d.within(2) * s.options.BlockBytes
-	if name == "founding" {
-		at = d.within(2) * len(data) / 2
-	}
-	if slices.ContainsFunc(s.found.Repairs, func(r replica.Repair) bool { return r.Kind == replica.RepairFounding }) {
-		return nil
-	}
-	data[at+d.within(32)] ^= 1
-	if disk.files.Put(name, data); name != "founding" && at == 0 && d.oneIn(2) {
-		_ = disk.files.Remove(name) // it is there
-	}
-	damaged := newSpecimen(&disk)
-	r := damaged.found.Repairs
-	if damaged.err != nil || !keepsPromises(&damaged.found.State, &s.found.State) ||
-		!slices.ContainsFunc(r, func(r replica.Repair) bool { return copied(r) && r.File == name && r.Offset == int64(at) }) {
-		return fmt.Errorf("%s is damaged at %d, and a start finds %s%s, error %v; want %s, and that copy mended",
-			name, at, stateText(&damaged.found.State), repairsText(r), damaged.err, stateText(&s.found.State))
-	}
-	if again, err := s.startAgain(damaged.started.files, d); err != nil || slices.ContainsFunc(again.Repairs, copied) {
-		return fmt.Errorf("a start has mended %s, and the next one finds%s; error: %v", name, repairsText(again.Repairs), err)
-	}
-	if d.oneIn(4) {
-		return errors.Join(damaged.tryInspection(d), damaged.tryStart(d))
-	}
-	return nil
-}
-
-func copied(r replica.Repair) bool { return r.Kind == replica.RepairCopy }

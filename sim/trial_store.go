@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
@@ -61,6 +62,9 @@ func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Comm
 	err := on.Restore(bytes.NewReader(saved))
 	for i := 0; i < len(commands) && err == nil && !e.failed; i++ {
 		want, got := applyNext(m, 1, &commands[i]), applyNext(on, 1, &commands[i])
+		if err := checkEvents(&commands[i], want, m.Events()); err != nil {
+			return err
+		}
 		if err = on.Err(); err == nil && (!bytes.Equal(got, want) || on.Digest() != m.Digest() || on.Len() != m.Len()) {
 			return fmt.Errorf("on an engine, %+v is answered %.64q and leaves %d keys, digest %#x; in memory %.64q, %d keys, digest %#x",
 				commands[i], got, on.Len(), on.Digest(), want, m.Len(), m.Digest())
@@ -122,8 +126,36 @@ func tryReply(reply []byte, d *dice) error {
 			return fmt.Errorf("the bytes %x are read as the reply %+v, which has others, or the deadline %d", b, r, kv.ReplyDeadline(b))
 		}
 	}
+	// The model encodes its replies as the store does, so nothing else sees a field that arrives as another.
+	want := kv.Reply{Status: kv.StatusOK, Version: d.below(2), Number: int64(d.below(3)) - 1, Count: d.below(2), Session: d.below(2), Deadline: d.below(2), More: d.oneIn(2)}
+	if err := kv.DecodeReply(kv.AppendReply(nil, &want), &r); err != nil || r.Version != want.Version || r.Number != want.Number ||
+		r.Count != want.Count || r.Session != want.Session || r.Deadline != want.Deadline || r.More != want.More {
+		return fmt.Errorf("the reply %+v arrives as %+v; error: %v", want, r, err)
+	}
 	return nil
 }
+
+// checkEvents: what a store says that a command has done agrees with its reply.
+func checkEvents(c *kv.Command, reply []byte, events kv.Event) error {
+	var r kv.Reply
+	err := kv.DecodeReply(reply, &r)
+	has, conflict := func(e kv.Event) bool { return events&e != 0 }, r.Status == kv.StatusConflict
+	if err != nil || has(kv.EventConflict) != (conflict && c.Op != kv.OpTxn) || has(kv.EventTxnConflict) != (conflict && c.Op == kv.OpTxn) ||
+		has(kv.EventScanCut) != r.More || has(kv.EventSessionRegistered) != (r.Session != 0) ||
+		has(kv.EventChanged) != (r.Status == kv.StatusOK && r.Version != 0 && !c.ReadOnly()) {
+		return fmt.Errorf("%+v is answered %+v, but its events are %#b; error: %v", *c, r, events, err)
+	}
+	return nil
+}
+
+// hearsay is a kv.Observer that sums up what it hears, in whichever order.
+type hearsay uint64
+
+func (h *hearsay) Changed(c kv.Change) {
+	*h += hearsay(digest.Finish(digest.String(digest.Bytes(digest.Bytes(0, c.Key), c.Value), string(c.Gone))))
+}
+func (*hearsay) Applied(uint64)  {}
+func (*hearsay) Restored(uint64) {}
 
 // tryExpiry lets more keys expire at once than some commands remove, among them those that the commands are about. A store that still has
 // them answers as one that has removed them all. Replicas are compared by their digests, so these tell other values and deadlines apart.
@@ -149,12 +181,18 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *dice) error {
 		}
 		applyNext(m, 0, &put)
 	}
-	swept, pass := m.Clone(), &kv.Command{Op: kv.OpPassTime}
+	swept, pass, keys := m.Clone(), &kv.Command{Op: kv.OpPassTime}, m.Len()
 	sweep := func(m *kv.Machine) {
-		for n := m.Len(); n > -1024; n -= 64 {
+		for range keys {
+			if due, command := m.Due(); command == nil || due > m.Time() {
+				return
+			}
 			applyNext(m, 0, pass)
 		}
 	}
+	var told, toldSwept hearsay
+	m.Observe(&told)
+	swept.Observe(&toldSwept)
 	applyNext(swept, 2, pass)
 	sweep(swept)
 	for _, c := range commands {
@@ -163,8 +201,8 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *dice) error {
 			return fmt.Errorf("among keys that have expired, %+v is answered %.64q and leaves %d keys; without them %.64q and %d", c, got, m.Len(), want, swept.Len())
 		}
 	}
-	if sweep(m); m.Digest() != swept.Digest() {
-		return fmt.Errorf("%+v leave another state among keys that have expired than without them", commands)
+	if sweep(m); m.Digest() != swept.Digest() || told != toldSwept {
+		return fmt.Errorf("%+v leave another state, or tell an observer other changes, among keys that have expired than without them", commands)
 	}
 	return m.CheckInvariants()
 }

@@ -125,6 +125,11 @@ func (w *logWriter) put(wr replica.Write) error {
 	if w.fenced = err != nil; w.fenced {
 		return err
 	}
+	for i := range wr.Released {
+		if _, err := w.log.OpenSnapshot(&wr.Released[i]); !errors.Is(err, replica.ErrNoSnapshot) {
+			return fmt.Errorf("the log opens a snapshot that was released with the error %v", err)
+		}
+	}
 	return w.memory.Sync(w.seq)
 }
 
