@@ -30,7 +30,7 @@ func (h *host) react(m *core.Message) {
 
 // readsAnsweredBy returns how many reads wait for the leader if m is its answer for some of them, and otherwise zero.
 func (h *host) readsAnsweredBy(m *core.Message) int {
-	if m.Kind != core.KindReadIndexResponse || h.layer != nil || m.ReadIndexResponse.ID != h.reads.request {
+	if m.Kind != core.KindReadIndexResponse || h.layer != nil || m.ReadIndexResponse.ID != h.reads.newest {
 		return 0
 	}
 	s := h.replica.Core().Status()

@@ -20,6 +20,8 @@ type readWaits struct {
 	request core.ReadID
 	asked   uint64
 	term    core.Term
+	// newest is the request with the highest number: one that has waited for the disk may be sent after it.
+	newest core.ReadID
 	// stuck: there are reads that have their read index and are not with the state machine, and none has left them since.
 	stuck bool
 	since uint64
@@ -54,6 +56,9 @@ func (r *readWaits) noteRead(now uint64) {
 func (r *readWaits) noteRequest(m *core.Message, now uint64) {
 	if id := m.ReadIndex.ID; id != r.request {
 		r.request, r.asked = id, now
+	}
+	if r.request.After(r.newest) {
+		r.newest = r.request
 	}
 }
 
