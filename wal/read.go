@@ -128,9 +128,10 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 	return data, ""
 }
 
-// nothingAt reports whether there is surely no frame at an offset: one damaged block would leave the other.
+// nothingAt reports whether there is surely no frame at an offset: one damaged block would leave its header or its parity. All
+// between these may be zeros.
 func (l *Log) nothingAt(data []byte, at int) bool {
-	return at+2*l.block > len(data) || isZero(data[at:at+2*l.block])
+	return at+2*l.block > len(data) || isZero(data[at:])
 }
 
 // frameAt returns the content of the next frame, and whether its parity is damaged. It returns nil if there is

@@ -136,3 +136,19 @@ func TestStateWithoutANumberIsDamaged(t *testing.T) {
 		t.Errorf("Open returns %v", err)
 	}
 }
+
+// A frame whose first block reads as zeros, and whose second one is zeros, does not pass for the end of the log.
+func TestFrameOfZerosIsRebuilt(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin)
+	at, block := w.log.offset, w.log.block
+	e := core.Entry{EntryID: core.EntryID{Term: 1, Index: 1}, Kind: core.EntryCommand, Data: make([]byte, 2*block)}
+	e.Digest = e.Chain(0)
+	all(t, func() error { return w.write(replica.Write{Entries: []core.Entry{e}}) }, w.sync)
+	data, _ := w.files.Read(segmentName(1))
+	clear(data[at:][:block])
+	w.files.Put(segmentName(1), data)
+	if o := w.open(t); len(o.State.Entries) != 1 || len(o.Repairs) != 1 {
+		t.Errorf("a start finds %d entries, and %v", len(o.State.Entries), o.Repairs)
+	}
+}
