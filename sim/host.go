@@ -433,7 +433,9 @@ func (h *host) drain() {
 			h.writes.told = h.writes.synced
 			h.writes.busyTicksMax = max(h.writes.busyTicksMax, h.clock.delivered-h.writes.busySince)
 			h.w.checker.OnCompleted(h.index, h.writes.told)
+			h.reads.releasing = true
 			h.replica.Completed(h.writes.told, nil)
+			h.reads.releasing = false
 			h.reportAgain(before)
 		case h.writes.failed:
 			h.tellFailure()

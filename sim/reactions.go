@@ -30,11 +30,11 @@ func (h *host) react(m *core.Message) {
 
 // readsAnsweredBy returns how many reads wait for the leader if m is its answer for some of them, and otherwise zero.
 func (h *host) readsAnsweredBy(m *core.Message) int {
-	if m.Kind != core.KindReadIndexResponse || h.layer != nil || m.ReadIndexResponse.ID != h.reads.newest {
+	if m.Kind != core.KindReadIndexResponse || h.layer != nil || m.ReadIndexResponse.ID != h.reads.request {
 		return 0
 	}
 	s := h.replica.Core().Status()
-	if s.Role != core.RoleFollower || s.Term != m.Term || h.writes.told < h.writes.submitted { // a later request may wait for the disk
+	if s.Role != core.RoleFollower || s.Term != m.Term || s.Term != h.reads.sure {
 		return 0
 	}
 	return s.ReadsWaiting

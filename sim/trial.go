@@ -22,7 +22,7 @@ type trials struct {
 
 const (
 	// diskTrialsMax bounds the disks that one run tries, and trialBytesMax the size of a disk or a snapshot that is tried. With these,
-	// trials take about a thirtieth of a hunt.
+	// trials take a few percent of a hunt.
 	diskTrialsMax = 2
 	trialBytesMax = 256 << 10
 )

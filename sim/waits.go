@@ -20,8 +20,10 @@ type readWaits struct {
 	request core.ReadID
 	asked   uint64
 	term    core.Term
-	// newest is the request with the highest number: one that has waited for the disk may be sent after it.
-	newest core.ReadID
+	// sure is the term in which request is known to be the one that is out; zero: none. That is not known of one that is sent while the
+	// replica is releasing what has waited for the disk: later ones may have overtaken it, or have been dropped.
+	sure      core.Term
+	releasing bool
 	// stuck: there are reads that have their read index and are not with the state machine, and none has left them since.
 	stuck bool
 	since uint64
@@ -57,8 +59,8 @@ func (r *readWaits) noteRequest(m *core.Message, now uint64) {
 	if id := m.ReadIndex.ID; id != r.request {
 		r.request, r.asked = id, now
 	}
-	if r.request.After(r.newest) {
-		r.newest = r.request
+	if r.sure = m.Term; r.releasing {
+		r.sure = 0
 	}
 }
 
