@@ -59,11 +59,13 @@
 //
 //	trial.go            when there is one
 //	trial_forgeries.go trial_mistakes.go   messages, and reports of a host, that cannot be
-//	trial_requests.go trial_rescue.go      what operators seldom ask for, and silence
+//	trial_requests.go trial_rescue.go      what operators seldom ask for
+//	trial_leader.go trial_silence.go       a leader, and any other replica, that nobody answers
 //	trial_dir.go trial_start.go trial_writes.go   a directory that fails, at a start and after it
 //	trial_damage.go     damage whose outcome is known exactly
 //	trial_inspection.go what waldump says of a disk
-//	trial_store.go trial_engine.go trial_json.go   the store kv on an engine that fails, and its encodings
+//	trial_store.go trial_engine.go trial_expiry.go   the store kv: snapshots, an engine that fails, many keys that expire
+//	trial_replies.go trial_json.go         its encodings
 //
 // What is decided before a run begins:
 //

@@ -2,10 +2,41 @@ package sim
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
+
+// tryEngine restores the snapshot of m into a store on an engine, and gives both the commands. They answer alike until the engine fails.
+// That is reported at once, and the engine is left alone.
+func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Command) error {
+	on := kv.NewOn(m.Limits(), e)
+	err := on.Restore(bytes.NewReader(saved))
+	for i := 0; i < len(commands) && err == nil && !e.failed; i++ {
+		want, got := applyNext(m, 1, &commands[i]), applyNext(on, 1, &commands[i])
+		if err := checkEvents(&commands[i], want, m.Events()); err != nil {
+			return err
+		}
+		if err = on.Err(); err == nil && (!bytes.Equal(got, want) || on.Digest() != m.Digest() || on.Len() != m.Len()) {
+			return fmt.Errorf("on an engine, %+v is answered %.64q and leaves %d keys, digest %#x; in memory %.64q, %d keys, digest %#x",
+				commands[i], got, on.Len(), on.Digest(), want, m.Len(), m.Digest())
+		}
+	}
+	if err == nil && !e.failed {
+		want, _ := saveStore(m)
+		if saved, err = saveStore(on); err == nil && !bytes.Equal(saved, want) {
+			return errors.New("a store on an engine has another snapshot than in memory")
+		}
+	} else if _, again := saveStore(on); err != nil && again == nil {
+		return fmt.Errorf("a store takes a snapshot after its error: %w", err)
+	}
+	if reported := errors.Is(err, errCall) || errors.Is(err, kv.ErrDamaged); reported != e.failed || err != nil && !reported || e.late || e.views != 0 {
+		return fmt.Errorf("the store reports %v; its engine has failed: %t, was used after that: %t, has %d views open", err, e.failed, e.late, e.views)
+	}
+	return nil
+}
 
 // failingEngine is a kv.Engine in memory, of which one call fails, or returns a value that was changed.
 type failingEngine struct {
