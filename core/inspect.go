@@ -68,6 +68,12 @@ func (r *Raft) UnappliedBytes() uint64 { return r.log.unappliedBytes() }
 
 // Status returns the current Status. It allocates nothing.
 func (r *Raft) Status() (s Status) {
+	r.ReadStatus(&s)
+	return s
+}
+
+// ReadStatus sets s to the Status. It saves a copy, for callers that look after every step.
+func (r *Raft) ReadStatus(s *Status) {
 	r.readSoftState(&s.SoftState)
 	s.ID, s.Vote, s.Halted = r.cfg.ID, r.vote, r.halted
 	s.First, s.Last, s.LastDigest = r.log.base.Index+1, r.log.last(), r.log.lastDigest()
@@ -76,7 +82,6 @@ func (r *Raft) Status() (s Status) {
 	s.DurableTerm, s.DurableVote, s.Clock = r.durableTerm, r.durableVote, r.clock
 	s.ReadsWaiting = r.lead.reads.len() + r.follower.reads.len()
 	s.Lost, s.Missing = r.lost, r.missing
-	return s
 }
 
 // Entry returns the entry at i, if the log still holds it.

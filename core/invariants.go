@@ -11,7 +11,7 @@ import (
 // a single moment; a simulator checks what may change between two moments, and what must
 // hold between replicas. It is cheap enough to run after every step of a simulation.
 func (r *Raft) CheckInvariants() error {
-	for _, check := range invariants {
+	for _, check := range &invariants {
 		if broken := check.broken(r); broken {
 			return fmt.Errorf("%s: %+v: %w", check.sentence, r.Status(), errInvariant)
 		}

@@ -286,8 +286,9 @@ func (rd *Ready) reset() {
 	if rd.RestoreSet {
 		rd.RestoreSet, rd.Restore = false, Snapshot{}
 	}
-	rd.WriteSet, rd.HardState, rd.LogMark = false, HardState{}, LogMark{}
-	rd.Reset, rd.Truncate, rd.Compact = false, 0, 0
+	rd.HardState = HardState{} // in a list of several, it would be made elsewhere, and copied
+	rd.LogMark = LogMark{}
+	rd.WriteSet, rd.Reset, rd.Truncate, rd.Compact = false, false, 0, 0
 	rd.Entries, rd.Committed = nil, nil
 	clear(rd.Released)
 	rd.Released = rd.Released[:0]

@@ -446,7 +446,9 @@ func AppendCommand(dst []byte, c *Command) []byte {
 // writes; keys and values alias b. After an error (ErrBadCommand, ErrTooLarge) the content of c
 // is undefined.
 func DecodeCommand(b []byte, c *Command) error {
-	*c = Command{Reads: c.Reads[:0], Conditions: c.Conditions[:0], Writes: c.Writes[:0]}
+	reads, conditions, writes := c.Reads[:0], c.Conditions[:0], c.Writes[:0]
+	*c = Command{} // a literal with fields would be made elsewhere, and copied
+	c.Reads, c.Conditions, c.Writes = reads, conditions, writes
 	if len(b) > CommandBytesMax {
 		return ErrTooLarge
 	}

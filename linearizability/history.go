@@ -173,6 +173,9 @@ func (h *History) Passed(index, time uint64) {
 
 // timeAt returns the log time of the state after the entry at index.
 func (h *History) timeAt(index uint64) uint64 {
+	if n := len(h.passed); n > 0 && h.passed[n-1].index <= index { // nearly always
+		return h.passed[n-1].time
+	}
 	i, found := slices.BinarySearchFunc(h.passed, index, func(p passed, index uint64) int { return cmp.Compare(p.index, index) })
 	switch {
 	case found:

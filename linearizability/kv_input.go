@@ -11,22 +11,22 @@ import (
 // itself.
 
 // The fields of commands, conditions and writes, a letter for each: k is a key, v a value, u a
-// number, l a limit, w when to change a deadline, t a time to live, and T that of a value, which is never 0. A kind that is not
-// listed does not exist.
+// number, l a limit, w when to change a deadline, t a time to live, and T that of a value, which is never 0; - is none.
+// A kind that is not listed does not exist.
 var (
-	commandFields = map[kv.Op]string{
+	commandFields = [256]string{
 		kv.OpGet: "k", kv.OpDelete: "k", kv.OpPut: "kv", kv.OpAppend: "kv", kv.OpPutIfAbsent: "kv",
 		kv.OpIncrement: "ku", kv.OpCompareAndSet: "kuv", kv.OpScan: "kkl", kv.OpScanPrefix: "kl",
-		kv.OpDeleteRange: "kk", kv.OpTxn: "", kv.OpRegister: "", kv.OpCloseSession: "",
-		kv.OpExpire: "kwt", kv.OpPassTime: "",
+		kv.OpDeleteRange: "kk", kv.OpTxn: "-", kv.OpRegister: "-", kv.OpCloseSession: "-",
+		kv.OpExpire: "kwt", kv.OpPassTime: "-",
 	}
-	conditionFields = map[byte]string{
-		byte(kv.ConditionVersion): "ku", byte(kv.ConditionValue): "kv",
-		byte(kv.ConditionExists): "k", byte(kv.ConditionAbsent): "k",
+	conditionFields = [256]string{
+		kv.ConditionVersion: "ku", kv.ConditionValue: "kv",
+		kv.ConditionExists: "k", kv.ConditionAbsent: "k",
 	}
-	writeFields = map[byte]string{
-		byte(kv.OpPut): "kv", byte(kv.OpAppend): "kv", byte(kv.OpIncrement): "ku", byte(kv.OpDelete): "k",
-		byte(kv.OpPut) + 128: "kvT", byte(kv.OpExpire): "kwt",
+	writeFields = [256]string{
+		kv.OpPut: "kv", kv.OpAppend: "kv", kv.OpIncrement: "ku", kv.OpDelete: "k",
+		kv.OpPut + 128: "kvT", kv.OpExpire: "kwt",
 	}
 )
 
@@ -41,8 +41,8 @@ func refusal(input []byte) kv.Status {
 	}
 	in := inputReader{rest: input[3:]}
 	op, session, reverse := kv.Op(input[1]), input[2]&1 != 0, input[2]&2 != 0
-	fields, known := commandFields[op]
-	if !known || input[0] != 1 || input[2] > 7 || reverse && op != kv.OpScan && op != kv.OpScanPrefix {
+	fields := commandFields[op]
+	if fields == "" || input[0] != 1 || input[2] > 7 || reverse && op != kv.OpScan && op != kv.OpScanPrefix {
 		return kv.StatusBadCommand
 	}
 	if input[2]&4 != 0 {
@@ -62,8 +62,8 @@ func refusal(input []byte) kv.Status {
 	in.fields(fields)
 	if op == kv.OpTxn {
 		in.list(kv.TxnReadsMax, nil)
-		in.list(kv.TxnConditionsMax, conditionFields)
-		in.list(kv.TxnWritesMax, writeFields)
+		in.list(kv.TxnConditionsMax, &conditionFields)
+		in.list(kv.TxnWritesMax, &writeFields)
 	}
 	if len(in.rest) > 0 {
 		in.refuse(kv.StatusBadCommand)
@@ -139,7 +139,7 @@ func (in *inputReader) fields(kinds string) {
 }
 
 // list reads a list of at most that many parts: keys, or parts whose first byte is their kind.
-func (in *inputReader) list(most uint64, kinds map[byte]string) {
+func (in *inputReader) list(most uint64, kinds *[256]string) {
 	n := in.number()
 	if n > most {
 		in.refuse(kv.StatusTooLarge)
@@ -149,8 +149,7 @@ func (in *inputReader) list(most uint64, kinds map[byte]string) {
 	for ; n > 0 && in.status != kv.StatusBadCommand && len(in.rest) > 0; n-- {
 		fields := "k"
 		if kinds != nil {
-			var known bool
-			if fields, known = kinds[in.rest[0]]; !known {
+			if fields = kinds[in.rest[0]]; fields == "" {
 				in.refuse(kv.StatusBadCommand)
 			}
 			in.rest = in.rest[1:]

@@ -139,19 +139,13 @@ func (m *Memory) Append(w *Write) error {
 		return err
 	}
 	u := m.unsynced.push()
-	*u = memoryWrite{
-		seq:      w.Seq,
-		hardSet:  w.HardStateSet,
-		hard:     w.HardState,
-		log:      w.ChangesLog(),
-		reset:    w.Reset,
-		resetTo:  w.ResetTo,
-		truncate: w.Truncate,
-		entries:  append(u.entries[:0], w.Entries...),
-		compact:  w.Compact,
-		snapshot: snapshot,
-		released: append(u.released[:0], w.Released...),
+	u.seq, u.hardSet, u.log = w.Seq, w.HardStateSet, w.ChangesLog()
+	u.hard = w.HardState
+	if u.reset = w.Reset; u.reset {
+		u.resetTo = w.ResetTo
 	}
+	u.truncate, u.entries, u.compact = w.Truncate, append(u.entries[:0], w.Entries...), w.Compact
+	u.snapshot, u.released = snapshot, append(u.released[:0], w.Released...)
 	if u.log {
 		m.logs++
 	}

@@ -366,7 +366,8 @@ func (r *Replica) hold(m *core.Message) {
 		return // lost, as on any network
 	}
 	h := r.held.push()
-	h.seq, h.message = r.submitted, *m
+	h.seq = r.submitted
+	h.message = *m
 }
 
 func (r *Replica) takeWrite() *Write {
@@ -381,7 +382,9 @@ func (r *Replica) takeWrite() *Write {
 func (r *Replica) putWrite(w *Write) {
 	clear(w.Entries)
 	clear(w.Released)
-	*w = Write{Entries: w.Entries[:0], Released: w.Released[:0], chunkData: keepArena(w.chunkData)}
+	entries, released, chunkData := w.Entries[:0], w.Released[:0], keepArena(w.chunkData)
+	*w = Write{} // a literal with fields would be made elsewhere, and copied
+	w.Entries, w.Released, w.chunkData = entries, released, chunkData
 	r.freeWrites = append(r.freeWrites, w)
 }
 

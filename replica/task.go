@@ -249,12 +249,9 @@ const arenaKeepBytes = 1 << 20
 // reset empties the task for its next use.
 func (t *Task) reset() {
 	clear(t.waiters)
-	*t = Task{
-		misrun:  t.misrun,
-		waiters: t.waiters[:0],
-		replies: keepArena(t.replies),
-		scratch: keepArena(t.scratch),
-	}
+	misrun, waiters, replies, scratch := t.misrun, t.waiters[:0], keepArena(t.replies), keepArena(t.scratch)
+	*t = Task{}
+	t.misrun, t.waiters, t.replies, t.scratch = misrun, waiters, replies, scratch
 }
 
 func keepArena(b []byte) []byte {

@@ -71,12 +71,9 @@ func (d *disk) take(h *host, wr *replica.Write) error {
 	return nil
 }
 
-// startSync begins a sync of all that is appended, unless one is under way. It reports
+// startSync begins a sync of all that is appended; none may be under way. It reports
 // whether the sync has already ended.
 func (d *disk) startSync(h *host) bool {
-	if h.writes.syncing != h.writes.synced || h.writes.appended == h.writes.synced {
-		return false
-	}
 	h.writes.syncing = h.writes.appended
 	t := d.takes(h.w, h.writes.bytes)
 	h.w.spending.workNanos = max(h.w.spending.workNanos, t)

@@ -326,10 +326,13 @@ func (h *host) admit(e *event) bool {
 
 // tickOwed delivers the ticks that the clock owes, before anything else.
 func (h *host) tickOwed() {
-	w := h.w
-	if w.now < h.clock.next {
-		return
+	if h.w.now >= h.clock.next {
+		h.deliverTicks()
 	}
+}
+
+func (h *host) deliverTicks() {
+	w := h.w
 	n := h.clock.owed(w.now)
 	if n == 0 {
 		h.clock.plan()
@@ -439,12 +442,14 @@ func (h *host) drain() {
 			h.reportAgain(before)
 		case h.writes.failed:
 			h.tellFailure()
-		case h.disk.startSync(h):
-		case h.startTask():
+		case h.writes.syncing == h.writes.synced && h.writes.appended != h.writes.synced && h.disk.startSync(h):
+		case !h.work.busy && h.work.tasks.len() > 0 && h.startTask():
 			h.runTask()
-		case h.endTurn():
+		case h.layer != nil && h.endTurn():
 		default:
-			h.checkTurn()
+			if h.layer != nil {
+				h.checkTurn()
+			}
 			h.w.noteRole(h)
 			return
 		}

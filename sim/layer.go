@@ -108,9 +108,6 @@ func (h *host) endTurn() bool {
 // checkTurn checks that the layer has kept nothing.
 func (h *host) checkTurn() {
 	l := h.layer
-	if l == nil {
-		return
-	}
 	clear(l.sent)
 	if l.asked == l.passed || h.replica.Halted() != nil {
 		return

@@ -26,16 +26,19 @@ func (r *refusal) note(a *replica.Answer) {
 type room struct {
 	limits    core.Limits
 	unapplied uint64
-	reads     int // that wait there, of peers too
+	reads     int        // that wait there, of peers too
+	last      core.Index // of its log
 }
 
 func (h *host) room() room {
 	c := h.replica.Core()
-	return room{c.Settings().Limits, c.UnappliedBytes(), max(h.reads.out-h.reads.queried, c.Status().ReadsWaiting)}
+	var s core.Status
+	c.ReadStatus(&s)
+	return room{c.Settings().Limits, c.UnappliedBytes(), max(h.reads.out-h.reads.queried, s.ReadsWaiting), s.Last.Index}
 }
 
 // checkProposed fails the run if a command was refused although there was room, or accepted without.
-func (h *host) checkProposed(before room, command []byte) {
+func (h *host) checkProposed(before *room, command []byte) {
 	l, e := &before.limits, core.Entry{Data: command}
 	large := uint64(len(command)) > l.EntryBytes
 	// What waits may exceed the limit by one command, or there could be some that no leader ever accepts.
@@ -47,7 +50,7 @@ func (h *host) checkProposed(before room, command []byte) {
 }
 
 // checkRead fails the run if a read was refused although there was room for another.
-func (h *host) checkRead(before room, query []byte) {
+func (h *host) checkRead(before *room, query []byte) {
 	if h.refusal.reason != core.RefusedReadsFull {
 		return
 	}

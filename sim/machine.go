@@ -193,9 +193,6 @@ type kept struct {
 
 // startTask starts the first task, and reports whether it takes no time and may run now.
 func (h *host) startTask() bool {
-	if h.work.busy || h.work.tasks.len() == 0 {
-		return false
-	}
 	next := h.work.tasks.front()
 	t := h.applier.takes(h.w, next.Bytes())
 	h.w.spending.workNanos = max(h.w.spending.workNanos, t)

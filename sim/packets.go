@@ -164,7 +164,9 @@ func (h *host) receive(slot uint32, at uint64) {
 		if w.sink != nil {
 			w.tell(TraceEvent{Kind: TraceDeliver, Replica: h.index, Words: [4]uint64{uint64(m.From)}, Message: m})
 		}
-		h.maybeTryCore(m)
+		if w.trials.due(m.Kind) {
+			h.maybeTryCore(m)
+		}
 		w.checker.OnReceive(h.index, m)
 		if m.Kind == core.KindReadIndexResponse {
 			h.keepAnswer(m, p)

@@ -13,7 +13,12 @@ import (
 // react gives a message to the replica, and looks at what it has done about it.
 func (h *host) react(m *core.Message) {
 	r := h.replica.Core()
-	waiting, unapplied := h.readsAnsweredBy(m), h.unappliedMax(m)
+	waiting, unapplied := 0, uint64(0)
+	if m.Kind == core.KindReadIndexResponse {
+		waiting = h.readsAnsweredBy(m)
+	} else if h.work.busy && len(m.AppendEntries.Entries) > 0 {
+		unapplied = h.unappliedMax()
+	}
 	err := h.replica.Receive(m)
 	switch {
 	case h.replica.Halted() != nil:
@@ -30,7 +35,7 @@ func (h *host) react(m *core.Message) {
 
 // readsAnsweredBy returns how many reads wait for the leader if m is its answer for some of them, and otherwise zero.
 func (h *host) readsAnsweredBy(m *core.Message) int {
-	if m.Kind != core.KindReadIndexResponse || h.layer != nil || m.ReadIndexResponse.ID != h.reads.request {
+	if h.layer != nil || m.ReadIndexResponse.ID != h.reads.request {
 		return 0
 	}
 	s := h.replica.Core().Status()
@@ -40,12 +45,9 @@ func (h *host) readsAnsweredBy(m *core.Message) int {
 	return s.ReadsWaiting
 }
 
-// unappliedMax returns how many bytes may wait to be applied after m; zero: any number. A follower whose state machine has nothing to do takes all
+// unappliedMax returns how many bytes may wait to be applied after an append; zero: any number. A follower whose state machine has nothing to do takes all
 // entries, because they may need it to be committed.
-func (h *host) unappliedMax(m *core.Message) uint64 {
-	if len(m.AppendEntries.Entries) == 0 || !h.work.busy {
-		return 0
-	}
+func (h *host) unappliedMax() uint64 {
 	r := h.replica.Core()
 	if s := r.Status(); s.Commit <= s.Applied {
 		return 0

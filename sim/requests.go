@@ -131,7 +131,7 @@ func (h *host) request(slot uint32, at uint64) {
 		h.reads.noteRead(q.ticks)
 		h.refusal = refusal{tag: tag}
 		h.read(tag, q)
-		h.checkRead(room, query)
+		h.checkRead(&room, query)
 	case w.scenario.BatchNanos != 0:
 		if len(h.batch) == 0 {
 			w.queue.push(w.now+w.scenario.BatchNanos, eventBatch, uint8(h.index), h.incarnation)
@@ -160,15 +160,16 @@ func (h *host) read(tag uint64, q *request) {
 // that were not refused at once are in the log, in their order.
 func (h *host) propose(proposals []core.Proposal) {
 	w := h.w
-	before, room := h.replica.Core().Status().Last.Index, h.room()
-	last := before
+	before := h.room()
+	last := before.last
 	h.refusal = refusal{tag: proposals[0].Tag}
 	h.proposing = true
 	h.replica.ProposeBatch(proposals)
 	h.proposing = false
 	h.endTurn() // for the refusals
-	h.checkProposed(room, proposals[0].Data)
-	s := h.replica.Core().Status()
+	h.checkProposed(&before, proposals[0].Data)
+	var s core.Status
+	h.replica.Core().ReadStatus(&s)
 	for i := range proposals {
 		if _, q := w.requests.find(proposals[i].Tag); q != nil {
 			last++
@@ -178,7 +179,7 @@ func (h *host) propose(proposals []core.Proposal) {
 	if last != s.Last.Index {
 		w.failAt(Safety, h.index, PropertyAccepted, fmt.Sprintf("the accepted proposals end at index %d, but the log ends at %d", last, s.Last.Index))
 	}
-	if last > before {
+	if last > before.last {
 		w.saw(triggerProposal, h)
 	}
 }

@@ -27,7 +27,7 @@ func (h *host) sleeps() bool {
 // sleep plans anew if the replica has another deadline after an event than before.
 func (h *host) sleep() {
 	h.countWake()
-	if h.w.scenario.Sleepy && h.replica != nil && !h.paused && h.nextWake() != h.wakes {
+	if h.replica != nil && !h.paused && h.nextWake() != h.wakes {
 		h.planTick()
 	}
 }

@@ -60,10 +60,16 @@ func (h *host) tried(p check.Property, err error) {
 	}
 }
 
-// maybeTryCore tries the core that is about to receive m, for one message of each kind in a run.
+// due counts a message, and reports whether its receiver is to be tried: that of one message of each kind in a run.
+func (t *trials) due(kind core.MessageKind) bool {
+	t.messages[kind]++
+	return t.messages[kind] == 1<<(t.word%8)
+}
+
+// maybeTryCore tries the core that is about to receive m.
 func (h *host) maybeTryCore(m *core.Message) {
 	t := &h.w.trials
-	if t.messages[m.Kind]++; t.messages[m.Kind] != 1<<(t.word%8) || t.word == 0 || h.replica.Halted() != nil {
+	if t.word == 0 || h.replica.Halted() != nil {
 		return
 	}
 	r, d := h.replica.Core(), t.dice("core", uint64(m.Kind))

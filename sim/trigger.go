@@ -134,7 +134,7 @@ func (w *world) saw(t trigger, h *host) {
 // fireTriggers begins, between two events, whatever has waited for a moment that has
 // come.
 func (w *world) fireTriggers() {
-	if w.failure == nil && (w.nemesis.pending || w.operator.pending) {
+	if w.failure == nil {
 		w.nemesis.fire()
 		w.operator.fire()
 	}

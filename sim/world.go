@@ -105,25 +105,27 @@ func (w *world) step() bool {
 	}
 	w.now = e.at
 	w.steps++
-	w.livelock.count(w)
+	if w.livelock.count(w.now) > eventsPerSecondMax {
+		w.fail(Liveness, PropertyLivelock, "more than 1,000,000 events within a simulated second")
+	}
 	if e.kind >= eventWake {
 		w.dispatch(&e)
-		w.fireTriggers()
-		if w.invariants.stirred {
-			w.checkInvariants(false)
+	} else {
+		h := &w.hosts[e.who]
+		if !h.admit(&e) {
+			return true
 		}
-		return true
+		h.tickOwed()
+		h.dispatch(&e)
+		h.drain()
+		if w.scenario.Sleepy {
+			h.sleep()
+		}
+		w.touched(h.index)
 	}
-	h := &w.hosts[e.who]
-	if !h.admit(&e) {
-		return true
+	if w.nemesis.pending || w.operator.pending {
+		w.fireTriggers()
 	}
-	h.tickOwed()
-	h.dispatch(&e)
-	h.drain()
-	h.sleep()
-	w.touched(int(e.who))
-	w.fireTriggers()
 	if w.invariants.stirred {
 		w.checkInvariants(false)
 	}
@@ -303,15 +305,13 @@ type livelock struct {
 // would make a run hang.
 const eventsPerSecondMax = 1_000_000
 
-func (l *livelock) count(w *world) {
-	if w.now >= l.second {
-		l.second = w.now + 1e9
-		l.events = 0
+// count counts an event, and returns how many there were in this second.
+func (l *livelock) count(now uint64) uint64 {
+	if now >= l.second {
+		l.second, l.events = now+1e9, 0
 	}
 	l.events++
-	if l.events > eventsPerSecondMax {
-		w.fail(Liveness, PropertyLivelock, "more than 1,000,000 events within a simulated second")
-	}
+	return l.events
 }
 
 // checkerWorld is the world as the checker sees it.

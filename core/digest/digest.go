@@ -20,7 +20,7 @@ const (
 // Word folds w into h. The order of words matters.
 func Word(h, w uint64) uint64 {
 	hi, lo := bits.Mul64(h^mixA, w^mixB)
-	return hi ^ lo ^ bits.RotateLeft64(h, 29) ^ w
+	return bits.RotateLeft64(h, 29) ^ w ^ lo ^ hi // in the order in which a processor has them
 }
 
 // Bytes folds b and its length into h, so that moving bytes from one field to the next

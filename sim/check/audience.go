@@ -51,15 +51,9 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 }
 
 // checkAudience: a leader has heard a majority within an election timeout, and of new members too when it appends them.
-func (c *Checker) checkAudience(i int) *violation {
+func (c *Checker) checkAudience(i int, now uint64) *violation {
 	r := &c.replicas[i]
-	if r.st.Role != core.RoleLeader {
-		return nil
-	}
-	a, now := &r.audience, c.view.Ticks(i)
-	if a.looked == now {
-		return nil
-	}
+	a := &r.audience
 	a.looked = now
 	_, most := c.view.ElectionTicks()
 	heard := a.term != r.st.Term || quorum(c.configuration(i), func(id core.ReplicaID) bool {

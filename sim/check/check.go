@@ -57,6 +57,7 @@ type View interface {
 // Core gives read access to a replica's core.
 type Core interface {
 	Status() core.Status
+	ReadStatus(*core.Status)
 	Position(core.Index) (core.Term, uint64, bool)
 	Entry(core.Index) (core.Entry, bool)
 	Configuration() core.Configuration
@@ -82,6 +83,7 @@ type Checker struct {
 	replicas []replicaState
 	off      bool // it checks nothing any more
 	looks    uint64
+	status   core.Status // of the replica that is being observed
 
 	terms     termHistory
 	termMax   core.Term // the highest ever seen
@@ -266,29 +268,55 @@ func (c *Checker) report(v *violation) {
 
 // checkAfterEvent checks replica i, and demands the answers that it owed in this event.
 func (c *Checker) checkAfterEvent(i int) *violation {
-	if c.replicas[i].core == nil {
+	r := &c.replicas[i]
+	if r.core == nil {
 		return nil
 	}
 	if v := c.observe(i); v != nil {
 		return v
 	}
-	if v := c.checkUpkeep(i); v != nil {
-		return v
+	// Most events leave most checks nothing to do, and to call them all the same takes a fiftieth of a run.
+	if r.upkeep.asked = false; r.upkeep.pending() {
+		if v := c.checkUpkeep(i); v != nil {
+			return v
+		}
 	}
-	c.observeSendings(i)
-	if v := c.checkTransferEnds(i); v != nil {
-		return v
+	if r.sendings.from = -1; r.sendings.streams != 0 {
+		c.observeSendings(i)
 	}
-	if v := c.checkLeased(i); v != nil {
-		return v
+	r.telling.ended, r.telling.seen = 0, c.view.Ticks(i)
+	if r.st.Role == core.RoleLeader {
+		if v := c.checkLeader(i, r.telling.seen); v != nil {
+			return v
+		}
 	}
-	if v := c.checkAudience(i); v != nil {
-		return v
+	r.owesVote = expectedReply{}
+	if len(r.telling.owed) == 0 && !r.telling.damaged && !c.late.late && r.newer == 0 && r.owesAnswer.to == 0 {
+		return nil
 	}
+	return c.checkOwed(i)
+}
+
+// checkLeader checks what a leader has to do as time passes; now is its tick.
+func (c *Checker) checkLeader(i int, now uint64) (v *violation) {
+	r := &c.replicas[i]
+	if r.st.Successor != 0 {
+		v = c.checkTransferEnds(i)
+	}
+	if v == nil && r.leaseAt != now {
+		v = c.checkLeased(i, now)
+	}
+	if v == nil && r.audience.looked != now {
+		v = c.checkAudience(i, now)
+	}
+	return v
+}
+
+// checkOwed checks what replica i had to do in this very event.
+func (c *Checker) checkOwed(i int) *violation {
 	if v := c.checkTold(i); v != nil {
 		return v
 	}
-	c.replicas[i].owesVote = expectedReply{}
 	if c.late.late {
 		if v := c.checkRejection(i); v != nil {
 			return v
@@ -303,7 +331,8 @@ func (c *Checker) checkAfterEvent(i int) *violation {
 // observe checks what has changed in a replica since the previous observation.
 func (c *Checker) observe(i int) *violation {
 	r := &c.replicas[i]
-	st := r.core.Status()
+	st := &c.status
+	r.core.ReadStatus(st)
 	if st.Halted != core.HaltNone {
 		return c.violation(i, PropertyNoHalt, "it halted: %v", st.Halted)
 	}
@@ -317,19 +346,19 @@ func (c *Checker) observe(i int) *violation {
 		if err := r.core.CheckInvariants(); err != nil {
 			return c.violation(i, PropertyInvariants, "%v", err)
 		}
-		c.coverage.peers(c, i, &st)
+		c.coverage.peers(c, i, st)
 	}
 	stands := turned && st.Role != core.RoleFollower
 	could := stands && c.mayCampaign(i, r.st.Commit)
 	if turned || st.Vote != r.st.Vote || st.Leader != r.st.Leader {
-		if v := c.observeTerm(i, &st); v != nil {
+		if v := c.observeTerm(i, st); v != nil {
 			return v
 		}
 	}
 	kept := r.st.Last.Index
 	if st.Last != r.st.Last || st.LastDigest != r.st.LastDigest || st.First != r.st.First {
 		var v *violation
-		if kept, v = c.observeLog(i, &st); v != nil {
+		if kept, v = c.observeLog(i, st); v != nil {
 			return v
 		}
 	}
@@ -340,34 +369,39 @@ func (c *Checker) observe(i int) *violation {
 		}
 	}
 	if st.Commit != r.st.Commit || kept < st.Commit {
-		if v := c.observeCommit(i, &st, kept); v != nil {
+		if v := c.observeCommit(i, st, kept); v != nil {
 			return v
 		}
 	}
 	if st.Commit != r.st.Commit {
-		c.oweMembers(i, &st)
+		c.oweMembers(i, st)
 	}
-	c.observeTelling(i, &st)
+	if st.Successor|r.st.Successor != 0 || st.Missing != r.st.Missing || st.Lost {
+		c.observeTelling(i, st)
+	}
+	if st.Persisted > r.st.Persisted || st.DurableTerm != r.st.DurableTerm || st.DurableVote != r.st.DurableVote {
+		r.telling.movedAt, r.telling.stalled = r.telling.seen, false
+	}
 	if st.Applied != r.st.Applied {
-		if v := c.observeApplied(i, &st); v != nil {
+		if v := c.observeApplied(i, st); v != nil {
 			return v
 		}
 	}
 	if st.Snapshot != r.st.Snapshot {
-		if v := c.observeSnapshot(i, &st); v != nil {
+		if v := c.observeSnapshot(i, st); v != nil {
 			return v
 		}
 	}
 	if stands && !could {
-		if v := c.checkCampaigns(i, &st); v != nil {
+		if v := c.checkCampaigns(i, st); v != nil {
 			return v
 		}
 	}
 	if turned && st.Role == core.RoleLeader {
-		if v := c.checkLeaderCompleteness(i, &st); v != nil {
+		if v := c.checkLeaderCompleteness(i, st); v != nil {
 			return v
 		}
-		if v := c.checkElected(i, &st); v != nil {
+		if v := c.checkElected(i, st); v != nil {
 			return v
 		}
 	}
@@ -377,13 +411,15 @@ func (c *Checker) observe(i int) *violation {
 		}
 	}
 	if st.Successor != 0 || r.aborted {
-		if v := c.observeTransfer(i, &st); v != nil {
+		if v := c.observeTransfer(i, st); v != nil {
 			return v
 		}
 	}
-	c.coverage.observed(c, i, &st)
+	if s := &c.coverage.replicas[i]; s.want != 0 || s.fresh {
+		c.coverage.observed(c, i, st)
+	}
 	r.lastSeen = r.configurations[len(r.configurations)-1]
-	r.st = st
+	r.st = *st
 	return nil
 }
 

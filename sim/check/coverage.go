@@ -486,7 +486,8 @@ func (l *coverage) task(c *Checker, i int, t *replica.Task) {
 	case replica.TaskSnapshot:
 		l.replicas[i].saving = true
 	case replica.TaskApply:
-		l.markIf(t.Index < c.replicas[i].core.Status().Commit, MarkPageCut)
+		c.replicas[i].core.ReadStatus(&c.status)
+		l.markIf(t.Index < c.status.Commit, MarkPageCut)
 		commands := 0
 		for k := range t.Entries {
 			if t.Entries[k].Kind == core.EntryCommand {

@@ -115,9 +115,6 @@ func (c *Checker) observeTelling(i int, st *core.Status) {
 	if st.Lost && !old.Lost {
 		t.owe(core.EventDiskLost, r.id)
 	}
-	if st.Persisted > old.Persisted || st.DurableTerm != old.DurableTerm || st.DurableVote != old.DurableVote {
-		t.movedAt, t.stalled = t.seen, false
-	}
 }
 
 // checkEvent: what a replica tells is true, and it has not told it before.
@@ -250,7 +247,6 @@ func (c *Checker) checkTold(i int) *violation {
 	if len(t.owed) > 0 {
 		return c.violation(i, PropertyTrueEvents, "it has not told its host %q about replica %d", t.owed[0].Kind, t.owed[0].Replica)
 	}
-	t.ended, t.seen = 0, c.view.Ticks(i)
 	if t.damaged {
 		t.damaged = false
 		if v := c.checkToldOfPeers(i); v != nil {

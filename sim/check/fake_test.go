@@ -105,6 +105,8 @@ func (f *fakeCore) at(i core.Index) *core.Entry {
 	return &f.entries[i-f.base.id.Index-1]
 }
 
+func (f *fakeCore) ReadStatus(s *core.Status) { *s = f.Status() }
+
 func (f *fakeCore) Status() core.Status {
 	f.st.First = f.base.id.Index + 1
 	f.st.Last, f.st.LastDigest = f.base.id, f.base.digest

@@ -96,17 +96,10 @@ func (c *Checker) checkLease(i int, asked *PendingRead, driftPPM uint32) *violat
 
 // checkLeased: at no moment would a leader answer a read by a lease that has expired. Few reads come
 // at the worst moment, so this is checked with each tick.
-func (c *Checker) checkLeased(i int) *violation {
+func (c *Checker) checkLeased(i int, now uint64) *violation {
 	r := &c.replicas[i]
-	if r.st.Role != core.RoleLeader {
-		return nil
-	}
 	ppm, ok := c.view.LeaseDrift()
 	if !ok {
-		return nil
-	}
-	now := c.view.Ticks(i)
-	if r.leaseAt == now {
 		return nil
 	}
 	if r.leaseAt = now; !r.core.Leased(ppm) {

@@ -132,10 +132,6 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 // observeSendings notes after an event which snapshots leader i has given up.
 func (c *Checker) observeSendings(i int) {
 	s := &c.replicas[i].sendings
-	s.from = -1
-	if s.streams == 0 {
-		return
-	}
 	under := uint64(0)
 	c.replicas[i].core.Peers(func(p *progress.Progress) {
 		if k := c.position(p.ID); k >= 0 && p.State == progress.Snapshot {

@@ -153,11 +153,13 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 	return nil
 }
 
+// pending reports whether checkUpkeep has anything to look at.
+func (u *upkeep) pending() bool { return u.durable || u.owed || u.retryAt != 0 || u.stirred }
+
 // checkUpkeep: a snapshot that was due in this event was begun, and one that is durable is the latest now.
 func (c *Checker) checkUpkeep(i int) *violation {
 	r := &c.replicas[i]
 	u, latest := &r.upkeep, r.st.Snapshot.Index
-	u.asked = false
 	if u.durable {
 		if latest < u.own {
 			return c.violation(i, PropertySnapshotPace, "its snapshot up to entry %d is durable, but its latest one is %v", u.own, r.st.Snapshot)

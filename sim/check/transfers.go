@@ -33,9 +33,6 @@ func (c *Checker) observeTransfer(i int, st *core.Status) *violation {
 // transfer may end and the next one begin.
 func (c *Checker) checkTransferEnds(i int) *violation {
 	r := &c.replicas[i]
-	if r.st.Role != core.RoleLeader || r.st.Successor == 0 {
-		return nil
-	}
 	_, most := c.view.ElectionTicks()
 	if ticks := r.st.Clock - r.transferFrom; ticks >= uint64(most) {
 		return c.violation(i, PropertyTransfer, "it has been transferring its leadership to replica %d for %d ticks, but a transfer must end within the election timeout of %d",
