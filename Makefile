@@ -82,7 +82,7 @@ scale:
 states:
 	SEAWORTHY_STATES=1000000 SEAWORTHY_STRIDE=1 $(GO) test -run 'Every' -v -timeout 30m ./wal
 
-# The bugs of the bank that are not of our own making, and those of hosts that sleep.
+# The 114 bugs that the README counts: all but the controls and the small mistakes from P6 on.
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
 # After so much CPU time a row is hunted from no further base; 0: from all twenty, which takes hours.
 ROWCPU ?= 10s
@@ -93,7 +93,8 @@ BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
 bugs:
 	@mkdir -p .cache
 	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu 1m --row-cpu $(ROWCPU) > .cache/bugs.jsonl
-	$(BUGBANK) table .cache/bugs.jsonl > docs/bugs.md
+	$(BUGBANK) shrink $(ROWS) --json > .cache/small.jsonl
+	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
 
 # Which of them a hunt misses when one kind of fault is left out.

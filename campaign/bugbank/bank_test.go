@@ -377,6 +377,7 @@ func TestHuntAll(t *testing.T) {
 Each row was hunted from the seeds 1, 7 and 13 by a plain hunt, and in the last columns with a focus on what it needs.
 "found" has the finds and the hunts; these are fewer if the row had used up its time. Seeds, deliveries and CPU seconds are the
 median and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.
+"shrunk" has the decisions that matter and the steps of one failing run that was made small.
 Found from most of the bases: 1 of 1; of the hard ones, 0 of 0.
 
 ## By layer
@@ -389,15 +390,15 @@ Medians of the rows below, and the row that took most seeds.
 
 ## sums
 
-| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s |
-|---|---|---|---|---|---|---|---|---|---|---|---|
-| B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X | - | - | - | - |
+| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
+|---|---|---|---|---|---|---|---|---|---|---|---|---|
+| B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X | - | - | - | - | - |
 
 ## controls
 
-| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s |
-|---|---|---|---|---|---|---|---|---|---|---|---|
-| C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X | - | - | - | - |
+| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
+|---|---|---|---|---|---|---|---|---|---|---|---|---|
+| C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X | - | - | - | - | - |
 `
 	if page.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", page.String(), want)

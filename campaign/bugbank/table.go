@@ -23,6 +23,7 @@ type tableRow struct {
 	row     *Bug
 	finds   []*Detection // without a focus, unless all hunts had one
 	focused []*Detection // with one, if there are others
+	small   *Small       // nil: no run of it was shrunk
 }
 
 // Add adds the results of one row, one per base, or one per base with a focus and one without.
@@ -70,6 +71,23 @@ func ReadTable(b *Bank, lines io.Reader) (*Table, error) {
 		}
 	}
 	return t, nil
+}
+
+// ReadSmall adds the sizes of shrunk runs, written as JSON lines, to the rows that the table has.
+func (t *Table) ReadSmall(lines io.Reader) error {
+	dec := json.NewDecoder(lines)
+	dec.DisallowUnknownFields() // the result of a hunt would pass for a run without decisions
+	for {
+		s := &Small{}
+		if err := dec.Decode(s); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(t.rows, func(r tableRow) bool { return r.row.ID == s.Bug }); i >= 0 {
+			t.rows[i].small = s
+		}
+	}
 }
 
 // WriteKnown writes a line for each bug that was hunted without a focus: the row, how often it was found, and how many seeds that took in all.
@@ -212,6 +230,7 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 	b.WriteString("# How long the bugs of the bank stay hidden\n\n")
 	fmt.Fprintf(&b, "Each row was hunted from the seeds %s by a plain hunt, and in the last columns with a focus on what it needs.\n", list(t.bases))
 	b.WriteString("\"found\" has the finds and the hunts; these are fewer if the row had used up its time. Seeds, deliveries and CPU seconds are the\nmedian and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.\n")
+	b.WriteString("\"shrunk\" has the decisions that matter and the steps of one failing run that was made small.\n")
 	var layers []string
 	bugs, found, hard, hardFound := 0, 0, 0, 0
 	for i := range t.rows {
@@ -237,10 +256,10 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 	slices.SortStableFunc(layers, func(x, y string) int { return cmp.Compare(order(x), order(y)) })
 	for _, layer := range layers {
 		fmt.Fprintf(&b, "\n## %s\n\n", layer)
-		b.WriteString("| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s |\n|---|---|---|---|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |\n|---|---|---|---|---|---|---|---|---|---|---|---|---|\n")
 		for i := range t.rows {
 			if r := &t.rows[i]; r.section() == layer {
-				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", r.row.ID, r.row.Difficulty, cells(r.finds), r.checks(), r.row.Needs, cells(r.focused))
+				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", r.row.ID, r.row.Difficulty, cells(r.finds), r.checks(), r.row.Needs, cells(r.focused), r.shrunk())
 			}
 		}
 	}
@@ -325,6 +344,13 @@ func layerTable(rows []took) string {
 		fmt.Fprintf(&b, "| %s | %d | %d | %s | %s | %s: %s, %s |\n", layer, len(of), always, seeds, cpu, hardest.row, most, longest)
 	}
 	return b.String()
+}
+
+func (r *tableRow) shrunk() string {
+	if r.small == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%d, %d", r.small.Decisions, r.small.Steps)
 }
 
 const controls = "controls"

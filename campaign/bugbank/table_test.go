@@ -19,7 +19,7 @@ func readTook(t *testing.T, page string) []took {
 			layer = title
 		}
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		if len(cells) != 12 || cells[0] == "row" || layer == controls {
+		if len(cells) != 13 || cells[0] == "row" || layer == controls {
 			continue
 		}
 		r := took{layer: layer, row: cells[0]}
@@ -70,5 +70,22 @@ func TestPercentiles(t *testing.T) {
 	}
 	if got, want := cells(hunts), "9/10 | 6, >1 | 60, >1 | 0.5, >1.0"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestShrunkColumn(t *testing.T) {
+	var table Table
+	for _, id := range []string{"B1", "B2"} {
+		table.Add(&Bug{ID: id}, []*Detection{{Bug: id, Found: true}})
+	}
+	if err := table.ReadSmall(strings.NewReader(`{"row":"B2","decisions":3,"steps":77} {"row":"B3"}`)); err != nil {
+		t.Fatal(err)
+	}
+	var page strings.Builder
+	if err := table.WriteMarkdown(&page); err != nil || !strings.Contains(page.String(), "| - |\n| B2 |") || !strings.HasSuffix(page.String(), "| 3, 77 |\n") {
+		t.Errorf("error %v, page:\n%s", err, &page)
+	}
+	if table.ReadSmall(strings.NewReader(`{"row":"B1","base":1}`)) == nil {
+		t.Error("the result of a hunt is taken for a shrunk run")
 	}
 }

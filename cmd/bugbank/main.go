@@ -295,12 +295,13 @@ func (s *seeds) Set(text string) error {
 }
 
 func table() *cobra.Command {
-	known := false
+	known, small := false, ""
 	cmd := &cobra.Command{
 		Use:   "table FINDS...",
 		Short: "Make the Markdown table from the output of hunt --json",
 		Example: `  bugbank hunt --both --json > finds.jsonl
-  bugbank table finds.jsonl > docs/bugs.md
+  bugbank shrink --json > small.jsonl
+  bugbank table finds.jsonl --shrunk small.jsonl > docs/bugs.md
   bugbank table finds.jsonl --known > campaign/known.txt`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, names []string) error {
@@ -320,12 +321,22 @@ func table() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if small != "" {
+				text, err := os.ReadFile(small)
+				if err == nil {
+					err = t.ReadSmall(bytes.NewReader(text))
+				}
+				if err != nil {
+					return fmt.Errorf("--shrunk wants the output of bugbank shrink --json: %w", err)
+				}
+			}
 			if known {
 				return internal(t.WriteKnown(os.Stdout))
 			}
 			return internal(t.WriteMarkdown(os.Stdout))
 		},
 	}
+	cmd.Flags().StringVar(&small, "shrunk", "", "`file` with the output of shrink --json, for the last column")
 	cmd.Flags().BoolVar(&known, "known", false, "write how many seeds each bug takes without a focus, for the summaries of hunts")
 	return cmd
 }

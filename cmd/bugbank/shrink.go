@@ -81,6 +81,7 @@ func shrinkOne(ctx context.Context, r *bugbank.Bug, unmutated string, o bugbank.
 	if err != nil {
 		return nil, err
 	}
+	defer func() { _ = os.Remove(program) }()
 	o.Dir = dir
 	found, err := r.Hunt(ctx, program, unmutated, o)
 	if err != nil || !found.Found {
