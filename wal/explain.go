@@ -100,10 +100,10 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 		case ok:
 			next, x.Damage = min(at+frameBytes(int(f.length), l.block), len(data)), DamageLost
 		default:
-			for ; next < len(data); next += l.block {
-				if _, ok := readFrame(data[next:], s.life, n, uint64(next)); ok {
-					break
-				}
+			next = len(data)
+			for later := range l.headersFrom(n, data, at+l.block) {
+				next = int(later.offset)
+				break
 			}
 			if next >= len(data) {
 				return nil // after the last frame there may be anything

@@ -116,8 +116,8 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 	case l.lacksCommitted():
 		return data, fmt.Sprintf("the log ends at %d, but %d was durable", l.image.last().Index, l.state.hard.Commit)
 	}
-	for later := at + l.block; later < len(data); later += l.block {
-		if f, ok := readFrame(data[later:], l.state.life, n, uint64(later)); ok && f.durable >= l.next.number {
+	for f := range l.headersFrom(n, data, at+l.block) {
+		if f.durable >= l.next.number {
 			return data, fmt.Sprintf("frame %d cannot be read, but a later one says that %d was durable", l.next.number, f.durable)
 		}
 	}
@@ -176,8 +176,8 @@ func (l *Log) promised(n uint64, data []byte, at int, later []uint64) (core.Entr
 	latest, seen := frame{}, false // seen: the last segment is there up to its end
 	look := func(k uint64, data []byte, at int) {
 		seen = k == s.segments && hasItsSize(data, s.life, k)
-		for ; at < len(data); at += l.block {
-			if f, ok := readFrame(data[at:], s.life, k, uint64(at)); ok && f.number > latest.number {
+		for f := range l.headersFrom(k, data, at) {
+			if f.number > latest.number {
 				latest = f
 			}
 		}

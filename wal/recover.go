@@ -24,7 +24,8 @@ import (
 //
 //   - in a segment that others follow;
 //   - if the state says so;
-//   - if a later frame says so: a frame names the last one that was durable when it was written.
+//   - if a later frame says so: a frame names the last one that was durable when it was written. Its header is
+//     enough, and is rebuilt if need be.
 //
 // Then the log ends before it, and what is missing is named, or is known to have lost its name: see
 // core.HardState.Missing. The damaged files are kept as they are until nothing is missing.

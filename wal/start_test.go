@@ -152,3 +152,34 @@ func TestFrameOfZerosIsRebuilt(t *testing.T) {
 		t.Errorf("a start finds %d entries, and %v", len(o.State.Entries), o.Repairs)
 	}
 }
+
+// The last frame says that the one before was durable, and names what is missing, also if its own header has to be rebuilt.
+func TestRebuiltHeaderIsEvidence(t *testing.T) {
+	for _, lastBytes := range []int{10, 700} {
+		for _, kept := range []int{0, 1} { // blocks of the lost frame: its header, or none
+			for between := range 2 {
+				w := newWorkload()
+				w.options.SegmentBytes = 32 << 10
+				all(t, w.begin)
+				from, block := int(w.log.offset), w.log.block
+				all(t, w.grow(700), w.sync)
+				end := w.log.offset
+				for range between {
+					all(t, w.grow(10), w.sync)
+				}
+				last := w.log.offset
+				all(t, w.grow(lastBytes), w.sync)
+				want := w.log.image.last().EntryID
+				data, _ := w.files.Read(segmentName(1))
+				clear(data[from+kept*block : end])
+				clear(data[last:][:block])
+				w.files.Put(segmentName(1), data)
+				var shown Frame
+				all(t, func() error { return ExplainLog(w.files, func(f *Frame) error { shown = *f; return nil }) })
+				if got := w.open(t).State.HardState.Missing; got != want || shown.Last != want.String() {
+					t.Errorf("last frame of %d bytes, %d blocks kept, %d frames between: %v is missing, and the log is shown up to %q; want %v", lastBytes, kept, between, got, shown.Last, want)
+				}
+			}
+		}
+	}
+}
