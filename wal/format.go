@@ -95,16 +95,6 @@ func frameBytes(content, block int) int {
 	return (n+block-1)/block*block + block
 }
 
-// address folds what says where a frame was written into one word. That of a sum of blocks is the sum of theirs.
-func address(life Life, segment, offset uint64) uint64 {
-	return binary.LittleEndian.Uint64(life[:]) ^ segment<<32 ^ offset
-}
-
-// addressIn returns the address at the beginning of b, whether there is a header or not.
-func addressIn(b []byte) uint64 {
-	return address(lifeOf(b), binary.LittleEndian.Uint64(b[24:]), binary.LittleEndian.Uint64(b[32:]))
-}
-
 // readFrame reads the header at the beginning of b, and reports whether it is one that was written
 // there.
 func readFrame(b []byte, life Life, segment, offset uint64) (f frame, ok bool) {

@@ -120,6 +120,7 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		if f.durable >= l.next.number {
 			return data, fmt.Sprintf("frame %d cannot be read, but a later one says that %d was durable", l.next.number, f.durable)
 		}
+		l.leftOver = true
 	}
 	// What is left of another segment in the same file is no write that was cut short.
 	if f, _ := readFrame(data[at:], l.state.life, n, uint64(at)); f.segment == n && f.life == l.state.life {

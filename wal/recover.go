@@ -279,16 +279,20 @@ func (l *Log) mustBeNew(names []string) error {
 		if err != nil {
 			return err
 		}
-		for at := vfs.SectorBytes; at < len(data); at += vfs.SectorBytes {
-			if f, ok := readFrame(data[at:], lifeOf(data), 1, uint64(at)); ok && f.number > 1 {
+		err = explainSegment(state{}, name, 1, data, func(f *Frame) error {
+			if f.Number > 1 {
 				return errNoVote
 			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// lifeOf returns the life in the first frame of a segment.
+// lifeOf returns the life in the header with which data begins.
 func lifeOf(data []byte) (life Life) {
 	if len(data) >= frameHeaderBytes {
 		copy(life[:], data[8:])
@@ -449,7 +453,7 @@ func (l *Log) goOn(lost *lostPart) error {
 		return err
 	}
 	l.next.number = max(l.next.number, 1) // nothing may have been read
-	clean := l.state.durable == l.next.number-1
+	clean := l.state.durable == l.next.number-1 && !l.leftOver
 	l.next.life, l.next.block = l.state.life, l.state.block
 	l.next.ballot, l.next.commit = l.state.ballot, l.state.hard.Commit
 	l.synced = l.next.number - 1

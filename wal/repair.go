@@ -3,7 +3,6 @@ package wal
 import (
 	"bytes"
 	"crypto/subtle"
-	"iter"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
@@ -19,8 +18,8 @@ const repairBlocksMax = 4096
 func (l *Log) repair(n uint64, data []byte, at int) bool {
 	f, ok := l.headerAt(n, data, at)
 	if !ok {
-		f, first := l.rebuildHeader(n, data, at)
-		if first == nil || !l.follows(&f) {
+		first := l.rebuildHeader(n, data, at)
+		if first == nil {
 			return false
 		}
 		before := bytes.Clone(data[at : at+l.block])
@@ -51,43 +50,16 @@ func (l *Log) repair(n uint64, data []byte, at int) bool {
 	return false
 }
 
-// rebuildHeader returns the header and the first block of a frame, as the sum of the others; nil: there is no frame.
-func (l *Log) rebuildHeader(n uint64, data []byte, at int) (frame, []byte) {
+// rebuildHeader returns the first block of a frame, as the sum of the others; nil: there is no frame.
+func (l *Log) rebuildHeader(n uint64, data []byte, at int) []byte {
 	sum := make([]byte, l.block)
 	for k := 1; k <= repairBlocksMax && at+(k+1)*l.block <= len(data); k++ {
 		subtle.XORBytes(sum, sum, data[at+k*l.block:at+(k+1)*l.block])
-		if f, ok := readFrame(sum, l.state.life, n, uint64(at)); ok && frameBytes(int(f.length), l.block) == (k+1)*l.block {
-			return f, sum
+		if f, ok := readFrame(sum, l.state.life, n, uint64(at)); ok && l.follows(&f) && frameBytes(int(f.length), l.block) == (k+1)*l.block {
+			return sum
 		}
 	}
-	return frame{}, nil
-}
-
-// headersFrom yields the headers in segment n from an offset on that can be read or rebuilt, whatever lies between them.
-//
-// Behind damage any block may have been a header, and to try rebuildHeader on each would take the square of the time. But it is known
-// which address a header there had. So one running sum of that part of all blocks shows where a row of them adds up to it.
-func (l *Log) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
-	return func(yield func(frame) bool) {
-		if from >= len(data) || isZero(data[from:]) {
-			return
-		}
-		sum, begins := uint64(0), map[uint64]int{} // where a frame begins that ends when the sum has that value
-		for at := from; at+frameHeaderBytes <= len(data); at += l.block {
-			sum ^= addressIn(data[at:])
-			if begin, ok := begins[sum]; ok {
-				delete(begins, sum)
-				if f, first := l.rebuildHeader(n, data[:min(at+l.block, len(data))], begin); first != nil && !yield(f) {
-					return
-				}
-			}
-			if f, ok := readFrame(data[at:], l.state.life, n, uint64(at)); !ok {
-				begins[sum^address(l.state.life, n, uint64(at))] = at
-			} else if !yield(f) {
-				return
-			}
-		}
-	}
+	return nil
 }
 
 func isZero(b []byte) bool {

@@ -1,8 +1,10 @@
 package wal
 
 import (
+	"encoding/binary"
 	"errors"
 	"io/fs"
+	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -180,6 +182,63 @@ func TestRebuiltHeaderIsEvidence(t *testing.T) {
 					t.Errorf("last frame of %d bytes, %d blocks kept, %d frames between: %v is missing, and the log is shown up to %q; want %v", lastBytes, kept, between, got, shown.Last, want)
 				}
 			}
+		}
+	}
+}
+
+// No small number in the content of a frame hides its header.
+func TestHeaderIsRebuiltWhateverTheContent(t *testing.T) {
+	const block = vfs.SectorBytes
+	l := &Log{block: block, state: state{life: Life{1, 2, 3, 4, 5, 6, 7, 8}}}
+	for _, at := range []int{4 * block, (repairBlocksMax - 1) * block} {
+		content := make([]byte, 2*block)
+		binary.LittleEndian.PutUint64(content[block-frameHeaderBytes+32:], uint64(at^(at+block)))
+		data := appendFrame(make([]byte, at), &frame{life: l.state.life, segment: 1, offset: uint64(at), number: 3, block: block}, content)
+		clear(data[at:][:block])
+		if got := slices.Collect(l.headersFrom(1, data, 0)); len(got) != 1 || got[0].number != 3 {
+			t.Errorf("at %d the headers are %+v", at, got)
+		}
+	}
+}
+
+// A power loss leaves the fourth of four frames. Its number is higher than those of the next process, and says nothing about them.
+func TestFrameOfAnEarlierProcessNamesNothing(t *testing.T) {
+	w := newWorkload()
+	w.options.SegmentBytes = 8 << 20
+	destroy := func(from, to int64) {
+		data, _ := w.files.Read(segmentName(1))
+		clear(data[from:to])
+		w.files.Put(segmentName(1), data)
+	}
+	all(t, w.begin)
+	const large = 1<<20 + 1 // written at once, without a sync
+	from := w.log.offset
+	all(t, w.grow(large), w.grow(large), w.grow(large))
+	to := w.log.offset
+	all(t, w.grow(large))
+	destroy(from, to)
+	w.open(t)
+	all(t, w.grow(10), w.sync)
+	to = w.log.offset
+	all(t, w.grow(10), w.grow(10), w.grow(10), w.grow(10), w.sync)
+	want := w.log.image.last().EntryID
+	destroy(from, to)
+	if got := w.open(t).State.HardState.Missing; got != want {
+		t.Errorf("%v is said to be missing, want %v", got, want)
+	}
+}
+
+// A log without its vote is not a new one, whichever of its blocks is damaged too.
+func TestUsedLogIsNotNew(t *testing.T) {
+	w := newWorkload()
+	all(t, w.begin, w.grow(10), w.sync)
+	for at := 0; at < int(w.log.offset); at += w.log.block {
+		files := vfs.NewMem()
+		data, _ := w.files.Read(segmentName(1))
+		clear(data[at:][:w.log.block])
+		files.Put(segmentName(1), data)
+		if _, err := New(files, Options{New: true, Life: Life{7}, Founding: w.options.Founding}).Open(); !errors.Is(err, errNoVote) {
+			t.Errorf("with zeros at %d, Open returns %v", at, err)
 		}
 	}
 }

@@ -71,6 +71,8 @@ type Log struct {
 	here image
 	// lastData are the contents of the last segment that was read, while a start goes on.
 	lastData []byte
+	// leftOver: behind the end of the log are frames that were never durable. If they stayed, they could be taken for later ones.
+	leftOver bool
 
 	snapshots         []stored // that can be read; the last one is the latest
 	files             uint64   // the number of the last snapshot file

@@ -1,0 +1,60 @@
+package wal
+
+import (
+	"crypto/subtle"
+	"encoding/binary"
+	"iter"
+)
+
+// Behind damage any block may have been a header, and to try to rebuild each would take the square of the time. But it is known which
+// address a header there had. So one running sum of that part of all blocks shows where a row of them adds up to one.
+
+// headersFrom yields the headers in segment n from an offset on that can be read or rebuilt, whatever lies between them.
+func (l *Log) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
+	return func(yield func(frame) bool) {
+		if from >= len(data) || isZero(data[from:]) {
+			return
+		}
+		// The sums at which a frame would end. Those of blocks too far back for a repair are forgotten.
+		sum, ends, older := uint64(0), map[uint64]bool{}, map[uint64]bool(nil)
+		for at := from; at+frameHeaderBytes <= len(data); at += l.block {
+			sum ^= addressIn(data[at:])
+			f, ok := readFrame(data[at:], l.state.life, n, uint64(at))
+			if !ok && (ends[sum] || older[sum]) {
+				delete(ends, sum) // zeros that follow have the same sum
+				delete(older, sum)
+				f, ok = l.headerBefore(n, data, from, at)
+			}
+			if len(ends) == repairBlocksMax {
+				ends, older = map[uint64]bool{}, ends
+			}
+			if !ok {
+				ends[sum^address(l.state.life, n, uint64(at))] = true
+			} else if !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+// headerBefore rebuilds the header of the frame whose parity is at an offset, if it begins at from or later.
+func (l *Log) headerBefore(n uint64, data []byte, from, parity int) (frame, bool) {
+	var sum [frameHeaderBytes]byte
+	for at := parity - l.block; at >= from && (parity-at)/l.block <= repairBlocksMax; at -= l.block {
+		subtle.XORBytes(sum[:], sum[:], data[at+l.block:])
+		if f, ok := readFrame(sum[:], l.state.life, n, uint64(at)); ok {
+			return f, true
+		}
+	}
+	return frame{}, false
+}
+
+// address folds what says where a frame was written into one word. That of a sum of blocks is the sum of theirs.
+func address(life Life, segment, offset uint64) uint64 {
+	return binary.LittleEndian.Uint64(life[:]) ^ segment<<32 ^ offset
+}
+
+// addressIn returns the address at the beginning of b, whether there is a header or not.
+func addressIn(b []byte) uint64 {
+	return address(lifeOf(b), binary.LittleEndian.Uint64(b[24:]), binary.LittleEndian.Uint64(b[32:]))
+}
