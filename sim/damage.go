@@ -155,7 +155,7 @@ func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind F
 	own := t.log.on(files.Clone())
 	found, err := own.Open()
 	_, _, survived := survivors(unsynced, &found.State)
-	told := slices.ContainsFunc(found.Repairs, func(r replica.Repair) bool { return r.Kind >= replica.RepairMissing })
+	told := tellsOfLoss(&found)
 	switch {
 	case err != nil && kind == FaultDiskSector:
 		_ = t.fail("after damage to one sector the storage does not open: %v", err)
@@ -202,6 +202,11 @@ func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind F
 	t.log.put(files)
 	h.torn = true
 	return true
+}
+
+// tellsOfLoss reports whether a start says that something durable is gone.
+func tellsOfLoss(o *replica.Opened) bool {
+	return slices.ContainsFunc(o.Repairs, func(r replica.Repair) bool { return r.Kind >= replica.RepairMissing })
 }
 
 // framesOf returns the frames of the log, as far as they can be told, without those that were put aside after an earlier fault.

@@ -31,7 +31,7 @@ func (s *specimen) tryCopies(d *dice) error {
 	}
 	damaged := newSpecimen(&disk)
 	r := damaged.found.Repairs
-	if damaged.err != nil || !keepsPromises(&damaged.found.State, &s.found.State) ||
+	if damaged.err != nil || !keepsPromises(&damaged.found.State, &s.found) ||
 		!slices.ContainsFunc(r, func(r replica.Repair) bool { return copied(r) && r.File == name && r.Offset == int64(at) }) {
 		return fmt.Errorf("%s is damaged at %d, and a start finds %s%s, error %v; want %s, and that copy mended",
 			name, at, stateText(&damaged.found.State), repairsText(r), damaged.err, stateText(&s.found.State))
@@ -73,7 +73,7 @@ func (s *specimen) tryFrame(d *dice) error {
 	st, r := &damaged.found.State, damaged.found.Repairs
 	ok := len(r) > 0 && r[0].Kind == want && r[0].File == f.File && r[0].Offset == f.Offset
 	if _, err := damaged.started.files.Read("damaged-" + f.File); want == replica.RepairSector {
-		ok = ok && keepsPromises(st, &s.found.State)
+		ok = ok && keepsPromises(st, &s.found)
 	} else { // what is left may name a snapshot that is gone, and then nothing is sure
 		ok = ok && err == nil && (st.HardState.Missing.String() == frames[len(frames)-1].Last || len(r) > 1 && st.HardState.Missing.Term == core.TermUnknown)
 	}

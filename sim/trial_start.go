@@ -58,7 +58,7 @@ func (s *specimen) tryStart(d *dice) error {
 		if found, err = s.startAgain(dir.files, d); err != nil {
 			return fmt.Errorf("a start cannot %v, and the next one fails too: %w", dir.failed, err)
 		}
-		if !keepsPromises(&found.State, &s.found.State) && !s.keepsEarlierVote(&found.State) {
+		if !keepsPromises(&found.State, &s.found) && !s.keepsEarlierVote(&found.State) {
 			return fmt.Errorf("a start cannot %v, and the next one finds %s%s; want %s%s",
 				dir.failed, stateText(&found.State), repairsText(found.Repairs), stateText(&s.found.State), repairsText(s.found.Repairs))
 		}
@@ -73,18 +73,19 @@ func (s *specimen) keepsEarlierVote(found *core.State) bool {
 		data, _ := disk.files.Read("vote-0")
 		clear(data[min(lost[0]*s.options.BlockBytes, len(data)):min(lost[1]*s.options.BlockBytes, len(data))])
 		disk.files.Put("vote-0", data)
-		if earlier, err := disk.Start().Open(); err == nil && keepsPromises(found, &earlier.State) {
+		if earlier, err := disk.Start().Open(); err == nil && keepsPromises(found, &earlier) {
 			return true
 		}
 	}
 	return false
 }
 
-// keepsPromises reports whether found has the vote and the log of want. If entries are missing, it is enough that it knows of all.
-func keepsPromises(found, want *core.State) bool {
-	f, w := &found.HardState, &want.HardState
-	if w.Missing == (core.EntryID{}) {
-		return f.Term == w.Term && f.Vote == w.Vote && f.Missing == w.Missing && sameLog(found, want)
+// keepsPromises reports whether found has the vote and the log of want. If entries are missing, it is enough that it knows of all. That
+// the frames which are gone held no entry may be known to the first start only.
+func keepsPromises(found *core.State, want *replica.Opened) bool {
+	f, w := &found.HardState, &want.State.HardState
+	if w.Missing == (core.EntryID{}) && (f.Missing.Term != core.TermUnknown || !tellsOfLoss(want)) {
+		return f.Term == w.Term && f.Vote == w.Vote && f.Missing == w.Missing && sameLog(found, &want.State)
 	}
 	return f.Term == w.Term && f.Vote == w.Vote && f.Missing.UpToDate(w.Missing)
 }

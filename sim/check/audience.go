@@ -1,6 +1,9 @@
 package check
 
-import "github.com/seaworthy-raft/seaworthy/core"
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
 
 // A leader that no majority answers can commit nothing, and another may lead already. So it steps down an election timeout after it last heard a majority
 // (dissertation §6.2), and its clients look elsewhere.
@@ -39,6 +42,11 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	if a.term != r.st.Term || term != r.st.Term || least != most || c.terms.at(term).asked != 0 {
 		return nil
 	}
+	r.core.Peers(func(p *progress.Progress) {
+		if k := c.position(p.ID); k >= 0 && (p.Lost || p.Missing || p.MissingBoot != 0) {
+			a.sent[k] = 0 // not all answers of a damaged disk count
+		}
+	})
 	const spare = 3 // ticks
 	if quorum(c.configuration(i), func(id core.ReplicaID) bool {
 		k := c.position(id)
