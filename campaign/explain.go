@@ -29,7 +29,7 @@ func (s *Single) Explain(w io.Writer, out *SingleOutcome) error {
 	if s.Repro != nil {
 		named.Command = s.Repro.Repeat
 	}
-	return explain(w, &named, o.simulate(so), events, ThisCode())
+	return explain(w, &named, o.simulate(so), events, ThisCode(), out.Fate)
 }
 
 // tell takes the story that events tells in sentences.
@@ -54,9 +54,9 @@ func (o *Options) tell(out *Outcome, so *sim.Options) {
 }
 
 // explain writes the page about a run with the outcome o and the result r, of which events has heard everything.
-func explain(w io.Writer, o *Outcome, r *sim.Result, events *report.Recorder, code Code) error {
+func explain(w io.Writer, o *Outcome, r *sim.Result, events *report.Recorder, code Code, fate *report.Fate) error {
 	return report.Write(w, &report.Run{
-		Result: r, Verdict: o.Verdict, Failure: o.Failure, Recorder: events, Commands: o.commands(),
+		Result: r, Verdict: o.Verdict, Failure: o.Failure, Recorder: events, Commands: o.commands(), Fate: fate,
 		Made: "Made by " + code.text() + ". Trace hash " + hashText(o.TraceHash) + ".",
 	})
 }

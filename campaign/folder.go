@@ -128,7 +128,7 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	if has {
 		f.write(historyName, func(w io.Writer) error { return r.History.Write(w, r.Model) })
 	}
-	f.write(reportName, func(w io.Writer) error { return explain(w, out, r, events, repro.Code) })
+	f.write(reportName, func(w io.Writer) error { return explain(w, out, r, events, repro.Code, nil) })
 	f.write(traceName, func(w io.Writer) error {
 		again := *so
 		again.KeepHistory, again.Source = false, choice.Replay(r.Tape)

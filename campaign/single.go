@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/seaworthy-raft/seaworthy/campaign/report"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -76,6 +77,8 @@ type SingleOutcome struct {
 	// Stopped reports whether the run ended early, at Until, so that its verdict covers
 	// only its beginning.
 	Stopped bool
+	// Fate may be set by the caller, for Explain to show.
+	Fate *report.Fate
 }
 
 // Run does the run. An error means that nothing was run.

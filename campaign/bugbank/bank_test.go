@@ -161,14 +161,14 @@ func TestBugsAreFound(t *testing.T) {
 			}
 			t.Logf("seed %d, the %d. from the base, %.1f s of CPU: %s %s", f.Seed, f.Seeds, f.CPUSeconds, f.Check.Verdict, f.Check.Property)
 			if name == "B218" {
-				leavesSmaller(t, program, f)
+				followsFix(t, program, unmutated, leavesSmaller(t, program, f))
 			}
 		})
 	}
 }
 
-// leavesSmaller wants a hunt that finds something to leave a smaller run that fails in the same way.
-func leavesSmaller(t *testing.T, program string, f *Detection) {
+// leavesSmaller wants a hunt that finds something to leave a smaller run that fails in the same way, and returns its folder.
+func leavesSmaller(t *testing.T, program string, f *Detection) string {
 	t.Helper()
 	dir := t.TempDir()
 	out, err := exec.CommandContext(t.Context(), program, "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--shrink", "100", "--out", dir).Output()
@@ -185,6 +185,25 @@ func leavesSmaller(t *testing.T, program string, f *Detection) {
 	}
 	if big, err := campaign.ReadRepro(f.Folder); err != nil || small.Property != big.Property || small.Steps >= big.Steps {
 		t.Errorf("%s after %d steps, want %s after fewer than %d; %v", small.Property, small.Steps, big.Property, big.Steps, err)
+	}
+	return folders[0]
+}
+
+// followsFix wants the fate of a run on its page, which stays when the bug is gone, and to be told what the fix is worth.
+func followsFix(t *testing.T, program, fixed, folder string) {
+	t.Helper()
+	for _, step := range []struct{ program, command, want string }{
+		{program, "fate", "added to "},
+		{fixed, "report", "fails only with the bug"},
+		{fixed, "fate", "and 0 do now"},
+	} {
+		out, err := exec.CommandContext(t.Context(), step.program, step.command, folder).CombinedOutput()
+		if !strings.Contains(string(out), step.want) {
+			t.Errorf("%s does not say %q; error %v\n%s", step.command, step.want, err, out)
+		}
+		if page, err := os.ReadFile(filepath.Join(folder, "report.html")); !strings.Contains(string(page), "When it was lost") {
+			t.Errorf("after %s the page has no fate; error %v", step.command, err)
+		}
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 
 // Place is a decision of the failing run.
 type Place struct {
-	Decisions int // how many were taken before the runs went their own ways
-	Failed    int // how many of Tries runs failed in the same way
+	Decisions int `json:"decisions"` // how many were taken before the runs went their own ways
+	Failed    int `json:"failed"`    // how many of Tries runs failed in the same way
 }
 
 // Tries is how many runs leave the failing one at each place.
@@ -91,18 +91,7 @@ func (f *finder) steepest() (at int) {
 
 // try has runs leave the failing one after so many decisions.
 func (f *finder) try(decisions int) {
-	p := Place{Decisions: decisions}
-	pool.Run(f.ctx, pool.Options{Jobs: Tries}, func(job uint64) bool {
-		o := f.Run
-		o.Until = 2*f.failed.Steps + 10_000 // one that takes much longer is another story too
-		o.Source = choice.Branch(f.failed.Tape, decisions, job+1)
-		return shrink.Same(f.failed, sim.Run(&o))
-	}, func(_ uint64, fails bool) bool {
-		if fails {
-			p.Failed++
-		}
-		return true
-	})
+	p := Place{decisions, branch(f.ctx, f.Run, f.failed.Tape, f.failed.Steps, decisions, func(r *sim.Result) bool { return shrink.Same(f.failed, r) })}
 	at, there := slices.BinarySearchFunc(f.all, decisions, func(p Place, n int) int { return p.Decisions - n })
 	if !there {
 		f.all = slices.Insert(f.all, at, p)
@@ -110,6 +99,22 @@ func (f *finder) try(decisions int) {
 	if f.Progress != nil {
 		f.Progress(len(f.all))
 	}
+}
+
+// branch has Tries runs leave the tape of a run of so many steps after so many decisions, and counts those that fail.
+func branch(ctx context.Context, run sim.Options, tape *choice.Tape, steps uint64, decisions int, fails func(*sim.Result) bool) (failed int) {
+	pool.Run(ctx, pool.Options{Jobs: Tries}, func(job uint64) bool {
+		o := run
+		o.Until = 2*steps + 10_000 // one that takes much longer is another story too
+		o.Source = choice.Branch(tape, decisions, job+1)
+		return fails(sim.Run(&o))
+	}, func(_ uint64, fails bool) bool {
+		if fails {
+			failed++
+		}
+		return true
+	})
+	return failed
 }
 
 // when returns in which step, and when, a decision was taken.

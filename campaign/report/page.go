@@ -39,6 +39,16 @@ type Run struct {
 	Commands []Command
 	// Made says which program made the run.
 	Made string
+	// Fate is nil unless it is known.
+	Fate *Fate
+}
+
+// Fate says when a failing run was lost: see package fate.
+type Fate struct {
+	Sentence string // names the decision
+	Step     uint64 // in which it was taken; zero: there is none
+	Tries    int    // runs from each place
+	Places   []struct{ Decisions, Failed int }
 }
 
 // Command is a command to be copied, and what it does.
@@ -62,6 +72,7 @@ type page struct {
 	Commands []Command
 	Story    []line
 	StoryOut int
+	Fate     *Fate
 	Strip    strip
 	Replicas []standing
 	Clients  clients
@@ -94,7 +105,7 @@ func Write(w io.Writer, run *Run) error {
 	r, rec, f := run.Result, run.Recorder, run.Failure
 	rec.finish()
 	p := &page{
-		Seed: r.Seed, Verdict: run.Verdict, Passed: f == nil, Commands: run.Commands, Made: run.Made,
+		Seed: r.Seed, Verdict: run.Verdict, Passed: f == nil, Commands: run.Commands, Made: run.Made, Fate: run.Fate,
 		Title: fmt.Sprintf("seed %d: %s", r.Seed, run.Verdict), Scenario: strings.TrimSpace(r.Scenario.String()),
 		CSS: template.CSS(pageCSS), JS: template.JS(pageJS),
 	}

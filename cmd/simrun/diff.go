@@ -23,10 +23,10 @@ what came before it and what each run did next.
 
 A RUN is a seed, the folder of a failing seed, or a trace.jsonl. The folder is
 repeated with the program as it is now, and its trace.jsonl is what happened
-then: so the two show what a change of the code has changed.`,
-		Example: `  simrun diff ` + outDir + `/seed-42/trace.jsonl ` + outDir + `/seed-42
-  simrun diff ` + outDir + `/seed-42 ` + outDir + `/seed-42/small`,
-		Args: cobra.ExactArgs(2),
+then: so the two show what a change of the code has changed. The exit code is 1
+if they differ.`,
+		Example: `  simrun diff ` + outDir + `/seed-42/trace.jsonl ` + outDir + `/seed-42`,
+		Args:    cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var events [2]io.Reader
 			for i, name := range args {

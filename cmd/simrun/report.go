@@ -63,8 +63,27 @@ func (p *program) explain(s *campaign.Single, name string) error {
 	if err != nil {
 		return err
 	}
-	if s.Repro != nil && s.Repro.Property != "" && !out.Failed() { // the page that is there tells more
+	if s.Repro != nil && s.Repro.Property != "" && out.Failure == nil { // the page that is there tells more
 		return notFailing(s, s.Folder)
+	}
+	if err := writePage(s, out, name); err != nil {
+		return err
+	}
+	p.code = out.ExitCode
+	if p.json {
+		return internal(campaign.WriteLine(p.stdout, out.Line()))
+	}
+	if err := out.WriteText(p.stdout, styleFor(p.stdout)); err != nil {
+		return internal(err)
+	}
+	_, err = fmt.Fprintf(p.stdout, "  explained in %s\n", name)
+	return internal(err)
+}
+
+// writePage writes the page about a run, with its fate if that is in its folder.
+func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) error {
+	if kept := keptFate(s); kept != nil && out.Repeated() {
+		out.Fate = kept.shown()
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
@@ -85,13 +104,5 @@ func (p *program) explain(s *campaign.Single, name string) error {
 		_ = os.Remove(part.Name())
 		return internal(fmt.Errorf("%s was not written: %w", name, err))
 	}
-	p.code = out.ExitCode
-	if p.json {
-		return internal(campaign.WriteLine(p.stdout, out.Line()))
-	}
-	if err := out.WriteText(p.stdout, styleFor(p.stdout)); err != nil {
-		return internal(err)
-	}
-	_, err = fmt.Fprintf(p.stdout, "  explained in %s\n", name)
-	return internal(err)
+	return nil
 }

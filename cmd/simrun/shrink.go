@@ -88,18 +88,22 @@ func targetWith(word, focus string) (*campaign.Single, error) {
 	return s, nil
 }
 
-// failing repeats a failing run, to find out more about it.
-func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error) {
+// repeat repeats a run, to find out more about it.
+func repeat(s *campaign.Single) (*campaign.SingleOutcome, error) {
 	out, err := s.Run()
-	switch {
-	case errors.Is(err, campaign.ErrForeign):
-		return nil, fmt.Errorf("this is only for runs of the store and the disks that simrun has itself: %w", err)
-	case err != nil:
-		return nil, err
-	case out.Failure == nil || out.Result.Tape == nil:
+	if errors.Is(err, campaign.ErrForeign) {
+		err = fmt.Errorf("this is only for runs of the store and the disks that simrun has itself: %w", err)
+	}
+	return out, err
+}
+
+// failing is repeat for a run that has to fail.
+func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error) {
+	out, err := repeat(s)
+	if err == nil && (out.Failure == nil || out.Result.Tape == nil) {
 		return nil, notFailing(s, target)
 	}
-	return out, nil
+	return out, err
 }
 
 // notFailing returns the error if there is no failure, with the program that may have it.
