@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation arch scale
+.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping arch scale
 
 all: check test
 
@@ -100,6 +100,16 @@ bugs:
 # Which of them a hunt misses when one kind of fault is left out.
 ablation:
 	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/ablation.md
+
+# What longer and longer hunts have seen; the end of docs/stopping.md.
+STOPS ?= 1 10 100 700
+stopping:
+	@mkdir -p .cache
+	$(GO) build -o .cache ./cmd/simrun
+	@set -e; { sed '/^```/q' docs/stopping.md; for seeds in $(STOPS); do \
+		.cache/simrun hunt --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (marks|seen|known bugs) )' .cache/hunt.txt; \
+	done; echo '```'; } > .cache/stopping.md
+	mv .cache/stopping.md docs
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
