@@ -62,10 +62,18 @@ func (s *specimen) tryInspection(d *dice) error {
 	}
 	dir := &failingDir{files: s.files.Clone(), failAt: whole.drawCall(d)}
 	if err := again.read(dir); err == nil && (again.verdict == nil || again.verdict.Missing != v.Missing || again.verdict.LastIndex != v.LastIndex || again.verdict.LogBytes != v.LogBytes ||
-		len(again.frames) != len(in.frames) || !slices.Equal(again.snapshots, in.snapshots)) {
+		len(again.frames) != len(in.frames) || !slices.EqualFunc(again.snapshots, in.snapshots, saysAsMuch)) {
 		return fmt.Errorf("an inspection cannot %v, and reports no error but %+v with %d frames; want %+v with %d", dir.failed, again.verdict, len(again.frames), v, len(in.frames))
 	}
 	return nil
+}
+
+// saysAsMuch reports whether got is want, but for a further error of a file that cannot be read anyway.
+func saysAsMuch(got, want wal.SnapshotFile) bool {
+	if want.Unreadable != "" && strings.HasPrefix(got.Unreadable, want.Unreadable) {
+		got.Unreadable = want.Unreadable
+	}
+	return got == want
 }
 
 func (s *specimen) checkVerdict(in *inspection) error {
