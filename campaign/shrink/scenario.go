@@ -1,6 +1,7 @@
 package shrink
 
 import (
+	"math/rand/v2"
 	"reflect"
 	"slices"
 
@@ -24,17 +25,26 @@ const chances = 7
 
 // shrinkScenario replaces one value after another by a plainer one, as long as that takes few more decisions.
 func (s *shrinker) shrinkScenario() {
+	s.tryScenarios(func(r *sim.Result) bool { return r.Tape.Faults() <= s.size()*5/4 && r.Steps <= s.best.Steps*5/4 })
+}
+
+// tryScenarios replaces one value after another by a plainer one, if a run with that fails and is good enough.
+func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
+	var of *sim.Result
+	var list []sim.Scenario // takes longer to make than a small run
 	s.each(1+chances, func(from, most int) (all []attempt) {
-		plainer := plainer(&s.best.Scenario, s.best.Failure.At)
-		for i := from; i < from+most && i/(1+chances) < len(plainer); i++ {
-			a := attempt{scenario: plainer[i/(1+chances)], seed: uint64(s.attempts + i - from)}
+		if of != s.best {
+			of, list = s.best, plainer(&s.best.Scenario, s.best.Failure.At, s.round)
+		}
+		for i := from; i < from+most && i/(1+chances) < len(list); i++ {
+			a := attempt{scenario: list[i/(1+chances)], seed: uint64(s.attempts + i - from)}
 			if i%(1+chances) == 0 {
 				a.tape = withFaults(s.best.Tape, &s.best.Scenario, &a.scenario)
 			}
 			all = append(all, a)
 		}
 		return all
-	}, func(r *sim.Result) bool { return r.Tape.Faults() <= s.size()*5/4 && r.Steps <= s.best.Steps*5/4 })
+	}, enough)
 }
 
 // withFaults returns a tape of the scenario old for the scenario s, which has some of its faults: the nemesis begins the same ones.
@@ -51,16 +61,11 @@ func withFaults(t *choice.Tape, old, s *sim.Scenario) *choice.Tape {
 }
 
 // plainer returns the scenarios that differ from s, whose run failed at that time, in one plainer value.
-func plainer(s *sim.Scenario, failedAt uint64) (all []sim.Scenario) {
-	add := func(change func(*sim.Scenario)) {
-		one := *s
-		if change(&one); one.Check() == nil && !reflect.DeepEqual(&one, s) {
-			all = append(all, one)
-		}
-	}
-	if failedAt+1 < s.FaultNanos {
-		add(func(one *sim.Scenario) { one.FaultNanos = failedAt + 1 })
-	}
+// Each round has its own order.
+func plainer(s *sim.Scenario, failedAt, round uint64) (all []sim.Scenario) {
+	var changes []func(*sim.Scenario)
+	add := func(change func(*sim.Scenario)) { changes = append(changes, change) }
+	add(func(one *sim.Scenario) { one.FaultNanos = min(one.FaultNanos, failedAt+1) })
 	to := plain()
 	to.Name, to.FaultNanos = s.Name, s.FaultNanos
 	leaves(reflect.ValueOf(&to).Elem(), nil, func(path []int, value reflect.Value) {
@@ -76,6 +81,13 @@ func plainer(s *sim.Scenario, failedAt uint64) (all []sim.Scenario) {
 	for _, n := range [...]int{2, 3, 5} {
 		add(func(one *sim.Scenario) { one.Traffic.Clients = min(one.Traffic.Clients, n) })
 		add(func(one *sim.Scenario) { one.Replicas = min(one.Replicas, n) })
+	}
+	rand.New(rand.NewPCG(round, 0)).Shuffle(len(changes), reflect.Swapper(changes))
+	for _, change := range changes {
+		one := *s
+		if change(&one); one.Check() == nil && !reflect.DeepEqual(&one, s) {
+			all = append(all, one)
+		}
 	}
 	return all
 }

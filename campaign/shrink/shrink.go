@@ -39,12 +39,38 @@ func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	if !Same(failed, r) {
 		return failed
 	}
-	s.best = r
-	s.leaveOut(s.shrinkScenario)
-	s.startAgain()
+	s.rounds(r)
+	if s.size() > few {
+		s.startAgain()
+	}
 	s.swap()
 	s.lowerTape()
 	return s.best
+}
+
+// What is left of a run depends on the order in which its scenario is made plainer. So that is done up to roundsMax times, unless few
+// decisions are left, or the rounds so far have taken roundSteps.
+const (
+	roundsMax  = 3
+	roundSteps = 4_000_000
+	few        = 4
+)
+
+// rounds makes a run small in several ways, and keeps the smallest.
+func (s *shrinker) rounds(from *sim.Result) {
+	least := from
+	for s.round = 1; ; s.round++ {
+		// At first any number of decisions will do. A run of another seed has many, and without such runs the scenario would be cut to fit one tape.
+		s.best = from
+		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*from.Steps+10_000 })
+		s.leaveOut(s.shrinkScenario)
+		if s.size() <= least.Tape.Faults() {
+			least = s.best
+		}
+		if s.best = least; s.round == roundsMax || s.size() <= few || s.steps >= roundSteps {
+			return
+		}
+	}
 }
 
 // leaveOut takes away from the best run what it does not need. plainer, which may be nil, makes its scenario plainer in between.
@@ -72,6 +98,7 @@ type shrinker struct {
 	Options
 	ctx      context.Context
 	best     *sim.Result
+	round    uint64
 	attempts int
 	steps    uint64
 }
@@ -93,7 +120,7 @@ func (s *shrinker) goesOn() bool {
 // run makes an attempt. One that takes much longer than the best run is not better.
 func (s *shrinker) run(a *attempt) *sim.Result {
 	o := s.Run
-	o.Focus, o.Scenario, o.Until = "", &a.scenario, 2*s.best.Steps+10_000
+	o.Focus, o.Scenario, o.Until = "", &a.scenario, 2*s.best.Steps+1000
 	if a.tape != nil {
 		o.Source = choice.Replay(a.tape)
 	} else {

@@ -10,7 +10,7 @@ import (
 // one of them may need less.
 const (
 	startsMax  = 20
-	startSteps = 5_000_000 // of all runs that are tried, about
+	startSteps = 500_000 // of all runs that are tried, about
 )
 
 // startAgain looks for other runs of the same scenario that fail in the same way, makes each of them small, and keeps the smallest.
@@ -41,7 +41,7 @@ func (s *shrinker) startAgain() {
 // more can be left out, a small run is therefore cheap enough to try others that are near it.
 const (
 	// swapsMax is how many such attempts may fail, and swapSteps how many steps all of them take, about.
-	swapsMax  = 2000
+	swapsMax  = 400
 	swapSteps = 2_000_000
 	// left decisions at most become benign in one attempt, and drawn others, or some of the same, take any value.
 	leftMax, drawnMax = 5, 2
