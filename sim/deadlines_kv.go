@@ -92,7 +92,8 @@ func (w *world) checkDue(leader int) {
 	now, c := raft.Status().Clock, raft.Configuration()
 	for i := range w.hosts {
 		h := &w.hosts[i]
-		if h.replica == nil || !c.Has(h.id) || w.over() {
+		justStarted := h.clock.delivered-h.awaited.begun < uint64(w.scenario.ElectionTicks)
+		if h.replica == nil || justStarted || !c.Has(h.id) || w.over() {
 			continue
 		}
 		if due, command := h.machine.Due(); command != nil && due+lateTimeouts*uint64(w.scenario.ElectionTicks) < now {

@@ -252,6 +252,7 @@ func (w *world) drillCatchUp(leader int) bool {
 	if check.MayStall(standings, w.links) {
 		return true
 	}
+	receiving := w.sendsSnapshot(leader, away)
 	w.network.Partition(netsim.TwoSides(len(w.hosts), 1<<away))
 	w.emitFault(away, uint64(FaultIsolate), 0, 1<<away, 0, false, replicaText(uint64(w.hosts[away].id)))
 	defer w.network.Partition(nil)
@@ -273,11 +274,20 @@ func (w *world) drillCatchUp(leader int) bool {
 			return false
 		}
 	}
-	return w.checkCatchUp(away)
+	return w.checkCatchUp(away, receiving)
 }
 
-// checkCatchUp lets a replica come back, and counts what it gets: what it lacks, and little more.
-func (w *world) checkCatchUp(away int) bool {
+// sendsSnapshot reports whether a leader has a snapshot on its way to a replica.
+func (w *world) sendsSnapshot(leader, to int) (sends bool) {
+	w.hosts[leader].replica.Core().Peers(func(p *progress.Progress) {
+		sends = sends || p.ID == w.hosts[to].id && p.State == progress.Snapshot
+	})
+	return sends
+}
+
+// checkCatchUp lets a replica come back, and counts what it gets: what it lacks, and little more. If it was receiving a snapshot when
+// it was cut off, it may have all of that without the leader knowing.
+func (w *world) checkCatchUp(away int, receiving bool) bool {
 	leader := w.leader()
 	if leader < 0 || leader == away {
 		return false
@@ -285,10 +295,7 @@ func (w *world) checkCatchUp(away int) bool {
 	h := &w.hosts[leader]
 	from, to := h.replica.Core(), w.hosts[away].replica.Core()
 	first, terms, last, known := parting(from, to)
-	from.Peers(func(p *progress.Progress) {
-		// It was sent a snapshot when it was cut off, and may have all of it.
-		known = known && !(p.ID == w.hosts[away].id && p.State == progress.Snapshot)
-	})
+	known = known && !receiving && !w.sendsSnapshot(leader, away)
 	ticks := h.clock.delivered
 	term := h.role.term
 	w.network.Partition(nil)

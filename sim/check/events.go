@@ -192,7 +192,9 @@ func (c *Checker) tellsOfPeer(i int, e core.Event) (wrong string) {
 		return "" // it has stepped down since, in the same event
 	}
 	t := r.telling.of(r.st.Term, len(c.replicas))
-	wrong = "it does not treat that replica so"
+	if c.configuration(i).Has(e.Replica) { // one that was removed may have been dropped since, in the same event
+		wrong = "it does not treat that replica so"
+	}
 	r.core.Peers(func(p *progress.Progress) {
 		switch {
 		case p.ID != e.Replica || k < 0:
