@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
 const root = "../.."
@@ -164,6 +166,16 @@ func TestBugsAreFound(t *testing.T) {
 				followsFix(t, program, unmutated, leavesSmaller(t, program, f))
 			}
 		})
+	}
+}
+
+// The schedules by hand say something about their bugs only if they pass without them.
+func TestSchedulesByHandPass(t *testing.T) {
+	for _, row := range []string{"S2", "B072", "B142"} {
+		scenario := simtest.ScenarioFile(t, filepath.Join(root, Dir, "by-hand", row+".json"))
+		if r := sim.Run(&sim.Options{Seed: 1, Scenario: scenario}); r.Failure != nil {
+			t.Errorf("%s: %+v", row, r.Failure)
+		}
 	}
 }
 

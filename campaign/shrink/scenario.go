@@ -30,21 +30,23 @@ func (s *shrinker) shrinkScenario() {
 
 // tryScenarios replaces one value after another by a plainer one, if a run with that fails and is good enough.
 func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
-	var of *sim.Result
-	var list []sim.Scenario // takes longer to make than a small run
-	s.each(1+chances, func(from, most int) (all []attempt) {
-		if of != s.best {
-			of, list = s.best, plainer(&s.best.Scenario, s.best.Failure.At, s.round)
-		}
-		for i := from; i < from+most && i/(1+chances) < len(list); i++ {
-			a := attempt{scenario: list[i/(1+chances)], seed: uint64(s.attempts + i - from)}
-			if i%(1+chances) == 0 {
-				a.tape = withFaults(s.best.Tape, &s.best.Scenario, &a.scenario)
+	// Each change has one turn, because one may undo another: the plain rate of operations, and half the rate.
+	for _, change := range s.plainer() {
+		s.each(1+chances, func(from, most int) (all []attempt) {
+			one := s.best.Scenario
+			if change(&one); one.Check() != nil || reflect.DeepEqual(&one, &s.best.Scenario) {
+				return nil
 			}
-			all = append(all, a)
-		}
-		return all
-	}, enough)
+			for i := from; i < min(from+most, 1+chances); i++ {
+				a := attempt{scenario: one, seed: uint64(s.attempts + i - from)}
+				if i == 0 {
+					a.tape = withFaults(s.best.Tape, &s.best.Scenario, &one)
+				}
+				all = append(all, a)
+			}
+			return all
+		}, enough)
+	}
 }
 
 // withFaults returns a tape of the scenario old for the scenario s, which has some of its faults: the nemesis begins the same ones.
@@ -60,16 +62,16 @@ func withFaults(t *choice.Tape, old, s *sim.Scenario) *choice.Tape {
 	return t
 }
 
-// plainer returns the scenarios that differ from s, whose run failed at that time, in one plainer value.
-// Each round has its own order.
-func plainer(s *sim.Scenario, failedAt, round uint64) (all []sim.Scenario) {
-	var changes []func(*sim.Scenario)
+// plainer returns the changes that make one value of a scenario plainer. Each round has its own order.
+func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	add := func(change func(*sim.Scenario)) { changes = append(changes, change) }
-	add(func(one *sim.Scenario) { one.FaultNanos = min(one.FaultNanos, failedAt+1) })
+	add(func(one *sim.Scenario) { one.FaultNanos = min(one.FaultNanos, s.best.Failure.At+1) })
 	to := plain()
-	to.Name, to.FaultNanos = s.Name, s.FaultNanos
 	leaves(reflect.ValueOf(&to).Elem(), nil, func(path []int, value reflect.Value) {
-		add(func(one *sim.Scenario) { reflect.ValueOf(one).Elem().FieldByIndex(path).Set(value) })
+		add(func(one *sim.Scenario) {
+			to.Name, to.FaultNanos = one.Name, one.FaultNanos
+			reflect.ValueOf(one).Elem().FieldByIndex(path).Set(value)
+		})
 	})
 	for k := range sim.FaultCount {
 		add(func(one *sim.Scenario) { one.Faults &^= sim.FaultSet(0).With(k) })
@@ -82,14 +84,8 @@ func plainer(s *sim.Scenario, failedAt, round uint64) (all []sim.Scenario) {
 		add(func(one *sim.Scenario) { one.Traffic.Clients = min(one.Traffic.Clients, n) })
 		add(func(one *sim.Scenario) { one.Replicas = min(one.Replicas, n) })
 	}
-	rand.New(rand.NewPCG(round, 0)).Shuffle(len(changes), reflect.Swapper(changes))
-	for _, change := range changes {
-		one := *s
-		if change(&one); one.Check() == nil && !reflect.DeepEqual(&one, s) {
-			all = append(all, one)
-		}
-	}
-	return all
+	rand.New(rand.NewPCG(s.round, 0)).Shuffle(len(changes), reflect.Swapper(changes))
+	return changes
 }
 
 // leaves calls use for each field of a struct, and then for each of those in it.

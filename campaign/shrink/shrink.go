@@ -1,7 +1,8 @@
 // Package shrink makes a failing run smaller: with fewer faults, decisions, clients and replicas, it still fails in the same way.
 //
 // A run is a scenario and a tape. Both are made plainer bit by bit (scenario.go, tape.go), and what still violates the same property is kept. A
-// decision that is not on the tape any more, or has other alternatives than before, is benign, so every attempt is a run.
+// decision that is not on the tape any more, or has other alternatives than before, is benign, so every attempt is a run. When nothing more can be
+// left out, runs near it (walk.go) and runs of other seeds (again.go) are tried.
 package shrink
 
 import (
@@ -43,7 +44,7 @@ func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	if s.size() > few {
 		s.startAgain()
 	}
-	s.swap()
+	s.walk(longWalk)
 	s.lowerTape()
 	return s.best
 }
@@ -64,7 +65,8 @@ func (s *shrinker) rounds(from *sim.Result) {
 		s.best = from
 		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*from.Steps+10_000 })
 		s.leaveOut(s.shrinkScenario)
-		if s.size() <= least.Tape.Faults() {
+		s.walk(shortWalk)
+		if bulk(s.best) <= bulk(least) {
 			least = s.best
 		}
 		if s.best = least; s.round == roundsMax || s.size() <= few || s.steps >= roundSteps {

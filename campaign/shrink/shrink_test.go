@@ -51,3 +51,18 @@ func TestPanicsDiffer(t *testing.T) {
 		t.Error("panics are told apart by something else than where they happen")
 	}
 }
+
+// In no order do changes of the scenario undo each other until the attempts are used up.
+func TestScenarioComesToRest(t *testing.T) {
+	scenario := plain()
+	o := Options{Run: sim.Options{Scenario: &scenario, Workload: func() sim.Workload { panic("every run fails") }}, Runs: 300}
+	first := o.Run
+	first.Source = choice.NewRecording(1)
+	failed := sim.Run(&first)
+	for round := range uint64(10) {
+		s := &shrinker{Options: o, ctx: t.Context(), best: failed, round: round}
+		if s.shrinkScenario(); s.attempts == 0 || s.attempts == o.Runs {
+			t.Errorf("round %d takes %d of %d attempts", round, s.attempts, o.Runs)
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package shrink
+
+import (
+	"math/rand/v2"
+
+	"github.com/seaworthy-raft/seaworthy/sim"
+)
+
+// What a run needs depends on where it came from. In a plain scenario others that fail in the same way are found soon, and
+// one of them may need less.
+const (
+	startsMax  = 20
+	startSteps = 1_000_000 // of all runs that are tried, about
+)
+
+// startAgain looks for other runs that fail in the same way, makes each of them small, and keeps the smallest.
+func (s *shrinker) startAgain() {
+	least := s.best
+	runs := s.attempts + int(startSteps/max(1, least.Steps))
+	for range startsMax {
+		s.best = least
+		found := false
+		s.each(1, func(_, most int) (all []attempt) {
+			for k := 0; !found && k < most && s.attempts+k < runs; k++ {
+				all = append(all, another(least, uint64(s.attempts+k)))
+			}
+			return all
+		}, func(*sim.Result) bool { found = true; return true })
+		if !found {
+			break
+		}
+		s.leaveOut(nil)
+		s.walk(shortWalk)
+		if bulk(s.best) < bulk(least) {
+			least = s.best
+		}
+	}
+	s.best = least
+}
+
+// another returns an attempt with its own decisions, in a scenario much like that of r.
+func another(r *sim.Result, seed uint64) attempt {
+	a, random := attempt{scenario: r.Scenario, seed: seed}, rand.New(rand.NewPCG(seed, 1))
+	for range random.IntN(4) {
+		a.scenario = varied(a.scenario, random)
+	}
+	return a
+}

@@ -1,0 +1,100 @@
+package shrink
+
+import (
+	"math/rand/v2"
+
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/sim"
+)
+
+// What a shorter run would need is often not among the decisions of the long one: a client that waits a little longer saves five others. When nothing
+// more can be left out, a run is cheap enough to try others that are near it. One that is no smaller will do, for a smaller one may be near that.
+const (
+	// The patience of a walk, in attempts: with one of several runs, and with the smallest of them.
+	shortWalk, longWalk = 50, 1000
+	// A walk takes at most about walkSteps times its patience in steps, so a large run gets fewer attempts.
+	walkSteps = 1000
+	// left decisions at most become benign in one attempt.
+	leftMax = 4
+)
+
+// bulk is how much there is to understand in a run: twice the decisions are as bad as twice the messages.
+func bulk(r *sim.Result) uint64 { return uint64(r.Tape.Faults()+1) * (r.Deliveries + r.Steps/8 + 1) }
+
+// walk goes from the best run to one near it, until so many attempts in a row have gained nothing.
+func (s *shrinker) walk(patience int) {
+	gained := s.attempts
+	last := s.attempts + patience*walkSteps/int(max(1, s.best.Steps))
+	s.each(1, func(_, most int) (all []attempt) {
+		for n := s.attempts; n < min(s.attempts+most, gained+patience, last); n++ {
+			all = append(all, s.near(rand.New(rand.NewPCG(uint64(n), 0))))
+		}
+		return all
+	}, func(r *sim.Result) bool {
+		if r.Tape.Faults() > s.size() { // one that only saves messages would pass for a cause
+			return false
+		}
+		if bulk(r) < bulk(s.best) {
+			gained = s.attempts
+		}
+		return bulk(r) <= bulk(s.best)
+	})
+}
+
+// near returns an attempt that differs from the best run in a few decisions, or values of its scenario.
+func (s *shrinker) near(random *rand.Rand) attempt {
+	a, live := attempt{scenario: s.best.Scenario, tape: s.best.Tape.Clone()}, s.live()
+	for range 1 + random.IntN(3) {
+		if len(live) > 0 && random.IntN(2) == 0 {
+			varyTape(a.tape, live, random)
+		} else {
+			a.scenario = varied(a.scenario, random)
+		}
+	}
+	return a
+}
+
+// varyTape changes a few decisions; live are those that are not benign.
+func varyTape(t *choice.Tape, live []int, random *rand.Rand) {
+	draw := func(i int) { t.Set(i, random.IntN(t.At(i).Alternatives)) }
+	switch random.IntN(3) {
+	case 0:
+		draw(live[random.IntN(len(live))])
+	case 1:
+		t.SetBenign(live[random.IntN(len(live))])
+		draw(random.IntN(t.Len()))
+	default:
+		for range 1 + random.IntN(leftMax) {
+			t.SetBenign(live[random.IntN(len(live))])
+		}
+	}
+}
+
+// varied returns a scenario with less traffic, or in which something happens at another time.
+func varied(old sim.Scenario, random *rand.Rand) sim.Scenario {
+	s := old
+	scale := func(n *uint64) {
+		spread := uint64(64) >> random.IntN(4)
+		*n = *n * (96 - spread + random.Uint64N(2*spread+1)) / 96
+	}
+	switch t := &s.Traffic; random.IntN(7) {
+	case 0:
+		t.Clients = 1 + random.IntN(max(1, t.Clients))
+	case 1:
+		t.RetriesMax /= 2
+	case 2:
+		scale(&t.RatePerSecond)
+	case 3:
+		scale(&s.FaultNanos)
+	case 4:
+		scale(&s.Nemesis.EveryNanos)
+	case 5:
+		scale(&s.Operator.EveryNanos)
+	default:
+		s.HeartbeatTicks++
+	}
+	if s.Check() != nil {
+		return old
+	}
+	return s
+}
