@@ -3,6 +3,7 @@
 package fate
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -27,8 +28,8 @@ const places = 12
 // Result is what became of a run that could have gone another way.
 type Result struct {
 	Places []Place // in their order
-	// Lost is the number of the decision, from 0, with which the share of runs that fail rises most, from Before to After; -1 if all fail,
-	// whatever is decided.
+	// Lost is the number of the decision, from 0, with which the share of runs that fail rises most, from Before to After; -1 if all
+	// fail that were tried.
 	Lost          int
 	Before, After Place
 	// Step is when that decision was taken, and Nanos at what virtual time.
@@ -91,7 +92,9 @@ func (f *finder) steepest() (at int) {
 
 // try has runs leave the failing one after so many decisions.
 func (f *finder) try(decisions int) {
-	p := Place{decisions, branch(f.ctx, f.Run, f.failed.Tape, f.failed.Steps, decisions, func(r *sim.Result) bool { return shrink.Same(f.failed, r) })}
+	run := f.Run
+	run.Until = 2*f.failed.Steps + 10_000 // one that takes much longer is another story too
+	p := Place{decisions, branch(f.ctx, run, f.failed.Tape, decisions, func(r *sim.Result) bool { return shrink.Same(f.failed, r) })}
 	at, there := slices.BinarySearchFunc(f.all, decisions, func(p Place, n int) int { return p.Decisions - n })
 	if !there {
 		f.all = slices.Insert(f.all, at, p)
@@ -101,11 +104,12 @@ func (f *finder) try(decisions int) {
 	}
 }
 
-// branch has Tries runs leave the tape of a run of so many steps after so many decisions, and counts those that fail.
-func branch(ctx context.Context, run sim.Options, tape *choice.Tape, steps uint64, decisions int, fails func(*sim.Result) bool) (failed int) {
+// branch has Tries runs leave a tape after so many decisions, and counts those that fail. Their faults end at about twice its length.
+// All places have the same seeds, so that what differs between two is due to the decisions between them.
+func branch(ctx context.Context, run sim.Options, tape *choice.Tape, decisions int, fails func(*sim.Result) bool) (failed int) {
 	pool.Run(ctx, pool.Options{Jobs: Tries}, func(job uint64) bool {
 		o := run
-		o.Until = 2*steps + 10_000 // one that takes much longer is another story too
+		o.MaxDecisions = cmp.Or(o.MaxDecisions, 2*uint64(tape.Len())+1000)
 		o.Source = choice.Branch(tape, decisions, job+1)
 		return fails(sim.Run(&o))
 	}, func(_ uint64, fails bool) bool {

@@ -22,7 +22,7 @@ func TestRunIsLostOnce(t *testing.T) {
 		if r.After.Failed <= r.Before.Failed || r.After.Decisions != r.Lost+1 || r.Step == 0 || r.Step > failed.Steps {
 			t.Errorf("%+v", r)
 		}
-		if fix := TryFix(t.Context(), failed.Tape, failed.Steps, r.Places, o); fix.Before == 0 || fix.Now < fix.Before {
+		if fix := TryFix(t.Context(), failed.Tape, r.Places, o); fix.Before == 0 || fix.Now < fix.Before {
 			t.Errorf("nothing was fixed: %+v", fix)
 		}
 		return

@@ -34,7 +34,7 @@ func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 	for _, change := range s.plainer() {
 		s.each(1+chances, func(from, most int) (all []attempt) {
 			one := s.best.Scenario
-			if change(&one); one.Check() != nil || reflect.DeepEqual(&one, &s.best.Scenario) {
+			if change(&one); !fair(&s.best.Scenario, &one) || reflect.DeepEqual(&one, &s.best.Scenario) {
 				return nil
 			}
 			for i := from; i < min(from+most, 1+chances); i++ {
@@ -47,6 +47,27 @@ func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 			return all
 		}, enough)
 	}
+}
+
+// fair reports whether s may take the place of old. Check allows scenarios in which correct code fails too: with a disk or
+// a link that is too slow for any election, or a nemesis that lets no time pass.
+func fair(old, s *sim.Scenario) bool {
+	if s.Check() != nil || s.Faults != 0 && s.Nemesis.EveryNanos < min(old.Nemesis.EveryNanos, s.TickNanos) {
+		return false
+	}
+	before := delays(old)
+	for i, delay := range delays(s) {
+		if delay > max(before[i], 8) {
+			return false
+		}
+	}
+	return true
+}
+
+// delays returns how long disks and links take without a fault, in 64ths of the least election timeout.
+func delays(s *sim.Scenario) [3]uint64 {
+	unit := max(1, uint64(s.ElectionTicks)*s.TickNanos/64)
+	return [...]uint64{s.SlowDisk.SyncNanos / unit, s.Disk.BaseNanos / unit, (s.Links.BaseNanosMax + s.Links.JitterNanos) / unit}
 }
 
 // withFaults returns a tape of the scenario old for the scenario s, which has some of its faults: the nemesis begins the same ones.

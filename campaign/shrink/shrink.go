@@ -27,6 +27,7 @@ type Options struct {
 }
 
 // Run returns the smallest run that was found, which may be the given one: a failed run with its tape. If ctx ends, that is the best so far.
+// Size is the product of decisions and messages, so one with far fewer decisions may be longer.
 func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	s := &shrinker{Options: o, ctx: ctx, best: failed}
 	// The scenario is given from now on, so the decisions that drew it go.

@@ -66,3 +66,14 @@ func TestScenarioComesToRest(t *testing.T) {
 		}
 	}
 }
+
+// A run that fails by its scenario alone would pass for the same failure, and no fix would mend it.
+func TestNoScenarioInWhichCorrectCodeFails(t *testing.T) {
+	old := sim.Bench()
+	old.ElectionTicks, old.SlowDisk = 40, sim.SlowDiskScenario{Replica: 1, SyncNanos: 1e9}
+	hasty, restless, plainer := old, old, plain()
+	hasty.ElectionTicks, restless.Nemesis.EveryNanos = 10, 0
+	if fair(&old, &hasty) || fair(&old, &restless) || !fair(&old, &plainer) {
+		t.Errorf("fair: short timeouts %v, no pause %v, plain %v", fair(&old, &hasty), fair(&old, &restless), fair(&old, &plainer))
+	}
+}

@@ -93,7 +93,7 @@ func varied(old sim.Scenario, random *rand.Rand) sim.Scenario {
 	default:
 		s.HeartbeatTicks++
 	}
-	if s.Check() != nil {
+	if !fair(&old, &s) {
 		return old
 	}
 	return s

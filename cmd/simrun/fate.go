@@ -52,6 +52,9 @@ code is 1.`, fate.Tries),
 					line.show(fmt.Sprintf("%d places tried", places))
 				}
 			}}
+			if r := s.Repro; r != nil {
+				o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, r.MaxDecisions
+			}
 			if out.Loose || s.Repro != nil && s.Repro.ScenarioGiven {
 				o.Run.Focus, o.Run.Scenario = "", &out.Result.Scenario
 			}
@@ -60,7 +63,7 @@ code is 1.`, fate.Tries),
 			if out.Failure != nil {
 				found = fate.Find(ctx, out.Result, o)
 			} else {
-				fix = fate.TryFix(ctx, s.Repro.Tape, s.Repro.Steps, kept.Places, o)
+				fix = fate.TryFix(ctx, s.Repro.Tape, kept.Places, o)
 			}
 			switch line.clear(); {
 			case found != nil:
@@ -119,7 +122,7 @@ func (p *program) tellFix(f *fate.Fix) error {
 	text := fmt.Sprintf("The run no longer fails. Of %d runs near it, %d failed before, and %d do now.\n", f.Runs, f.Before, f.Now)
 	if f.Now == 0 {
 		text += fmt.Sprintf("A bug that struck in one of %d such runs would have been seen, with a confidence of 95 %%.\n"+
-			"A change that only leads these runs elsewhere looks the same: hunt again too.\n", f.OneIn())
+			"A change that only leads these runs elsewhere looks the same: hunt again too.\n", fate.OneIn)
 	}
 	return p.print(text)
 }
@@ -146,7 +149,7 @@ type fateLine struct {
 	Property string       `json:"property"`
 	Tries    int          `json:"tries"`
 	Places   []fate.Place `json:"places"`
-	// Decision is the one with which the run was lost, or -1 if it fails whatever is decided, and Value what it was, of so many Alternatives.
+	// Decision is the one with which the run was lost, or -1 if all runs fail that were tried, and Value what it was, of so many Alternatives.
 	Decision     int    `json:"decision"`
 	Stream       string `json:"stream"`
 	Value        int    `json:"value"`
@@ -167,10 +170,23 @@ func fateOf(failed *sim.Result, r *fate.Result) *fateLine {
 
 func (l *fateLine) sentence() string {
 	if l.Decision < 0 {
-		return "It fails whatever is decided: the scenario or the code is to blame, and no decision."
+		return "All runs of this scenario that were tried fail, so no decision stands out. simrun shrink shows which are needed."
 	}
-	return fmt.Sprintf("The run was lost with decision %d: %s was %d of %d, at %d.%06d s, in step %d.",
-		l.Decision, l.Stream, l.Value, l.Alternatives, l.AtNanos/1e9, l.AtNanos%1e9/1e3, l.Step)
+	rise := 0
+	for _, p := range l.Places {
+		switch p.Decisions {
+		case l.Decision:
+			rise -= p.Failed
+		case l.Decision + 1:
+			rise += p.Failed
+		}
+	}
+	how := "The run was lost"
+	if 3*rise < l.Tries {
+		how = "The run was lost bit by bit, most of all"
+	}
+	return fmt.Sprintf("%s with decision %d: %s was %d of %d, at %d.%06d s, in step %d.",
+		how, l.Decision, l.Stream, l.Value, l.Alternatives, l.AtNanos/1e9, l.AtNanos%1e9/1e3, l.Step)
 }
 
 // shown returns the fate as the page shows it.

@@ -118,6 +118,12 @@ func notFailing(s *campaign.Single, target string) error {
 // shrinkRun makes a failed run smaller, writes the folder of what comes out, and says in a line how small it is.
 func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int) (out *campaign.Outcome, text string) {
 	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
+	if r := failed.Repro; r != nil { // a fuzzer's run has limits
+		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, r.MaxDecisions
+		for i := 0; i < r.Tape.Len() && shrink.DrawsScenario(r.Tape.At(i).Stream.Name) && o.Run.MaxDecisions > 1; i++ {
+			o.Run.MaxDecisions-- // the scenario is given from now on
+		}
+	}
 	made := 0
 	line := newStatusLine(p.stderr, p.json)
 	o.Progress = func(attempts int, best *sim.Result) {
