@@ -70,7 +70,7 @@ func (o *Outcome) commands() []report.Command {
 	if o.Failed() && o.Folder != "" && o.Command == "" {
 		simrun := simrunCommand()
 		all = append(all, report.Command{What: "Make it small", Text: simrun + "shrink " + ShellQuote(o.Folder)},
-			report.Command{What: "Find the decision with which it was lost", Text: simrun + "fate " + ShellQuote(o.Folder)})
+			report.Command{What: "Find when it became inevitable", Text: simrun + "fate " + ShellQuote(o.Folder)})
 	}
 	return all
 }

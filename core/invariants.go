@@ -13,7 +13,7 @@ import (
 func (r *Raft) CheckInvariants() error {
 	for _, check := range &invariants {
 		if broken := check.broken(r); broken {
-			return fmt.Errorf("%w: it does not hold that %s: %+v", errInvariant, check.sentence, r.Status())
+			return fmt.Errorf("%w: %q: %+v", errInvariant, check.sentence, r.Status())
 		}
 	}
 	return nil
@@ -40,7 +40,7 @@ var invariants = [...]struct {
 	{"no entry has a later term than the replica", func(r *Raft) bool {
 		return r.log.last().Term > r.term || r.log.acceptTerm > r.term
 	}},
-	{"the term is at least the durable one, and a durable vote stands for its whole term", func(r *Raft) bool {
+	{"neither the term nor a durable vote is ever taken back", func(r *Raft) bool {
 		return r.durableTerm > r.term || r.durableTerm == r.term && r.durableVote != 0 && r.durableVote != r.vote
 	}},
 	{"log time does not run ahead of the clock", func(r *Raft) bool {

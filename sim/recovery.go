@@ -158,7 +158,7 @@ func (w *world) recover() {
 	if w.recovery.Done() {
 		missing = "a client was not answered"
 	}
-	w.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended, which was at %s",
+	w.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended at %s",
 		missing, p.Ticks(bound), secondsText(w.recovery.HealedAt)))
 }
 

@@ -127,7 +127,7 @@ func Write(w io.Writer, run *Run) error {
 	p.Replicas, p.Who = rec.standings(p.Step, f, run.Verdict == sim.Liveness.String())
 	p.Story, p.StoryOut = rec.story()
 	if f != nil && f.Replica >= 0 {
-		p.Story = append(p.Story, rec.done(f.Replica, p.Step)...)
+		p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until))
 	}
 	p.Strip = rec.strip(r.SimulatedNanos, failed)
 	p.Clients = rec.clients(r, until)
@@ -165,8 +165,9 @@ func sentence(run *Run, what string) string {
 	}
 	when, hit := seconds(cmp.Or(f.To, f.At))+" into the run", fmt.Sprintf("Replica %d", f.Replica+1)
 	violated := fmt.Sprintf("“%s” was violated", f.Property)
-	if len(f.Detail) <= headlineBytes && !strings.Contains(f.Detail, "\n") {
-		violated = strings.TrimPrefix(f.Detail, strings.ToLower(hit)+": ")
+	words, _, _ := strings.Cut(f.Detail, ": {") // all fields of a state may follow
+	if len(words) <= headlineBytes && !strings.Contains(words, "\n") {
+		violated = strings.TrimPrefix(words, strings.ToLower(hit)+": ")
 	}
 	switch run.Verdict {
 	case sim.Safety.String():
@@ -217,19 +218,24 @@ func (r *Recorder) stepAt(nanos uint64) uint64 {
 	return 0
 }
 
-// standings returns the state of all replicas after a step, and in words whom the failure is about: also those that are behind, if the cluster is
-// stuck.
-func (r *Recorder) standings(step uint64, f *sim.Failure, stuck bool) (all []standing, who string) {
-	looks := slices.Clone(r.folded)
-	before := slices.Clone(r.folded) // the step
+// looksAround returns the state of all replicas before a step, and after it.
+func (r *Recorder) looksAround(step uint64) (before, after []look) {
+	before, after = slices.Clone(r.folded), slices.Clone(r.folded)
 	for i := range r.looks {
 		if l := &r.looks[i]; l.step <= step {
-			looks[l.replica] = *l
+			after[l.replica] = *l
 			if l.step < step {
 				before[l.replica] = *l
 			}
 		}
 	}
+	return before, after
+}
+
+// standings returns the state of all replicas after a step, and in words whom the failure is about: also those that are behind, if the cluster is
+// stuck.
+func (r *Recorder) standings(step uint64, f *sim.Failure, stuck bool) (all []standing, who string) {
+	before, looks := r.looksAround(step)
 	var leaders, behind []string
 	highest := core.Index(0)
 	for i := range looks {

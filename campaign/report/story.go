@@ -80,6 +80,9 @@ func (r *Recorder) tell(e *sim.TraceEvent) {
 		}
 	case sim.TraceDown:
 		t.down, t.text = true, fmt.Sprintf("%s goes down (%s).", who, whyDown(e))
+		if r.healed > 0 && e.At == r.healed {
+			t.text = who + " is taken down on purpose: the others have to do without it."
+		}
 	case sim.TraceFault: // which says how long it lasts
 		if n := len(r.told); !e.Lasts && n > 0 && r.told[n-1].down && r.told[n-1].at == e.At {
 			return // what it did has just been told
@@ -188,6 +191,28 @@ func (r *Recorder) done(replica int, step uint64) (lines []line) {
 	return lines
 }
 
+// changed returns a line about what a step has changed in a running replica, if anything.
+func (r *Recorder) changed(replica int, step, at uint64) []line {
+	before, after := r.looksAround(step)
+	b, a := &before[replica], &after[replica]
+	var parts []string
+	add := func(what string, from, to any) {
+		if from != to {
+			parts = append(parts, fmt.Sprintf("its %s from %v to %v", what, from, to))
+		}
+	}
+	add("role", b.Role, a.Role)
+	add("term", b.Term, a.Term)
+	add("vote", named(b.Vote), named(a.Vote))
+	add("last entry", b.Last, a.Last)
+	add("commit index", b.Commit, a.Commit)
+	add("applied index", b.Applied, a.Applied)
+	if !b.up || !a.up || len(parts) == 0 {
+		return nil
+	}
+	return []line{r.line(step, at, fmt.Sprintf("Replica %d, in term %d, changes %s.", replica+1, b.Term, strings.Join(parts, ", ")))}
+}
+
 // inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several.
 func (r *Recorder) inVain(now uint64) string {
 	led, longest := 0, uint64(0)
@@ -227,7 +252,13 @@ func (r *Recorder) leaderless(now uint64) string {
 			silent = append(silent, name)
 		}
 	}
-	if r.healed > 0 && len(silent) > 0 && len(stood) > 0 {
+	switch {
+	case r.healed == 0 || len(silent)+len(stood) == 0:
+	case len(stood) == 0:
+		text = fmt.Sprintf("%s ran without a leader, and never asked for votes after the faults had ended; %s", strings.Join(silent, ", "), text)
+	case len(silent) == 0:
+		text += fmt.Sprintf("; since the faults ended, %s asked for votes", strings.Join(stood, ", "))
+	default:
 		text += fmt.Sprintf("; since the faults ended, %s asked for votes, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
 	}
 	return text

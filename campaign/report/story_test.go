@@ -1,0 +1,30 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// What did not happen leaves no line in the story, so it has to be said.
+func TestNobodyAskedForVotes(t *testing.T) {
+	r := NewRecorder(nil)
+	r.replica(2)
+	r.healed, r.replicas[0].last.up, r.replicas[2].last.up = 1e9, true, true
+	if got, want := r.leaderless(2e9), "r1, r3 ran without a leader, and never asked for votes"; !strings.HasPrefix(got, want) {
+		t.Errorf("it says %q, want %q", got, want)
+	}
+}
+
+func TestWhatTheLastStepChanged(t *testing.T) {
+	r := NewRecorder(nil)
+	r.replica(0)
+	r.looks = []look{{step: 5, up: true, Status: core.Status{Vote: 1}}, {step: 9, up: true, Status: core.Status{Vote: 2}}}
+	if got := r.changed(0, 9, 1e9); len(got) != 1 || !strings.HasSuffix(got[0].Text, "changes its vote from r1 to r2.") {
+		t.Errorf("step 9: %v", got)
+	}
+	if got := r.changed(0, 7, 1e9); got != nil {
+		t.Errorf("step 7: %v", got)
+	}
+}
