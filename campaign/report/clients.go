@@ -85,10 +85,10 @@ func (rec *Recorder) clients(r *sim.Result, until uint64) (c clients) {
 		return clients{Trouble: "No operation of a client had taken effect."}
 	}
 	c.Before, c.Earlier, x.Operations[0].LeftOut = x.Before, x.Operations[0].LeftOut, 0
-	for i, e := range x.Operations {
+	for _, e := range x.Operations {
 		op := r.History.Op(e.ID)
 		c.Rows = append(c.Rows, operation{
-			Number: i + 1, Client: op.Client, Place: placeText(op), Text: e.Text, State: e.State, Note: e.Note, Call: seconds(op.Call.Nanos), Answered: endText(op),
+			Number: int(e.ID), Client: op.Client, Place: placeText(op), Text: e.Text, State: e.State, Note: e.Note, Call: seconds(op.Call.Nanos), Answered: endText(op),
 			called: op.Call.Nanos, Wrong: e.Wrong, LeftOut: e.LeftOut,
 		})
 		c.Wrong = c.Wrong || e.Wrong
@@ -193,7 +193,7 @@ func (c *clients) draw(h *linearizability.History, x *linearizability.Excerpt) {
 			to = rank(op.Return.Event)
 		}
 		point := latest[i]*unit + unit*used/(same[latest[i]]+1)
-		b := clientBar{Number: i + 1, Wrong: e.Wrong, Point: at(point)}
+		b := clientBar{Number: int(e.ID), Wrong: e.Wrong, Point: at(point)}
 		b.bar = bar{At: at(from * unit), Width: at(to*unit) - at(from*unit), Class: op.Outcome.String(), Text: e.Text}
 		if to-from < 3 {
 			b.Text = ""
