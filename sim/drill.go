@@ -62,10 +62,10 @@ func (w *world) drill() {
 		w.try(kind)
 	}
 	if !w.over() {
-		took := w.result.RecoveryTicks
+		took, bound := w.result.RecoveryTicks, w.result.RecoveryBoundTicks
 		w.recovery = check.Recovery{HealedAt: w.now}
 		w.recover()
-		w.result.RecoveryTicks = took
+		w.result.RecoveryTicks, w.result.RecoveryBoundTicks = took, bound
 	}
 }
 

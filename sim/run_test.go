@@ -133,3 +133,16 @@ func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 	}
 	t.Error("no seed has a command that is tried again")
 }
+
+// A cluster recovers from its drill too, but the time and the bound that are told are both those after the faults.
+func TestRecoveryIsToldWithItsOwnBound(t *testing.T) {
+	for seed := range uint64(4) {
+		s := Plain()
+		s.FaultNanos = 1e9
+		without := Run(&Options{Seed: seed, Scenario: &s})
+		s.Drill = "catch-up"
+		if r := Run(&Options{Seed: seed, Scenario: &s}); r.RecoveryTicks != without.RecoveryTicks || r.RecoveryBoundTicks != without.RecoveryBoundTicks {
+			t.Errorf("seed %d: %d of %d ticks, want %d of %d", seed, r.RecoveryTicks, r.RecoveryBoundTicks, without.RecoveryTicks, without.RecoveryBoundTicks)
+		}
+	}
+}
