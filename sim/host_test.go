@@ -187,7 +187,7 @@ func TestWithoutFaults(t *testing.T) {
 // without them takes too long; the result says so.
 func TestSecondJudgeGivesUp(t *testing.T) {
 	cut := 0
-	for seed := uint64(1); seed <= 40; seed++ {
+	for seed := uint64(1); seed <= 40 && (cut == 0 || !testing.Short()); seed++ {
 		r := Run(&Options{Seed: seed, searchSteps: 1})
 		if r.Verdict != Passed || r.SearchCut && !r.Scenario.Small {
 			t.Fatalf("seed %d: %v, search cut %t", seed, r.Verdict, r.SearchCut)

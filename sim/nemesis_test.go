@@ -12,7 +12,7 @@ func TestEachFaultAlone(t *testing.T) {
 	for kind := range FaultCount {
 		t.Run(kind.String(), func(t *testing.T) {
 			happened := uint64(0)
-			for seed := range uint64(4) {
+			for seed := uint64(0); seed < 4 && (happened == 0 || !testing.Short()); seed++ {
 				s := Bench()
 				s.Replicas = 5
 				s.FaultNanos = 5e9

@@ -10,9 +10,12 @@ import (
 // The disk of the leader stalls, for good: another replica leads within an election timeout, clients are
 // answered, and leadership stays where it is.
 func TestStalledLeaderIsReplacedInTime(t *testing.T) {
-	const seeds = 200
+	seeds := 200
+	if testing.Short() {
+		seeds = 12
+	}
 	var elected, answered []uint64 // in hundredths of the upper election timeout
-	for seed := uint64(1); seed <= seeds; seed++ {
+	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		s := Plain()
 		s.Replicas = []int{3, 5}[seed%2]
 		s.ElectionTicks = []uint32{30, 40, 60}[seed%3]
