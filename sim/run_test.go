@@ -138,7 +138,7 @@ func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 func TestRecoveryIsToldWithItsOwnBound(t *testing.T) {
 	for seed := range uint64(4) {
 		s := Plain()
-		s.FaultNanos = 1e9
+		s.FaultNanos, s.Limits.MessageBytes = 3e9, 256 // with small messages the bound grows with the log
 		without := Run(&Options{Seed: seed, Scenario: &s})
 		s.Drill = "catch-up"
 		if r := Run(&Options{Seed: seed, Scenario: &s}); r.RecoveryTicks != without.RecoveryTicks || r.RecoveryBoundTicks != without.RecoveryBoundTicks {
