@@ -32,7 +32,7 @@ test:
 # The race detector finds nothing in one thread; it is for campaign and what is
 # around it.
 race:
-	$(GO) test -race -short ./...
+	$(GO) test -race -short -timeout 40m ./...
 
 # Each target for FUZZTIME.
 fuzz:
