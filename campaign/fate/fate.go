@@ -48,10 +48,7 @@ type Options struct {
 func Find(ctx context.Context, failed *sim.Result, o Options) *Result {
 	f := finder{Options: o, ctx: ctx, failed: failed}
 	tape := failed.Tape
-	first := 0 // what draws the scenario stays as it is: another one is another story
-	for first < tape.Len() && shrink.DrawsScenario(tape.At(first).Stream.Name) {
-		first++
-	}
+	first := shrink.ScenarioDecisions(tape) // these stay as they are: another scenario is another story
 	for i := range places {
 		f.try(first + (tape.Len()-first)*i/places)
 	}

@@ -32,10 +32,8 @@ func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	s := &shrinker{Options: o, ctx: ctx, best: failed}
 	// The scenario is given from now on, so the decisions that drew it go.
 	tape := failed.Tape.Clone()
-	for i := tape.Len() - 1; i >= 0; i-- {
-		if DrawsScenario(tape.At(i).Stream.Name) {
-			tape.Delete(i, i+1)
-		}
+	if n := ScenarioDecisions(tape); n > 0 {
+		tape.Delete(0, n)
 	}
 	r := s.run(&attempt{scenario: failed.Scenario, tape: tape})
 	if !Same(failed, r) {

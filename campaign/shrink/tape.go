@@ -8,8 +8,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// DrawsScenario reports whether the decisions of a stream draw the scenario of a run.
-func DrawsScenario(stream string) bool { return strings.HasPrefix(stream, "scenario/") }
+// ScenarioDecisions returns how many decisions at the beginning of a tape have drawn the scenario of its run.
+func ScenarioDecisions(t *choice.Tape) (n int) {
+	for n < t.Len() && strings.HasPrefix(t.At(n).Stream.Name, "scenario/") {
+		n++
+	}
+	return n
+}
 
 // shrinkTape makes decisions benign: all of one kind, then all of one stream, then pieces of the run, of which there are so many.
 func (s *shrinker) shrinkTape(pieces int) {

@@ -120,8 +120,8 @@ func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome,
 	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
 	if r := failed.Repro; r != nil { // a fuzzer's run has limits
 		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, r.MaxDecisions
-		for i := 0; i < r.Tape.Len() && shrink.DrawsScenario(r.Tape.At(i).Stream.Name) && o.Run.MaxDecisions > 1; i++ {
-			o.Run.MaxDecisions-- // the scenario is given from now on
+		if r.MaxDecisions != 0 { // the scenario is given from now on
+			o.Run.MaxDecisions -= min(r.MaxDecisions-1, uint64(shrink.ScenarioDecisions(r.Tape)))
 		}
 	}
 	made := 0
