@@ -108,8 +108,8 @@ func (s *Source) test(ctx context.Context, r *room, number int) error {
 	return nil
 }
 
-// Sample returns n mutants, the same ones for as long as their functions stay the same. A larger sample includes a smaller one.
-func (s *Source) Sample(n int) []*Place {
+// Sample returns n mutants, behind the first skip ones of a random order that lasts for as long as their functions stay the same.
+func (s *Source) Sample(skip, n int) []*Place {
 	type drawn struct {
 		*Place
 		rank [sha256.Size]byte
@@ -122,7 +122,7 @@ func (s *Source) Sample(n int) []*Place {
 	}
 	slices.SortFunc(all, func(a, b drawn) int { return slices.Compare(a.rank[:], b.rank[:]) })
 	var some []*Place
-	for _, d := range all[:min(n, len(all))] {
+	for _, d := range all[min(skip, len(all)):min(skip+n, len(all))] {
 		some = append(some, d.Place)
 	}
 	return some

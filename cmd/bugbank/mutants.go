@@ -108,7 +108,7 @@ func readReasons(name string) ([]mutation.Reason, error) {
 }
 
 func mutants() *cobra.Command {
-	sample, cpu, name := 200, time.Minute, ".cache/mutants.jsonl"
+	sample, skip, cpu, name := uint32(200), uint32(0), time.Minute, ".cache/mutants.jsonl"
 	cmd := &cobra.Command{
 		Use:   "mutants",
 		Short: "Change the code in small ways, and count who notices",
@@ -118,8 +118,10 @@ how many were noticed, and lists the others.
 
 What has been judged is kept in a file, and is not judged again until the
 function around it changes. So a run may be interrupted, and go on later. What
-nobody has noticed is shown to the tests again, as there may be new ones.`,
-		Example: "  bugbank mutants\n  bugbank mutants --sample 1000 --cpu 30s",
+nobody has noticed is shown to the tests again, as there may be new ones.
+
+Mutants that checks were written for flatter the score: --skip draws others.`,
+		Example: "  bugbank mutants\n  bugbank mutants --skip 500\n  bugbank mutants --sample 1000 --cpu 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			earlier, err := readJudgements(name)
@@ -137,7 +139,7 @@ nobody has noticed is shown to the tests again, as there may be new ones.`,
 			defer done()
 			var left []*mutation.Place
 			var all []*mutation.Judgement
-			for _, p := range s.Sample(sample) {
+			for _, p := range s.Sample(int(skip), int(sample)) {
 				if v := earlier[p.ID]; v != nil && v.By != mutation.ByNobody {
 					v.File, v.Line = p.File, p.Line
 					all = append(all, v)
@@ -158,7 +160,8 @@ nobody has noticed is shown to the tests again, as there may be new ones.`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVar(&sample, "sample", sample, "`number` of mutants; a larger sample includes a smaller one")
+	f.Uint32Var(&sample, "sample", sample, "`number` of mutants; a larger sample includes a smaller one")
+	f.Uint32Var(&skip, "skip", skip, "leave out the sample of this `number` of mutants")
 	f.DurationVar(&cpu, "cpu", cpu, "CPU `time` for each hunt")
 	f.StringVar(&name, "results", name, "`file` to which judgements are added, and from which they are taken")
 	return cmd
