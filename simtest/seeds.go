@@ -122,7 +122,7 @@ func Seeds(t *testing.T, c Config) {
 				text, first := tally.add(out)
 				t.Error(text)
 				if first && !testing.Short() {
-					t.Log(c.smaller(t, out))
+					t.Log(smaller(t, out, c.recording(seed)))
 				}
 			}
 		})
@@ -172,10 +172,15 @@ func artifacts(t *testing.T) string {
 	if dir := os.Getenv("SEAWORTHY_ARTIFACTS"); dir != "" {
 		return filepath.Join(dir, strings.Map(plainRune, t.Name()))
 	}
-	if f := flag.Lookup("test.artifacts"); f == nil || f.Value.String() != "true" {
+	if !flagIsOn("test.artifacts") {
 		return ""
 	}
 	return t.ArtifactDir()
+}
+
+func flagIsOn(name string) bool {
+	f := flag.Lookup(name)
+	return f != nil && f.Value.String() == "true"
 }
 
 // plainRune replaces the characters of a test's name that are not suitable for a file name.

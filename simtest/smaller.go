@@ -21,24 +21,21 @@ const (
 	smallerTime = time.Minute
 )
 
-// smaller tells the story of a smaller run that fails as a seed did, and leaves its folder in that of the seed, if there is one. It returns "" if the seed
-// does not fail again.
-func (c *Config) smaller(t *testing.T, out *campaign.Outcome) string {
+// smaller tells the story of a smaller run that fails as out did, and leaves its folder in that of out, if there is one. run repeats out, with a
+// fresh source that records. It returns "" if that does not fail again.
+func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 	until := time.Now().Add(smallerTime)
 	if end, ok := t.Deadline(); ok && end.Before(until.Add(smallerTime)) {
 		until = time.Now().Add(time.Until(end) / 2) // what was found must be told before the test is ended
 	}
 	ctx, cancel := context.WithDeadline(t.Context(), until)
 	defer cancel()
-	run := *c.options()
-	run.Seed = out.Seed
-	first := run
-	first.Source = choice.NewRecording(out.Seed)
-	failed := sim.Run(&first)
+	failed := sim.Run(run)
 	if failed.Failure == nil || failed.Failure.Property != out.Property() {
 		return ""
 	}
-	o := shrink.Options{Run: run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
+	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
+	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
 	small := shrink.Run(ctx, failed, o)
 	told := campaign.OutcomeOf(small, "")
 	told.Command = out.Command // simrun does not have this workload: it repeats the run that this came from
@@ -50,4 +47,11 @@ func (c *Config) smaller(t *testing.T, out *campaign.Outcome) string {
 		text += "  written to " + dir + "\n"
 	}
 	return text
+}
+
+// recording returns the options with which the run of a seed records its decisions.
+func (c *Config) recording(seed uint64) *sim.Options {
+	o := c.options()
+	o.Seed, o.Source = seed, choice.NewRecording(seed)
+	return o
 }

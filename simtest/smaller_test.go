@@ -6,7 +6,9 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/faulty"
+	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 // A failure of somebody's own state machine is told once more with little else.
@@ -18,7 +20,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		if !out.Failed() {
 			continue
 		}
-		text := c.smaller(t, out)
+		text := smaller(t, out, c.recording(seed))
 		if !strings.HasPrefix(text, "the same with ") {
 			t.Error(text)
 		}
@@ -28,4 +30,27 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		return
 	}
 	t.Fatal("no seed fails")
+}
+
+// What is left of a fuzzer's run has fewer decisions, and its folder has the limits that it needs to be repeated.
+func TestFailureOfAFuzzerIsMadeSmaller(t *testing.T) {
+	c := Config{Workload: faulty.Counter}
+	for seed := range uint64(1000) {
+		failed := sim.Run(c.fuzzOptions(choice.NewRecording(seed)))
+		if failed.Failure == nil {
+			continue
+		}
+		out := campaign.OutcomeOf(failed, "")
+		out.Folder = t.TempDir()
+		text := smaller(t, out, c.fuzzOptions(choice.Replay(failed.Tape)))
+		small, err := campaign.ReadRepro(filepath.Join(out.Folder, campaign.SmallName))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if small.Property != out.Property() || small.Tape.Faults() > 25 || small.MaxNanos != fuzzNanosMax || small.MaxDecisions >= fuzzDecisionsMax {
+			t.Errorf("%s within %d ns and %d decisions: %s", small.Property, small.MaxNanos, small.MaxDecisions, text)
+		}
+		return
+	}
+	t.Fatal("no run fails")
 }

@@ -153,3 +153,10 @@ func TestBranches(t *testing.T) {
 		}
 	}
 }
+
+func TestSampleGoesOnBehindWhatIsSkipped(t *testing.T) {
+	s := &Source{Places: mutateText(t, example).places}
+	if got, want := append(s.Sample(0, 3), s.Sample(3, 1000)...), s.Sample(0, 1000); !slices.Equal(got, want) || len(s.Sample(1000, 1)) != 0 {
+		t.Errorf("%v, want %v", got, want)
+	}
+}

@@ -77,3 +77,14 @@ func TestNoScenarioInWhichCorrectCodeFails(t *testing.T) {
 		t.Errorf("fair: short timeouts %v, no pause %v, plain %v", fair(&old, &hasty), fair(&old, &restless), fair(&old, &plainer))
 	}
 }
+
+// The faults of a fuzzer's run end after so many decisions, of which some have drawn the scenario.
+func TestGivenScenarioEndsAsTheDrawnOne(t *testing.T) {
+	for seed := range uint64(5) {
+		drawn := sim.Run(&sim.Options{Source: choice.NewRecording(seed), MaxDecisions: 500})
+		o := Options{Run: sim.Options{MaxDecisions: DecisionsLeft(500, drawn.Tape)}}
+		if given := sim.Run(o.Again(drawn)); given.Steps != drawn.Steps {
+			t.Errorf("seed %d: %d steps, not %d", seed, given.Steps, drawn.Steps)
+		}
+	}
+}

@@ -143,3 +143,11 @@ func cut[T any](all []T, from, most int) []T {
 	from = min(from, len(all))
 	return all[from:min(from+most, len(all))]
 }
+
+// DecisionsLeft returns the sim.Options.MaxDecisions with which a run ends as it did with most, once its scenario is given instead of drawn.
+func DecisionsLeft(most uint64, t *choice.Tape) uint64 {
+	if most == 0 {
+		return 0
+	}
+	return most - min(most-1, uint64(ScenarioDecisions(t)))
+}

@@ -119,10 +119,7 @@ func notFailing(s *campaign.Single, target string) error {
 func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int) (out *campaign.Outcome, text string) {
 	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
 	if r := failed.Repro; r != nil { // a fuzzer's run has limits
-		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, r.MaxDecisions
-		if r.MaxDecisions != 0 { // the scenario is given from now on
-			o.Run.MaxDecisions -= min(r.MaxDecisions-1, uint64(shrink.ScenarioDecisions(r.Tape)))
-		}
+		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
 	}
 	made := 0
 	line := newStatusLine(p.stderr, p.json)
