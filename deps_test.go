@@ -46,7 +46,7 @@ sim/check, wire, wal, kv, netsim, linearizability < sim
 campaign/pool < campaign
 sim < campaign/report < campaign
 sim < campaign < simtest, cmd/simrun
-sim < campaign/shrink < cmd/simrun, simtest
+sim < campaign/shrink < campaign
 sim < internal/faulty < campaign/shrink, campaign/fate, simtest
 campaign/shrink, campaign/pool < campaign/fate < cmd/simrun
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank

@@ -20,14 +20,16 @@ import (
 //
 //	repro.json    seed, code, scenario, tape
 //	summary.txt   the story, and the command that repeats it
+//	scenario.json of a run that was made small: all of it as a directed scenario
 //	history.json  what the clients asked and were told
 //	report.html   a page that explains the run
 //	trace.jsonl   every event of the run, one JSON object per line
 const (
-	summaryName = "summary.txt"
-	traceName   = "trace.jsonl"
-	historyName = "history.json"
-	reportName  = "report.html"
+	summaryName  = "summary.txt"
+	scenarioName = "scenario.json"
+	traceName    = "trace.jsonl"
+	historyName  = "history.json"
+	reportName   = "report.html"
 )
 
 // CheckDir returns an error if folders of failing seeds could not be written below
@@ -86,6 +88,22 @@ func SeedFolder(seed uint64) string {
 	return name
 }
 
+// directedMax is how many decisions a scenario is written with at most.
+const directedMax = 1000
+
+// directed returns a scenario that makes the run r by itself, or nil if that was drawn, is too large, or needs a fuzzer's bound on decisions.
+func (o *Options) directed(so *sim.Options, r *sim.Result) *sim.Scenario {
+	if so.Scenario == nil || r.Tape == nil || r.Tape.Faults() > directedMax {
+		return nil
+	}
+	s, unbounded := r.Directed(), *so
+	unbounded.Scenario, unbounded.Trace, unbounded.MaxDecisions = &s, nil, 0
+	if so.MaxDecisions != 0 && o.simulate(&unbounded).TraceHash != r.TraceHash {
+		return nil
+	}
+	return &s
+}
+
 // WriteArtifacts repeats a failing run, as so describes it, and writes its folder dir. It
 // is for runs that a seed alone does not determine. The source must be a fresh one that
 // records, and must give the run that out is of. Files that could not be written are listed
@@ -117,6 +135,10 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	}
 	has := r.History != nil // a run that panicked early has none
 	others := []string{reproName}
+	scenario := o.directed(so, r)
+	if scenario != nil {
+		others = append(others, scenarioName)
+	}
 	if has {
 		others = append(others, historyName)
 	}
@@ -125,6 +147,9 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 		_, err := io.WriteString(w, storyText(out, r, repro.Code, others))
 		return err
 	})
+	if scenario != nil {
+		f.write(scenarioName, func(w io.Writer) error { return writeIndented(w, scenario) })
+	}
 	if has {
 		f.write(historyName, func(w io.Writer) error { return r.History.Write(w, r.Model) })
 	}

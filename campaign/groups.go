@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 )
 
-// FailureGroup holds the failures of a campaign that violate the same property with the
-// same verdict: most likely one bug.
+// FailureGroup holds the failures of a campaign that have one fingerprint: most likely one bug.
 type FailureGroup struct {
 	Verdict  string   `json:"verdict"`
 	Property string   `json:"property"`
@@ -19,14 +20,15 @@ type FailureGroup struct {
 // groupSeedsShown is how many seeds of a group are shown as text.
 const groupSeedsShown = 10
 
-// Groups returns the failures grouped by verdict and property, the largest group first; of
+// Groups returns the failures grouped by fingerprint, the largest group first; of
 // equally large groups, the one that occurred first.
 func Groups(failed []*Outcome) []FailureGroup {
 	groups := []FailureGroup{}
+	var fingerprints []string
 	for _, o := range failed {
-		i := slices.IndexFunc(groups, func(g FailureGroup) bool { return g.Verdict == o.Verdict && g.Property == o.Property() })
+		i := slices.Index(fingerprints, o.Fingerprint())
 		if i < 0 {
-			i = len(groups)
+			i, fingerprints = len(groups), append(fingerprints, o.Fingerprint())
 			groups = append(groups, FailureGroup{Verdict: o.Verdict, Property: o.Property(), Repeat: o.Repeat()})
 		}
 		groups[i].Seeds = append(groups[i].Seeds, o.Seed)
@@ -42,6 +44,9 @@ func (o *Outcome) Property() string {
 	}
 	return o.Failure.Property
 }
+
+// Fingerprint returns what failures of one kind have in common; see shrink.Fingerprint.
+func (o *Outcome) Fingerprint() string { return shrink.Fingerprint(o.Verdict, o.Failure) }
 
 // BriefText returns one line about a failure of a kind that was already shown in full.
 func (o *Outcome) BriefText(st Style) string {

@@ -16,6 +16,7 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -266,8 +267,10 @@ func ReadRepro(name string) (*Repro, error) {
 
 var errNoTape = errors.New("it has no tape")
 
-func (r *Repro) write(w io.Writer) error {
-	text, err := json.MarshalIndent(r, "", "  ")
+func (r *Repro) write(w io.Writer) error { return writeIndented(w, r) }
+
+func writeIndented(w io.Writer, v any) error {
+	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -288,12 +291,11 @@ func (r *Repro) Options() (*sim.Options, error) {
 		o.Source = choice.Replay(r.Tape)
 		return o, nil
 	}
-	probe := choice.Replay(r.Tape)
 	focus, err := sim.ParseFocus(r.Focus)
 	if err != nil {
 		return nil, err
 	}
-	drawn := sim.Draw(probe, focus)
+	drawn := sim.Draw(choice.Replay(r.Tape), focus)
 	same, err := sameJSON(drawn, r.Scenario)
 	if err != nil {
 		return nil, err
@@ -301,8 +303,9 @@ func (r *Repro) Options() (*sim.Options, error) {
 	tape := r.Tape
 	if !same {
 		o.Scenario, o.Focus = &r.Scenario, "" // it is already drawn
+		o.MaxDecisions = shrink.DecisionsLeft(r.MaxDecisions, tape)
 		tape = tape.Clone()
-		tape.Delete(0, min(int(probe.Decisions()), tape.Len()))
+		tape.Delete(0, shrink.ScenarioDecisions(tape))
 	}
 	o.Source = choice.Replay(tape)
 	return o, nil

@@ -201,6 +201,10 @@ func (w *world) build() {
 		focus, _ := ParseFocus(o.Focus) // as Check has seen
 		*s = Draw(w.source, focus)
 	}
+	if s.Decisions != nil {
+		tape, _ := s.tape() // as Check has seen
+		w.source, s.Decisions = choice.Replay(tape), nil
+	}
 	if o.MaxNanos != 0 {
 		s.FaultNanos = min(s.FaultNanos, o.MaxNanos)
 	}

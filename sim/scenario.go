@@ -53,7 +53,7 @@ type Scenario struct {
 	// Attentive: hosts send to the addresses that they were told, and act on events (see attentive.go).
 	Attentive bool `json:"attentive,omitempty"`
 	// SegmentBytes is the size of the files of the log; zero: 32 KiB.
-	SegmentBytes uint64 `json:"segment_bytes,omitempty"`
+	SegmentBytes uint64 `json:"segment_bytes"`
 	DriftPPM     uint32 `json:"drift_ppm"` // clocks differ from true time by up to this many parts per million
 	// Rates, unless empty, are the speeds of the clocks of the first replicas, in
 	// millionths of true time, whatever DriftPPM says.
@@ -89,6 +89,10 @@ type Scenario struct {
 	Drill string `json:"drill,omitempty"`
 	// Small runs are also judged without the help of log indexes.
 	Small bool `json:"small"`
+
+	// Decisions, unless nil, take the place of the seed and of Options.Source; all that are not listed are benign. A Result has them
+	// on its tape, and not in its scenario.
+	Decisions []Decision `json:"decisions,omitzero"`
 }
 
 // LimitScenario is core.Limits with names for JSON.

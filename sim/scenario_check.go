@@ -59,6 +59,7 @@ func (s *Scenario) Check() error {
 		s.Operator.check(),
 		s.checkFaults(),
 		s.checkSchedule(),
+		s.checkDecisions(),
 	)
 }
 

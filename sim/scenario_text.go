@@ -143,6 +143,9 @@ func (s *Scenario) String() string {
 	for i := range s.Schedule {
 		p("\n%-8s %v", [...]string{"schedule", ""}[min(i, 1)], &s.Schedule[i])
 	}
+	if s.Decisions != nil {
+		p("\ndirected the seed decides nothing; decisions that are not benign: %d", len(s.Decisions))
+	}
 	b.WriteByte('\n')
 	return b.String()
 }

@@ -21,8 +21,8 @@ const (
 // the order in which they are made; after the last byte nothing more goes wrong. The fuzzer
 // sees the coverage, and so reaches corners that seeds reach only by chance. What it finds
 // is kept in testdata/fuzz, as always, and, if artifacts are kept, also written as a folder
-// that simrun replays. The next go test without -short tells the story of a smaller run with
-// the first of these failures. Seeds and Base of c are not used.
+// that simrun replays. The next go test without -short tells the story of a smaller run for
+// each kind of failure. Seeds and Base of c are not used.
 //
 //	func FuzzSchedule(f *testing.F) { simtest.FuzzSchedule(f, simtest.Config{}) }
 func FuzzSchedule(f *testing.F, c Config) {
@@ -37,7 +37,7 @@ func FuzzSchedule(f *testing.F, c Config) {
 		sim.Run(o)
 		f.Add(o.Source.Bytes(fuzzDecisionsMax))
 	}
-	first := true
+	told := map[string]bool{}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		run := func() *sim.Options { return c.fuzzOptions(choice.FromBytes(b, fuzzDecisionsMax)) }
 		out := campaign.OutcomeOf(sim.Run(run()), c.Focus)
@@ -52,8 +52,8 @@ func FuzzSchedule(f *testing.F, c Config) {
 		switch {
 		case flagIsOn("test.fuzzworker"): // it is killed if an input takes ten seconds
 			t.Log("that command also makes the run smaller, and tells its story")
-		case first && !testing.Short():
-			first = false
+		case !told[out.Fingerprint()] && !testing.Short():
+			told[out.Fingerprint()] = true
 			t.Log(smaller(t, out, run()))
 		}
 	})

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -26,10 +26,7 @@ type regression struct {
 	// Marks lists the marks that the run must still reach.
 	Marks []string `json:"marks"`
 
-	Seed     uint64          `json:"seed"`
-	Focus    string          `json:"focus,omitempty"`
-	Scenario json.RawMessage `json:"scenario,omitempty"`
-	Tape     *choice.Tape    `json:"tape,omitempty"`
+	campaign.Repro
 }
 
 func readRegression(name string) (*regression, error) {
@@ -48,8 +45,10 @@ func readRegression(name string) (*regression, error) {
 		return nil, errors.New(`"broke" must say in one line what the run broke`)
 	case len(k.Marks) == 0:
 		return nil, errors.New(`"marks" must name what the run still has to reach`)
-	case k.Tape != nil && k.Scenario == nil:
+	case k.Tape != nil && k.Scenario.Replicas == 0:
 		return nil, errors.New("a tape needs the scenario that it was recorded with")
+	case k.Workload+k.Disk+k.Host != "":
+		return nil, errors.New("it needs a workload, disks or hosts of yours: give its scenario.json to Seeds, by ScenarioFile")
 	}
 	for _, name := range k.Marks {
 		if _, ok := check.MarkNamed(name); !ok {
@@ -61,21 +60,14 @@ func readRegression(name string) (*regression, error) {
 
 // options returns the options of the run.
 func (k *regression) options() (*sim.Options, error) {
+	if k.Tape != nil {
+		return k.Options()
+	}
 	o := &sim.Options{Seed: k.Seed, Focus: k.Focus}
-	if k.Scenario == nil {
-		return o, o.Check()
+	if !reflect.ValueOf(k.Scenario).IsZero() {
+		o.Scenario = &k.Scenario
 	}
-	o.Scenario = &sim.Scenario{}
-	dec := json.NewDecoder(bytes.NewReader(k.Scenario))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(o.Scenario); err != nil {
-		return nil, fmt.Errorf("scenario: %w", err)
-	}
-	if k.Tape == nil {
-		return o, o.Check()
-	}
-	r := campaign.Repro{Seed: k.Seed, Focus: k.Focus, Scenario: *o.Scenario, Tape: k.Tape}
-	return r.Options()
+	return o, o.Check()
 }
 
 // missing returns the marks that a run should have reached and has not.
@@ -92,7 +84,7 @@ func (k *regression) missing(m *check.Marks) []string {
 // Regressions repeats every run that is kept in dir, as a subtest. A run fails if it breaks
 // something again, or no longer reaches its marks. Runs are of kv. Each has a JSON file like
 // those in testdata/seeds of this module: "broke" says what it once broke, "marks" names the
-// marks that it must reach, and the rest is as in repro.json.
+// marks that it must reach, and the rest is a repro.json, or a part of one.
 func Regressions(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.json"))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -236,6 +237,34 @@ func TestReadRegression(t *testing.T) {
 	} {
 		if _, err := read(bad); err == nil {
 			t.Errorf("taken: %s", bad)
+		}
+	}
+}
+
+// A repro.json with two more fields is a kept run, and the same one, whether or not it says that its scenario was given, as that of a small run is.
+func TestKeptRunIsTheRecordedOne(t *testing.T) {
+	scenario, dir := sim.Bench(), t.TempDir()
+	run := func() *sim.Options {
+		return &sim.Options{Scenario: &scenario, Source: choice.NewRecording(1), MaxNanos: 1e9}
+	}
+	recorded := campaign.OutcomeOf(sim.Run(run()), "")
+	campaign.WriteArtifacts(recorded, run(), dir)
+	name := filepath.Join(dir, "repro.json")
+	repro, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	kept := `{"broke": "something", "marks": ["` + check.MarkNames[0] + `"],` + string(repro[1:])
+	for _, text := range []string{kept, strings.Replace(kept, `"scenario_given": true,`, "", 1)} {
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		k, err := readRegression(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o, err := k.options(); err != nil || sim.Run(o).TraceHash != recorded.TraceHash {
+			t.Errorf("another run, with scenario_given %v; error %v", k.ScenarioGiven, err)
 		}
 	}
 }

@@ -15,21 +15,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// smallerRuns is how many attempts are made to find a smaller run that fails in the same way, and smallerTime for how long at most.
-const (
-	smallerRuns = 300
-	smallerTime = time.Minute
-)
+// smallerRuns is how many attempts are made to find a smaller run that fails in the same way.
+const smallerRuns = 300
 
 // smaller tells the story of a smaller run that fails as out did, and leaves its folder in that of out, if there is one. run repeats out, with a
 // fresh source that records. It returns "" if that does not fail again.
 func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
-	until := time.Now().Add(smallerTime)
-	if end, ok := t.Deadline(); ok && end.Before(until.Add(smallerTime)) {
-		until = time.Now().Add(time.Until(end) / 2) // what was found must be told before the test is ended
+	ctx := t.Context()
+	if end, ok := t.Deadline(); ok { // what was found must be told before the test is ended
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		defer cancel()
 	}
-	ctx, cancel := context.WithDeadline(t.Context(), until)
-	defer cancel()
 	failed := sim.Run(run)
 	if failed.Failure == nil || failed.Failure.Property != out.Property() {
 		return ""
@@ -41,6 +38,9 @@ func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 	told.Command = out.Command // simrun does not have this workload: it repeats the run that this came from
 	campaign.Tell(told, o.Again(small))
 	text := fmt.Sprintf("the same with %d decisions that matter, of %d:\n  %s\n", small.Tape.Faults(), failed.Tape.Faults(), strings.Join(told.Story, "\n  "))
+	if ctx.Err() != nil {
+		text += "  that took half of the time that the test had left; with a longer -timeout it may get smaller\n"
+	}
 	if out.Folder != "" {
 		dir := filepath.Join(out.Folder, campaign.SmallName)
 		campaign.WriteArtifacts(told, o.Again(small), dir)

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,8 +25,19 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		if !strings.HasPrefix(text, "the same with ") {
 			t.Error(text)
 		}
-		if small, err := campaign.ReadRepro(filepath.Join(out.Folder, "small")); err != nil || small.Property != out.Property() || small.Steps > out.Steps {
-			t.Errorf("%+v, %v", small, err)
+		small, err := campaign.ReadRepro(filepath.Join(out.Folder, "small"))
+		if err != nil || small.Property != out.Property() || small.Steps > out.Steps {
+			t.Fatalf("%+v, %v", small, err)
+		}
+		directed, err := os.ReadFile(filepath.Join(out.Folder, "small", "scenario.json"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o.Scenario, err = sim.ParseScenario(directed); err != nil {
+			t.Fatal(err)
+		}
+		if again := o.RunSeed(1000); again.Property() != small.Property || again.Steps != small.Steps {
+			t.Errorf("its scenario violates %q after %d steps, not after %d", again.Property(), again.Steps, small.Steps)
 		}
 		return
 	}

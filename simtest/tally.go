@@ -39,7 +39,7 @@ func (y *tally) add(out *campaign.Outcome) (text string, first bool) {
 	if out.Verdict == sim.Misuse.String() {
 		y.most = 1 // every other seed would fail in the same way
 	}
-	kind := out.Verdict + " " + out.Property()
+	kind := out.Fingerprint()
 	if y.shown[kind] {
 		return out.BriefText(campaign.Style{}) + "  " + out.Repeat(), false
 	}

@@ -132,14 +132,19 @@ func (s *shrinker) run(a *attempt) *sim.Result {
 
 // Same reports whether a run fails in the same way as one that has failed.
 func Same(failed, r *sim.Result) bool {
-	return r.Verdict == failed.Verdict && r.Failure != nil && r.Failure.Property == failed.Failure.Property &&
-		(r.Verdict != sim.Panic || panicked(r) == panicked(failed))
+	return Fingerprint(r.Verdict.String(), r.Failure) == Fingerprint(failed.Verdict.String(), failed.Failure)
 }
 
-// panicked returns the call that panicked. Its line is the second one, after the values, which may differ.
-func panicked(r *sim.Result) string {
-	lines := strings.SplitN(r.Failure.Detail, "\n", 3)
-	return lines[min(1, len(lines)-1)]
+// Fingerprint returns what failures of one kind have in common: the verdict, the property, and the call that panicked, if one did.
+func Fingerprint(verdict string, f *sim.Failure) string {
+	switch {
+	case f == nil:
+		return verdict
+	case verdict != sim.Panic.String():
+		return verdict + " " + f.Property
+	}
+	lines := strings.SplitN(f.Detail, "\n", 3) // the first has the values, which may differ
+	return verdict + " " + f.Property + " " + lines[min(1, len(lines)-1)]
 }
 
 // each makes one attempt after another, of a list that the best run decides, and keeps what is better. list returns some of the attempts from one on. So

@@ -24,7 +24,7 @@ seeds, after the time of --for, or when --failures seeds have failed; without
 hash do not depend on the number of workers; its times do, and how many seeds it
 runs within --for. Each failing seed leaves a folder in --out, and at the end the
 first run of each kind of failure is made smaller, whatever --for says, unless the
-hunt is a shard: see simrun shrink.
+hunt is a shard: then simrun merge does it. See simrun shrink.
 
 --shard 3/8 runs the third of eight parts of --seeds, and keeps its result in
 --out: the same command goes on where an earlier one has ended, however that
@@ -83,7 +83,7 @@ out, and changes nothing else: --focus=-clock. There are
 	f.StringVar(&o.Dir, "out", outDir, "`folder` for the output of failing seeds")
 	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
 	f.StringVar(&shard, "shard", "", "run only the `I/N` of --seeds, such as 3/8; none: all (default: what Slurm or Kubernetes say)")
-	f.IntVar(&p.attempts, "shrink", smallerRuns, "make one run of each kind of failure smaller, with so many `attempts`; 0: none")
+	p.shrinkFlag(cmd)
 	p.marksFlag(cmd)
 	return cmd
 }
@@ -118,7 +118,7 @@ func (p *program) campaign(o campaign.Options) error {
 		line.clear()
 		if p.json {
 			broken = campaign.WriteLine(p.stdout, out.Line())
-		} else if kind := out.Verdict + " " + out.Property(); out.Failed() && shown[kind] {
+		} else if kind := out.Fingerprint(); out.Failed() && shown[kind] {
 			_, broken = io.WriteString(p.stdout, out.BriefText(style))
 		} else if out.Failed() {
 			shown[kind] = true

@@ -35,7 +35,8 @@ func (p *program) merge() *cobra.Command {
 		Short: "Make one result of the shards of a hunt",
 		Long: `merge reads what hunt --shard has left in each folder, its --out or the folder of
 a single shard, and prints the summary, the failures and the trace hash that one
-process would have come to with all the seeds.
+process would have come to with all the seeds. Like that one, it makes the first
+run of each kind of failure smaller.
 
 It names shards that are missing, unfinished, or there more than once, which does
 no harm. While seeds are left to run, the exit code is 130. Shards of different
@@ -65,9 +66,15 @@ hunts, or of programs that may differ, are wrong usage.`,
 					}
 				}
 			}
+			ctx, stop := interruptible()
+			defer stop()
+			if err := p.smaller(ctx, s); err != nil {
+				return internal(err)
+			}
 			return p.result(s)
 		},
 	}
+	p.shrinkFlag(cmd)
 	p.marksFlag(cmd)
 	return cmd
 }

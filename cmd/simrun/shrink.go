@@ -27,7 +27,8 @@ func (p *program) shrink() *cobra.Command {
 		Short: "Make a failing run as small as possible",
 		Long: `shrink takes away whatever a failing run does not need to fail in the same way:
 faults, clients, replicas, time, and one decision after another. It leaves a folder
-like that of a failing seed, with a story that is short enough to be read.
+like that of a failing seed, with a story that is short enough to be read,
+and with scenario.json, which simrun run --scenario makes the same run of.
 
 The result depends on the number of attempts, and not on the machine. Ctrl-C ends
 it early, with the best run so far.`,
@@ -153,18 +154,25 @@ const (
 	smallerKinds = 3
 )
 
+func (p *program) shrinkFlag(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&p.attempts, "shrink", smallerRuns, "make one run of each kind of failure smaller, with so many `attempts`; 0: none")
+}
+
 // smaller makes one run of each kind of failure smaller. What cannot be repeated stays as it is.
 func (p *program) smaller(ctx context.Context, s *campaign.Summary) error {
 	done := map[string]bool{}
 	for _, failed := range s.Failed {
-		kind := failed.Verdict + " " + failed.Property()
-		if p.attempts == 0 || ctx.Err() != nil || len(done) == smallerKinds {
+		kind := failed.Fingerprint()
+		if p.attempts <= 0 || ctx.Err() != nil {
 			return nil
 		}
 		if failed.Folder == "" || done[kind] {
 			continue
 		}
-		done[kind] = true
+		if done[kind] = true; len(done) > smallerKinds {
+			fmt.Fprintf(p.stderr, "simrun: seed %d fails in yet another way; to make it smaller too: simrun shrink %s\n", failed.Seed, failed.Folder)
+			continue
+		}
 		target, err := campaign.ParseTarget(failed.Folder)
 		if err != nil {
 			continue

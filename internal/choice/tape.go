@@ -1,6 +1,9 @@
 package choice
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // Tape records a run as its decisions, in the order in which they were taken. It can be
 // stored, replayed, and edited to find out which parts of the run matter: a decision keeps
@@ -49,6 +52,28 @@ func (s *Source) Tape() *Tape {
 		next[st]++
 	}
 	return t
+}
+
+// TapeOf returns a tape with these decisions, on which all others are benign. Those of one stream must be in their order.
+func TapeOf(decisions []Decision) (*Tape, error) {
+	t, numbers := &Tape{}, map[Name]uint32{}
+	var next []uint64 // occurrence, by stream
+	for _, d := range decisions {
+		n, ok := numbers[d.Stream]
+		if !ok {
+			n = uint32(len(t.streams))
+			numbers[d.Stream], t.streams, next = n, append(t.streams, d.Stream), append(next, 0)
+		}
+		switch {
+		case d.Value < 0 || d.Value >= d.Alternatives || d.Alternatives > AlternativesMax:
+			return nil, fmt.Errorf("%v: value %d of %d, want one of at most %d alternatives, counted from 0", d.Stream, d.Value, d.Alternatives, AlternativesMax)
+		case d.Occurrence < next[n] || d.Occurrence >= 1<<32:
+			return nil, fmt.Errorf("%v: occurrence %d, want %d or more, and less than 2^32", d.Stream, d.Occurrence, next[n])
+		}
+		next[n] = d.Occurrence + 1
+		t.entries = append(t.entries, entry{n, uint32(d.Occurrence), uint16(d.Alternatives), uint8(d.Value)})
+	}
+	return t, nil
 }
 
 // Len returns the number of decisions on the tape.
