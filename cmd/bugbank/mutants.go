@@ -139,7 +139,11 @@ Mutants that checks were written for flatter the score: --skip draws others.`,
 			defer done()
 			var left []*mutation.Place
 			var all []*mutation.Judgement
-			for _, p := range s.Sample(int(skip), int(sample)) {
+			drawn := s.Sample(int(skip), int(sample))
+			if len(drawn) == 0 {
+				return fmt.Errorf("--sample %d and --skip %d leave no mutant", sample, skip)
+			}
+			for _, p := range drawn {
 				if v := earlier[p.ID]; v != nil && v.By != mutation.ByNobody {
 					v.File, v.Line = p.File, p.Line
 					all = append(all, v)
