@@ -20,7 +20,7 @@ import (
 //
 //	repro.json    seed, code, scenario, tape
 //	summary.txt   the story, and the command that repeats it
-//	scenario.json of a run that was made small: all of it as a directed scenario
+//	scenario.json of a small run, or a short one of a given scenario: all of it as a directed scenario
 //	history.json  what the clients asked and were told
 //	report.html   a page that explains the run
 //	trace.jsonl   every event of the run, one JSON object per line
@@ -149,6 +149,8 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	})
 	if scenario != nil {
 		f.write(scenarioName, func(w io.Writer) error { return writeIndented(w, scenario) })
+	} else {
+		_ = os.Remove(filepath.Join(dir, scenarioName)) // of an earlier run, if there is one
 	}
 	if has {
 		f.write(historyName, func(w io.Writer) error { return r.History.Write(w, r.Model) })

@@ -223,6 +223,9 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 			}
 		}
 	}
+	if n := o.Result.Unasked; n > 0 {
+		fmt.Fprintf(&b, "  it has not come to %s of its scenario\n", counted(uint64(n), "decision"))
+	}
 	if d := o.Result.Drift; d != nil {
 		fmt.Fprintf(&b, "  drifts from its tape: %v\n", d)
 	}

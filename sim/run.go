@@ -109,6 +109,8 @@ type Result struct {
 	Model   linearizability.Model
 	Tape    *choice.Tape // if the source recorded
 	Drift   *choice.Drift
+	// Unasked is how many of Scenario.Decisions the run has not come to.
+	Unasked int
 	// Story lists, if the run failed, the faults, restarts and elections up to the
 	// failure, and some that followed, one line each.
 	Story []string
@@ -403,6 +405,9 @@ func (w *world) conclude() *Result {
 	}
 	if w.source != nil {
 		r.Tape = w.source.Tape()
+		if s := w.options.Scenario; s != nil && s.Decisions != nil {
+			r.Unasked = w.source.Unused()
+		}
 		if d, ok := w.source.Drift(); ok {
 			r.Drift = &d
 		}

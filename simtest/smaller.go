@@ -28,7 +28,7 @@ func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 		defer cancel()
 	}
 	failed := sim.Run(run)
-	if failed.Failure == nil || failed.Failure.Property != out.Property() {
+	if shrink.Fingerprint(failed.Verdict.String(), failed.Failure) != out.Fingerprint() {
 		return ""
 	}
 	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}

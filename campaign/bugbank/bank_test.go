@@ -179,14 +179,21 @@ func TestSchedulesByHandPass(t *testing.T) {
 	}
 }
 
-// leavesSmaller wants a hunt that finds something to leave a smaller run that fails in the same way, and returns its folder.
+// leavesSmaller wants a hunt that finds something, or the first merge of its shards, to leave a smaller run that fails in the same way, and returns its folder.
 func leavesSmaller(t *testing.T, program string, f *Detection) string {
 	t.Helper()
 	dir := t.TempDir()
-	out, err := exec.CommandContext(t.Context(), program, "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--shrink", "100", "--out", dir).Output()
-	if code := new(exec.ExitError); !errors.As(err, &code) || !strings.Contains(string(out), "made smaller: ") {
-		t.Fatalf("%v\n%s", err, out)
+	says := func(want string, args ...string) {
+		out, err := exec.CommandContext(t.Context(), program, append(args, "--shrink", "100")...).Output()
+		if code := new(exec.ExitError); !errors.As(err, &code) || !strings.Contains(string(out), want) {
+			t.Fatalf("%v: %v\n%s", args, err, out)
+		}
 	}
+	says("made smaller: ", "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--out", dir)
+	shards := t.TempDir()
+	says("failed", "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--shard", "1/1", "--out", shards)
+	says("decisions that matter", "merge", shards)
+	says("made smaller: as before", "merge", shards)
 	folders, err := filepath.Glob(filepath.Join(dir, "*", "small"))
 	if err != nil || len(folders) != 1 {
 		t.Fatal(folders, err)

@@ -60,6 +60,9 @@ out, and changes nothing else: --focus=-clock. There are
 			if o.Scenario, err = readScenario(scenario); err != nil {
 				return err
 			}
+			if o.Scenario != nil && o.Scenario.Decisions != nil && o.Seeds != 1 {
+				return fmt.Errorf("%s has decisions, so all seeds make the same run: add --seeds 1, or take them out", scenario)
+			}
 			if o.Shard, err = p.shardOf(shard); err != nil {
 				return err
 			}

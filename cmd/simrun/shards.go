@@ -36,7 +36,7 @@ func (p *program) merge() *cobra.Command {
 		Long: `merge reads what hunt --shard has left in each folder, its --out or the folder of
 a single shard, and prints the summary, the failures and the trace hash that one
 process would have come to with all the seeds. Like that one, it makes the first
-run of each kind of failure smaller.
+run of each kind of failure smaller, of three kinds at most.
 
 It names shards that are missing, unfinished, or there more than once, which does
 no harm. While seeds are left to run, the exit code is 130. Shards of different

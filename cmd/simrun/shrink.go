@@ -28,7 +28,7 @@ func (p *program) shrink() *cobra.Command {
 		Long: `shrink takes away whatever a failing run does not need to fail in the same way:
 faults, clients, replicas, time, and one decision after another. It leaves a folder
 like that of a failing seed, with a story that is short enough to be read,
-and with scenario.json, which simrun run --scenario makes the same run of.
+and, if at most 1,000 decisions are left, with a scenario.json for simrun run.
 
 The result depends on the number of attempts, and not on the machine. Ctrl-C ends
 it early, with the best run so far.`,
@@ -173,26 +173,59 @@ func (p *program) smaller(ctx context.Context, s *campaign.Summary) error {
 			fmt.Fprintf(p.stderr, "simrun: seed %d fails in yet another way; to make it smaller too: simrun shrink %s\n", failed.Seed, failed.Folder)
 			continue
 		}
-		target, err := campaign.ParseTarget(failed.Folder)
-		if err != nil {
+		small, text := p.smallOf(ctx, failed)
+		if small == nil {
+			fmt.Fprintf(p.stderr, "simrun: seed %d is not made smaller: this program does not make the same run of %s\n", failed.Seed, failed.Folder)
 			continue
 		}
-		if again, err := failing(target, failed.Folder); err == nil {
-			if !p.json {
-				fmt.Fprintf(p.stderr, "simrun: makes seed %d smaller, with %d attempts\n", failed.Seed, p.attempts)
-			}
-			small, text := p.shrinkRun(ctx, again, filepath.Join(failed.Folder, campaign.SmallName), p.attempts)
-			line := small.Line()
-			line.Type = "smaller"
-			if p.json {
-				err = campaign.WriteLine(p.stdout, line)
-			} else {
-				err = p.print(fmt.Sprintf("seed %d, made smaller: %s\n  %s\n  %s\n", failed.Seed, text, strings.Join(small.Story, "\n  "), small.Repeat()))
-			}
-			if err != nil {
-				return err
-			}
+		if err := p.tellSmall(small, text); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// smallOf is shrinkRun for a run of a hunt; nil if that cannot be repeated. A small run that is there stays, for it may have had more attempts.
+func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) (small *campaign.Outcome, text string) {
+	dir := filepath.Join(failed.Folder, campaign.SmallName)
+	if kept := failsAgain(dir); kept != nil && kept.Fingerprint() == failed.Fingerprint() {
+		return kept.Outcome, "as before; simrun shrink makes it anew"
+	}
+	again := failsAgain(failed.Folder)
+	if again == nil || again.TraceHash != failed.TraceHash {
+		return nil, ""
+	}
+	if !p.json {
+		fmt.Fprintf(p.stderr, "simrun: makes seed %d smaller, with %d attempts\n", failed.Seed, p.attempts)
+	}
+	return p.shrinkRun(ctx, again, dir, p.attempts)
+}
+
+// failsAgain returns the run in a folder if it fails exactly as it was recorded, and otherwise nil.
+func failsAgain(folder string) *campaign.SingleOutcome {
+	target, err := campaign.ParseTarget(folder)
+	if err != nil {
+		return nil
+	}
+	out, err := failing(target, folder)
+	if err != nil || !out.Repeated() {
+		return nil
+	}
+	return out
+}
+
+func (p *program) tellSmall(small *campaign.Outcome, text string) error {
+	if p.json {
+		line := small.Line()
+		line.Type = "smaller"
+		return campaign.WriteLine(p.stdout, line)
+	}
+	lines := append([]string{fmt.Sprintf("seed %d, made smaller: %s", small.Seed, text)}, small.Story...)
+	for _, file := range small.NotWritten {
+		lines = append(lines, "not written: "+file)
+	}
+	if small.Folder != "" {
+		lines = append(lines, small.Repeat())
+	}
+	return p.print(strings.Join(lines, "\n  ") + "\n")
 }

@@ -50,3 +50,8 @@ jobs:
         path: simrun-out
         merge-multiple: true
     - run: ./simrun merge simrun-out
+    - uses: actions/upload-artifact@v4
+      if: failure()
+      with:
+        name: small
+        path: simrun-out/*/*/small
