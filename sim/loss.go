@@ -27,8 +27,7 @@ import (
 
 const losses FaultSet = 1<<FaultDiskWiped | 1<<FaultDiskRolledBack | 1<<FaultDiskDamaged
 
-// noticedWithin is how many election timeouts in a row, with links open and processes
-// running, the leader may take to notice a loss.
+// noticedWithin is how many election timeouts in a row, in which it could have, the leader may take to notice a loss.
 const noticedWithin = 4
 
 type lossStage uint8
@@ -57,6 +56,7 @@ type loss struct {
 	leader  int
 	term    core.Term
 	calm    int
+	ticks   uint64 // of the leader, at the last look
 	noticed bool
 	stays   int // for how many more election timeouts the operator does not get to removing the victim
 }
@@ -263,15 +263,26 @@ func (l *loss) watch() {
 		l.leader = -1 // the victim is no longer a member
 		return
 	}
-	l.calm++
-	if w.nemesis.partition != 0 || w.network.Clogged() || leader.paused || h.replica == nil || h.paused {
+	if l.calm++; !l.answerable(leader, h) {
 		l.calm = 0
 	}
+	l.ticks = leader.clock.delivered
 	if l.calm > noticedWithin {
 		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(
 			"replica %d leads term %d, and did not notice within %d election timeouts that replica %d has lost entries that it had acknowledged",
 			leader.id, l.term, noticedWithin, h.id))
 	}
+}
+
+// answerable reports whether the leader can have sent a heartbeat since the last look, and the victim can answer it.
+func (l *loss) answerable(leader, victim *host) bool {
+	w := l.w
+	if w.nemesis.partition != 0 || w.network.Clogged() || leader.paused || victim.replica == nil || victim.paused {
+		return false
+	}
+	// The victim has forgotten the leader's term, and says nothing before its disk has that again.
+	s := victim.replica.Core().Status()
+	return s.DurableTerm >= s.Term && leader.clock.delivered-l.ticks >= uint64(w.scenario.HeartbeatTicks)
 }
 
 // remove has the operator remove the victim, and takes its machine away once that is
