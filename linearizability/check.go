@@ -218,7 +218,10 @@ func (c *Checker) lastRight(h *History, i int) (text string, until uint64) {
 		text = "\nthe answer was right until " + c.describe(h, ended)
 		until = h.ops[ended].Point.Index
 	}
-	return text + "\nthe last writes to the same keys, latest first:" + c.writesBefore(h, i), until
+	if writes := c.writesBefore(h, i); writes != "" {
+		text += "\nthe last writes to the same keys, latest first:" + writes
+	}
+	return text, until
 }
 
 // writesShown is how many writes are listed to show how a state came about.

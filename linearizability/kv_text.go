@@ -200,8 +200,10 @@ func describeReply(b *strings.Builder, r *kv.Reply) {
 	if r.More {
 		b.WriteString(" and more keys")
 	}
-	if r.Version != 0 {
-		b.WriteString(versionText(r.Version))
+	if version := versionText(r.Version); r.Version != 0 && len(r.Value) > 0 {
+		b.WriteString(version)
+	} else if r.Version != 0 { // "@12" would seem to belong to the word before it
+		b.WriteString(", version " + version[1:])
 	}
 	deadlineText(b, r.Deadline)
 }

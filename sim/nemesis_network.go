@@ -167,7 +167,7 @@ func (n *nemesis) depose(chosen int) {
 			w.network.Clog(netsim.End(p), netsim.End(leader))
 		}
 	}
-	n.slotFor(FaultDepose, leader, n.eighths(3), "the leader: it is cut off, but first messages to it are held back")
+	n.slotFor(FaultDepose, leader, n.eighths(3), "the leader, is cut off for some election timeouts. Before that, messages to it are held back")
 	if w.scenario.Faults.Has(FaultClockSlow) && w.source.Chance(n.victims, 1, 4) {
 		n.skew(FaultClockSlow, leader)
 	}

@@ -121,9 +121,9 @@ func wrongText(h *linearizability.History, v *linearizability.Violation) string 
 	case linearizability.ViolationOrder:
 		return fmt.Sprintf("Client %d got an answer that leaves out what client %d had already been told is done", h.Op(v.Second).Client, first)
 	}
-	if right, ok := strings.CutPrefix(v.Text, "expected: "); ok {
+	if _, right, ok := strings.Cut(v.Text, "\nexpected: "); ok {
 		right, _, _ = strings.Cut(right, "\n")
-		return fmt.Sprintf("Client %d got a wrong answer, where “%s” would have been right", first, right)
+		return fmt.Sprintf("Client %d got a wrong answer, where “%s” would have been right", first, clip(right, headlineBytes))
 	}
 	return fmt.Sprintf("Client %d got a wrong answer, one that no single copy of the data could have given", first)
 }

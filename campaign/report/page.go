@@ -136,7 +136,9 @@ func Write(w io.Writer, run *Run) error {
 	}
 	p.Sentence = sentence(run, p.Clients.What)
 	if r.Verdict == sim.Liveness && r.Failure.Replica < 0 {
-		p.Sentence += rec.inVain(r.Failure.At)
+		lines, silence := rec.stranded(p.Step)
+		p.Story = append(p.Story, lines...)
+		p.Sentence += cmp.Or(rec.inVain(r.Failure.At), silence)
 	}
 	p.Who = strings.Join(append(p.Clients.Who, p.Who), "; ")
 	p.counts(r, rec)

@@ -42,6 +42,8 @@ type Recorder struct {
 	at      uint64
 	// sent are the messages on their way: numbers of events.
 	sent []int
+	// latest is the last message from one replica to another, however long ago that was.
+	latest map[[2]int]event
 }
 
 // seen is what is known about a replica.
@@ -78,7 +80,7 @@ type look struct {
 
 // NewRecorder returns a recorder for a run that fails as f says; nil for a run that passes.
 func NewRecorder(f *sim.Failure) *Recorder {
-	r := &Recorder{until: ^uint64(0)}
+	r := &Recorder{until: ^uint64(0), latest: map[[2]int]event{}}
 	if f != nil && f.To != 0 {
 		r.until = f.To
 	}
@@ -208,6 +210,9 @@ func (r *Recorder) keep(e *sim.TraceEvent) {
 		k.peer = int(e.Words[0])
 		k.text = messageText(e)
 		k.damaged = containsDamage(e.Detail)
+		if e.Kind != sim.TraceRelease && e.Message != nil {
+			r.latest[[2]int{e.Replica, k.peer - 1}] = k
+		}
 		if e.Kind == sim.TraceHeld || e.Kind == sim.TraceSend {
 			for range max(1, arrivals(e.Detail)) {
 				r.sent = append(r.sent, number)

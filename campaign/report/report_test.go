@@ -154,10 +154,16 @@ var pages = []struct {
 	{"linearizability", workload{"c"}.options, sim.Linearizability,
 		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
-		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The faults have ended"}},
+		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The faults have ended",
+			"leads, and has never sent anything to replica 3", "The last message of replica 3 to replica"}},
 	{"no leader stays", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return silent{next} }}
 	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority"}},
+	{"members and leaders change", func() *sim.Options {
+		s := sim.Plain()
+		s.Schedule = []sim.Step{{AtNanos: 500e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r1"}, {AtNanos: 700e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r2"}, {AtNanos: 900e6, Do: "demote", Replicas: []string{"r3"}}}
+		return &sim.Options{Scenario: &s}
+	}, sim.Passed, []string{"Replica 1 tells replica 2 to take over.", "Replica 2 changes the members with entry", "Voters: r1, r2. Learners, who count for no majority: r3."}},
 	{"passed", func() *sim.Options { return &sim.Options{} }, sim.Passed, []string{"Nothing went wrong"}},
 }
 

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,7 +37,7 @@ type line struct {
 	Listed  bool // the list of events goes back so far
 }
 
-// tell adds an event to the story, if it is one that people ask about: who leads, who fails to, who is gone, what was broken.
+// tell adds an event to the story, if it is one that people ask about: who leads, who fails to, who votes, who is gone, what was broken.
 func (r *Recorder) tell(e *sim.TraceEvent) {
 	if e.At > r.until && e.Kind != sim.TraceFailure {
 		return
@@ -69,6 +70,20 @@ func (r *Recorder) tell(e *sim.TraceEvent) {
 			}
 		default:
 			return
+		}
+	case sim.TraceMembers:
+		if e.Core == nil || e.Core.Status().Role != core.RoleLeader {
+			return // the others only hear of it
+		}
+		c := e.Core.Configuration()
+		t.text = fmt.Sprintf("%s changes the members with entry %d. %s", who, c.Index, membersText(&c))
+	case sim.TraceSend, sim.TraceHeld, sim.TraceLost:
+		if e.Message == nil || e.Message.Kind != core.KindTimeoutNow {
+			return
+		}
+		t.text = fmt.Sprintf("%s tells replica %d to take over.", who, e.Message.To)
+		if n := len(r.told); n > 0 && r.told[n-1].text == t.text {
+			return // it says so until it is heard
 		}
 	case sim.TraceStart:
 		if e.Field("boot") == 1 && e.Step == 0 {
@@ -115,6 +130,25 @@ func (r *Recorder) Story() (all []string) {
 		all = append(all, fmt.Sprintf("%10s  %s", l.Seconds, l.Text))
 	}
 	return all
+}
+
+// membersText says who votes in a configuration, and who does not.
+func membersText(c *core.Configuration) string {
+	list := func(ids []core.ReplicaID) string {
+		names := make([]string, len(ids))
+		for i, id := range ids {
+			names[i] = named(id)
+		}
+		return strings.Join(names, ", ")
+	}
+	text := "Voters: " + list(c.Voters)
+	if c.IsJoint() {
+		text += "; a majority of " + list(c.Outgoing) + " is needed too"
+	}
+	if len(c.Learners) > 0 {
+		text += ". Learners, who count for no majority: " + list(c.Learners)
+	}
+	return text + "."
 }
 
 // whyDown returns why a process has ended.
@@ -211,6 +245,40 @@ func (r *Recorder) changed(replica int, step, at uint64) []line {
 		return nil
 	}
 	return []line{r.line(step, at, fmt.Sprintf("Replica %d, in term %d, changes %s.", replica+1, b.Term, strings.Join(parts, ", ")))}
+}
+
+// stranded explains why members are behind in a cluster that has a leader, and is stuck after its last step: what the leader and they have last sent
+// each other, and in a sentence, if it sends nothing to one of them.
+func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
+	_, looks := r.looksAround(step)
+	leader := -1
+	for i := range looks {
+		if l := &looks[i]; l.up && l.Role == core.RoleLeader && (leader < 0 || l.Term > looks[leader].Term) {
+			leader = i
+		}
+	}
+	if leader < 0 || r.replicas[leader].core == nil {
+		return nil, ""
+	}
+	members := r.replicas[leader].core.Configuration()
+	for i := range looks {
+		if l := &looks[i]; i == leader || !l.up || !members.Has(l.ID) || l.Applied >= looks[leader].Last.Index {
+			continue
+		}
+		for _, way := range [...][2]int{{leader, i}, {i, leader}} {
+			if e, ok := r.latest[way]; ok {
+				lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("The last message of replica %d to replica %d: %s.", way[0]+1, way[1]+1, e.text)))
+			}
+		}
+		// Heartbeats come many times in the second half of the time that a recovery may take.
+		if e, ok := r.latest[[2]int{leader, i}]; !ok {
+			sentence = fmt.Sprintf(" Replica %d leads, and has never sent anything to replica %d.", leader+1, i+1)
+		} else if e.at < (r.healed+min(r.until, r.at))/2 {
+			sentence = fmt.Sprintf(" Replica %d leads, and has sent nothing to replica %d since %s.", leader+1, i+1, seconds(e.at))
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.Step, b.Step) })
+	return lines, sentence
 }
 
 // inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several.

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
 // What did not happen leaves no line in the story, so it has to be said.
@@ -26,5 +28,20 @@ func TestWhatTheLastStepChanged(t *testing.T) {
 	}
 	if got := r.changed(0, 7, 1e9); got != nil {
 		t.Errorf("step 7: %v", got)
+	}
+}
+
+// The first sentence has the right answer, if the model can tell it, and a version is called one.
+func TestRightAnswerIsNamed(t *testing.T) {
+	var h linearizability.History
+	id := h.Call(3, 1, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("a"), Value: []byte("b")}))
+	h.Wrote(id, 1)
+	h.Return(id, 2, kv.AppendReply(nil, &kv.Reply{Status: kv.StatusNotFound}))
+	r, err := linearizability.NewChecker(linearizability.KV{}).Points(&h)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := wrongText(&h, &r.Violation), "Client 3 got a wrong answer, where “ok, version 1” would have been right"; got != want {
+		t.Errorf("it says %q, want %q", got, want)
 	}
 }
