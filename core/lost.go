@@ -32,6 +32,10 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // its proof. If there is no leader, or only one that had not heard of this replica in its
 // own term, nobody notices: a replica whose disk was lost must never be started under its
 // old id while there is no leader (see State).
+//
+// Nor is there proof if the older state is one that missed entries (missing.go). The leader
+// takes all that the replica lacks for that damage, and sends it again. Meanwhile the replica
+// counts for no commit, but it may vote for a candidate that lacks what it has forgotten.
 
 // countsForNothing examines an answer to an append for proof that its sender has lost what
 // it had, and reports whether there is proof, from this answer or an earlier one.

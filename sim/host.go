@@ -662,6 +662,7 @@ func (h *host) Event(e core.Event) {
 	case core.EventDiskLost:
 		w.loss.told(h, e.Replica)
 	case core.EventEntriesMissing:
+		w.loss.toldMissing(h, e.Replica)
 		if !w.hosts[e.Replica-1].torn {
 			w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("replica %d reports that replica %d misses entries, but its disk has lost nothing", h.id, e.Replica))
 		}

@@ -58,6 +58,7 @@ type loss struct {
 	calm    int
 	ticks   uint64 // of the leader, at the last look
 	noticed bool
+	damaged bool // the victim has told the leader that it misses entries
 	stays   int // for how many more election timeouts the operator does not get to removing the victim
 }
 
@@ -248,6 +249,11 @@ func (l *loss) told(h *host, id core.ReplicaID) {
 	}
 }
 
+// toldMissing handles the report of replica h that replica id misses entries.
+func (l *loss) toldMissing(h *host, id core.ReplicaID) {
+	l.damaged = l.damaged || h.index == l.leader && int(id)-1 == l.victim
+}
+
 // watch fails the run if the leader does not notice the loss in time.
 func (l *loss) watch() {
 	w := l.w
@@ -267,7 +273,9 @@ func (l *loss) watch() {
 		l.calm = 0
 	}
 	l.ticks = leader.clock.delivered
-	if l.calm > noticedWithin {
+	if l.calm > noticedWithin && l.damaged {
+		l.leader = -1 // it cannot tell a loss from that: see core/lost.go
+	} else if l.calm > noticedWithin {
 		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(
 			"replica %d leads term %d, and did not notice within %d election timeouts that replica %d has lost entries that it had acknowledged",
 			leader.id, l.term, noticedWithin, h.id))
