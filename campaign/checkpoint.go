@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -20,7 +21,7 @@ import (
 
 const (
 	checkpointName    = "shard.json"
-	checkpointVersion = 1
+	checkpointVersion = 2
 	// checkpointBytesMax bounds a checkpoint: the trace hashes of all its seeds take two thirds of that.
 	checkpointBytesMax = 16 * shardSeedsMax
 
@@ -63,6 +64,16 @@ type Checkpoint struct {
 	// TraceHashes has eight bytes for each seed, the lowest first. The hash of a campaign is of
 	// all of them in the order of the seeds, so the hashes of its shards would not do.
 	TraceHashes []byte `json:"trace_hashes"`
+	// Digest is that of the file up to here. One wrong letter could make failures vanish.
+	Digest string `json:"digest,omitempty"`
+}
+
+// digestField begins the last field of the file.
+const digestField = `,"digest":"`
+
+// sealed returns the file of a checkpoint, given its JSON up to the last field before the digest.
+func sealed(fields []byte) []byte {
+	return fmt.Appendf(slices.Clip(fields), "%s%s\"}\n", digestField, hashText(digest.Finish(digest.Bytes(0, fields))))
 }
 
 // RecoveryCounts says how many healed clusters took how many ticks to recover.
@@ -165,7 +176,11 @@ func (c *Checkpoint) differs(d *Checkpoint) (ofC, ofD string) {
 
 // program names the program that made the checkpoint.
 func (c *Checkpoint) program() string {
-	return "the program with digest " + c.Program + ", commit " + c.Commit + overlayText(c.Code)
+	text := "the program with digest " + c.Program + ", commit " + c.Commit + overlayText(c.Code)
+	if c.Commit == unknownCommit {
+		text += " (go run records none, and makes another file than go build)"
+	}
+	return text
 }
 
 // add notes an outcome that was added to s, and saves the checkpoint from time to time. If that
@@ -182,11 +197,11 @@ func (k *keeper) save(s *Summary) error {
 	k.saved = time.Now()
 	k.now.take(s)
 	text, err := json.Marshal(&k.now)
-	if err == nil && len(text) >= checkpointBytesMax {
+	if text = sealed(bytes.TrimSuffix(text, []byte("}"))); err == nil && len(text) > checkpointBytesMax {
 		err = fmt.Errorf("%d failing seeds are too many for one file", len(k.now.Runs))
 	}
 	if err == nil {
-		err = replaceFile(k.dir, checkpointName, append(text, '\n'))
+		err = replaceFile(k.dir, checkpointName, text)
 	}
 	if err != nil {
 		return fmt.Errorf("the result of the shard cannot be saved: %w", err)
@@ -257,6 +272,9 @@ func (c *Checkpoint) addTo(s *Summary) error {
 			return err
 		}
 		o.Focus = c.Focus
+		if o.Folder != "" && c.Overlay != Overlay() { // it fails only with what was built in there
+			o.Command = replayCommand(c.Overlay, o.Folder)
+		}
 		s.Failed = append(s.Failed, o)
 	}
 	s.Totals.add(&c.Totals)
@@ -344,6 +362,9 @@ func readCheckpoint(name string) (*Checkpoint, error) {
 	}
 	if c.Version != checkpointVersion {
 		return nil, fmt.Errorf("%s: version %d, but this program reads version %d; use %s", name, c.Version, checkpointVersion, c.program())
+	}
+	if at := bytes.LastIndex(text, []byte(digestField)); at < 0 || !bytes.Equal(sealed(text[:at]), text) {
+		return nil, fmt.Errorf("%s: it is damaged, or was edited: its digest does not fit", name)
 	}
 	cut := Options{Base: c.Base, Seeds: c.Wanted, Shard: Shard{c.Shard, c.Shards}, Dir: filepath.Dir(name)}
 	switch err := cut.Check(); {

@@ -32,6 +32,9 @@ func Diff(a, b io.Reader) (*Parting, error) {
 			if err != nil && !errors.Is(err, io.EOF) {
 				return nil, err
 			}
+			if line == "\n" {
+				return nil, fmt.Errorf("line %d of a trace is damaged: it is blank", p.Same+1)
+			}
 			lines[i] = strings.TrimSuffix(line, "\n")
 		}
 		if lines[0] != lines[1] {

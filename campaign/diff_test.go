@@ -32,6 +32,9 @@ func TestDiffOfADamagedTrace(t *testing.T) {
 	if _, err := Diff(strings.NewReader("1\n{\"step\":"), strings.NewReader("1\n2\n")); err == nil || !strings.Contains(err.Error(), "line 2 ") {
 		t.Error(err)
 	}
+	if _, err := Diff(strings.NewReader("1\n\n2\n"), strings.NewReader("1\n\n3\n")); err == nil {
+		t.Error("a blank line is taken for the end")
+	}
 }
 
 // A run has the same events each time, and another seed does something else.

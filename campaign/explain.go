@@ -68,7 +68,7 @@ func (o *Outcome) commands() []report.Command {
 		all = append(all, report.Command{What: "Watch every event", Text: watch + " | less -S"})
 	}
 	if o.Failed() && o.Folder != "" && o.Command == "" {
-		simrun := simrunCommand()
+		simrun := SimrunCommand()
 		all = append(all, report.Command{What: "Make it small", Text: simrun + "shrink " + ShellQuote(o.Folder)},
 			report.Command{What: "Find when it became inevitable", Text: simrun + "fate " + ShellQuote(o.Folder)})
 	}

@@ -104,6 +104,16 @@ func (o *Options) directed(so *sim.Options, r *sim.Result) *sim.Scenario {
 	return &s
 }
 
+// hasOwnScenario reports whether a folder has a scenario.json that no run has left there.
+func hasOwnScenario(dir string) bool {
+	text, err := os.ReadFile(filepath.Join(dir, scenarioName))
+	if err != nil {
+		return false
+	}
+	s, err := sim.ParseScenario(text)
+	return err != nil || s.Decisions == nil || !exists(filepath.Join(dir, reproName))
+}
+
 // WriteArtifacts repeats a failing run, as so describes it, and writes its folder dir. It
 // is for runs that a seed alone does not determine. The source must be a fresh one that
 // records, and must give the run that out is of. Files that could not be written are listed
@@ -130,12 +140,16 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	out.tell(events)
 	repro := reproOf(out, so, r)
 	f := folder{dir: dir, create: o.create}
+	theirs := hasOwnScenario(dir)
 	if f.write(reproName, repro.write) {
 		out.Folder = dir
 	}
 	has := r.History != nil // a run that panicked early has none
 	others := []string{reproName}
 	scenario := o.directed(so, r)
+	if scenario != nil && theirs {
+		scenario, f.failed = nil, append(f.failed, scenarioName+": the one that is there was written by hand")
+	}
 	if scenario != nil {
 		others = append(others, scenarioName)
 	}
@@ -149,7 +163,7 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	})
 	if scenario != nil {
 		f.write(scenarioName, func(w io.Writer) error { return writeIndented(w, scenario) })
-	} else {
+	} else if !theirs {
 		_ = os.Remove(filepath.Join(dir, scenarioName)) // of an earlier run, if there is one
 	}
 	if has {

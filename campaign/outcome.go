@@ -42,6 +42,10 @@ type Outcome struct {
 	// Twice reports whether the run was done a second time. Both runs were the same unless
 	// the verdict is nondeterminism.
 	Twice bool
+	// Drift names the first decision that did not fit the tape of a replay, or the decisions of a scenario; Unasked is how many of the latter
+	// the run has not come to.
+	Drift   string
+	Unasked int
 
 	TraceHash uint64
 	sim.Tally
@@ -58,7 +62,10 @@ func (o *Outcome) misused() bool { return o.Verdict == sim.Misuse.String() }
 func OutcomeOf(r *sim.Result, focus string) *Outcome {
 	o := &Outcome{
 		Seed: r.Seed, Focus: focus, Verdict: r.Verdict.String(), ExitCode: r.Verdict.ExitCode(),
-		Failure: r.Failure, TraceHash: r.TraceHash, Tally: r.Tally,
+		Failure: r.Failure, TraceHash: r.TraceHash, Tally: r.Tally, Unasked: r.Unasked,
+	}
+	if r.Drift != nil {
+		o.Drift = r.Drift.String()
 	}
 	if o.Failed() {
 		o.Story = r.Story

@@ -256,6 +256,9 @@ func ReadRepro(name string) (*Repro, error) {
 	if r.Tape == nil {
 		return nil, fmt.Errorf("%s: %w", name, errNoTape)
 	}
+	if r.Scenario.Decisions != nil {
+		return nil, fmt.Errorf("%s: its scenario has decisions, which would take the place of its tape", name)
+	}
 	if _, err := sim.ParseFocus(r.Focus); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}

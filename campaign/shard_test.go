@@ -160,8 +160,9 @@ func edit(t *testing.T, name, field string, value any) {
 		t.Fatal(err)
 	}
 	fields[field] = value
+	delete(fields, "digest")
 	if text, err = json.Marshal(fields); err == nil {
-		err = os.WriteFile(name, text, 0o644)
+		err = os.WriteFile(name, sealed(text[:len(text)-1]), 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -244,7 +245,7 @@ func TestRepeatedShards(t *testing.T) {
 	}
 }
 
-// Whatever is in a checkpoint, reading it is an error at most.
+// Whatever is in a checkpoint, reading it is an error at most, and no damage passes.
 func TestDamagedCheckpoint(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Base: 1, Seeds: 20, Shard: Shard{1, 2}, Dir: dir, simulate: recovering(failing(3))}
@@ -258,7 +259,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 		field string
 		value any
 	}{
-		{"version", 2}, {"shard", 0}, {"shard", 3}, {"shards", 0}, {"shards", 1 << 40}, {"seeds", 9}, {"seeds", 11}, {"wanted", 4},
+		{"version", 1}, {"shard", 0}, {"shard", 3}, {"shards", 0}, {"shards", 1 << 40}, {"seeds", 9}, {"seeds", 11}, {"wanted", 4},
 		{"trace_hashes", "AAAA"}, {"marks", map[string]int{"none": 1}}, {"runs", []SeedLine{{Seed: 3}}},
 	} {
 		edit(t, file, c.field, c.value)
@@ -276,7 +277,9 @@ func TestDamagedCheckpoint(t *testing.T) {
 			if err := os.WriteFile(file, text, 0o644); err != nil {
 				t.Fatal(err)
 			}
-			_, _ = Merge(dir) // must not panic
+			if _, err := Merge(dir); err == nil {
+				t.Fatalf("damage at byte %d is not noticed", i)
+			}
 		}
 	}
 	if err := os.WriteFile(file, text[:len(text)/2], 0o644); err != nil {
@@ -284,6 +287,16 @@ func TestDamagedCheckpoint(t *testing.T) {
 	}
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "remove "+filepath.Dir(file)) {
 		t.Errorf("went on with half a file: %v", err)
+	}
+}
+
+// A failure that needs a bug of the bank is replayed with it, whichever program merges.
+func TestMergeOfAnotherProgram(t *testing.T) {
+	dir := t.TempDir()
+	mustRun(t, Options{Base: 1, Seeds: 4, Shard: Shard{1, 1}, Dir: dir, simulate: recovering(failing(3))})
+	edit(t, filepath.Join(dir, "shard-1-of-1", checkpointName), "overlay", "B021")
+	if got := mustMerge(t, dir).Failed[0].Repeat(); !strings.HasPrefix(got, "go run ./cmd/bugbank replay ") {
+		t.Error(got)
 	}
 }
 

@@ -122,12 +122,16 @@ func (s *Single) Run() (*SingleOutcome, error) {
 	case s.Repro != nil:
 		if !out.Stopped && !out.Repeated() && ThisCode().exact(s.Repro.Code) {
 			// The same code made a different run from the same tape.
-			out.becomeNondeterministic("trace hash: recorded " + s.Repro.TraceHash + ", replayed " + hashText(out.TraceHash))
+			out.becomeNondeterministic("trace hash: recorded " + s.Repro.TraceHash + ", replayed " + hashText(out.TraceHash) +
+				", unless " + reproName + " was edited, or this program was built from other code than is here")
 		} else if out.drifted() {
 			out.ExitCode = ExitDrift
 		}
 	case out.Failed() && s.Dir != "" && !out.Stopped:
 		o.leaveFolder(out.Outcome)
+		return out, nil
+	case !out.Failed() && out.Drift != "": // the decisions of its scenario
+		out.ExitCode = ExitDrift
 		return out, nil
 	}
 	if out.Failed() && !out.Watched && !out.misused() {
@@ -171,9 +175,6 @@ func (o *SingleOutcome) Line() SeedLine {
 	l := o.Outcome.Line()
 	if o.Repro != nil {
 		l.ExpectedTraceHash = o.Repro.TraceHash
-	}
-	if d := o.Result.Drift; d != nil {
-		l.Drift = fmt.Sprint(d)
 	}
 	return l
 }

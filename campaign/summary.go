@@ -234,10 +234,12 @@ type SeedLine struct {
 	SimulatedSeconds float64 `json:"simulated_seconds"`
 	ExitCode         int     `json:"exit_code"`
 
-	// Only for a replay: the recorded trace hash, and the first decision that differs
-	// from the tape.
+	// Only for a replay: the recorded trace hash. For it, and for a scenario with decisions: see Outcome.
 	ExpectedTraceHash string `json:"expected_trace_hash,omitempty"`
 	Drift             string `json:"drift,omitempty"`
+	Unasked           int    `json:"unasked,omitempty"`
+	// Interrupted is only for a run that was being made smaller.
+	Interrupted bool `json:"interrupted,omitempty"`
 }
 
 // SummaryLine is the last line of a campaign.
@@ -297,7 +299,7 @@ func (o *Outcome) Line() SeedLine {
 	l := SeedLine{
 		Type: "run", Seed: o.Seed, Verdict: o.Verdict, TraceHash: hashText(o.TraceHash), Steps: o.Steps,
 		Folder: o.Folder, NotWritten: o.NotWritten, Deliveries: o.Deliveries,
-		SimulatedSeconds: seconds(o.SimulatedNanos), ExitCode: o.ExitCode,
+		SimulatedSeconds: seconds(o.SimulatedNanos), ExitCode: o.ExitCode, Drift: o.Drift, Unasked: o.Unasked,
 	}
 	if f := o.Failure; f != nil {
 		l.Property, l.Detail = f.Property, f.Detail

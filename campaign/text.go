@@ -75,15 +75,13 @@ func (o *Outcome) repeat(flags string) string {
 	switch {
 	case o.Command != "":
 		return o.Command
-	case o.Folder != "" && Overlay() != "":
-		command = "go run ./cmd/bugbank replay " + ShellQuote(o.Folder)
-		if flags != "" {
+	case o.Folder != "":
+		command = replayCommand(Overlay(), o.Folder)
+		if flags != "" && Overlay() != "" {
 			flags = "-- " + flags
 		}
-	case o.Folder != "":
-		command = "go run ./cmd/simrun replay " + ShellQuote(o.Folder)
 	default:
-		command = simrunCommand() + fmt.Sprintf("run --seed %d", o.Seed)
+		command = SimrunCommand() + fmt.Sprintf("run --seed %d", o.Seed)
 		if o.Focus != "" {
 			command += " --focus " + o.Focus
 		}
@@ -91,8 +89,16 @@ func (o *Outcome) repeat(flags string) string {
 	return strings.TrimSpace(command + " " + flags)
 }
 
-// simrunCommand returns what runs this program, with the bug that is in it.
-func simrunCommand() string {
+// replayCommand returns what replays a folder that was written by a program with that overlay.
+func replayCommand(overlay, folder string) string {
+	if overlay != "" {
+		return "go run ./cmd/bugbank replay " + ShellQuote(folder)
+	}
+	return "go run ./cmd/simrun replay " + ShellQuote(folder)
+}
+
+// SimrunCommand returns what runs this program, with the bug that is in it, and a space.
+func SimrunCommand() string {
 	if row := Overlay(); row != "" {
 		return "go run ./cmd/bugbank build " + row + " && ./simrun-" + row + " "
 	}
@@ -143,10 +149,11 @@ func nanosText(n uint64) string {
 
 // contents describes the files of a folder.
 var contents = map[string]string{
-	reproName:   "seed, code, scenario and tape: what replay reads",
-	traceName:   "every event, one per line",
-	historyName: "what the clients asked and were told",
-	reportName:  "the run explained, for a browser",
+	reproName:    "seed, code, scenario and tape: what replay reads",
+	scenarioName: "the same run without a seed: for simrun run --scenario, or to keep as a test",
+	traceName:    "every event, one per line",
+	historyName:  "what the clients asked and were told",
+	reportName:   "the run explained, for a browser",
 }
 
 // storyText returns the text of summary.txt: what a reader who has never seen this run
@@ -192,7 +199,7 @@ func storyText(o *Outcome, r *sim.Result, code Code, others []string) string {
 func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	var b strings.Builder
 	switch {
-	case o.Failed() && o.Repro != nil:
+	case o.Failed() && (o.Repro != nil || o.Failure == nil):
 		// The verdict comes last, so that it is at the end of the screen.
 		if len(o.Story) > 0 && !o.Watched {
 			fmt.Fprintf(&b, "before the failure:\n  %s\n\n", strings.Join(o.Story, "\n  "))
@@ -223,11 +230,11 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 			}
 		}
 	}
-	if n := o.Result.Unasked; n > 0 {
+	if n := o.Unasked; n > 0 {
 		fmt.Fprintf(&b, "  it has not come to %s of its scenario\n", counted(uint64(n), "decision"))
 	}
-	if d := o.Result.Drift; d != nil {
-		fmt.Fprintf(&b, "  drifts from its tape: %v\n", d)
+	if o.Drift != "" {
+		fmt.Fprintf(&b, "  drifts from its tape: %s\n", o.Drift)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -124,6 +124,11 @@ func Seeds(t *testing.T, c Config) {
 				if first && !testing.Short() {
 					t.Log(smaller(t, out, c.recording(seed)))
 				}
+			} else if out.Drift != "" {
+				// Not an error: the very fix that the scenario was kept for may have changed the questions.
+				t.Skipf("the run passes, but is not the one that the scenario's decisions were made for: %s", out.Drift)
+			} else if out.Unasked > 0 {
+				t.Logf("the run has not come to %d of the scenario's decisions", out.Unasked)
 			}
 		})
 	}

@@ -37,14 +37,14 @@ func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 	told := campaign.OutcomeOf(small, "")
 	told.Command = out.Command // simrun does not have this workload: it repeats the run that this came from
 	campaign.Tell(told, o.Again(small))
-	text := fmt.Sprintf("the same with %d decisions that matter, of %d:\n  %s\n", small.Tape.Faults(), failed.Tape.Faults(), strings.Join(told.Story, "\n  "))
+	text := fmt.Sprintf("the same with %s, of %d:\n  %s\n", shrink.SizeText(small), failed.Tape.Faults(), strings.Join(told.Story, "\n  "))
 	if ctx.Err() != nil {
 		text += "  that took half of the time that the test had left; with a longer -timeout it may get smaller\n"
 	}
 	if out.Folder != "" {
 		dir := filepath.Join(out.Folder, campaign.SmallName)
 		campaign.WriteArtifacts(told, o.Again(small), dir)
-		text += "  written to " + dir + "\n"
+		text += "  written to " + dir + "; a scenario.json there is this run alone, for simtest.ScenarioFile\n"
 	}
 	return text
 }

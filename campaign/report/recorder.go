@@ -25,8 +25,9 @@ const (
 // Recorder collects from the trace of a run what its page shows: the course of the whole run, and each event
 // around the failure. Its memory is bounded. Add is a sim.Options.Trace.
 type Recorder struct {
-	until    uint64 // virtual time of the failure; later events are of less interest
-	healed   uint64 // virtual time at which the faults ended
+	failure  *sim.Failure // nil: the run passes
+	until    uint64       // virtual time of the failure; later events are of less interest
+	healed   uint64       // virtual time at which the faults ended
 	replicas []seen
 	notes    notes
 	told     []told      // for the story
@@ -80,7 +81,7 @@ type look struct {
 
 // NewRecorder returns a recorder for a run that fails as f says; nil for a run that passes.
 func NewRecorder(f *sim.Failure) *Recorder {
-	r := &Recorder{until: ^uint64(0), latest: map[[2]int]event{}}
+	r := &Recorder{failure: f, until: ^uint64(0), latest: map[[2]int]event{}}
 	if f != nil && f.To != 0 {
 		r.until = f.To
 	}

@@ -31,7 +31,7 @@ func (s *shrinker) startAgain() {
 		}
 		s.leaveOut(nil)
 		s.walk(shortWalk)
-		if bulk(s.best) < bulk(least) {
+		if Bulk(s.best) < Bulk(least) {
 			least = s.best
 		}
 	}

@@ -7,6 +7,7 @@ package shrink
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 
@@ -65,7 +66,7 @@ func (s *shrinker) rounds(from *sim.Result) {
 		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*from.Steps+10_000 })
 		s.leaveOut(s.shrinkScenario)
 		s.walk(shortWalk)
-		if bulk(s.best) <= bulk(least) {
+		if Bulk(s.best) <= Bulk(least) {
 			least = s.best
 		}
 		if s.best = least; s.round == roundsMax || s.size() <= few || s.steps >= roundSteps {
@@ -128,6 +129,14 @@ func (s *shrinker) run(a *attempt) *sim.Result {
 		o.Source = choice.NewRecording(a.seed)
 	}
 	return sim.Run(&o)
+}
+
+// SizeText says how many decisions of a run are not benign.
+func SizeText(r *sim.Result) string {
+	if n := r.Tape.Faults(); n != 1 {
+		return fmt.Sprintf("%d decisions that matter", n)
+	}
+	return "1 decision that matters"
 }
 
 // Same reports whether a run fails in the same way as one that has failed.

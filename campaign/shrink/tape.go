@@ -63,7 +63,7 @@ func whose(n choice.Name) choice.Name {
 // lowerTape lowers the decisions that are left.
 func (s *shrinker) lowerTape() {
 	s.each(1, s.lower(), func(r *sim.Result) bool {
-		return r.Tape.Faults() <= s.size() && bulk(r) <= bulk(s.best) && sum(r.Tape) < sum(s.best.Tape)
+		return r.Tape.Faults() <= s.size() && Bulk(r) <= Bulk(s.best) && sum(r.Tape) < sum(s.best.Tape)
 	})
 }
 

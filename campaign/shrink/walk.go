@@ -18,8 +18,8 @@ const (
 	leftMax = 4
 )
 
-// bulk is how much there is to understand in a run: twice the decisions are as bad as twice the messages.
-func bulk(r *sim.Result) uint64 { return uint64(r.Tape.Faults()+1) * (r.Deliveries + r.Steps/8 + 1) }
+// Bulk is how much there is to understand in a run: twice the decisions are as bad as twice the messages.
+func Bulk(r *sim.Result) uint64 { return uint64(r.Tape.Faults()+1) * (r.Deliveries + r.Steps/8 + 1) }
 
 // walk goes from the best run to one near it, until so many attempts in a row have gained nothing.
 func (s *shrinker) walk(patience int) {
@@ -34,10 +34,10 @@ func (s *shrinker) walk(patience int) {
 		if r.Tape.Faults() > s.size() { // one that only saves messages would pass for a cause
 			return false
 		}
-		if bulk(r) < bulk(s.best) {
+		if Bulk(r) < Bulk(s.best) {
 			gained = s.attempts
 		}
-		return bulk(r) <= bulk(s.best)
+		return Bulk(r) <= Bulk(s.best)
 	})
 }
 

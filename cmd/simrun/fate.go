@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/fate"
 	"github.com/seaworthy-raft/seaworthy/campaign/report"
+	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -41,7 +42,7 @@ code is 1.`, fate.Tries),
 				return err
 			}
 			kept := keptFate(s)
-			if out.Result.Tape == nil || out.Failure == nil && (kept == nil || out.Loose) {
+			if out.Result.Tape == nil || out.Result.Failure == nil && (kept == nil || out.Loose) {
 				return notFailing(s, args[0])
 			}
 			ctx, stop := interruptible()
@@ -54,13 +55,16 @@ code is 1.`, fate.Tries),
 			}}
 			if r := s.Repro; r != nil {
 				o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, r.MaxDecisions
+				if out.Loose {
+					o.Run.MaxDecisions = shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
+				}
 			}
 			if out.Loose || s.Repro != nil && s.Repro.ScenarioGiven {
 				o.Run.Focus, o.Run.Scenario = "", &out.Result.Scenario
 			}
 			var found *fate.Result
 			var fix *fate.Fix
-			if out.Failure != nil {
+			if out.Result.Failure != nil {
 				found = fate.Find(ctx, out.Result, o)
 			} else {
 				fix = fate.TryFix(ctx, s.Repro.Tape, kept.Places, o)

@@ -51,8 +51,6 @@ out, and changes nothing else: --focus=-clock. There are
 				return errors.New("--for 0s: no seed would be run")
 			case cmd.Flags().Changed("failures") && o.FailuresMax == 0:
 				return errors.New("--failures 0: must be at least 1")
-			case p.attempts < 0:
-				return fmt.Errorf("--shrink %d: must not be negative", p.attempts)
 			case cmd.Flags().Changed("shard") && shard == "":
 				return errors.New("--shard is empty: want I/N, or none")
 			}

@@ -63,7 +63,7 @@ func (p *program) explain(s *campaign.Single, name string) error {
 	if err != nil {
 		return err
 	}
-	if s.Repro != nil && s.Repro.Property != "" && out.Failure == nil { // the page that is there tells more
+	if s.Repro != nil && s.Repro.Property != "" && out.Result.Failure == nil && out.Verdict != s.Repro.Verdict { // the page that is there tells more
 		return notFailing(s, s.Folder)
 	}
 	if err := writePage(s, out, name); err != nil {

@@ -31,7 +31,8 @@ like that of a failing seed, with a story that is short enough to be read,
 and, if at most 1,000 decisions are left, with a scenario.json for simrun run.
 
 The result depends on the number of attempts, and not on the machine. Ctrl-C ends
-it early, with the best run so far.`,
+it early, with the best run so far, which may be one that is there already. The
+exit code is that of the failure, then too.`,
 		Example: `  simrun shrink ` + outDir + `/seed-42
   simrun shrink 42 --runs 500 --out small`,
 		Args: cobra.ExactArgs(1),
@@ -58,13 +59,13 @@ it early, with the best run so far.`,
 			}
 			ctx, stop := interruptible()
 			defer stop()
-			small, text := p.shrinkRun(ctx, out, dir, runs)
+			small := p.shrinkRun(ctx, out, dir, runs)
 			p.code = small.ExitCode
 			if p.json {
-				return internal(campaign.WriteLine(p.stdout, small.Line()))
+				return internal(campaign.WriteLine(p.stdout, small.line()))
 			}
 			err = small.WriteText(p.stdout, styleFor(p.stdout))
-			return internal(errors.Join(err, p.print("  "+text+"\n")))
+			return internal(errors.Join(err, p.print("  "+small.text+"\n")))
 		},
 	}
 	f := cmd.Flags()
@@ -101,7 +102,7 @@ func repeat(s *campaign.Single) (*campaign.SingleOutcome, error) {
 // failing is repeat for a run that has to fail.
 func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error) {
 	out, err := repeat(s)
-	if err == nil && (out.Failure == nil || out.Result.Tape == nil) {
+	if err == nil && (out.Result.Failure == nil || out.Result.Tape == nil) {
 		return nil, notFailing(s, target)
 	}
 	return out, err
@@ -116,8 +117,21 @@ func notFailing(s *campaign.Single, target string) error {
 	return fmt.Errorf("%s does not fail", target)
 }
 
-// shrinkRun makes a failed run smaller, writes the folder of what comes out, and says in a line how small it is.
-func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int) (out *campaign.Outcome, text string) {
+// smallRun is what has come of making a run smaller.
+type smallRun struct {
+	*campaign.Outcome
+	text        string // how small it is, in a line
+	interrupted bool
+}
+
+func (s *smallRun) line() campaign.SeedLine {
+	l := s.Line()
+	l.Interrupted = s.interrupted
+	return l
+}
+
+// shrinkRun makes a failed run smaller, and writes the folder of what comes out.
+func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int) *smallRun {
 	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
 	if r := failed.Repro; r != nil { // a fuzzer's run has limits
 		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
@@ -126,21 +140,24 @@ func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome,
 	line := newStatusLine(p.stderr, p.json)
 	o.Progress = func(attempts int, best *sim.Result) {
 		if made = attempts; line.on {
-			line.show(fmt.Sprintf("%d/%d attempts: %d decisions that matter, %d steps; Ctrl-C ends it with that", attempts, runs, best.Tape.Faults(), best.Steps))
+			line.show(fmt.Sprintf("%d/%d attempts: %s, %d steps; Ctrl-C ends it with that", attempts, runs, shrink.SizeText(best), best.Steps))
 		}
 	}
 	small := shrink.Run(ctx, failed.Result, o)
-	interrupted := ctx.Err() != nil
 	line.clear()
-	out = campaign.OutcomeOf(small, "")
-	campaign.WriteArtifacts(out, o.Again(small), dir)
-	before, after := failed.Result, small
-	text = fmt.Sprintf("%d decisions that matter, of %d; %d steps, of %d; %.1f s, of %.1f", after.Tape.Faults(), before.Tape.Faults(), after.Steps, before.Steps,
-		float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9)
-	if interrupted {
-		text += fmt.Sprintf("; interrupted after %d attempts, and more may make it smaller", made)
+	out := &smallRun{Outcome: campaign.OutcomeOf(small, ""), interrupted: ctx.Err() != nil}
+	if out.interrupted {
+		runs, out.text = made, fmt.Sprintf("; interrupted after %d attempts, and more may make it smaller", made)
+		if kept, _ := keptSmall(dir, failed.Outcome); kept != nil && shrink.Bulk(kept.Result) <= shrink.Bulk(small) {
+			out.Outcome, out.text = kept.Outcome, "as before"+out.text
+			return out
+		}
 	}
-	return out, text
+	writeSmall(out.Outcome, o.Again(small), dir, origin{failed.Line().TraceHash, runs})
+	before, after := failed.Result, small
+	out.text = fmt.Sprintf("%s, of %d; %d steps, of %d; %.1f s, of %.1f%s", shrink.SizeText(after), before.Tape.Faults(), after.Steps, before.Steps,
+		float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9, out.text)
+	return out
 }
 
 func (p *program) print(text string) error {
@@ -156,6 +173,12 @@ const (
 
 func (p *program) shrinkFlag(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&p.attempts, "shrink", smallerRuns, "make one run of each kind of failure smaller, with so many `attempts`; 0: none")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if p.attempts < 0 {
+			return fmt.Errorf("--shrink %d: must not be negative", p.attempts)
+		}
+		return nil
+	}
 }
 
 // smaller makes one run of each kind of failure smaller. What cannot be repeated stays as it is.
@@ -163,37 +186,37 @@ func (p *program) smaller(ctx context.Context, s *campaign.Summary) error {
 	done := map[string]bool{}
 	for _, failed := range s.Failed {
 		kind := failed.Fingerprint()
-		if p.attempts <= 0 || ctx.Err() != nil {
+		if p.attempts == 0 {
 			return nil
 		}
 		if failed.Folder == "" || done[kind] {
 			continue
 		}
-		if done[kind] = true; len(done) > smallerKinds {
-			fmt.Fprintf(p.stderr, "simrun: seed %d fails in yet another way; to make it smaller too: simrun shrink %s\n", failed.Seed, failed.Folder)
+		if done[kind] = true; len(done) > smallerKinds || ctx.Err() != nil {
+			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a way of its own; to make it smaller: simrun shrink %s\n", failed.Seed, failed.Folder)
 			continue
 		}
-		small, text := p.smallOf(ctx, failed)
+		small := p.smallOf(ctx, failed)
 		if small == nil {
 			fmt.Fprintf(p.stderr, "simrun: seed %d is not made smaller: this program does not make the same run of %s\n", failed.Seed, failed.Folder)
 			continue
 		}
-		if err := p.tellSmall(small, text); err != nil {
+		if err := p.tellSmall(small); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// smallOf is shrinkRun for a run of a hunt; nil if that cannot be repeated. A small run that is there stays, for it may have had more attempts.
-func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) (small *campaign.Outcome, text string) {
+// smallOf is shrinkRun for a run of a hunt; nil if that cannot be repeated. A small run of it that has had as many attempts stays.
+func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) *smallRun {
 	dir := filepath.Join(failed.Folder, campaign.SmallName)
-	if kept := failsAgain(dir); kept != nil && kept.Fingerprint() == failed.Fingerprint() {
-		return kept.Outcome, "as before; simrun shrink makes it anew"
+	if kept, attempts := keptSmall(dir, failed); kept != nil && attempts >= p.attempts {
+		return &smallRun{Outcome: kept.Outcome, text: "as before; simrun shrink makes it anew"}
 	}
 	again := failsAgain(failed.Folder)
 	if again == nil || again.TraceHash != failed.TraceHash {
-		return nil, ""
+		return nil
 	}
 	if !p.json {
 		fmt.Fprintf(p.stderr, "simrun: makes seed %d smaller, with %d attempts\n", failed.Seed, p.attempts)
@@ -201,26 +224,13 @@ func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) (small 
 	return p.shrinkRun(ctx, again, dir, p.attempts)
 }
 
-// failsAgain returns the run in a folder if it fails exactly as it was recorded, and otherwise nil.
-func failsAgain(folder string) *campaign.SingleOutcome {
-	target, err := campaign.ParseTarget(folder)
-	if err != nil {
-		return nil
-	}
-	out, err := failing(target, folder)
-	if err != nil || !out.Repeated() {
-		return nil
-	}
-	return out
-}
-
-func (p *program) tellSmall(small *campaign.Outcome, text string) error {
+func (p *program) tellSmall(small *smallRun) error {
 	if p.json {
-		line := small.Line()
+		line := small.line()
 		line.Type = "smaller"
 		return campaign.WriteLine(p.stdout, line)
 	}
-	lines := append([]string{fmt.Sprintf("seed %d, made smaller: %s", small.Seed, text)}, small.Story...)
+	lines := append([]string{fmt.Sprintf("seed %d, made smaller: %s", small.Seed, small.text)}, small.Story...)
 	for _, file := range small.NotWritten {
 		lines = append(lines, "not written: "+file)
 	}

@@ -87,7 +87,7 @@ func readScenario(name string) (*sim.Scenario, error) {
 
 // runCommand returns the command that repeats one seed of a scenario.
 func runCommand(scenario string, seed uint64) string {
-	return fmt.Sprintf("go run ./cmd/simrun run --seed %d --scenario %s", seed, campaign.ShellQuote(scenario))
+	return campaign.SimrunCommand() + fmt.Sprintf("run --seed %d --scenario %s", seed, campaign.ShellQuote(scenario))
 }
 
 func (p *program) replay() *cobra.Command {

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/campaign"
+)
+
+// hopeless is a scenario in which correct code fails: its links are too slow for any election.
+const hopeless = `{"fault_nanos": 300000000, "links": {"bytes_per_second": 10, "queue_bytes": 100000}}`
+
+// fails runs simrun, wants a failure of liveness, and returns what it has printed.
+func fails(t *testing.T, args ...string) string {
+	t.Helper()
+	var said strings.Builder
+	if code := run(args, &said, &said); code != 3 {
+		t.Fatalf("%v: exit code %d\n%s", args, code, said.String())
+	}
+	return said.String()
+}
+
+func write(t *testing.T, name, text string) string {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+// A small run stays only if it is whole, is of the run beside it, and has had enough attempts.
+func TestSmallRunStays(t *testing.T) {
+	dir := t.TempDir()
+	hunt := func(what, scenario, attempts string, stays bool) {
+		t.Helper()
+		said := fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), scenario), "--out", dir, "--shrink", attempts)
+		if strings.Contains(said, "made smaller: as before") != stays {
+			t.Errorf("%s: want that it stays: %t\n%s", what, stays, said)
+		}
+	}
+	hunt("none is there", hopeless, "5", false)
+	hunt("fewer attempts", hopeless, "4", true)
+	hunt("more attempts", hopeless, "6", false)
+	if err := os.Remove(filepath.Join(dir, "seed-1", campaign.SmallName, originName)); err != nil {
+		t.Fatal(err)
+	}
+	hunt("its writer was killed", hopeless, "6", false)
+	hunt("another run of the seed", strings.Replace(hopeless, "3", "4", 1), "6", false)
+}
+
+func TestInterruptionKeepsTheSmallerRun(t *testing.T) {
+	dir := t.TempDir()
+	fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir, "--shrink", "20")
+	folder := filepath.Join(dir, "seed-1")
+	small := filepath.Join(folder, campaign.SmallName)
+	before := failsAgain(small)
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	p := program{stdout: io.Discard, stderr: io.Discard}
+	got := p.shrinkRun(ctx, failsAgain(folder), small, 100)
+	if after := failsAgain(small); after.TraceHash != before.TraceHash || !got.line().Interrupted {
+		t.Errorf("%d decisions were left, and now %d: %s", before.Result.Tape.Faults(), after.Result.Tape.Faults(), got.text)
+	}
+}
+
+func TestScenarioByHandStays(t *testing.T) {
+	dir := t.TempDir()
+	name := write(t, filepath.Join(dir, "seed-1", "scenario.json"), hopeless)
+	for range 2 { // the second time the folder is that of a run
+		fails(t, "run", "--scenario", name, "--out", dir)
+		if text, err := os.ReadFile(name); string(text) != hopeless {
+			t.Fatalf("%.100s, %v", text, err)
+		}
+	}
+}
+
+// Who has edited a recorded run until it passes is told that it does not fail.
+func TestEditedRunThatPasses(t *testing.T) {
+	dir := t.TempDir()
+	fails(t, "run", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir)
+	name := filepath.Join(dir, "seed-1", "repro.json")
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, name, strings.Replace(string(text), `"bytes_per_second": 10,`, `"bytes_per_second": 10000000,`, 1))
+	for _, command := range []string{"shrink", "fate", "report"} {
+		var said strings.Builder
+		if code := run([]string{command, filepath.Dir(name)}, &said, &said); code != campaign.ExitUsage || !strings.Contains(said.String(), "does not fail") {
+			t.Errorf("%s: exit code %d\n%s", command, code, said.String())
+		}
+	}
+}
