@@ -43,8 +43,14 @@ type Recorder struct {
 	at      uint64
 	// sent are the messages on their way: numbers of events.
 	sent []int
-	// latest is the last message from one replica to another, however long ago that was.
-	latest map[[2]int]event
+	// latest is the last message about the log that went each way, however long ago that was.
+	latest map[way]event
+}
+
+// way is that of entries, heartbeats and snapshots from one replica to another, or that of the answers to them.
+type way struct {
+	from, to int
+	answer   bool
 }
 
 // seen is what is known about a replica.
@@ -81,7 +87,7 @@ type look struct {
 
 // NewRecorder returns a recorder for a run that fails as f says; nil for a run that passes.
 func NewRecorder(f *sim.Failure) *Recorder {
-	r := &Recorder{failure: f, until: ^uint64(0), latest: map[[2]int]event{}}
+	r := &Recorder{failure: f, until: ^uint64(0), latest: map[way]event{}}
 	if f != nil && f.To != 0 {
 		r.until = f.To
 	}
@@ -212,7 +218,12 @@ func (r *Recorder) keep(e *sim.TraceEvent) {
 		k.text = messageText(e)
 		k.damaged = containsDamage(e.Detail)
 		if e.Kind != sim.TraceRelease && e.Message != nil {
-			r.latest[[2]int{e.Replica, k.peer - 1}] = k
+			switch e.Message.Kind {
+			case core.KindAppendEntries, core.KindInstallSnapshot:
+				r.latest[way{e.Replica, k.peer - 1, false}] = k
+			case core.KindAppendEntriesResponse, core.KindInstallSnapshotResponse:
+				r.latest[way{e.Replica, k.peer - 1, true}] = k
+			}
 		}
 		if e.Kind == sim.TraceHeld || e.Kind == sim.TraceSend {
 			for range max(1, arrivals(e.Detail)) {

@@ -90,6 +90,15 @@ func muted() *sim.Options {
 	return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return mute{next} }}
 }
 
+// starving sends replica 3 heartbeats, and no entries.
+type starving struct{ replica.Host }
+
+func (h starving) Send(m *core.Message) {
+	if m.To != 3 || len(m.AppendEntries.Entries) == 0 && m.InstallSnapshot == nil {
+		h.Host.Send(m)
+	}
+}
+
 // silent sends no acknowledgements.
 type silent struct{ replica.Host }
 
@@ -155,7 +164,10 @@ var pages = []struct {
 		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
 		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The faults have ended",
-			"leads, and has never sent anything to replica 3", "The last message of replica 3 to replica"}},
+			"leads, and has sent replica 3 neither entries nor heartbeats."}},
+	{"a follower gets only heartbeats", func() *sim.Options {
+		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
+	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica"}},
 	{"no leader stays", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return silent{next} }}
 	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority"}},

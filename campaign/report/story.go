@@ -270,16 +270,18 @@ func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
 		if l := &looks[i]; i == leader || !l.up || !members.Has(l.ID) || l.Applied >= looks[leader].Last.Index {
 			continue
 		}
-		for _, way := range [...][2]int{{leader, i}, {i, leader}} {
-			if e, ok := r.latest[way]; ok {
-				lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("The last message of replica %d to replica %d: %s.", way[0]+1, way[1]+1, e.text)))
-			}
+		if e, ok := r.latest[way{i, leader, true}]; ok {
+			lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d answers replica %d for the last time: %s.", i+1, leader+1, e.text)))
 		}
-		// Heartbeats come many times in the second half of the time that a recovery may take.
-		if e, ok := r.latest[[2]int{leader, i}]; !ok {
-			sentence = fmt.Sprintf(" Replica %d leads, and has never sent anything to replica %d.", leader+1, i+1)
-		} else if e.at < (r.healed+min(r.until, r.at))/2 {
-			sentence = fmt.Sprintf(" Replica %d leads, and has sent nothing to replica %d since %s.", leader+1, i+1, seconds(e.at))
+		silent := fmt.Sprintf(" Replica %d leads, and has sent replica %d neither entries nor heartbeats", leader+1, i+1)
+		e, ok := r.latest[way{leader, i, false}]
+		if !ok {
+			sentence = silent + "."
+			continue
+		}
+		lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d, as leader, sends to replica %d for the last time: %s.", leader+1, i+1, e.text)))
+		if e.at < (r.healed+r.at)/2 { // the second half of a recovery has room for many heartbeats
+			sentence = silent + " since " + seconds(e.at) + "."
 		}
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.Step, b.Step) })
