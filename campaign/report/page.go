@@ -140,6 +140,7 @@ func Write(w io.Writer, run *Run) error {
 		p.Story = append(p.Story, lines...)
 		p.Sentence += cmp.Or(rec.inVain(r.Failure.At), silence)
 	}
+	slices.SortStableFunc(p.Story, func(a, b line) int { return cmp.Compare(a.Step, b.Step) })
 	p.Who = strings.Join(append(p.Clients.Who, p.Who), "; ")
 	p.counts(r, rec)
 	p.Left = rec.leftOut(&p.Strip)

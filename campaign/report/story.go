@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -217,7 +216,7 @@ func (r *Recorder) done(replica int, step uint64) (lines []line) {
 		case sim.TraceDeliver:
 			text = fmt.Sprintf("Replica %d receives from replica %d: %s.", replica+1, e.peer, text)
 		case sim.TraceDurable:
-			text = fmt.Sprintf("Replica %d has %s on its disk.", replica+1, strings.ReplaceAll(text, "=", " "))
+			text = fmt.Sprintf("Replica %d has synced its disk, up to its %s.", replica+1, strings.ReplaceAll(text, "=", " number "))
 		case sim.TraceTask:
 			words := strings.Fields(text)
 			text = fmt.Sprintf("The state machine of replica %d: %s.", replica+1, strings.ReplaceAll(strings.Join(words[:min(len(words), 2)], ", "), "=", " "))
@@ -284,7 +283,6 @@ func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
 			sentence = silent + " since " + seconds(e.at) + "."
 		}
 	}
-	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.Step, b.Step) })
 	return lines, sentence
 }
 
