@@ -122,7 +122,7 @@ func (r *Recorder) tell(e *sim.TraceEvent) {
 // Story returns the last things that happened before the failure, in sentences, each with its time. The run must be over.
 func (r *Recorder) Story() (all []string) {
 	lines, left := r.story()
-	if f := r.failure; f != nil && f.Replica >= 0 && f.At <= r.until {
+	if f := r.failure; f != nil && f.Replica >= 0 && f.At <= r.until && f.Property != sim.PropertyNoPanic.Name { // a panic leaves a step half done
 		r.look()
 		r.replica(f.Replica)
 		lines = append(lines, r.changed(f.Replica, f.Step, f.At)...)
