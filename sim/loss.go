@@ -59,7 +59,7 @@ type loss struct {
 	ticks   uint64 // of the leader, at the last look
 	noticed bool
 	damaged bool // the victim has told the leader that it misses entries
-	stays   int // for how many more election timeouts the operator does not get to removing the victim
+	stays   int  // for how many more election timeouts the operator does not get to removing the victim
 }
 
 func (l *loss) begin(w *world) {
