@@ -323,6 +323,24 @@ func TestRestartRestoresTheConfigurations(t *testing.T) {
 	}
 }
 
+// The founding configuration has no entry, and neither has the lack of any: that a snapshot brings the one for the other is news all the same.
+func TestFoundersFromASnapshotAreTold(t *testing.T) {
+	c := newTestCluster(t, 3)
+	c.installs = true
+	l := c.elect()
+	c.propose(l, 1)
+	c.run(3)
+	c.snapshot(l)
+	c.join(4)
+	if why := c.change(l, 2, Operation{Kind: confchange.AddLearner, ID: 4}); why != RefusedNone {
+		t.Fatal(why)
+	}
+	c.run(40)
+	if told := c.replicas[4].told; len(told) != 2 || len(told[0].Voters) != 3 || told[0].Has(4) || !told[1].Has(4) {
+		t.Errorf("its host was told %+v, want the founders, and then that it was added", told)
+	}
+}
+
 // A snapshot brings the configuration along, to a new replica as to one that
 // holds a later configuration of its own that nobody else has.
 func TestInstalledSnapshotBringsItsConfiguration(t *testing.T) {

@@ -310,6 +310,10 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.commitTo(s.Index, out)
 		r.adoptSnapshot(s, out)
 	} else {
+		if len(r.latestConfiguration().Voters) == 0 {
+			// finish compares EntryIDs, and the founders have the same one as no members at all.
+			out.ConfigurationSet, out.Configuration = true, s.Configuration
+		}
 		if r.configurationAt(r.log.commitIndex).Has(r.cfg.ID) {
 			// Its own removal may be in its log already, and was not known to be committed.
 			r.truncateConfigurations(r.log.commitIndex + 1)

@@ -478,6 +478,8 @@ func (w *world) noteRole(h *host) {
 	switch {
 	case h.replica.Leader() != s.Leader:
 		w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("it says that replica %d leads, but follows replica %d", h.replica.Leader(), s.Leader))
+	case len(h.members.Voters) == 0 && len(h.replica.Core().Configuration().Voters) > 0:
+		w.failAt(Safety, h.index, check.PropertyTrueEvents, "it has learnt who the members are, and its host knows of none")
 	case h.announced != s.Configuration:
 		w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("its host was last told the members of configuration %v, but has not been told those of %v", h.announced, s.Configuration))
 	}
@@ -633,7 +635,7 @@ func (h *host) Answer(a *replica.Answer) {
 func (h *host) Members(c *core.Configuration) {
 	w := h.w
 	w.checker.OnMembers(h.index, c)
-	if c.EntryID == h.announced {
+	if c.EntryID == h.announced && len(h.members.Voters) > 0 { // the founders have the same EntryID as no members at all
 		w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("it tells its host the members of configuration %v again", c.EntryID))
 	}
 	h.announced, h.members = c.EntryID, *c
