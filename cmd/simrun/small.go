@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -21,7 +23,10 @@ type origin struct {
 // writeSmall writes the folder of a small run, which again repeats.
 func writeSmall(small *campaign.Outcome, again *sim.Options, dir string, from origin) {
 	name := filepath.Join(dir, originName)
-	_ = os.Remove(name) // if there is one
+	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // it would vouch for another run
+		small.NotWritten = append(small.NotWritten, originName+": "+err.Error())
+		return
+	}
 	if campaign.WriteArtifacts(small, again, dir); len(small.NotWritten) > 0 {
 		return
 	}
