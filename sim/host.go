@@ -495,6 +495,7 @@ func (w *world) noteRole(h *host) {
 		if h.index+1 == w.scenario.SlowDisk.Replica {
 			w.mark(check.MarkSlowDiskLeads)
 		}
+		h.checkHeartbeatDue()
 		w.saw(triggerLeader, h)
 	} else if now.role == core.RolePreCandidate && h.role.role != core.RolePreCandidate {
 		h.checkFreshTimeout()

@@ -59,7 +59,7 @@ var (
 	PropertyReadsRefused = check.Property{Name: "Reads Refused",
 		Meaning: "A read that a replica cannot answer is refused in time."}
 	PropertyDeadline = check.Property{Name: "Deadline",
-		Meaning: "A replica does nothing by itself before the deadline that it tells its host."}
+		Meaning: "A replica does nothing by itself before the deadline that it tells its host, and that of a leader is no later than its next heartbeat."}
 
 	// Messages as bytes.
 	PropertyAddressee = check.Property{Name: "Addressee",

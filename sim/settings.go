@@ -129,11 +129,7 @@ func (h *host) configure(incarnation uint32) {
 	if now.Everywhere {
 		h.configured.agreed = h.configured.told
 	}
-	// Replicas that were not told yet may campaign after a shorter silence.
-	beat := min(h.configured.told.heartbeat, h.configured.agreed.heartbeat)
-	if next := h.replica.NextDeadline(); h.replica.Core().SoftState().Role == core.RoleLeader && next > beat {
-		h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf("it leads, and does nothing for %d ticks, though some replicas may expect a heartbeat every %d", next, beat))
-	}
+	h.checkHeartbeatDue()
 }
 
 // limits draws limits: those of the scenario, or smaller and larger ones while there are faults. Entries stay as large as they may be.

@@ -52,6 +52,16 @@ func (h *host) diskStalled() bool { return h.stalled == 1+h.replica.Core().Statu
 // vainWakes is how many wakes for nothing are allowed in addition to one for each heartbeat.
 const vainWakes = 16
 
+// checkHeartbeatDue fails the run if a leader would be silent for longer than its host has configured. It is enough to look when a replica
+// is elected and when it gets new settings: at no other time does it learn how long to wait.
+func (h *host) checkHeartbeatDue() {
+	// Replicas that were not told yet may campaign after a shorter silence.
+	beat := min(h.configured.told.heartbeat, h.configured.agreed.heartbeat)
+	if next := h.replica.NextDeadline(); h.replica.Core().SoftState().Role == core.RoleLeader && next > beat {
+		h.w.failAt(Safety, h.index, PropertyDeadline, fmt.Sprintf("it leads, and does nothing for %d ticks, though some replicas may expect a heartbeat every %d", next, beat))
+	}
+}
+
 // checkSleep fails the run if the replica would have done something before the last of n ticks that it has slept through, though it
 // had told a later deadline.
 func (h *host) checkSleep(n uint64) {
