@@ -18,6 +18,7 @@
 //	single.go    one run: a seed, or the replay of a recorded run
 //	repro.go     repro.json: seed, code, scenario and tape
 //	folder.go    the folder of a failing seed
+//	small.go     the folder of a run that was made smaller, and where it comes from
 //	explain.go   what package report needs to explain a run on a page
 //	text.go      outcomes and summaries as text
 //	marks.go     what marks mean

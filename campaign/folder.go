@@ -76,9 +76,6 @@ func (o *Options) leaveFolder(out *Outcome) {
 	o.record(out, so, filepath.Join(o.Dir, SeedFolder(out.Seed)))
 }
 
-// SmallName is the folder of a smaller run that fails in the same way, in that of the run that it came from.
-const SmallName = "small"
-
 // SeedFolder returns the name of the folder for a seed that fails.
 func SeedFolder(seed uint64) string {
 	name := "seed-" + seedText(seed)

@@ -153,7 +153,7 @@ func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome,
 			return out
 		}
 	}
-	writeSmall(out.Outcome, o.Again(small), dir, origin{failed.Line().TraceHash, runs})
+	campaign.WriteSmall(out.Outcome, o.Again(small), dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: runs})
 	before, after := failed.Result, small
 	out.text = fmt.Sprintf("%s, of %d; %d steps, of %d; %.1f s, of %.1f%s", shrink.SizeText(after), before.Tape.Faults(), after.Steps, before.Steps,
 		float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9, out.text)

@@ -48,7 +48,7 @@ func TestSmallRunStays(t *testing.T) {
 	hunt("none is there", hopeless, "5", false)
 	hunt("fewer attempts", hopeless, "4", true)
 	hunt("more attempts", hopeless, "6", false)
-	if err := os.Remove(filepath.Join(dir, "seed-1", campaign.SmallName, originName)); err != nil {
+	if err := os.Remove(filepath.Join(dir, "seed-1", campaign.SmallName, "origin.json")); err != nil {
 		t.Fatal(err)
 	}
 	hunt("its writer was killed", hopeless, "6", false)
