@@ -84,16 +84,16 @@ states:
 
 # The 114 bugs that the README counts: all but the controls and the small mistakes from P6 on.
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
-# After so much CPU time a row is hunted from no further base; 0: from all twenty, which takes hours.
-ROWCPU ?= 10s
+# After so much CPU time a hunt from one base gives up.
+CPU ?= 20s
 # With the profile, building a row takes longer than hunting it.
 BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
 
-# Each of them from twenty bases, with a focus on what it needs and without, for a minute of CPU time each, with a table.
+# Each of them from twenty bases, with a focus on what it needs and without, with a table. More than an hour on two cores.
 bugs:
 	@mkdir -p .cache
-	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu 1m --row-cpu $(ROWCPU) > .cache/bugs.jsonl
-	$(BUGBANK) shrink $(ROWS) --json > .cache/small.jsonl
+	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs.jsonl
+	$(BUGBANK) shrink $(ROWS) --cpu 10m --json > .cache/small.jsonl
 	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
 

@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
@@ -33,9 +32,6 @@ type CampaignOptions struct {
 	HuntOptions
 	// Bases are the first seeds, one hunt each; they replace Base.
 	Bases []uint64
-	// RowCPU is the CPU time after which a row is hunted from no further base, once it was from two; hunts with a focus and
-	// without have as much each. 0 means no limit.
-	RowCPU time.Duration
 	// Both: each row is hunted with a focus and without; this replaces Focus.
 	Both bool
 	// Parallel is how many rows are hunted at the same time; 0 means one per core. With
@@ -45,9 +41,6 @@ type CampaignOptions struct {
 	// at the same time.
 	Each func(*Bug, *Detection) error
 }
-
-// basesMin is from how many bases a row is hunted whatever it costs.
-const basesMin = 2
 
 // Check returns an error that tells the user what is wrong with the options for a hunt
 // of these rows.
@@ -63,8 +56,8 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 	switch {
 	case len(o.Bases) == 0:
 		return errors.New("no bases: there must be at least one")
-	case o.CPU < 0 || o.RowCPU < 0:
-		return fmt.Errorf("%s of CPU time: must not be negative", min(o.CPU, o.RowCPU))
+	case o.CPU < 0:
+		return fmt.Errorf("%s of CPU time: must not be negative", o.CPU)
 	case o.Limit < 0:
 		return fmt.Errorf("a limit of %s: must not be negative", o.Limit)
 	}
@@ -147,12 +140,9 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 		focuses = slices.Compact([]bool{r.Needs != "", false})
 	}
 	for _, focus := range focuses {
-		h, spent, replayed := o.HuntOptions, 0.0, false
+		h, replayed := o.HuntOptions, false
 		h.Focus = focus
-		for i, base := range o.Bases {
-			if i >= basesMin && o.RowCPU > 0 && spent >= o.RowCPU.Seconds() {
-				break
-			}
+		for _, base := range o.Bases {
 			h.Base = base
 			f, err := r.Hunt(ctx, program, unmutated, h)
 			if err == nil && f.Found && !replayed {
@@ -165,7 +155,7 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 			if f == nil {
 				continue
 			}
-			finds, spent = append(finds, f), spent+f.CPUSeconds
+			finds = append(finds, f)
 			if o.Each != nil {
 				if err := o.Each(r, f); err != nil {
 					return finds, errors.Join(all, err)

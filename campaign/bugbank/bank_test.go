@@ -396,8 +396,7 @@ func TestHuntAll(t *testing.T) {
 	seen := map[string]int{}
 	table, err := HuntAll(t.Context(), rows, t.TempDir(), CampaignOptions{
 		HuntOptions: HuntOptions{Seeds: 10, Limit: time.Minute},
-		Bases:       []uint64{1, 7, 13},
-		RowCPU:      time.Millisecond, // for two of them
+		Bases:       []uint64{1, 7},
 		Each:        func(_ *Bug, f *Detection) error { seen[fmt.Sprint(f.Bug, " ", f.Base, " ", f.Found)]++; return nil },
 	})
 	if err != nil {
@@ -412,8 +411,8 @@ func TestHuntAll(t *testing.T) {
 	}
 	want := `# How long the bugs of the bank stay hidden
 
-Each row was hunted from the seeds 1, 7 and 13 by a plain hunt, and in the last columns with a focus on what it needs.
-"found" has the finds and the hunts; these are fewer if the row had used up its time. Seeds, deliveries and CPU seconds are the
+Each row was hunted from the seeds 1 and 7 by a plain hunt, and in the last columns with a focus on what it needs.
+"found" has the finds and the hunts; ">" is where a hunt gave up. Seeds, deliveries and CPU seconds are the
 median and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.
 "shrunk" has the decisions that matter and the steps of one failing run that was made small.
 Found from most of the bases: 1 of 1; of the hard ones, 0 of 0.

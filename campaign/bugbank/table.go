@@ -229,7 +229,7 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString("# How long the bugs of the bank stay hidden\n\n")
 	fmt.Fprintf(&b, "Each row was hunted from the seeds %s by a plain hunt, and in the last columns with a focus on what it needs.\n", list(t.bases))
-	b.WriteString("\"found\" has the finds and the hunts; these are fewer if the row had used up its time. Seeds, deliveries and CPU seconds are the\nmedian and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.\n")
+	b.WriteString("\"found\" has the finds and the hunts; \">\" is where a hunt gave up. Seeds, deliveries and CPU seconds are the\nmedian and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.\n")
 	b.WriteString("\"shrunk\" has the decisions that matter and the steps of one failing run that was made small.\n")
 	var layers []string
 	bugs, found, hard, hardFound := 0, 0, 0, 0

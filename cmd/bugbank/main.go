@@ -262,7 +262,6 @@ core, each with one worker, so that the CPU seconds of each hunt can be compared
 	f.Var((*seeds)(&o.Bases), "bases", "first `seeds`, one hunt each")
 	f.Uint64Var(&o.Seeds, "seeds", 0, "maximum number of `seeds` per hunt (default: that of the row)")
 	f.DurationVar(&o.CPU, "cpu", 0, "maximum CPU `time` per hunt, such as 90s; the last seeds may exceed it (default: no limit)")
-	f.DurationVar(&o.RowCPU, "row-cpu", 0, "CPU `time` after which a row is hunted from no further base, once it was from two (default: no limit)")
 	f.IntVar(&o.Parallel, "parallel", 0, "number of `rows` hunted at the same time (default: one per core)")
 	f.IntVar(&o.Jobs, "jobs", 0, "number of `workers` per hunt (default: one, or one per core if rows are hunted one by one)")
 	f.BoolVar(&o.Focus, "focus", false, "give every scenario the features that the row needs")
