@@ -445,7 +445,9 @@ func (o *operator) wrong(c *core.Configuration) []core.Operation {
 	case 6:
 		return []core.Operation{{Kind: confchange.AddLearner}}
 	case 7:
-		return []core.Operation{{Kind: confchange.AddLearner, ID: c.HighestID() + confchange.IDLeapMax + 1}}
+		// If c has no members, the founders meet the condition too: no entry names either.
+		highest := max(c.HighestID(), core.ReplicaID(o.w.scenario.Replicas))
+		return []core.Operation{{Kind: confchange.AddLearner, ID: highest + confchange.IDLeapMax + 1}}
 	case 8:
 		someone := o.anyOf(c.Voters)
 		return []core.Operation{{Kind: confchange.Update, ID: someone}, {Kind: confchange.Demote, ID: someone}}

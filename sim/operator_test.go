@@ -251,3 +251,18 @@ func TestNoOperatorOnAnEmptyTape(t *testing.T) {
 		t.Errorf("%v: %+v", r.Verdict, r.Failure)
 	}
 }
+
+// What is wrong for a replica without members is wrong for the founders too: no entry names either, so the condition does not tell them apart.
+func TestWrongChangesOfAReplicaWithoutMembers(t *testing.T) {
+	s := calm(opWrong)
+	w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
+	w.startHosts()
+	founders := w.hosts[0].replica.Core().Configuration()
+	for range 200 {
+		if ops := w.operator.wrong(&core.Configuration{}); ops != nil {
+			if _, err := founders.Begin(ops); err == nil {
+				t.Fatalf("the founders may accept %v", ops)
+			}
+		}
+	}
+}

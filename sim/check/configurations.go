@@ -12,11 +12,7 @@ import (
 
 // positions returns the members of conf, as bits by position.
 func (c *Checker) positions(conf *core.Configuration) (set uint64) {
-	conf.Each(func(id core.ReplicaID) {
-		if k := c.position(id); k >= 0 {
-			set |= 1 << k
-		}
-	})
+	conf.Each(func(id core.ReplicaID) { set |= c.bit(id) })
 	return set
 }
 

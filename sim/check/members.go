@@ -21,10 +21,18 @@ func (c *Checker) outcomeOf(conf *core.Configuration) outcome {
 	return outcome{c.bits(conf.Voters), c.bits(conf.Learners), conf.Members}
 }
 
+// bit returns a replica as a bit by position; an id that no machine has is none.
+func (c *Checker) bit(id core.ReplicaID) uint64 {
+	if k := c.position(id); k >= 0 {
+		return 1 << k
+	}
+	return 0
+}
+
 // bits returns a set of replicas as bits by position.
 func (c *Checker) bits(set []core.ReplicaID) (b uint64) {
 	for _, id := range set {
-		b |= 1 << c.position(id)
+		b |= c.bit(id)
 	}
 	return b
 }
@@ -52,11 +60,11 @@ func (c *Checker) after(before *configurationRecord, operations []core.Operation
 			o.known = slices.DeleteFunc(o.known, func(m core.Member) bool { return m.ID == op.ID })
 			o.known = append(o.known, core.Member{ID: op.ID, Priority: op.Priority, Address: op.Address})
 		}
-		o.move(op.Kind, 1<<c.position(op.ID))
+		o.move(op.Kind, c.bit(op.ID))
 	}
 	for _, p := range planned {
 		if waits {
-			o.move(p.Kind, 1<<c.position(p.ID))
+			o.move(p.Kind, c.bit(p.ID))
 		}
 	}
 	return o
