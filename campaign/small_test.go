@@ -19,7 +19,7 @@ func TestOrigin(t *testing.T) {
 		WriteSmall(out, run(), dir, from)
 		return out.NotWritten
 	}
-	// A folder with something in it can be neither removed nor replaced by a file, whoever runs the test.
+	// A folder with something in it can be neither removed nor replaced by a file, not even by root.
 	block := func(name string) {
 		if err := os.MkdirAll(filepath.Join(name, "taken"), 0o755); err != nil {
 			t.Fatal(err)
