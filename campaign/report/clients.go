@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -21,6 +20,7 @@ type clients struct {
 	Wrong   bool
 	Who     []string // the clients that the violation is about, and who answered them
 	What    string   // what went wrong for them
+	Answers *answers // nil: the right one is not known
 	// Trouble says why there is nothing to see.
 	Trouble string
 }
@@ -100,13 +100,14 @@ func (rec *Recorder) clients(r *sim.Result, until uint64) (c clients) {
 			c.Who = append(c.Who, who)
 		}
 	}
-	c.What = wrongText(r.History, &violation)
+	c.Answers = answersOf(r.Model, r.History, &violation)
+	c.What = wrongText(r.History, &violation, c.Answers)
 	c.draw(r.History, x)
 	return c
 }
 
 // wrongText says in plain words what the clients could notice.
-func wrongText(h *linearizability.History, v *linearizability.Violation) string {
+func wrongText(h *linearizability.History, v *linearizability.Violation, a *answers) string {
 	if v.First < 0 {
 		return "The clients got wrong answers, which no single copy of the data could have given"
 	}
@@ -121,9 +122,8 @@ func wrongText(h *linearizability.History, v *linearizability.Violation) string 
 	case linearizability.ViolationOrder:
 		return fmt.Sprintf("Client %d got an answer that leaves out what client %d had already been told is done", h.Op(v.Second).Client, first)
 	}
-	if _, right, ok := strings.Cut(v.Text, "\nexpected: "); ok {
-		right, _, _ = strings.Cut(right, "\n")
-		return fmt.Sprintf("Client %d got a wrong answer, where “%s” would have been right", first, clip(right, headlineBytes))
+	if a != nil {
+		return fmt.Sprintf("Client %d got the answer “%s”, where “%s” would have been right", first, a.whole(a.Wrong), a.whole(a.Right))
 	}
 	return fmt.Sprintf("Client %d got a wrong answer, one that no single copy of the data could have given", first)
 }

@@ -127,7 +127,7 @@ func Write(w io.Writer, run *Run) error {
 	p.Replicas, p.Who = rec.standings(p.Step, f, run.Verdict == sim.Liveness.String())
 	p.Story, p.StoryOut = rec.story()
 	if f != nil && f.Replica >= 0 {
-		p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until))
+		p.Story = slices.Concat(p.Story, rec.done(f.Replica, p.Step), rec.changed(f.Replica, p.Step, until), rec.acknowledged(f.Replica, p.Step))
 	}
 	p.Strip = rec.strip(r.SimulatedNanos, failed)
 	p.Clients = rec.clients(r, until)
@@ -205,8 +205,13 @@ const (
 	detailBytesMax = 50_000
 )
 
+// split returns what of the evidence is shown at once, and the rest, which all fields of a state belong to.
 func split(detail string) (first, more string) {
-	lines := strings.Split(strings.TrimRight(clip(detail, detailBytesMax), "\n"), "\n")
+	detail = strings.TrimRight(clip(detail, detailBytesMax), "\n")
+	if words, state, ok := strings.Cut(detail, ": {"); ok && !strings.Contains(words, "\n") {
+		return words, "{" + state
+	}
+	lines := strings.Split(detail, "\n")
 	n := min(len(lines), detailLines)
 	return strings.Join(lines[:n], "\n"), strings.Join(lines[n:], "\n")
 }
@@ -248,7 +253,7 @@ func (r *Recorder) standings(step uint64, f *sim.Failure, stuck bool) (all []sta
 		l := &looks[i]
 		s := standing{Name: fmt.Sprintf("r%d", i+1), Hit: f != nil && f.Replica == i, Role: notRunning}
 		if l.up {
-			s.Role, s.Term, s.Vote, s.Leader = l.Role.String(), uint64(l.Term), named(l.Vote), named(l.Leader)
+			s.Role, s.Term, s.Vote, s.Leader = l.role(), uint64(l.Term), named(l.Vote), named(l.Leader)
 			s.Last, s.Commit, s.Applied = l.Last.String(), uint64(l.Commit), uint64(l.Applied)
 			if l.Role == core.RoleLeader && !s.Hit {
 				leaders = append(leaders, fmt.Sprintf("r%d led term %d", i+1, l.Term))
@@ -385,7 +390,7 @@ func (r *Recorder) data(step, end uint64) string {
 	for i, l := range slices.Concat(r.folded, r.looks) {
 		b = fmt.Appendf(b, "%s\n[%d,%d", comma(i), l.step, l.replica)
 		if l.up {
-			b = fmt.Appendf(b, ",%q,%d,%d,%d,%d,%d,%d,%d,%d,%d", l.Role.String(), l.Term, l.Vote, l.Leader, l.First, l.Last.Index, l.Commit, l.Applied, l.Persisted, l.Snapshot.Index)
+			b = fmt.Appendf(b, ",%q,%d,%d,%d,%d,%d,%d,%d,%d,%d", l.role(), l.Term, l.Vote, l.Leader, l.First, l.Last.Index, l.Commit, l.Applied, l.Persisted, l.Snapshot.Index)
 			if !slices.Equal(terms[l.replica], l.terms) || terms[l.replica] == nil {
 				terms[l.replica] = l.terms
 				b = append(b, ",["...)

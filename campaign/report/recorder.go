@@ -81,6 +81,7 @@ type look struct {
 	step    uint64
 	replica int
 	up      bool
+	learner bool // by its own configuration
 	core.Status
 	terms []core.EntryID // the first entries of each term in its log, with the last compacted entry in front
 }
@@ -134,6 +135,8 @@ func (r *Recorder) look() {
 		now := look{step: r.step, replica: i, up: s.core != nil}
 		if now.up {
 			now.Status = s.core.Status()
+			members := s.core.Configuration()
+			now.learner = members.Has(now.ID) && !members.Votes(now.ID)
 			now.terms = s.last.terms
 			if now.Last != s.last.Last || now.First != s.last.First || now.LastDigest != s.last.LastDigest {
 				now.terms = termsOf(s.core, &now.Status)
@@ -154,6 +157,14 @@ func (r *Recorder) look() {
 			r.fold(len(r.looks) - looksMax)
 		}
 	}
+}
+
+// role returns the role of a running replica. To the core, a learner is a follower like any other.
+func (l *look) role() string {
+	if l.learner && l.Role == core.RoleFollower {
+		return "learner"
+	}
+	return l.Role.String()
 }
 
 // differs reports whether the page would show the two differently.

@@ -99,6 +99,21 @@ func (h starving) Send(m *core.Message) {
 	}
 }
 
+// forgetful sends replica 3 only its first few messages.
+type forgetful struct {
+	replica.Host
+	sent int
+}
+
+func (h *forgetful) Send(m *core.Message) {
+	if m.To == 3 {
+		h.sent++
+	}
+	if m.To != 3 || h.sent < 10 {
+		h.Host.Send(m)
+	}
+}
+
 // silent sends no acknowledgements.
 type silent struct{ replica.Host }
 
@@ -167,7 +182,11 @@ var pages = []struct {
 			"leads, and has sent replica 3 neither entries nor heartbeats."}},
 	{"a follower gets only heartbeats", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
-	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica"}},
+	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica", "has had acknowledged: by r", "r3 (a voter) nothing"}},
+	{"a follower is forgotten", func() *sim.Options {
+		s := sim.Plain()
+		return &sim.Options{Scenario: &s, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return &forgetful{Host: next} }}
+	}, sim.Liveness, []string{"neither entries nor heartbeats since", "does not try again", "r3 (a voter; no answer for"}},
 	{"no leader stays", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return silent{next} }}
 	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority"}},
@@ -175,7 +194,7 @@ var pages = []struct {
 		s := sim.Plain()
 		s.Schedule = []sim.Step{{AtNanos: 500e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r1"}, {AtNanos: 700e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r2"}, {AtNanos: 900e6, Do: "demote", Replicas: []string{"r3"}}}
 		return &sim.Options{Scenario: &s}
-	}, sim.Passed, []string{"Replica 1 tells replica 2 to take over.", "Replica 2 changes the members with entry", "Voters: r1, r2. Learners, who count for no majority: r3."}},
+	}, sim.Passed, []string{"Replica 1 tells replica 2 to take over.", "Replica 2 changes the members with entry", "Voters: r1, r2. Learners, who count for no majority: r3.", "<td>learner</td>"}},
 	{"passed", func() *sim.Options { return &sim.Options{} }, sim.Passed, []string{"Nothing went wrong"}},
 }
 

@@ -19,6 +19,16 @@ func TestNobodyAskedForVotes(t *testing.T) {
 	}
 }
 
+// An election at the beginning of the recovery is not why a cluster with a steady leader is stuck.
+func TestLeaderStayed(t *testing.T) {
+	r := NewRecorder(nil)
+	r.healed = 1e9
+	r.notes.done = []span{{kind: spanLeader, from: 1e9, to: 2e9}, {kind: spanLeader, from: 2e9, to: 9e9}}
+	if got := r.inVain(9e9); got != "" {
+		t.Errorf("it says %q", got)
+	}
+}
+
 func TestWhatTheLastStepChanged(t *testing.T) {
 	r := NewRecorder(nil)
 	r.replica(0)
@@ -41,7 +51,28 @@ func TestRightAnswerIsNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := wrongText(&h, &r.Violation), "Client 3 got a wrong answer, where “ok, version 1” would have been right"; got != want {
+	a := answersOf(linearizability.KV{}, &h, &r.Violation)
+	if got, want := wrongText(&h, &r.Violation, a), "Client 3 got the answer “not found”, where “ok, version 1” would have been right"; got != want {
 		t.Errorf("it says %q, want %q", got, want)
+	}
+}
+
+func TestWhereAnswersDiffer(t *testing.T) {
+	for _, want := range []answers{
+		{Before: "not a number", Wrong: ", version 1"},
+		{Before: "ok", Wrong: ` "12"`, Right: ` "13"`, After: ", version 4"},
+		{Before: "ok a a", Right: " a"},
+		{Wrong: "é", Right: "è"},
+		{Before: "ok"},
+	} {
+		if got := compare(want.whole(want.Wrong), want.whole(want.Right)); *got != want {
+			t.Errorf("%+v, want %+v", *got, want)
+		}
+	}
+}
+
+func TestStateIsFoldedAway(t *testing.T) {
+	if first, more := split("a rule is broken: {Term:1}"); first != "a rule is broken" || more != "{Term:1}" {
+		t.Errorf("%q, and then %q", first, more)
 	}
 }

@@ -1,0 +1,59 @@
+package report
+
+import (
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+)
+
+// answers are a wrong answer and the right one, which may look much alike. Each is Before, its own words, and After.
+type answers struct {
+	Asked         string
+	Before, After string
+	Wrong, Right  string
+}
+
+// answersOf returns nil unless the violation is a wrong answer, and the model can tell the right one. Only that of the store can, so this reads
+// its descriptions.
+func answersOf(m linearizability.Model, h *linearizability.History, v *linearizability.Violation) *answers {
+	_, right, ok := strings.Cut(v.Text, "\nexpected: ")
+	d, describes := m.(linearizability.Describer)
+	if !ok || !describes || v.Kind != linearizability.ViolationAnswer {
+		return nil
+	}
+	right, _, _ = strings.Cut(right, "\n")
+	op := h.Op(v.First)
+	asked := strings.TrimSuffix(d.Describe(op.Input, nil), " -> ?")
+	a := compare(strings.TrimPrefix(d.Describe(op.Input, op.Output), asked+" -> "), right)
+	a.Asked = clip(asked, textMax)
+	return a
+}
+
+// compare takes off what two answers have in common at their beginning and at their end, in whole words.
+func compare(wrong, right string) *answers {
+	w, r := wordsOf(wrong), wordsOf(right)
+	before, after := 0, 0
+	for before < min(len(w), len(r)) && w[before] == r[before] {
+		before++
+	}
+	for before+after < min(len(w), len(r)) && w[len(w)-1-after] == r[len(r)-1-after] {
+		after++
+	}
+	text := func(part []string) string { return clip(strings.Join(part, ""), textMax) }
+	return &answers{Before: text(w[:before]), After: text(w[len(w)-after:]), Wrong: text(w[before : len(w)-after]), Right: text(r[before : len(r)-after])}
+}
+
+// wordsOf cuts s in front of each blank and comma.
+func wordsOf(s string) (all []string) {
+	for s != "" {
+		n := 1 + strings.IndexAny(s[1:], " ,")
+		if n == 0 {
+			n = len(s)
+		}
+		all, s = append(all, s[:n]), s[n:]
+	}
+	return all
+}
+
+// whole returns an answer with these words of its own, short enough for the first sentence.
+func (a *answers) whole(own string) string { return clip(a.Before+own+a.After, headlineBytes/2) }
