@@ -78,6 +78,14 @@ func TestMembersShrink(t *testing.T) {
 	}
 }
 
+// An operator may add a replica that never gets a machine.
+func TestMemberWithoutMachine(t *testing.T) {
+	w := settled(t, 3)
+	w.change(0, confchange.AddLearner, 9)
+	w.agree(0, 1, 2)
+	w.silent()
+}
+
 // A replica that hears a leader may still vote for the target of that leader's transfer
 // and, once an election timeout has passed, for any candidate. A leader that has stepped
 // down may vote at once.
