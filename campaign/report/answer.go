@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -13,20 +14,40 @@ type answers struct {
 	Wrong, Right  string
 }
 
-// answersOf returns nil unless the violation is a wrong answer, and the model can tell the right one. Only that of the store can, so this reads
-// its descriptions.
+// answersOf returns nil unless the violation is a wrong answer, and the model can tell the right one in other words: descriptions leave
+// out much of long values. Only the model of the store can, so this reads its descriptions.
 func answersOf(m linearizability.Model, h *linearizability.History, v *linearizability.Violation) *answers {
 	_, right, ok := strings.Cut(v.Text, "\nexpected: ")
 	d, describes := m.(linearizability.Describer)
-	if !ok || !describes || v.Kind != linearizability.ViolationAnswer {
+	if !ok || !describes || !isWrongAnswer(h, v) {
 		return nil
 	}
 	right, _, _ = strings.Cut(right, "\n")
 	op := h.Op(v.First)
 	asked := strings.TrimSuffix(d.Describe(op.Input, nil), " -> ?")
 	a := compare(strings.TrimPrefix(d.Describe(op.Input, op.Output), asked+" -> "), right)
+	if a.Wrong == a.Right {
+		return nil
+	}
 	a.Asked = clip(asked, textMax)
 	return a
+}
+
+// isWrongAnswer reports whether a client has got the answer that the violation is about.
+func isWrongAnswer(h *linearizability.History, v *linearizability.Violation) bool {
+	return v.Kind == linearizability.ViolationAnswer && v.First >= 0 && h.Op(v.First).Outcome == linearizability.OutcomeKnown
+}
+
+// whyWrong says what follows from the states that would have given a wrong answer.
+func whyWrong(h *linearizability.History, v *linearizability.Violation) string {
+	switch {
+	case !isWrongAnswer(h, v):
+		return ""
+	case v.Until > 0:
+		return fmt.Sprintf("The answer would have been right before entry %d. The state that it came from lacks what that entry should have done.", v.Until)
+	}
+	return "No earlier state gives this answer either, so it is not a stale one: it was made wrongly, or from a state that should never have been. " +
+		"Look first at the state machine, and at what it does with this command."
 }
 
 // compare takes off what two answers have in common at their beginning and at their end, in whole words.
@@ -55,5 +76,12 @@ func wordsOf(s string) (all []string) {
 	return all
 }
 
-// whole returns an answer with these words of its own, short enough for the first sentence.
-func (a *answers) whole(own string) string { return clip(a.Before+own+a.After, headlineBytes/2) }
+// brief returns an answer with these words of its own, short enough for the first sentence.
+func (a *answers) brief(own string) string {
+	const aroundBytes = 30
+	before := a.Before
+	if len(before) > aroundBytes {
+		before = "…" + strings.ToValidUTF8(before[len(before)-aroundBytes:], "")
+	}
+	return before + clip(own, headlineBytes/2) + clip(a.After, aroundBytes)
+}

@@ -20,6 +20,7 @@ type clients struct {
 	Wrong   bool
 	Who     []string // the clients that the violation is about, and who answered them
 	What    string   // what went wrong for them
+	Why     string
 	Answers *answers // nil: the right one is not known
 	// Trouble says why there is nothing to see.
 	Trouble string
@@ -100,7 +101,7 @@ func (rec *Recorder) clients(r *sim.Result, until uint64) (c clients) {
 			c.Who = append(c.Who, who)
 		}
 	}
-	c.Answers = answersOf(r.Model, r.History, &violation)
+	c.Answers, c.Why = answersOf(r.Model, r.History, &violation), whyWrong(r.History, &violation)
 	c.What = wrongText(r.History, &violation, c.Answers)
 	c.draw(r.History, x)
 	return c
@@ -123,7 +124,7 @@ func wrongText(h *linearizability.History, v *linearizability.Violation, a *answ
 		return fmt.Sprintf("Client %d got an answer that leaves out what client %d had already been told is done", h.Op(v.Second).Client, first)
 	}
 	if a != nil {
-		return fmt.Sprintf("Client %d got the answer “%s”, where “%s” would have been right", first, a.whole(a.Wrong), a.whole(a.Right))
+		return fmt.Sprintf("Client %d got the answer “%s”, where “%s” would have been right", first, a.brief(a.Wrong), a.brief(a.Right))
 	}
 	return fmt.Sprintf("Client %d got a wrong answer, one that no single copy of the data could have given", first)
 }
@@ -198,7 +199,7 @@ func (c *clients) draw(h *linearizability.History, x *linearizability.Excerpt) {
 		if to-from < 3 {
 			b.Text = ""
 		}
-		b.Title = fmt.Sprintf("%d. client %d: %s. Called %s, answered %s, %s", i+1, op.Client, e.Text, seconds(op.Call.Nanos), endText(op), placeText(op))
+		b.Title = fmt.Sprintf("%d. client %d: %s. Called %s, answered %s, %s", e.ID, op.Client, e.Text, seconds(op.Call.Nanos), endText(op), placeText(op))
 		b.Placed = op.Point.Kind != linearizability.PointNone
 		b.Outside = op.Outcome == linearizability.OutcomeKnown && point > to*unit
 		c.Late = c.Late || b.Outside

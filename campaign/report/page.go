@@ -65,6 +65,7 @@ type page struct {
 	Meaning  string
 	Detail   string
 	More     string // of the detail, if it is long
+	Why      string // as far as it follows from the run
 	Who      string
 	When     string
 	Found    string // when that was noticed, if later
@@ -134,7 +135,10 @@ func Write(w io.Writer, run *Run) error {
 	for i := range p.Clients.Rows {
 		p.Clients.Rows[i].Step = rec.stepAt(p.Clients.Rows[i].called)
 	}
-	p.Sentence = sentence(run, p.Clients.What)
+	p.Sentence, p.Why = sentence(run, p.Clients.What), p.Clients.Why
+	if f != nil && f.Replica >= 0 {
+		p.Why = cmp.Or(p.Why, rec.committedAlone(f.Replica, p.Step))
+	}
 	if r.Verdict == sim.Liveness && r.Failure.Replica < 0 {
 		lines, silence := rec.stranded(p.Step)
 		p.Story = append(p.Story, lines...)

@@ -176,17 +176,17 @@ var pages = []struct {
 	}, sim.Safety,
 		[]string{"“Few Commands” is violated", "has applied", "What led to it", "becomes leader of term"}},
 	{"linearizability", workload{"c"}.options, sim.Linearizability,
-		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<td>{1 c"}},
+		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
 		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The faults have ended",
 			"leads, and has sent replica 3 neither entries nor heartbeats."}},
 	{"a follower gets only heartbeats", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
-	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica", "has had acknowledged: by r", "r3 (a voter) nothing"}},
+	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica", "in this term: by r", "r3 (a voter) nothing"}},
 	{"a follower is forgotten", func() *sim.Options {
 		s := sim.Plain()
 		return &sim.Options{Scenario: &s, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return &forgetful{Host: next} }}
-	}, sim.Liveness, []string{"neither entries nor heartbeats since", "does not try again", "r3 (a voter; no answer for"}},
+	}, sim.Liveness, []string{"neither entries nor heartbeats since", "has not tried again", "r3 (a voter; no answer for"}},
 	{"no leader stays", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return silent{next} }}
 	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority"}},

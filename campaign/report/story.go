@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -252,43 +251,6 @@ func (r *Recorder) changed(replica int, step, at uint64) []line {
 	return []line{r.line(step, at, fmt.Sprintf("Replica %d, in term %d, changes %s.", replica+1, b.Term, strings.Join(parts, ", ")))}
 }
 
-// acknowledged returns a line about what a leader knows of the others, which their logs do not show: an entry counts only once it is acknowledged.
-// That is known only after the last step of the run.
-func (r *Recorder) acknowledged(replica int, step uint64) []line {
-	leader := r.replicas[replica].core
-	if leader == nil || step != r.step {
-		return nil
-	}
-	members := leader.Configuration()
-	var parts []string
-	leader.Peers(func(p *progress.Progress) {
-		if p.ID == r.replicas[replica].last.ID {
-			return
-		}
-		var notes []string
-		switch {
-		case members.Votes(p.ID):
-			notes = append(notes, "a voter")
-		case members.Has(p.ID):
-			notes = append(notes, "a learner")
-		default:
-			notes = append(notes, "no member")
-		}
-		if p.QuietTicks >= leader.Settings().ElectionTicks {
-			notes = append(notes, fmt.Sprintf("no answer for %d ticks", p.QuietTicks))
-		}
-		entries := "nothing"
-		if p.Match > 0 {
-			entries = fmt.Sprintf("up to entry %d", p.Match)
-		}
-		parts = append(parts, fmt.Sprintf("%s (%s) %s", named(p.ID), strings.Join(notes, "; "), entries))
-	})
-	if len(parts) == 0 {
-		return nil
-	}
-	return []line{r.line(step, r.at, fmt.Sprintf("What replica %d, as leader, has had acknowledged: by %s.", replica+1, strings.Join(parts, ", by ")))}
-}
-
 // stranded explains why members are behind in a cluster that has a leader, and is stuck after its last step: what the leader and they have last sent
 // each other, and in a sentence, if it sends nothing to one of them.
 func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
@@ -319,19 +281,10 @@ func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
 		lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d, as leader, sends to replica %d for the last time: %s.", leader+1, i+1, e.text)))
 		if e.at < (r.healed+r.at)/2 { // the second half of a recovery has room for many heartbeats
 			sentence = silent + " since " + seconds(e.at) + "."
-			lines = append(lines, r.silence(leader, i, e))
+			lines = append(lines, r.line(step, r.at, fmt.Sprintf("Replica %d has not tried again, though a leader owes every member heartbeats, answered or not.", leader+1)))
 		}
 	}
 	return append(lines, r.acknowledged(leader, step)...), sentence
-}
-
-// silence says why a replica gets no further, to which the leader has sent nothing after the event last.
-func (r *Recorder) silence(leader, replica int, last event) line {
-	text := fmt.Sprintf("Replica %d does not try again, though a leader owes every member a heartbeat, answered or not.", leader+1)
-	if answer, ok := r.latest[way{replica, leader, true}]; !ok || answer.at <= last.at {
-		text += fmt.Sprintf(" So replica %d has nothing to answer, and is not heard.", replica+1)
-	}
-	return r.line(last.step, last.at, text)
 }
 
 // inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several and none of them stayed.

@@ -65,8 +65,26 @@ func TestWhereAnswersDiffer(t *testing.T) {
 		{Wrong: "é", Right: "è"},
 		{Before: "ok"},
 	} {
-		if got := compare(want.whole(want.Wrong), want.whole(want.Right)); *got != want {
+		if got := compare(want.brief(want.Wrong), want.brief(want.Right)); *got != want {
 			t.Errorf("%+v, want %+v", *got, want)
+		}
+	}
+}
+
+// The first sentence never quotes the same words as wrong and as right, nor an answer that nobody got.
+func TestAnswersThatAreNotQuoted(t *testing.T) {
+	long := strings.Repeat("key=value ", 20)
+	if a := compare(long+"a", long+"b"); a.brief(a.Wrong) == a.brief(a.Right) {
+		t.Errorf("both are %q", a.brief(a.Wrong))
+	}
+	var h linearizability.History
+	put := kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("a")})
+	unanswered, answered := h.Call(1, 1, put), h.Call(2, 2, put)
+	h.Return(answered, 3, kv.AppendReply(nil, &kv.Reply{Status: kv.StatusNotFound}))
+	for _, id := range []linearizability.OpID{unanswered, answered} {
+		v := linearizability.Violation{Kind: linearizability.ViolationAnswer, First: id, Text: "\nexpected: not found"}
+		if a := answersOf(linearizability.KV{}, &h, &v); a != nil {
+			t.Errorf("operation %d: %+v", id, *a)
 		}
 	}
 }

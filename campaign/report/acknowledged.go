@@ -1,0 +1,101 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+// leadership is what a leader knows of all replicas, itself included. Their logs do not show it: an entry counts only once it is acknowledged.
+type leadership struct {
+	id            core.ReplicaID
+	members       core.Configuration
+	peers         []progress.Progress
+	electionTicks uint32
+}
+
+// leadership returns nil if the replica does not lead, and for any step but the last one of the run, when the core is no longer as it was.
+func (r *Recorder) leadership(replica int, step uint64) *leadership {
+	s := &r.replicas[replica]
+	if s.core == nil || step != r.step || s.last.Role != core.RoleLeader {
+		return nil
+	}
+	l := &leadership{id: s.last.ID, members: s.core.Configuration(), electionTicks: s.core.Settings().ElectionTicks}
+	s.core.Peers(func(p *progress.Progress) { l.peers = append(l.peers, *p) })
+	return l
+}
+
+// acknowledged returns a line about what the others have acknowledged to a leader.
+func (r *Recorder) acknowledged(replica int, step uint64) []line {
+	l := r.leadership(replica, step)
+	if l == nil || len(l.peers) < 2 {
+		return nil
+	}
+	return []line{r.line(step, r.at, fmt.Sprintf("Acknowledged to replica %d in this term: %s.", replica+1, l.acknowledged()))}
+}
+
+func (l *leadership) acknowledged() string {
+	var parts []string
+	for i := range l.peers {
+		p := &l.peers[i]
+		if p.ID == l.id {
+			continue
+		}
+		who := "no member"
+		if l.members.Votes(p.ID) {
+			who = "a voter"
+		} else if l.members.Has(p.ID) {
+			who = "a learner"
+		}
+		if p.QuietTicks >= l.electionTicks {
+			who += "; no answer for an election timeout or more"
+		}
+		what := fmt.Sprintf("up to entry %d", p.Match)
+		if p.Lost || p.Missing {
+			what = "nothing that counts, as its disk has lost entries"
+		} else if p.Match == 0 {
+			what = "nothing"
+		}
+		parts = append(parts, fmt.Sprintf("by %s (%s) %s", named(p.ID), who, what))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// committedAlone says so if a leader has committed in this step what no majority has acknowledged.
+func (r *Recorder) committedAlone(replica int, step uint64) string {
+	before, after := r.looksAround(step)
+	b, a, l := &before[replica], &after[replica], r.leadership(replica, step)
+	if l == nil || b.Role != core.RoleLeader || a.Commit <= b.Commit || a.Configuration != b.Configuration { // else another majority may have counted
+		return ""
+	}
+	return l.lacking(a.Commit)
+}
+
+// lacking says who has an entry and who has not, unless a majority has acknowledged it.
+func (l *leadership) lacking(index core.Index) string {
+	match := map[core.ReplicaID]uint64{}
+	var lack, others []string
+	for i := range l.peers {
+		p := &l.peers[i]
+		if !p.Missing {
+			match[p.ID] = uint64(p.Match)
+		}
+		switch has := match[p.ID] >= uint64(index); {
+		case !has && l.members.Votes(p.ID):
+			lack = append(lack, named(p.ID))
+		case has && !l.members.Votes(p.ID):
+			others = append(others, named(p.ID))
+		}
+	}
+	if l.members.Joint().Reached(func(id core.ReplicaID) uint64 { return match[id] }) >= uint64(index) {
+		return ""
+	}
+	text := fmt.Sprintf("Replica %d has committed entry %d, which no majority of the voters had acknowledged: %s had not.",
+		l.id, index, strings.Join(lack, ", "))
+	if len(others) > 0 {
+		text += fmt.Sprintf(" %s had, but must not be counted, having no vote.", strings.Join(others, ", "))
+	}
+	return text
+}

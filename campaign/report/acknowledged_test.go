@@ -1,0 +1,29 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+func TestWhoHasAcknowledged(t *testing.T) {
+	l := leadership{
+		id: 3, electionTicks: 10, members: core.Configuration{Voters: []core.ReplicaID{2, 3}, Learners: []core.ReplicaID{1}},
+		peers: []progress.Progress{{ID: 1, Match: 4}, {ID: 2, Match: 3}, {ID: 3, Match: 4}},
+	}
+	if got, want := l.acknowledged(), "by r1 (a learner) up to entry 4, by r2 (a voter) up to entry 3"; got != want {
+		t.Errorf("it says %q, want %q", got, want)
+	}
+	if got := l.lacking(3); got != "" {
+		t.Errorf("of an entry that all have, it says %q", got)
+	}
+	if got := l.lacking(4); !strings.Contains(got, "r2 had not") || !strings.Contains(got, "r1 had, but must not be counted") {
+		t.Errorf("it says %q", got)
+	}
+	l.peers[1].Missing = true
+	if got := l.acknowledged() + l.lacking(3); !strings.Contains(got, "its disk has lost entries") || !strings.Contains(got, "r2 had not") {
+		t.Errorf("it says %q", got)
+	}
+}
