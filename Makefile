@@ -97,7 +97,7 @@ bugs:
 	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
 
-# Which of them a hunt misses when one kind of fault is left out.
+# Which of them a hunt misses when one kind of fault is left out. 49 minutes of CPU.
 ablation:
 	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/ablation.md
 
