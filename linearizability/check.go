@@ -58,6 +58,9 @@ type Violation struct {
 	// Until is, for a ViolationAnswer, the index of the write up to which the answer was
 	// right; 0 if it never was.
 	Until uint64
+	// Expected is, for a ViolationAnswer, the right answer in the words of the model; empty
+	// if it cannot tell, as only KV can.
+	Expected string
 }
 
 // Result is the result of a check. The kind of the violation is ViolationNone if and only
@@ -170,7 +173,8 @@ func (c *Checker) Points(h *History) (Result, error) {
 		if !ok {
 			v := Violation{Kind: ViolationAnswer, First: c.points[accepted].id, Second: -1}
 			if m, ok := c.model.(interface{ expected(any, []byte) string }); ok {
-				v.Text = "expected: " + m.expected(now, h.ops[v.First].Input) + "\n"
+				v.Expected = m.expected(now, h.ops[v.First].Input)
+				v.Text = "expected: " + v.Expected + "\n"
 			}
 			v.Text += "state: " + c.describeState(now)
 			text, until := c.lastRight(h, accepted)

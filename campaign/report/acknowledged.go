@@ -66,11 +66,17 @@ func (l *leadership) acknowledged() string {
 // committedAlone says so if a leader has committed in this step what no majority has acknowledged.
 func (r *Recorder) committedAlone(replica int, step uint64) string {
 	before, after := r.looksAround(step)
-	b, a, l := &before[replica], &after[replica], r.leadership(replica, step)
-	if l == nil || b.Role != core.RoleLeader || a.Commit <= b.Commit || a.Configuration != b.Configuration { // else another majority may have counted
+	l := r.leadership(replica, step)
+	if l == nil || !countedItself(&before[replica].SoftState, &after[replica].SoftState) {
 		return ""
 	}
-	return l.lacking(a.Commit)
+	return l.lacking(after[replica].Commit)
+}
+
+// countedItself reports whether a leader has raised its commit index in a step by counting the voters that it has now. If it did not lead
+// before, or the members have changed, another majority may have counted.
+func countedItself(before, after *core.SoftState) bool {
+	return before.Role == core.RoleLeader && after.Commit > before.Commit && after.Configuration == before.Configuration
 }
 
 // lacking says who has an entry and who has not, unless a majority has acknowledged it.

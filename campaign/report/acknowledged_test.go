@@ -27,3 +27,21 @@ func TestWhoHasAcknowledged(t *testing.T) {
 		t.Errorf("it says %q", got)
 	}
 }
+
+// A leader is blamed for a commit only if the majority that it knows of now is the one that it has counted.
+func TestWhoseCountItWas(t *testing.T) {
+	after := core.SoftState{Role: core.RoleLeader, Commit: 5}
+	for name, c := range map[string]struct {
+		before core.SoftState
+		want   bool
+	}{
+		"it has counted":       {core.SoftState{Role: core.RoleLeader, Commit: 4}, true},
+		"nothing is committed": {after, false},
+		"it did not lead":      {core.SoftState{Role: core.RoleCandidate, Commit: 4}, false},
+		"the members changed":  {core.SoftState{Role: core.RoleLeader, Commit: 4, Configuration: core.EntryID{Term: 1, Index: 2}}, false},
+	} {
+		if got := countedItself(&c.before, &after); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}

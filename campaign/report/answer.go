@@ -17,15 +17,13 @@ type answers struct {
 // answersOf returns nil unless the violation is a wrong answer, and the model can tell the right one in other words: descriptions leave
 // out much of long values. Only the model of the store can, so this reads its descriptions.
 func answersOf(m linearizability.Model, h *linearizability.History, v *linearizability.Violation) *answers {
-	_, right, ok := strings.Cut(v.Text, "\nexpected: ")
 	d, describes := m.(linearizability.Describer)
-	if !ok || !describes || !isWrongAnswer(h, v) {
+	if v.Expected == "" || !describes || !isWrongAnswer(h, v) {
 		return nil
 	}
-	right, _, _ = strings.Cut(right, "\n")
 	op := h.Op(v.First)
 	asked := strings.TrimSuffix(d.Describe(op.Input, nil), " -> ?")
-	a := compare(strings.TrimPrefix(d.Describe(op.Input, op.Output), asked+" -> "), right)
+	a := compare(strings.TrimPrefix(d.Describe(op.Input, op.Output), asked+" -> "), v.Expected)
 	if a.Wrong == a.Right {
 		return nil
 	}

@@ -172,8 +172,7 @@ func sentence(run *Run, what string) string {
 	}
 	when, hit := seconds(cmp.Or(f.To, f.At))+" into the run", fmt.Sprintf("Replica %d", f.Replica+1)
 	violated := fmt.Sprintf("“%s” was violated", f.Property)
-	words, _, _ := strings.Cut(f.Detail, ": {") // all fields of a state may follow
-	if len(words) <= headlineBytes && !strings.Contains(words, "\n") {
+	if words, _ := split(f.Detail); len(words) <= headlineBytes && !strings.Contains(words, "\n") {
 		violated = strings.TrimPrefix(words, strings.ToLower(hit)+": ")
 	}
 	switch run.Verdict {

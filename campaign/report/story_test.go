@@ -82,7 +82,7 @@ func TestAnswersThatAreNotQuoted(t *testing.T) {
 	unanswered, answered := h.Call(1, 1, put), h.Call(2, 2, put)
 	h.Return(answered, 3, kv.AppendReply(nil, &kv.Reply{Status: kv.StatusNotFound}))
 	for _, id := range []linearizability.OpID{unanswered, answered} {
-		v := linearizability.Violation{Kind: linearizability.ViolationAnswer, First: id, Text: "\nexpected: not found"}
+		v := linearizability.Violation{Kind: linearizability.ViolationAnswer, First: id, Expected: "not found"}
 		if a := answersOf(linearizability.KV{}, &h, &v); a != nil {
 			t.Errorf("operation %d: %+v", id, *a)
 		}
@@ -92,5 +92,28 @@ func TestAnswersThatAreNotQuoted(t *testing.T) {
 func TestStateIsFoldedAway(t *testing.T) {
 	if first, more := split("a rule is broken: {Term:1}"); first != "a rule is broken" || more != "{Term:1}" {
 		t.Errorf("%q, and then %q", first, more)
+	}
+}
+
+// An answer that was right once is told from one that never was.
+func TestWhyAnAnswerIsWrong(t *testing.T) {
+	for want, read := range map[string]kv.Reply{
+		"would have been right before entry 1": {Status: kv.StatusNotFound},
+		"it is not a stale one":                {Status: kv.StatusOK, Value: []byte("c"), Version: 1},
+	} {
+		var h linearizability.History
+		put := h.Call(1, 1, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("a"), Value: []byte("b")}))
+		h.Wrote(put, 1)
+		h.Return(put, 2, kv.AppendReply(nil, &kv.Reply{Status: kv.StatusOK, Version: 1}))
+		get := h.Call(2, 3, kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: []byte("a")}))
+		h.Wrote(get, 2)
+		h.Return(get, 4, kv.AppendReply(nil, &read))
+		r, err := linearizability.NewChecker(linearizability.KV{}).Points(&h)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := whyWrong(&h, &r.Violation); !strings.Contains(got, want) {
+			t.Errorf("it says %q, want %q", got, want)
+		}
 	}
 }
