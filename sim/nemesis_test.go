@@ -151,3 +151,12 @@ func (q *queue) has(kind eventKind, who int, arg uint32, until uint64) bool {
 	}
 	return false
 }
+
+// A fault that lasts for microseconds is not told as one that does not last at all.
+func TestShortFaultHasALength(t *testing.T) {
+	for nanos, want := range map[uint64]string{0: "0.000 s", 999_999: "less than 0.001 s", 1e6: "0.001 s", 1_500e6: "1.500 s"} {
+		if got := secondsText(nanos); got != want {
+			t.Errorf("%d ns: %q, want %q", nanos, got, want)
+		}
+	}
+}

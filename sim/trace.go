@@ -391,8 +391,13 @@ func endsText(ends []netsim.End) string {
 	return strings.Join(texts, " ")
 }
 
-// secondsText returns a length of virtual time.
-func secondsText(nanos uint64) string { return fmt.Sprintf("%d.%03d s", nanos/1e9, nanos/1e6%1e3) }
+// secondsText returns a length of virtual time, in which what is less than a millisecond does not look like nothing.
+func secondsText(nanos uint64) string {
+	if 0 < nanos && nanos < 1e6 {
+		return "less than 0.001 s"
+	}
+	return fmt.Sprintf("%d.%03d s", nanos/1e9, nanos/1e6%1e3)
+}
 
 func nameOf(names []string, v uint64) string {
 	if v < uint64(len(names)) && names[v] != "" {
