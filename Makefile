@@ -89,7 +89,7 @@ CPU ?= 20s
 # With the profile, building a row takes longer than hunting it.
 BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
 
-# Each of them from twenty bases, with a focus on what it needs and without, with a table. The hunts alone took 90 minutes on two cores.
+# Each of them from twenty bases, with a focus on what it needs and without, with a table. It took 113 minutes on two cores.
 bugs:
 	@mkdir -p .cache
 	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs.jsonl
