@@ -77,6 +77,10 @@ func (h *host) maybeTryCore(m *core.Message) {
 	h.tried(PropertyCodec, tryEncoding(m, d))
 	h.tried(PropertyMistakes, tryReport(r, d))
 	h.tried(PropertyPromises, h.tryRequests(d))
+	if r.SoftState().Role == core.RoleLeader {
+		h.tried(PropertyRefusal, (&loneCore{Raft: r.Clone()}).tryRepeatedOperation(d))
+		h.tried(PropertyPromises, (&loneCore{Raft: r.Clone()}).tryLongerLease())
+	}
 }
 
 // maybeTryDisk tries the disk on which a process is about to start: seldom, unless it is damaged.
@@ -98,6 +102,7 @@ func (h *host) maybeTryDisk() {
 		h.tried(PropertyFileErrors, s.tryWrites(d))
 		h.tried(PropertyStorage, s.tryCopies(d))
 		h.tried(PropertyStorage, s.tryFrame(d))
+		h.tried(PropertyFileErrors, s.tryLostVote(d))
 	}
 }
 

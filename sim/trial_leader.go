@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
@@ -98,6 +99,43 @@ func (c *loneCore) trySnapshot() error {
 	released := slices.ContainsFunc(c.out.Released, func(s core.Snapshot) bool { return s.EntryID == st.Snapshot })
 	if after, _ := streams(); err != nil || after != before || released {
 		return fmt.Errorf("%d peers receive its snapshot %v, and %d after it has taken another; released: %t, error: %v", before, st.Snapshot, after, released, err)
+	}
+	return nil
+}
+
+// tryRepeatedOperation: a change that has the same operation twice is refused, whatever one of them would do.
+func (c *loneCore) tryRepeatedOperation(d *dice) error {
+	members := c.Configuration()
+	ids := slices.Concat(members.Voters, members.Learners)
+	op := core.Operation{Kind: confchange.Update, ID: ids[d.within(len(ids))], Address: "elsewhere"}
+	switch d.below(3) {
+	case 0:
+		op = core.Operation{Kind: confchange.Remove, ID: op.ID}
+	case 1:
+		op = core.Operation{Kind: confchange.AddLearner, ID: members.HighestID() + 1}
+	}
+	change := core.Change{Operations: []core.Operation{op, op}}
+	if err := c.step(core.Input{Kind: core.InputChange, Change: change}); err != nil || len(c.out.Accepted) > 0 {
+		return fmt.Errorf("it does not refuse %s; error: %v", changeText(&change), err)
+	}
+	return nil
+}
+
+// tryLongerLease: the election timeout is doubled everywhere, and nobody answers from then on. What followers promised before ends with
+// the old timeout, and so does the lease.
+func (c *loneCore) tryLongerLease() error {
+	s := c.Settings()
+	old := s.ElectionTicks
+	if members := c.Configuration(); old >= 1<<16 || members.Joint().Alone(c.Status().ID) {
+		return nil
+	}
+	tell := func(ticks uint32, everywhere bool) error {
+		s.ElectionTicks, s.Everywhere = ticks, everywhere
+		return c.step(core.Input{Kind: core.InputConfigure, Settings: s})
+	}
+	err := errors.Join(tell(old, true), tell(2*old, false), tell(2*old, true), c.step(core.Input{Kind: core.InputTick, Ticks: old}))
+	if err != nil || c.Leased(0) {
+		return fmt.Errorf("its followers have promised to wait for %d ticks, and when so many have passed it relies on its lease, as the timeout is %d now; error: %v", old, 2*old, err)
 	}
 	return nil
 }

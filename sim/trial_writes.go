@@ -26,6 +26,33 @@ func (s *specimen) tryWrites(d *dice) error {
 	return err
 }
 
+// tryLostVote: power is lost in the middle of a write with a vote and an entry, so that either may be there without the other. The next
+// process votes again, and the start after that finds this vote with its own commit index.
+func (s *specimen) tryLostVote(d *dice) error {
+	const calls = 6 // a write and a sync, of the log and of both copies of the vote
+	w := &logWriter{dice: *d, dir: &failingDir{files: s.files.Clone()}}
+	if err := w.open(s.options); err != nil {
+		return err
+	}
+	w.advance()
+	w.hard.Term++
+	w.dir.failAt = 1 + d.within(calls)
+	if err := w.put(replica.Write{HardStateSet: true, HardState: w.hard, Entries: []core.Entry{w.last}}); err != nil && !errors.Is(err, errCall) {
+		return err
+	}
+	next := &logWriter{dice: *d, dir: &failingDir{files: w.dir.files.Crash(d.within)}}
+	if err := next.open(s.options); err != nil {
+		return fmt.Errorf("power is lost in the middle of a vote, and the next start fails: %w", err)
+	}
+	if err := next.vote(); err != nil {
+		return err
+	}
+	if found, err := s.startAgain(next.dir.files, d); err != nil || found.State.HardState != next.hard {
+		return fmt.Errorf("power is lost in the middle of a vote, the next process syncs %+v, and a start finds %+v; error: %v", next.hard, found.State.HardState, err)
+	}
+	return nil
+}
+
 // logWriter writes to a log as a replica might, and to the memory beside it.
 type logWriter struct {
 	dice
