@@ -19,7 +19,7 @@ func plain() sim.Scenario {
 	return s
 }
 
-// chances is how many runs with other decisions a plainer scenario gets, besides the one with those of the best run: it changes what they mean, and many
+// chances is how many runs with other decisions a plainer scenario gets at first, besides the one with those of the best run: it changes what they mean, and many
 // bugs need few decisions, but these at the right moment.
 const chances = 7
 
@@ -32,12 +32,12 @@ func (s *shrinker) shrinkScenario() {
 func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 	// Each change has one turn, because one may undo another: the plain rate of operations, and half the rate.
 	for _, change := range s.plainer() {
-		s.each(1+chances, func(from, most int) (all []attempt) {
+		s.each(1+s.chances, func(from, most int) (all []attempt) {
 			one := s.best.Scenario
 			if change(&one); !fair(&s.best.Scenario, &one) || reflect.DeepEqual(&one, &s.best.Scenario) {
 				return nil
 			}
-			for i := from; i < min(from+most, 1+chances); i++ {
+			for i := from; i < min(from+most, 1+s.chances); i++ {
 				a := attempt{scenario: one, seed: uint64(s.attempts + i - from)}
 				if i == 0 {
 					a.tape = withFaults(s.best.Tape, &s.best.Scenario, &one)

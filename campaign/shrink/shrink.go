@@ -30,7 +30,7 @@ type Options struct {
 // Run returns the smallest run that was found, which may be the given one: a failed run with its tape. If ctx ends, that is the best so far.
 // Size is the product of decisions and messages, so one with far fewer decisions may be longer.
 func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
-	s := &shrinker{Options: o, ctx: ctx, best: failed}
+	s := &shrinker{Options: o, ctx: ctx, best: failed, chances: chances}
 	// The scenario is given from now on, so the decisions that drew it go.
 	tape := failed.Tape.Clone()
 	if n := ScenarioDecisions(tape); n > 0 {
@@ -41,6 +41,7 @@ func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 		return failed
 	}
 	s.rounds(r)
+	s.insist()
 	if s.size() > few {
 		s.startAgain()
 	}
@@ -75,6 +76,22 @@ func (s *shrinker) rounds(from *sim.Result) {
 	}
 }
 
+// fragile: a run that keeps more decisions than this, although large pieces were tried, fails by the timing of all of them. To try each alone would
+// use up the attempts.
+const fragile = 1000
+
+// insist gives each plainer scenario of a fragile run more and more chances: where less is left to decide, another seed fails with less.
+func (s *shrinker) insist() {
+	for least := s.best; s.size() > fragile && s.goesOn(); s.best = least {
+		s.round, s.chances = s.round+1, 3*s.chances
+		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*least.Steps })
+		s.leaveOut(nil)
+		if Bulk(s.best) <= Bulk(least) {
+			least = s.best
+		}
+	}
+}
+
 // leaveOut takes away from the best run what it does not need. plainer, which may be nil, makes its scenario plainer in between.
 func (s *shrinker) leaveOut(plainer func()) {
 	for pieces := 8; s.goesOn(); {
@@ -84,11 +101,13 @@ func (s *shrinker) leaveOut(plainer func()) {
 		}
 		s.shrinkTape(pieces)
 		if s.size() > before*7/8 {
-			if pieces > 2*before {
+			if pieces > 2*before || s.size() > fragile && pieces > 8 {
 				return
 			}
 			pieces *= 4
-			s.skipTurns()
+			if s.size() <= fragile {
+				s.skipTurns()
+			}
 		}
 	}
 }
@@ -101,6 +120,7 @@ type shrinker struct {
 	ctx      context.Context
 	best     *sim.Result
 	round    uint64
+	chances  int // of a plainer scenario
 	attempts int
 	steps    uint64
 }

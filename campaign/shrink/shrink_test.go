@@ -1,8 +1,11 @@
 package shrink
 
 import (
+	"cmp"
+	"errors"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/faulty"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -41,6 +44,38 @@ func TestFewDecisionsAreLeft(t *testing.T) {
 	}
 }
 
+// exact is the counter with an invariant that fails at the end of a run in which each step came at the same moment as in the first run.
+type exact struct {
+	sim.Workload
+	first *uint64
+}
+
+func (e exact) Invariants() []sim.Invariant {
+	var moments uint64
+	return []sim.Invariant{{Name: "Other Moments", Check: func(v *sim.View) error {
+		if moments = digest.Word(moments, v.Nanos); !v.End {
+			return nil
+		}
+		if *e.first = cmp.Or(*e.first, moments); moments == *e.first {
+			return errors.New("the same")
+		}
+		return nil
+	}}}
+}
+
+// A run that fails by the timing of everything does not use up the attempts with one decision after another: they are for plainer scenarios.
+func TestFragileRunLeavesAttempts(t *testing.T) {
+	scenario, first := sim.Plain(), new(uint64)
+	scenario.FaultNanos, scenario.SnapshotBytes = 3e9, 1<<30 // the counter has a bug in its snapshots
+	o := Options{Run: sim.Options{Scenario: &scenario, Workload: func() sim.Workload { return exact{faulty.Counter(), first} }}, Runs: 300}
+	run := o.Run
+	run.Source = choice.NewRecording(1)
+	s := &shrinker{Options: o, ctx: t.Context(), best: sim.Run(&run)}
+	if s.leaveOut(nil); s.best.Failure == nil || s.size() <= fragile || s.attempts == o.Runs {
+		t.Errorf("%v with %d decisions, after %d of %d attempts", s.best.Verdict, s.size(), s.attempts, o.Runs)
+	}
+}
+
 // A panic at another place is another failure, and the same one may have other values.
 func TestPanicsDiffer(t *testing.T) {
 	panicked := func(detail string) *sim.Result {
@@ -60,7 +95,7 @@ func TestScenarioComesToRest(t *testing.T) {
 	first.Source = choice.NewRecording(1)
 	failed := sim.Run(&first)
 	for round := range uint64(10) {
-		s := &shrinker{Options: o, ctx: t.Context(), best: failed, round: round}
+		s := &shrinker{Options: o, ctx: t.Context(), best: failed, round: round, chances: chances}
 		if s.shrinkScenario(); s.attempts == 0 || s.attempts == o.Runs {
 			t.Errorf("round %d takes %d of %d attempts", round, s.attempts, o.Runs)
 		}
