@@ -79,24 +79,31 @@ func countedItself(before, after *core.SoftState) bool {
 	return before.Role == core.RoleLeader && after.Commit > before.Commit && after.Configuration == before.Configuration
 }
 
+// reached returns the last entry that a majority of the voters has acknowledged.
+func (l *leadership) reached() core.Index {
+	match := map[core.ReplicaID]uint64{}
+	for i := range l.peers {
+		if p := &l.peers[i]; !p.Missing {
+			match[p.ID] = uint64(p.Match)
+		}
+	}
+	return core.Index(l.members.Joint().Reached(func(id core.ReplicaID) uint64 { return match[id] }))
+}
+
 // lacking says who has an entry and who has not, unless a majority has acknowledged it.
 func (l *leadership) lacking(index core.Index) string {
-	match := map[core.ReplicaID]uint64{}
+	if l.reached() >= index {
+		return ""
+	}
 	var lack, others []string
 	for i := range l.peers {
 		p := &l.peers[i]
-		if !p.Missing {
-			match[p.ID] = uint64(p.Match)
-		}
-		switch has := match[p.ID] >= uint64(index); {
+		switch has := !p.Missing && p.Match >= index; {
 		case !has && l.members.Votes(p.ID):
 			lack = append(lack, named(p.ID))
 		case has && !l.members.Votes(p.ID):
 			others = append(others, named(p.ID))
 		}
-	}
-	if l.members.Joint().Reached(func(id core.ReplicaID) uint64 { return match[id] }) >= uint64(index) {
-		return ""
 	}
 	text := fmt.Sprintf("Replica %d has committed entry %d, which no majority of the voters had acknowledged: %s had not.",
 		l.id, index, strings.Join(lack, ", "))

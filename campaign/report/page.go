@@ -142,7 +142,11 @@ func Write(w io.Writer, run *Run) error {
 	if r.Verdict == sim.Liveness && r.Failure.Replica < 0 {
 		lines, silence := rec.stranded(p.Step)
 		p.Story = append(p.Story, lines...)
-		p.Sentence += cmp.Or(rec.inVain(r.Failure.At), silence)
+		inVain := rec.inVain(r.Failure.At)
+		p.Sentence += cmp.Or(inVain, silence)
+		if p.Why = rec.whyStuck(p.Step); inVain != "" {
+			p.Why = "Elections succeed, and each leader is gone before the cluster has recovered. The story below says what ends each term."
+		}
 	}
 	slices.SortStableFunc(p.Story, func(a, b line) int { return cmp.Compare(a.Step, b.Step) })
 	p.Who = strings.Join(append(p.Clients.Who, p.Who), "; ")
@@ -282,7 +286,7 @@ func (r *Recorder) standings(step uint64, f *sim.Failure, stuck bool) (all []sta
 	}
 	if len(leaders) == 0 && (f == nil || f.Replica < 0 || looks[f.Replica].Role != core.RoleLeader) {
 		leaders = []string{"nobody led"}
-		if stuck {
+		if stuck && f.Replica < 0 { // otherwise one replica is to blame, which may have led until this step
 			leaders, behind = []string{r.leaderless(f.At)}, slices.DeleteFunc(behind, func(s string) bool { return !strings.HasSuffix(s, "was down") })
 		}
 	}

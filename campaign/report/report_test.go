@@ -123,6 +123,15 @@ func (h silent) Send(m *core.Message) {
 	}
 }
 
+// abstaining answers no request for a vote.
+type abstaining struct{ replica.Host }
+
+func (h abstaining) Send(m *core.Message) {
+	if m.Kind != core.KindRequestVoteResponse {
+		h.Host.Send(m)
+	}
+}
+
 // tight has an invariant that every run breaks.
 type tight struct{ workload }
 
@@ -179,7 +188,7 @@ var pages = []struct {
 		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
 		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The faults have ended",
-			"leads, and has sent replica 3 neither entries nor heartbeats."}},
+			"leads, and has sent replica 3 neither entries nor heartbeats.", "r3 has acknowledged 0 of them, and ", "a follower answers only what reaches it"}},
 	{"a follower gets only heartbeats", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
 	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica", "in this term: by r", "r3 (a voter) nothing"}},
@@ -189,7 +198,7 @@ var pages = []struct {
 	}, sim.Liveness, []string{"neither entries nor heartbeats since", "has not tried again", "r3 (a voter; no answer for"}},
 	{"no leader stays", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return silent{next} }}
-	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority"}},
+	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority", "Elections succeed"}},
 	{"members and leaders change", func() *sim.Options {
 		s := sim.Plain()
 		s.Schedule = []sim.Step{{AtNanos: 500e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r1"}, {AtNanos: 700e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r2"}, {AtNanos: 900e6, Do: "demote", Replicas: []string{"r3"}}}
@@ -220,6 +229,15 @@ func TestWithoutScripts(t *testing.T) {
 				t.Error("the same run has another page")
 			}
 		})
+	}
+}
+
+// Where nobody is elected, the page says whom each replica takes for the voters.
+func TestNobodyGetsAVote(t *testing.T) {
+	s := sim.Plain()
+	page := explain(t, &sim.Options{Scenario: &s, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return abstaining{next} }}, sim.Liveness)
+	if want := "By the log of r1 (up to 0@0), r2 (up to 0@0), r3 (up to 0@0): Voters: r1, r2, r3."; !strings.Contains(page, want) {
+		t.Errorf("it does not say %q", want)
 	}
 }
 

@@ -24,6 +24,7 @@ type told struct {
 	// campaigns counts the elections that a replica stood for one after another without winning one, since at; to is when the last began.
 	campaigns int
 	asks      bool // it only asks who would vote for it
+	stood     bool // at least once it has asked for the votes themselves
 	term      uint64
 	to        uint64
 }
@@ -59,9 +60,10 @@ func (r *Recorder) tell(e *sim.TraceEvent) {
 				c.campaigns++
 			}
 			c.to, c.term, c.asks = e.At, t.term, role == core.RolePreCandidate
+			c.stood = c.stood || !c.asks
 			return
 		case role != core.RoleFollower:
-			t.campaigns, t.asks = 1, role == core.RolePreCandidate
+			t.campaigns, t.asks, t.stood = 1, role == core.RolePreCandidate, role == core.RoleCandidate
 		case led:
 			t.text = fmt.Sprintf("%s steps down, as there is a later term: %d.", who, t.term)
 			if t.term == uint64(r.replicas[e.Replica].last.Term) {
@@ -185,6 +187,8 @@ func (r *Recorder) story() (lines []line, left int) {
 	left = max(0, len(r.told)-storyLines)
 	for _, t := range r.told[left:] {
 		switch {
+		case t.campaigns > 1 && !t.stood:
+			t.text = fmt.Sprintf("Replica %d asks %d times until %s who would vote for it, and finds no majority.", t.replica+1, t.campaigns, seconds(t.to))
 		case t.campaigns > 1:
 			t.text = fmt.Sprintf("Replica %d asks for votes %d times until %s, and is not elected.", t.replica+1, t.campaigns, seconds(t.to))
 		case t.asks:
@@ -249,91 +253,4 @@ func (r *Recorder) changed(replica int, step, at uint64) []line {
 		return nil
 	}
 	return []line{r.line(step, at, fmt.Sprintf("Replica %d, in term %d, changes %s.", replica+1, b.Term, strings.Join(parts, ", ")))}
-}
-
-// stranded explains why members are behind in a cluster that has a leader, and is stuck after its last step: what the leader and they have last sent
-// each other, and in a sentence, if it sends nothing to one of them.
-func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
-	_, looks := r.looksAround(step)
-	leader := -1
-	for i := range looks {
-		if l := &looks[i]; l.up && l.Role == core.RoleLeader && (leader < 0 || l.Term > looks[leader].Term) {
-			leader = i
-		}
-	}
-	if leader < 0 || r.replicas[leader].core == nil {
-		return nil, ""
-	}
-	members := r.replicas[leader].core.Configuration()
-	for i := range looks {
-		if l := &looks[i]; i == leader || !l.up || !members.Has(l.ID) || l.Applied >= looks[leader].Last.Index {
-			continue
-		}
-		if e, ok := r.latest[way{i, leader, true}]; ok {
-			lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d answers replica %d for the last time: %s.", i+1, leader+1, e.text)))
-		}
-		silent := fmt.Sprintf(" Replica %d leads, and has sent replica %d neither entries nor heartbeats", leader+1, i+1)
-		e, ok := r.latest[way{leader, i, false}]
-		if !ok {
-			sentence = silent + "."
-			continue
-		}
-		lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d, as leader, sends to replica %d for the last time: %s.", leader+1, i+1, e.text)))
-		if e.at < (r.healed+r.at)/2 { // the second half of a recovery has room for many heartbeats
-			sentence = silent + " since " + seconds(e.at) + "."
-			lines = append(lines, r.line(step, r.at, fmt.Sprintf("Replica %d has not tried again, though a leader owes every member heartbeats, answered or not.", leader+1)))
-		}
-	}
-	return append(lines, r.acknowledged(leader, step)...), sentence
-}
-
-// inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several and none of them stayed.
-func (r *Recorder) inVain(now uint64) string {
-	led, longest := 0, uint64(0)
-	for _, s := range r.notes.until(now) {
-		if s.kind == spanLeader && s.from >= r.healed {
-			led++
-			longest = max(longest, s.to-s.from)
-		}
-	}
-	if led < 2 || longest > (now-r.healed)/2 {
-		return ""
-	}
-	return fmt.Sprintf(" %d leaders were elected, and none stayed for longer than %s.", led, seconds(longest))
-}
-
-// leaderless says of a cluster without a leader who led last, and who has asked for votes since the faults ended, and who has not.
-func (r *Recorder) leaderless(now uint64) string {
-	last, asked := span{replica: -1}, map[int]bool{}
-	for _, s := range r.notes.until(now) {
-		if s.kind == spanLeader && s.to >= last.to {
-			last = s
-		}
-		if s.kind == spanCandidate && s.to >= r.healed {
-			asked[s.replica] = true
-		}
-	}
-	text := "nobody led"
-	if last.replica >= 0 {
-		text += fmt.Sprintf("; r%d was the last who did, until %s", last.replica+1, seconds(last.to))
-	}
-	var stood, silent []string
-	for i := range r.replicas {
-		switch name := fmt.Sprintf("r%d", i+1); {
-		case asked[i]:
-			stood = append(stood, name)
-		case r.replicas[i].last.up:
-			silent = append(silent, name)
-		}
-	}
-	switch {
-	case r.healed == 0 || len(silent)+len(stood) == 0:
-	case len(stood) == 0:
-		text = fmt.Sprintf("%s ran without a leader, and never asked for votes after the faults had ended; %s", strings.Join(silent, ", "), text)
-	case len(silent) == 0:
-		text += fmt.Sprintf("; since the faults ended, %s asked for votes", strings.Join(stood, ", "))
-	default:
-		text += fmt.Sprintf("; since the faults ended, %s asked for votes, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
-	}
-	return text
 }

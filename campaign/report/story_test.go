@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 // What did not happen leaves no line in the story, so it has to be said.
@@ -113,6 +115,45 @@ func TestWhyAnAnswerIsWrong(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := whyWrong(&h, &r.Violation); !strings.Contains(got, want) {
+			t.Errorf("it says %q, want %q", got, want)
+		}
+	}
+}
+
+// Who never gets beyond pre-votes has asked for no vote, and has raised no term.
+func TestPreVotesAreNoVotes(t *testing.T) {
+	for want, roles := range map[string][]core.Role{
+		"who would vote for it, and finds no majority": {core.RolePreCandidate, core.RolePreCandidate},
+		"asks for votes 2 times":                       {core.RolePreCandidate, core.RoleCandidate, core.RolePreCandidate},
+	} {
+		r := NewRecorder(nil)
+		for _, role := range roles {
+			r.tell(&sim.TraceEvent{Kind: sim.TraceRole, Words: [4]uint64{uint64(role)}})
+		}
+		if lines, _ := r.story(); len(lines) != 1 || !strings.Contains(lines[0].Text, want) {
+			t.Errorf("%v: %v, want %q", roles, lines, want)
+		}
+	}
+}
+
+// Each place at which entries wait is named, and no other.
+func TestWhatHoldsUpALeader(t *testing.T) {
+	for want, change := range map[string]func(l *leadership, leader *look){
+		"Every member that runs has acknowledged them all.":                       func(*leadership, *look) {},
+		"Its disk has them only up to entry 4.":                                   func(_ *leadership, s *look) { s.Persisted = 4 },
+		"Committed entries wait for state machines: r1 has applied 2 of 9.":       func(_ *leadership, s *look) { s.Applied = 2 },
+		"A majority has acknowledged up to entry 9, and it has committed only up": func(_ *leadership, s *look) { s.Commit = 8 },
+		"r2 has acknowledged 3 of them, and has 5 of the 7 bytes of a snapshot.": func(l *leadership, _ *look) {
+			l.peers[1] = progress.Progress{ID: 2, Match: 3, State: progress.Snapshot, Stream: progress.Stream{Offset: 5, Size: 7}}
+		},
+	} {
+		l := &leadership{id: 1, members: core.Configuration{Voters: []core.ReplicaID{1, 2}}, electionTicks: 10,
+			peers: []progress.Progress{{ID: 1, Match: 9}, {ID: 2, Match: 9}}}
+		looks := []look{{up: true}, {up: true}}
+		s := &looks[0]
+		s.Last.Index, s.Persisted, s.Commit, s.Applied = 9, 9, 9, 9
+		change(l, s)
+		if got := l.holdsUp(looks, 0); !strings.HasPrefix(got, "Replica 1 leads, with a log of 9 entries. "+want) {
 			t.Errorf("it says %q, want %q", got, want)
 		}
 	}

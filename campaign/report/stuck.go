@@ -1,0 +1,199 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+// Of a cluster that got stuck, the story has little: what matters is what did not happen. That is told from the state in which the run ends.
+
+// leaderOf returns the running leader with the latest term, or -1.
+func leaderOf(looks []look) int {
+	leader := -1
+	for i := range looks {
+		if l := &looks[i]; l.up && l.Role == core.RoleLeader && (leader < 0 || l.Term > looks[leader].Term) {
+			leader = i
+		}
+	}
+	return leader
+}
+
+// whyStuck says what stands still after the last step of a run.
+func (r *Recorder) whyStuck(step uint64) string {
+	_, looks := r.looksAround(step)
+	if leader := leaderOf(looks); leader < 0 {
+		return r.electorates(looks)
+	} else if l := r.leadership(leader, step); l != nil {
+		return l.holdsUp(looks, leader)
+	}
+	return ""
+}
+
+// holdsUp goes the way of an entry, from the leader's disk to the state machines, and names each place at which something waits.
+func (l *leadership) holdsUp(looks []look, leader int) string {
+	st := &looks[leader]
+	var waits []string
+	add := func(format string, values ...any) { waits = append(waits, fmt.Sprintf(format, values...)) }
+	if st.Persisted < st.Last.Index {
+		add("Its disk has them only up to entry %d.", st.Persisted)
+	}
+	for i := range l.peers {
+		p := &l.peers[i]
+		if k := int(p.ID) - 1; k != leader && k < len(looks) && looks[k].up && l.members.Has(p.ID) && !p.Lost && p.Match < st.Last.Index {
+			add("%s has acknowledged %d of them, and %s.", named(p.ID), p.Match, l.sending(p))
+		}
+	}
+	if reached := l.reached(); st.Commit < reached {
+		add("A majority has acknowledged up to entry %d, and it has committed only up to %d.", reached, st.Commit)
+	}
+	var unapplied []string
+	for i := range looks {
+		if m := &looks[i]; m.up && m.Applied < m.Commit {
+			unapplied = append(unapplied, fmt.Sprintf("r%d has applied %d of %d", i+1, m.Applied, m.Commit))
+		}
+	}
+	if len(unapplied) > 0 {
+		add("Committed entries wait for state machines: %s.", strings.Join(unapplied, ", "))
+	}
+	if l.members.IsJoint() {
+		add("It has not left the joint configuration of entry %d.", l.members.Index)
+	}
+	if st.Successor != 0 {
+		add("It waits for %s to take over.", named(st.Successor))
+	}
+	if len(waits) == 0 {
+		add("Every member that runs has acknowledged them all. Look at what the leader does next: with requests, and with what it owes others.")
+	}
+	return fmt.Sprintf("Replica %d leads, with a log of %d entries. %s", leader+1, st.Last.Index, strings.Join(waits, " "))
+}
+
+// sending says what a leader does for a peer that is behind.
+func (l *leadership) sending(p *progress.Progress) string {
+	text := fmt.Sprintf("the leader goes on from entry %d, as if it had received all before", p.Next)
+	switch {
+	case p.State == progress.Snapshot:
+		text = fmt.Sprintf("has %d of the %d bytes of a snapshot", p.Stream.Offset, p.Stream.Size)
+	case p.State == progress.Probe && p.ProbeSent:
+		text = "gets no more until it has answered the probe that the leader sent last"
+	case p.State == progress.Probe:
+		text = fmt.Sprintf("the leader is to probe its log at entry %d", p.Next)
+	}
+	if p.QuietTicks >= l.electionTicks {
+		text += "; no answer has come for an election timeout or more, and a follower answers only what reaches it"
+	}
+	return text
+}
+
+// electorates says whom each running replica takes for the voters.
+func (r *Recorder) electorates(looks []look) string {
+	var texts []string
+	holders := map[string][]string{}
+	for i := range looks {
+		if !looks[i].up || r.replicas[i].core == nil {
+			continue
+		}
+		members := r.replicas[i].core.Configuration()
+		text := "No members."
+		if len(members.Voters) > 0 {
+			text = membersText(&members)
+		}
+		if !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+		holders[text] = append(holders[text], fmt.Sprintf("r%d (up to %v)", i+1, looks[i].Last))
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	why := "A voter that hears no leader has to ask for votes. It needs a majority of the voters that its log names, and none votes for a log that is behind its own."
+	for _, text := range texts {
+		why += fmt.Sprintf(" By the log of %s: %s", strings.Join(holders[text], ", "), text)
+	}
+	return why
+}
+
+// stranded explains why members are behind in a cluster that has a leader, and is stuck after its last step: what the leader and they have last sent
+// each other, and in a sentence, if it sends nothing to one of them.
+func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
+	_, looks := r.looksAround(step)
+	leader := leaderOf(looks)
+	if leader < 0 || r.replicas[leader].core == nil {
+		return nil, ""
+	}
+	members := r.replicas[leader].core.Configuration()
+	for i := range looks {
+		if l := &looks[i]; i == leader || !l.up || !members.Has(l.ID) || l.Applied >= looks[leader].Last.Index {
+			continue
+		}
+		if e, ok := r.latest[way{i, leader, true}]; ok {
+			lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d answers replica %d for the last time: %s.", i+1, leader+1, e.text)))
+		}
+		silent := fmt.Sprintf(" Replica %d leads, and has sent replica %d neither entries nor heartbeats", leader+1, i+1)
+		e, ok := r.latest[way{leader, i, false}]
+		if !ok {
+			sentence = silent + "."
+			continue
+		}
+		lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d, as leader, sends to replica %d for the last time: %s.", leader+1, i+1, e.text)))
+		if e.at < (r.healed+r.at)/2 { // the second half of a recovery has room for many heartbeats
+			sentence = silent + " since " + seconds(e.at) + "."
+			lines = append(lines, r.line(step, r.at, fmt.Sprintf("Replica %d has not tried again, though a leader owes every member heartbeats, answered or not.", leader+1)))
+		}
+	}
+	return append(lines, r.acknowledged(leader, step)...), sentence
+}
+
+// inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several and none of them stayed.
+func (r *Recorder) inVain(now uint64) string {
+	led, longest := 0, uint64(0)
+	for _, s := range r.notes.until(now) {
+		if s.kind == spanLeader && s.from >= r.healed {
+			led++
+			longest = max(longest, s.to-s.from)
+		}
+	}
+	if led < 2 || longest > (now-r.healed)/2 {
+		return ""
+	}
+	return fmt.Sprintf(" %d leaders were elected, and none stayed for longer than %s.", led, seconds(longest))
+}
+
+// leaderless says of a cluster without a leader who led last, and who has asked for votes since the faults ended, and who has not.
+func (r *Recorder) leaderless(now uint64) string {
+	last, asked := span{replica: -1}, map[int]bool{}
+	for _, s := range r.notes.until(now) {
+		if s.kind == spanLeader && s.to >= last.to {
+			last = s
+		}
+		if s.kind == spanCandidate && s.to >= r.healed {
+			asked[s.replica] = true
+		}
+	}
+	text := "nobody led"
+	if last.replica >= 0 {
+		text += fmt.Sprintf("; r%d was the last who did, until %s", last.replica+1, seconds(last.to))
+	}
+	var stood, silent []string
+	for i := range r.replicas {
+		switch name := fmt.Sprintf("r%d", i+1); {
+		case asked[i]:
+			stood = append(stood, name)
+		case r.replicas[i].last.up:
+			silent = append(silent, name)
+		}
+	}
+	switch {
+	case r.healed == 0 || len(silent)+len(stood) == 0:
+	case len(stood) == 0:
+		text = fmt.Sprintf("%s ran without a leader, and never asked for votes after the faults had ended; %s", strings.Join(silent, ", "), text)
+	case len(silent) == 0:
+		text += fmt.Sprintf("; since the faults ended, %s asked for votes", strings.Join(stood, ", "))
+	default:
+		text += fmt.Sprintf("; since the faults ended, %s asked for votes, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
+	}
+	return text
+}
