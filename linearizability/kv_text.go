@@ -174,9 +174,9 @@ func describeReply(b *strings.Builder, r *kv.Reply) {
 	const itemsMax = 8
 	b.WriteString(r.Status.String())
 	if r.Failed != 0 && r.Status == kv.StatusConflict {
-		fmt.Fprintf(b, " at condition %d of the transaction", r.Failed+1)
+		fmt.Fprintf(b, " at condition %d", r.Failed+1)
 	} else if r.Failed != 0 {
-		fmt.Fprintf(b, " at write %d of the transaction", r.Failed+1)
+		fmt.Fprintf(b, " at write %d", r.Failed+1)
 	}
 	if len(r.Value) > 0 {
 		fmt.Fprintf(b, " %s", short(string(r.Value)))

@@ -188,7 +188,7 @@ func (r *Recorder) story() (lines []line, left int) {
 	for _, t := range r.told[left:] {
 		switch {
 		case t.campaigns > 1 && !t.stood:
-			t.text = fmt.Sprintf("Replica %d asks %d times until %s who would vote for it, and finds no majority.", t.replica+1, t.campaigns, seconds(t.to))
+			t.text = fmt.Sprintf("Replica %d asks %d times until %s who would vote for it, without standing for election.", t.replica+1, t.campaigns, seconds(t.to))
 		case t.campaigns > 1:
 			t.text = fmt.Sprintf("Replica %d asks for votes %d times until %s, and is not elected.", t.replica+1, t.campaigns, seconds(t.to))
 		case t.asks:

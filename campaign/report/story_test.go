@@ -31,6 +31,16 @@ func TestLeaderStayed(t *testing.T) {
 	}
 }
 
+// Leaders that came and went long ago are not why nobody is elected now.
+func TestElectionsHaveStopped(t *testing.T) {
+	r := NewRecorder(nil)
+	r.healed = 1e9
+	r.notes.done = []span{{kind: spanLeader, from: 1e9, to: 2e9}, {kind: spanLeader, from: 2e9, to: 3e9}}
+	if got := r.inVain(9e9); got != "" {
+		t.Errorf("it says %q", got)
+	}
+}
+
 func TestWhatTheLastStepChanged(t *testing.T) {
 	r := NewRecorder(nil)
 	r.replica(0)
@@ -123,8 +133,8 @@ func TestWhyAnAnswerIsWrong(t *testing.T) {
 // Who never gets beyond pre-votes has asked for no vote, and has raised no term.
 func TestPreVotesAreNoVotes(t *testing.T) {
 	for want, roles := range map[string][]core.Role{
-		"who would vote for it, and finds no majority": {core.RolePreCandidate, core.RolePreCandidate},
-		"asks for votes 2 times":                       {core.RolePreCandidate, core.RoleCandidate, core.RolePreCandidate},
+		"who would vote for it, without standing for election": {core.RolePreCandidate, core.RoleFollower, core.RolePreCandidate},
+		"asks for votes 2 times":                               {core.RolePreCandidate, core.RoleCandidate, core.RolePreCandidate},
 	} {
 		r := NewRecorder(nil)
 		for _, role := range roles {
@@ -143,6 +153,12 @@ func TestWhatHoldsUpALeader(t *testing.T) {
 		"Its disk has them only up to entry 4.":                                   func(_ *leadership, s *look) { s.Persisted = 4 },
 		"Committed entries wait for state machines: r1 has applied 2 of 9.":       func(_ *leadership, s *look) { s.Applied = 2 },
 		"A majority has acknowledged up to entry 9, and it has committed only up": func(_ *leadership, s *look) { s.Commit = 8 },
+		"Every member that runs has acknowledged them all. Look":                  func(_ *leadership, s *look) { s.Commit, s.Term = 8, 2 }, // all are of an earlier term
+		"r2 counts for nothing":                                                   func(l *leadership, _ *look) { l.peers[1].Lost = true },
+		"r2 has them all, and knows of 9 of the 10":                               func(_ *leadership, s *look) { s.Commit, s.Applied = 10, 10 },
+		"r2 has acknowledged 3 of them, and the leader has yet to send it entry 4.": func(l *leadership, _ *look) {
+			l.peers[1] = progress.Progress{ID: 2, Match: 3, Next: 4, State: progress.Replicate}
+		},
 		"r2 has acknowledged 3 of them, and has 5 of the 7 bytes of a snapshot.": func(l *leadership, _ *look) {
 			l.peers[1] = progress.Progress{ID: 2, Match: 3, State: progress.Snapshot, Stream: progress.Stream{Offset: 5, Size: 7}}
 		},
@@ -151,6 +167,7 @@ func TestWhatHoldsUpALeader(t *testing.T) {
 			peers: []progress.Progress{{ID: 1, Match: 9}, {ID: 2, Match: 9}}}
 		looks := []look{{up: true}, {up: true}}
 		s := &looks[0]
+		looks[1].Commit, looks[1].Applied, s.Term, s.terms = 9, 9, 1, []core.EntryID{{Term: 1, Index: 1}}
 		s.Last.Index, s.Persisted, s.Commit, s.Applied = 9, 9, 9, 9
 		change(l, s)
 		if got := l.holdsUp(looks, 0); !strings.HasPrefix(got, "Replica 1 leads, with a log of 9 entries. "+want) {

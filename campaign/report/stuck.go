@@ -43,11 +43,20 @@ func (l *leadership) holdsUp(looks []look, leader int) string {
 	}
 	for i := range l.peers {
 		p := &l.peers[i]
-		if k := int(p.ID) - 1; k != leader && k < len(looks) && looks[k].up && l.members.Has(p.ID) && !p.Lost && p.Match < st.Last.Index {
+		k := int(p.ID) - 1
+		switch {
+		case k == leader || k >= len(looks) || !looks[k].up || !l.members.Has(p.ID):
+		case p.Lost || p.Missing:
+			add("%s counts for nothing, as its disk has lost entries.", named(p.ID))
+		case p.Match < st.Last.Index:
 			add("%s has acknowledged %d of them, and %s.", named(p.ID), p.Match, l.sending(p))
+		case looks[k].Commit < st.Commit:
+			add("%s has them all, and knows of %d of the %d that are committed.", named(p.ID), looks[k].Commit, st.Commit)
 		}
 	}
-	if reached := l.reached(); st.Commit < reached {
+	// Entries of earlier terms are committed only with one of its own (paper §5.4.2).
+	reached := l.reached()
+	if st.Commit < reached && slices.ContainsFunc(st.terms, func(e core.EntryID) bool { return e.Term == st.Term && e.Index <= reached }) {
 		add("A majority has acknowledged up to entry %d, and it has committed only up to %d.", reached, st.Commit)
 	}
 	var unapplied []string
@@ -73,7 +82,7 @@ func (l *leadership) holdsUp(looks []look, leader int) string {
 
 // sending says what a leader does for a peer that is behind.
 func (l *leadership) sending(p *progress.Progress) string {
-	text := fmt.Sprintf("the leader goes on from entry %d, as if it had received all before", p.Next)
+	text := fmt.Sprintf("the leader has yet to send it entry %d", p.Next)
 	switch {
 	case p.State == progress.Snapshot:
 		text = fmt.Sprintf("has %d of the %d bytes of a snapshot", p.Stream.Offset, p.Stream.Size)
@@ -81,9 +90,11 @@ func (l *leadership) sending(p *progress.Progress) string {
 		text = "gets no more until it has answered the probe that the leader sent last"
 	case p.State == progress.Probe:
 		text = fmt.Sprintf("the leader is to probe its log at entry %d", p.Next)
+	case p.Next > p.Match+1:
+		text = fmt.Sprintf("the leader takes those up to entry %d to be on their way", p.Next-1)
 	}
 	if p.QuietTicks >= l.electionTicks {
-		text += "; no answer has come for an election timeout or more, and a follower answers only what reaches it"
+		text += "; no answer has come for an election timeout or more"
 	}
 	return text
 }
@@ -147,16 +158,17 @@ func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
 	return append(lines, r.acknowledged(leader, step)...), sentence
 }
 
-// inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several and none of them stayed.
+// inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several, none of them stayed,
+// and that has gone on into the second half of the recovery.
 func (r *Recorder) inVain(now uint64) string {
-	led, longest := 0, uint64(0)
+	led, longest, last := 0, uint64(0), uint64(0)
 	for _, s := range r.notes.until(now) {
 		if s.kind == spanLeader && s.from >= r.healed {
 			led++
-			longest = max(longest, s.to-s.from)
+			longest, last = max(longest, s.to-s.from), max(last, s.to)
 		}
 	}
-	if led < 2 || longest > (now-r.healed)/2 {
+	if half := (now - r.healed) / 2; r.healed == 0 || led < 2 || longest > half || last < now-half {
 		return ""
 	}
 	return fmt.Sprintf(" %d leaders were elected, and none stayed for longer than %s.", led, seconds(longest))
@@ -191,9 +203,9 @@ func (r *Recorder) leaderless(now uint64) string {
 	case len(stood) == 0:
 		text = fmt.Sprintf("%s ran without a leader, and never asked for votes after the faults had ended; %s", strings.Join(silent, ", "), text)
 	case len(silent) == 0:
-		text += fmt.Sprintf("; since the faults ended, %s asked for votes", strings.Join(stood, ", "))
+		text += fmt.Sprintf("; since the faults ended, %s tried to be elected", strings.Join(stood, ", "))
 	default:
-		text += fmt.Sprintf("; since the faults ended, %s asked for votes, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
+		text += fmt.Sprintf("; since the faults ended, %s tried to be elected, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
 	}
 	return text
 }
