@@ -91,7 +91,7 @@ func (l *leadership) sending(p *progress.Progress) string {
 	case p.State == progress.Probe:
 		text = fmt.Sprintf("the leader is to probe its log at entry %d", p.Next)
 	case p.Next > p.Match+1:
-		text = fmt.Sprintf("the leader takes those up to entry %d to be on their way", p.Next-1)
+		text = fmt.Sprintf("the leader, which has sent those up to entry %d, waits for the rest", p.Next-1)
 	}
 	if p.QuietTicks >= l.electionTicks {
 		text += "; no answer has come for an election timeout or more"

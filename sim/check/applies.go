@@ -186,7 +186,7 @@ func (c *Checker) checkState(i int, at core.EntryID, verb string) *violation {
 			return c.violation(i, PropertySameState, "it %s %v, but no replica has applied entry %d", verb, at, j)
 		}
 		if k.state != state {
-			return c.violation(i, PropertySameState, "it %s %v, and its state is then %#x; on replicas that applied the entries it was %#x after the last command up to there, entry %d. "+
+			return c.violation(i, PropertySameState, "it %s %v, and the digest of its state is then %#x; on replicas that applied the entries it was %#x after the last command up to there, entry %d. "+
 				"So the snapshot lacks a part of the state, or holds later changes, or Restore does not read all of it back",
 				verb, at, state, k.state, j)
 		}
