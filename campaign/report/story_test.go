@@ -21,23 +21,15 @@ func TestNobodyAskedForVotes(t *testing.T) {
 	}
 }
 
-// An election at the beginning of the recovery is not why a cluster with a steady leader is stuck.
-func TestLeaderStayed(t *testing.T) {
-	r := NewRecorder(nil)
-	r.healed = 1e9
-	r.notes.done = []span{{kind: spanLeader, from: 1e9, to: 2e9}, {kind: spanLeader, from: 2e9, to: 9e9}}
-	if got := r.inVain(9e9); got != "" {
-		t.Errorf("it says %q", got)
-	}
-}
-
-// Leaders that came and went long ago are not why nobody is elected now.
-func TestElectionsHaveStopped(t *testing.T) {
-	r := NewRecorder(nil)
-	r.healed = 1e9
-	r.notes.done = []span{{kind: spanLeader, from: 1e9, to: 2e9}, {kind: spanLeader, from: 2e9, to: 3e9}}
-	if got := r.inVain(9e9); got != "" {
-		t.Errorf("it says %q", got)
+// Elections at the beginning of the recovery are not why a cluster is stuck, whether the last leader has stayed or nobody was elected after it.
+func TestEarlyElectionsAreNotBlamed(t *testing.T) {
+	for _, until := range []uint64{9e9, 3e9} {
+		r := NewRecorder(nil)
+		r.healed = 1e9
+		r.notes.done = []span{{kind: spanLeader, from: 1e9, to: 2e9}, {kind: spanLeader, from: 2e9, to: until}}
+		if got := r.inVain(9e9); got != "" {
+			t.Errorf("with a leader until %s it says %q", seconds(until), got)
+		}
 	}
 }
 
@@ -148,20 +140,24 @@ func TestPreVotesAreNoVotes(t *testing.T) {
 
 // Each place at which entries wait is named, and no other.
 func TestWhatHoldsUpALeader(t *testing.T) {
-	for want, change := range map[string]func(l *leadership, leader *look){
-		"Every member that runs has acknowledged them all.":                       func(*leadership, *look) {},
-		"Its disk has them only up to entry 4.":                                   func(_ *leadership, s *look) { s.Persisted = 4 },
-		"Committed entries wait for state machines: r1 has applied 2 of 9.":       func(_ *leadership, s *look) { s.Applied = 2 },
-		"A majority has acknowledged up to entry 9, and it has committed only up": func(_ *leadership, s *look) { s.Commit = 8 },
-		"Every member that runs has acknowledged them all. Look":                  func(_ *leadership, s *look) { s.Commit, s.Term = 8, 2 }, // all are of an earlier term
-		"r2 counts for nothing":                                                   func(l *leadership, _ *look) { l.peers[1].Lost = true },
-		"r2 has them all, and knows of 9 of the 10":                               func(_ *leadership, s *look) { s.Commit, s.Applied = 10, 10 },
-		"r2 has acknowledged 3 of them, and the leader has yet to send it entry 4.": func(l *leadership, _ *look) {
+	const nothing = "Every member that runs has acknowledged them all. Look at what the leader does next: with requests, and with what it owes others."
+	for _, c := range []struct {
+		change func(l *leadership, leader *look)
+		want   string
+	}{
+		{func(*leadership, *look) {}, nothing},
+		{func(_ *leadership, s *look) { s.Commit, s.Term = 8, 2 }, nothing}, // all are of an earlier term
+		{func(_ *leadership, s *look) { s.Commit = 8 }, "A majority has acknowledged up to entry 9, and it has committed only up to 8."},
+		{func(_ *leadership, s *look) { s.Persisted = 4 }, "Its disk has them only up to entry 4."},
+		{func(_ *leadership, s *look) { s.Applied = 2 }, "Committed entries wait for state machines: r1 has applied 2 of 9."},
+		{func(_ *leadership, s *look) { s.Commit, s.Applied = 10, 10 }, "r2 has them all, and knows of 9 of the 10 that are committed."},
+		{func(l *leadership, _ *look) { l.peers[1].Lost = true }, "r2 counts for nothing, as its disk has lost entries."},
+		{func(l *leadership, _ *look) {
 			l.peers[1] = progress.Progress{ID: 2, Match: 3, Next: 4, State: progress.Replicate}
-		},
-		"r2 has acknowledged 3 of them, and has 5 of the 7 bytes of a snapshot.": func(l *leadership, _ *look) {
+		}, "r2 has acknowledged 3 of them, and the leader has yet to send it entry 4."},
+		{func(l *leadership, _ *look) {
 			l.peers[1] = progress.Progress{ID: 2, Match: 3, State: progress.Snapshot, Stream: progress.Stream{Offset: 5, Size: 7}}
-		},
+		}, "r2 has acknowledged 3 of them, and has 5 of the 7 bytes of a snapshot."},
 	} {
 		l := &leadership{id: 1, members: core.Configuration{Voters: []core.ReplicaID{1, 2}}, electionTicks: 10,
 			peers: []progress.Progress{{ID: 1, Match: 9}, {ID: 2, Match: 9}}}
@@ -169,8 +165,8 @@ func TestWhatHoldsUpALeader(t *testing.T) {
 		s := &looks[0]
 		looks[1].Commit, looks[1].Applied, s.Term, s.terms = 9, 9, 1, []core.EntryID{{Term: 1, Index: 1}}
 		s.Last.Index, s.Persisted, s.Commit, s.Applied = 9, 9, 9, 9
-		change(l, s)
-		if got := l.holdsUp(looks, 0); !strings.HasPrefix(got, "Replica 1 leads, with a log of 9 entries. "+want) {
+		c.change(l, s)
+		if got, want := l.holdsUp(looks, 0), "Replica 1 leads, with a log of 9 entries. "+c.want; got != want {
 			t.Errorf("it says %q, want %q", got, want)
 		}
 	}
