@@ -54,6 +54,7 @@ campaign/mutation/mutant < campaign/mutation
 wal, vfs/osfs < cmd/waldump
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
+internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
