@@ -55,6 +55,7 @@ wal, vfs/osfs < cmd/waldump
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
+internal/buildinfo < internal/cmdline < campaign
 server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun

@@ -310,7 +310,7 @@ func (u *connectivityUnit) keep(d *connectivityDone, seed uint64, r *sim.Connect
 }
 
 func (u *connectivityUnit) repeat(seed uint64) string {
-	return fmt.Sprintf("go run ./cmd/simrun connectivity %s --seed %d", u.command, seed)
+	return SimrunCommand() + fmt.Sprintf("connectivity %s --seed %d", u.command, seed)
 }
 
 func (s *ConnectivitySummary) fold(u *connectivityUnit, d *connectivityDone) {

@@ -123,7 +123,7 @@ func (r *Repro) errForeign() error {
 // Code identifies the program that made a run.
 type Code struct {
 	// Commit is the version of the code, with "+dirty" where files differed
-	// from it, or "unknown".
+	// from it, or "unknown". For a program installed with go install, it is the module version.
 	Commit string `json:"commit"`
 	// Overlay is the row of the bug bank that was built in, or "".
 	Overlay string `json:"overlay,omitempty"`
@@ -181,10 +181,14 @@ func ThisCode() Code {
 // builtCode identifies the running program by nothing but what is recorded in it.
 func builtCode() Code {
 	c := Code{Commit: unknownCommit, Overlay: Overlay(), Go: runtime.Version(), Arch: runtime.GOARCH}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return c
+	if info, ok := debug.ReadBuildInfo(); ok {
+		c.Commit = builtCommit(info)
 	}
+	return c
+}
+
+// builtCommit returns the value of Code.Commit for a binary with that build information.
+func builtCommit(info *debug.BuildInfo) string {
 	var revision, modified string
 	for _, s := range info.Settings {
 		switch s.Key {
@@ -194,13 +198,17 @@ func builtCode() Code {
 			modified = s.Value
 		}
 	}
-	if revision != "" {
-		c.Commit = revision
-		if modified == "true" {
-			c.Commit += dirty
-		}
+	switch {
+	case revision != "" && modified == "true":
+		return revision + dirty
+	case revision != "":
+		return revision
+	case info.Main.Path == modulePath && info.Main.Sum != "":
+		// A module download has a version but no revision. The version of a dependency would not do, because it does
+		// not identify the user's own workload.
+		return info.Main.Version
 	}
-	return c
+	return unknownCommit
 }
 
 // commitHere returns the commit of the current directory, or "" if that is not in a

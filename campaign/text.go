@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -89,32 +91,26 @@ func (o *Outcome) repeat(flags string) string {
 	return strings.TrimSpace(command + " " + flags)
 }
 
-// replayCommand returns what replays a folder that was written by a program with that overlay.
+// replayCommand returns the command that replays a folder written by a program with that overlay. Commands for an
+// overlay use go run, because bugbank works only in a checkout.
 func replayCommand(overlay, folder string) string {
 	if overlay != "" {
 		return "go run ./cmd/bugbank replay " + ShellQuote(folder)
 	}
-	return "go run ./cmd/simrun replay " + ShellQuote(folder)
+	return cmdline.Program("simrun") + " replay " + ShellQuote(folder)
 }
 
-// SimrunCommand returns what runs this program, with the bug that is in it, and a space.
+// SimrunCommand returns the command that runs simrun with this program's overlay, followed by a space. It names the
+// installed binary, unless this program runs under go run or go test or has an overlay.
 func SimrunCommand() string {
 	if row := Overlay(); row != "" {
 		return "go run ./cmd/bugbank build " + row + " && ./simrun-" + row + " "
 	}
-	return "go run ./cmd/simrun "
+	return cmdline.Program("simrun") + " "
 }
 
 // ShellQuote quotes s, if necessary, so that a shell reads it as one word.
-func ShellQuote(s string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+:=@%", r)
-	}
-	if s != "" && strings.IndexFunc(s, func(r rune) bool { return !plain(r) }) < 0 {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+func ShellQuote(s string) string { return cmdline.Quote(s) }
 
 // detailLines is how many lines of the detail of a failure are shown: enough for a wrong
 // answer with the writes before it.
@@ -240,9 +236,12 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	return err
 }
 
-// text says which program that is.
+// text describes the running program, whose code is c.
 func (c Code) text() string {
-	made := "commit " + c.Commit
+	made := "seaworthy " + buildinfo.Version()
+	if c.Commit != buildinfo.Version() {
+		made += ", commit " + c.Commit
+	}
 	if c.Overlay != "" {
 		made += ", overlay " + c.Overlay
 	}

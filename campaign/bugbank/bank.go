@@ -32,6 +32,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -281,7 +282,7 @@ func BuildUnmutated(ctx context.Context, root, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", name, "./cmd/simrun")
+	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", cmdline.TemporaryFlag, "-o", name, "./cmd/simrun")
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		text := strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", "\n\t")

@@ -22,6 +22,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 )
 
 func main() {
@@ -83,6 +84,7 @@ the simulator finds them. A row is one bug of the bank, such as B040.
 Exit codes: 0 success, 1 something is wrong with the bank, or a seed fails
 without the bug too, 2 wrong usage. If a program that bugbank runs fails, such
 as the go command, bugbank returns its exit code.`,
+		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}

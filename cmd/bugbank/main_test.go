@@ -30,6 +30,7 @@ func TestExitCodes(t *testing.T) {
 		says      string
 	}{
 		{atRoot, "--help", 0, ""},
+		{atRoot, "--version", 0, ""},
 		{atRoot, "nonsense", campaign.ExitUsage, "unknown command"},
 		{atRoot, "hunt --nonsense", campaign.ExitUsage, "unknown flag: --nonsense"},
 		{atRoot, "hunt --bases one", campaign.ExitUsage, "invalid argument"},

@@ -17,6 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/nemesis"
 )
 
@@ -86,6 +88,7 @@ Faults of disks need root, and some need strace.
   nemesis --bug B074                    with a known bug, which it should find
   nemesis --list                        what can happen`,
 		Args:          cobra.NoArgs,
+		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return p.sail(cmd.Context()) },
@@ -131,6 +134,7 @@ func (p *program) sail(ctx context.Context) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return failure{err}
 	}
+	repeat := p.repeatCommand()
 	if o.Program == "" {
 		if o.Program, err = p.build(ctx, dir); err != nil {
 			return err
@@ -141,6 +145,7 @@ func (p *program) sail(ctx context.Context) error {
 		return failure{err}
 	}
 	defer story.Close()
+	fmt.Fprintf(story, "nemesis version %s\n%s\n\n", buildinfo.Version(), repeat)
 	told := io.Writer(story)
 	if !p.quiet && !p.json {
 		told = io.MultiWriter(story, p.stdout)
@@ -161,24 +166,30 @@ func (p *program) sail(ctx context.Context) error {
 	if failed == nil {
 		return os.RemoveAll(dir)
 	}
-	return failure{fmt.Errorf("%w\n%s", failed, p.hints(dir))}
+	fmt.Fprintf(story, "\n%v\n", failed)
+	return failure{fmt.Errorf("%w\n%s", failed, hints(dir, repeat))}
 }
 
-// hints are the commands that show more of a run that has failed, and repeat it.
-func (p *program) hints(dir string) string {
+// repeatCommand returns the command that repeats the run. It must be called before kvd is built, while
+// options.Program is still the value of --kvd.
+func (p *program) repeatCommand() string {
 	o := &p.options
-	again := fmt.Sprintf("nemesis --seed %d --for %v --replicas %d --rate %d", o.Seed, o.For, o.Replicas, o.Rate)
-	if len(o.Faults) > 0 {
-		again += " --faults " + strings.Join(o.Faults, ",")
+	command := fmt.Sprintf("%s --seed %d --for %v --replicas %d --rate %d",
+		cmdline.Program("nemesis"), o.Seed, o.For, o.Replicas, o.Rate)
+	for _, flag := range []struct{ name, value string }{
+		{"faults", strings.Join(o.Faults, ",")}, {"kvd", o.Program}, {"bug", p.bug}, {"other", o.Other},
+	} {
+		if flag.value != "" {
+			command += " --" + flag.name + " " + cmdline.Quote(flag.value)
+		}
 	}
-	if p.bug != "" {
-		again += " --bug " + p.bug
-	}
-	if o.Other != "" {
-		again += " --other " + o.Other
-	}
-	return fmt.Sprintf(`everything about it is in %s
-  go run ./cmd/simrun check %s
-  go run ./cmd/simrun replay %s
-  go run ./cmd/%s`, dir, filepath.Join(dir, nemesis.HistoryFile), filepath.Join(dir, "replica-*", "recordings"), again)
+	return command
+}
+
+// hints returns the commands that examine the failed run in dir, and the one that repeats it.
+func hints(dir, repeat string) string {
+	simrun := cmdline.Program("simrun")
+	return fmt.Sprintf("the files of this run are in %s\n  %s check %s\n  %s replay %s\n  %s", dir,
+		simrun, cmdline.Quote(filepath.Join(dir, nemesis.HistoryFile)),
+		simrun, filepath.Join(cmdline.Quote(dir), "replica-*", "recordings"), repeat)
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -14,6 +16,7 @@ func TestUsage(t *testing.T) {
 	}{
 		{"--list", "kill-most", 0},
 		{"--help", "--seed 7", 0},
+		{"--version", "nemesis version devel", 0},
 		{"--rate 0", "must be more than zero", exitUsage},
 		{"--kvd none --faults storm", `no fault "storm"`, exitUsage},
 		{"now", `unknown command "now"`, exitUsage},
@@ -23,5 +26,28 @@ func TestUsage(t *testing.T) {
 		if code := run(args, &out, &out); code != c.code || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%s: exit code %d, want %d and %q:\n%s", c.args, code, c.code, c.says, out.String())
 		}
+	}
+}
+
+// failingRun runs nemesis with a kvd that cannot be started, and returns its output.
+func failingRun(t *testing.T, out string) string {
+	t.Helper()
+	var output bytes.Buffer
+	args := []string{"--seed", "7", "--faults", "kill", "--kvd", "./no such kvd", "--out", out}
+	if code := run(args, &output, &output); code != exitFailed {
+		t.Fatalf("exit code %d, want %d:\n%s", code, exitFailed, &output)
+	}
+	return output.String()
+}
+
+func TestFailureRecordsVersionAndCommand(t *testing.T) {
+	out := t.TempDir()
+	const repeat = "go run ./cmd/nemesis --seed 7 --for 2m0s --replicas 3 --rate 300 --faults kill --kvd './no such kvd'\n"
+	if output := failingRun(t, out); !strings.Contains(output, repeat) {
+		t.Errorf("the output lacks %q:\n%s", repeat, output)
+	}
+	story, err := os.ReadFile(filepath.Join(out, "seed-7", "story.txt"))
+	if want := "nemesis version devel\n" + repeat; err != nil || !strings.HasPrefix(string(story), want) {
+		t.Errorf("story.txt is %q (%v), want the prefix %q", story, err, want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 )
 
 // gcPercent trades memory for speed: a run makes much garbage and keeps little.
@@ -105,6 +106,7 @@ summary.`,
   simrun replay ` + outDir + `/seed-42 --trace | less -S
   simrun check history.edn                    a history that you have recorded`,
 		Args:          cobra.NoArgs,
+		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		RunE:          func(*cobra.Command, []string) error { return p.campaign(campaign.Default(outDir)) },

@@ -111,7 +111,7 @@ func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error)
 // notFailing returns the error if there is no failure, with the program that may have it.
 func notFailing(s *campaign.Single, target string) error {
 	if r := s.Repro; r != nil && r.Overlay != campaign.Overlay() && r.Overlay != "" {
-		return fmt.Errorf("%s fails only with the bug %s; build it in with\n  go run ./cmd/bugbank build %s\nand use the program that this makes",
+		return fmt.Errorf("%s fails only with the bug %s; in a checkout, build it in with\n  go run ./cmd/bugbank build %s\nand use the program that this makes",
 			target, r.Overlay, r.Overlay)
 	}
 	return fmt.Errorf("%s does not fail", target)
@@ -193,7 +193,8 @@ func (p *program) smaller(ctx context.Context, s *campaign.Summary) error {
 			continue
 		}
 		if done[kind] = true; len(done) > smallerKinds || ctx.Err() != nil {
-			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a way of its own; to make it smaller: simrun shrink %s\n", failed.Seed, failed.Folder)
+			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a way of its own; to make it smaller: %sshrink %s\n",
+				failed.Seed, campaign.SimrunCommand(), campaign.ShellQuote(failed.Folder))
 			continue
 		}
 		small := p.smallOf(ctx, failed)

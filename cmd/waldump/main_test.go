@@ -239,3 +239,10 @@ func TestVerdicts(t *testing.T) {
 		})
 	}
 }
+
+func TestVersion(t *testing.T) {
+	var out bytes.Buffer
+	if code := run([]string{"--version"}, &out, &out); code != 0 || out.String() != "waldump version devel\n" {
+		t.Errorf("exit code %d, output %q", code, &out)
+	}
+}
