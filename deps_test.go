@@ -56,6 +56,7 @@ core, wire < recording
 replica, wal, vfs/osfs, recording < server
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 internal/buildinfo < internal/cmdline < campaign
+internal/output < campaign
 server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/report"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -40,10 +41,10 @@ func CheckDir(dir string) error {
 		return nil
 	}
 	// missing is the topmost folder that does not exist yet; all from there down are
-	// removed again.
+	// removed again. A dangling symbolic link exists, and must not be removed.
 	missing := ""
 	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {
-		if _, err := os.Stat(d); !errors.Is(err, fs.ErrNotExist) || d == filepath.Dir(d) {
+		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) || d == filepath.Dir(d) {
 			break
 		}
 		missing = d
@@ -69,11 +70,12 @@ func CheckDir(dir string) error {
 
 // leaveFolder runs a failing seed again to record it, and writes its folder. If the two
 // runs differ, the verdict becomes nondeterminism, whatever else was wrong. Files that
-// could not be written are listed in out.NotWritten.
+// could not be written are listed in out.NotWritten. If the usual folder must not be
+// overwritten, the new one gets a numbered name.
 func (o *Options) leaveFolder(out *Outcome) {
 	so := o.simOptions(out.Seed)
 	so.Source = choice.NewRecording(out.Seed)
-	o.record(out, so, filepath.Join(o.Dir, SeedFolder(out.Seed)))
+	o.record(out, so, output.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
 }
 
 // SeedFolder returns the name of the folder for a seed that fails.
@@ -111,10 +113,25 @@ func hasOwnScenario(dir string) bool {
 	return err != nil || s.Decisions == nil || !exists(filepath.Join(dir, reproName))
 }
 
+// isInputScenario reports whether the scenario.json in dir is the scenario s that is being run.
+func isInputScenario(dir string, s *sim.Scenario) bool {
+	text, err := os.ReadFile(filepath.Join(dir, scenarioName))
+	if err != nil || s == nil {
+		return false
+	}
+	stored, err := sim.ParseScenario(text)
+	if err != nil {
+		return false
+	}
+	same, err := sameJSON(stored, s)
+	return err == nil && same
+}
+
 // WriteArtifacts repeats a failing run, as so describes it, and writes its folder dir. It
 // is for runs that a seed alone does not determine. The source must be a fresh one that
 // records, and must give the run that out is of. Files that could not be written are listed
-// in out.NotWritten.
+// in out.NotWritten. It replaces an earlier run in dir, but writes nothing if that run was
+// nondeterministic, or if dir has files of the same names that belong to no run.
 func WriteArtifacts(out *Outcome, so *sim.Options, dir string) {
 	var o Options
 	o.setDefaults()
@@ -135,6 +152,10 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	}
 
 	out.tell(events)
+	if err := output.CheckRunDir(dir); err != nil {
+		out.NotWritten = []string{err.Error()}
+		return
+	}
 	repro := reproOf(out, so, r)
 	f := folder{dir: dir, create: o.create}
 	theirs := hasOwnScenario(dir)
@@ -149,6 +170,9 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	}
 	if scenario != nil {
 		others = append(others, scenarioName)
+	}
+	if isInputScenario(dir, so.Scenario) { // An earlier run wrote it, but the user may have edited it since.
+		scenario, theirs = nil, true
 	}
 	if has {
 		others = append(others, historyName)

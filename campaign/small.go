@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -31,6 +32,9 @@ func WriteSmall(small *Outcome, again *sim.Options, dir string, from Origin) {
 
 // writeSmall returns only what has gone wrong with the origin.
 func writeSmall(small *Outcome, again *sim.Options, dir string, from Origin) error {
+	if err := output.CheckRunDir(dir); err != nil {
+		return err
+	}
 	name := filepath.Join(dir, originName)
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // it would vouch for another run
 		return err

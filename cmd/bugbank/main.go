@@ -6,6 +6,7 @@ package main
 import (
 	"bytes"
 	"context"
+	gobuildinfo "debug/buildinfo"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
 )
 
 func main() {
@@ -175,6 +177,10 @@ func build() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			name := filepath.Join(dir, "simrun-"+rows[0].ID)
+			if err := output.CheckFile(name, "a simrun binary", isSimrun); err != nil {
+				return err
+			}
 			tmp, done, err := scratch()
 			if err != nil {
 				return err
@@ -184,7 +190,6 @@ func build() *cobra.Command {
 			if err != nil {
 				return internal(err)
 			}
-			name := filepath.Join(dir, filepath.Base(program))
 			text, err := os.ReadFile(program)
 			if err != nil {
 				return internal(err)
@@ -198,6 +203,12 @@ func build() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "out", dir, "`folder` for the program")
 	return cmd
+}
+
+// isSimrun reports whether content is an executable built from cmd/simrun.
+func isSimrun(content []byte) bool {
+	info, err := gobuildinfo.Read(bytes.NewReader(content))
+	return err == nil && strings.HasSuffix(info.Path, "/cmd/simrun")
 }
 
 func hunt() *cobra.Command {

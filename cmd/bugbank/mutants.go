@@ -228,6 +228,9 @@ func readJudgements(name string) (map[string]*mutation.Judgement, error) {
 		} else if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
+		if v.ID == "" {
+			return nil, fmt.Errorf("refusing to append to %s, which is not a results file of bugbank mutants", name)
+		}
 		all[v.ID] = v
 	}
 }

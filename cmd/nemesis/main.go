@@ -19,6 +19,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/nemesis"
 )
 
@@ -78,6 +79,7 @@ machine does, so a second run of a seed is alike and not the same.
 
 After a failure, everything is in the folder of --out: what the clients were told
 (simrun check), the log of each replica, and its recordings (simrun replay).
+The directory is named seed-N, or seed-N.2 and so on if that name is taken.
 
 Faults of disks need root, and some need strace.
 `,
@@ -128,16 +130,15 @@ func (p *program) sail(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := os.RemoveAll(dir); err != nil {
-		return failure{err}
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	// A run with real processes cannot be reproduced, so the directory of an earlier one is never reused. The new
+	// directory holds only this run's files, which makes it safe to remove.
+	if dir, err = output.NewDir(dir); err != nil {
 		return failure{err}
 	}
 	repeat := p.repeatCommand()
 	if o.Program == "" {
 		if o.Program, err = p.build(ctx, dir); err != nil {
-			return err
+			return errors.Join(err, os.RemoveAll(dir))
 		}
 	}
 	story, err := os.Create(filepath.Join(dir, "story.txt"))

@@ -51,3 +51,27 @@ func TestFailureRecordsVersionAndCommand(t *testing.T) {
 		t.Errorf("story.txt is %q (%v), want the prefix %q", story, err, want)
 	}
 }
+
+func TestEarlierFailureIsKept(t *testing.T) {
+	out := t.TempDir()
+	failingRun(t, out)
+	evidence := filepath.Join(out, "seed-7", "notes.txt")
+	if err := os.WriteFile(evidence, []byte("stale read"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if output, want := failingRun(t, out), filepath.Join(out, "seed-7.2"); !strings.Contains(output, want) {
+		t.Errorf("the second failure is not in %s:\n%s", want, output)
+	}
+	// A run that does not start removes its own directory, and no other.
+	var output bytes.Buffer
+	args := []string{"--seed", "7", "--faults", "storm", "--kvd", "none", "--out", out}
+	if code := run(args, &output, &output); code != exitUsage {
+		t.Fatalf("exit code %d, want %d:\n%s", code, exitUsage, &output)
+	}
+	if dirs, err := os.ReadDir(out); err != nil || len(dirs) != 2 {
+		t.Errorf("the output directory has %v (%v), want the two failures", dirs, err)
+	}
+	if _, err := os.Stat(evidence); err != nil {
+		t.Errorf("the first failure was removed: %v", err)
+	}
+}

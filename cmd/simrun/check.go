@@ -38,6 +38,11 @@ A file is in one of these formats; docs/checking-histories.md has examples.
 			if picture != "" && len(names) > 1 {
 				return errors.New("--picture is for a single file")
 			}
+			if picture != "" {
+				if err := checkPictureFile(picture); err != nil {
+					return err
+				}
+			}
 			for _, name := range names {
 				if err := p.checkFile(name, picture); err != nil {
 					return err

@@ -98,9 +98,8 @@ func (p *program) tellFate(s *campaign.Single, failed *campaign.SingleOutcome, l
 	var notKept error // what took so long to find is printed all the same
 	if s.Repro != nil && s.Folder != "" && failed.Repeated() {
 		l.TraceHash = s.Repro.TraceHash
-		data, err := json.Marshal(l)
 		page := s.ReportName(outDir)
-		if notKept = errors.Join(err, os.WriteFile(filepath.Join(s.Folder, fateName), data, 0o644), writePage(s, failed, page)); notKept == nil {
+		if notKept = errors.Join(writeFate(s.Folder, l), writePage(s, failed, page)); notKept == nil {
 			fmt.Fprintf(&text, "  added to %s\n", page)
 		}
 	}
@@ -133,6 +132,19 @@ func (p *program) tellFix(f *fate.Fix) error {
 
 // fateName is the file in the folder of a run that has its fateLine.
 const fateName = "fate.json"
+
+// writeFate writes l to the fate.json in dir.
+func writeFate(dir string, l *fateLine) error {
+	name := filepath.Join(dir, fateName)
+	if err := checkFateFile(name); err != nil {
+		return err
+	}
+	data, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(name, data, 0o644)
+}
 
 // keptFate returns the fate in the folder of a run; nil if there is none, or that of another run.
 func keptFate(s *campaign.Single) *fateLine {

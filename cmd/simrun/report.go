@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -59,6 +60,9 @@ func (p *program) explain(s *campaign.Single, name string) error {
 	if err := campaign.CheckDir(filepath.Dir(name)); err != nil { // now, and not after the run
 		return err
 	}
+	if err := checkReportFile(name); err != nil {
+		return err
+	}
 	out, err := s.Run()
 	if err != nil {
 		return err
@@ -82,6 +86,9 @@ func (p *program) explain(s *campaign.Single, name string) error {
 
 // writePage writes the page about a run, with its fate if that is in its folder.
 func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) error {
+	if err := checkReportFile(name); err != nil {
+		return err
+	}
 	if kept := keptFate(s); kept != nil && out.Repeated() {
 		out.Fate = kept.shown()
 	}
@@ -89,7 +96,7 @@ func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) err
 		return err
 	}
 	// A page that cannot be written whole does not take the place of an older one.
-	part, err := os.Create(name + ".part")
+	part, err := os.OpenFile(name+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
 	}

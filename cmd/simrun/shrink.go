@@ -50,6 +50,9 @@ exit code is that of the failure, then too.`,
 			if err := campaign.CheckDir(dir); err != nil { // now, and not after thousands of runs
 				return err
 			}
+			if err := checkShrinkDir(dir, s.Folder); err != nil {
+				return err
+			}
 			out, err := failing(s, args[0])
 			if err != nil {
 				return err

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
+)
+
+// reportFooter matches the last paragraph of a report, including those of earlier releases.
+var reportFooter = regexp.MustCompile(`<p>Made by [^<]* Trace hash [0-9a-f]{16}\.</p>`)
+
+func checkReportFile(name string) error {
+	return output.CheckFile(name, "a simrun report", reportFooter.Match)
+}
+
+func checkPictureFile(name string) error {
+	return output.CheckFile(name, "a picture of a history", func(content []byte) bool {
+		return bytes.HasPrefix(content, []byte("<!doctype html>")) &&
+			bytes.Contains(content, []byte("<title>Porcupine</title>"))
+	})
+}
+
+func checkFateFile(name string) error {
+	return output.CheckFile(name, "a result of simrun fate", func(content []byte) bool {
+		return bytes.HasPrefix(content, []byte(`{"type":"fate"`))
+	})
+}
+
+// checkShrinkDir returns an error unless the result of shrinking the run in the directory input may be written to dir.
+// It may replace an earlier result of shrinking, but neither its input nor another original failure.
+func checkShrinkDir(dir, input string) error {
+	dirInfo, err := os.Stat(dir)
+	if err != nil {
+		return nil
+	}
+	if inputInfo, err := os.Stat(input); err == nil && os.SameFile(dirInfo, inputInfo) {
+		return fmt.Errorf("refusing to overwrite %s, which holds the run to shrink; choose another --out", dir)
+	}
+	if err := output.CheckRunDir(dir); err != nil {
+		return fmt.Errorf("%w; choose another --out", err)
+	}
+	// An interrupted write leaves no origin, so the default name identifies a result too.
+	if _, shrunk := campaign.ReadOrigin(dir); shrunk || filepath.Base(dir) == campaign.SmallName {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(dir, "repro.json")); err == nil {
+		return fmt.Errorf("refusing to overwrite %s, which holds another failure; choose another --out", dir)
+	}
+	return nil
+}
