@@ -12,14 +12,15 @@ FUZZTIME ?= 30s
 
 all: check test
 
-# What can be seen without running a cluster: format, vet, staticcheck, the
-# import table and the determinism rules, and every patch of the bug bank.
+# The quick checks: format, vet, staticcheck, the import table and the determinism
+# rules, the released API (testdata/api), and every patch of the bug bank.
 check:
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then \
 		echo "not formatted (make fix):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
 	$(GO) test .
+	$(GO) run ./internal/cmd/apicheck
 	$(GO) run ./cmd/bugbank check
 
 fix:

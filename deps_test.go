@@ -51,6 +51,7 @@ sim < internal/faulty < campaign/shrink, campaign/fate, simtest
 campaign/shrink, campaign/pool < campaign/fate < cmd/simrun
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
+internal/loopback < internal/cmd/apicheck
 wal, vfs/osfs < cmd/waldump
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
@@ -80,7 +81,7 @@ var foreign = map[string][]string{
 	"pgregory.net/rapid":                  {"simtest", "kv/kvtest"},
 	"go.etcd.io/bbolt":                    {"kv/bolt"},
 	"go.uber.org/goleak":                  {"server", "kvserver"},
-	"go.yaml.in/yaml/v3":                  {"kvserver"},
+	"go.yaml.in/yaml/v3":                  {"kvserver", "internal/cmd/apicheck"},
 	"golang.org/x/sync":                   {"kvserver"},
 }
 
