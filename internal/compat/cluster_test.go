@@ -1,0 +1,142 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+type member struct {
+	ID      core.ReplicaID
+	Address string
+}
+
+// startCluster starts the members on their data directories, and maps their recorded addresses to new listeners.
+func startCluster(t *testing.T, f fixture, members []member) []*server.Server {
+	listeners := map[string]net.Listener{}
+	for _, m := range members {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		listeners[m.Address] = l
+	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		l := listeners[address]
+		if l == nil {
+			return nil, fmt.Errorf("%s is not a member", address)
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+	}
+	var replicas []*server.Server
+	for _, m := range members {
+		dir := fmt.Sprint("replica-", m.ID)
+		s, err := server.Start(server.Config{
+			ID:       m.ID,
+			Cluster:  decode[struct{ Cluster core.ClusterID }](t, f, dir+"/replica.json")[0].Cluster,
+			Dir:      f.path(dir),
+			Machine:  kv.New(kv.DefaultLimits()),
+			Listener: listeners[m.Address],
+			Dial:     dial,
+		})
+		if err != nil {
+			t.Fatalf("%s: %v", dir, err)
+		}
+		t.Cleanup(func() {
+			if err := s.Close(); err != nil {
+				t.Errorf("%s: %v", dir, err)
+			}
+		})
+		replicas = append(replicas, s)
+	}
+	return replicas
+}
+
+// propose commits a command through the leader. The command must be safe to retry.
+func propose(t *testing.T, replicas []*server.Server, c kv.Command) (reply kv.Reply) {
+	t.Helper()
+	attempt := 0
+	retry(t, func(ctx context.Context) error {
+		attempt++
+		result, err := replicas[attempt%len(replicas)].Propose(ctx, kv.AppendCommand(nil, &c))
+		if err != nil {
+			return err
+		}
+		return kv.DecodeReply(result.Reply, &reply)
+	})
+	return reply
+}
+
+// scan reads all keys from the state machine of one replica.
+func scan(t *testing.T, s *server.Server) (reply kv.Reply) {
+	t.Helper()
+	retry(t, func(ctx context.Context) error {
+		result, err := s.Read(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpScan}), server.Linearizable)
+		if err != nil {
+			return err
+		}
+		return kv.DecodeReply(result.Reply, &reply)
+	})
+	return reply
+}
+
+func TestDataDirectories(t *testing.T) {
+	type session struct {
+		Session uint64
+		Key     string
+		Reply   struct {
+			Version uint64
+			Number  int64
+		}
+	}
+	forEachRelease(t, func(t *testing.T, f fixture) {
+		members := decode[struct{ Members []member }](t, f, "members.json")[0].Members
+		var voters []core.ReplicaID
+		for _, m := range members {
+			voters = append(voters, m.ID)
+		}
+		replicas := startCluster(t, f, members)
+
+		// Each session has applied this increment already. Retrying it returns the cached reply and changes no key.
+		sessions := decode[session](t, f, "sessions.jsonl")
+		increment := func(s session, serial uint64) kv.Reply {
+			return propose(t, replicas,
+				kv.Command{Op: kv.OpIncrement, Key: []byte(s.Key), Delta: 5, Session: s.Session, Serial: serial})
+		}
+		for _, s := range sessions {
+			got := increment(s, 1)
+			if got.Status != kv.StatusOK || got.Number != s.Reply.Number || got.Version != s.Reply.Version {
+				t.Errorf("retry in session %d: got %+v, want the cached reply %+v", s.Session, got, s.Reply)
+			}
+		}
+
+		var newest uint64
+		for _, s := range replicas {
+			keys := scan(t, s)
+			f.checkKeys(t, keys)
+			for _, item := range keys.Items {
+				newest = max(newest, item.Version)
+			}
+			status, err := s.Status(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := status.Configuration.Voters; !slices.Equal(got, voters) {
+				t.Errorf("replica %d has the voters %v, want %v", status.ID, got, voters)
+			}
+		}
+
+		// The sessions accept new commands, and versions continue after the recorded ones.
+		for _, s := range sessions {
+			if got := increment(s, 2); got.Status != kv.StatusOK || got.Number != 110 || got.Version <= newest {
+				t.Errorf("next command in session %d: got %+v, want 110 at a version above %d", s.Session, got, newest)
+			}
+		}
+	})
+}
