@@ -42,7 +42,8 @@ func failingRun(t *testing.T, out string) string {
 
 func TestFailureRecordsVersionAndCommand(t *testing.T) {
 	out := t.TempDir()
-	const repeat = "go run ./cmd/nemesis --seed 7 --for 2m0s --replicas 3 --rate 300 --faults kill --kvd './no such kvd'\n"
+	const repeat = "go run ./cmd/nemesis --seed 7 --for 2m0s --replicas 3 --rate 300 " +
+		"--faults kill --kvd './no such kvd'\n"
 	if output := failingRun(t, out); !strings.Contains(output, repeat) {
 		t.Errorf("the output lacks %q:\n%s", repeat, output)
 	}

@@ -114,7 +114,8 @@ func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error)
 // notFailing returns the error if there is no failure, with the program that may have it.
 func notFailing(s *campaign.Single, target string) error {
 	if r := s.Repro; r != nil && r.Overlay != campaign.Overlay() && r.Overlay != "" {
-		return fmt.Errorf("%s fails only with the bug %s; in a checkout, build it in with\n  go run ./cmd/bugbank build %s\nand use the program that this makes",
+		return fmt.Errorf("%s fails only with the bug %s; in a checkout, build it in with\n"+
+			"  go run ./cmd/bugbank build %s\nand use the program that this makes",
 			target, r.Overlay, r.Overlay)
 	}
 	return fmt.Errorf("%s does not fail", target)

@@ -9,10 +9,11 @@ import (
 
 func TestProgram(t *testing.T) {
 	const (
-		simrun  = module + "/cmd/simrun"
-		nemesis = module + "/cmd/nemesis"
-		workDir = "/tmp/go-build123/b001/exe/simrun"
-		app     = "example.com/app"
+		simrun    = module + "/cmd/simrun"
+		nemesis   = module + "/cmd/nemesis"
+		workDir   = "/tmp/go-build123/b001/exe/simrun"
+		atVersion = "go run " + simrun + "@v1.2.3"
+		app       = "example.com/app"
 	)
 	cached := "/cache/ab/" + strings.Repeat("ab", 32) + "-d/simrun"
 	t.Chdir(t.TempDir())
@@ -28,8 +29,8 @@ func TestProgram(t *testing.T) {
 	}{
 		"go run":              {process{workDir, simrun, module, "devel", false}, "go run ./cmd/simrun"},
 		"go run, cached":      {process{cached, simrun, module, "devel", false}, "go run ./cmd/simrun"},
-		"go run at a version": {process{cached, simrun, module, "v1.2.3", false}, "go run " + simrun + "@v1.2.3"},
-		"a user's test":       {process{"./app.test", app + ".test", app, "v1.2.3", false}, "go run " + simrun + "@v1.2.3"},
+		"go run at a version": {process{cached, simrun, module, "v1.2.3", false}, atVersion},
+		"a user's test":       {process{"./app.test", app + ".test", app, "v1.2.3", false}, atVersion},
 		"replaced module":     {process{"./app.test", app + ".test", app, "devel", false}, "go run " + simrun},
 		"built by bugbank":    {process{"/tmp/x/simrun", simrun, module, "v1.2.3", true}, "go run ./cmd/simrun"},
 		"in PATH":             {process{"simrun", simrun, module, "v1.2.3", false}, "simrun"},

@@ -58,13 +58,25 @@ func startCluster(t *testing.T, f fixture, members []member) []*server.Server {
 	return replicas
 }
 
+// checkRunning ends the test if a replica has stopped, as it does when it cannot load its snapshot.
+func checkRunning(t *testing.T, s *server.Server) {
+	t.Helper()
+	select {
+	case <-s.Done():
+		t.Fatalf("a replica has stopped: %v", s.Err())
+	default:
+	}
+}
+
 // propose commits a command through the leader. The command must be safe to retry.
 func propose(t *testing.T, replicas []*server.Server, c kv.Command) (reply kv.Reply) {
 	t.Helper()
 	attempt := 0
 	retry(t, func(ctx context.Context) error {
 		attempt++
-		result, err := replicas[attempt%len(replicas)].Propose(ctx, kv.AppendCommand(nil, &c))
+		s := replicas[attempt%len(replicas)]
+		checkRunning(t, s)
+		result, err := s.Propose(ctx, kv.AppendCommand(nil, &c))
 		if err != nil {
 			return err
 		}
@@ -77,6 +89,7 @@ func propose(t *testing.T, replicas []*server.Server, c kv.Command) (reply kv.Re
 func scan(t *testing.T, s *server.Server) (reply kv.Reply) {
 	t.Helper()
 	retry(t, func(ctx context.Context) error {
+		checkRunning(t, s)
 		result, err := s.Read(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpScan}), server.Linearizable)
 		if err != nil {
 			return err

@@ -73,7 +73,8 @@ func TestKVD(t *testing.T) {
 		// This also checks that a cluster name still maps to the ID in the directory.
 		for _, engine := range []string{"btree", "bbolt"} {
 			t.Run("start with "+engine, func(t *testing.T) {
-				f.checkKeys(t, scanWithKVD(t, kvd, f.path("restored"), freeAddress(t), freeAddress(t), "--engine", engine))
+				peers, clients := freeAddress(t), freeAddress(t)
+				f.checkKeys(t, scanWithKVD(t, kvd, f.path("restored"), peers, clients, "--engine", engine))
 			})
 		}
 	})

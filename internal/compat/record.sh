@@ -53,7 +53,8 @@ populate() {
 	kvctl put "$prefix/expired" gone --ttl 100ms
 	printf "%070000d" 7 | kvctl put "$prefix/large" -
 	printf '\x00\xff\xfe\n\x80' | http PUT "/v1/kv/$prefix/%00%FF%0A" --data-binary @-
-	http POST /v1/txn -d '{"write": [{"key": "'"$prefix"'/txn", "put": "a"}, {"key": "'"$prefix"'/key-3", "append": "b"}]}'
+	http POST /v1/txn \
+		-d '{"write": [{"key": "'"$prefix"'/txn", "put": "a"}, {"key": "'"$prefix"'/key-3", "append": "b"}]}'
 	session=$(http POST /v1/sessions | tr -dc 0-9)
 	reply=$(http POST "/v1/kv/$prefix/counter?increment=5" -H "Session: $session" -H "Serial: 1")
 	echo "{\"session\":$session,\"key\":\"$prefix/counter\",\"reply\":$reply}" >>sessions.jsonl

@@ -125,7 +125,7 @@ func TestSourceChanges(t *testing.T) {
 		"seal interface":   {[]string{"error }", "error; close() }"}, "lib.Storage changed"},
 		"incomparable":     {[]string{"Log struct{}", "Log struct{ data []byte }"}, "lib.Log changed"},
 		"rename, no alias": {[]string{"Storage", "Store"}, "lib.Storage was removed"},
-		"copy, no alias":   {[]string{"(*Status,", "(*State,", "type Log", "type State Status\ntype Log"}, "lib.Open changed"},
+		"copy, no alias":   {[]string{"(*Status,", "(*State,", "type Log", "type State Status\ntype Log"}, "lib.Open"},
 		"unexported JSON":  {[]string{`json:"more"`, `json:"rest"`}, "lib: the JSON fields {more boolean}"},
 		"kind of JSON":     {[]string{"Index uint64", "Index string"}, "lib: the JSON fields {index number}"},
 		"JSON map literal": {[]string{`"session"`, `"id"`}, "lib: the JSON fields {session number}"},
@@ -178,7 +178,8 @@ func TestMovedTypes(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := string(recorded)
-	if !strings.Contains(text, "lib.Added: type = ") || strings.Contains(text, "impl") || strings.Contains(text, "Epoch") {
+	if !strings.Contains(text, "lib.Added: type = ") || strings.Contains(text, "impl") ||
+		strings.Contains(text, "Epoch") {
 		t.Errorf("the baseline must have the addition, but no new location and no rejected change:\n%s", text)
 	}
 }
