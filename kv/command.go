@@ -143,6 +143,29 @@ type Command struct {
 	Reads      [][]byte
 	Conditions []Condition
 	Writes     []TxnWrite
+
+	// Fingerprint identifies the request behind a command with a session; 0: none. If a serial
+	// arrives again with another fingerprint, the reply is StatusSerialReused instead of the first
+	// command's reply. It needs cluster version 2.
+	Fingerprint uint64
+	// Revision makes a successful transaction reply with the store's revision as Version, even if
+	// it changed nothing. It needs cluster version 2, except in a query.
+	Revision bool
+}
+
+// codec returns the lowest version of the encoding, and of the cluster, that can express c.
+func (c *Command) codec() byte {
+	checked := c.Fingerprint != 0 && c.Serial != 0
+	if c.Op == OpTxn {
+		checked = checked || c.Revision
+		for i := range c.Conditions {
+			checked = checked || c.Conditions[i].Kind == ConditionAbsentSince
+		}
+	}
+	if checked {
+		return versionChecked
+	}
+	return codecVersion
 }
 
 // ReadOnly reports whether the command itself changes no key and no session: a get, a scan, or
@@ -183,13 +206,19 @@ const (
 	ConditionExists
 	// ConditionAbsent: the key does not exist.
 	ConditionAbsent
+
+	// ConditionAbsentSince: the key does not exist, and was not written after the revision in
+	// Version (see Command.Revision). It also fails if more than 8,192 keys written after that
+	// revision were removed, because the store no longer knows which. It needs cluster version 2,
+	// except in a query.
+	ConditionAbsentSince ConditionKind = 0x21
 )
 
 // Condition is what a transaction requires of one key.
 type Condition struct {
 	Kind    ConditionKind
 	Key     []byte
-	Version uint64 // ConditionVersion
+	Version uint64 // ConditionVersion, ConditionAbsentSince
 	Value   []byte // ConditionValue
 }
 
@@ -217,7 +246,7 @@ func (o Op) String() string { return name(opNames[:], uint8(o)) }
 
 var conditionNames = [...]string{
 	ConditionVersion: "version", ConditionValue: "value",
-	ConditionExists: "exists", ConditionAbsent: "absent",
+	ConditionExists: "exists", ConditionAbsent: "absent", ConditionAbsentSince: "absent-since",
 }
 
 func (k ConditionKind) String() string { return name(conditionNames[:], uint8(k)) }
@@ -290,7 +319,7 @@ func (c *Command) checkTransaction() error {
 		case ConditionValue:
 			size += len(cond.Value)
 			value = max(value, len(cond.Value))
-		case ConditionVersion, ConditionExists, ConditionAbsent:
+		case ConditionVersion, ConditionExists, ConditionAbsent, ConditionAbsentSince:
 		default:
 			return ErrBadCommand
 		}
@@ -339,12 +368,19 @@ func (c *Command) checkTransaction() error {
 //	                                 u(n) n × { op bytes(key) [bytes(value) | z(delta) | when u(ttl)] }
 //	                                 The op of a put with a ttl has 128 added, and u(ttl), never 0, follows its value.
 //	  register, close-session, pass-time   none
+//
+// The version is 2 exactly if the command has one of these parts:
+//
+//	flags     8: u(fingerprint), never 0, follows the serial   16: Revision (txn only)
+//	txn       a condition absent-since, which is followed by u(version)
 const (
 	flagSession = 1 << iota
 	flagReverse
 	flagTTL
+	flagFingerprint
+	flagRevision
 
-	flagsAll = flagSession | flagReverse | flagTTL
+	flagsAll = flagSession | flagReverse | flagTTL | flagFingerprint | flagRevision
 
 	writeTTL = 128 // added to the op of a write
 )
@@ -365,10 +401,19 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	if c.TTL != 0 && c.Op.setsValue() {
 		flags |= flagTTL
 	}
-	dst = append(dst, codecVersion, byte(c.Op), flags)
+	if c.Fingerprint != 0 && c.Serial != 0 {
+		flags |= flagFingerprint
+	}
+	if c.Revision && c.Op == OpTxn {
+		flags |= flagRevision
+	}
+	dst = append(dst, c.codec(), byte(c.Op), flags)
 	if flags&flagSession != 0 {
 		dst = binary.AppendUvarint(dst, c.Session)
 		dst = binary.AppendUvarint(dst, c.Serial)
+	}
+	if flags&flagFingerprint != 0 {
+		dst = binary.AppendUvarint(dst, c.Fingerprint)
 	}
 	switch c.Op {
 	case OpGet, OpDelete:
@@ -407,7 +452,7 @@ func AppendCommand(dst []byte, c *Command) []byte {
 			dst = append(dst, byte(cond.Kind))
 			dst = appendBytes(dst, cond.Key)
 			switch cond.Kind {
-			case ConditionVersion:
+			case ConditionVersion, ConditionAbsentSince:
 				dst = binary.AppendUvarint(dst, cond.Version)
 			case ConditionValue:
 				dst = appendBytes(dst, cond.Value)
@@ -445,7 +490,10 @@ func AppendCommand(dst []byte, c *Command) []byte {
 // DecodeCommand decodes b, all of it, into c. It reuses c's slices of reads, conditions and
 // writes; keys and values alias b. After an error (ErrBadCommand, ErrTooLarge) the content of c
 // is undefined.
-func DecodeCommand(b []byte, c *Command) error {
+func DecodeCommand(b []byte, c *Command) error { return decodeCommand(b, c, versionLatest) }
+
+// decodeCommand decodes b as a build does that supports no cluster version above latest.
+func decodeCommand(b []byte, c *Command, latest uint32) error {
 	reads, conditions, writes := c.Reads[:0], c.Conditions[:0], c.Writes[:0]
 	*c = Command{} // a literal with fields would be made elsewhere, and copied
 	c.Reads, c.Conditions, c.Writes = reads, conditions, writes
@@ -454,7 +502,10 @@ func DecodeCommand(b []byte, c *Command) error {
 	}
 	d := decoder{b: b}
 	version, op, flags := d.byte(), d.byte(), d.byte()
-	if d.failed || version != codecVersion || op == 0 || op >= uint8(opEnd) || flags&^flagsAll != 0 {
+	if d.failed || version == 0 || uint32(version) > latest || op == 0 || op >= uint8(opEnd) || flags&^flagsAll != 0 {
+		return ErrBadCommand
+	}
+	if version == codecVersion && flags&(flagFingerprint|flagRevision) != 0 {
 		return ErrBadCommand
 	}
 	c.Op = Op(op)
@@ -464,6 +515,14 @@ func DecodeCommand(b []byte, c *Command) error {
 			return ErrBadCommand
 		}
 	} else if c.Op == OpCloseSession {
+		return ErrBadCommand
+	}
+	if flags&flagFingerprint != 0 {
+		if c.Fingerprint = d.uvarint(); c.Fingerprint == 0 || c.Serial == 0 {
+			return ErrBadCommand
+		}
+	}
+	if c.Revision = flags&flagRevision != 0; c.Revision && c.Op != OpTxn {
 		return ErrBadCommand
 	}
 	if flags&flagReverse != 0 {
@@ -493,10 +552,13 @@ func DecodeCommand(b []byte, c *Command) error {
 	case OpExpire:
 		c.Key, c.When, c.TTL = d.key(), d.when(), d.ttl(TTLTicksMax)
 	case OpTxn:
-		d.transaction(c)
+		d.transaction(c, version)
 	}
 	if flags&flagTTL != 0 {
 		c.TTL = d.valueTTL()
+	}
+	if version != codecVersion && version != c.codec() {
+		return ErrBadCommand
 	}
 	if d.tooLarge {
 		return ErrTooLarge
@@ -507,7 +569,7 @@ func DecodeCommand(b []byte, c *Command) error {
 	return nil
 }
 
-func (d *decoder) transaction(c *Command) {
+func (d *decoder) transaction(c *Command, version byte) {
 	n := d.count(TxnReadsMax)
 	for i := 0; i < n && !d.failed; i++ {
 		c.Reads = append(c.Reads, d.key())
@@ -521,6 +583,11 @@ func (d *decoder) transaction(c *Command) {
 		case ConditionValue:
 			cond.Value = d.value()
 		case ConditionExists, ConditionAbsent:
+		case ConditionAbsentSince:
+			if version == codecVersion {
+				d.failed, d.b = true, nil
+			}
+			cond.Version = d.uvarint()
 		default:
 			d.failed, d.b = true, nil
 		}

@@ -77,6 +77,7 @@ func (m *Machine) sweep() {
 			return
 		}
 		m.keySum -= old.digest
+		m.noteRemoved(old)
 		m.events |= EventKeyExpired
 		m.tell(old, GoneExpired)
 	}

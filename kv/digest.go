@@ -31,6 +31,9 @@ func sessionDigest(s *session) uint64 {
 	h := digest.Word(digestSession, s.id)
 	h = digest.Word(h, s.serial)
 	h = digest.Word(h, s.active)
+	if s.fingerprint != 0 {
+		h = digest.Word(h, s.fingerprint)
+	}
 	return digest.Finish(digest.Bytes(h, s.reply))
 }
 
@@ -44,10 +47,21 @@ func stateDigest(l Limits, time, revision, keySum, sessionSum uint64) uint64 {
 	return digest.Finish(digest.Word(h, sessionSum))
 }
 
+// versionDigest covers the state that cluster version 2 adds. It is a term of the sum over sessions, and zero at
+// version 1.
+func (m *Machine) versionDigest() uint64 {
+	if m.version == versionFirst {
+		return 0
+	}
+	h := digest.Word(digest.Word(digestState, uint64(m.version)), m.history)
+	h = digest.Word(digest.Word(h, m.epoch), m.removals.floor)
+	return digest.Finish(digest.Word(h, m.removals.sum))
+}
+
 // Digest returns one number for the whole state, updated with each command: replicas that
 // applied the same entries have the same.
 func (m *Machine) Digest() uint64 {
-	return stateDigest(m.limits, m.time, m.revision, m.keySum, m.table.sum)
+	return stateDigest(m.limits, m.time, m.revision, m.keySum, m.table.sum+m.versionDigest())
 }
 
 // DigestFull computes Digest again from every key and session. If the two differ, a change was
@@ -62,5 +76,5 @@ func (m *Machine) DigestFull() uint64 {
 		sessionSum += sessionDigest(s)
 		return true
 	})
-	return stateDigest(m.limits, m.time, m.revision, keySum, sessionSum)
+	return stateDigest(m.limits, m.time, m.revision, keySum, sessionSum+m.versionDigest())
 }

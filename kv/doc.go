@@ -15,6 +15,8 @@
 //	changes.go      the latest of these changes, kept in memory
 //	bucket.go       keys that come and go together
 //	session.go      answering retries instead of applying them again; expiry and eviction
+//	removals.go     recently removed keys, for conditions on absent keys
+//	version.go      cluster versions; a new history after a restore or a recovery
 //	digest.go       one number for the whole state
 //	snapshot.go     the state as a stream of bytes, and back
 //

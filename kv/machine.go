@@ -87,6 +87,10 @@ type Machine struct {
 	table    sessionTable
 	owner    *owner
 
+	version        uint32 // of the cluster; see version.go
+	history, epoch uint64
+	removals       removals
+
 	// The current command.
 	events  Event
 	changed bool // a key was changed; the revision has not grown yet
@@ -166,6 +170,7 @@ func New(limits Limits) *Machine {
 		expiring: btree.NewG(treeDegree, expiryLess),
 		table:    newSessionTable(),
 		owner:    new(owner),
+		version:  versionFirst,
 		sweepMax: sweepKeys,
 	}
 }
@@ -200,8 +205,11 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 	}
 	m.index = index
 	m.begin()
+	if m.maybeUpgrade(command) {
+		return AppendReply(reply, &m.reply)
+	}
 	c := &m.command
-	if err := DecodeCommand(command, c); err != nil {
+	if err := decodeCommand(command, c, m.version); err != nil {
 		m.refuse(err)
 		return AppendReply(reply, &m.reply)
 	}
@@ -295,6 +303,9 @@ func (m *Machine) execute(c *Command) {
 		r.Version = m.revision
 		m.events |= EventChanged
 	}
+	if c.Revision && r.Status == StatusOK {
+		r.Version = m.revision
+	}
 }
 
 // find returns the record of key, or nil if the key does not exist.
@@ -376,6 +387,7 @@ func (m *Machine) remove(key []byte) bool {
 	if m.inTxn {
 		m.undo = append(m.undo, undo{key: old.key, old: old})
 	}
+	m.noteRemoved(old)
 	if m.expired(old) {
 		m.tell(old, GoneExpired)
 		return false
@@ -501,6 +513,10 @@ func (m *Machine) Clone() *Machine {
 		keySum:   m.keySum,
 		table:    m.table.clone(),
 		owner:    new(owner),
+		version:  m.version,
+		history:  m.history,
+		epoch:    m.epoch,
+		removals: m.removals.shared(),
 		events:   m.events,
 		sweepMax: m.sweepMax,
 	}

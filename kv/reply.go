@@ -43,6 +43,9 @@ const (
 	// StatusSerialOld: the session has gone on to a later serial. This copy of the command was
 	// not applied and never will be; an earlier copy may have been.
 	StatusSerialOld
+	// StatusSerialReused: the session has used this serial for a command with another
+	// Fingerprint. This command was not applied.
+	StatusSerialReused
 
 	statusEnd
 )
@@ -83,6 +86,7 @@ var statusNames = [...]string{
 	StatusTooLarge: "too large", StatusReplyTooLarge: "reply too large",
 	StatusBadCommand: "bad command", StatusNotRead: "not a read",
 	StatusSessionUnknown: "session unknown", StatusSerialOld: "serial old",
+	StatusSerialReused: "serial reused",
 }
 
 func (s Status) String() string { return name(statusNames[:], uint8(s)) }

@@ -17,6 +17,8 @@ type session struct {
 	digest uint64 // sessionDigest of the four above
 	listed uint64 // its time in sessionTable.byActive: active, or earlier
 	owner  *owner
+
+	fingerprint uint64 // Command.Fingerprint of serial, which digest covers too
 }
 
 // sessionTable has every session in two orders. byActive serves to find the least recently
@@ -175,9 +177,13 @@ func (m *Machine) applyInSession(c *Command, reply []byte) []byte {
 		t.bytes += uint64(len(reply)-start) - uint64(len(s.reply))
 		s.reply = refill(s.reply, reply[start:])
 		s.serial = c.Serial
+		s.fingerprint = c.Fingerprint
 		if t.bytes > m.limits.SessionBytesMax {
 			m.evictForBytes(s)
 		}
+	case c.Serial == s.serial && c.Fingerprint != s.fingerprint && c.Fingerprint != 0 && s.fingerprint != 0:
+		m.reply.Status = StatusSerialReused
+		reply = AppendReply(reply, &m.reply)
 	case c.Serial == s.serial:
 		reply = append(reply, s.reply...)
 		m.events |= EventRetryAnswered

@@ -16,6 +16,12 @@ package kv
 // That is format 1. If any key has a deadline, the format is 2, and each key ends with u(deadline),
 // where 0 is none. So a store without deadlines can be read by versions that know none.
 //
+// From cluster version 2 on the format is 3. Keys are as in format 2, each session ends with
+// u(fingerprint), and this follows the digest:
+//
+//	u(cluster version) u(history) u(epoch)
+//	u(floor) u(n) n × { u64(hash of key) u(version) u(revision) }   see removals.go
+//
 // Each block holds exactly blockBytes of the body, except for the last, which holds the rest,
 // at least one byte, and has lastBlock set in its size. crc is the CRC-32C of all bytes before
 // it since the beginning of the stream. So blocks can be neither reordered nor left out, and
@@ -42,6 +48,7 @@ const (
 	snapshotMagic          = "SWKVSNAP"
 	snapshotFormat         = 1
 	snapshotFormatDeadline = 2
+	snapshotFormatVersion  = 3
 
 	// blockBytes is how much of the body a block holds, in bytes.
 	blockBytes = 32 << 10
@@ -69,6 +76,12 @@ type Snapshot struct {
 	records  recordsView
 	sessions *btree.BTreeG[*session]
 	format   uint32
+
+	// Format 3 only.
+	version        uint32
+	history, epoch uint64
+	removals       removals
+	versionDigest  uint64
 }
 
 // Snapshot returns the current state as a *Snapshot. It takes no longer for a large state than
@@ -79,7 +92,16 @@ func (m *Machine) Snapshot() io.WriterTo {
 	if m.expiring.Len() > 0 {
 		format = snapshotFormatDeadline
 	}
+	if m.version > versionFirst {
+		format = snapshotFormatVersion
+	}
 	return &Snapshot{
+		version:       m.version,
+		history:       m.history,
+		epoch:         m.epoch,
+		removals:      m.removals.shared(),
+		versionDigest: m.versionDigest(),
+
 		format:   format,
 		limits:   m.limits,
 		index:    m.index,
@@ -114,12 +136,21 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 	} {
 		w.uint64(v)
 	}
-	var keySum, sessionSum uint64
+	if s.format == snapshotFormatVersion {
+		w.uvarint(uint64(s.version))
+		w.uvarint(s.history)
+		w.uvarint(s.epoch)
+		s.removals.write(w)
+	}
+	keySum, sessionSum := uint64(0), s.versionDigest
 	s.sessions.Ascend(func(x *session) bool {
 		w.uvarint(x.id)
 		w.uvarint(x.serial)
 		w.uvarint(x.active)
 		w.bytes(x.reply)
+		if s.format == snapshotFormatVersion {
+			w.uvarint(x.fingerprint)
+		}
 		sessionSum += sessionDigest(x)
 		return w.err == nil
 	})
@@ -127,7 +158,7 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 		w.bytes(r.key)
 		w.uvarint(r.version)
 		w.bytes(r.value)
-		if s.format == snapshotFormatDeadline {
+		if s.format >= snapshotFormatDeadline {
 			w.uvarint(r.deadline)
 		}
 		keySum += recordDigest(r)
@@ -190,6 +221,9 @@ func (m *Machine) restored(s *blockReader) (*Machine, error) {
 	}
 	fresh.index, fresh.time, fresh.revision = h[3], h[4], h[5]
 	sessions, keys, want := h[6], h[7], h[8]
+	if err := fresh.restoreVersion(s, format); err != nil {
+		return nil, err
+	}
 	if err := fresh.restoreSessions(s, sessions); err != nil {
 		return nil, err
 	}
@@ -206,6 +240,20 @@ func (m *Machine) restored(s *blockReader) (*Machine, error) {
 	return fresh, nil
 }
 
+func (m *Machine) restoreVersion(s *blockReader, format uint32) error {
+	if format < snapshotFormatVersion {
+		m.removals.reset(m.revision)
+		return nil
+	}
+	version := s.uvarint()
+	if s.err == nil && (version <= versionFirst || version > versionLatest) {
+		return badSnapshot("cluster version %d, but this build supports at most %d: upgrade it", version, versionLatest)
+	}
+	m.version, m.history, m.epoch = uint32(version), s.uvarint(), s.uvarint()
+	m.removals.read(s)
+	return s.err
+}
+
 func (m *Machine) restoreSessions(s *blockReader, n uint64) error {
 	if n > m.limits.SessionsMax {
 		return badSnapshot("%d sessions are too many", n)
@@ -215,6 +263,9 @@ func (m *Machine) restoreSessions(s *blockReader, n uint64) error {
 	for i := uint64(0); i < n; i++ {
 		x := &session{id: s.uvarint(), serial: s.uvarint(), active: s.uvarint(), owner: m.owner}
 		x.reply = s.bytes(ReplyBytesMax)
+		if m.version > versionFirst {
+			x.fingerprint = s.uvarint()
+		}
 		if s.err != nil {
 			return s.err
 		}
@@ -247,7 +298,7 @@ func (m *Machine) restoreRecords(s *blockReader, n uint64, format uint32) error 
 	var before []byte
 	for i := uint64(0); i < n; i++ {
 		r := &record{key: s.bytes(KeyBytesMax), version: s.uvarint(), value: s.bytes(ValueBytesMax), owner: m.owner}
-		if format == snapshotFormatDeadline {
+		if format >= snapshotFormatDeadline {
 			r.deadline = s.uvarint()
 		}
 		if s.err != nil {
@@ -405,8 +456,8 @@ func (r *blockReader) start() uint32 {
 		return 0
 	}
 	f := binary.LittleEndian.Uint32(b[len(snapshotMagic):])
-	if f != snapshotFormat && f != snapshotFormatDeadline {
-		r.fail("format %d, want at most %d", f, snapshotFormatDeadline)
+	if f < snapshotFormat || f > snapshotFormatVersion {
+		r.fail("format %d, want at most %d", f, snapshotFormatVersion)
 	}
 	return f
 }

@@ -8,7 +8,7 @@ import "bytes"
 func (m *Machine) transaction(c *Command) {
 	for i := range c.Conditions {
 		cond := &c.Conditions[i]
-		if r := m.find(cond.Key); !cond.holds(r) {
+		if r := m.find(cond.Key); !m.holds(cond, r) {
 			m.conflict(r)
 			m.reply.Failed = uint32(i)
 			m.events |= EventTxnConflict
@@ -22,7 +22,7 @@ func (m *Machine) transaction(c *Command) {
 }
 
 // holds checks the condition against its key's record, which is nil if the key does not exist.
-func (cond *Condition) holds(r *record) bool {
+func (m *Machine) holds(cond *Condition, r *record) bool {
 	switch cond.Kind {
 	case ConditionVersion:
 		return versionOf(r) == cond.Version
@@ -30,6 +30,8 @@ func (cond *Condition) holds(r *record) bool {
 		return r != nil && bytes.Equal(r.value, cond.Value)
 	case ConditionExists:
 		return r != nil
+	case ConditionAbsentSince:
+		return m.absentSince(cond.Key, cond.Version)
 	default: // ConditionAbsent: the decoder rejects all others
 		return r == nil
 	}
@@ -58,7 +60,7 @@ func (m *Machine) answerReads(keys [][]byte) bool {
 
 // writeAll does all the writes, or none of them.
 func (m *Machine) writeAll(writes []TxnWrite) {
-	keySum := m.keySum
+	keySum, removed := m.keySum, m.removals
 	m.inTxn = true
 	for i := range writes {
 		w := &writes[i]
@@ -89,7 +91,10 @@ func (m *Machine) writeAll(writes []TxnWrite) {
 	}
 	m.inTxn = false
 	if m.reply.Status == StatusOK {
+		m.removals.trim()
 		m.tellTransaction()
+	} else {
+		m.removals = removed
 	}
 	clear(m.undo)
 	m.undo = m.undo[:0]
