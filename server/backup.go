@@ -87,7 +87,8 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 
 // Restore makes a data directory for the first replica of a new cluster, which begins with the state in a backup. Others join
 // it: see Server.Change. The directory must be empty, if there is one, and the cluster must not be the one that the backup
-// is from: replicas of that one may still be running somewhere.
+// is from: replicas of that one may still be running somewhere. Restore returns the backup's last entry; log indexes
+// jump at the first Start, see replica.Forker.
 func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Reader) (core.Index, error) {
 	in := bufio.NewReaderSize(backup, 1<<16)
 	line, err := in.ReadSlice('\n')
@@ -106,8 +107,8 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 	case head.Cluster == cluster:
 		return 0, errors.New("server: the backup is from a cluster of this name; give the new one another name, so that replicas of the two never mix")
 	}
-	// The directory may be one that cannot be renamed, such as a disk of its own. Everything is made in a directory within, and the
-	// identity, which makes it count, comes last.
+	// The directory may be one that cannot be renamed, such as a disk of its own, so the log is built in a directory within.
+	// It is moved into place after the identity, because it must never be opened without the plan for the fork.
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
@@ -115,23 +116,34 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 	if err != nil {
 		return 0, err
 	}
-	part, log := filepath.Join(dir, "restoring"), filepath.Join(dir, "log")
+	part, log := filepath.Join(dir, "restoring"), filepath.Join(dir, logName)
 	for _, f := range files {
-		if name := f.Name(); name != "restoring" && name != "lost+found" {
+		if name := f.Name(); name != "lost+found" && (name != "restoring" || !isUnfinishedRestore(part)) {
 			return 0, fmt.Errorf("server: a new cluster needs an empty directory, and %s has %s in it", dir, name)
 		}
 	}
 	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
 		return 0, err
 	}
-	if err := restoreLog(filepath.Join(part, "log"), first, &head, in); err != nil {
+	if err := restoreLog(filepath.Join(part, logName), first, &head, in); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(part))
 	}
-	if err := os.Rename(filepath.Join(part, "log"), log); err != nil {
+	i := &identity{dir: dir, identityFile: identityFile{Cluster: cluster, ID: first.ID,
+		Fork: &forkPlan{After: head.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}}
+	if err := i.save(); err != nil {
 		return 0, err
 	}
-	i := &identity{dir: dir, identityFile: identityFile{Format: identityFormat, Cluster: cluster, ID: first.ID}}
-	return head.Index, errors.Join(i.save(), os.Remove(part))
+	if err := os.Rename(filepath.Join(part, logName), log); err != nil {
+		return 0, err
+	}
+	return head.Index, errors.Join(os.Remove(part), syncDir(dir))
+}
+
+// isUnfinishedRestore reports whether part holds nothing but what an interrupted Restore leaves.
+func isUnfinishedRestore(part string) bool {
+	files, err := os.ReadDir(part)
+	return err == nil && (len(files) == 0 ||
+		len(files) == 1 && files[0].Name() == logName && files[0].IsDir() && !isForeignLog(filepath.Join(part, logName)))
 }
 
 // restoreLog makes the log of a replica that has the state of a backup, and is the only member.
@@ -170,24 +182,3 @@ type stream struct{ io.Reader }
 
 // WriteTo implements io.WriterTo.
 func (s stream) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, s.Reader) }
-
-// Rescue makes these voters the only members of their cluster, when most replicas are lost for good; without any, the one that
-// the data directory belongs to. What no voter has is lost, also if it was acknowledged. Do it in one directory only, that of
-// the replica whose log is most up to date, while none of the others runs, and never start a lost one again:
-// see replica.Rescue. It returns the replica that the directory belongs to.
-func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
-	i, err := readIdentity(dir)
-	if err != nil {
-		return 0, err
-	}
-	files, err := osfs.Open(filepath.Join(dir, "log"))
-	if err != nil {
-		return 0, err
-	}
-	log := wal.New(files, wal.Options{})
-	if len(voters) == 0 {
-		voters = []core.ReplicaID{i.ID}
-	}
-	err = replica.Rescue(log, voters)
-	return i.ID, errors.Join(err, log.Close(), files.Close())
-}

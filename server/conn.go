@@ -2,8 +2,6 @@ package server
 
 import (
 	"bytes"
-	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,12 +12,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/wire"
-)
-
-// helloTime is how long the other side has for its hello, and strangersMax how many may be within it at once.
-const (
-	helloTime    = 5 * time.Second
-	strangersMax = 256
 )
 
 // Frames as short as these are no messages. A ping is a byte and the sender's clock; its echo has another byte, the same, and
@@ -44,11 +36,28 @@ type conn struct {
 	silent     int           // looks without a byte
 	closed     chan struct{}
 	once       sync.Once
+
+	hello     hello  // the peer's
+	protocol  uint8  // the highest that both sides speak
+	supported uint32 // the highest cluster version that the peer supports
+
+	// Forwarding, from protocol 2 on.
+	out        outbox
+	calls      forwardCalls
+	overflowed atomic.Bool // an answer was dropped
+	retired    atomic.Bool // the link has left it, and it stays open only for the answers to calls
 }
 
-func newConn(c net.Conn, k *link, accepted bool) *conn {
-	return &conn{Conn: c, link: k, accepted: accepted, sending: make(chan struct{}, 1), closed: make(chan struct{})}
+func newConn(nc net.Conn, k *link, theirs *hello, intro *introduction) *conn {
+	c := &conn{Conn: nc, link: k, accepted: theirs.kind == helloAsk, sending: make(chan struct{}, 1), closed: make(chan struct{}),
+		hello: *theirs, protocol: min(theirs.protocol, protocolLatest), supported: intro.Supported}
+	c.out.wake = make(chan struct{}, 1)
+	c.calls.out, c.calls.waiting = &c.out, map[uint64]*forwardCall{}
+	return c
 }
+
+// outdated reports whether the cluster has come to need a version that the peer lacks.
+func (c *conn) outdated() bool { return c.supported < c.link.s.versions.required.Load() }
 
 // Read notes that the peer is alive.
 func (c *conn) Read(p []byte) (int, error) {
@@ -101,6 +110,10 @@ func (c *conn) signal(b []byte) {
 // look is called every lookTime. It closes a connection on which nothing comes any more, however healthy the socket
 // seems, and asks the peer for a sign of life.
 func (c *conn) look() {
+	if c.outdated() || c.overflowed.Load() || c.retired.Load() && c.calls.idle() {
+		_ = c.Close()
+		return
+	}
 	if c.heard.Swap(false) {
 		c.silent = 0
 	} else if c.silent++; c.silent == silentLooks {
@@ -112,7 +125,8 @@ func (c *conn) look() {
 
 // read hands over the messages of the peer until the connection ends.
 func (s *Server) read(c *conn) error {
-	frames := wire.NewFrameReader(c, s.frameBytesMax())
+	// Limits are each replica's own and can change, so only the format bounds a frame. The buffer grows as bytes arrive.
+	frames := wire.NewFrameReader(c, wire.MessageBytesMax)
 	var decoder wire.Decoder
 	for {
 		b, err := frames.Next()
@@ -130,8 +144,20 @@ func (s *Server) read(c *conn) error {
 			continue
 		}
 		if len(b) == 2 && b[0] == refusalByte {
-			ours, theirs := s.hello(helloAsk, c.link.id), hello{from: c.link.id}
-			return &HelloError{Peer: c.link.id, Theirs: true, What: refusal(b[1]).explain(&theirs, &ours)}
+			ours, theirs := s.hello(helloAsk, c.link.id), c.hello
+			theirs.kind, theirs.reason = helloRefusal, refusal(b[1])
+			s.checkOwnLife(&theirs, &introduction{Empty: true}, c.Conn)
+			return &HelloError{Peer: c.link.id, Theirs: true, What: theirs.reason.explain(&theirs, &ours)}
+		}
+		if len(b) > 0 && (b[0] == requestByte || b[0] == answerByte) && c.protocol >= protocolIntroduced {
+			handle := c.handleRequest
+			if b[0] == answerByte {
+				handle = c.handleAnswer
+			}
+			if err := handle(b); err != nil {
+				return err
+			}
+			continue
 		}
 		a := takeArrival()
 		if err := decoder.Decode(b, &a.message); err != nil {
@@ -161,162 +187,6 @@ func (a *arrival) release() {
 	arrivals.Put(a)
 }
 
-// frameBytesMax is the longest frame that a peer may send.
-func (s *Server) frameBytesMax() int {
-	l := &s.config.Limits
-	const around = 64 << 10 // what a message has besides entries or a chunk
-	return int(max(l.MessageBytes+l.EntryBytes, uint64(l.ChunkBytes))) + around
-}
-
-// accept lets peers in until the listener is closed.
-func (s *Server) accept() {
-	strangers := make(chan struct{}, strangersMax)
-	for {
-		c, err := s.config.Listener.Accept()
-		if err != nil {
-			if errors.Is(err, net.ErrClosed) || isClosed(s.closed) {
-				return
-			}
-			s.logger.Error("cannot accept a connection", "error", err)
-			time.Sleep(lookTime) // too many open files, most likely
-			continue
-		}
-		select {
-		case strangers <- struct{}{}:
-		default:
-			_ = c.Close()
-			continue
-		}
-		s.running.Go(func() {
-			k, err := s.letIn(c)
-			<-strangers
-			if err != nil {
-				_ = c.Close()
-				s.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", err)
-				return
-			}
-			s.use(newConn(c, k, true))
-		})
-	}
-}
-
-// letIn answers the hello of a new connection.
-func (s *Server) letIn(c net.Conn) (*link, error) {
-	defer context.AfterFunc(s.context, func() { _ = c.Close() })() // nobody waits for a stranger
-	if err := c.SetDeadline(time.Now().Add(helloTime)); err != nil {
-		return nil, err
-	}
-	theirs, err := readHello(c)
-	if err != nil {
-		return nil, err
-	}
-	ours := s.hello(helloWelcome, theirs.from)
-	k, reason := s.judge(&theirs, c)
-	if reason != 0 {
-		ours.kind, ours.reason = helloRefusal, reason
-	}
-	_, err = c.Write(ours.encode())
-	if reason != 0 {
-		return nil, &HelloError{Peer: theirs.from, What: reason.explain(&ours, &theirs)}
-	}
-	return k, errors.Join(err, c.SetDeadline(time.Time{}))
-}
-
-// dial opens a connection to a peer.
-func (s *Server) dial(ctx context.Context, k *link, address string) (*conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, helloTime)
-	defer cancel()
-	c, err := s.config.Dial(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.greet(c, k.id); err != nil {
-		_ = c.Close()
-		return nil, err
-	}
-	used := newConn(c, k, false)
-	s.running.Go(func() { s.use(used) })
-	return used, nil
-}
-
-// greet says hello to a peer, and hears its answer.
-func (s *Server) greet(c net.Conn, id core.ReplicaID) error {
-	defer context.AfterFunc(s.context, func() { _ = c.Close() })()
-	if err := c.SetDeadline(time.Now().Add(helloTime)); err != nil {
-		return err
-	}
-	ours := s.hello(helloAsk, id)
-	if _, err := c.Write(ours.encode()); err != nil {
-		return err
-	}
-	theirs, err := readHello(c)
-	if err != nil {
-		return err
-	}
-	if theirs.kind == helloRefusal {
-		return &HelloError{Peer: id, Theirs: true, What: theirs.reason.explain(&theirs, &ours)}
-	}
-	if theirs.from != id {
-		return &HelloError{Peer: id, What: fmt.Sprintf("replica %d is at its address", theirs.from)}
-	}
-	if _, reason := s.judge(&theirs, c); reason != 0 {
-		_, _ = c.Write(wire.AppendFrame(nil, []byte{refusalByte, byte(reason)})) // so that the other side knows too
-		return &HelloError{Peer: id, What: reason.explain(&ours, &theirs)}
-	}
-	return c.SetDeadline(time.Time{})
-}
-
-// judge returns the link of the peer that has sent h, or why this replica does not talk to it.
-func (s *Server) judge(h *hello, c net.Conn) (*link, refusal) {
-	switch {
-	case h.version != helloVersion:
-		return nil, refusedVersion
-	case h.cluster != s.config.Cluster:
-		return nil, refusedCluster
-	case h.from == s.config.ID:
-		return nil, refusedSelf
-	case h.to != s.config.ID:
-		return nil, refusedTo
-	case h.founders != 0 && s.founders != 0 && h.founders != s.founders:
-		return nil, refusedFounders
-	case !s.certified(c, h.from):
-		return nil, refusedCertificate
-	}
-	// A member that this replica has not heard of yet may bring the news; a stranger must not fill the memory.
-	if members := s.configuration.Load(); members.Has(h.from) {
-		switch same, err := s.identity.meet(h.from, h.life); {
-		case err != nil:
-			s.logger.Error("the identity cannot be written", "error", err)
-			return nil, refusedIdentity
-		case !same:
-			return nil, refusedLife
-		}
-	} else if h.from <= members.HighestID() {
-		return nil, refusedRemoved
-	}
-	k := s.link(h.from)
-	switch {
-	case k == nil:
-		return nil, refusedMany
-	case k.latest(h.boot, h.process):
-		return nil, refusedProcess
-	}
-	return k, 0
-}
-
-// certified reports whether the certificate that the other side has shown names the address of the member that it says it is. Without
-// TLS there is none, and then anybody can say anything.
-func (s *Server) certified(c net.Conn, id core.ReplicaID) bool {
-	secure, ok := c.(interface{ ConnectionState() tls.ConnectionState })
-	if !ok {
-		return true
-	}
-	shown := secure.ConnectionState().PeerCertificates
-	peers, _ := SplitAddress(s.configuration.Load().Member(id).Address)
-	host, _, err := net.SplitHostPort(peers)
-	return err != nil || len(shown) == 0 || shown[0].VerifyHostname(host) == nil
-}
-
 // use reads from a connection until it ends.
 func (s *Server) use(c *conn) {
 	if !s.keep(c) {
@@ -326,6 +196,9 @@ func (s *Server) use(c *conn) {
 	defer s.drop(c)
 	if c.accepted {
 		c.link.welcome(c)
+	}
+	if c.protocol >= protocolIntroduced {
+		s.running.Go(func() { c.out.run(c) })
 	}
 	err := s.read(c)
 	_ = c.Close()

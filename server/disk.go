@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -13,10 +14,13 @@ import (
 
 // disk writes what the replica submits, and makes it durable: all that has gathered during a sync with the next one.
 type disk struct {
-	storage *wal.Log
-	inbox   *inbox
-	queue   queue[*replica.Write]
-	logger  *slog.Logger
+	storage  *wal.Log
+	inbox    *inbox
+	queue    queue[*replica.Write]
+	logger   *slog.Logger
+	identity *identity
+	versions *versions
+	recorded uint32 // the cluster version in the identity file
 	// After that many bytes of log there is a snapshot, or after as many as the latest one has, if that is more; written is when
 	// there was one.
 	logBytesMax   int64
@@ -79,6 +83,14 @@ func (d *disk) run() {
 
 // write makes as many of the writes durable as there is room for, and returns how many.
 func (d *disk) write(writes []*replica.Write) (n int, err error) {
+	if version := d.versions.required.Load(); version > d.recorded {
+		if err := d.identity.require(version); errors.Is(err, syscall.ENOSPC) {
+			return 0, replica.ErrFull
+		} else if err != nil {
+			return 0, err
+		}
+		d.recorded = version
+	}
 	for n < len(writes) && err == nil {
 		if err = d.storage.Append(writes[n]); err == nil {
 			n++

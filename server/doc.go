@@ -1,28 +1,19 @@
-// Package server runs a replica of any state machine as part of a process: on a disk, over TCP, and by the clock.
+// Package server runs a replica of any state machine in a process, with a write-ahead log on disk, TCP connections to
+// its peers, and a clock.
 //
-//	server.go    Config, Start, Shutdown, Close
-//	requests.go  Propose, Read, Change and the others, and their errors
-//	status.go    what can be seen of a replica and its peers
-//	events.go    what happens to it, for those who listen
-//	backup.go    snapshots on demand, backups, a new cluster from one, and a cluster that has lost most of its replicas
-//	loop.go      the goroutine that owns the replica
-//	inbox.go     what it is told: requests, messages, what has been done
-//	disk.go      the goroutine that writes and syncs the log
-//	machine.go   the goroutine that owns the state machine
-//	link.go      what is sent to a peer
-//	conn.go      connections, and what arrives on them
-//	rates.go     whether the clocks of two replicas go at the same speed
-//	hello.go     how two replicas make sure that they belong together
-//	identity.go  who a data directory belongs to, and whom it has met
+// Start starts a replica. Submit replicates a command from any replica, Propose only at the leader, and Read answers
+// queries. Change and Transfer administer the cluster; Backup, Restore and Rescue deal with disasters.
 //
-// Ticks never wait for a disk, a peer or the state machine: the loop does none of that work itself. It takes all that
-// has gathered in its inbox, gives it to the replica, and passes on what the replica asks for, everything once a turn.
-// So the busier a replica is, the more commands share a sync and a write to a peer.
+// One goroutine, the loop, owns the replica. It never waits for a disk, a peer or the state machine: in each turn it
+// takes everything in its inbox, steps the replica, and hands the resulting work to other goroutines. The busier a
+// replica is, the more commands share an fsync and a network write.
 //
-// # What is bounded
+// # Bounds
 //
-//	proposals         core.Limits.UnappliedBytes in the inbox, and as much in the replica
-//	messages in       inboxBytes; then connections are not read, and their peers wait
-//	messages out      queueBytes for each peer; then they are lost, as on any network
-//	strangers         strangersMax connections without a hello, for helloTime at most, each with less than 1 KiB
+//	proposals           core.Limits.UnappliedBytes in the inbox, and as much in the replica; then ErrBusy
+//	forwarded requests  core.Limits.UnappliedBytes in flight; then ErrBusy
+//	forwarded answers   64 MiB for each follower; then ErrUnknown
+//	inbound messages    32 MiB; then connections are not read
+//	outbound messages   16 MiB and one turn's messages for each peer; then messages are dropped
+//	handshakes          256 inbound at a time, each for at most 5 s and 17 KiB
 package server

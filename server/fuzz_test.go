@@ -26,7 +26,7 @@ func FuzzHello(f *testing.F) {
 				t.Fatalf("nothing to say about %+v", h)
 			}
 		}
-		if kept := h.encode(); !bytes.Equal(kept[:72], b[:72]) && bytes.Equal(b[11:16], make([]byte, 5)) {
+		if kept := h.encode(); !bytes.Equal(kept[:72], b[:72]) && bytes.Equal(b[12:16], make([]byte, 4)) {
 			t.Fatalf("%x is encoded as %x", b, kept)
 		}
 	})

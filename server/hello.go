@@ -14,14 +14,21 @@ import (
 // A connection begins with a hello from the replica that has opened it, and the answer of the other one, of the same
 // form: a welcome, or a refusal. Only then are there frames (wire/frame.go): messages, pings and their echoes.
 //
-//	 0       8         9      10       11     16        24     32   40     48        56     72         76
-//	┌───────┬─────────┬──────┬────────┬──────┬─────────┬──────┬────┬──────┬─────────┬──────┬──────────┬────────┐
-//	│ magic │ version │ kind │ reason │ zero │ cluster │ from │ to │ boot │ process │ life │ founders │ crc32c │
-//	└───────┴─────────┴──────┴────────┴──────┴─────────┴──────┴────┴──────┴─────────┴──────┴──────────┴────────┘
+//	 0       8         9      10       11         12     16        24     32   40     48        56     72         76
+//	┌───────┬─────────┬──────┬────────┬──────────┬──────┬─────────┬──────┬────┬──────┬─────────┬──────┬──────────┬────────┐
+//	│ magic │ version │ kind │ reason │ protocol │ zero │ cluster │ from │ to │ boot │ process │ life │ founders │ crc32c │
+//	└───────┴─────────┴──────┴────────┴──────────┴──────┴─────────┴──────┴────┴──────┴─────────┴──────┴──────────┴────────┘
+//
+// version is that of this layout. protocol is the highest one that the sender speaks, and a connection uses the lower
+// of the two. Builds of protocol 1 send zero there, and ignore the byte.
 const (
 	helloBytes   = 80
 	helloMagic   = "seaworth"
 	helloVersion = 1
+
+	// protocolIntroduced adds introductions and forwarding.
+	protocolIntroduced = 2
+	protocolLatest     = protocolIntroduced
 )
 
 type helloKind uint8
@@ -44,6 +51,7 @@ type hello struct {
 	life    wal.Life
 	// founders stands for the ids of the founding members; zero: the replica joined later.
 	founders uint32
+	protocol uint8
 }
 
 // foundersOf returns hello.founders.
@@ -63,7 +71,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (h *hello) encode() []byte {
 	le := binary.LittleEndian
 	b := append(make([]byte, 0, helloBytes), helloMagic...)
-	b = append(b, h.version, byte(h.kind), byte(h.reason), 0, 0, 0, 0, 0)
+	b = append(b, h.version, byte(h.kind), byte(h.reason), h.protocol, 0, 0, 0, 0)
 	for _, v := range [...]uint64{uint64(h.cluster), uint64(h.from), uint64(h.to), uint64(h.boot), h.process} {
 		b = le.AppendUint64(b, v)
 	}
@@ -81,7 +89,7 @@ func decodeHello(b []byte) (h hello, err error) {
 		return hello{}, errNoHello
 	}
 	v := func(at int) uint64 { return le.Uint64(b[at:]) }
-	h = hello{version: b[8], kind: helloKind(b[9]), reason: refusal(b[10]), cluster: core.ClusterID(v(16)),
+	h = hello{version: b[8], kind: helloKind(b[9]), reason: refusal(b[10]), protocol: b[11], cluster: core.ClusterID(v(16)),
 		from: core.ReplicaID(v(24)), to: core.ReplicaID(v(32)), boot: core.Boot(v(40)), process: v(48)}
 	copy(h.life[:], b[56:])
 	h.founders = le.Uint32(b[72:])
@@ -142,7 +150,7 @@ func (e *HelloError) Error() string {
 func (r refusal) explain(refuser, refused *hello) string {
 	switch r {
 	case refusedVersion:
-		return fmt.Sprintf("they speak versions %d and %d; upgrade the older one", refused.version, refuser.version)
+		return fmt.Sprintf("the build of replica %d is too old for this cluster; upgrade it", refused.from)
 	case refusedCluster:
 		return fmt.Sprintf("it is of cluster %016x, and replica %d of cluster %016x; check the addresses and the names of the clusters", uint64(refused.cluster), refuser.from, uint64(refuser.cluster))
 	case refusedTo:

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -16,6 +18,9 @@ import (
 
 // identityName is the file that says who the data directory belongs to.
 const identityName = "replica.json"
+
+// logName is the directory of the write-ahead log, within the data directory.
+const logName = "log"
 
 // identity is what that file holds.
 type identity struct {
@@ -31,9 +36,19 @@ type identityFile struct {
 	// Met has the lives (wal.Life) of the replicas that this one has talked to. Who comes with another one has lost its
 	// disk, and its votes with it.
 	Met map[core.ReplicaID]string `json:"met,omitempty"`
+	// Version is the cluster version that a build must support to open the directory; zero: 1.
+	Version uint32 `json:"version,omitempty"`
+	// Fork is what the next start has to do after a restore or a recovery, and Recovery the latest recovery made here.
+	Fork     *forkPlan `json:"fork,omitempty"`
+	Recovery recovery  `json:"recovery,omitzero"`
 }
 
-const identityFormat = 1
+// The file has format 2 only while it holds something that builds of format 1 must not ignore, so that a replica can be
+// rolled back until the cluster version rises.
+const (
+	identityFormat        = 1
+	identityFormatVersion = 2
+)
 
 // openIdentity reads the identity, or makes one for a new directory.
 func openIdentity(dir string, cluster core.ClusterID, id core.ReplicaID) (i *identity, isNew bool, err error) {
@@ -61,7 +76,7 @@ func readIdentity(dir string) (*identity, error) {
 	if err := json.Unmarshal(text, &i.identityFile); err != nil {
 		return nil, fmt.Errorf("%s in %s cannot be read: %w", identityName, dir, err)
 	}
-	if i.Format != identityFormat {
+	if i.Format != identityFormat && i.Format != identityFormatVersion {
 		return nil, fmt.Errorf("%s was written by a newer version (format %d): use that one", dir, i.Format)
 	}
 	return i, nil
@@ -71,7 +86,7 @@ func readIdentity(dir string) (*identity, error) {
 func (i *identity) meet(id core.ReplicaID, life wal.Life) (same bool, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	text := hex.EncodeToString(life[:])
+	text := lifeText(life)
 	if known, met := i.Met[id]; met {
 		return known == text, nil
 	}
@@ -86,25 +101,97 @@ func (i *identity) meet(id core.ReplicaID, life wal.Life) (same bool, err error)
 	return true, nil
 }
 
+func lifeText(life wal.Life) string { return hex.EncodeToString(life[:]) }
+
+// contradicts reports whether another life is known for a replica.
+func (i *identity) contradicts(id core.ReplicaID, life wal.Life) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	known, met := i.Met[id]
+	return met && known != lifeText(life)
+}
+
+// known returns the lives of the replicas that wanted selects, and the latest recovery.
+func (i *identity) known(wanted func(core.ReplicaID) bool) (map[core.ReplicaID]string, recovery) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	lives := maps.Clone(i.Met)
+	maps.DeleteFunc(lives, func(id core.ReplicaID, _ string) bool { return !wanted(id) })
+	return lives, i.Recovery
+}
+
+// learn adopts the lives that a peer knows, so that a wiped member is recognized by replicas that joined while it was
+// down.
+func (i *identity) learn(lives map[core.ReplicaID]string, self core.ReplicaID) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := i.Met
+	i.Met = map[core.ReplicaID]string{}
+	if len(before) < linksMax {
+		maps.Copy(i.Met, lives)
+		delete(i.Met, self)
+	}
+	maps.Copy(i.Met, before)
+	if len(i.Met) == len(before) {
+		return nil
+	}
+	err := i.save()
+	if err != nil {
+		i.Met = before
+	}
+	return err
+}
+
+// require durably records that only builds that support a cluster version may open the directory.
+func (i *identity) require(version uint32) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := i.Version
+	if version <= max(before, 1) {
+		return nil
+	}
+	i.Version = version
+	err := i.save()
+	if err != nil {
+		i.Version = before
+	}
+	return err
+}
+
 // save replaces the file, and makes that durable.
 func (i *identity) save() error {
+	i.Format = identityFormat
+	if i.Version > 1 || i.Fork != nil {
+		i.Format = identityFormatVersion
+	}
 	text, err := json.MarshalIndent(&i.identityFile, "", "  ")
 	if err != nil {
 		return err
 	}
-	name := filepath.Join(i.dir, identityName)
+	return replaceFile(i.dir, identityName, append(text, '\n'))
+}
+
+// replaceFile atomically and durably sets the content of a file in dir.
+func replaceFile(dir, name string, content []byte) error {
+	name = filepath.Join(dir, name)
 	f, err := os.OpenFile(name+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(append(text, '\n'))
+	_, err = f.Write(content)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(name+".new", name); err != nil {
 		return err
 	}
-	return syncDir(i.dir)
+	return syncDir(dir)
+}
+
+// isForeignLog reports whether dir exists and holds anything but a write-ahead log, whose lock file is created first.
+func isForeignLog(dir string) bool {
+	files, _ := os.ReadDir(dir) // opening the log reports what else is wrong
+	return len(files) > 0 && !slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == "LOCK" || f.Name() == "vote-0" })
 }
 
 // syncDir makes the names in a directory durable.

@@ -34,6 +34,7 @@ type batch struct {
 	failed    error
 	applied   []*replica.Task
 	snapshot  bool // the log has grown long
+	nudged    bool
 }
 
 // arrival is a message that has arrived.
@@ -71,7 +72,7 @@ func (in *inbox) add(r *request) error {
 	if r.kind != requestPropose {
 		in.now.requests = append(in.now.requests, r)
 	} else {
-		size := uint64(len(r.data))
+		size := r.bytes()
 		if in.proposalBytes > 0 && in.proposalBytes+size > in.proposalBytesMax {
 			in.mu.Unlock()
 			return &RefusedError{Reason: core.RefusedUnappliedFull}
@@ -113,6 +114,13 @@ func (in *inbox) takeSnapshot() {
 	in.rouse()
 }
 
+// nudge has the loop take a turn.
+func (in *inbox) nudge() {
+	in.mu.Lock()
+	in.now.nudged = true
+	in.rouse()
+}
+
 func (in *inbox) apply(t *replica.Task) {
 	in.mu.Lock()
 	in.now.applied = append(in.now.applied, t)
@@ -147,7 +155,8 @@ func (in *inbox) close() []*request {
 }
 
 func (b *batch) empty() bool {
-	return len(b.proposals)+len(b.requests)+len(b.messages)+len(b.applied) == 0 && b.completed == 0 && b.failed == nil && !b.snapshot
+	return len(b.proposals)+len(b.requests)+len(b.messages)+len(b.applied) == 0 && b.completed == 0 && b.failed == nil && !b.snapshot &&
+		!b.nudged
 }
 
 func (b *batch) clear() {

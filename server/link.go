@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -13,8 +14,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// queueBytes is how many bytes may wait to be sent to one peer. Messages beyond it are lost: the leader sends again what
-// is still needed.
+// queueBytes is how many bytes may wait to be sent to one peer before further messages are dropped; the leader resends
+// what is still needed. The messages of one turn may exceed it, so that any entry that core.Limits allow gets through.
 const queueBytes = 16 << 20
 
 // Times of links. A peer from which nothing comes for silentLooks looks is gone, whatever its socket says.
@@ -23,6 +24,9 @@ const (
 	silentLooks = 4
 	redialMin   = 20 * time.Millisecond
 	redialMax   = 2 * time.Second
+	// redialUnreachableMax applies while no replica answers at the address. It is short, so that a peer that returns
+	// with an empty directory is found before it serves.
+	redialUnreachableMax = 250 * time.Millisecond
 )
 
 // link sends messages to one peer: over a connection that it opens itself or, as long as the peer's address is not
@@ -42,6 +46,10 @@ type link struct {
 	refused  string // the last refusal, as it was logged
 	boot     core.Boot
 	process  uint64
+	build    string // from the latest introduction
+	version  uint32 // likewise: the highest cluster version supported
+
+	serving atomic.Pointer[conn] // the connection that serve uses, or nil
 
 	news      chan struct{} // something to send, or something new about the peer; has room for one
 	roundTrip atomic.Int64  // nanoseconds
@@ -77,7 +85,7 @@ func (k *link) flush() {
 	k.mu.Lock()
 	up, size := k.up, uint64(len(k.next))
 	switch {
-	case !up || len(k.queue)+len(k.next) > queueBytes:
+	case !up || len(k.queue) >= queueBytes:
 		k.lost.Add(1)
 		size = 0
 	case len(k.queue) == 0:
@@ -113,8 +121,11 @@ func (k *link) run(ctx context.Context) {
 	defer k.set(LinkClosed)
 	wait := redialMin
 	for ctx.Err() == nil {
-		c := k.connect(ctx)
+		c, err := k.connect(ctx)
 		if c == nil {
+			if errors.As(err, new(unreachableError)) {
+				wait = min(wait, redialUnreachableMax)
+			}
 			k.pause(ctx, wait)
 			wait = min(2*wait, redialMax)
 			continue
@@ -141,31 +152,31 @@ func (k *link) set(state LinkState) {
 	k.mu.Unlock()
 }
 
-// connect returns a connection on which to send, or nil.
-func (k *link) connect(ctx context.Context) *conn {
+// connect returns a connection on which to send, or nil and why dialing failed.
+func (k *link) connect(ctx context.Context) (*conn, error) {
 	k.mu.Lock()
 	address, accepted := k.address, k.accepted
 	k.mu.Unlock()
 	if address == "" {
 		k.set(LinkIdle)
 		if accepted != nil && !isClosed(accepted.closed) {
-			return accepted
+			return accepted, nil
 		}
-		return nil
+		return nil, nil
 	}
 	k.set(LinkDialing)
 	c, err := k.s.dial(ctx, k, address)
 	if err == nil {
-		return c
+		return c, nil
 	}
 	if accepted != nil && !isClosed(accepted.closed) && ctx.Err() == nil {
-		return accepted // it may have moved, and this replica hears where to only if it can answer
+		return accepted, nil // it may have moved, and this replica hears where to only if it can answer
 	}
 	k.set(LinkBackoff)
 	if k.fails(err) && ctx.Err() == nil {
 		k.s.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", err)
 	}
-	return nil
+	return nil, err
 }
 
 // fails notes why there is no connection, and reports whether that is news.
@@ -183,8 +194,10 @@ func (k *link) serve(ctx context.Context, c *conn) {
 	k.up, k.state, k.refused = true, LinkConnected, ""
 	address := k.address
 	k.mu.Unlock()
+	k.serving.Store(c)
 	k.s.observers.tell(Event{Kind: EventConnected, Replica: k.id})
 	defer func() {
+		k.serving.Store(nil)
 		k.mu.Lock()
 		k.up, k.queue = false, nil
 		k.mu.Unlock()
@@ -204,11 +217,12 @@ func (k *link) serve(ctx context.Context, c *conn) {
 		sending, k.queue = k.queue, keepSmall(sending)
 		moved := k.address != address
 		k.mu.Unlock()
-		if len(sending) > 0 && c.send(sending) != nil || moved && !c.accepted {
+		if c.outdated() || len(sending) > 0 && c.send(sending) != nil {
 			_ = c.Close()
 			return
 		}
 		if moved {
+			c.retired.Store(!c.accepted)
 			return
 		}
 	}
@@ -220,6 +234,21 @@ func (k *link) welcome(c *conn) {
 	k.accepted = c
 	k.mu.Unlock()
 	k.tell()
+}
+
+// introduce notes the peer's build.
+func (k *link) introduce(i *introduction) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.build, k.version = i.Build, i.Supported
+}
+
+// supported returns the highest cluster version that the peer supports, or zero while it is not connected.
+func (k *link) supported() uint32 {
+	if c := k.serving.Load(); c != nil {
+		return c.supported
+	}
+	return 0
 }
 
 // move says where the peer is from now on.
@@ -293,13 +322,17 @@ type LinkStatus struct {
 	// ClockPPM is by how many millionths the peer's clock has been faster or slower than this one's, at least, in the last minute
 	// or two.
 	ClockPPM int `json:"clock_ppm,omitempty"`
+	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the latest
+	// handshake. Builds of protocol 1 report no Build.
+	Build            string `json:"build,omitempty"`
+	SupportedVersion uint32 `json:"supported_version,omitempty"`
 }
 
 func (k *link) status() LinkStatus {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return LinkStatus{Peer: k.id, Address: k.address, State: k.state, RoundTrip: time.Duration(k.roundTrip.Load()),
-		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.apart)}
+		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.apart), Build: k.build, SupportedVersion: k.version}
 }
 
 // SplitAddress returns the parts of a member's address: its first word is for peers, and the others are for clients.

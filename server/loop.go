@@ -33,7 +33,11 @@ type loop struct {
 	proposals []core.Proposal
 	saves     []*request // which wait for a snapshot
 
-	seen core.Status // after the last turn
+	seen    core.Status // after the last turn
+	upgrade upgrade
+	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
+	founded bool
+	halt    error // why the server has stopped the replica
 
 	// What the replica has asked for during this turn.
 	writes []*replica.Write
@@ -43,6 +47,7 @@ type loop struct {
 
 // run takes turns until the server is closed or the replica halts.
 func (l *loop) run() {
+	l.awaitEarlierCluster()
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
 	var b batch
@@ -59,6 +64,16 @@ func (l *loop) run() {
 			l.now = l.clock.now()
 			l.idle += l.now - asleep
 		}
+		// In this order: a handshake that ends the founding has requested its halt before.
+		founded := l.founded || l.s.founding.over(l.clock.now())
+		if why := l.s.superseded.Load(); why != nil {
+			l.halt = *why
+			l.refuseAll(&b)
+			break
+		}
+		if !l.founded {
+			l.ticked, l.founded = int64(l.clock.now()/l.tick), founded
+		}
 		l.bringTicks()
 		l.turn(&b)
 		l.notice()
@@ -69,6 +84,9 @@ func (l *loop) run() {
 
 // deadline returns until when the replica has nothing to do by itself.
 func (l *loop) deadline() time.Duration {
+	if !l.founded {
+		return time.Duration(l.ticked+1) * l.tick
+	}
 	return time.Duration(l.ticked+int64(l.replica.NextDeadline())) * l.tick
 }
 
@@ -95,6 +113,10 @@ func (l *loop) turn(b *batch) {
 		l.replica.Applied(t)
 	}
 	for _, a := range b.messages {
+		if !l.founded {
+			a.release()
+			continue
+		}
 		if err := l.replica.Receive(&a.message); err != nil {
 			l.s.noteBadMessage(a.message.From, err)
 		}
@@ -103,10 +125,13 @@ func (l *loop) turn(b *batch) {
 		}
 		a.release()
 	}
-	if len(b.proposals) > 0 {
-		for _, r := range b.proposals {
+	l.maybeUpgrade()
+	for _, r := range b.proposals {
+		if l.inTerm(r) {
 			l.proposals = append(l.proposals, core.Proposal{Tag: l.wait(r), Data: r.data})
 		}
+	}
+	if len(l.proposals) > 0 {
 		before := l.replica.Core().Status().Last.Index
 		l.replica.ProposeBatch(l.proposals)
 		if last := l.replica.Core().Status().Last.Index; last > before {
@@ -116,10 +141,28 @@ func (l *loop) turn(b *batch) {
 		l.proposals = l.proposals[:0]
 	}
 	for _, r := range b.requests {
-		l.request(r)
+		if l.inTerm(r) {
+			l.request(r)
+		}
 	}
 	if b.snapshot {
 		l.replica.TakeSnapshot()
+	}
+}
+
+// inTerm refuses a request that was forwarded for another term: its sender may have concluded that it is lost.
+func (l *loop) inTerm(r *request) bool {
+	if r.term == 0 || r.term == l.replica.Core().SoftState().Term {
+		return true
+	}
+	r.done(Result{}, l.s.refusal(core.RefusedNotLeader, l.replica.Leader()))
+	return false
+}
+
+// refuseAll answers the requests of a batch that gets no turn.
+func (l *loop) refuseAll(b *batch) {
+	for _, r := range slices.Concat(b.proposals, b.requests) {
+		r.done(Result{}, ErrClosed)
 	}
 }
 
@@ -138,7 +181,9 @@ func (l *loop) wait(r *request) uint64 {
 func (l *loop) request(r *request) {
 	switch r.kind {
 	case requestRead:
-		if r.level == Stale {
+		if !l.founded {
+			r.done(Result{}, &RefusedError{Reason: core.RefusedNoLeader})
+		} else if r.level == Stale {
 			r.age = l.silence()
 			r.time = l.time
 			l.work = append(l.work, work{read: r})
@@ -184,6 +229,7 @@ func (l *loop) notice() {
 	if st.Leader != before.Leader || st.Leader != 0 && st.Term != before.Term {
 		l.s.observers.tell(Event{Kind: EventLeader, Replica: st.Leader, Term: st.Term})
 	}
+	l.publish(&st)
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
@@ -199,6 +245,20 @@ func (l *loop) notice() {
 		r.done(Result{Index: st.Snapshot.Index}, nil)
 		return true
 	})
+}
+
+// publish shows other goroutines what they need to know of the core.
+func (l *loop) publish(st *core.Status) {
+	s := l.s
+	s.committed.Store(uint64(st.Commit))
+	s.empty.Store(st.Term == 0 && st.Last.Index == 0)
+	if m := s.membership.Load(); m.committed.EntryID != m.latest.EntryID && st.Commit != l.seen.Commit {
+		s.noteMembers(l.replica.Core())
+	}
+	if old := s.leadership.Load(); old.leader != st.Leader || old.term != st.Term {
+		s.leadership.Store(&leadership{st.Leader, st.Term, make(chan struct{})})
+		close(old.ended)
+	}
 }
 
 // flush passes on what the replica has asked for.
@@ -229,7 +289,10 @@ func (l *loop) end() {
 	if r := l.s.recorder; r != nil {
 		r.flush(l.replica.Core().Hash, true)
 	}
-	l.s.ended(l.replica.Halted())
+	if halted := l.replica.Halted(); halted != nil {
+		l.halt = halted
+	}
+	l.s.ended(l.halt)
 }
 
 func (l *loop) giveUp(r *request) {
@@ -255,7 +318,10 @@ func (l *loop) Send(m *core.Message) {
 }
 
 // Submit implements replica.Host.
-func (l *loop) Submit(w *replica.Write) { l.writes = append(l.writes, w) }
+func (l *loop) Submit(w *replica.Write) {
+	l.s.versions.noteEntries(w.Entries)
+	l.writes = append(l.writes, w)
+}
 
 // Apply implements replica.Host.
 func (l *loop) Apply(t *replica.Task) { l.work = append(l.work, work{task: t}) }
@@ -265,11 +331,16 @@ func (l *loop) Answer(a *replica.Answer) {
 	r := l.waiting[a.Tag]
 	l.waiting[a.Tag] = nil
 	l.free = append(l.free, a.Tag)
+	reply := a.Reply
+	if r.kind == requestChange {
+		members := committedConfiguration(l.replica.Core())
+		reply = members.Append(nil)
+	}
 	switch a.Kind {
 	case replica.AnswerApplied:
-		r.done(Result{Reply: a.Reply, Index: a.Index, Level: r.level, Time: l.time}, nil)
+		r.done(Result{Reply: reply, Index: a.Index, Level: r.level, Time: l.time, Leader: a.Leader}, nil)
 	case replica.AnswerRefused:
-		r.done(Result{}, &RefusedError{Reason: a.Reason, Leader: a.Leader, Address: l.address(a.Leader)})
+		r.done(Result{Reply: reply}, &RefusedError{Reason: a.Reason, Leader: a.Leader, Address: l.address(a.Leader)})
 	default:
 		r.done(Result{}, ErrUnknown)
 	}
@@ -285,7 +356,7 @@ func (l *loop) address(id core.ReplicaID) string {
 
 // Members implements replica.Host.
 func (l *loop) Members(c *core.Configuration) {
-	l.s.members(c)
+	l.s.noteMembers(l.replica.Core())
 	l.s.observers.tell(Event{Kind: EventMembers, Term: l.replica.Core().Status().Term, Index: c.Index})
 }
 

@@ -10,12 +10,13 @@ import (
 
 // machine owns the state machine: it applies entries, answers reads, and takes and restores snapshots.
 type machine struct {
-	state   replica.StateMachine
-	inbox   *inbox
-	measure *Measures
-	queue   queue[work]
-	saving  sync.WaitGroup
-	applied core.Index
+	state    replica.StateMachine
+	inbox    *inbox
+	measure  *Measures
+	versions *versions
+	queue    queue[work]
+	saving   sync.WaitGroup
+	applied  core.Index
 }
 
 // work is a task of the replica, or a read that any state will do for.
@@ -51,6 +52,9 @@ func (m *machine) run() {
 					m.measure.Applies.Add(took, 1)
 				case replica.TaskRestore:
 					m.measure.Restores.Add(took, 1)
+				}
+				if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
+					m.versions.noteState()
 				}
 				m.inbox.apply(t)
 			}

@@ -78,7 +78,10 @@ func (r *recorder) removeOld() error {
 	if err != nil {
 		return err
 	}
-	files = slices.DeleteFunc(files, func(f os.DirEntry) bool { return !strings.HasPrefix(f.Name(), r.prefix) })
+	files = slices.DeleteFunc(files, func(f os.DirEntry) bool { // an operator's copies and notes stay
+		boot, ours := strings.CutPrefix(f.Name(), r.prefix)
+		return !ours || len(boot) < 6 || strings.Trim(boot, "0123456789") != "" || !f.Type().IsRegular()
+	})
 	for ; len(files) >= recordingsMax; files = files[1:] {
 		if err := os.Remove(filepath.Join(r.dir, files[0].Name())); err != nil {
 			return err

@@ -72,27 +72,13 @@ func TestRefusedReplicas(t *testing.T) {
 		config := c.config(2, listen(t, c.founding[1].Address))
 		config.Dir = filepath.Join(t.TempDir(), "data")
 		config.Founding = c.founding[:2]
-		s, err := Start(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wants(t, toldBy(t, s, 1), "were founded with different members, so they are two clusters")
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		wants(t, stopsWith(t, config), "knows replica 2 with another data directory")
 	})
 
 	t.Run("without its data", func(t *testing.T) {
 		config := c.config(2, listen(t, c.founding[1].Address))
 		config.Dir = filepath.Join(t.TempDir(), "data")
-		s, err := Start(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		wants(t, toldBy(t, s, 1), "has forgotten its votes; remove it from the cluster, and add a new one under a new id")
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		wants(t, stopsWith(t, config), "remove it from the cluster and add a new replica under a new id")
 	})
 
 	t.Run("without its log", func(t *testing.T) {

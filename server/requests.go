@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -63,6 +64,10 @@ type Result struct {
 	// Time is the log time by this replica's clock when it answered a read: later than that of the state if nothing was proposed
 	// since. On a follower it may lag by the time that a message takes.
 	Time uint64
+	// Leader is the new leader after a transfer.
+	Leader core.ReplicaID
+	// Forwarded is the address of the leader that answered, if Submit forwarded the command to it.
+	Forwarded string
 }
 
 // Level says how recent the state must be that answers a read.
@@ -100,6 +105,7 @@ func ParseLevel(name string) (Level, error) {
 type requestKind uint8
 
 const (
+	// The values of the first three are part of protocol 2.
 	requestPropose requestKind = iota
 	requestChange
 	requestTransfer
@@ -121,6 +127,7 @@ type request struct {
 	data   []byte
 	change core.Change
 	target core.ReplicaID
+	term   core.Term  // of a forwarded request: the only one in which it may be accepted
 	upto   core.Index // what a snapshot must have
 	look   func(*replica.Replica)
 	state  func(replica.StateMachine)
@@ -131,22 +138,26 @@ type request struct {
 // changes reports whether the request may change anything.
 func (r *request) changes() bool { return r.kind < requestRead }
 
-// Propose has a command applied on all replicas and returns the reply of this one's state machine. The command must
-// never be changed again. If ctx ends first, or leadership, the error is ErrUnknown.
+// bytes is the size of the request, as the bounds on queues count it.
+func (r *request) bytes() uint64 { return (&core.Entry{Data: r.data}).Bytes() }
+
+// Propose replicates a command and returns the reply of this replica's state machine. Only the leader accepts it; see
+// Submit. The command is copied. If ctx is done or leadership is lost first, Propose returns ErrUnknown: the command
+// may still be applied.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
-	return s.ask(ctx, request{kind: requestPropose, data: command})
+	return s.ask(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
 }
 
 // ProposeAsync is Propose for callers who do not wait: done gets the outcome, unless the returned error says that there
 // is none to come. It is called on the goroutine that drives the replica: it must be quick and wait for nothing. The reply
 // is borrowed for the call.
 func (s *Server) ProposeAsync(command []byte, done func(Result, error)) error {
-	return s.inbox.add(&request{kind: requestPropose, data: command, done: done})
+	return s.inbox.add(&request{kind: requestPropose, data: bytes.Clone(command), done: done})
 }
 
 // Read asks the state machine a question. Every replica answers, whether it leads or not.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
-	return s.ask(ctx, request{kind: requestRead, data: query, level: level})
+	return s.ask(ctx, request{kind: requestRead, data: bytes.Clone(query), level: level})
 }
 
 // Barrier returns when this replica's state machine has applied everything that was acknowledged to anyone before.
@@ -165,6 +176,7 @@ func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error 
 // Change changes the members, as core.Change says. It returns when the first of the configurations that it needs is
 // committed; Status shows the rest.
 func (s *Server) Change(ctx context.Context, change core.Change) error {
+	change.Operations = slices.Clone(change.Operations)
 	_, err := s.ask(ctx, request{kind: requestChange, change: change})
 	return err
 }

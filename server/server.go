@@ -36,6 +36,9 @@ type Config struct {
 	// replica without it waits until it is added: see Server.Change. The first word of an address is for peers; what
 	// follows, for example where clients find this member, is told to those who ask for a leader.
 	Founding []core.Member
+	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start: a majority of
+	// founders that lose their data while the others are unreachable would otherwise found the cluster again, empty.
+	ForbidFounding bool
 	// Machine is the state machine, new and empty. Nobody else may use it from now on.
 	Machine replica.StateMachine
 	// Listener accepts the connections of peers. Start takes it over.
@@ -80,8 +83,16 @@ type Server struct {
 	inbox     inbox
 	disk      disk
 	machine   machine
-	// configuration is the latest one in the log.
-	configuration atomic.Pointer[core.Configuration]
+	versions  versions
+	founding  founding
+
+	// Published by the loop.
+	membership atomic.Pointer[membership]
+	leadership atomic.Pointer[leadership]
+	committed  atomic.Uint64 // the commit index
+	empty      atomic.Bool   // the replica has neither a term nor an entry
+
+	superseded atomic.Pointer[error] // why the replica must stop; see founding.go
 
 	mu    sync.Mutex
 	links map[core.ReplicaID]*link
@@ -173,6 +184,8 @@ func Start(c Config) (_ *Server, err error) {
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.disk.queue.init()
 	s.machine.queue.init()
+	s.versions.init(c.Machine)
+	s.leadership.Store(&leadership{ended: make(chan struct{})})
 
 	l := &loop{s: s, tick: c.Tick}
 	if l.replica, err = s.open(l); err != nil {
@@ -185,8 +198,13 @@ func Start(c Config) (_ *Server, err error) {
 		}
 		return nil, err
 	}
-	members := l.replica.Core().Configuration()
-	s.members(&members)
+	st := l.replica.Core().Status()
+	s.empty.Store(st.Term == 0 && st.Last.Index == 0)
+	if founders := l.replica.Core().Configuration(); s.empty.Load() {
+		s.founding.begin(c.ID, &founders)
+	}
+	s.noteMembers(l.replica.Core())
+	s.disk.identity, s.disk.versions, s.machine.versions, s.machine.applied = s.identity, &s.versions, &s.versions, st.Applied
 	s.disk.storage, s.disk.inbox, s.disk.logger = s.storage, &s.inbox, s.logger
 	s.disk.logBytesMax = int64(c.SnapshotBytes)
 	s.machine.state, s.machine.inbox = c.Machine, &s.inbox
@@ -205,36 +223,28 @@ func Start(c Config) (_ *Server, err error) {
 // open starts the replica on what the data directory holds.
 func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	c := &s.config
-	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+	isNew, err := s.openDir()
+	if err != nil {
 		return nil, err
 	}
-	var isNew bool
-	var err error
-	if s.identity, isNew, err = openIdentity(c.Dir, c.Cluster, c.ID); err != nil {
-		if !errors.As(err, new(*fs.PathError)) { // which may go better next time
-			err = fmt.Errorf("%w: %w", ErrDirectory, err)
+	var options replica.Options // the disk says when it is time for a snapshot
+	if s.identity.Fork != nil {
+		if options.Applied, err = s.fork(); err != nil {
+			return nil, refuseDamaged(err)
 		}
-		return nil, err
-	}
-	if s.dir, err = osfs.Open(filepath.Join(c.Dir, "log")); err != nil {
-		return nil, err
 	}
 	var life wal.Life
 	_, _ = crand.Read(life[:]) // never fails
 	s.storage = wal.New(s.dir, wal.Options{New: isNew, Life: life, Founding: c.founding(), Lock: new(sync.Mutex)})
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
-	var options replica.Options // the disk says when it is time for a snapshot
 	if c.Record != "" {
 		s.recorder = newRecorder(c.Record, s.logger)
 		options.Recorder = s.recorder
 	}
 	r, err := replica.New(config, options, s.storage, host)
-	if errors.Is(err, wal.ErrEmpty) || errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
-		err = fmt.Errorf("%w: %w", ErrDirectory, err)
-	}
 	if err != nil {
-		return nil, err
+		return nil, refuseDamaged(err)
 	}
 	founders := s.storage.Founding()
 	s.founders = foundersOf(&founders)
@@ -250,29 +260,50 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	return r, nil
 }
 
+// openDir reads the identity and locks the log, and reports whether the data directory is new.
+func (s *Server) openDir() (isNew bool, err error) {
+	c := &s.config
+	if s.identity, isNew, err = openIdentity(c.Dir, c.Cluster, c.ID); err != nil {
+		if !errors.As(err, new(*fs.PathError)) { // which may go better next time
+			err = fmt.Errorf("%w: %w", ErrDirectory, err)
+		}
+		return false, err
+	}
+	log := filepath.Join(c.Dir, logName)
+	switch {
+	case isNew && c.ForbidFounding && len(c.Founding) > 0:
+		return false, fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a new "+
+			"cluster, allow it once. If replica %d has run before, it has lost its data. %s", ErrDirectory, c.Dir, c.ID, replaceAdvice)
+	case isNew && isForeignLog(log):
+		return false, fmt.Errorf("%w: %s holds other files; choose another data directory", ErrDirectory, log)
+	case s.identity.Version > s.versions.supported:
+		return false, fmt.Errorf("%w: %s needs cluster version %d, and this build supports only %d; upgrade it",
+			ErrDirectory, c.Dir, s.identity.Version, s.versions.supported)
+	}
+	s.versions.require(s.identity.Version)
+	if err := checkNotSuperseded(c.Dir); err != nil {
+		return false, err
+	}
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+		return false, err
+	}
+	s.dir, err = osfs.Open(log)
+	return isNew, err
+}
+
+// refuseDamaged marks the errors of the log that another start will not cure.
+func refuseDamaged(err error) error {
+	if errors.Is(err, wal.ErrEmpty) || errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
+		return fmt.Errorf("%w: %w", ErrDirectory, err)
+	}
+	return err
+}
+
 // hello returns what this replica says of itself.
 func (s *Server) hello(kind helloKind, to core.ReplicaID) hello {
 	life, boot := s.storage.Identity()
 	return hello{version: helloVersion, kind: kind, cluster: s.config.Cluster, from: s.config.ID, to: to,
-		boot: boot, process: s.process, life: life, founders: s.founders}
-}
-
-// members notes the latest configuration, and where everybody is.
-func (s *Server) members(c *core.Configuration) {
-	s.configuration.Store(c)
-	s.mu.Lock()
-	for id, k := range s.links {
-		if !c.Has(id) {
-			k.move("")
-		}
-	}
-	s.mu.Unlock()
-	c.Each(func(id core.ReplicaID) {
-		if id != s.config.ID {
-			peers, _ := SplitAddress(c.Member(id).Address)
-			s.link(id).move(peers)
-		}
-	})
+		boot: boot, process: s.process, life: life, founders: s.founders, protocol: protocolLatest}
 }
 
 // link returns the link to a peer, and makes one if there is none; nil if there are too many.
@@ -281,7 +312,7 @@ func (s *Server) link(id core.ReplicaID) *link {
 	defer s.mu.Unlock()
 	k := s.links[id]
 	if k == nil {
-		if len(s.links) >= linksMax && !s.configuration.Load().Has(id) {
+		if len(s.links) >= linksMax && !s.membership.Load().has(id) {
 			return nil
 		}
 		k = &link{s: s, id: id, news: make(chan struct{}, 1), state: LinkIdle}
@@ -366,7 +397,7 @@ func (s *Server) Err() error {
 }
 
 // ended is told by the loop.
-func (s *Server) ended(halted *replica.HaltError) {
+func (s *Server) ended(halted error) {
 	if halted != nil {
 		s.err = fmt.Errorf("server: replica %d has failed: %w", s.config.ID, halted)
 		s.logger.Error("the replica has failed", "error", halted)

@@ -1,0 +1,229 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// A restore or a recovery forks the history: entries that clients have seen may be gone. The new history therefore
+// begins with a snapshot at an index that no earlier history can have reached, so that no index, and nothing that a
+// state machine derives from one, is issued twice. That snapshot needs the state machine, so Restore and Rescue only
+// record a plan, and the next Start carries it out.
+
+// forkPlan is a fork that is still to be made.
+type forkPlan struct {
+	// After is the last entry of the old history that this directory holds.
+	After  core.Index       `json:"after"`
+	Voters []core.ReplicaID `json:"voters"`
+	// Restored is set if the state comes from a backup, and so belongs to a new cluster.
+	Restored bool `json:"restored,omitempty"`
+}
+
+// recovery is a fork that was made from a replica's own log.
+type recovery struct {
+	After core.Index `json:"after"`
+	Index core.Index `json:"index"`
+}
+
+// rivals reports whether neither of two recoveries descends from the other.
+func (r recovery) rivals(o recovery) bool { return r.After < o.Index && o.After < r.Index }
+
+// forkTerms is how many terms a fork skips: lost replicas may have led terms that this one never heard of.
+const forkTerms = 1 << 16
+
+// forkIndex returns the index at which a history continues that is known up to last.
+//
+// It is the Unix time in microseconds. No cluster sustains a million entries per second, so that exceeds every index of
+// every earlier history, including an earlier restore of the same backup, and it stays exact as a JSON number. If the
+// clock is implausible, the index leaps by a random distance instead.
+func forkIndex(last core.Index, now time.Time) core.Index {
+	if micros := now.UnixMicro(); micros > int64(last) && micros > 1<<50 && micros < 1<<53 {
+		return core.Index(micros)
+	}
+	return last + 1<<34 + core.Index(rand.Uint64N(1<<40))
+}
+
+// Rescue recovers from the permanent loss of quorum: from the next Start of the replica in dir on, voters are the only
+// members. They must include that replica, which is the only voter if there are none. Rescue returns its id.
+//
+// Entries that this replica lacks are lost, even if they were acknowledged. Stop all survivors, call Rescue for the
+// one with the most up-to-date log only, and never start a lost replica again. Log indexes jump; see replica.Forker.
+// The log is not changed before the next Start, so another call can correct a wrong list.
+func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
+	i, err := readIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("server: %s is not a data directory: %w", dir, err)
+	} else if err != nil {
+		return 0, err
+	}
+	if len(voters) == 0 {
+		voters = []core.ReplicaID{i.ID}
+	}
+	if !slices.Contains(voters, i.ID) {
+		return i.ID, fmt.Errorf("server: %s belongs to replica %d, which must be among the voters %v", dir, i.ID, voters)
+	}
+	files, err := osfs.Open(filepath.Join(dir, logName))
+	if err != nil {
+		return i.ID, err
+	}
+	log := wal.New(files, wal.Options{})
+	opened, err := log.Open()
+	if err == nil {
+		err = i.planRescue(&opened.State, voters)
+	}
+	return i.ID, errors.Join(err, log.Close(), files.Close())
+}
+
+func (i *identity) planRescue(st *core.State, voters []core.ReplicaID) error {
+	last, _ := endOf(st)
+	if last.Index == 0 && (len(voters) > 1 || st.HardState.Missing != core.EntryID{}) {
+		return fmt.Errorf("server: replica %d holds no data; recover a replica that does, or restore a backup", i.ID)
+	}
+	if _, err := survivors(st, voters); err != nil {
+		return err
+	}
+	i.Fork = &forkPlan{After: last.Index, Voters: voters, Restored: i.Fork != nil && i.Fork.Restored}
+	if err := i.save(); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(i.dir, supersededName)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// endOf returns the last entry of a state, and its log time.
+func endOf(st *core.State) (core.EntryID, uint64) {
+	if n := len(st.Entries); n > 0 && st.Entries[n-1].Index > st.Snapshot.Index {
+		return st.Entries[n-1].EntryID, st.Entries[n-1].Time
+	}
+	return st.Snapshot.EntryID, st.Snapshot.Time
+}
+
+// survivors returns the configuration of voters. Each must be a member in some configuration of the state: the last
+// one may be uncommitted, or the result of a mistaken recovery.
+func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, error) {
+	all := []core.Configuration{st.Snapshot.Configuration}
+	for i := range st.Entries {
+		if e := &st.Entries[i]; e.Kind == core.EntryConfiguration && e.Index > st.Snapshot.Index {
+			c, err := confchange.Decode(e.Data)
+			if err != nil {
+				return c, fmt.Errorf("server: configuration %v: %w", e.EntryID, err)
+			}
+			all = append(all, c)
+		}
+	}
+	slices.Reverse(all)
+	c := core.Configuration{Voters: slices.Compact(slices.Sorted(slices.Values(voters))), Highest: all[0].HighestID()}
+	for _, id := range c.Voters {
+		at := slices.IndexFunc(all, func(c core.Configuration) bool { return c.Has(id) })
+		if at < 0 {
+			return c, fmt.Errorf("server: replica %d is not a member", id)
+		}
+		if m := all[at].Member(id); m.Address != "" || m.Priority != 0 {
+			c.Members = append(c.Members, m)
+		}
+	}
+	return c, c.Check()
+}
+
+// fork carries out the identity's plan. It returns the entry that the state machine has applied afterwards; zero if
+// an interrupted start had already written the snapshot.
+func (s *Server) fork() (applied core.EntryID, err error) {
+	plan := s.identity.Fork
+	log := wal.New(s.dir, wal.Options{})
+	opened, err := log.Open()
+	if err != nil {
+		return applied, err
+	}
+	st := &opened.State
+	w := replica.Write{Seq: 1, HardStateSet: true}
+	at := st.Snapshot
+	if at.Index <= plan.After {
+		at, err = s.forkSnapshot(log, st, plan)
+		w.PublishSet, w.Publish, w.Reset, w.ResetTo, applied = true, at, true, at, at.EntryID
+		if !st.Snapshot.IsZero() {
+			w.Released = []core.Snapshot{st.Snapshot}
+		}
+	}
+	if err == nil {
+		w.Mark, w.HardState = core.LogMark{Term: at.Term, Index: at.Index}, core.HardState{Term: at.Term, Commit: at.Index}
+		if err = log.Append(&w); err == nil {
+			err = log.Sync(w.Seq)
+		}
+	}
+	if err := errors.Join(err, log.Close()); err != nil {
+		return applied, err
+	}
+	s.logger.Warn("a new history begins; sessions and watch positions of the old one are void",
+		"after", plan.After, "index", at.Index, "voters", plan.Voters)
+	s.identity.Fork = nil
+	if !plan.Restored {
+		s.identity.Recovery = recovery{After: plan.After, Index: at.Index}
+	}
+	return applied, s.identity.save()
+}
+
+// forkSnapshot brings the state machine to the end of the log, and saves it as the beginning of a new history.
+func (s *Server) forkSnapshot(log *wal.Log, st *core.State, plan *forkPlan) (core.Snapshot, error) {
+	members, err := survivors(st, plan.Voters)
+	if err != nil {
+		return core.Snapshot{}, err
+	}
+	machine := s.config.Machine
+	if err := replay(machine, log, st); err != nil {
+		return core.Snapshot{}, err
+	}
+	last, logTime := endOf(st)
+	members.EntryID = core.EntryID{Term: max(st.HardState.Term, last.Term) + forkTerms, Index: forkIndex(plan.After, time.Now())}
+	if f, ok := machine.(replica.Forker); ok {
+		history := uint64(0)
+		if plan.Restored {
+			history = newHistory()
+		}
+		f.Fork(uint64(members.Index), history)
+	}
+	s.versions.noteState()
+	at := core.Snapshot{EntryID: members.EntryID, Digest: digest.Word(st.Snapshot.Digest, uint64(members.Index)), Time: logTime,
+		Configuration: members}
+	source := machine.Snapshot()
+	err = log.SaveSnapshot(&at, source)
+	if c, ok := source.(io.Closer); ok {
+		err = errors.Join(err, c.Close())
+	}
+	return at, errors.Join(err, replica.Failure(machine))
+}
+
+// replay applies the snapshot and every entry after it, committed or not, to an empty state machine.
+func replay(machine replica.StateMachine, log *wal.Log, st *core.State) error {
+	if !st.Snapshot.IsZero() {
+		r, err := log.OpenSnapshot(&st.Snapshot)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(machine.Restore(r), r.Close()); err != nil {
+			return fmt.Errorf("server: restore snapshot %v: %w", st.Snapshot.EntryID, err)
+		}
+	}
+	var reply []byte
+	for i := range st.Entries {
+		if e := &st.Entries[i]; e.Kind == core.EntryCommand && e.Index > st.Snapshot.Index {
+			reply = machine.Apply(uint64(e.Index), e.Time, e.Data, reply[:0])
+		}
+	}
+	return replica.Failure(machine)
+}

@@ -1,0 +1,149 @@
+package server
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// issued is what clients hold of a history.
+type issued struct {
+	session, version uint64
+	index            core.Index
+	of               Version
+}
+
+func (l *lab) issue(s *Server) issued {
+	l.t.Helper()
+	i := issued{session: l.submit(s, kv.Command{Op: kv.OpRegister}).Session, version: l.submit(s, put("k", "later")).Version}
+	time.Sleep(3 * time.Second)
+	st, err := s.Status(l.t.Context())
+	l.must(err)
+	i.index, i.of = st.Applied, s.Version()
+	return i
+}
+
+// mustBeVoid checks that nothing of an earlier history is valid at s, and returns what s issues.
+func (l *lab) mustBeVoid(s *Server, earlier ...issued) issued {
+	l.t.Helper()
+	now := l.issue(s)
+	for _, old := range earlier {
+		retry := incrementN
+		retry.Session, retry.Serial = old.session, 1
+		if status := l.submit(s, retry).Status; status != kv.StatusSessionUnknown {
+			l.t.Errorf("an old session gets %v", status)
+		}
+		if now.version <= old.version || now.session <= uint64(old.index) {
+			l.t.Errorf("%+v is issued after %+v", now, old)
+		}
+	}
+	return now
+}
+
+// inLabToday is inLab with a clock that shows a plausible date.
+func inLabToday(t *testing.T, f func(*lab)) {
+	inLab(t, func(l *lab) {
+		time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)))
+		synctest.Wait()
+		f(l)
+	})
+}
+
+func TestRestoresAreNewHistories(t *testing.T) {
+	inLabToday(t, func(l *lab) {
+		s := l.start(1, foundedBy(1))
+		all := []issued{l.issue(s)}
+		l.submit(s, put("kept", "v"))
+		var backup bytes.Buffer
+		_, err := s.Backup(l.t.Context(), &backup)
+		l.must(err)
+		all = append(all, l.issue(s))
+		for range 2 {
+			l.wipe(1)
+			_, err := Restore(l.dirOf(1), 2, founders(1)[0], bytes.NewReader(backup.Bytes()))
+			l.must(err)
+			s := l.start(1, func(c *Config) { c.Cluster = 2 })
+			now := l.mustBeVoid(s, all...)
+			if before := all[len(all)-1]; now.of.History == before.of.History || l.get(s, "kept") != "v" {
+				t.Errorf("history %+v after %+v, key %q", now.of, before.of, l.get(s, "kept"))
+			}
+			all = append(all, now)
+		}
+	})
+}
+
+func TestRecoveryIsANewEpoch(t *testing.T) {
+	inLabToday(t, func(l *lab) {
+		five := foundedBy(1, 2, 3, 4, 5)
+		for id := range core.ReplicaID(5) {
+			l.start(id+1, five)
+		}
+		early := l.issue(l.servers[1])
+		_, err := l.servers[1].Snapshot(l.t.Context())
+		l.must(err)
+		inSession := incrementN
+		inSession.Session, inSession.Serial = l.submit(l.servers[1], kv.Command{Op: kv.OpRegister}).Session, 1
+		l.submit(l.servers[1], inSession)
+		time.Sleep(time.Second)
+		l.stop(1, 2)
+		time.Sleep(5 * time.Second)
+		lost := l.issue(l.servers[3])
+		l.wipe(3, 4, 5)
+
+		for _, wrong := range [][]core.ReplicaID{{2}, {1, 9}} {
+			if _, err := Rescue(l.dirOf(1), wrong); err == nil {
+				t.Errorf("replica 1 is recovered with the voters %v", wrong)
+			}
+		}
+		for _, voters := range [][]core.ReplicaID{{1, 3}, {1, 2}} { // the second call corrects the first
+			_, err = Rescue(l.dirOf(1), voters)
+			l.must(err)
+		}
+		l.start(1, five)
+		l.stop(1) // the fork is made once
+		l.start(1, five)
+		other := l.start(2, five)
+		now := l.mustBeVoid(other, early, lost)
+		if now.of.History != lost.of.History || now.of.Epoch <= uint64(lost.index) || l.get(other, "n") != "1" {
+			t.Errorf("%+v after %+v, counter %q", now.of, lost.of, l.get(other, "n"))
+		}
+	})
+}
+
+func TestTwoRecoveriesDoNotMix(t *testing.T) {
+	inLabToday(t, func(l *lab) {
+		l.startThree()
+		l.stop(1, 2, 3)
+		for id := range core.ReplicaID(2) {
+			_, err := Rescue(l.dirOf(id+1), []core.ReplicaID{1, 2})
+			l.must(err)
+			l.start(id + 1)
+			time.Sleep(time.Second)
+		}
+		wants(t, toldBy(l.t, l.servers[1], 2), "both were recovered")
+	})
+}
+
+func TestEmptyReplicaCannotOverwriteSurvivors(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.start(1)
+		l.stop(1)
+		_, err := Rescue(l.dirOf(1), []core.ReplicaID{1, 2})
+		wants(t, fmt.Sprint(err), "holds no data")
+	})
+}
+
+func TestForkIndexWithAWrongClock(t *testing.T) {
+	last := core.Index(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro())
+	for _, year := range []int{1970, 2029, 2400} {
+		now := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+		if a, b := forkIndex(last, now), forkIndex(last, now); a == b || a < last+1<<34 || a >= 1<<53 {
+			t.Errorf("in %d, %d is followed by %d and %d", year, last, a, b)
+		}
+	}
+}

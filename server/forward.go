@@ -1,0 +1,224 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// Errors of Submit, SubmitChange and SubmitTransfer. The request had no effect.
+var (
+	// ErrCannotForward means that the leader runs a build that accepts no forwarded requests. The error also wraps a
+	// *RefusedError with the leader's address.
+	ErrCannotForward = errors.New("server: the leader's build accepts no forwarded requests")
+	// ErrRemoved means that this replica is no longer a member, and knows no leader.
+	ErrRemoved = errors.New("server: this replica was removed from the cluster")
+)
+
+// Submit is Propose at any replica: a follower forwards the command to the leader, and returns the reply of the
+// leader's state machine. While there is no leader, Submit waits for one.
+//
+// The command is applied at most once. If the leader fails before it answers, Submit sends the command to the next
+// leader only after the log has proved that the first copy will never be committed.
+//
+// If the error is ErrUnknown, the command may still be applied. After any other error it never will be: ErrNotLeader if
+// ctx was done before a leader took it, ErrBusy if core.Limits.UnappliedBytes of commands are in flight.
+func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
+	return s.submit(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
+}
+
+// SubmitChange is Change at any replica, with the errors of Submit. It returns the leader's committed configuration
+// when the leader has accepted or refused the change, and a zero one otherwise.
+func (s *Server) SubmitChange(ctx context.Context, change core.Change) (core.Configuration, error) {
+	change.Operations = slices.Clone(change.Operations)
+	r, err := s.submit(ctx, request{kind: requestChange, change: change})
+	members, malformed := confchange.Decode(r.Reply)
+	if malformed != nil {
+		members = core.Configuration{}
+	}
+	return members, err
+}
+
+// SubmitTransfer is Transfer at any replica, with the errors of Submit. It returns the new leader.
+func (s *Server) SubmitTransfer(ctx context.Context, target core.ReplicaID) (core.ReplicaID, error) {
+	r, err := s.submit(ctx, request{kind: requestTransfer, target: target})
+	return r.Leader, err
+}
+
+// leadership is the leader that this replica knows of.
+type leadership struct {
+	leader core.ReplicaID // zero: none
+	term   core.Term
+	ended  chan struct{} // closed when either changes
+}
+
+// submit carries out a request at the leader, and repeats it as long as it provably had no effect.
+func (s *Server) submit(ctx context.Context, r request) (Result, error) {
+	if err := ctx.Err(); err != nil {
+		return Result{}, err
+	}
+	for {
+		lead := s.leadership.Load()
+		result, err := s.attempt(ctx, lead, r)
+		refused, _ := errors.AsType[*RefusedError](err)
+		opening := refused != nil && refused.Reason == core.RefusedTermNotOpen
+		if !errors.Is(err, ErrNotLeader) && !opening || errors.Is(err, ErrCannotForward) {
+			return result, err
+		}
+		if m := &s.membership.Load().latest; lead.leader == 0 && !m.Has(s.config.ID) && s.config.ID <= m.HighestID() {
+			return Result{}, ErrRemoved
+		}
+		pause := time.NewTimer(2 * s.config.Tick) // a connection may come up, or a transfer may be aborted
+		select {
+		case <-lead.ended:
+		case <-pause.C:
+		case <-ctx.Done():
+		}
+		if pause.Stop(); ctx.Err() != nil {
+			return Result{}, err
+		}
+	}
+}
+
+// attempt gives a request to the leader once.
+func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Result, error) {
+	if isClosed(s.done) {
+		return Result{}, ErrClosed
+	}
+	if lead.leader == 0 || lead.leader == s.config.ID {
+		return s.ask(ctx, r)
+	}
+	var c *conn
+	if k := s.link(lead.leader); k != nil {
+		c = k.serving.Load()
+	}
+	switch {
+	case c == nil || isClosed(c.closed):
+		return Result{}, s.refusal(core.RefusedNotLeader, lead.leader)
+	case c.protocol < protocolIntroduced:
+		return Result{}, fmt.Errorf("%w: %w", ErrCannotForward, s.refusal(core.RefusedNotLeader, lead.leader))
+	case len(r.data) > core.LimitBytesMax:
+		return Result{}, &RefusedError{Reason: core.RefusedTooLarge}
+	case len(r.change.Operations) > operationsMax:
+		return Result{}, &RefusedError{Reason: core.RefusedTooManyMembers}
+	}
+	r.term = lead.term
+	return s.forward(ctx, c, lead, &r)
+}
+
+func (s *Server) refusal(reason core.RefusalReason, leader core.ReplicaID) *RefusedError {
+	return &RefusedError{Reason: reason, Leader: leader, Address: s.membership.Load().address(leader)}
+}
+
+// forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
+func (s *Server) forward(ctx context.Context, c *conn, lead *leadership, r *request) (Result, error) {
+	committed := core.Index(s.committed.Load()) // the request's entry, if any, comes later
+	call, err := c.calls.send(r, s.config.Limits.UnappliedBytes)
+	if err != nil {
+		return Result{}, err
+	}
+	defer c.calls.forget(call)
+	answers := call.answer
+	select {
+	case a := <-answers:
+		if a.outcome != replica.AnswerUnknown {
+			return s.outcomeOf(&a, lead)
+		}
+		answers = nil
+	case <-c.closed:
+	case <-lead.ended:
+	case <-ctx.Done():
+		return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+	}
+
+	// The leader or its connection is gone. Its answer may still arrive, and the next leader's log may settle the matter.
+	grace := 2 * time.Duration(s.config.HeartbeatTicks) * s.config.Tick
+	limit := resolveElections * time.Duration(s.config.ElectionTicks) * s.config.Tick
+	poll := time.NewTicker(s.config.Tick)
+	defer poll.Stop()
+	for begin, known := time.Now(), fateOpen; time.Since(begin) < limit; {
+		select {
+		case a := <-answers:
+			if a.outcome != replica.AnswerUnknown {
+				return s.outcomeOf(&a, lead)
+			}
+			answers = nil
+		case <-poll.C:
+		case <-ctx.Done():
+			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+		}
+		if known != fateOpen {
+			continue
+		}
+		seen, err := s.ask(context.WithoutCancel(ctx), request{kind: requestLook, look: func(p *replica.Replica) {
+			known = fateOf(p.Core(), r, committed)
+		}})
+		waited := time.Since(begin)
+		switch {
+		case err != nil, !isClosed(lead.ended) && waited-seen.Age > grace: // the same leader continues
+			return Result{}, ErrUnknown
+		case known == fateLost:
+			return Result{}, &RefusedError{Reason: core.RefusedLeadershipLost}
+		case known == fateUnknown:
+			limit = min(limit, waited+grace)
+		}
+	}
+	return Result{}, ErrUnknown
+}
+
+func (s *Server) outcomeOf(a *forwardAnswer, lead *leadership) (Result, error) {
+	if a.outcome == replica.AnswerRefused {
+		if a.reason == core.RefusedHalted { // the leader has stopped, not this replica
+			return Result{}, &RefusedError{Reason: core.RefusedNoLeader}
+		}
+		return Result{Reply: a.reply}, s.refusal(a.reason, a.leader)
+	}
+	return Result{Reply: a.reply, Index: a.index, Time: a.time, Leader: a.leader,
+		Forwarded: s.membership.Load().address(lead.leader)}, nil
+}
+
+const (
+	// resolveElections is how many election timeouts a request waits for the next leader to settle its fate.
+	resolveElections = 6
+	// resolveEntriesMax bounds the entries that the loop inspects for one request.
+	resolveEntriesMax = 1 << 16
+)
+
+// fate is what the log says about a request that was sent to a leader.
+type fate uint8
+
+const (
+	fateOpen    fate = iota // no entry of a later term is committed yet
+	fateLost                // it was not committed, and never will be
+	fateUnknown             // it, or an identical request, may have been
+)
+
+// fateOf looks for r among the entries after index from. A committed entry of a later term closes r.term: whatever of
+// that term does not precede it is never committed.
+func fateOf(c *core.Raft, r *request, from core.Index) fate {
+	commit := c.Status().Commit
+	if term, _, _ := c.Position(commit); term <= r.term {
+		return fateOpen
+	}
+	for i := from + 1; i <= min(commit, from+resolveEntriesMax) && r.kind != requestTransfer; i++ {
+		e, ok := c.Entry(i)
+		switch {
+		case !ok:
+			return fateUnknown
+		case e.Term > r.term:
+			return fateLost
+		case e.Term < r.term:
+		case r.kind == requestChange && e.Kind == core.EntryConfiguration,
+			r.kind == requestPropose && e.Kind == core.EntryCommand && bytes.Equal(e.Data, r.data):
+			return fateUnknown
+		}
+	}
+	return fateUnknown
+}

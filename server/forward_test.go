@@ -1,0 +1,270 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/wire"
+)
+
+// isolate makes a replica fall silent without closing any connection.
+func (l *lab) isolate(s *Server) {
+	address := fmt.Sprint(s.config.ID)
+	l.net.mu.Lock()
+	delete(l.net.listeners, address)
+	l.net.mu.Unlock()
+	for id := range l.servers {
+		l.net.cut(address, fmt.Sprint(id))
+	}
+}
+
+func TestSubmitAtAnyReplica(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree()
+		var all sync.WaitGroup
+		for i := range core.ReplicaID(300) {
+			all.Go(func() { l.submit(l.servers[i%3+1], incrementN) })
+		}
+		all.Wait()
+		if n := l.get(follower, "n"); n != "300" {
+			t.Errorf("300 increments count %s", n)
+		}
+		stale := core.Change{IfSet: true, If: core.EntryID{Term: 9, Index: 9}, Operations: []core.Operation{{Kind: confchange.Remove, ID: 1}}}
+		members, err := follower.SubmitChange(l.t.Context(), stale)
+		if refused, _ := errors.AsType[*RefusedError](err); refused == nil || refused.Reason != core.RefusedConfigurationMoved || len(members.Voters) != 3 {
+			t.Errorf("a change for another configuration: %v, %+v", err, members)
+		}
+		if next, err := follower.SubmitTransfer(l.t.Context(), follower.config.ID); err != nil || next != follower.config.ID {
+			t.Errorf("after a transfer %d leads: %v", next, err)
+		}
+		members, err = leader.SubmitChange(l.t.Context(), core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: follower.config.ID}}})
+		if err != nil || len(members.Voters) != 2 {
+			t.Errorf("the removal of the leader: %v, %+v", err, members)
+		}
+	})
+}
+
+// A command that went to a silent leader is sent to the next one, once the log shows that it was lost.
+func TestSubmitOutlivesASilentLeader(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree()
+		l.isolate(leader)
+		l.submit(follower, incrementN)
+		if n := l.get(follower, "n"); n != "1" {
+			t.Errorf("one increment counts %s", n)
+		}
+	})
+}
+
+// gated is a state machine that applies nothing while its gate is shut.
+type gated struct {
+	shut     atomic.Bool
+	commands [][]byte
+}
+
+func (g *gated) Apply(_, _ uint64, command, reply []byte) []byte {
+	for g.shut.Load() {
+		time.Sleep(time.Millisecond)
+	}
+	g.commands = append(g.commands, command)
+	return reply
+}
+
+func (g *gated) Query(_, reply []byte) []byte { return fmt.Appendf(reply, "%.5s", g.commands) }
+func (g *gated) Snapshot() io.WriterTo        { return strings.NewReader("-") }
+func (g *gated) Restore(io.Reader) error      { return nil }
+func (g *gated) Digest() uint64               { return 0 }
+
+func withGate(c *Config) { c.Machine = &gated{} }
+
+func gateOf(s *Server) *atomic.Bool { return &s.config.Machine.(*gated).shut }
+
+func (l *lab) commandsAt(s *Server) string {
+	l.t.Helper()
+	r, err := s.Read(l.within(time.Minute), nil, Linearizable)
+	l.must(err)
+	return string(r.Reply)
+}
+
+// A command that was committed, and whose answer was lost, is not sent again.
+func TestSubmitNeverRepeatsACommittedCommand(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withGate)
+		gateOf(leader).Store(true)
+		defer gateOf(leader).Store(false)
+		time.AfterFunc(time.Second, func() { l.isolate(leader) })
+		ctx := l.within(time.Minute)
+		if _, err := follower.Submit(ctx, []byte("once")); !errors.Is(err, ErrUnknown) || ctx.Err() != nil {
+			t.Errorf("error %v, context %v", err, ctx.Err())
+		}
+		if got := l.commandsAt(follower); got != "[once]" {
+			t.Errorf("applied %s", got)
+		}
+	})
+}
+
+func TestSubmitWithoutALeaderHasNoEffect(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withGate)
+		other := 6 - leader.config.ID - follower.config.ID
+		l.stop(leader.config.ID, other)
+		time.Sleep(10 * time.Millisecond)
+		if _, err := follower.Submit(l.within(5*time.Second), []byte("never")); !errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknown) {
+			t.Errorf("error %v", err)
+		}
+		l.start(other, withGate)
+		time.Sleep(5 * time.Second)
+		if got := l.commandsAt(follower); got != "[]" {
+			t.Errorf("applied %s", got)
+		}
+	})
+}
+
+// The sender of a request for an earlier term may already have sent it again.
+func TestLeaderRefusesARequestOfAnotherTerm(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withGate)
+		lead := *follower.leadership.Load()
+		lead.term++
+		if _, err := follower.attempt(l.t.Context(), &lead, request{data: []byte("late")}); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("error %v", err)
+		}
+		if got := l.commandsAt(leader); got != "[]" {
+			t.Errorf("applied %s", got)
+		}
+	})
+}
+
+func TestForwardedRequestsAreBounded(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withGate, func(c *Config) {
+			c.Limits = core.DefaultLimits()
+			c.Limits.UnappliedBytes = 10_000
+		})
+		l.isolate(leader) // so that only the follower can refuse
+		ctx := l.within(100 * time.Millisecond)
+		var busy atomic.Int32
+		var all sync.WaitGroup
+		for range 20 {
+			all.Go(func() {
+				if _, err := follower.Submit(ctx, make([]byte, 920)); errors.Is(err, ErrBusy) {
+					busy.Add(1)
+				}
+			})
+		}
+		all.Wait()
+		if c := follower.link(leader.config.ID).serving.Load(); busy.Load() != 10 || c.calls.bytes != 0 {
+			t.Errorf("%d of 20 requests are refused, and %d bytes stay in flight", busy.Load(), c.calls.bytes)
+		}
+	})
+}
+
+func TestForwardedAnswersAreBounded(t *testing.T) {
+	c := newConn(nil, nil, &hello{}, &introduction{}) // it writes nothing
+	reply := Result{Reply: make([]byte, 1<<20)}
+	for id := range uint64(100) {
+		c.answer(id, &reply, nil)
+	}
+	if c.out.bytes > answerBytesMax+2<<20 || c.overflowed.Load() {
+		t.Errorf("%d bytes are queued", c.out.bytes)
+	}
+	c.out.bytes += answerBytesMax
+	if c.answer(100, &Result{}, nil); !c.overflowed.Load() {
+		t.Error("answers without replies are queued without bound")
+	}
+}
+
+func TestBuffersMayBeReused(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withGate)
+		async := func(_ context.Context, b []byte) (Result, error) {
+			return Result{}, leader.ProposeAsync(b, func(Result, error) {})
+		}
+		buffer := []byte{'a'}
+		for _, propose := range []func(context.Context, []byte) (Result, error){async, leader.Propose, leader.Submit, follower.Submit} {
+			_, err := propose(l.t.Context(), buffer)
+			l.must(err)
+			buffer[0]++
+		}
+		for id, s := range l.servers {
+			if got := l.commandsAt(s); got != "[a b c d]" {
+				t.Errorf("replica %d has %s", id, got)
+			}
+		}
+	})
+}
+
+// Whatever the limits of one replica allow reaches the others.
+func TestLargeEntries(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree(withGate)
+		settings, err := leader.Settings(l.t.Context())
+		l.must(err)
+		settings.Limits.EntryBytes = 2 * queueBytes
+		l.must(leader.Configure(l.t.Context(), settings))
+		_, err = follower.Submit(l.within(time.Minute), bytes.Repeat([]byte("x"), queueBytes+1))
+		l.must(err)
+		if got := l.commandsAt(follower); got != "[xxxxx]" {
+			t.Errorf("applied %s", got)
+		}
+	})
+}
+
+func payloadOf(t testing.TB, frame []byte) []byte {
+	b, err := wire.NewFrameReader(bytes.NewReader(frame), wire.MessageBytesMax).Next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// These bytes are protocol 2.
+func TestGoldenProtocol2(t *testing.T) {
+	change := core.Change{IfSet: true, If: core.EntryID{Term: 2, Index: 3},
+		Operations: []core.Operation{{Kind: confchange.AddVoter, Priority: 1, ID: 4, Address: "a:1"}}}
+	intro := introduction{Build: "v1", Supported: 2, Required: 1, Empty: true, Lives: map[core.ReplicaID]string{1: "ab"}, Recovery: recovery{5, 6}}
+	got := fmt.Sprintf("%x\n%x\n%x\n%x\n%q\n",
+		appendForwardRequest(nil, 7, &request{term: 2, data: []byte("put")}),
+		appendForwardRequest(nil, 8, &request{term: 2, kind: requestChange, change: change}),
+		appendForwardRequest(nil, 9, &request{term: 2, kind: requestTransfer, target: 3}),
+		appendForwardAnswer(nil, &forwardAnswer{7, 1, 0, 0, 300, 9, []byte("ok")}), intro.encode())
+	if want, err := os.ReadFile("testdata/protocol-2.txt"); err != nil || got != string(want) {
+		t.Errorf("the frames are now (%v)\n%s", err, got)
+	}
+}
+
+func FuzzForwardFrames(f *testing.F) {
+	f.Add(kv.AppendCommand([]byte{1, 1, 0}, &incrementN))
+	f.Add([]byte{1, 1, 1, 1, 2, 3, 1, 2, 1, 4, 1, 'a'})
+	f.Add([]byte{1, 1, 2, 3})
+	f.Fuzz(func(t *testing.T, body []byte) {
+		frame := payloadOf(t, sealFrame(append(append(wire.BeginFrame(nil), requestByte), body...), 0, 8))
+		if id, r, err := decodeForwardRequest(frame); err == nil && len(body) < confchange.AddressBytesMax {
+			again, same, err := decodeForwardRequest(payloadOf(t, appendForwardRequest(nil, id, r)))
+			if err != nil || again != id || !reflect.DeepEqual(r, same) {
+				t.Fatalf("%+v becomes %+v: %v", r, same, err)
+			}
+		}
+		_, _ = decodeForwardAnswer(frame)
+		frame[len(frame)/2] ^= 1
+		if _, _, err := decodeForwardRequest(frame); err == nil {
+			t.Fatal("a corrupt request is accepted")
+		}
+		if _, err := decodeForwardAnswer(frame); err == nil {
+			t.Fatal("a corrupt answer is accepted")
+		}
+	})
+}

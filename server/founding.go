@@ -1,0 +1,139 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// An empty data directory means either a first start or lost data, and the replica itself cannot tell which. Its peers
+// can: they remember the directory (wal.Life) of every member. So a founder tries the other founders before it votes,
+// and any replica stops when a peer knows it with another directory.
+
+const (
+	// foundingGrace is how long a founder keeps trying founders that do not answer.
+	foundingGrace = 2 * time.Second
+	// soleFounderWait is how long the only founder waits for members of an earlier cluster to dial it.
+	soleFounderWait = redialUnreachableMax + 150*time.Millisecond
+)
+
+// founding tracks whether a founder with an empty directory has tried its peers. The zero value has nothing to try.
+type founding struct {
+	mu      sync.Mutex
+	untried map[core.ReplicaID]bool // no attempt to connect has ended
+	silent  map[core.ReplicaID]bool // they have not welcomed this replica
+}
+
+func (f *founding) begin(self core.ReplicaID, founders *core.Configuration) {
+	f.untried, f.silent = map[core.ReplicaID]bool{}, map[core.ReplicaID]bool{}
+	for _, id := range founders.Voters {
+		if id != self && founders.Member(id).Address != "" {
+			f.untried[id], f.silent[id] = true, true
+		}
+	}
+}
+
+func (f *founding) tried(id core.ReplicaID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.untried, id)
+}
+
+func (f *founding) welcomedBy(id core.ReplicaID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.silent, id)
+}
+
+// over reports whether the replica may vote and serve, so long after its start.
+func (f *founding) over(uptime time.Duration) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.silent) == 0 || len(f.untried) == 0 && uptime >= foundingGrace
+}
+
+// awaitEarlierCluster delays the only founder, which has no peer to ask. Requests wait meanwhile.
+func (l *loop) awaitEarlierCluster() {
+	s := l.s
+	if c := l.replica.Core().Configuration(); !s.empty.Load() || len(c.Voters) != 1 || len(c.Members) == 0 {
+		return
+	}
+	wait := time.NewTimer(soleFounderWait)
+	defer wait.Stop()
+	select {
+	case <-wait.C:
+	case <-s.closed:
+	}
+}
+
+const replaceAdvice = "If its own data directory is only unmounted or misnamed, start it on that. Otherwise remove it " +
+	"from the cluster and add a new replica under a new id, or recover from a replica that has the data"
+
+// checkOwnLife stops this replica if a handshake shows that it has lost its data, or would found a cluster beside a
+// running one of the same name.
+func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn) {
+	if !s.credible(theirs, c) {
+		return
+	}
+	refused := refusal(0)
+	if theirs.kind == helloRefusal {
+		refused = theirs.reason
+	}
+	life, _ := s.storage.Identity()
+	known := intro.Lives[s.config.ID]
+	switch empty := s.empty.Load(); {
+	case refused == refusedLife || known != "" && known != lifeText(life):
+		s.supersede(fmt.Sprintf("replica %d knows replica %d with another data directory, so this one has lost its data "+
+			"and votes. %s", theirs.from, s.config.ID, replaceAdvice))
+	case empty && refused == refusedRemoved:
+		s.supersede(fmt.Sprintf("replica %d reports that id %d was used before or removed. Join the cluster under a new id",
+			theirs.from, s.config.ID))
+	case empty && !intro.Empty && s.otherFounders(theirs):
+		s.supersede(fmt.Sprintf("replica %d belongs to a running cluster of this name with other founding members, as after "+
+			"a restore. Start this replica on an empty directory and join that cluster instead of founding one", theirs.from))
+	}
+}
+
+// credible reports whether a peer's word may stop this replica. That of a peer which this replica refuses as removed or
+// wiped may not: a stale process must not bring down a healthy cluster.
+func (s *Server) credible(theirs *hello, c net.Conn) bool {
+	return theirs.cluster == s.config.Cluster && theirs.from != s.config.ID && s.certified(c, theirs.from) &&
+		!s.identity.contradicts(theirs.from, theirs.life) && (s.empty.Load() || !s.removed(theirs.from))
+}
+
+// supersededName is a file in the data directory that prevents further starts, and says why. Without it, a supervisor
+// would restart the replica until the peer that knows better happens to be down.
+const supersededName = "superseded"
+
+// supersede stops the replica.
+func (s *Server) supersede(why string) {
+	err := fmt.Errorf("%w: %s", ErrDirectory, why)
+	if !s.superseded.CompareAndSwap(nil, &err) {
+		return
+	}
+	s.inbox.nudge()
+	if err := replaceFile(s.config.Dir, supersededName, []byte(why+"\n")); err != nil {
+		s.logger.Error("cannot mark the data directory as superseded", "error", err)
+	}
+}
+
+// checkNotSuperseded returns the reason that an earlier start has left in dir.
+func checkNotSuperseded(dir string) error {
+	name := filepath.Join(dir, supersededName)
+	why, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: %s. If that replica is the stale one, stop it and delete %s",
+		ErrDirectory, strings.TrimSpace(string(why)), name)
+}

@@ -1,0 +1,196 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+)
+
+func (l *lab) change(s *Server, kind confchange.OperationKind, id core.ReplicaID) {
+	l.t.Helper()
+	op := core.Operation{Kind: kind, ID: id, Address: founders(id)[0].Address}
+	_, err := s.SubmitChange(l.within(time.Minute), core.Change{Operations: []core.Operation{op}})
+	l.must(err)
+	time.Sleep(3 * time.Second)
+}
+
+func (l *lab) join(at *Server, id core.ReplicaID, changes ...func(*Config)) *Server {
+	l.t.Helper()
+	s := l.start(id, append(changes, foundedBy())...)
+	l.change(at, confchange.AddVoter, id)
+	return s
+}
+
+func TestMajorityFounds(t *testing.T) {
+	inLab(t, func(l *lab) {
+		first := l.start(1)
+		if _, err := first.Read(l.within(time.Second), nil, Stale); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("a stale read before the founders were tried: %v", err)
+		}
+		l.start(2)
+		l.submit(first, put("k", "v"))
+		if got := l.get(l.start(3), "k"); got != "v" {
+			t.Errorf("the late founder reads %q", got)
+		}
+	})
+}
+
+func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree()
+		l.submit(leader, put("k", "v"))
+		l.wipe(2, 3)
+		l.stop(1)
+		second, third := l.start(2), l.start(3)
+		time.Sleep(foundingGrace * 3 / 4) // the replica with the data starts last
+		l.start(1)
+		time.Sleep(5 * time.Second)
+		for _, s := range []*Server{second, third} {
+			if !errors.Is(s.Err(), ErrDirectory) || !s.empty.Load() {
+				t.Errorf("replica %d: error %v, took part in an election: %t", s.config.ID, s.Err(), !s.empty.Load())
+			}
+		}
+		l.stop(1, 2, 3)
+		wants(t, stopsWith(l.t, l.config(2)), "knows replica 2 with another data directory") // with no peer to ask
+	})
+}
+
+// What could not be prevented ends as soon as a replica with the data returns.
+func TestSecondClusterStopsWhenFound(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.startThree()
+		l.wipe(2, 3)
+		l.stop(1)
+		l.start(3)
+		l.submit(l.start(2), put("k", "v"))
+		l.start(1)
+		time.Sleep(5 * time.Second)
+		if l.servers[1].Err() != nil || l.servers[2].Err() == nil || l.servers[3].Err() == nil {
+			t.Errorf("errors %v, %v, %v", l.servers[1].Err(), l.servers[2].Err(), l.servers[3].Err())
+		}
+	})
+}
+
+func TestWipedSoleFounderStops(t *testing.T) {
+	inLab(t, func(l *lab) {
+		first := l.start(1, foundedBy(1))
+		l.join(first, 2)
+		l.join(first, 3)
+		l.wipe(1)
+		time.Sleep(time.Minute) // the peers' backoff is at its longest
+		wants(t, stopsWith(l.t, l.config(1, foundedBy(1))), "has lost its data")
+	})
+}
+
+func TestWipedMemberIsKnownToLaterOnes(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.startThree()
+		l.wipe(3)
+		l.join(l.servers[1], 4)
+		l.stop(1, 2)
+		wants(t, stopsWith(l.t, l.config(3)), "replica 4 knows replica 3")
+	})
+}
+
+func TestNoFoundingBesideARestoredCluster(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree()
+		var backup bytes.Buffer
+		_, err := leader.Backup(l.t.Context(), &backup)
+		l.must(err)
+		l.wipe(1, 2, 3)
+		_, err = Restore(l.dirOf(1), 2, founders(1)[0], &backup)
+		l.must(err)
+		renamed := func(c *Config) { c.Cluster = 2 }
+		restored := l.start(1, renamed)
+		l.start(3, renamed)
+		wants(t, stopsWith(l.t, l.config(2, renamed)), "with other founding members")
+		l.submit(restored, put("k", "v"))
+	})
+}
+
+// The old directory of a replaced member must not stop the cluster that has replaced it.
+func TestStaleReplicaStopsNoOne(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.startThree()
+		l.wipe(1, 2)
+		l.stop(3)
+		stale := l.dirOf(3) + ".stale"
+		l.must(os.Rename(l.dirOf(3), stale))
+		leader, _ := l.startThree()
+		l.stop(3)
+		l.start(3, func(c *Config) { c.Dir = stale })
+		time.Sleep(10 * time.Second)
+		if leader.config.ID == 3 {
+			leader = l.servers[1]
+		}
+		l.submit(leader, put("k", "v"))
+	})
+}
+
+func TestForbidFounding(t *testing.T) {
+	inLab(t, func(l *lab) {
+		forbid := func(c *Config) { c.ForbidFounding = true }
+		wants(t, stopsWith(l.t, l.config(1, forbid)), "founding a cluster is forbidden")
+		if _, err := os.Stat(l.dirOf(1)); err == nil {
+			t.Error("the refused start has created the directory")
+		}
+		l.startThree()
+		l.stop(1)
+		l.submit(l.start(1, forbid), put("k", "v"))
+		if got := l.get(l.join(l.servers[1], 4, forbid), "k"); got != "v" {
+			t.Errorf("a replica that joins reads %q", got)
+		}
+	})
+}
+
+// A leader appends the removal of a member and crashes. The member it wanted to remove is later its only peer.
+func TestUncommittedRemovalLocksNoOneOut(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree()
+		a, b := leader.config.ID, follower.config.ID
+		c := 6 - a - b
+		l.stop(b, c)
+		err := leader.Change(l.within(100*time.Millisecond), core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: c}}})
+		if !errors.Is(err, ErrUnknown) {
+			t.Fatalf("the removal ends with %v", err)
+		}
+		l.stop(a)
+		l.start(b)
+		l.submit(l.start(c), put("k", "1"))
+		l.stop(b)
+		time.Sleep(time.Second)
+		l.submit(l.start(a), put("k", "2"))
+	})
+}
+
+func TestForeignFilesSurvive(t *testing.T) {
+	for _, name := range []string{"log/founding", "restoring/notes", "restoring/log/app.log", "recordings/recording-1-000001.keep"} {
+		inLab(t, func(l *lab) {
+			file := filepath.Join(l.dirOf(1), name)
+			l.must(errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("precious"), 0o600)))
+			var backup bytes.Buffer
+			source := l.start(2, foundedBy(2))
+			l.submit(source, put("k", "v"))
+			_, err := source.Backup(l.t.Context(), &backup)
+			l.must(err)
+			if _, err := Restore(l.dirOf(1), 2, founders(1)[0], &backup); err == nil {
+				t.Errorf("%s: restored into a directory that is not empty", name)
+			}
+			for range recordingsMax + 1 {
+				if s, err := Start(l.config(1, foundedBy(1), func(c *Config) { c.Record = filepath.Join(c.Dir, "recordings") })); err == nil {
+					l.must(s.Close())
+				}
+			}
+			if text, err := os.ReadFile(file); string(text) != "precious" {
+				t.Errorf("%s: %q, %v", name, text, err)
+			}
+		})
+	}
+}

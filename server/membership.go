@@ -1,0 +1,44 @@
+package server
+
+import "github.com/seaworthy-raft/seaworthy/core"
+
+// membership is the latest configuration in the log and the latest one known to be committed. Until they are the same,
+// either may prevail, so the transport serves the members of both.
+type membership struct{ latest, committed core.Configuration }
+
+func (m *membership) has(id core.ReplicaID) bool { return m.latest.Has(id) || m.committed.Has(id) }
+
+// address returns the most recent address of a member.
+func (m *membership) address(id core.ReplicaID) string {
+	if m.latest.Has(id) {
+		return m.latest.Member(id).Address
+	}
+	return m.committed.Member(id).Address
+}
+
+// committedConfiguration returns the configuration in effect at the commit index.
+func committedConfiguration(r *core.Raft) core.Configuration {
+	at, _ := r.SnapshotAt(r.Status().Commit)
+	return at.Configuration
+}
+
+// noteMembers publishes the core's configurations, and points the links at the members.
+func (s *Server) noteMembers(r *core.Raft) {
+	m := &membership{r.Configuration(), committedConfiguration(r)}
+	s.membership.Store(m)
+	s.mu.Lock()
+	for id, k := range s.links {
+		if !m.has(id) {
+			k.move("")
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range []*core.Configuration{&m.latest, &m.committed} {
+		c.Each(func(id core.ReplicaID) {
+			if id != s.config.ID {
+				peers, _ := SplitAddress(m.address(id))
+				s.link(id).move(peers)
+			}
+		})
+	}
+}

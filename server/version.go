@@ -1,0 +1,121 @@
+package server
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// A build must never apply an upgrade entry that it does not understand. Three rules ensure that:
+//
+//   - The leader proposes an upgrade only while every member is connected and has announced support for it.
+//   - A replica that appends the entry raises versions.required before it sends anything, and from then on sends
+//     nothing to a peer that supports less. That covers a member that is rolled back, or added, in the meantime.
+//   - It records the version in its identity file before it writes the entry, so an older build refuses the directory.
+
+// Version describes the cluster version and the history, as far as a replica has applied its log. See
+// replica.Versioned; for other state machines both versions are 1.
+type Version struct {
+	// Cluster is the version in effect, and Supported the highest one that this replica's state machine supports.
+	Cluster, Supported uint32
+	// History tells apart clusters with the same ClusterID, and Epoch grows with each restore or recovery. Each is
+	// zero if unknown.
+	History, Epoch uint64
+}
+
+// Version returns the versions of this replica's state. After a Barrier they are the cluster's. It does not block.
+func (s *Server) Version() Version { return *s.versions.applied.Load() }
+
+type versions struct {
+	machine   replica.Versioned // nil: the version is always 1
+	supported uint32
+	required  atomic.Uint32 // of peers, and of builds that open the data directory
+	applied   atomic.Pointer[Version]
+}
+
+func (v *versions) init(machine replica.StateMachine) {
+	v.supported = 1
+	if v.machine, _ = machine.(replica.Versioned); v.machine != nil {
+		_, v.supported = v.machine.Versions()
+	}
+	v.required.Store(1)
+	v.applied.Store(&Version{Cluster: 1, Supported: v.supported})
+}
+
+func (v *versions) require(version uint32) {
+	for old := v.required.Load(); old < version && !v.required.CompareAndSwap(old, version); {
+		old = v.required.Load()
+	}
+}
+
+// noteEntries looks for upgrades among entries that are being appended to the log.
+func (v *versions) noteEntries(entries []core.Entry) {
+	if v.required.Load() == v.supported {
+		return
+	}
+	for i := range entries {
+		if e := &entries[i]; e.Kind == core.EntryCommand {
+			if version := v.machine.UpgradeVersion(e.Data); version <= v.supported {
+				v.require(version)
+			}
+		}
+	}
+}
+
+// noteState publishes the state machine's versions. Only its owner may call it.
+func (v *versions) noteState() {
+	if v.machine == nil {
+		return
+	}
+	now := Version{Supported: v.supported}
+	now.Cluster, _ = v.machine.Versions()
+	now.History, now.Epoch = v.machine.History()
+	if now != *v.applied.Load() {
+		v.require(now.Cluster) // a snapshot brings a version without its entry
+		changed := now
+		v.applied.Store(&changed)
+	}
+}
+
+// upgrade is a leader's progress in raising the cluster version.
+type upgrade struct {
+	term     core.Term
+	opened   core.Index // the last entry when this replica became leader
+	proposed uint32     // the highest version proposed in term
+}
+
+// maybeUpgrade proposes the highest version that all members support, unless it is in effect.
+func (l *loop) maybeUpgrade() {
+	s := l.s
+	current := s.versions.applied.Load().Cluster
+	if current == s.versions.supported || l.replica.Leader() != s.config.ID {
+		return
+	}
+	st, u := l.replica.Core().Status(), &l.upgrade
+	if u.term != st.Term {
+		*u = upgrade{term: st.Term, opened: st.Last.Index}
+	}
+	target := s.versions.supported
+	s.membership.Load().latest.Each(func(id core.ReplicaID) {
+		if id != s.config.ID {
+			target = min(target, s.link(id).supported())
+		}
+	})
+	replaying := s.versions.required.Load() >= target && st.Applied < u.opened // the log may hold the upgrade already
+	if target <= max(current, u.proposed) || replaying {
+		return
+	}
+	u.proposed = target
+	r := &request{kind: requestPropose, done: func(_ Result, err error) {
+		if err != nil {
+			u.proposed = 0
+			return
+		}
+		s.logger.Info("the cluster version has been raised; older builds can no longer join", "version", target)
+	}}
+	l.replica.Propose(l.wait(r), s.versions.machine.UpgradeCommand(target, newHistory()))
+}
+
+func newHistory() uint64 { return rand.Uint64() | 1 }

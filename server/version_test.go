@@ -1,0 +1,94 @@
+package server
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// oldBuild hides the state machine's versions, so that it supports only the first.
+func oldBuild(c *Config) { c.Machine = struct{ replica.StateMachine }{c.Machine} }
+
+func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.startThree(oldBuild)
+		restart := func(id core.ReplicaID, changes ...func(*Config)) uint32 {
+			l.must(l.servers[id].Shutdown(l.t.Context()))
+			s := l.start(id, changes...)
+			l.submit(s, incrementN)
+			time.Sleep(3 * time.Second)
+			return l.servers[1].Version().Cluster
+		}
+		before := [...]uint32{restart(1), restart(2), restart(2, oldBuild), restart(3)}
+		if after := restart(2); before != [...]uint32{1, 1, 1, 1} || after != 2 {
+			t.Fatalf("cluster versions %v and then %d", before, after)
+		}
+		if a, b := l.servers[1].Version(), l.servers[3].Version(); a != b || a.History == 0 {
+			t.Errorf("replicas report %+v and %+v", a, b)
+		}
+		l.stop(3)
+		wants(t, stopsWith(l.t, l.config(3, oldBuild)), "needs cluster version 2")
+
+		late := l.start(4, foundedBy(), oldBuild)
+		l.change(l.servers[1], confchange.AddLearner, 4)
+		wants(t, toldBy(l.t, l.servers[1], 4), "supports only 1; upgrade it")
+		if !late.empty.Load() {
+			t.Error("an old build has received entries")
+		}
+	})
+}
+
+// A peer that is connected when the upgrade entry is appended must not receive it.
+func TestNothingIsSentToAnOutdatedPeer(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.start(1)
+		l.start(2)
+		old := l.start(3, oldBuild)
+		l.submit(old, incrementN)
+		for l.servers[1].leadership.Load().leader != 1 {
+			_, _ = old.SubmitTransfer(l.within(time.Second), 1)
+		}
+		time.Sleep(time.Second)
+		r, err := l.servers[1].Propose(l.t.Context(), l.servers[1].versions.machine.UpgradeCommand(2, 1))
+		l.must(err)
+		time.Sleep(10 * time.Second)
+		if st, err := old.Status(l.t.Context()); err != nil || st.Last.Index >= r.Index {
+			t.Errorf("the old build has entry %d, and the upgrade is entry %d (%v)", st.Last.Index, r.Index, err)
+		}
+	})
+}
+
+// A build of protocol 1 gets a bare hello that it accepts, until the cluster version rises.
+func TestHelloOfProtocol1(t *testing.T) {
+	for _, upgraded := range []bool{false, true} {
+		inLab(t, func(l *lab) {
+			changes := []func(*Config){foundedBy(1)}
+			if !upgraded {
+				changes = append(changes, oldBuild)
+			}
+			l.submit(l.start(1, changes...), incrementN)
+			c, err := l.net.dial("4")(l.t.Context(), "1")
+			l.must(err)
+			defer c.Close()
+			_, err = c.Write((&hello{version: 1, kind: helloAsk, cluster: 1, from: 4, to: 1, boot: 1}).encode())
+			l.must(err)
+			answer, err := readHello(c)
+			l.must(err)
+			if upgraded {
+				if answer.kind != helloRefusal || answer.reason != refusedVersion {
+					t.Errorf("after the upgrade the answer is %+v", answer)
+				}
+				return
+			}
+			var next [9]byte // the head of a frame, and its first byte
+			_, err = io.ReadFull(c, next[:])
+			if answer.kind != helloWelcome || answer.version != 1 || err != nil || next[8] != pingByte {
+				t.Errorf("the answer is %+v, followed by %x (%v)", answer, next, err)
+			}
+		})
+	}
+}
