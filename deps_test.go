@@ -61,7 +61,13 @@ internal/output < campaign
 server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
-server, kv, internal/resp < kvserver < cmd/kvd
+internal/cmdline < cmd/kvd
+internal/strictjson < kv
+server, kv < kvserver/internal/service, kvserver/internal/metrics
+server/servertest, kv < kvserver/internal/testkit
+kvserver/internal/service < kvserver/internal/web < kvserver/internal/riotapi < kvserver
+kvserver/internal/web, kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
+kvserver/internal/service, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 kv, wire < client < cmd/kvctl, cmd/kvd
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
@@ -74,15 +80,15 @@ var foreign = map[string][]string{
 	"github.com/spf13/cobra":              {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis"},
 	"github.com/klauspost/compress":       {"wal"},
 	"golang.org/x/term":                   {"cmd/simrun", "cmd/kvctl"},
-	"github.com/prometheus/client_golang": {"kvserver"},
-	"github.com/prometheus/client_model":  {"kvserver"},
+	"github.com/prometheus/client_golang": {"kvserver/internal/metrics", "kvserver/internal/redisapi"},
+	"github.com/prometheus/client_model":  {"kvserver/internal/metrics"},
 	"github.com/BurntSushi/toml":          {"cmd/kvd"},
 	"github.com/spf13/pflag":              {"cmd/kvd"},
 	"pgregory.net/rapid":                  {"simtest", "kv/kvtest"},
 	"go.etcd.io/bbolt":                    {"kv/bolt"},
 	"go.uber.org/goleak":                  {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                  {"kvserver", "internal/cmd/apicheck"},
-	"golang.org/x/sync":                   {"kvserver"},
+	"golang.org/x/sync":                   {"kvserver/internal/service"},
 }
 
 // kvForModels are the files of kv whose names linearizability may use: the models are

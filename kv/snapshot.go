@@ -80,7 +80,7 @@ type Snapshot struct {
 	// Format 3 only.
 	version        uint32
 	history, epoch uint64
-	removals       removals
+	removals       *removals
 	versionDigest  uint64
 }
 
@@ -99,7 +99,7 @@ func (m *Machine) Snapshot() io.WriterTo {
 		version:       m.version,
 		history:       m.history,
 		epoch:         m.epoch,
-		removals:      m.removals.shared(),
+		removals:      new(m.removals.shared()),
 		versionDigest: m.versionDigest(),
 
 		format:   format,

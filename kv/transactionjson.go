@@ -1,11 +1,9 @@
 package kv
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
-	"io"
-	"unicode/utf8"
+
+	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 )
 
 // txn is a transaction: if all conditions hold, the reads are answered and then the writes are done.
@@ -40,13 +38,8 @@ var errNoKey = errors.New("a condition or a write has no key")
 // deadline of the key; "never" removes that.
 func ParseTransaction(b []byte, ttlOf func(text string) (ticks uint64, err error)) (*Command, error) {
 	var t txn
-	in := json.NewDecoder(bytes.NewReader(b))
-	in.DisallowUnknownFields() // a condition with a typing error would be none
-	if err := in.Decode(&t); err != nil {
+	if err := strictjson.Unmarshal(b, &t); err != nil { // a condition with a typing error would be none
 		return nil, err
-	}
-	if _, err := in.Token(); !errors.Is(err, io.EOF) || !utf8.Valid(b) {
-		return nil, errors.New("want one JSON object, in UTF-8")
 	}
 	c := &Command{Op: OpTxn}
 	for _, i := range t.If {

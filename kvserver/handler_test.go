@@ -2,8 +2,8 @@ package kvserver
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -17,6 +17,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -55,29 +58,25 @@ func start(t *testing.T, n int, o Options) (urls []string, servers []*server.Ser
 	return urls, servers
 }
 
-// ask makes a request, "METHOD PATH", with headers "NAME: VALUE" and a body. It returns "STATUS BODY".
-func ask(t *testing.T, url, request string, headers []string, body string) string {
+// serveRedis gives replicas their Redis interfaces, and returns their addresses.
+func serveRedis(t *testing.T, servers []*server.Server) (addresses []string, faces []*Redis) {
 	t.Helper()
-	method, path, _ := strings.Cut(request, " ")
-	q, err := http.NewRequest(method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
+	for _, s := range servers {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := NewRedis(s, Options{})
+		served := make(chan error, 1)
+		go func() { served <- r.Serve(l) }()
+		t.Cleanup(func() {
+			if err := errors.Join(r.Close(), <-served); err != nil {
+				t.Error(err)
+			}
+		})
+		addresses, faces = append(addresses, l.Addr().String()), append(faces, r)
 	}
-	q.URL.Opaque = strings.TrimPrefix(url, "http:") + path // as it is
-	for _, h := range headers {
-		name, value, _ := strings.Cut(h, ": ")
-		q.Header.Set(name, value)
-	}
-	r, err := http.DefaultTransport.RoundTrip(q)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Body.Close()
-	text, err := io.ReadAll(r.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprint(r.StatusCode, " ", strings.TrimSpace(string(text)))
+	return addresses, faces
 }
 
 // What clients ask for, one after the other, and what they are told.
@@ -130,12 +129,12 @@ func TestRequests(t *testing.T) {
 		{"GET /v1/kv/ship?consistency=stale", nil, "", `200 Gjoa!`},
 		{"PUT /v1/kv/" + strings.Repeat("k", 1025), nil, "", `413 {"code":"too_large","message":"a key may have 1 KiB, a value 512 KiB, a transaction 128 parts and 1 MiB","applied":"no"}`},
 		{"PUT /v1/kv/large", nil, strings.Repeat("v", 1<<20+1), `413 {"code":"too_large","message":"the body has more than 1048576 bytes","applied":"no"}`},
-		{"PATCH /v1/kv/ship", nil, "", `404 {"code":"not_found","message":"there is no PATCH /v1/kv/ship; openapi.yaml lists what there is","applied":"no"}`},
+		{"PATCH /v1/kv/ship", nil, "", `405 {"code":"wrong_method","message":"there is no PATCH /v1/kv/ship; openapi.yaml lists what there is","applied":"no"}`},
 		{"GET /v1/leader", nil, "", `200 {"id":1,`},
 		{"GET /livez", nil, "", `200 ok`},
 		{"GET /readyz", nil, "", `200 ok`},
 	} {
-		got := ask(t, urls[0], c.request, c.headers, c.body)
+		got := testkit.Ask(t, urls[0], c.request, c.headers, c.body)
 		if strings.TrimSpace(got) != c.want && !(strings.HasSuffix(c.want, ",") && strings.HasPrefix(got, c.want)) {
 			t.Errorf("%s\ngot  %s\nwant %s", c.request, got, c.want)
 		}
@@ -145,13 +144,13 @@ func TestRequests(t *testing.T) {
 // A request with a session and a serial is applied once, however often it comes.
 func TestRepeatedRequest(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
-	session := strings.Trim(strings.TrimPrefix(ask(t, urls[0], "POST /v1/sessions", nil, ""), `200 {"session":`), "}")
+	session := strings.Trim(strings.TrimPrefix(testkit.Ask(t, urls[0], "POST /v1/sessions", nil, ""), `200 {"session":`), "}")
 	for range 3 {
-		if got := ask(t, urls[0], "POST /v1/kv/n?increment=1", []string{"Session: " + session, "Serial: 1"}, ""); got != `200 {"version":1,"number":1}` {
+		if got := testkit.Ask(t, urls[0], "POST /v1/kv/n?increment=1", []string{"Session: " + session, "Serial: 1"}, ""); got != `200 {"version":1,"number":1}` {
 			t.Error(got)
 		}
 	}
-	if got := ask(t, urls[0], "POST /v1/kv/n?increment=1", []string{"Session: " + session}, ""); !strings.HasPrefix(got, "400") {
+	if got := testkit.Ask(t, urls[0], "POST /v1/kv/n?increment=1", []string{"Session: " + session}, ""); !strings.HasPrefix(got, "400") {
 		t.Error(got)
 	}
 }
@@ -160,7 +159,7 @@ func TestRepeatedRequest(t *testing.T) {
 func TestAnyReplica(t *testing.T) {
 	urls, servers := start(t, 3, Options{})
 	for i, url := range urls {
-		if got, want := ask(t, url, "PUT /v1/kv/ship", nil, "Fram"), fmt.Sprintf(`200 {"version":%d}`, i+1); got != want {
+		if got, want := testkit.Ask(t, url, "PUT /v1/kv/ship", nil, "Fram"), fmt.Sprintf(`200 {"version":%d}`, i+1); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -172,7 +171,7 @@ func TestAnyReplica(t *testing.T) {
 			leader = i
 		}
 	}
-	if got := ask(t, urls[(leader+1)%3], "PUT /v1/kv/ship", []string{"Forward: no"}, ""); !strings.HasPrefix(got, "307") {
+	if got := testkit.Ask(t, urls[(leader+1)%3], "PUT /v1/kv/ship", []string{"Forward: no"}, ""); !strings.HasPrefix(got, "307") {
 		t.Error(got)
 	}
 	if err := servers[leader].Close(); err != nil {
@@ -180,11 +179,11 @@ func TestAnyReplica(t *testing.T) {
 	}
 	begin := time.Now()
 	for _, i := range []int{1, 2} {
-		if got := ask(t, urls[(leader+i)%3], "PUT /v1/kv/ship", nil, "Gjoa"); !strings.HasPrefix(got, "200") {
+		if got := testkit.Ask(t, urls[(leader+i)%3], "PUT /v1/kv/ship", nil, "Gjoa"); !strings.HasPrefix(got, "200") {
 			t.Errorf("%s after %v", got, time.Since(begin))
 		}
 	}
-	if got := ask(t, urls[leader], "GET /v1/kv/ship", nil, ""); !strings.HasPrefix(got, `503 {"code":"stopped"`) {
+	if got := testkit.Ask(t, urls[leader], "GET /v1/kv/ship", nil, ""); !strings.HasPrefix(got, `503 {"code":"stopped"`) {
 		t.Error(got)
 	}
 }
@@ -205,7 +204,7 @@ func TestToken(t *testing.T) {
 		{"GET /v1/cluster", []string{"Authorization: Bearer secret"}, "200"},
 		{"GET /readyz", nil, "200"},
 	} {
-		if got := ask(t, urls[0], c.request, c.headers, ""); !strings.HasPrefix(got, c.want) {
+		if got := testkit.Ask(t, urls[0], c.request, c.headers, ""); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s %v: %s, want %s", c.request, c.headers, got, c.want)
 		}
 	}
@@ -230,16 +229,9 @@ func TestDescription(t *testing.T) {
 			}
 		}
 	}
-	there := []string{"GET /metrics", "GET " + watchPath}
-	for _, method := range []string{"GET", "PUT", "POST", "DELETE"} {
-		there = append(there, method+" "+keyPath+"{key}")
-	}
-	for _, method := range txnMethods {
-		there = append(there, method+" "+txnPath+"{txn}/kv/{key}")
-	}
-	for _, r := range append((&handler{}).routes(), (&handler{}).riotRoutes()...) {
-		there = append(there, r.pattern)
-	}
+	s := testkit.Start(t, 1)[0]
+	there := append(New(s, Options{}).(*httpapi.Handler).Patterns(), "GET /metrics")
+	there = slices.DeleteFunc(there, func(pattern string) bool { return strings.HasPrefix(pattern, "HEAD ") })
 	for _, r := range there {
 		if !described[r] {
 			t.Errorf("%s is not described", r)
@@ -252,18 +244,18 @@ func TestDescription(t *testing.T) {
 	_, list, _ := strings.Cut(string(text), "code: {type: string, enum: [")
 	list, _, _ = strings.Cut(list, "]")
 	listed := strings.Split(list, ", ")
-	if slices.Sort(listed); !slices.Equal(listed, slices.Sorted(maps.Keys(codes))) {
-		t.Errorf("the codes are %q", slices.Sorted(maps.Keys(codes)))
+	if slices.Sort(listed); !slices.Equal(listed, slices.Sorted(maps.Keys(service.Codes))) {
+		t.Errorf("the codes are %q", slices.Sorted(maps.Keys(service.Codes)))
 	}
 }
 
 // The page says who leads without a script, and the events that keep it up to date say the same.
 func TestPage(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
-	if got := ask(t, urls[0], "PUT /v1/kv/ship", nil, ""); !strings.HasPrefix(got, "200") {
+	if got := testkit.Ask(t, urls[0], "PUT /v1/kv/ship", nil, ""); !strings.HasPrefix(got, "200") {
 		t.Fatal(got)
 	}
-	if got := ask(t, urls[0], "GET /", nil, ""); !strings.Contains(got, "<h1 id=\"headline\">Replica 1 leads</h1>") || !strings.Contains(got, "<tr class=\"leader\"><td>1<td>leader") {
+	if got := testkit.Ask(t, urls[0], "GET /", nil, ""); !strings.Contains(got, "<h1 id=\"headline\">Replica 1 leads</h1>") || !strings.Contains(got, "<tr class=\"leader\"><td>1<td>leader") {
 		t.Error(got)
 	}
 	r, err := http.Get(urls[0] + "/v1/events")

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
 // A transaction that is open for a while takes effect as a whole, on any replica, and not at all if a key that it has read was
@@ -15,11 +15,11 @@ import (
 func TestOpenTransactions(t *testing.T) {
 	urls, _ := start(t, 3, Options{})
 	for i, url := range urls {
-		if got := ask(t, url, "PUT /v1/kv/a", nil, "5"); !strings.HasPrefix(got, "200") {
+		if got := testkit.Ask(t, url, "PUT /v1/kv/a", nil, "5"); !strings.HasPrefix(got, "200") {
 			t.Fatal(got)
 		}
 		open := func() (txn uint64) {
-			got := ask(t, url, "POST /v1/txns", nil, "")
+			got := testkit.Ask(t, url, "POST /v1/txns", nil, "")
 			if _, err := fmt.Sscanf(got, `200 {"idle_seconds":60,"txn":%d}`, &txn); err != nil {
 				t.Fatal(got)
 			}
@@ -45,51 +45,13 @@ func TestOpenTransactions(t *testing.T) {
 			{open(), "DELETE /v1/txns/%d", "", "200"},
 			{one, "GET /v1/txns/%d/kv/a", "", "404"},
 		} {
-			if got := ask(t, url, fmt.Sprintf(c.request, c.txn), nil, c.body); !strings.HasPrefix(got, c.want) {
+			if got := testkit.Ask(t, url, fmt.Sprintf(c.request, c.txn), nil, c.body); !strings.HasPrefix(got, c.want) {
 				t.Errorf("replica %d: %s: %s, want %s", i+1, c.request, got, c.want)
 			}
 		}
-		if got := ask(t, url, "GET /v1/kv/a", nil, ""); got != "200 4" {
+		if got := testkit.Ask(t, url, "GET /v1/kv/a", nil, ""); got != "200 4" {
 			t.Error(got)
 		}
-	}
-}
-
-// Open transactions take a bounded part of the memory, in number and in bytes, and one that ends makes room for others.
-func TestOpenTransactionsAreBounded(t *testing.T) {
-	var o openTxns
-	used := func() int { return int(o.room.used.Load()) }
-	value := make([]byte, kv.ValueBytesMax-100) // two of them fit into a transaction
-	write := func(id uint64, name string) error {
-		return o.with(id, func(d *draft) error { return d.put([]byte(name), value, true) })
-	}
-	var ids []uint64
-	for {
-		id, err := o.open()
-		if err != nil {
-			if errorOf(err).Code != "busy" {
-				t.Error(err)
-			}
-			break
-		}
-		ids = append(ids, id)
-		_, _ = write(id, "a"), write(id, "b") // refused when all together are full
-		if err := write(id, "c"); err == nil {
-			t.Fatal("a transaction takes more than a command can have")
-		}
-	}
-	if most := txnBytesMax - len(value); len(ids) != txnsMax || used() > txnBytesMax || used() < most {
-		t.Errorf("%d transactions with %d bytes, want %d with %d to %d", len(ids), used(), txnsMax, most, txnBytesMax)
-	}
-	o.drop(ids[0])
-	if err := write(ids[len(ids)-1], "a"); err != nil {
-		t.Error(err)
-	}
-	for _, id := range ids {
-		o.drop(id)
-	}
-	if used() != 0 {
-		t.Errorf("%d bytes are left of no transaction", used())
 	}
 }
 
@@ -97,7 +59,7 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 	urls, _ := start(t, 3, Options{})
 	for i := range urls {
-		if got := ask(t, urls[0], fmt.Sprintf("PUT /v1/kv/%d", i), nil, "1000"); !strings.HasPrefix(got, "200") {
+		if got := testkit.Ask(t, urls[0], fmt.Sprintf("PUT /v1/kv/%d", i), nil, "1000"); !strings.HasPrefix(got, "200") {
 			t.Fatal(got)
 		}
 	}
@@ -109,7 +71,7 @@ func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 			case <-stop:
 				return
 			case <-time.After(20 * time.Millisecond):
-				ask(t, urls[0], "POST /v1/leader", nil, "")
+				testkit.Ask(t, urls[0], "POST /v1/leader", nil, "")
 			}
 		}
 	})
@@ -119,12 +81,12 @@ func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 			done := 0
 			for range 200 {
 				var txn uint64
-				if _, err := fmt.Sscanf(ask(t, url, "POST /v1/txns", nil, ""), `200 {"idle_seconds":60,"txn":%d}`, &txn); err != nil {
+				if _, err := fmt.Sscanf(testkit.Ask(t, url, "POST /v1/txns", nil, ""), `200 {"idle_seconds":60,"txn":%d}`, &txn); err != nil {
 					t.Error(err)
 					return
 				}
 				path, n := fmt.Sprintf("/v1/txns/%d/kv/%d", txn, i), 0
-				got := ask(t, url, "GET "+path, nil, "")
+				got := testkit.Ask(t, url, "GET "+path, nil, "")
 				if strings.HasPrefix(got, "5") {
 					continue // nobody led for long
 				}
@@ -132,17 +94,17 @@ func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 					t.Errorf("read %s", got)
 					return
 				}
-				ask(t, url, "PUT "+path, nil, fmt.Sprint(n+1))
-				switch got := ask(t, url, fmt.Sprintf("POST /v1/txns/%d", txn), nil, ""); {
+				testkit.Ask(t, url, "PUT "+path, nil, fmt.Sprint(n+1))
+				switch got := testkit.Ask(t, url, fmt.Sprintf("POST /v1/txns/%d", txn), nil, ""); {
 				case strings.HasPrefix(got, "200"):
 					done++
 				case strings.HasPrefix(got, "504"): // it may have taken effect
-					if got = ask(t, url, fmt.Sprintf("GET /v1/kv/%d", i), nil, ""); got == fmt.Sprint("200 ", n+1) {
+					if got = testkit.Ask(t, url, fmt.Sprintf("GET /v1/kv/%d", i), nil, ""); got == fmt.Sprint("200 ", n+1) {
 						done++
 					}
 				}
 			}
-			if got, want := ask(t, url, fmt.Sprintf("GET /v1/kv/%d", i), nil, ""), fmt.Sprint("200 ", 1000+done); got != want {
+			if got, want := testkit.Ask(t, url, fmt.Sprintf("GET /v1/kv/%d", i), nil, ""), fmt.Sprint("200 ", 1000+done); got != want {
 				t.Errorf("counter %d: %s, want %s", i, got, want)
 			}
 		})

@@ -2,28 +2,31 @@ package kvserver
 
 import (
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // scrape returns the metrics of the leader of a cluster with a bit of everything in it, by name.
 func scrape(t *testing.T) (map[string]*dto.MetricFamily, *Redis) {
 	t.Helper()
-	addresses, faces, servers := startRedis(t, 3, Options{})
-	c := dialRedis(t, addresses[0])
+	servers := testkit.Start(t, 3)
+	addresses, faces := serveRedis(t, servers)
+	c := testkit.DialRedis(t, addresses[0])
 	for _, line := range []string{"SET ship Fram", "GET ship", "INCR ship", "NONSENSE"} {
-		c.send(line)
-		c.reply()
+		c.Send(line)
+		c.Reply()
 	}
 	leads := slices.IndexFunc(servers, func(s *server.Server) bool {
 		status, err := s.Status(t.Context())
@@ -35,10 +38,10 @@ func scrape(t *testing.T) (map[string]*dto.MetricFamily, *Redis) {
 	if _, err := servers[leads].Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c = dialRedis(t, addresses[leads])
+	c = testkit.DialRedis(t, addresses[leads])
 	for _, line := range []string{"SET ship Fram", "GET ship", "INCR ship", "NONSENSE"} {
-		c.send(line)
-		c.reply()
+		c.Send(line)
+		c.Reply()
 	}
 	w := httptest.NewRecorder()
 	faces[leads].Web().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/status", nil))
@@ -47,21 +50,27 @@ func scrape(t *testing.T) (map[string]*dto.MetricFamily, *Redis) {
 
 func gather(t *testing.T, face *Redis) map[string]*dto.MetricFamily {
 	t.Helper()
-	families, err := face.web.metrics.registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	q := httptest.NewRequest(http.MethodGet, "/metrics", nil)
+	format := expfmt.NewFormat(expfmt.TypeProtoDelim)
+	q.Header.Set("Accept", string(format))
+	w := httptest.NewRecorder()
+	face.Web().ServeHTTP(w, q)
 	all := map[string]*dto.MetricFamily{}
-	for _, f := range families {
+	for in := expfmt.NewDecoder(w.Body, format); ; {
+		f := &dto.MetricFamily{}
+		if err := in.Decode(f); err == io.EOF {
+			return all
+		} else if err != nil {
+			t.Fatal(err)
+		}
 		all[f.GetName()] = f
 	}
-	return all
 }
 
 // What an operator asks for first has numbers, and names and forms are those that Prometheus wants.
 func TestMetrics(t *testing.T) {
-	all, face := scrape(t)
-	problems, err := testutil.GatherAndLint(face.web.metrics.registry)
+	all, _ := scrape(t)
+	problems, err := promlint.NewWithMetricFamilies(slices.Collect(maps.Values(all))).Lint()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,46 +109,6 @@ func TestMetrics(t *testing.T) {
 	for _, want := range []string{"set done", "get done", "incr refused", "unknown refused"} {
 		if outcomes[want] == 0 {
 			t.Errorf("no %s in %v", want, outcomes)
-		}
-	}
-}
-
-// A time is in the bucket of a native histogram, and in the classic ones, that Prometheus would put it in.
-func TestHistogram(t *testing.T) {
-	var times server.Times
-	times.Add(0, 1)
-	times.Add(time.Second, 2)           // at the very end of its bucket
-	times.Add(1001*time.Millisecond, 3) // in the next one
-	times.Add(time.Hour, 4)
-	var m dto.Metric
-	if err := newHistogram(describe("test_seconds", "Test.", "kind"), times.Read(), time.Now(), "a").Write(&m); err != nil {
-		t.Fatal(err)
-	}
-	h := m.Histogram
-	native, at, i := map[int]int64{}, 0, 0
-	var n int64
-	for _, span := range h.PositiveSpan {
-		at += int(span.GetOffset())
-		for range span.GetLength() {
-			n += h.PositiveDelta[i]
-			native[at] = n
-			at++
-			i++
-		}
-	}
-	if h.GetZeroCount() != 1 || native[0] != 2 || native[1] != 3 || native[25] != 4 || h.GetSampleCount() != 10 {
-		t.Errorf("zero %d, others %v, in all %d", h.GetZeroCount(), native, h.GetSampleCount())
-	}
-	for _, b := range h.Bucket {
-		want := uint64(1)
-		if b.GetUpperBound() >= 1 {
-			want = 3
-		}
-		if b.GetUpperBound() > 1 {
-			want = 6
-		}
-		if b.GetCumulativeCount() != want {
-			t.Errorf("%d up to %v s, want %d", b.GetCumulativeCount(), b.GetUpperBound(), want)
 		}
 	}
 }

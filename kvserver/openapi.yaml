@@ -6,6 +6,9 @@ info:
     Every replica takes every request, and passes on to the leader what only that can answer. Keys and values are bytes.
     An answer that is an error has the body Error. With the headers Session and Serial a write may be repeated until it is
     answered, and takes effect once. A request waits up to ten seconds for a leader, or as long as the header Timeout-Ms says.
+
+    A condition, parameter or body that a route does not honour is refused with bad_request. Every response names its cluster in the
+    headers Seaworthy-Cluster and Seaworthy-History; a request that repeats them is refused with other_cluster by any other cluster.
 security:
   - token: []
 components:
@@ -19,7 +22,7 @@ components:
       description: "linearizable (default); lease: the same, under a bound on clocks, and faster; stale: what this replica has. The header Consistency says which it was, Index up to which entry, and Age-Ms for how long this replica has heard no leader; with max_age=2s a state that may be older is not used."
       schema: {type: string, enum: [linearizable, lease, stale]}
     session: {name: Session, in: header, schema: {type: integer}}
-    serial: {name: Serial, in: header, schema: {type: integer}, description: "From 1 on, one higher with each command of the session."}
+    serial: {name: Serial, in: header, schema: {type: integer}, description: "From 1 on, one higher with each command of the session. Using it for another command is refused with serial_reused."}
     txn: {name: txn, in: path, required: true, schema: {type: integer}}
     id: {name: id, in: path, required: true, schema: {type: integer}}
   schemas:
@@ -27,7 +30,7 @@ components:
     Error:
       type: object
       properties:
-        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, compacted, session_unknown, serial_old, refused, id_used, other_cluster, removed, busy, no_leader, not_leader, stopped, unknown, timeout]}
+        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, busy, no_leader, not_leader, stopped, unknown, timeout]}
         message: {type: string}
         applied: {type: string, enum: ["no", unknown], description: "Whether the request has taken effect. No: and it never will."}
         leader: {type: string}
@@ -40,9 +43,9 @@ paths:
     get:
       summary: The value as it is; its version is the ETag, and Ttl-Ms says for how many milliseconds it lives at least, if it expires
       parameters: [{$ref: "#/components/parameters/consistency"}]
-      responses: {"200": {description: value}, "404": {description: no such key}}
+      responses: {"200": {description: value}, "304": {description: If-None-Match has its version}, "404": {description: no such key}, "412": {description: If-Match has other versions}}
     put:
-      summary: "Set the key to the body; with If-Match only if it has that version, with If-None-Match: * only if there is none; with ?ttl=30s it expires after that time, and without it never"
+      summary: "Set the key to the body; with If-Match only if it has one of those versions (*: any), with If-None-Match: * only if there is none; with ?ttl=30s it expires after that time, and without it never"
       responses: {"200": {description: Written}, "412": {description: the condition does not hold}}
     post:
       summary: "Change the value: ?append adds the body to it, ?increment=N a number; or when the key expires: ?ttl=30s, ?ttl=never"
@@ -95,9 +98,9 @@ paths:
     parameters: [{$ref: "#/components/parameters/txn"}, {$ref: "#/components/parameters/key"}]
     get:
       summary: The value, as this transaction has written it, or as the store has it
-      responses: {"200": {description: value}, "404": {description: no such key}, "412": {description: it has changed since it was read}}
+      responses: {"200": {description: value}, "404": {description: no such key}}
     put:
-      summary: Set the key to the body, when the transaction takes effect
+      summary: Set the key to the body when the transaction commits; with ?ttl=30s it expires that long after the commit
       responses: {"200": {description: noted}}
     delete:
       summary: Delete the key then

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -44,13 +47,13 @@ func TestOtherPeoplesSessions(t *testing.T) {
 		Cmds: commands,
 		Setup: func(e *testscript.Env) error {
 			urls, servers := start(t, 3, Options{})
-			redis, _ := serveRedis(t, servers, Options{})
+			redis, _ := serveRedis(t, servers)
 			e.Values["session"] = &session{servers: servers, redis: redis}
 			st, err := servers[0].Status(t.Context())
 			if err != nil {
 				return err
 			}
-			for i, m := range membersOf(&st.Configuration) {
+			for i, m := range service.MembersOf(&st.Configuration) {
 				_, port, _ := strings.Cut(m.Address, ":")
 				e.Setenv(fmt.Sprint("AT", i+1), urls[i])
 				e.Setenv(fmt.Sprint("PEER", i+1), m.Address)
@@ -88,7 +91,7 @@ func (s *session) telnet(ts *testscript.TestScript, args []string) {
 func (s *session) typeLine(ts *testscript.TestScript, args []string) {
 	_, err := io.WriteString(s.conn, args[0]+"\r\n")
 	ts.Check(err)
-	text, err := readReply(s.in)
+	text, err := testkit.ReadReply(s.in)
 	ts.Check(err)
 	if text = strings.TrimSpace(strings.ReplaceAll(text, "\r\n", " ")); !fits(text, args[1]) {
 		ts.Fatalf("the answer is %s", text)

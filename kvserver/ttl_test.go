@@ -9,99 +9,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
-
-// A key lives for as long as somebody asked for, at least, and little longer.
-func TestTicksOf(t *testing.T) {
-	const tick = 10 * time.Millisecond
-	for _, c := range []struct {
-		d     time.Duration
-		ticks uint64
-	}{{1, 3}, {tick, 3}, {tick + 1, 4}, {30 * time.Second, 3002}, {1<<63 - 1, 922337203685 + 3}} {
-		ticks, err := ticksOf(c.d, tick)
-		if err != nil || ticks != c.ticks {
-			t.Errorf("%v: %d ticks, %v; want %d", c.d, ticks, err, c.ticks)
-		}
-		if left := timeLeft(1000+ticks, 1000, tick); left > c.d+tick {
-			t.Errorf("%v: %v are left", c.d, left)
-		}
-	}
-	for _, d := range []time.Duration{0, -1, -1 << 63} {
-		if ticks, err := ticksOf(d, tick); err == nil {
-			t.Errorf("%v: %d ticks", d, ticks)
-		}
-	}
-	if _, err := ticksOf(1<<63-1, time.Microsecond); err == nil {
-		t.Error("more ticks than the store takes")
-	}
-	if left := timeLeft(1001, 1000, tick); left != 0 {
-		t.Errorf("%v are left of one tick", left)
-	}
-}
-
-func TestTimesToLive(t *testing.T) {
-	urls, _ := start(t, 1, Options{})
-	const wrong = `400 {"code":"bad_request","message":"ttl is a time of at most 292 years, such as 30s or 1h30m","applied":"no"}`
-	for _, c := range []struct{ request, header, want string }{
-		{"PUT /v1/kv/watch?ttl=1h", "", `200 {"version":1}`},
-		{"PUT /v1/kv/watch?ttl=1h", `If-Match: "1"`, `200 {"version":2}`},
-		{"PUT /v1/kv/watch?ttl=", "", wrong},
-		{"PUT /v1/kv/watch?ttl=30", "", wrong},
-		{"PUT /v1/kv/watch?ttl=never", "", wrong},
-		{"PUT /v1/kv/watch?ttl=9999999h", "", wrong},
-		{"PUT /v1/kv/watch?ttl=0s", "", `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
-		{"PUT /v1/kv/watch?ttl=-1s", "", `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
-		{"POST /v1/kv/watch?ttl=1h&append", "", `400 {"code":"bad_request","message":"there are ?append, ?increment=N and ?ttl=TIME, one at a time","applied":"no"}`},
-		{"POST /v1/kv/none?ttl=1h", "", `404 {"code":"not_found","message":"there is no such key","applied":"no"}`},
-	} {
-		var headers []string
-		if c.header != "" {
-			headers = []string{c.header}
-		}
-		if got := ask(t, urls[0], c.request, headers, ""); got != c.want {
-			t.Errorf("%s\ngot  %s\nwant %s", c.request, got, c.want)
-		}
-	}
-	left := func() time.Duration {
-		r, err := http.Get(urls[0] + "/v1/kv/watch")
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Body.Close()
-		ms, err := strconv.Atoi(r.Header.Get("Ttl-Ms"))
-		if err != nil {
-			return -1
-		}
-		return time.Duration(ms) * time.Millisecond
-	}
-	if got := left(); got <= 0 || got > time.Hour {
-		t.Errorf("%v are left of an hour", got)
-	}
-	for first := left(); left() == first; { // in an idle cluster too there is less and less
-		time.Sleep(time.Millisecond)
-	}
-	ask(t, urls[0], "POST /v1/kv/watch?ttl=2h", nil, "")
-	if got := left(); got <= time.Hour || got > 2*time.Hour {
-		t.Errorf("%v are left of two hours", got)
-	}
-	ask(t, urls[0], "POST /v1/kv/watch?ttl=never", nil, "")
-	if got := left(); got != -1 {
-		t.Errorf("a key that never expires has %v left", got)
-	}
-	for _, c := range []struct{ body, want string }{
-		{`{"write":[{"key":"watch","ttl":"never"},{"key":"other","put":"x","ttl":"3h"}]}`, `200 {"version":5,"items":[]}`},
-		{`{"write":[{"key":"watch","ttl":"3h"}]}`, `200 {"version":6,"items":[]}`},
-		{`{"write":[{"key":"watch","append":"x","ttl":"3h"}]}`, `400 {"code":"bad_request","message":"a ttl is that of a put, or of a key that stays as it is","applied":"no"}`},
-		{`{"write":[{"key":"watch","put":"x","ttl":"0s"}]}`, `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
-	} {
-		if got := ask(t, urls[0], "POST /v1/txn", nil, c.body); got != c.want {
-			t.Errorf("%s\ngot  %s\nwant %s", c.body, got, c.want)
-		}
-	}
-	if got := left(); got <= 2*time.Hour || got > 3*time.Hour {
-		t.Errorf("%v are left of three hours", got)
-	}
-}
 
 // A key goes although nobody asks for anything else, and not before its time; and the Go client speaks in times too.
 func TestKeyExpiresInAnIdleCluster(t *testing.T) {
@@ -124,7 +33,7 @@ func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	for _, url := range urls {
-		for strings.HasPrefix(ask(t, url, "GET /v1/kv/watch?consistency=stale", nil, ""), "200") {
+		for strings.HasPrefix(testkit.Ask(t, url, "GET /v1/kv/watch?consistency=stale", nil, ""), "200") {
 			time.Sleep(5 * time.Millisecond)
 		}
 		if lived := time.Since(begun); lived < ttl {
@@ -145,5 +54,69 @@ func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 	}
 	if r, err := c.Do(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("watch")}); err != nil || r.Deadline != 0 {
 		t.Errorf("it never expires, and has the deadline %d, %v", r.Deadline, err)
+	}
+}
+
+func TestTimesToLive(t *testing.T) {
+	urls, _ := start(t, 1, Options{})
+	const wrong = `400 {"code":"bad_request","message":"ttl is a time of at most 292 years, such as 30s or 1h30m","applied":"no"}`
+	for _, c := range []struct{ request, header, want string }{
+		{"PUT /v1/kv/watch?ttl=1h", "", `200 {"version":1}`},
+		{"PUT /v1/kv/watch?ttl=1h", `If-Match: "1"`, `200 {"version":2}`},
+		{"PUT /v1/kv/watch?ttl=", "", wrong},
+		{"PUT /v1/kv/watch?ttl=30", "", wrong},
+		{"PUT /v1/kv/watch?ttl=never", "", wrong},
+		{"PUT /v1/kv/watch?ttl=9999999h", "", wrong},
+		{"PUT /v1/kv/watch?ttl=0s", "", `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
+		{"PUT /v1/kv/watch?ttl=-1s", "", `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
+		{"POST /v1/kv/watch?ttl=1h&append", "", `400 {"code":"bad_request","message":"there are ?append, ?increment=N and ?ttl=TIME, one at a time","applied":"no"}`},
+		{"POST /v1/kv/none?ttl=1h", "", `404 {"code":"not_found","message":"there is no such key","applied":"no"}`},
+	} {
+		var headers []string
+		if c.header != "" {
+			headers = []string{c.header}
+		}
+		if got := testkit.Ask(t, urls[0], c.request, headers, ""); got != c.want {
+			t.Errorf("%s\ngot  %s\nwant %s", c.request, got, c.want)
+		}
+	}
+	left := func() time.Duration {
+		r, err := http.Get(urls[0] + "/v1/kv/watch")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Body.Close()
+		ms, err := strconv.Atoi(r.Header.Get("Ttl-Ms"))
+		if err != nil {
+			return -1
+		}
+		return time.Duration(ms) * time.Millisecond
+	}
+	if got := left(); got <= 0 || got > time.Hour {
+		t.Errorf("%v are left of an hour", got)
+	}
+	for first := left(); left() == first; { // in an idle cluster too there is less and less
+		time.Sleep(time.Millisecond)
+	}
+	testkit.Ask(t, urls[0], "POST /v1/kv/watch?ttl=2h", nil, "")
+	if got := left(); got <= time.Hour || got > 2*time.Hour {
+		t.Errorf("%v are left of two hours", got)
+	}
+	testkit.Ask(t, urls[0], "POST /v1/kv/watch?ttl=never", nil, "")
+	if got := left(); got != -1 {
+		t.Errorf("a key that never expires has %v left", got)
+	}
+	for _, c := range []struct{ body, want string }{
+		{`{"write":[{"key":"watch","ttl":"never"},{"key":"other","put":"x","ttl":"3h"}]}`, `200 {"version":5,"items":[]}`},
+		{`{"write":[{"key":"watch","ttl":"3h"}]}`, `200 {"version":6,"items":[]}`},
+		{`{"write":[{"key":"watch","append":"x","ttl":"3h"}]}`, `400 {"code":"bad_request","message":"a ttl is that of a put, or of a key that stays as it is","applied":"no"}`},
+		{`{"write":[{"key":"watch","put":"x","ttl":"0s"}]}`, `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
+	} {
+		if got := testkit.Ask(t, urls[0], "POST /v1/txn", nil, c.body); got != c.want {
+			t.Errorf("%s\ngot  %s\nwant %s", c.body, got, c.want)
+		}
+	}
+	if got := left(); got <= 2*time.Hour || got > 3*time.Hour {
+		t.Errorf("%v are left of three hours", got)
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -115,6 +117,9 @@ func (s *Server) dial(ctx context.Context, k *link, address string) (*conn, erro
 	used, err := s.greet(c, k)
 	if err != nil {
 		_ = c.Close()
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // a proxy with no replica behind it
+			err = unreachableError{err}
+		}
 		return nil, err
 	}
 	s.founding.welcomedBy(k.id)

@@ -1,0 +1,89 @@
+package httpapi
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
+)
+
+// command takes any command in the encoding of package kv, and answers with the encoded reply, whatever its status. A
+// command that only reads, and has no session, is a read. A command's TTL is in ticks; "?ttl=30s" fills it in.
+func (h *Handler) command(q *web.Request) error {
+	b, err := q.ReadBody(kv.CommandBytesMax)
+	if err != nil {
+		return err
+	}
+	var c kv.Command
+	if err := kv.DecodeCommand(b, &c); err != nil {
+		return web.BadRequest(err.Error())
+	}
+	if err := q.SetSession(&c); err != nil {
+		return err
+	}
+	if q.Params.Has("ttl") {
+		if c.Op != kv.OpPut && c.Op != kv.OpPutIfAbsent && c.Op != kv.OpCompareAndSet && c.Op != kv.OpExpire {
+			return web.BadRequest("only a command that sets a key, or its deadline, has a ttl")
+		}
+		if c.TTL, err = h.ttlParam(q); err != nil {
+			return err
+		}
+	}
+	if c.ReadOnly() && c.Session != 0 { // a read in the log happens once, so its reply needs memory in advance
+		if err := q.Share.Wait(q.Context(), kv.ReplyBytesMax); err != nil {
+			return err
+		}
+	}
+	r, err := h.execute(q, &c)
+	if err == nil {
+		web.WriteBytes(q.W, r.Server.Reply)
+	}
+	return err
+}
+
+func (h *Handler) transaction(q *web.Request) error {
+	b, err := q.ReadBody(8 * kv.CommandBytesMax) // a byte may take six in JSON
+	if err != nil {
+		return err
+	}
+	c, err := kv.ParseTransaction(b, h.ttlOf)
+	if err != nil {
+		return web.BadRequest(err.Error())
+	}
+	q.Share.JSON = true
+	r, err := h.do(q, c)
+	if err == nil {
+		writeTransaction(q.W, r)
+	}
+	return err
+}
+
+func writeTransaction(w http.ResponseWriter, r *kv.Reply) {
+	answer := struct {
+		Version uint64 `json:"version"`
+		Items   []item `json:"items"`
+	}{r.Version, []item{}}
+	for i := range r.Items {
+		answer.Items = append(answer.Items, itemOf(&r.Items[i], false))
+	}
+	web.WriteJSON(w, http.StatusOK, &answer)
+}
+
+// register opens a session. A request with the headers Session and Serial can be repeated until it is answered, and is
+// applied once.
+func (h *Handler) register(q *web.Request) error {
+	r, err := h.do(q, &kv.Command{Op: kv.OpRegister})
+	if err == nil {
+		web.WriteJSON(q.W, http.StatusOK, map[string]uint64{"session": r.Session})
+	}
+	return err
+}
+
+func (h *Handler) closeSession(q *web.Request) error {
+	n, err := strconv.ParseUint(q.PathValue("session"), 10, 64)
+	if err != nil || n == 0 {
+		return web.BadRequest("a session is a number")
+	}
+	return h.write(q, &kv.Command{Op: kv.OpCloseSession, Session: n})
+}

@@ -1,0 +1,114 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// do executes a command, and returns an error unless it has succeeded.
+func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
+	if err := q.SetSession(c); err != nil {
+		return nil, err
+	}
+	if err := c.Check(); errors.Is(err, kv.ErrTooLarge) {
+		return nil, service.ErrTooLarge
+	} else if err != nil {
+		return nil, web.BadRequest(err.Error())
+	}
+	r, err := h.execute(q, c)
+	if err != nil {
+		return nil, err
+	}
+	e := service.ReplyError(&r.Reply)
+	switch {
+	case e == nil:
+		return &r.Reply, nil
+	case e.Code == "conflict" && c.Op == kv.OpPutIfAbsent:
+		e.Message = "there is such a key already"
+	case e.Code == "conflict" && c.Op == kv.OpCompareAndSet:
+		e.Message = "the key has another version"
+	}
+	return nil, e
+}
+
+// execute executes a command, and describes in the response's headers the state that has answered.
+func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error) {
+	how := service.How{Share: &q.Share, LeaderOnly: leaderOnly(q)}
+	var err error
+	if how.Level, err = server.ParseLevel(q.Params.Get("consistency")); err != nil {
+		return nil, web.BadRequest(err.Error())
+	}
+	if q.Params.Has("max_age") {
+		age, err := time.ParseDuration(q.Params.Get("max_age"))
+		if err != nil || how.Level != server.Stale {
+			return nil, web.BadRequest("max_age is a time, such as 2s, and belongs to consistency=stale")
+		}
+		how.MaxAge = &age
+	}
+	r, err := h.service.Execute(q.Context(), c, how)
+	if err != nil {
+		return nil, h.redirect(q, err)
+	}
+	h.nameCluster(q.W)
+	head, result := q.W.Header(), &r.Server
+	head.Set("Consistency", result.Level.String())
+	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
+	if c.ReadOnly() && c.Session == 0 && r.Deadline > 0 { // log time does not advance in an idle state
+		left := service.TimeLeft(r.Deadline, result.Time, h.service.Server.Tick())
+		head.Set("Ttl-Ms", strconv.FormatInt(left.Milliseconds(), 10))
+	}
+	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
+		head.Set("Leader", leader)
+	}
+	if q.Header.Get(service.ForwardedHeader) != "" {
+		head.Set(service.TimeHeader, strconv.FormatUint(result.Time, 10))
+	}
+	if result.Level == server.Stale {
+		head.Set("Age-Ms", strconv.FormatInt(result.Age.Milliseconds(), 10))
+	}
+	return r, nil
+}
+
+// leaderOnly reports whether a request must not be forwarded: the client says so, or it has been forwarded already.
+func leaderOnly(q *web.Request) bool {
+	return q.Header.Get("Forward") == "no" || q.Header.Get(service.ForwardedHeader) != ""
+}
+
+// redirect turns the refusal of a request with "Forward: no" into a redirect to the leader.
+func (h *Handler) redirect(q *web.Request, err error) error {
+	e := service.ErrorOf(err)
+	if e.Leader == "" || q.Header.Get("Forward") != "no" || q.Header.Get(service.ForwardedHeader) != "" {
+		return e
+	}
+	there := *q.URL
+	there.Scheme, there.Host = h.service.Scheme(), e.Leader
+	q.W.Header().Set("Location", there.String())
+	return service.WithStatus(e, http.StatusTemporaryRedirect)
+}
+
+// never is the time to live that removes a key's deadline.
+const never = "never"
+
+// ttlOf reads a time to live, such as 30s, and returns it in ticks.
+func (h *Handler) ttlOf(text string) (uint64, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, web.BadRequest("ttl is a time of at most 292 years, such as 30s or 1h30m")
+	}
+	return service.TicksOf(d, h.service.Server.Tick())
+}
+
+// ttlParam returns ?ttl in ticks, or zero if there is none.
+func (h *Handler) ttlParam(q *web.Request) (uint64, error) {
+	if !q.Params.Has("ttl") {
+		return 0, nil
+	}
+	return h.ttlOf(q.Params.Get("ttl"))
+}

@@ -1,0 +1,216 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
+)
+
+// get answers with the value as it is.
+func (h *Handler) get(q *web.Request) error {
+	match, err1 := parseTags(q, "If-Match")
+	none, err2 := parseTags(q, "If-None-Match")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	r, err := h.do(q, &kv.Command{Op: kv.OpGet, Key: key(q)})
+	if err != nil {
+		return err
+	}
+	setVersion(q, r.Version)
+	switch {
+	case match.present && !match.match(r.Version):
+		e := service.NewError("conflict", "the key has another version")
+		e.Version = r.Version
+		return e
+	case none.match(r.Version):
+		q.W.WriteHeader(http.StatusNotModified)
+	default:
+		web.WriteBytes(q.W, r.Value)
+	}
+	return nil
+}
+
+func key(q *web.Request) []byte { return []byte(q.PathValue("key")) }
+
+// put sets a key to the body. With If-Match it does so only if the key has that version, and with "If-None-Match: *"
+// only if there is no such key. With "?ttl=30s" the key expires after that time.
+func (h *Handler) put(q *web.Request) error {
+	value, err1 := q.ReadBody(kv.CommandBytesMax)
+	ttl, err2 := h.ttlParam(q)
+	match, err3 := parseTags(q, "If-Match")
+	none, err4 := parseTags(q, "If-None-Match")
+	if err := cmp.Or(err1, err2, err3, err4); err != nil {
+		return err
+	}
+	c := &kv.Command{Op: kv.OpPut, Key: key(q), Value: value, TTL: ttl}
+	switch {
+	case none.present && (match.present || !none.any):
+		return web.BadRequest(`there are "If-Match: VERSION" and "If-None-Match: *", one at a time`)
+	case none.present:
+		c.Op = kv.OpPutIfAbsent
+	case match.present:
+		return h.writeIf(q, c, match)
+	}
+	return h.write(q, c)
+}
+
+// written is the answer to a command that has changed something.
+type written struct {
+	Version uint64 `json:"version"`
+	Number  *int64 `json:"number,omitempty"`
+	Count   uint64 `json:"count,omitempty"`
+}
+
+func (h *Handler) write(q *web.Request, c *kv.Command) error {
+	r, err := h.do(q, c)
+	if err != nil {
+		return err
+	}
+	answer := written{Version: r.Version, Count: r.Count}
+	if c.Op == kv.OpIncrement {
+		answer.Number = &r.Number
+	}
+	setVersion(q, r.Version)
+	web.WriteJSON(q.W, http.StatusOK, &answer)
+	return nil
+}
+
+// update changes a value: "?append" adds the body to its end, and "?increment=N" adds a number to it. Or it changes
+// when the key expires: "?ttl=30s", or "?ttl=never".
+func (h *Handler) update(q *web.Request) (err error) {
+	c := &kv.Command{Key: key(q)}
+	switch {
+	case len(q.Params) == 0:
+		return web.BadRequest("POST wants ?append, ?increment=N or ?ttl=TIME; PUT sets a value")
+	case len(q.Params) > 1:
+		return web.BadRequest("there are ?append, ?increment=N and ?ttl=TIME, one at a time")
+	case q.Params.Has("append"):
+		c.Op = kv.OpAppend
+		c.Value, err = q.ReadBody(kv.CommandBytesMax)
+	case q.Params.Has("increment"):
+		c.Op = kv.OpIncrement
+		if c.Delta, err = strconv.ParseInt(q.Params.Get("increment"), 10, 64); err != nil {
+			return web.BadRequest("increment must be a number of 64 bits")
+		}
+	default:
+		if c.Op = kv.OpExpire; q.Params.Get("ttl") != never {
+			c.TTL, err = h.ttlParam(q)
+		}
+	}
+	if err == nil && c.Op != kv.OpAppend {
+		err = q.NoBody()
+	}
+	if err != nil {
+		return err
+	}
+	return h.write(q, c)
+}
+
+// delete removes a key. With If-Match it does so only if the key has that version.
+func (h *Handler) delete(q *web.Request) error {
+	c := &kv.Command{Op: kv.OpDelete, Key: key(q)}
+	switch match, err := parseTags(q, "If-Match"); {
+	case q.Header["If-None-Match"] != nil:
+		return web.BadRequest("If-None-Match does not count here; a transaction can have any condition")
+	case err != nil:
+		return err
+	case match.present:
+		return h.writeIf(q, c, match)
+	}
+	return h.write(q, c)
+}
+
+// item is a key in an answer; without a value if there is no such key, or nobody asked for it.
+type item struct {
+	Key     kv.Text  `json:"key"`
+	Value   *kv.Text `json:"value,omitempty"`
+	Version uint64   `json:"version"`
+}
+
+func itemOf(i *kv.Item, keysOnly bool) item {
+	j := item{Key: kv.Text(i.Key), Version: i.Version}
+	if !keysOnly && i.Version > 0 {
+		value := kv.Text(i.Value)
+		j.Value = &value
+	}
+	return j
+}
+
+// page is the answer to a scan.
+type page struct {
+	Items []item `json:"items"`
+	// More: the range has further keys. Next is the query that gets them.
+	More bool   `json:"more"`
+	Next string `json:"next,omitempty"`
+}
+
+// scan lists keys in order: those from start to end, or those with a prefix.
+func (h *Handler) scan(q *web.Request) error {
+	how := q.Params
+	c, err := rangeOf(how, kv.OpScan)
+	if err != nil {
+		return err
+	}
+	c.Reverse = how.Has("reverse")
+	if text := how.Get("limit"); text != "" {
+		n, err := strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			return web.BadRequest("limit must be a number")
+		}
+		c.Limit = uint32(n)
+	}
+	q.Share.JSON = true
+	r, err := h.do(q, c)
+	if err != nil {
+		return err
+	}
+	p := page{Items: []item{}, More: r.More}
+	for i := range r.Items {
+		p.Items = append(p.Items, itemOf(&r.Items[i], how.Has("keys")))
+	}
+	if n := len(r.Items); r.More && n > 0 {
+		last := r.Items[n-1].Key
+		how.Del("prefix")
+		how.Set("start", string(c.Key))
+		how.Set("end", string(c.End))
+		if c.Reverse {
+			how.Set("end", string(last))
+		} else {
+			how.Set("start", string(kv.NextKey(last))) // there is one: otherwise there would not be more
+		}
+		p.Next = q.URL.Path + "?" + how.Encode()
+	}
+	web.WriteJSON(q.W, http.StatusOK, &p)
+	return nil
+}
+
+func (h *Handler) deleteRange(q *web.Request) error {
+	how := q.Params
+	c, err := rangeOf(how, kv.OpDeleteRange)
+	if err != nil {
+		return err
+	}
+	if len(c.Key)+len(c.End) == 0 && !how.Has("all") {
+		return web.BadRequest("this would delete everything; say so with ?all")
+	}
+	return h.write(q, c)
+}
+
+// rangeOf returns a command on the range that the query names: start and end, or prefix.
+func rangeOf(how url.Values, op kv.Op) (*kv.Command, error) {
+	c := &kv.Command{Op: op, Key: []byte(how.Get("start")), End: []byte(how.Get("end"))}
+	if how.Has("prefix") {
+		if how.Has("start") || how.Has("end") {
+			return nil, web.BadRequest("there are start and end, or prefix")
+		}
+		c.Key = []byte(how.Get("prefix"))
+		c.End = kv.PrefixEnd(c.Key)
+	}
+	return c, nil
+}

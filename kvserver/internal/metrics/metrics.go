@@ -1,0 +1,96 @@
+// Package metrics exports a replica to Prometheus.
+package metrics
+
+import (
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Metrics are what /metrics shows: requests as they are served, and the replica at the time of the scrape.
+type Metrics struct {
+	Registry *prometheus.Registry
+	Requests *prometheus.HistogramVec // by route and status
+}
+
+// New returns the metrics of a replica.
+func New(s *server.Server) *Metrics {
+	m := &Metrics{
+		Registry: prometheus.NewRegistry(),
+		Requests: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "seaworthy_http_request_duration_seconds", Help: "How long requests of clients took, by route and status.",
+			Buckets: classicBounds(), NativeHistogramBucketFactor: 1.2, NativeHistogramMaxBucketNumber: 100,
+		}, []string{"route", "code"}),
+	}
+	m.Registry.MustRegister(m.Requests, replicaCollector{s, time.Now()}, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return m
+}
+
+// Handler serves the metrics.
+func (m *Metrics) Handler() http.Handler {
+	return promhttp.HandlerFor(m.Registry, promhttp.HandlerOpts{})
+}
+
+// Describe names a metric. Its labels get their values in this order.
+func Describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("seaworthy_"+name, help, labels, nil)
+}
+
+// Times are shown as native histograms and, for those who cannot read them, with some classic buckets. A bucket ends with 2^(i/4) seconds
+// in native histograms of this schema, and in server.Times from nativeFirst on.
+const (
+	nativeSchema              = 2
+	nativeFirst               = -20 * 4
+	classicFirst, classicLast = -14 * 4, 4 * 4 // 61 µs and 16 s, and each doubling in between
+	classicStep               = 4
+)
+
+func classicBounds() (bounds []float64) {
+	for i := classicFirst; i <= classicLast; i += classicStep {
+		bounds = append(bounds, math.Exp2(float64(i)/4))
+	}
+	return bounds
+}
+
+// histogram is a prometheus.Metric of what server.Times has counted.
+type histogram struct {
+	prometheus.Metric
+	classic []*dto.Bucket
+}
+
+// NewHistogram returns the current value of a histogram.
+func NewHistogram(d *prometheus.Desc, t server.TimesRead, since time.Time, labels ...string) prometheus.Metric {
+	native := map[int]int64{}
+	var h histogram
+	var sum uint64
+	for i, n := range t.Counts {
+		if sum += n; n > 0 && i > 0 {
+			native[nativeFirst+i] = int64(n)
+		}
+		if at := nativeFirst + i; at >= classicFirst && at <= classicLast && (at-classicFirst)%classicStep == 0 {
+			bound, count := math.Exp2(float64(at)/4), sum
+			h.classic = append(h.classic, &dto.Bucket{UpperBound: &bound, CumulativeCount: &count})
+		}
+	}
+	var err error
+	h.Metric, err = prometheus.NewConstNativeHistogram(d, t.Count, t.Total.Seconds(), native, nil, t.Counts[0], nativeSchema, math.Exp2(nativeFirst/4), since, labels...)
+	if err != nil {
+		return prometheus.NewInvalidMetric(d, err)
+	}
+	return h
+}
+
+// Write implements prometheus.Metric.
+func (h histogram) Write(out *dto.Metric) error {
+	err := h.Metric.Write(out)
+	out.Histogram.Bucket = h.classic
+	return err
+}

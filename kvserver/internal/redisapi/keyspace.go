@@ -1,0 +1,293 @@
+package redisapi
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/internal/resp"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// redisWhole are the commands on all keys.
+var redisWhole = []redisCommand{
+	{name: "keys", arity: 2, flags: redisReads | redisAll, summary: "All keys that match a pattern", do: (*redisConn).listKeys},
+	{name: "scan", arity: -2, flags: redisReads | redisAll, summary: "Some keys, and a cursor for the next ones; MATCH, COUNT and TYPE", do: (*redisConn).scanKeys},
+	{name: "dbsize", arity: 1, flags: redisReads | redisAll, summary: "How many keys there are", do: (*redisConn).countKeys},
+	{name: "flushdb", arity: -1, flags: redisWrites | redisAll, summary: "Delete all keys", do: (*redisConn).deleteAll},
+	{name: "flushall", arity: -1, flags: redisWrites | redisAll, summary: "Delete all keys", do: (*redisConn).deleteAll},
+}
+
+// cursors remember where scans go on. Clients want a number for that, so there is a table of the latest ones.
+type cursors struct {
+	mu     sync.Mutex
+	next   map[uint64][]byte // the first key of the next part
+	latest [cursorsMax]uint64
+	made   int
+}
+
+const cursorsMax = 4096
+
+func (s *cursors) add(next []byte) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.next == nil {
+		s.next = map[uint64][]byte{}
+	}
+	id := rand.Uint64()>>11 | 1 // a number that JavaScript can hold
+	at := s.made % cursorsMax
+	delete(s.next, s.latest[at])
+	s.next[id], s.latest[at] = next, id
+	s.made++
+	return id
+}
+
+func (s *cursors) find(id uint64) ([]byte, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next, ok := s.next[id]
+	return next, ok || id == 0
+}
+
+// page reads keys from a first one on, and returns where the next ones begin; nil: there are none.
+func (c *redisConn) page(from, end []byte, limit uint32) (items []kv.Item, next []byte, err error) {
+	ctx, cancel := c.context()
+	defer cancel()
+	r, err := c.carryOut(ctx, &kv.Command{Op: kv.OpScan, Key: from, End: end, Limit: limit})
+	if err != nil {
+		return nil, nil, err
+	}
+	if e := service.ReplyError(r); e != nil {
+		return nil, nil, e
+	}
+	if r.More && len(r.Items) > 0 {
+		next = kv.NextKey(r.Items[len(r.Items)-1].Key)
+	}
+	return r.Items, next, nil
+}
+
+// rangeFor returns the keys among which all are that match a pattern.
+func rangeFor(pattern []byte) (from, end []byte) {
+	n := bytes.IndexAny(pattern, `*?[\`)
+	if n < 0 {
+		n = len(pattern)
+	}
+	n = min(n, kv.KeyBytesMax)
+	return pattern[:n], kv.PrefixEnd(pattern[:n])
+}
+
+func (c *redisConn) listKeys(args [][]byte) {
+	if len(args[1]) > patternMax {
+		c.out.Error(errPattern)
+		return
+	}
+	var found [][]byte
+	size := 0
+	for from, end := rangeFor(args[1]); ; {
+		items, next, err := c.page(from, end, 0)
+		if err != nil {
+			c.out.Error(redisError(err))
+			return
+		}
+		for i := range items {
+			if matches(args[1], items[i].Key) {
+				found = append(found, bytes.Clone(items[i].Key)) // the others, and all values, are not kept
+				size += len(items[i].Key) + 32
+			}
+		}
+		if size > redisUnreadMax {
+			c.out.Error("ERR there are too many keys for one reply; use SCAN")
+			return
+		}
+		if from = next; next == nil {
+			break
+		}
+	}
+	if !c.owed.Fits(size) {
+		c.out.Error(redisError(service.ErrReplies))
+		return
+	}
+	c.out.Array(len(found))
+	for _, key := range found {
+		c.out.Bulk(key)
+	}
+}
+
+func (c *redisConn) scanKeys(args [][]byte) {
+	cursor, err := strconv.ParseUint(string(args[1]), 10, 64)
+	from, known := c.face.cursors.find(cursor)
+	if err != nil {
+		c.out.Error("ERR invalid cursor")
+		return
+	}
+	pattern, limit, strings_ := []byte("*"), int64(10), true
+	for i := 2; i < len(args); i += 2 {
+		option := strings.ToLower(string(args[i]))
+		if i+1 == len(args) {
+			c.out.Error(errSyntax)
+			return
+		}
+		switch value := args[i+1]; option {
+		case "match":
+			pattern = value
+		case "count":
+			var ok bool
+			if limit, ok = resp.ParseInt(value); !ok {
+				c.out.Error(errValueNumber)
+				return
+			}
+			if limit < 1 {
+				c.out.Error(errSyntax)
+				return
+			}
+		case "type":
+			strings_ = strings.EqualFold(string(value), "string")
+		default:
+			c.out.Error(errSyntax)
+			return
+		}
+	}
+	if len(pattern) > patternMax {
+		c.out.Error(errPattern)
+		return
+	}
+	if !known {
+		c.out.Error("ERR unknown cursor: it is from another replica, or from long ago; begin anew with 0")
+		return
+	}
+	first, end := rangeFor(pattern)
+	if cursor == 0 {
+		from = first
+	}
+	items, next, err := c.page(from, end, uint32(min(limit, kv.ScanItemsMax)))
+	if err != nil {
+		c.out.Error(redisError(err))
+		return
+	}
+	var found [][]byte
+	for i := range items {
+		if strings_ && matches(pattern, items[i].Key) {
+			found = append(found, items[i].Key)
+		}
+	}
+	cursor = 0
+	if next != nil {
+		cursor = c.face.cursors.add(next)
+	}
+	c.out.Array(2)
+	c.out.Text(strconv.FormatUint(cursor, 10))
+	c.out.Array(len(found))
+	for _, key := range found {
+		c.out.Bulk(key)
+	}
+}
+
+func (c *redisConn) countKeys(_ [][]byte) {
+	ctx, cancel := c.context()
+	defer cancel()
+	_, _, err := c.fetch(ctx, [][]byte{nil}, new(int)) // from now on, this replica has all that was acknowledged before
+	n := 0
+	if err == nil {
+		n, err = c.face.count(ctx)
+	}
+	if err != nil {
+		c.out.Error(redisError(err))
+		return
+	}
+	c.out.Int(int64(n))
+}
+
+func (c *redisConn) deleteAll(args [][]byte) {
+	if len(args) > 2 || len(args) == 2 && !strings.EqualFold(string(args[1]), "sync") && !strings.EqualFold(string(args[1]), "async") {
+		c.out.Error(errSyntax)
+		return
+	}
+	ctx, cancel := c.context()
+	defer cancel()
+	if _, err := c.carryOut(ctx, &kv.Command{Op: kv.OpDeleteRange}); err != nil {
+		c.out.Error(redisError(err))
+		return
+	}
+	c.out.Status("OK")
+}
+
+// patternMax is how long a pattern may be: what it costs to compare it grows with that, for each key.
+const (
+	patternMax = kv.KeyBytesMax
+	errPattern = "ERR a pattern may have 1 KiB"
+)
+
+// matches reports whether a key is as a pattern of Redis says: * stands for any bytes, ? for one, and [a-c] or [^a-c] for one of a
+// set; after a backslash, a byte stands for itself. It takes no more time than the product of both lengths.
+func matches(pattern, key []byte) bool {
+	star, tried := -1, 0 // the latest *, and the first byte after those that it stands for
+	p, k := 0, 0
+	for k < len(key) {
+		if p < len(pattern) && pattern[p] == '*' {
+			star, tried = p, k
+			p++
+			continue
+		}
+		if n, ok := matchOne(pattern[p:], key[k]); ok {
+			p += n
+			k++
+			continue
+		}
+		if star < 0 {
+			return false
+		}
+		tried++
+		p, k = star+1, tried
+	}
+	return len(bytes.TrimLeft(pattern[p:], "*")) == 0
+}
+
+// matchOne matches a byte with the beginning of a pattern, and returns how long that is.
+func matchOne(pattern []byte, b byte) (n int, ok bool) {
+	if len(pattern) == 0 {
+		return 0, false
+	}
+	switch pattern[0] {
+	case '?':
+		return 1, true
+	case '\\':
+		if len(pattern) > 1 {
+			return 2, pattern[1] == b
+		}
+	case '[':
+		i, not := 1, false
+		if i < len(pattern) && pattern[i] == '^' {
+			i, not = 2, true
+		}
+		for ; i < len(pattern) && pattern[i] != ']'; i++ {
+			switch {
+			case pattern[i] == '\\' && i+1 < len(pattern):
+				i++
+				ok = ok || pattern[i] == b
+			case i+2 < len(pattern) && pattern[i+1] == '-':
+				low, high := min(pattern[i], pattern[i+2]), max(pattern[i], pattern[i+2])
+				ok = ok || low <= b && b <= high
+				i += 2
+			default:
+				ok = ok || pattern[i] == b
+			}
+		}
+		return min(i+1, len(pattern)), ok != not
+	}
+	return 1, pattern[0] == b
+}
+
+// count returns how many keys this replica has.
+func (r *Server) count(ctx context.Context) (n int, err error) {
+	err = r.service.Server.State(ctx, func(m replica.StateMachine) {
+		if m, ok := m.(interface{ Len() int }); ok {
+			n = m.Len()
+		}
+	})
+	return n, err
+}

@@ -1,0 +1,142 @@
+package redisapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/resp"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+)
+
+// redisCluster are the commands about the cluster. Their replies have the fields of the HTTP responses, in the same order.
+var redisCluster = []redisCommand{
+	{name: "raft", arity: -2, summary: "About the cluster and its members"},
+	{name: "raft|leader", arity: 2, flags: redisAlone, summary: "The replica that leads", do: report((*service.Service).Leader)},
+	{name: "raft|status", arity: 2, flags: redisAlone, summary: "What this replica knows about itself and its peers", do: report((*service.Service).Status)},
+	{name: "raft|members", arity: 2, flags: redisAlone, summary: "The members, and where they are", do: report((*service.Service).Members)},
+	{name: "raft|add", arity: 5, flags: redisAlone, summary: "RAFT ADD id address-for-peers address-for-clients: add a replica, a voter as soon as it has caught up", do: (*redisConn).addReplica},
+	{name: "raft|promote", arity: 3, flags: redisAlone, summary: "Make a learner a voter", do: changeMember((*service.Service).Promote)},
+	{name: "raft|demote", arity: 3, flags: redisAlone, summary: "Make a voter a learner", do: changeMember((*service.Service).Demote)},
+	{name: "raft|remove", arity: 3, flags: redisAlone, summary: "Remove a replica", do: changeMember((*service.Service).Remove)},
+	{name: "raft|transfer", arity: -2, flags: redisAlone, summary: "Hand leadership to the replica with this id, or to the best one", do: (*redisConn).transferLeader},
+	{name: "raft|snapshot", arity: 2, flags: redisAlone, summary: "Have this replica save its state now, and cut its log", do: (*redisConn).snapshot},
+	{name: "cluster", arity: -2, flags: redisReads, summary: "Refused: clients need not know who leads", do: (*redisConn).noCluster},
+}
+
+func (c *redisConn) noCluster(_ [][]byte) {
+	c.out.Error("ERR This instance has cluster support disabled")
+}
+
+// administer replies with the outcome of a call of the service.
+func administer[T any](c *redisConn, limit time.Duration, call func(context.Context, service.Caller) (T, error)) {
+	ctx, cancel := context.WithTimeout(c.face.context, limit)
+	defer cancel()
+	answer, err := call(ctx, service.Caller{Address: c.conn.RemoteAddr().String()})
+	if err != nil {
+		c.out.Error(redisError(err))
+		return
+	}
+	text, err := json.Marshal(answer)
+	if err == nil {
+		in := json.NewDecoder(bytes.NewReader(text))
+		in.UseNumber()
+		err = replyJSON(&c.out, in)
+	}
+	if err != nil {
+		c.out.Error("UNKNOWN the reply cannot be encoded: " + err.Error())
+	}
+}
+
+// report returns a command that reports this replica's view.
+func report[T any](view func(*service.Service, context.Context) (T, error)) func(*redisConn, [][]byte) {
+	return func(c *redisConn, _ [][]byte) {
+		administer(c, service.RequestTime, func(ctx context.Context, _ service.Caller) (T, error) { return view(c.face.service, ctx) })
+	}
+}
+
+type memberChange func(*service.Service, context.Context, service.Caller, core.ReplicaID) (service.Members, error)
+
+// changeMember returns a command that changes the member named by its argument.
+func changeMember(change memberChange) func(*redisConn, [][]byte) {
+	return func(c *redisConn, args [][]byte) {
+		administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (service.Members, error) {
+			id, err := service.ParseMemberID(string(args[2]))
+			if err != nil {
+				return service.Members{}, err
+			}
+			return change(c.face.service, ctx, by, id)
+		})
+	}
+}
+
+func (c *redisConn) addReplica(args [][]byte) {
+	id, _ := service.ParseMemberID(string(args[2])) // the error for id 0 shows the whole form
+	administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (service.Members, error) {
+		return c.face.service.AddMember(ctx, by, service.Member{ID: id, Address: string(args[3]), Client: string(args[4])})
+	})
+}
+
+func (c *redisConn) transferLeader(args [][]byte) {
+	if len(args) > 3 {
+		c.out.Error(wrongNumber("raft|transfer"))
+		return
+	}
+	administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (_ service.Member, err error) {
+		var to core.ReplicaID
+		if len(args) == 3 {
+			if to, err = service.ParseTarget(string(args[2])); err != nil {
+				return service.Member{}, err
+			}
+		}
+		return c.face.service.Transfer(ctx, by, to)
+	})
+}
+
+func (c *redisConn) snapshot(_ [][]byte) {
+	administer(c, service.SnapshotTime, func(ctx context.Context, _ service.Caller) (service.Saved, error) {
+		return c.face.service.Snapshot(ctx)
+	})
+}
+
+// replyJSON replies with the next value of a JSON text: an object becomes a map, with its fields in their order.
+func replyJSON(out *resp.Reply, in *json.Decoder) error {
+	token, err := in.Token()
+	if err != nil {
+		return err
+	}
+	switch t := token.(type) {
+	case json.Delim:
+		n := 0
+		parts := resp.Reply{V3: out.V3}
+		for ; in.More(); n++ {
+			if err := replyJSON(&parts, in); err != nil {
+				return err
+			}
+		}
+		if t == '{' {
+			out.Map(n / 2)
+		} else {
+			out.Array(n)
+		}
+		out.Bytes = append(out.Bytes, parts.Bytes...)
+		_, err = in.Token() // the end
+		return err
+	case json.Number:
+		if n, err := t.Int64(); err == nil {
+			out.Int(n)
+		} else {
+			out.Text(t.String())
+		}
+	case string:
+		out.Text(t)
+	case nil:
+		out.Null()
+	default:
+		out.Text(fmt.Sprint(t))
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package service
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// All who wait hear of a change, although only one of them hears the bell.
+func TestAllAreWoken(t *testing.T) {
+	c := NewChanges(kv.New(kv.DefaultLimits()))
+	const readers, entries = 50, 200
+	heard := make(chan uint64)
+	for range readers {
+		r, err := c.Read(kv.KeyRange{}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			for n := 0; n < entries; {
+				if _, ok, _ := r.Next(); ok {
+					n++
+				} else if !r.Wait(t.Context(), nil) {
+					break
+				}
+			}
+			_, _, _ = r.Next()
+			heard <- r.From
+		}()
+	}
+	for i := range uint64(entries) {
+		c.Changed(kv.Change{Key: []byte("k"), Version: 1 + i})
+		c.Applied(1 + i)
+		if i%20 == 0 {
+			time.Sleep(time.Millisecond) // so that some wait
+		}
+	}
+	for range readers {
+		if from := <-heard; from != 1+entries {
+			t.Errorf("a reader goes on from %d", from)
+		}
+	}
+}

@@ -1,0 +1,159 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Error is the body of every answer that is an error.
+type Error struct {
+	// Code names the kind of error, for programs; codes lists them.
+	Code    string `json:"code"`
+	Message string `json:"message"`
+	// Applied says whether the request has taken effect: "no", and it never will, or "unknown".
+	Applied string `json:"applied"`
+	Leader  string `json:"leader,omitempty"`
+	// Version and Value are those of the key, after a condition that does not hold.
+	Version uint64  `json:"version,omitempty"`
+	Value   kv.Text `json:"value,omitempty"`
+	// Oldest is the first entry whose changes a replica still has, after a watch from an older one.
+	Oldest uint64 `json:"oldest,omitempty"`
+
+	status int
+	retry  time.Duration
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// Codes are all codes with their HTTP status, in one table with the documentation.
+var Codes = map[string]int{
+	"bad_request":     http.StatusBadRequest,
+	"unauthorized":    http.StatusUnauthorized,
+	"cross_origin":    http.StatusForbidden,
+	"no_txn":          http.StatusNotFound,
+	"failed":          http.StatusInternalServerError,
+	"not_found":       http.StatusNotFound,
+	"conflict":        http.StatusPreconditionFailed,
+	"not_a_number":    http.StatusUnprocessableEntity,
+	"overflow":        http.StatusUnprocessableEntity,
+	"too_large":       http.StatusRequestEntityTooLarge,
+	"compacted":       http.StatusGone,
+	"session_unknown": http.StatusGone,
+	"serial_old":      http.StatusGone,
+	"serial_reused":   http.StatusConflict,
+	"wrong_method":    http.StatusMethodNotAllowed,
+	"refused":         http.StatusConflict,
+	"id_used":         http.StatusConflict,
+	"other_cluster":   http.StatusConflict,
+	"removed":         http.StatusServiceUnavailable,
+	"busy":            http.StatusTooManyRequests,
+	"no_leader":       http.StatusServiceUnavailable,
+	"not_leader":      http.StatusServiceUnavailable,
+	"stopped":         http.StatusServiceUnavailable,
+	"unknown":         http.StatusGatewayTimeout,
+	"timeout":         http.StatusGatewayTimeout,
+}
+
+// NewError returns an error for a request that had no effect. code must be in Codes.
+func NewError(code, message string) *Error {
+	return &Error{Code: code, Message: message, Applied: "no", status: Codes[code]}
+}
+
+// Busy returns an error for a request that had no effect, and may succeed later.
+func Busy(message string) *Error {
+	e := NewError("busy", message)
+	e.retry = RetryTime
+	return e
+}
+
+// unknown is the value of Error.Applied for a request that may take effect, or have taken effect.
+const unknown = "unknown"
+
+// StatusOf returns the HTTP status of an error, and how long the client should wait before a retry; zero: no advice.
+func StatusOf(e *Error) (status int, retry time.Duration) { return e.status, e.retry }
+
+// WithStatus returns a copy of e with another HTTP status.
+func WithStatus(e *Error, status int) *Error {
+	other := *e
+	other.status = status
+	return &other
+}
+
+var (
+	errNoLeader     = NewError("no_leader", "no replica leads at the moment")
+	errSerialReused = NewError("serial_reused",
+		"the session has used this serial for another command; use the next serial, or open a new session")
+)
+
+// ErrorOf returns what a client is told about an error of the replica.
+func ErrorOf(err error) *Error {
+	var e *Error
+	var refused *server.RefusedError
+	switch {
+	case errors.As(err, &e):
+		return e
+	case errors.Is(err, server.ErrUnknown):
+		e = NewError("unknown", "it is not known whether the request will take effect; with a session it can be repeated safely")
+		e.Applied = unknown
+	case errors.Is(err, server.ErrRemoved):
+		e = NewError("removed", "this replica was removed from the cluster; ask another one")
+	case errors.Is(err, server.ErrBusy):
+		e = Busy(err.Error())
+	case errors.As(err, &refused) && errors.Is(err, server.ErrNotLeader):
+		e = NewError("not_leader", "another replica leads")
+		if refused.Leader == 0 {
+			e = NewError("no_leader", "no replica leads at the moment")
+		}
+		_, e.Leader = server.SplitAddress(refused.Address)
+		e.retry = RetryTime
+	case errors.Is(err, server.ErrClosed):
+		e = NewError("stopped", "this replica has been stopped")
+	case errors.As(err, &refused) && refused.Reason == core.RefusedTooLarge:
+		e = NewError("too_large", "too large")
+	case errors.As(err, &refused) && refused.Reason == core.RefusedTimeout:
+		e = NewError("timeout", "no answer in time from the leader")
+	case errors.As(err, &refused):
+		e = NewError("refused", refused.Reason.String())
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		e = NewError("timeout", "no answer in time")
+	default: // the disk is full, for example
+		e = NewError("failed", err.Error())
+	}
+	return e
+}
+
+// ReplyError returns what a client is told about a reply of the store that is not ok, or nil.
+func ReplyError(r *kv.Reply) *Error {
+	var e *Error
+	switch r.Status {
+	case kv.StatusOK:
+		return nil
+	case kv.StatusNotFound:
+		e = NewError("not_found", "there is no such key")
+	case kv.StatusConflict:
+		e = NewError("conflict", "condition "+strconv.Itoa(int(r.Failed))+" does not hold")
+		e.Version, e.Value = r.Version, kv.Text(r.Value)
+	case kv.StatusNotNumber:
+		e = NewError("not_a_number", "the value is no number")
+	case kv.StatusOverflow:
+		e = NewError("overflow", "the sum has more than 64 bits")
+	case kv.StatusTooLarge, kv.StatusReplyTooLarge:
+		e = NewError("too_large", r.Status.String())
+	case kv.StatusSessionUnknown:
+		e = NewError("session_unknown", "the session has ended; this copy of the request had no effect, an earlier one may have had")
+		e.Applied = unknown
+	case kv.StatusSerialOld:
+		e = NewError("serial_old", "the session has gone on; this copy of the request had no effect, an earlier one may have had")
+		e.Applied = unknown
+	default:
+		e = NewError("bad_request", r.Status.String())
+	}
+	return e
+}

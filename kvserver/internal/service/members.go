@@ -1,0 +1,247 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Member is a replica of the cluster.
+type Member struct {
+	ID core.ReplicaID `json:"id"`
+	// Kind is voter or learner.
+	Kind string `json:"kind"`
+	// Address is for peers, and Client for clients.
+	Address string `json:"address"`
+	Client  string `json:"client"`
+	// Cluster, in a request to add a member, is the only cluster that it may join.
+	Cluster string `json:"cluster,omitempty"`
+}
+
+// Members is the answer to requests about the membership.
+type Members struct {
+	Members []Member `json:"members"`
+}
+
+// Caller is the client behind an administrative request.
+type Caller struct {
+	Address    string // for the log
+	LeaderOnly bool   // as in How
+}
+
+// MembersOf lists the members of a configuration.
+func MembersOf(c *core.Configuration) (list []Member) {
+	c.Each(func(id core.ReplicaID) { list = append(list, memberOf(c, id)) })
+	return list
+}
+
+func memberOf(c *core.Configuration, id core.ReplicaID) Member {
+	m := Member{ID: id, Kind: "learner"}
+	if c.Votes(id) {
+		m.Kind = "voter"
+	}
+	m.Address, m.Client = server.SplitAddress(c.Member(id).Address)
+	return m
+}
+
+// ParseMemberID reads the id of a member.
+func ParseMemberID(text string) (core.ReplicaID, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || n == 0 {
+		return 0, NewError("bad_request", "a member's id is a number")
+	}
+	return core.ReplicaID(n), nil
+}
+
+// ParseTarget reads the id of the replica that is to lead; zero stands for the most up-to-date voter.
+func ParseTarget(text string) (core.ReplicaID, error) {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, NewError("bad_request", "to must be the id of a replica")
+	}
+	return core.ReplicaID(n), nil
+}
+
+// Members returns the latest configuration in this replica's log.
+func (s *Service) Members(ctx context.Context) (Members, error) {
+	st, err := s.Server.Status(ctx)
+	if err == nil && removed(&st) {
+		err = server.ErrRemoved
+	}
+	return Members{MembersOf(&st.Configuration)}, err
+}
+
+// AddMember adds a replica, which becomes a voter when it has caught up, unless its Kind is learner. Adding a member
+// again succeeds if nothing that the request specifies differs.
+func (s *Service) AddMember(ctx context.Context, by Caller, m Member) (Members, error) {
+	if own := s.Identity().Cluster; m.Cluster != "" && m.Cluster != own {
+		return Members{}, NewError("other_cluster",
+			"this is cluster "+own+", and the replica wants to join "+m.Cluster+"; are the names the same (--cluster)?")
+	}
+	op := core.Operation{Kind: confchange.AddVoter, ID: m.ID, Address: m.Address + " " + m.Client}
+	_, port1, err1 := net.SplitHostPort(m.Address)
+	_, port2, err2 := net.SplitHostPort(m.Client)
+	switch {
+	case m.ID == 0 || err1 != nil || err2 != nil || port1 == "" || port2 == "":
+		return Members{}, NewError("bad_request",
+			`want {"id":4,"address":"HOST:PORT","client":"HOST:PORT"}: where peers and clients find it`)
+	case m.Kind == "learner":
+		op.Kind = confchange.AddLearner
+	case m.Kind != "" && m.Kind != "voter":
+		return Members{}, NewError("bad_request", "kind is voter or learner")
+	}
+	body, err := json.Marshal(m)
+	if err != nil {
+		return Members{}, err
+	}
+	return s.change(ctx, by, change{op, http.MethodPost, "/v1/members", body, func(c *core.Configuration) bool {
+		return c.Has(m.ID) && c.Member(m.ID).Address == op.Address && (m.Kind == "" || willVote(c, m.ID) == (m.Kind == "voter"))
+	}})
+}
+
+func willVote(c *core.Configuration, id core.ReplicaID) bool { return c.Votes(id) || c.Promotes(id) }
+
+// Promote makes a learner a voter as soon as it has caught up.
+func (s *Service) Promote(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
+	return s.change(ctx, by, change{core.Operation{Kind: confchange.Promote, ID: id}, http.MethodPost,
+		fmt.Sprintf("/v1/members/%d?promote", id), nil, func(c *core.Configuration) bool { return willVote(c, id) }})
+}
+
+// Demote makes a voter a learner.
+func (s *Service) Demote(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
+	return s.change(ctx, by, change{core.Operation{Kind: confchange.Demote, ID: id}, http.MethodPost,
+		fmt.Sprintf("/v1/members/%d?demote", id), nil, func(c *core.Configuration) bool { return c.Has(id) && !willVote(c, id) }})
+}
+
+// Remove removes a member permanently.
+func (s *Service) Remove(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
+	return s.change(ctx, by, change{core.Operation{Kind: confchange.Remove, ID: id}, http.MethodDelete,
+		fmt.Sprintf("/v1/members/%d", id), nil, func(c *core.Configuration) bool { return !c.Has(id) && id <= c.HighestID() }})
+}
+
+// change is a membership change.
+type change struct {
+	op core.Operation
+	// The same as a request to an older leader.
+	method, path string
+	body         []byte
+	// done reports whether a configuration is what the change asks for.
+	done func(*core.Configuration) bool
+}
+
+// change makes a change, or finds it made. The members in the answer come with the leader's verdict: nothing that can
+// fail may follow a change that has taken effect.
+func (s *Service) change(ctx context.Context, by Caller, c change) (answer Members, err error) {
+	submit := func() error {
+		committed, err := s.Server.SubmitChange(ctx, core.Change{Operations: []core.Operation{c.op}})
+		answer = Members{MembersOf(&committed)}
+		refused, _ := errors.AsType[*server.RefusedError](err)
+		switch {
+		case refused == nil || errors.Is(err, server.ErrNotLeader) || errors.Is(err, server.ErrBusy):
+		case c.done(&committed):
+			return s.confirm(ctx, &c)
+		case refused.Reason == core.RefusedUsedID:
+			return NewError("id_used", fmt.Sprintf("ids only go up, and this one is not above all that were ever used; "+
+				"the next free one is %d", committed.HighestID()+1))
+		}
+		return err
+	}
+	if err = s.mayAdminister(ctx, by); err == nil {
+		err = s.atLeader(ctx, submit, func(leader string) (err error) {
+			answer, err = legacyJSON[Members](ctx, s, leader, c.method, c.path, c.body)
+			return err
+		})
+	}
+	s.Logger.Info("a client changes the members", "operation", c.op.Kind, "replica", c.op.ID, "address", c.op.Address,
+		"client", by.Address, "error", err)
+	return answer, err
+}
+
+// confirm checks that a leader which has found a change made already was not a deposed one. A removal is never undone.
+func (s *Service) confirm(ctx context.Context, c *change) error {
+	if c.op.Kind == confchange.Remove {
+		return nil
+	}
+	if err := s.Barrier(ctx); err != nil {
+		return err
+	}
+	st, err := s.Server.Status(ctx)
+	if err == nil && !c.done(&st.Configuration) {
+		err = &server.RefusedError{Reason: core.RefusedChangePending}
+	}
+	return err
+}
+
+// mayAdminister refuses a request that must not be forwarded, unless this replica leads.
+func (s *Service) mayAdminister(ctx context.Context, by Caller) error {
+	if !by.LeaderOnly {
+		return nil
+	}
+	return s.leaderOnly(ctx, func() error {
+		st, err := s.Server.Status(ctx)
+		if err == nil && st.Leader != st.ID {
+			err = &server.RefusedError{Reason: core.RefusedNotLeader, Leader: st.Leader, Address: st.Configuration.Member(st.Leader).Address}
+		}
+		return err
+	})
+}
+
+// Leader returns the leader that this replica knows of.
+func (s *Service) Leader(ctx context.Context) (Member, error) {
+	st, err := s.Server.Status(ctx)
+	if err == nil && st.Leader == 0 {
+		err = errNoLeader
+	}
+	m := memberOf(&st.Configuration, st.Leader)
+	m.Kind = "voter"
+	return m, err
+}
+
+// Transfer transfers leadership to a replica or, for zero, to the most up-to-date voter. It returns the new leader.
+func (s *Service) Transfer(ctx context.Context, by Caller, to core.ReplicaID) (leader Member, err error) {
+	st, err := s.Server.Status(ctx)
+	if err == nil {
+		err = s.mayAdminister(ctx, by)
+	}
+	if err != nil {
+		return leader, err
+	}
+	err = s.atLeader(ctx, func() error {
+		id, err := s.Server.SubmitTransfer(ctx, to)
+		leader = memberOf(&st.Configuration, id)
+		leader.Kind = "voter"
+		return err
+	}, func(at string) (err error) {
+		leader, err = legacyJSON[Member](ctx, s, at, http.MethodPost, fmt.Sprintf("/v1/leader?to=%d", to), nil)
+		return err
+	})
+	if refused, _ := errors.AsType[*server.RefusedError](err); refused != nil && refused.Reason == core.RefusedTransferAborted {
+		e := ErrorOf(err)
+		e.Applied = unknown // the target may still receive the request to campaign
+		err = e
+	}
+	s.Logger.Info("a client transfers leadership", "to", to, "client", by.Address, "error", err)
+	return leader, err
+}
+
+// Saved is the answer to a request for a snapshot.
+type Saved struct {
+	Index core.Index `json:"index"`
+}
+
+// Snapshot has this replica take a snapshot and compact its log.
+func (s *Service) Snapshot(ctx context.Context) (Saved, error) {
+	index, err := s.Server.Snapshot(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = server.ErrUnknown // the snapshot is not cancelled
+	}
+	return Saved{index}, err
+}

@@ -1,0 +1,121 @@
+// Package service is the key-value service behind every protocol: it executes commands at any replica, administers the
+// cluster, buffers transactions, and decides what an error says about a request's effect. The protocol packages only
+// translate.
+//
+// Every outcome is one of three: success means applied exactly once; an Error whose Applied is "no" means no effect,
+// now or later; and any other Error says "unknown".
+package service
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+const (
+	// RequestTime is how long a request may take by default.
+	RequestTime = 10 * time.Second
+	// SnapshotTime is how long a snapshot may take, also before the first byte of a backup.
+	SnapshotTime = 10 * time.Minute
+	// RetryTime is how long a client should wait for an election.
+	RetryTime = time.Second
+	// retryPause is the time between attempts while there is no leader.
+	retryPause = 20 * time.Millisecond
+)
+
+// Options are those of package kvserver that concern all protocols.
+type Options struct {
+	Token   func() string
+	TLS     *tls.Config
+	Logger  *slog.Logger
+	Changes *Changes
+}
+
+// Service serves the store through one replica.
+type Service struct {
+	Server  *server.Server
+	Logger  *slog.Logger
+	Changes *Changes // nil: watches are not available
+	// Replies is the memory budget of large replies; see Share.
+	Replies *semaphore.Weighted
+
+	token    func() string // nil: none is required
+	scheme   string
+	peers    *http.Client // to the client addresses of other replicas
+	identity atomic.Pointer[Identity]
+}
+
+// New returns the service of a replica whose state machine is a kv.Machine.
+func New(s *server.Server, o Options) *Service {
+	v := &Service{Server: s, Logger: o.Logger, Changes: o.Changes, Replies: semaphore.NewWeighted(RepliesBytesMax),
+		token: o.Token, scheme: "http", peers: &http.Client{
+			Transport:     &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}}
+	if o.TLS != nil {
+		v.scheme = "https"
+	}
+	if v.Logger == nil {
+		v.Logger = slog.New(slog.DiscardHandler)
+	}
+	return v
+}
+
+// Scheme returns that of the replicas' client addresses: http or https.
+func (s *Service) Scheme() string { return s.scheme }
+
+// Close releases idle connections to other replicas.
+func (s *Service) Close() { s.peers.CloseIdleConnections() }
+
+// NeedsToken reports whether clients must authenticate.
+func (s *Service) NeedsToken() bool { return s.token != nil }
+
+// Accepts reports, in constant time, whether a client that presents this token is authenticated.
+func (s *Service) Accepts(token []byte) bool {
+	if s.token == nil {
+		return true
+	}
+	got, want := sha256.Sum256(token), sha256.Sum256([]byte(s.token()))
+	return subtle.ConstantTimeCompare(got[:], want[:]) == 1
+}
+
+// Barrier returns when this replica has applied everything that was acknowledged before. It waits for a leader.
+func (s *Service) Barrier(ctx context.Context) error {
+	return s.withLeader(ctx, func() error { return s.Server.Barrier(ctx) })
+}
+
+// withLeader repeats a read for as long as it is refused for lack of a leader.
+func (s *Service) withLeader(ctx context.Context, read func() error) error {
+	for {
+		err := read()
+		if !errors.Is(err, server.ErrNotLeader) {
+			return err
+		}
+		if st, err := s.Server.Status(ctx); err == nil && st.Leader == 0 && removed(&st) {
+			return server.ErrRemoved
+		}
+		if !pause(ctx) {
+			return err
+		}
+	}
+}
+
+// pause waits before another attempt, and reports false if ctx is done first.
+func pause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(retryPause):
+		return true
+	}
+}

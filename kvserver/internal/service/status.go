@@ -1,0 +1,129 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Status is what one replica reports about itself.
+type Status struct {
+	Replica core.ReplicaID `json:"replica"`
+	Role    string         `json:"role"`
+	Term    core.Term      `json:"term"`
+	Leader  core.ReplicaID `json:"leader"` // zero: unknown
+	Commit  core.Index     `json:"commit"`
+	Applied core.Index     `json:"applied"`
+	Last    core.Index     `json:"last"`
+	// Snapshot is the last entry in the latest snapshot.
+	Snapshot core.Index `json:"snapshot"`
+	// Missing is set while the replica fetches entries that its disk has lost.
+	Missing bool                `json:"missing,omitempty"`
+	Peers   []server.LinkStatus `json:"peers"`
+	// Events are the most recent ones, newest first.
+	Events []server.Event `json:"events,omitempty"`
+	// Followers are known to the leader only.
+	Followers []server.Follower `json:"followers,omitempty"`
+	// Error says why a replica could not be asked.
+	Error string `json:"error,omitempty"`
+
+	// Cluster and History are the values of the headers Seaworthy-Cluster and Seaworthy-History.
+	Cluster string `json:"cluster,omitempty"`
+	History string `json:"history,omitempty"`
+	// Build is the replica's module version.
+	Build string `json:"build,omitempty"`
+	// ClusterVersion is the one in effect, and SupportedVersion the highest that this build supports.
+	ClusterVersion   uint32 `json:"cluster_version,omitempty"`
+	SupportedVersion uint32 `json:"supported_version,omitempty"`
+}
+
+// removed reports whether the replica was a member and no longer is.
+func removed(s *server.Status) bool {
+	return !s.Configuration.Has(s.ID) && s.ID <= s.Configuration.HighestID()
+}
+
+// Status returns this replica's status.
+func (s *Service) Status(ctx context.Context) (*Status, error) {
+	st, err := s.Server.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.statusOf(&st), nil
+}
+
+func (s *Service) statusOf(st *server.Status) *Status {
+	role := st.Role.String()
+	if removed(st) {
+		role = "removed"
+	}
+	own := s.Identity()
+	return &Status{
+		Replica: st.ID, Role: role, Term: st.Term, Leader: st.Leader, Commit: st.Commit, Applied: st.Applied,
+		Last: st.Last.Index, Snapshot: st.Snapshot.Index, Missing: st.Missing != (core.EntryID{}),
+		Peers: st.Links, Followers: st.Followers, Events: st.Events,
+		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
+		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
+	}
+}
+
+// ClusterStatus asks all members for their status.
+func (s *Service) ClusterStatus(ctx context.Context) ([]*Status, error) {
+	st, err := s.Server.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	members := MembersOf(&st.Configuration)
+	all := make([]*Status, len(members))
+	var asked sync.WaitGroup
+	for i, m := range members {
+		if m.ID == st.ID {
+			all[i] = s.statusOf(&st)
+			continue
+		}
+		asked.Go(func() {
+			all[i] = &Status{}
+			if err := s.peerStatus(ctx, m, all[i]); err != nil {
+				all[i] = &Status{Replica: m.ID, Error: err.Error(), Cluster: all[i].Cluster, History: all[i].History}
+			}
+		})
+	}
+	asked.Wait()
+	return all, nil
+}
+
+const statusBytesMax = 1 << 20
+
+func (s *Service) peerStatus(ctx context.Context, m Member, into *Status) error {
+	ctx, cancel := context.WithTimeout(ctx, RetryTime)
+	defer cancel()
+	if m.Client == "" {
+		return errors.New("its client address is not known")
+	}
+	q, err := s.peerRequest(ctx, m.Client, http.MethodGet, "/v1/status", nil)
+	if err != nil {
+		return err
+	}
+	r, err := s.peers.Do(q)
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+	if r.StatusCode != http.StatusOK {
+		return errors.New(r.Status)
+	}
+	if err := json.NewDecoder(io.LimitReader(r.Body, statusBytesMax)).Decode(into); err != nil {
+		return err
+	}
+	if own := s.Identity().Cluster; into.Replica != m.ID || into.Cluster != "" && into.Cluster != own {
+		return fmt.Errorf("replica %d of cluster %q answers at %s", into.Replica, into.Cluster, m.Client)
+	}
+	return nil
+}

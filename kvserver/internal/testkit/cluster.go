@@ -1,0 +1,20 @@
+package testkit
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/servertest"
+)
+
+// Start starts a cluster of n replicas of the store, which ends with the test.
+func Start(t *testing.T, n int) []*server.Server {
+	t.Helper()
+	var machines []replica.StateMachine
+	for range n {
+		machines = append(machines, kv.New(kv.DefaultLimits()))
+	}
+	return servertest.Start(t, machines...)
+}

@@ -1,0 +1,235 @@
+// Package web has what the HTTP protocols share: routes that declare their inputs, bodies, and JSON responses.
+package web
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+)
+
+// Route is a kind of request. It declares every input that it honours, and Run refuses a request with any other: an
+// ignored condition or parameter would make the request do something else than the client asked for.
+type Route struct {
+	Pattern string // as for http.ServeMux
+	Serve   func(*Request) error
+	Params  []string
+	Traits  Traits
+	// Fail writes an error in the protocol's own form; nil: WriteError.
+	Fail func(*Request, error)
+}
+
+// Traits are the properties of a route besides its query parameters.
+type Traits uint8
+
+const (
+	// Body: the route reads the request's body.
+	Body Traits = 1 << iota
+	// Session: it honours the headers Session and Serial. A GET always does, since repeating it is harmless.
+	Session
+	// Conditional: it honours If-Match and If-None-Match.
+	Conditional
+	// Local: it reports this replica's own view, also without a quorum.
+	Local
+	// AnyParams: it ignores query parameters, as probes and browsers expect.
+	AnyParams
+	// Lasting: it sets its own time limit.
+	Lasting
+)
+
+// Request is a request whose inputs the route has declared.
+type Request struct {
+	*http.Request
+	W      http.ResponseWriter
+	Params url.Values
+	// Share holds the memory of a large reply until the response is written.
+	Share service.Share
+	Began time.Time
+}
+
+// Run serves a request.
+func (r *Route) Run(s *service.Service, w http.ResponseWriter, hq *http.Request) {
+	q := &Request{Request: hq, W: w, Share: s.NewShare(), Began: time.Now()}
+	defer q.Share.Release()
+	timeout, err := timeoutOf(hq)
+	ctx, cancel := context.WithTimeout(hq.Context(), timeout)
+	defer cancel()
+	if r.Traits&Lasting == 0 {
+		q.Request = hq.WithContext(ctx)
+	}
+	if err == nil {
+		err = r.check(q)
+	}
+	if err == nil {
+		err = s.CheckIdentity(ctx, q.Header.Get(service.ClusterHeader), q.Header.Get(service.HistoryHeader), r.Traits&Local == 0)
+	}
+	if err == nil {
+		err = r.Serve(q)
+	}
+	if err != nil && r.Fail != nil {
+		r.Fail(q, err)
+	} else if err != nil {
+		WriteError(w, err)
+	}
+}
+
+// BadRequest returns an error with the code bad_request.
+func BadRequest(message string) error { return service.NewError("bad_request", message) }
+
+func timeoutOf(q *http.Request) (time.Duration, error) {
+	text := q.Header.Get(service.TimeoutHeader)
+	if text == "" {
+		return service.RequestTime, nil
+	}
+	ms, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return 0, BadRequest(service.TimeoutHeader + " must be a number of milliseconds")
+	}
+	return time.Duration(min(max(ms, 0), service.RequestTime.Milliseconds())) * time.Millisecond, nil
+}
+
+// check refuses the inputs that the route does not honour, and parses the parameters.
+func (r *Route) check(q *Request) (err error) {
+	writes := q.Method != http.MethodGet && q.Method != http.MethodHead
+	conditional := r.Traits&Conditional != 0
+	for _, h := range [...]struct {
+		name    string
+		allowed bool
+		why     string
+	}{
+		{"If-Match", conditional, " does not count here; a transaction can have any condition"},
+		{"If-None-Match", conditional || !writes && r.Traits&Local != 0, " does not count here; a transaction can have any condition"},
+		{"If-Unmodified-Since", false, " is not supported: keys have no modification time; use If-Match"},
+		{"Content-Range", !writes, " is not supported: a write replaces the whole value"},
+		{"Session", !writes || r.Traits&Session != 0, " is not supported here: this request cannot be deduplicated"},
+		{"Serial", !writes || r.Traits&Session != 0, " is not supported here: this request cannot be deduplicated"},
+	} {
+		if _, present := q.Header[h.name]; present && !h.allowed {
+			return BadRequest(h.name + h.why)
+		}
+	}
+	if coding := q.Header.Get("Content-Encoding"); writes && coding != "" && !strings.EqualFold(coding, "identity") {
+		return BadRequest("Content-Encoding is not supported: send the body as it is to be stored")
+	}
+	if r.Traits&AnyParams == 0 {
+		if q.Params, err = parseQuery(q.URL.RawQuery, r.Params); err != nil {
+			return err
+		}
+	}
+	if writes && r.Traits&Body == 0 {
+		return q.NoBody()
+	}
+	return nil
+}
+
+// switches are parameters that are on or off: ?all, or ?all=true.
+var switches = []string{"all", "append", "demote", "keys", "promote", "reverse"}
+
+func parseQuery(query string, names []string) (url.Values, error) {
+	params, err := url.ParseQuery(query)
+	if err != nil {
+		return nil, BadRequest(err.Error())
+	}
+	for name, values := range params {
+		switch {
+		case !slices.Contains(names, name):
+			return nil, BadRequest(fmt.Sprintf("there is no ?%s here, only %q", name, names))
+		case len(values) > 1:
+			return nil, BadRequest("?" + name + " is there twice")
+		case !slices.Contains(switches, name) || values[0] == "" || values[0] == "true":
+		case values[0] == "false":
+			params.Del(name)
+		default:
+			return nil, BadRequest("?" + name + " is true or false")
+		}
+	}
+	return params, nil
+}
+
+// ReadBody reads the whole body, which may have up to limit bytes.
+func (q *Request) ReadBody(limit int64) ([]byte, error) {
+	b, err := io.ReadAll(http.MaxBytesReader(q.W, q.Body, limit))
+	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+		return nil, service.NewError("too_large", "the body has more than "+strconv.FormatInt(limit, 10)+" bytes")
+	} else if err != nil {
+		return nil, BadRequest("the body cannot be read: " + err.Error())
+	}
+	return b, nil
+}
+
+// NoBody refuses a body, except for the empty JSON values that some clients always send.
+func (q *Request) NoBody() error {
+	if q.ContentLength == 0 {
+		return nil
+	}
+	b, err := q.ReadBody(kv.CommandBytesMax)
+	if text := string(bytes.TrimSpace(b)); text != "" && text != "{}" && text != "null" {
+		return BadRequest("this request takes no body")
+	}
+	return err
+}
+
+// SetSession gives a command the session and serial in the headers, if there are any. A read needs none.
+func (q *Request) SetSession(c *kv.Command) error {
+	sessions, serials := q.Header["Session"], q.Header["Serial"]
+	if len(sessions)+len(serials) == 0 {
+		return nil
+	}
+	session, err1 := strconv.ParseUint(strings.Join(sessions, ","), 10, 64)
+	serial, err2 := strconv.ParseUint(strings.Join(serials, ","), 10, 64)
+	switch {
+	case err1 != nil || err2 != nil || session == 0 || serial == 0:
+		return BadRequest("the headers Session and Serial must both be numbers, from 1 on")
+	case c.Session != 0 && (c.Session != session || c.Serial != serial):
+		return BadRequest("the headers Session and Serial contradict the command")
+	case !c.ReadOnly():
+		c.Session, c.Serial = session, serial
+	}
+	return nil
+}
+
+// Client returns the client's address, as far as a replica that has forwarded the request can be believed.
+func Client(q *http.Request) string {
+	return cmp.Or(q.Header.Get(service.ForwardedHeader), q.RemoteAddr)
+}
+
+// WriteError writes an error as JSON.
+func WriteError(w http.ResponseWriter, err error) {
+	e := service.ErrorOf(err)
+	status, retry := service.StatusOf(e)
+	if status == http.StatusServiceUnavailable {
+		w.Header().Set(service.InVainHeader, "1")
+	}
+	if retry > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int((retry+time.Second-1)/time.Second)))
+	}
+	WriteJSON(w, status, e)
+}
+
+// WriteJSON writes a response.
+func WriteJSON[T any](w http.ResponseWriter, status int, v T) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	out := json.NewEncoder(w)
+	out.SetEscapeHTML(false)
+	_ = out.Encode(v) // the client has gone
+}
+
+// WriteBytes writes a value as it is.
+func WriteBytes(w http.ResponseWriter, b []byte) {
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
+	_, _ = w.Write(b) // the client has gone
+}

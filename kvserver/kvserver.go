@@ -1,0 +1,106 @@
+package kvserver
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/redisapi"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/riotapi"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Options configure the interfaces of a replica.
+type Options struct {
+	// Token returns the token that clients must currently present: as "Authorization: Bearer TOKEN", or with AUTH. Only
+	// /livez and /readyz are served without it. If Token is nil, every client may do everything.
+	Token func() string
+	// TLS is used to reach the client addresses of other replicas; nil means plain HTTP.
+	TLS *tls.Config
+	// Logger receives requested changes of membership and leadership and, at debug level, every request. It may be nil.
+	Logger *slog.Logger
+	// Changes feeds watches. If it is nil, watches are refused.
+	Changes *Changes
+	// Profile serves pprof under /debug/pprof/.
+	Profile bool
+}
+
+func (o *Options) service(s *server.Server) *service.Service {
+	options := service.Options{Token: o.Token, TLS: o.TLS, Logger: o.Logger}
+	if o.Changes != nil {
+		options.Changes = o.Changes.feed
+	}
+	return service.New(s, options)
+}
+
+// New returns the HTTP interface of a replica whose state machine is a kv.Machine. The second word of each member's
+// address is its client address, as in "10.0.0.4:7000 10.0.0.4:8000".
+func New(s *server.Server, o Options) http.Handler {
+	v := o.service(s)
+	return httpapi.New(v, metrics.New(s), o.Profile, riotapi.Routes(v)...)
+}
+
+// Redis serves the store to Redis clients.
+type Redis struct {
+	server *redisapi.Server
+	web    http.Handler
+}
+
+// NewRedis returns the Redis interface of a replica whose state machine is a kv.Machine. Close releases it.
+func NewRedis(s *server.Server, o Options) *Redis {
+	v, m := o.service(s), metrics.New(s)
+	r := &Redis{redisapi.New(v), httpapi.New(v, m, o.Profile, riotapi.Routes(v)...)}
+	m.Registry.MustRegister(r.server.Collector())
+	return r
+}
+
+// Web returns the HTTP interface of the same replica, as New does. Its metrics include those of Redis clients.
+func (r *Redis) Web() http.Handler { return r.web }
+
+// Serve accepts clients on l until Shutdown or Close, or until l fails. It closes l.
+func (r *Redis) Serve(l net.Listener) error { return r.server.Serve(l) }
+
+// Shutdown stops accepting clients, closes each connection once its commands are answered, and closes the rest when ctx
+// is done.
+func (r *Redis) Shutdown(ctx context.Context) error { return r.server.Shutdown(ctx) }
+
+// Close closes all connections, and returns when their goroutines have exited.
+func (r *Redis) Close() error { return r.server.Close() }
+
+// Changes keeps the latest 32 MiB of a machine's changes for watches. The state machine never waits for a watch.
+type Changes struct{ feed *service.Changes }
+
+// NewChanges observes a machine that has not been started yet. Pass the result in Options.
+func NewChanges(m *kv.Machine) *Changes { return &Changes{service.NewChanges(m)} }
+
+// Close ends all watches and refuses new ones. Call it before waiting for an HTTP server to drain.
+func (c *Changes) Close() { c.feed.Close() }
+
+// Changed implements kv.Observer.
+func (c *Changes) Changed(change kv.Change) { c.feed.Changed(change) }
+
+// Applied implements kv.Observer.
+func (c *Changes) Applied(index uint64) { c.feed.Applied(index) }
+
+// Restored implements kv.Observer.
+func (c *Changes) Restored(index uint64) { c.feed.Restored(index) }
+
+// The JSON objects of the HTTP interface. openapi.yaml describes their fields.
+type (
+	// Error is the body of every error response: its Code, a Message, and in Applied either "no" or "unknown".
+	Error = service.Error
+	// Status is the response to GET /v1/status.
+	Status = service.Status
+	// Member is a replica of the cluster: its ID, Kind, peer Address and Client address.
+	Member = service.Member
+)
+
+// ClusterText returns how a cluster is named in JSON and in the header Seaworthy-Cluster.
+func ClusterText(id core.ClusterID) string { return service.ClusterText(id) }
