@@ -44,21 +44,11 @@ func (c *Client) patiently(ctx context.Context, method, path string) (io.ReadClo
 		if err != nil {
 			return nil, err
 		}
-		r, err := c.http.Do(q)
-		if err != nil {
-			failed = append(failed, err)
-			continue
+		body, err := c.open(q)
+		if refused, _ := errors.AsType[*Error](err); err == nil || refused != nil && !refused.passing() {
+			return body, err
 		}
-		if r.StatusCode == http.StatusOK {
-			return r.Body, nil
-		}
-		e := &Error{Message: r.Status}
-		_ = json.NewDecoder(io.LimitReader(r.Body, 1<<16)).Decode(e) // without one the status has to do
-		_ = r.Body.Close()
-		if e.Status = r.StatusCode; !e.passing() {
-			return nil, e
-		}
-		failed = append(failed, e)
+		failed = append(failed, err)
 	}
 	return nil, errors.Join(failed...)
 }

@@ -1,23 +1,19 @@
 // Package client is the Go client of the key-value store.
 //
-// It finds the leader, repeats what did not succeed, and still has each command applied once: every write goes through a
-// session of the store (kv.Command), of which the client opens as many as it has writes at the same time.
+// It retries at other replicas after a failure, and still has each command applied at most once: every write goes
+// through a session of the store (kv.Command), and the client opens one session for each concurrent write. A client
+// stays with the cluster that it first reaches; see ErrOtherCluster.
 package client
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -32,8 +28,11 @@ type Client struct {
 	authorization string
 	http          *http.Client
 
+	pin pin
+
 	mu       sync.Mutex
-	current  string // where the next request is likely to succeed
+	current  string               // where the next request is likely to succeed
+	failed   map[string]time.Time // when an address last gave no answer
 	sessions []session
 }
 
@@ -53,7 +52,7 @@ const (
 // Config says how to reach a cluster.
 type Config struct {
 	// Addresses are those of its replicas for clients, such as "127.0.0.1:8001". One of them is enough as long as that
-	// replica runs.
+	// replica runs. The client connects to no others.
 	Addresses []string
 	// TLS is for clusters that use it; nil: without.
 	TLS *tls.Config
@@ -74,8 +73,9 @@ func New(config Config) (*Client, error) {
 			return nil, fmt.Errorf("client: %q is no address: want HOST:PORT", a)
 		}
 	}
-	c := &Client{addresses: addresses, current: addresses[0], scheme: "http://", http: &http.Client{
-		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial},
+	c := &Client{addresses: addresses, current: addresses[0], failed: map[string]time.Time{}, scheme: "http://", http: &http.Client{
+		CheckRedirect: keepMethod,
+		Transport:     &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial},
 	}}
 	if config.TLS != nil {
 		c.scheme = "https://"
@@ -85,6 +85,9 @@ func New(config Config) (*Client, error) {
 	}
 	return c, nil
 }
+
+// Close closes the client's idle connections. The client remains usable.
+func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // ErrUnknown: a write may take effect, or have taken effect, at most once. All other errors of a write say that it has
 // had no effect and never will.
@@ -121,7 +124,7 @@ type Reply struct {
 	Lives time.Duration
 }
 
-// Do carries out a command, which has no session yet. It tries again until there is an answer, or until ctx ends. The
+// Do carries out a command, in a session of the client's unless it names one. It tries again until there is an answer, or until ctx ends. The
 // reply may say that the command did not succeed: see kv.Status.
 func (c *Client) Do(ctx context.Context, command *kv.Command) (Reply, error) {
 	return c.DoFor(ctx, command, 0)
@@ -148,6 +151,10 @@ func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Durati
 	if command.ReadOnly() || command.Op == kv.OpRegister || command.Op == kv.OpPassTime {
 		return c.command(ctx, path, command)
 	}
+	if command.Session != 0 {
+		r, err := c.command(ctx, path, command)
+		return r, unknownIf(r.Repeatedly, err)
+	}
 	for {
 		s, err := c.take(ctx)
 		if err != nil {
@@ -158,12 +165,9 @@ func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Durati
 		in.Session, in.Serial = s.id, s.serial
 		r, err := c.command(ctx, path, &in)
 		switch {
-		case err != nil && r.Repeatedly:
-			c.put(s) // a copy that arrives later has an old serial
-			return r, fmt.Errorf("%w: %w", ErrUnknown, err)
 		case err != nil:
-			c.put(s)
-			return r, err
+			c.put(s) // a copy that arrives later has an old serial
+			return r, unknownIf(r.Repeatedly, err)
 		case r.Status == kv.StatusSessionUnknown && r.Repeatedly:
 			return r, fmt.Errorf("%w: the session has expired", ErrUnknown)
 		case r.Status == kv.StatusSessionUnknown:
@@ -172,6 +176,14 @@ func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Durati
 		c.put(s)
 		return r, nil
 	}
+}
+
+// unknownIf marks the error of a write that may have taken effect.
+func unknownIf(doubt bool, err error) error {
+	if err != nil && doubt {
+		return fmt.Errorf("%w: %w", ErrUnknown, err)
+	}
+	return err
 }
 
 // take returns a session that is free, or opens one.
@@ -185,6 +197,9 @@ func (c *Client) take(ctx context.Context) (session, error) {
 	}
 	c.mu.Unlock()
 	r, err := c.command(ctx, commandPath, &kv.Command{Op: kv.OpRegister})
+	if err == nil {
+		err = r.Err()
+	}
 	return session{id: r.Session}, err
 }
 
@@ -201,151 +216,19 @@ func (c *Client) command(ctx context.Context, path string, command *kv.Command) 
 	a, err := c.call(ctx, 0, http.MethodPost, path, kv.AppendCommand(nil, command), true)
 	if err == nil {
 		err = kv.DecodeReply(a.body, &r.Reply)
+		a.doubt = a.doubt || err != nil
 	}
 	r.Index, r.Repeatedly, r.Lives = a.index, a.doubt, a.lives
 	return r, err
 }
 
 // Call makes any request that a replica understands (openapi.yaml of package kvserver), and returns the body of the
-// answer. It tries again, and at all addresses, until there is one or ctx ends; but a POST that may have taken effect is not
-// repeated.
+// response. It retries at all addresses until there is one or ctx is done. A request that may have taken effect is
+// repeated only if that is harmless, as for a read or the removal of a member; otherwise the error is ErrUnknown.
 func (c *Client) Call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	a, err := c.call(ctx, 0, method, path, body, method != http.MethodPost)
-	if err != nil && a.doubt {
-		err = fmt.Errorf("%w: %w", ErrUnknown, err)
-	}
-	return a.body, err
-}
-
-// answer is what a replica has answered.
-type answer struct {
-	body   []byte
-	index  uint64
-	leader string // to which the request was passed on
-	lives  time.Duration
-	// doubt: an attempt without an answer may have taken effect.
-	doubt bool
-}
-
-// call makes a request until there is an answer, first at the replica from of a round. Once one may have taken effect, it is repeated
-// only if that does no harm.
-func (c *Client) call(ctx context.Context, from int, method, path string, body []byte, harmless bool) (a answer, err error) {
-	doubt := false
-	try := tryMin
-	if !harmless {
-		try = tryMax // there is no second one
-	}
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
-		round := c.round()
-		for i := range round {
-			at := round[(i+from)%len(round)]
-			if err != nil && ctx.Err() != nil {
-				return answer{doubt: doubt}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
-			}
-			begin := time.Now()
-			a, err = c.once(ctx, try, at, method, path, body)
-			if time.Since(begin) > try*8/10 {
-				try = min(2*try, tryMax)
-			}
-			var refused *Error
-			switch {
-			case err == nil:
-				if a.leader != "" {
-					at = a.leader // the next request need not be passed on
-				}
-				c.mu.Lock()
-				c.current = at
-				c.mu.Unlock()
-				a.doubt = doubt
-				return a, nil
-			case errors.As(err, &refused) && refused.Applied == "no", notSent(err):
-			default:
-				doubt = true
-			}
-			if refused != nil && !refused.passing() || doubt && !harmless {
-				a.doubt = doubt
-				return a, err
-			}
-		}
-		wait(ctx, pause/2+rand.N(pause/2))
-	}
-}
-
-// round returns all addresses, the one first where it went well last time.
-func (c *Client) round() []string {
-	c.mu.Lock()
-	first := c.current
-	c.mu.Unlock()
-	list := []string{first}
-	for _, a := range c.addresses {
-		if a != first {
-			list = append(list, a)
-		}
-	}
-	return list
-}
-
-// notSent reports whether nobody has seen the request, because there was no connection.
-func notSent(err error) bool {
-	var e *net.OpError
-	return errors.As(err, &e) && e.Op == "dial"
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	alarm := time.NewTimer(d)
-	defer alarm.Stop()
-	select {
-	case <-ctx.Done():
-	case <-alarm.C:
-	}
-}
-
-func (c *Client) request(ctx context.Context, at, method, path string, body []byte) (*http.Request, error) {
-	q, err := http.NewRequestWithContext(ctx, method, c.scheme+at+path, bytes.NewReader(body))
-	if err == nil && c.authorization != "" {
-		q.Header.Set("Authorization", c.authorization)
-	}
-	return q, err
-}
-
-// once makes a request at one address, for so long at most.
-func (c *Client) once(ctx context.Context, try time.Duration, at, method, path string, body []byte) (a answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, try)
-	defer cancel()
-	q, err := c.request(ctx, at, method, path, body)
-	if err != nil {
-		return a, err
-	}
-	if end, ok := ctx.Deadline(); ok { // the replica should say what is wrong before that
-		q.Header.Set("Timeout-Ms", strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
-	}
-	r, err := c.http.Do(q)
-	if err != nil {
-		return a, err
-	}
-	defer r.Body.Close()
-	a.body, err = io.ReadAll(r.Body)
-	if err != nil || r.StatusCode < 300 {
-		a.leader = r.Header.Get("Leader")
-		a.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64) // not every answer has one
-		ms, _ := strconv.ParseInt(r.Header.Get("Ttl-Ms"), 10, 64)
-		a.lives = time.Duration(ms) * time.Millisecond
-		return a, err
-	}
-	return a, refusal(r, a.body)
-}
-
-// refusal returns the error that an answer with this body is.
-func refusal(r *http.Response, body []byte) *Error {
-	e := &Error{}
-	if json.Unmarshal(body, e) != nil || e.Code == "" {
-		// It is no replica that answers, or one that speaks TLS: the text says so.
-		text, _, _ := strings.Cut(string(body[:min(len(body), 200)]), "\n")
-		e = &Error{Code: "http", Message: r.Status + ": " + text, Applied: "no"}
-		if r.StatusCode >= http.StatusInternalServerError {
-			e.Applied = "unknown"
-		}
-	}
-	e.Status = r.StatusCode
-	return e
+	// A second PUT or DELETE of a key is not harmless: it can undo another client's write, or fail its own condition.
+	reads := method == http.MethodGet || method == http.MethodHead
+	removes := method == http.MethodDelete && strings.HasPrefix(path, "/v1/members/") // ids are never reused
+	a, err := c.call(ctx, 0, method, path, body, reads || removes)
+	return a.body, unknownIf(a.doubt && !reads, err)
 }

@@ -6,7 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"net/http"
@@ -28,7 +28,8 @@ type Watching struct {
 }
 
 // ErrCompacted: no replica has all that has changed since the index where the watch was to go on, because that is long ago, or much has
-// changed, or all of them were started anew. Read the keys again, and watch from there on.
+// changed, or all of them were started anew, or the cluster was recovered. Read the keys again, and watch from there on. After a
+// restore the error is also an ErrOtherCluster.
 var ErrCompacted = errors.New("client: too old to be watched")
 
 // silenceTime is after what silence a replica is taken for dead. One that lives says something every five seconds, or seven if the others
@@ -40,7 +41,8 @@ const silenceTime = 10 * time.Second
 func (c *Client) Watch(ctx context.Context, what Watching) iter.Seq2[kv.EntryChange, error] {
 	return func(yield func(kv.EntryChange, error) bool) {
 		w := watch{client: c, Watching: what, yield: yield}
-		var compacted error
+		var compacted, foreign error
+		home := false // a replica of the client's own cluster has answered in this round
 		failed, pause := 0, pauseMin
 		for at := rand.N(len(c.addresses)); ; at++ { // not all watch the same replica
 			heard, err := w.listen(ctx, c.addresses[at%len(c.addresses)])
@@ -52,17 +54,25 @@ func (c *Client) Watch(ctx context.Context, what Watching) iter.Seq2[kv.EntryCha
 				yield(kv.EntryChange{}, ctx.Err())
 				return
 			case heard:
-				compacted, failed, pause = nil, 0, pauseMin
+				compacted, foreign, home, failed, pause = nil, nil, false, 0, pauseMin
 				continue
 			case errors.Is(err, ErrCompacted):
 				compacted = err // another replica may have more
+			case errors.Is(err, ErrOtherCluster):
+				foreign = fmt.Errorf("%w: %w", ErrCompacted, err)
 			case errors.As(err, &refused) && !refused.passing():
 				yield(kv.EntryChange{}, err)
 				return
+			case refused != nil:
+				home = true
 			}
 			if failed++; failed%len(c.addresses) != 0 {
 				continue
 			}
+			if compacted == nil && !home {
+				compacted = foreign
+			}
+			foreign, home = nil, false
 			if compacted != nil {
 				yield(kv.EntryChange{}, compacted)
 				return
@@ -106,18 +116,14 @@ func (w *watch) listen(ctx context.Context, at string) (heard bool, err error) {
 		return false, err
 	}
 	q.Header.Set("Accept", "text/event-stream")
-	r, err := w.client.http.Do(q)
+	body, err := w.client.open(q)
 	if err != nil {
 		return false, err
 	}
-	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // without one the status has to do
-		return false, refusal(r, body)
-	}
+	defer body.Close()
 	var id uint64
 	var data []byte
-	for in := bufio.NewReader(r.Body); ; {
+	for in := bufio.NewReader(body); ; {
 		line, err := in.ReadBytes('\n')
 		if err != nil {
 			return heard, err

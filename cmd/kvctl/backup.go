@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 )
@@ -35,22 +36,34 @@ meanwhile. To begin a new cluster with it:
   kvd restore FILE --dir DIR --cluster NEW-NAME --member 1=HOST:PORT,HOST:PORT`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			part := args[0] + ".part"
 			if _, err := os.Lstat(args[0]); err == nil {
 				return usageError{fmt.Errorf("%s is there already", args[0])}
 			}
-			f, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) // it has all secrets of the store
+			f, err := os.CreateTemp(filepath.Dir(args[0]), filepath.Base(args[0])+".part-") // only its owner can read it
 			if err != nil {
 				return err
 			}
+			part := f.Name()
 			n, err := p.client.Backup(cmd.Context(), f)
 			if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 				return errors.Join(err, os.Remove(part))
 			}
-			if err := os.Rename(part, args[0]); err != nil {
+			if err := publish(part, args[0]); err != nil {
 				return err
 			}
 			return p.print(map[string]any{"file": args[0], "bytes": n}, fmt.Sprintf("%d bytes in %s", n, args[0]))
 		},
 	}
+}
+
+// publish gives a complete backup its name, unless a file has taken that name meanwhile.
+func publish(part, name string) error {
+	err := os.Link(part, name) // unlike a rename, it never replaces a file
+	if err == nil {
+		return os.Remove(part)
+	}
+	if _, taken := os.Lstat(name); taken == nil {
+		return fmt.Errorf("%s has appeared meanwhile; the backup is in %s", name, part)
+	}
+	return os.Rename(part, name) // the file system has no hard links
 }

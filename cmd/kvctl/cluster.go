@@ -7,21 +7,9 @@ import (
 	"net/url"
 	"strconv"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 )
-
-// replica is what a replica says of itself.
-type replica struct {
-	Replica uint64 `json:"replica"`
-	Role    string `json:"role"`
-	Term    uint64 `json:"term"`
-	Leader  uint64 `json:"leader"`
-	Commit  uint64 `json:"commit"`
-	Applied uint64 `json:"applied"`
-	Error   string `json:"error"`
-}
 
 // call makes a request, and reads the answer into v, if it is not nil. With --json it prints the answer instead.
 func (p *program) call(cmd *cobra.Command, method, path string, body, v any) error {
@@ -43,50 +31,6 @@ func (p *program) call(cmd *cobra.Command, method, path string, body, v any) err
 		return err
 	}
 	return json.Unmarshal(answer, v)
-}
-
-func (p *program) status() *cobra.Command {
-	watch := false
-	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show what each replica does",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			for {
-				err := p.showStatus(cmd)
-				if !watch {
-					return err
-				}
-				if err != nil {
-					fmt.Fprintln(cmd.ErrOrStderr(), err) // it may pass
-				}
-				select {
-				case <-cmd.Context().Done():
-					return nil
-				case <-time.After(time.Second):
-				}
-			}
-		},
-	}
-	cmd.Flags().BoolVar(&watch, "watch", false, "show it again each second, until Ctrl-C")
-	return cmd
-}
-
-func (p *program) showStatus(cmd *cobra.Command) error {
-	var all struct{ Replicas []replica }
-	if err := p.call(cmd, http.MethodGet, "/v1/cluster", nil, &all); err != nil || p.json {
-		return err
-	}
-	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "replica\trole\tterm\tcommitted\tapplied")
-	for _, r := range all.Replicas {
-		if r.Error != "" {
-			fmt.Fprintf(w, "%d\tno answer\t-\t-\t-\n", r.Replica)
-			continue
-		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\n", r.Replica, r.Role, r.Term, r.Commit, r.Applied)
-	}
-	return w.Flush()
 }
 
 // member is a replica of the cluster.

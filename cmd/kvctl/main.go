@@ -20,6 +20,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -53,6 +54,7 @@ type program struct {
 	json    bool
 	in      io.Reader
 	out     io.Writer
+	config  client.Config
 	client  *client.Client
 	inShell bool // what is printed ends with a new line
 }
@@ -115,6 +117,7 @@ interrupted.`,
   kvctl get ship
   kvctl status
   echo data | kvctl put file -`,
+		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		PersistentPreRunE: func(*cobra.Command, []string) (err error) {
@@ -139,6 +142,7 @@ interrupted.`,
 					return fmt.Errorf("%s has no certificate in PEM form", p.ca)
 				}
 			}
+			p.config = c
 			p.client, err = client.New(c)
 			return err
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -81,7 +82,7 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
 
   curl -X PUT -d Fram http://%s/v1/kv/ship     # write
   curl http://%s/v1/kv/ship                    # read, from another replica
-  go run ./cmd/kvctl --at %[3]s status            # who leads
+  %[8]s --at %[3]s status            # who leads
   redis-cli -p %[7]d incr voyages                           # or any other client of Redis
 
   curl -X POST http://%[5]s/kill/leader           # as if its process had crashed
@@ -89,7 +90,7 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
   curl -X POST http://%[5]s/start/%[2]d                # it comes back, and catches up
 
 Ctrl-C stops all of them.
-`, d.dir, leader, d.at(1), d.at(2), d.at(0), d.at(int(leader)%devReplicas+1), d.port+2*devReplicas+1)
+`, d.dir, leader, d.at(1), d.at(2), d.at(0), d.at(int(leader)%devReplicas+1), d.port+2*devReplicas+1, cmdline.Program("kvctl"))
 	s := &http.Server{Handler: d.control(), ReadHeaderTimeout: time.Second}
 	go func() { _ = s.Serve(control) }()
 	<-ctx.Done()

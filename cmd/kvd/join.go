@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 func (p *process) join(ctx context.Context, at string, self kvserver.Member, creds *credentials, token string, logger *slog.Logger) error {
 	s, err := p.replica.Status(ctx)
 	if err != nil || len(s.Configuration.Voters) > 0 {
-		return err
+		return cmp.Or(p.replica.Err(), err)
 	}
 	config := client.Config{Addresses: strings.Split(at, ","), Token: token}
 	if creds != nil {
@@ -41,10 +41,19 @@ func (p *process) join(ctx context.Context, at string, self kvserver.Member, cre
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
+	go func() {
+		select {
+		case <-p.replica.Done():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, joinPause) {
 		_, err := c.Call(ctx, http.MethodPost, "/v1/members", body)
 		var refused *client.Error
 		switch {
+		case p.replica.Err() != nil:
+			return p.replica.Err()
 		case err == nil:
 			logger.Info("this replica has joined the cluster", "at", at)
 			return nil
@@ -55,8 +64,6 @@ func (p *process) join(ctx context.Context, at string, self kvserver.Member, cre
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
-		case <-p.replica.Done():
-			return server.ErrClosed
 		}
 	}
 }

@@ -19,7 +19,10 @@ func restore() *cobra.Command {
 		Long: `restore makes a data directory with the state in a backup (kvctl backup). The replica
 there is the only member of a new cluster, which needs a name of its own: replicas of
 the old one may still run somewhere. Start it, and have others join it, the lowest id
-first: ids only go up.`,
+first: ids only go up.
+
+At the first start, log indexes and versions jump past all that the old cluster can
+have issued. Sessions end, and watches get "compacted".`,
 		Example: `  kvd restore monday.backup --dir /var/lib/kvd --cluster kvd-2 --member 1=10.0.0.1:7000,10.0.0.1:8000
   kvd start --id 1 --dir /var/lib/kvd --cluster kvd-2 --listen-peers 10.0.0.1:7000 --listen-clients 10.0.0.1:8000 ...
   kvd start --id 2 --dir /var/lib/kvd --cluster kvd-2 --join 10.0.0.1:8000 --member 2=10.0.0.2:7000,10.0.0.2:8000 ...`,
@@ -59,17 +62,21 @@ func recoverCluster() *cobra.Command {
 	sure := false
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on after most replicas are lost for good, and lose what only they had",
-		Long: `recover is for a cluster that has lost most of its replicas, with their disks, and
-cannot go on. It makes those that are left the only members. WRITES THAT WERE
-ACKNOWLEDGED MAY BE GONE: all that only the lost replicas had.
+		Short: "Recover from the permanent loss of quorum; acknowledged writes may be lost",
+		Long: `recover is for a cluster that has permanently lost a majority of its replicas, with
+their disks. It makes the survivors the only members. ACKNOWLEDGED WRITES MAY BE
+LOST: all those that only the lost replicas had.
 
-If even one more of the others can come back with its disk, start that one instead.
+If enough of the others can return with their disks, start those instead.
 
-Otherwise stop all replicas that are left. Choose the one with the newest log
-(waldump DIR: the highest term at its end, then the highest index), and recover in
-its directory only. Start it, then the others. Never start a lost one again. The term
-leaps by 65,536, past all that the lost ones may have seen.`,
+Otherwise stop all survivors. Choose the one with the newest log (waldump DIR/log: the
+highest term at its end, then the highest index), and run recover in its directory
+only. --voters must include that replica. Start it, then the others. Never start a
+lost replica again.
+
+The recovery takes effect at that start; until then, another recover can correct
+--voters. Log indexes and versions jump past all that can have been issued, sessions
+end, and watches get "compacted".`,
 		Example: `  kvd recover --dir /var/lib/kvd --voters 1,4 --accept-lost-writes`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -87,7 +94,7 @@ leaps by 65,536, past all that the lost ones may have seen.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "replica %d can go on; start it, then the others that are left, and never a lost one again\n", id)
+			fmt.Fprintf(cmd.OutOrStdout(), "replica %d can go on; start it, then the other survivors, and never a lost replica again\n", id)
 			return nil
 		},
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -37,6 +38,7 @@ type startOptions struct {
 	token           string
 	record          string
 	join            string
+	forbidFounding  bool
 	openToEverybody bool
 	profile         bool
 
@@ -57,6 +59,10 @@ func (o *startOptions) command() *cobra.Command {
 start and for all later ones. The members are those that found the cluster, the
 same for all of them; what becomes of them later is kept in the data directory. A
 replica that comes later names itself as the only member, and where to --join.
+
+A founder with an empty directory first asks the others, and exits with code 3 if
+one knows it with earlier data. If they cannot be reached it cannot tell, so set
+--forbid-founding once the cluster exists.
 
 Every flag may also come from the environment (KVD_LISTEN_PEERS for
 --listen-peers; several members with spaces between them) or from a TOML file
@@ -94,7 +100,7 @@ read again: log-level, token-file and the ticks count at once.`,
 			if err != nil {
 				return err
 			}
-			logger.Info("this replica runs", "replica", c.ID, "peers", o.peers, "clients", o.clients, "redis", o.redis)
+			logger.Info("this replica runs", "replica", c.ID, "version", buildinfo.Version(), "peers", o.peers, "clients", o.clients, "redis", o.redis)
 			if o.join != "" {
 				switch err := p.join(cmd.Context(), o.join, o.self, creds, token, logger); {
 				case cmd.Context().Err() != nil:
@@ -122,6 +128,7 @@ read again: log-level, token-file and the ticks count at once.`,
 	f.StringVar(&o.token, "token-file", "", "`file` with the token that clients must know")
 	f.StringVar(&o.record, "record", "", "`directory` for recordings of all that this replica is told, for simrun replay; up to 3 GiB")
 	f.StringVar(&o.join, "join", "", "`addresses` for clients of replicas of a cluster that runs, to become a member there")
+	f.BoolVar(&o.forbidFounding, "forbid-founding", false, "refuse to found a cluster in an empty --dir; set it after the first start")
 	f.DurationVar(&o.tick, "tick", 10*time.Millisecond, "unit of `time`, the same for all replicas")
 	f.Uint32Var(&o.electionTicks, "election-ticks", 30, "after `ticks` without a leader, up to twice as many, there is an election")
 	f.Uint32Var(&o.heartbeatTicks, "heartbeat-ticks", 5, "how often a leader is heard, in `ticks`")
@@ -182,7 +189,7 @@ func (o *startOptions) logger(to io.Writer) (*slog.Logger, error) {
 }
 
 func (o *startOptions) config() (c server.Config, err error) {
-	c = server.Config{ID: core.ReplicaID(o.id), Dir: o.dir, Record: o.record, Tick: o.tick,
+	c = server.Config{ID: core.ReplicaID(o.id), Dir: o.dir, Record: o.record, Tick: o.tick, ForbidFounding: o.forbidFounding,
 		ElectionTicks: o.electionTicks, HeartbeatTicks: o.heartbeatTicks, LeaseDriftPPM: o.leaseDriftPPM}
 	if c.ID == 0 {
 		return c, errors.New("--id is missing: a number from 1 on, one for each replica")

@@ -30,7 +30,7 @@ func TestSettings(t *testing.T) {
 		args, environment, says string
 		code                    int
 	}{
-		{"start --config " + file + " --print-config --id 3", "harbour", "cluster = \"harbour\"\ndir = \"data\"\nelection-ticks = 30\nengine = \"btree\"\nheartbeat-ticks = 5\nid = 3\ninsecure-open-to-everybody = false\nlease-drift-ppm = 0\nlog-format = \"text\"\nlog-level = \"info\"\nmember = [\"1=a:1,a:2\", \"2=b:1,b:2\"]\n", 0},
+		{"start --config " + file + " --print-config --id 3", "harbour", "cluster = \"harbour\"\ndir = \"data\"\nelection-ticks = 30\nengine = \"btree\"\nforbid-founding = false\nheartbeat-ticks = 5\nid = 3\ninsecure-open-to-everybody = false\nlease-drift-ppm = 0\nlog-format = \"text\"\nlog-level = \"info\"\nmember = [\"1=a:1,a:2\", \"2=b:1,b:2\"]\n", 0},
 		{"start --config " + wrong, "", `there is no setting "idd"`, exitUsage},
 		{"start --config nowhere.toml", "", "nowhere.toml", exitUsage},
 		{"start", "", "--id is missing", exitUsage},
@@ -45,6 +45,9 @@ func TestSettings(t *testing.T) {
 		{"start --id 2" + lonely, "", "--listen-peers is missing: this replica is none of the members", exitUsage},
 		{"start here", "", "unknown command", exitUsage},
 		{"start --id 2 --dir " + other + " --member 2=127.0.0.1:0,127.0.0.1:0", "", "belongs to replica 1, not 2", exitRefused},
+		{"start --id 1 --forbid-founding --member 1=127.0.0.1:0,127.0.0.1:0 --dir " + t.TempDir(), "", "founding a cluster is forbidden", exitRefused},
+		{"recover --accept-lost-writes --voters 2 --dir " + other, "", "replica 1, which must be among the voters", exitFailed},
+		{"--version", "", "kvd version ", 0},
 		{"nonsense", "", "unknown command", exitUsage},
 		{"dev --port 70000", "", "--port 70000", exitUsage},
 	} {

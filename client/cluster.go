@@ -1,0 +1,66 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// ErrOtherCluster means that the client's addresses now lead only to another cluster than the one it first reached,
+// for example one restored from a backup. Versions, sessions and watch positions of the first mean nothing there. To
+// use the other cluster, create a new Client.
+var ErrOtherCluster = errors.New("client: another cluster answers")
+
+// Responses name their cluster in these headers, and a replica refuses a request that names another.
+const (
+	clusterHeader = "Seaworthy-Cluster"
+	historyHeader = "Seaworthy-History" // ID-EPOCH
+)
+
+// pin is the cluster that a client has reached. Its parts are empty until a response has named them.
+type pin struct {
+	mu               sync.Mutex
+	cluster, history string
+}
+
+func (p *pin) set(h http.Header) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.cluster != "" {
+		h.Set(clusterHeader, p.cluster)
+	}
+	if p.history != "" {
+		h.Set(historyHeader, p.history)
+	}
+}
+
+// check adopts what a response says about its cluster, or returns ErrOtherCluster. refusal is the response's error, if
+// it has one. The epoch may grow: a cluster that has recovered from the loss of quorum is still the same.
+func (p *pin) check(r *http.Response, refusal *Error) error {
+	cluster, history := r.Header.Get(clusterHeader), r.Header.Get(historyHeader)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	id, epoch := splitHistory(history)
+	ownID, ownEpoch := splitHistory(p.history)
+	differs := func(a, b string) bool { return a != "" && b != "" && a != b }
+	if differs(cluster, p.cluster) || differs(id, ownID) || refusal != nil && refusal.Code == "other_cluster" && history != p.history {
+		return fmt.Errorf("%w at %s: cluster %q with history %q, not %q with %q",
+			ErrOtherCluster, r.Request.URL.Host, cluster, history, p.cluster, p.history)
+	}
+	if cluster != "" {
+		p.cluster = cluster
+	}
+	if id != "" && epoch >= ownEpoch {
+		p.history = history
+	}
+	return nil
+}
+
+func splitHistory(history string) (id string, epoch uint64) {
+	id, text, _ := strings.Cut(history, "-")
+	epoch, _ = strconv.ParseUint(text, 10, 64) // zero is the first
+	return id, epoch
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func kvctl(t *testing.T, args ...string) (code int, output string) {
+	var out strings.Builder
+	code = run(t.Context(), args, strings.NewReader(""), &out, &out)
+	return code, out.String()
+}
+
+// fake is a ready replica that reports a status, and has a backup.
+func fake(t *testing.T, status replica) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		switch q.URL.Path {
+		case "/v1/status":
+			_ = json.NewEncoder(w).Encode(status)
+		case "/v1/cluster":
+			_ = json.NewEncoder(w).Encode(map[string][]replica{"replicas": {status}})
+		case "/v1/backup":
+			_, _ = io.WriteString(w, "backup")
+		}
+	}))
+	t.Cleanup(s.Close)
+	return s.Listener.Addr().String()
+}
+
+func TestStatusFailsForTwoClusters(t *testing.T) {
+	first := replica{Replica: 1, Term: 2, Leader: 1, Commit: 9, Cluster: "a", History: "1-0"}
+	for name, c := range map[string]struct {
+		change func(*replica)
+		code   int
+	}{
+		"the same cluster":        {func(*replica) {}, 0},
+		"another name":            {func(r *replica) { r.Cluster = "b" }, exitFailed},
+		"another history":         {func(r *replica) { r.History = "2-0" }, exitFailed},
+		"no history":              {func(r *replica) { r.History = "" }, exitFailed},
+		"two leaders":             {func(r *replica) { r.Leader = 2 }, exitFailed},
+		"left behind by recovery": {func(r *replica) { r.Term, r.Commit, r.History = 70000, 1<<50, "1-5" }, exitFailed},
+	} {
+		other := first
+		other.Replica = 2
+		c.change(&other)
+		code, output := kvctl(t, "--at", fake(t, first)+","+fake(t, other), "status")
+		if code != c.code || strings.Contains(output, "two clusters") != (code != 0) {
+			t.Errorf("%s: exit code %d: %s", name, code, output)
+		}
+	}
+}
+
+func TestBackupOverwritesNothing(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "monday")
+	if err := os.WriteFile(name+".part", []byte("precious"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, output := kvctl(t, "--at", fake(t, replica{}), "backup", name); code != 0 {
+		t.Fatal(output)
+	}
+	if err := publish(name+".part", name); err == nil {
+		t.Error("a backup replaces a file that has appeared meanwhile")
+	}
+	for file, want := range map[string]string{name: "backup", name + ".part": "precious"} {
+		if got, err := os.ReadFile(file); string(got) != want {
+			t.Errorf("%s has %q (%v)", file, got, err)
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+)
+
+// replica is what a replica says of itself.
+type replica struct {
+	Replica uint64 `json:"replica"`
+	Role    string `json:"role"`
+	Term    uint64 `json:"term"`
+	Leader  uint64 `json:"leader"`
+	Commit  uint64 `json:"commit"`
+	Applied uint64 `json:"applied"`
+	Error   string `json:"error"`
+	Cluster string `json:"cluster"`
+	History string `json:"history"`
+	Build   string `json:"build"`
+	Version uint32 `json:"cluster_version"`
+}
+
+func (p *program) status() *cobra.Command {
+	watch := false
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show what each replica does",
+		Long: `status shows the members of the cluster that answers first. It fails if replicas of
+two clusters answer, at the addresses in --at or at those of the members.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for {
+				err := p.showStatus(cmd)
+				if !watch {
+					return err
+				}
+				if err != nil {
+					fmt.Fprintln(cmd.ErrOrStderr(), err) // it may pass
+				}
+				select {
+				case <-cmd.Context().Done():
+					return nil
+				case <-time.After(time.Second):
+				}
+			}
+		},
+	}
+	cmd.Flags().BoolVar(&watch, "watch", false, "show it again each second, until Ctrl-C")
+	return cmd
+}
+
+func (p *program) showStatus(cmd *cobra.Command) error {
+	ctx, cancel := p.within(cmd)
+	defer cancel()
+	answer, err := p.client.Call(ctx, http.MethodGet, "/v1/cluster", nil)
+	if err != nil {
+		return err
+	}
+	var all struct{ Replicas []replica }
+	if err := json.Unmarshal(answer, &all); err != nil {
+		return err
+	}
+	if p.json {
+		_, err = p.out.Write(answer)
+	} else {
+		err = p.printStatus(all.Replicas)
+	}
+	return cmp.Or(err, p.checkOneCluster(ctx, all.Replicas))
+}
+
+func (p *program) printStatus(all []replica) error {
+	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "replica\trole\tterm\tcommitted\tapplied\tversion\tbuild")
+	for _, r := range all {
+		if r.Error != "" {
+			fmt.Fprintf(w, "%d\tno answer\t-\t-\t-\t-\t-\n", r.Replica)
+			continue
+		}
+		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Replica, r.Role, r.Term, r.Commit, r.Applied, max(r.Version, 1), cmp.Or(r.Build, "-"))
+	}
+	return w.Flush()
+}
+
+// probeTime is how long status waits for one address.
+const probeTime = 1500 * time.Millisecond
+
+// checkOneCluster returns an error if the members, and the replicas at the addresses in --at, are not of one cluster.
+func (p *program) checkOneCluster(ctx context.Context, seen []replica) error {
+	var mu sync.Mutex
+	var ready []string
+	var probes sync.WaitGroup
+	for _, at := range p.config.Addresses {
+		probes.Go(func() {
+			r, isReady := p.probe(ctx, at)
+			mu.Lock()
+			defer mu.Unlock()
+			if seen = append(seen, r); isReady {
+				ready = append(ready, at)
+			}
+		})
+	}
+	probes.Wait()
+	for i := range seen {
+		for j := range i {
+			if namedApart(&seen[j], &seen[i]) {
+				return twoClusters(&seen[j], &seen[i])
+			}
+		}
+	}
+	if len(ready) < 2 {
+		return nil
+	}
+	// Clusters may share a name and have no history id. But in one cluster, the commit index after a barrier never falls.
+	var before replica
+	for _, at := range append(ready, ready[0]) {
+		if r, isReady := p.probe(ctx, at); isReady {
+			if r.Commit < before.Commit || before.History != "" && r.History == "" {
+				return twoClusters(&before, &r)
+			}
+			before = r
+		}
+	}
+	return nil
+}
+
+// namedApart reports whether two replicas say that they are of different clusters.
+func namedApart(a, b *replica) bool {
+	differs := func(x, y string) bool { return x != "" && y != "" && x != y }
+	idA, _, _ := strings.Cut(a.History, "-")
+	idB, _, _ := strings.Cut(b.History, "-")
+	rivals := a.Term == b.Term && a.Leader != 0 && b.Leader != 0 && a.Leader != b.Leader
+	return differs(a.Cluster, b.Cluster) || differs(idA, idB) || rivals
+}
+
+func twoClusters(a, b *replica) error {
+	describe := func(r *replica) string {
+		return fmt.Sprintf("replica %d (cluster %q, history %q, leader %d, committed %d)", r.Replica, r.Cluster, r.History, r.Leader, r.Commit)
+	}
+	return fmt.Errorf("two clusters answer: %s and %s; check the addresses, and stop the replicas that do not belong", describe(a), describe(b))
+}
+
+// probe returns the status of the replica at one address, zero if there is none, and whether a barrier has preceded it.
+func (p *program) probe(ctx context.Context, at string) (r replica, ready bool) {
+	config := p.config
+	config.Addresses = []string{at}
+	c, err := client.New(config)
+	if err != nil {
+		return r, false
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	status := func() bool {
+		text, err := c.Call(ctx, http.MethodGet, "/v1/status", nil)
+		return err == nil && json.Unmarshal(text, &r) == nil
+	}
+	if !status() {
+		return replica{}, false
+	}
+	_, err = c.Call(ctx, http.MethodGet, "/readyz", nil)
+	ready = err == nil && status()
+	return r, ready
+}
