@@ -19,8 +19,9 @@ import (
 type Workload struct {
 	History linearizability.History
 	// Rate is how many operations all clients together begin in a second; zero: as many as they can.
-	Rate  int
-	start time.Time
+	Rate   int
+	start  time.Time
+	suffix string // of its keys
 
 	mu      sync.Mutex
 	answers []answered
@@ -47,7 +48,9 @@ const (
 // Run has n clients work until stop is closed, at the replicas with these addresses. It finishes what is under way then, as a write that is
 // never answered would leave open what has happened, and reads all keys once more.
 func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-chan struct{}) error {
-	w.start = time.Now()
+	if w.start.IsZero() {
+		w.start = time.Now()
+	}
 	var all sync.WaitGroup
 	for i := range n {
 		// Each replica has readers who ask nobody else, and wait for its answer however long that takes: one that was stopped finds their
@@ -125,6 +128,7 @@ func draw(r *rand.Rand, client, k int) *kv.Command {
 
 // one carries out a command of a client, and remembers the answer. A read may rest on a lease.
 func (w *Workload) one(ctx context.Context, at *client.Client, i int, c *kv.Command, lease bool) error {
+	c.Key = append(c.Key, w.suffix...)
 	a := answered{write: !c.ReadOnly(), key: string(c.Key)}
 	w.mu.Lock()
 	a.begin, a.called = time.Since(w.start), len(w.answers)

@@ -74,6 +74,9 @@ var faults = []fault{
 	}},
 	{name: "demote", alone: true, means: "a replica has no vote for a while", longest: time.Second, begin: demote},
 	{name: "replace", alone: true, means: "a replica is removed forever, and a new one takes its place", begin: replace},
+	{name: "wipe", alone: true, means: "a replica restarts without its data, must refuse to run, and is replaced", begin: wipe, impossible: needsThree},
+	{name: "restore", alone: true, means: "a new cluster from a backup takes over the addresses", begin: restore},
+	{name: "recover", alone: true, means: "all replicas but one restart without their data, and the cluster is recovered from that one", begin: recoverQuorum, impossible: needsThree},
 	{name: "rivals", alone: true, means: "a leader that is cut off and its successor both take away votes", begin: rivals,
 		impossible: func(r *run) string {
 			if r.n < 4 {

@@ -40,6 +40,9 @@ func (r *run) promote(id core.ReplicaID) error {
 
 // replace removes a replica forever, and has a new one take its place.
 func replace(r *run, i int) (begun, error) {
+	if slices.Equal(r.old(), []int{i}) { // that would complete the upgrade
+		i = (i + 1) % r.n
+	}
 	b := begun{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true}
 	ctx, cancel := context.WithTimeout(r.ctx, stuck)
 	defer cancel()

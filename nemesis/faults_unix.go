@@ -3,7 +3,6 @@
 package nemesis
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"syscall"
@@ -19,11 +18,7 @@ var systemFaults = append([]fault{
 	{name: "restart", alone: true, means: "all replicas are shut down and started again, one after the other", begin: func(r *run, _ int) (begun, error) {
 		return begun{what: "all, one after the other", majority: true}, r.restart()
 	}},
-	{name: "upgrade", alone: true, means: "the same, with another build of kvd", begin: func(r *run, _ int) (begun, error) {
-		r.Program, r.Other = r.Other, r.Program
-		r.cluster.use(r.Program)
-		return begun{what: "all run " + r.Program, majority: true}, r.restart()
-	}, impossible: func(r *run) string {
+	{name: "upgrade", alone: true, means: "replicas move, one after the other, between an older build of kvd and this one", begin: upgrade, impossible: func(r *run) string {
 		if r.Other == "" {
 			return "there is no other build"
 		}
@@ -32,19 +27,9 @@ var systemFaults = append([]fault{
 }, linuxFaults...)
 
 // restart shuts the replicas down, and starts each again before the next.
-func (r *run) restart() error {
-	return each(r.draw.Perm(r.n), func(i int) error {
-		if err := r.cluster.Stop(i); err != nil {
-			return err
-		}
-		if err := r.cluster.Start(i); err != nil {
-			return err
-		}
-		ctx, cancel := context.WithTimeout(r.ctx, stuck)
-		defer cancel()
-		return r.cluster.Ready(ctx, i)
-	})
-}
+func (r *run) restart() error { return each(r.draw.Perm(r.n), r.restartOne) }
+
+func (c *Cluster) shutDown(i int) error { return c.Stop(i) }
 
 // Stop ends the replica at place i as it should be ended.
 func (c *Cluster) Stop(i int) error {

@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -39,6 +41,7 @@ type process struct {
 	members []string // flags: the members when it was new
 	clients string   // address
 	redis   string   // address, for clients of Redis
+	program string   // another build than the cluster's, or ""
 	running *exec.Cmd
 }
 
@@ -116,13 +119,6 @@ func (p *process) data(dir string, i int) string {
 	return filepath.Join(disk(dir, i), fmt.Sprint(p.id))
 }
 
-// use has replicas that start from now on run another program.
-func (c *Cluster) use(program string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.program = program
-}
-
 // Start starts the replica at place i, unless it runs. What it has to say is appended to the file "log" in its directory.
 func (c *Cluster) Start(i int) error {
 	c.mu.Lock()
@@ -144,7 +140,7 @@ func (c *Cluster) Start(i int) error {
 	for _, f := range c.flags {
 		args = append(args, strings.ReplaceAll(f, "DIR", dir))
 	}
-	cmd := exec.Command(c.program, args...)
+	cmd := exec.Command(cmp.Or(p.program, c.program), args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return err
@@ -186,16 +182,32 @@ func (c *Cluster) Replace(ctx context.Context, i int) error {
 		return err
 	}
 	_ = c.Kill(i) // a removed replica may end by itself
-	p, member, err := c.newProcess(i, c.Addresses()[i], c.RedisAddresses()[i])
-	if err != nil {
-		return err
+	return c.join(ctx, i)
+}
+
+// renew puts a replica with a new id at place i, whose process has ended, and deletes the data of the old one.
+func (c *Cluster) renew(i int) (p *process, member string, err error) {
+	if p, member, err = c.newProcess(i, c.Addresses()[i], c.RedisAddresses()[i]); err != nil {
+		return nil, "", err
 	}
-	p.members = []string{member, "--join=" + strings.Join(others, ",")}
 	c.mu.Lock()
 	gone := c.replicas[i].data(c.dir, i)
 	c.replicas[i] = p
 	c.mu.Unlock()
-	if err := errors.Join(os.RemoveAll(gone), c.Start(i)); err != nil {
+	return p, member, os.RemoveAll(gone)
+}
+
+// join has a new replica join at place i, and waits until it votes.
+func (c *Cluster) join(ctx context.Context, i int) error {
+	others := slices.Delete(c.Addresses(), i, i+1)
+	cl, err1 := client.New(client.Config{Addresses: others})
+	p, member, err2 := c.renew(i)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	defer cl.Close()
+	p.members = []string{member, "--join=" + strings.Join(others, ",")}
+	if err := c.Start(i); err != nil {
 		return err
 	}
 	return untilVoter(ctx, cl, p.id)

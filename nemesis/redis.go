@@ -18,8 +18,9 @@ import (
 // redisWork is what clients do that speak the protocol of Redis. Its replies have no versions and no places in the log, and a command whose reply
 // was lost has taken effect or not. So each key is judged by itself, over all orders, and lives for so few commands that this can be decided.
 type redisWork struct {
-	pause time.Duration // between two commands of a client, on average
-	start time.Time
+	pause  time.Duration // between two commands of a client, on average
+	start  time.Time
+	suffix string // of its keys
 
 	mu   sync.Mutex
 	keys []redisKey // the last ones are in use
@@ -90,7 +91,7 @@ func (w *redisWork) key() redisKey {
 	i := len(w.keys) - 1 - rand.IntN(redisKeys)
 	if i < 0 || w.keys[i].history.Len() >= redisLife {
 		i = len(w.keys)
-		w.keys = append(w.keys, redisKey{fmt.Sprintf("redis-%d", i), new(linearizability.History)})
+		w.keys = append(w.keys, redisKey{fmt.Sprintf("redis-%d%s", i, w.suffix), new(linearizability.History)})
 	}
 	return w.keys[i]
 }

@@ -8,22 +8,18 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
 // Options say what happens to a cluster, and for how long.
 type Options struct {
 	Program string // kvd
-	// Other is another build of kvd, for rolling upgrades; "": there are none.
+	// Other is an older build of kvd. It founds the cluster, which is upgraded to Program under faults; "": there is none.
 	Other    string
 	Dir      string   // for the data of the replicas
 	Flags    []string // of kvd, as for NewCluster
@@ -73,8 +69,10 @@ type run struct {
 	draw     *rand.Rand
 	cluster  *Cluster
 	operator *client.Client
-	work     Workload
-	redis    redisWork
+	start    time.Time
+	*era
+	eras     int
+	veterans veterans
 	patterns []int          // of links, that are still to come
 	mounted  bool           // whether it was tried to give replicas disks of their own
 	noDisks  string         // why they have none
@@ -94,7 +92,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if o.Replicas == 0 {
 		o.Replicas = 3
 	}
-	r := &run{Options: o, n: o.Replicas, draw: rand.New(rand.NewPCG(o.Seed, 0)), work: Workload{Rate: o.Rate},
+	r := &run{Options: o, n: o.Replicas, draw: rand.New(rand.NewPCG(o.Seed, 0)),
 		report: Report{Patterns: map[uint64]int{}, Faults: map[string]*Tally{}}}
 	defer func() {
 		for _, tidy := range r.tidy {
@@ -148,18 +146,17 @@ func (r *run) sail(ctx context.Context, choice []fault) error {
 	if r.operator, err = client.New(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
 		return err
 	}
+	for _, p := range r.cluster.replicas {
+		p.program = r.Other
+	}
 	if err := each(r.all(), r.cluster.Start); err != nil {
 		return err
 	}
-	stop, done := make(chan struct{}), make(chan error, 1)
-	r.redis.pause = time.Second * 2 * redisClients / time.Duration(max(2, r.Rate)) // half as many commands as the others
-	go func() {
-		var redis sync.WaitGroup
-		redis.Go(func() { r.redis.run(own, r.cluster.RedisAddresses(), stop) })
-		err := r.work.Run(own, r.cluster.Addresses(), clients, stop)
-		redis.Wait()
-		done <- err
-	}()
+	r.start, r.veterans.addresses = time.Now(), r.cluster.Addresses()
+	r.beginEra()
+	serving, retire := context.WithCancel(own)
+	retired := make(chan error, 1)
+	go func() { retired <- r.veterans.run(serving) }()
 	err = r.ready()
 	var order []int
 	next := func() *fault { // each kind once, in another order each time
@@ -183,39 +180,18 @@ func (r *run) sail(ctx context.Context, choice []fault) error {
 	if err == nil {
 		err = r.ready()
 	}
-	if err != nil {
-		cancel() // the clients may wait for an answer that never comes
+	if err == nil && r.mixed() {
+		err = r.upgradeAllBut(nil)
 	}
-	close(stop)
-	if worked := <-done; err == nil {
-		err = worked
+	retire()
+	if err = r.endEra(errors.Join(err, <-retired)); err != nil {
+		return err
 	}
-	r.report.Operations = r.work.History.Len()
-	r.report.Increments = r.work.increments()
-	history, model := &r.work.History, linearizability.Model(linearizability.KV{})
-	if err == nil {
-		err = r.work.Judge()
-	}
-	if err == nil {
-		if wrong, failed := r.redis.judge(); failed != nil {
-			history, model, err = wrong.history, linearizability.Register{}, failed
-		}
-	}
-	if err != nil {
-		err = errors.Join(err, keep(history, model, filepath.Join(r.Dir, HistoryFile)))
-	}
-	return err
-}
-
-// HistoryFile is where a run that has failed leaves what the clients were told, below Options.Dir; simrun check shows it.
-const HistoryFile = "history.json"
-
-func keep(h *linearizability.History, m linearizability.Model, name string) error {
-	f, err := os.Create(name)
+	values, err := r.veterans.stored(own, r.operator)
 	if err != nil {
 		return err
 	}
-	return errors.Join(h.Write(f, m), f.Close())
+	return r.veterans.check(values)
 }
 
 // all returns the places of all replicas.

@@ -102,7 +102,7 @@ Faults of disks need root, and some need strace.
 	f.IntVar(&o.Rate, "rate", 300, "operations a second")
 	f.StringSliceVar(&o.Faults, "faults", nil, "names of the faults, separated by commas (default: all that can be had here)")
 	f.StringVar(&o.Program, "kvd", "", "program to run (default: built from the source tree that you are in)")
-	f.StringVar(&o.Other, "other", "", "another build of kvd, for upgrades while clients go on")
+	f.StringVar(&o.Other, "other", "", "an older build of kvd; it founds the cluster, which is then upgraded under faults")
 	f.StringVar(&p.bug, "bug", "", "row of the bug bank to build into kvd")
 	f.StringVar(&p.out, "out", "nemesis-out", "folder for a run that fails")
 	f.BoolVar(&p.quiet, "quiet", false, "do not tell each fault")

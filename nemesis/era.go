@@ -1,0 +1,86 @@
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+)
+
+// era is the clients' work between two restores or recoveries. Those may lose acknowledged writes, so each era has keys
+// of its own and is checked for linearizability by itself. The veterans check what must hold across eras.
+type era struct {
+	work   Workload
+	redis  redisWork
+	stop   chan struct{}
+	cancel context.CancelFunc
+	done   chan error // nil: the era has ended
+}
+
+// beginEra starts the clients.
+func (r *run) beginEra() {
+	ctx, cancel := context.WithCancel(r.ctx)
+	e := &era{work: Workload{Rate: r.Rate, start: r.start}, stop: make(chan struct{}), cancel: cancel, done: make(chan error, 1)}
+	if r.eras++; r.eras > 1 {
+		e.work.suffix = fmt.Sprintf("-era-%d", r.eras)
+	}
+	e.redis.suffix = e.work.suffix
+	e.redis.pause = time.Second * 2 * redisClients / time.Duration(max(2, r.Rate)) // half as many commands as the others
+	r.era = e
+	go func(done chan<- error) {
+		var redis sync.WaitGroup
+		redis.Go(func() { e.redis.run(ctx, r.cluster.RedisAddresses(), e.stop) })
+		err := e.work.Run(ctx, r.cluster.Addresses(), clients, e.stop)
+		redis.Wait()
+		done <- err
+	}(e.done)
+}
+
+// endEra stops the clients and checks their history, unless the run has failed with err already. After a failure it
+// keeps the history in HistoryFile.
+func (r *run) endEra(err error) error {
+	e := r.era
+	if e.done == nil {
+		return err
+	}
+	defer e.cancel()
+	if err != nil {
+		e.cancel() // the clients may wait for an answer that never comes
+	}
+	close(e.stop)
+	if worked := <-e.done; err == nil {
+		err = worked
+	}
+	e.done = nil
+	r.report.Operations += e.work.History.Len()
+	r.report.Increments += e.work.increments()
+	history, model := &e.work.History, linearizability.Model(linearizability.KV{})
+	if err == nil {
+		err = e.work.Judge()
+	}
+	if err == nil {
+		if wrong, failed := e.redis.judge(); failed != nil {
+			history, model, err = wrong.history, linearizability.Register{}, failed
+		}
+	}
+	if err != nil {
+		err = errors.Join(err, keep(history, model, filepath.Join(r.Dir, HistoryFile)))
+	}
+	return err
+}
+
+// HistoryFile is where a run that has failed leaves the clients' history, below Options.Dir; simrun check shows it.
+const HistoryFile = "history.json"
+
+func keep(h *linearizability.History, m linearizability.Model, name string) error {
+	f, err := os.Create(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(h.Write(f, m), f.Close())
+}
