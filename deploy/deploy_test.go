@@ -97,6 +97,9 @@ func TestNamespaces(t *testing.T) {
 	}
 }
 
+// composeDefault matches ${NAME:-DEFAULT}.
+var composeDefault = regexp.MustCompile(`\$\{\w+:-(\w+)\}`)
+
 // All settings in these files are settings of kvd, which refuses others, and of kvctl.
 func TestSettings(t *testing.T) {
 	programs := build(t)
@@ -116,9 +119,13 @@ func TestSettings(t *testing.T) {
 	for _, s := range append(
 		find(t, "compose/Dockerfile", `\b(KVD_\w+)=(\S+)`),
 		find(t, "compose/compose.yaml", `(?m)^ +(KVD_\w+): (.+)$`)...) {
-		start.Env = append(start.Env, s[1]+"="+s[2])
+		start.Env = append(start.Env, s[1]+"="+composeDefault.ReplaceAllString(s[2], "$1"))
 	}
-	output(t, start)
+	for _, printed := range []string{settings, output(t, start)} {
+		if !strings.Contains(printed, "forbid-founding = true") {
+			t.Errorf("these settings would found a cluster in an empty directory:\n%s", printed)
+		}
+	}
 	help := output(t, exec.Command(kvctl, "--help"))
 	for _, s := range append(find(t, "compose/Dockerfile", `\bKVCTL_\w+`), find(t, "compose/compose.yaml", `\bKVCTL_\w+`)...) {
 		if !strings.Contains(help, "("+s[0]+")") {

@@ -3,7 +3,8 @@
 #
 #   deploy/certificates.sh deploy/compose/secrets replica,kvd1,kvd2,kvd3,localhost,127.0.0.1
 #   chmod a+r deploy/compose/secrets/*
-#   docker compose -f deploy/compose/compose.yaml up --build --detach
+#   KVD_FORBID_FOUNDING=false docker compose -f deploy/compose/compose.yaml up --build --detach   # the first time only
+#   docker compose -f deploy/compose/compose.yaml up --detach   # from now on an empty volume is refused
 #   docker compose -f deploy/compose/compose.yaml exec kvd1 /kvctl put ship Fram
 #
 # The chmod is for kvd, which does not run as root, and sees the files with the rights that they have here. Others on this
@@ -17,6 +18,7 @@ x-replica: &replica
     dockerfile: deploy/compose/Dockerfile
   environment:
     KVD_MEMBER: 1=kvd1:7000,kvd1:8000 2=kvd2:7000,kvd2:8000 3=kvd3:7000,kvd3:8000
+    KVD_FORBID_FOUNDING: ${KVD_FORBID_FOUNDING:-true}
     KVD_TLS_CERT: /run/secrets/replica.crt
     KVD_TLS_KEY: /run/secrets/replica.key
     KVD_TLS_CA: /run/secrets/ca.crt
@@ -48,8 +50,8 @@ services:
     volumes: ["data3:/data"]
     ports: ["127.0.0.1:8003:8000"]
 
-# A volume belongs to one replica, forever. A replica that comes back without its data has forgotten its votes, and the
-# others refuse it.
+# A volume belongs to one replica, forever. A replica that comes back without its data has forgotten its votes, and
+# refuses to start.
 volumes:
   data1:
   data2:
