@@ -55,7 +55,9 @@ internal/loopback < internal/cmd/apicheck
 wal, vfs/osfs < cmd/waldump
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
+internal/testsize
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
+internal/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output < campaign
 server < server/servertest
