@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -80,7 +81,11 @@ func TestInputsAreHonouredOrRefused(t *testing.T) {
 		{"POST /v1/txns?ttl=1s", "", "", "400"},
 		{"DELETE " + txn + "/kv/k?ttl=1s", "", "", "400"},
 		{"PUT " + txn + "/kv/k", "", strings.Repeat("x", kv.ValueBytesMax+1), "413"},
-		{"GET " + txn + "/kv/k?consistency=stale", "", "", "400"},
+		{"GET " + txn + "/kv/k?keys", "", "", "400"},
+		{"GET /v1/scan", "", `{"prefix":"other"}`, "400"},
+		{"GET /v1/scan", `If-None-Match: "abc"`, "", "200"},
+		{"GET /v1/kv/k", `If-None-Match: "abc"`, "", "200"},
+		{"GET /v1/status?_=1", "Timeout-Ms: 1500.0", "", "200"},
 		{"POST " + txn, `If-Match: "7"`, "", "400"},
 		{"POST /v1/members", "", `{"id":2,"address":"a:1","client":"a:2","learner":true}`, "400"},
 		{"POST /v1/members/1?promote&demote", "", "", "400"},
@@ -105,6 +110,20 @@ func TestInputsAreHonouredOrRefused(t *testing.T) {
 	wantPrefix(t, "the commit", testkit.Ask(t, url, "POST "+txn, nil, "{}"), "200")
 	if header(t, url+"/v1/kv/k", "Ttl-Ms") == "" {
 		t.Error("the key of the transaction has no time to live")
+	}
+}
+
+// A client that has lost the answer to a commit can build the same transaction again under the same serial.
+func TestRebuiltTransactionIsARetry(t *testing.T) {
+	urls, _ := start(t, 1, Options{})
+	var session int
+	scan(testkit.Ask(t, urls[0], "POST /v1/sessions", nil, ""), `200 {"session":%d`, &session)
+	headers := []string{fmt.Sprint("Session: ", session), "Serial: 1"}
+	for _, c := range [][2]string{{"x", `200 {"version":1,`}, {"x", `200 {"version":1,`}, {"y", `409 {"code":"serial_reused"`}} {
+		txn := openTxn(t, urls[0])
+		testkit.Ask(t, urls[0], "GET "+txn+"/kv/absent", nil, "")
+		testkit.Ask(t, urls[0], "PUT "+txn+"/kv/k", headers, c[0])
+		wantPrefix(t, "commit of "+c[0], testkit.Ask(t, urls[0], "POST "+txn, headers, ""), c[1])
 	}
 }
 
@@ -223,14 +242,22 @@ func TestWatchPositionsOfOtherHistories(t *testing.T) {
 	old, s := serve(t, server.Config{ID: 1, Cluster: 1, Dir: t.TempDir(), Founding: []core.Member{only}, Listener: listen(t)})
 	testkit.Ask(t, old, "PUT /v1/kv/k", nil, "")
 	var backup bytes.Buffer
-	dir := t.TempDir()
 	if _, err := s.Backup(t.Context(), &backup); err != nil {
 		t.Fatal(err)
-	} else if _, err := server.Restore(dir, 2, only, &backup); err != nil {
-		t.Fatal(err)
 	}
-	restored, _ := serve(t, server.Config{ID: 1, Cluster: 2, Dir: dir, Listener: listen(t)})
-	for from, at := range map[string]string{old: restored, restored: old} {
+	restore := func() string {
+		dir := t.TempDir()
+		if _, err := server.Restore(dir, 2, only, bytes.NewReader(backup.Bytes())); err != nil {
+			t.Fatal(err)
+		}
+		url, _ := serve(t, server.Config{ID: 1, Cluster: 2, Dir: dir, Listener: listen(t)})
+		indexOf(t, url)
+		time.Sleep(2 * time.Millisecond) // indexes follow the clock
+		return url
+	}
+	first, second := restore(), restore()
+	for _, pair := range [][2]string{{old, first}, {first, old}, {first, second}, {second, first}} {
+		from, at := pair[0], pair[1]
 		request := fmt.Sprint("GET /v1/watch?wait=0s&from=", indexOf(t, from)+1)
 		wantPrefix(t, "the same history", testkit.Ask(t, from, request, nil, ""), "200")
 		wantPrefix(t, "another history", testkit.Ask(t, at, request, nil, ""), `410 {"code":"compacted"`)

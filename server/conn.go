@@ -114,6 +114,9 @@ func (c *conn) look() {
 		_ = c.Close()
 		return
 	}
+	if c.link.s.removed(c.link.id) { // its last answers have one more look; then a new handshake tells it why
+		c.retired.Store(true)
+	}
 	if c.heard.Swap(false) {
 		c.silent = 0
 	} else if c.silent++; c.silent == silentLooks {
@@ -146,7 +149,7 @@ func (s *Server) read(c *conn) error {
 		if len(b) == 2 && b[0] == refusalByte {
 			ours, theirs := s.hello(helloAsk, c.link.id), c.hello
 			theirs.kind, theirs.reason = helloRefusal, refusal(b[1])
-			s.checkOwnLife(&theirs, &introduction{Empty: true}, c.Conn)
+			s.checkOwnLife(&theirs, &introduction{Empty: true}, c.Conn, true)
 			return &HelloError{Peer: c.link.id, Theirs: true, What: theirs.reason.explain(&theirs, &ours)}
 		}
 		if len(b) > 0 && (b[0] == requestByte || b[0] == answerByte) && c.protocol >= protocolIntroduced {

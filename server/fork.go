@@ -42,6 +42,25 @@ type recovery struct {
 // rivals reports whether neither of two recoveries descends from the other.
 func (r recovery) rivals(o recovery) bool { return r.After < o.Index && o.After < r.Index }
 
+const rivalRecoveries = "the two follow different recoveries from the loss of quorum, which must be run on one survivor " +
+	"only; keep the side that has a majority, and replace the other replicas under new ids"
+
+// follow adopts a peer's recovery before any of its data arrives, and reports whether it rivals the one followed so far.
+// A replica on the other side has committed another history at the same term, which Raft cannot repair.
+func (i *identity) follow(r recovery) (rival bool, err error) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := i.Recovery
+	if rival = r != before && r.rivals(before); rival || r.Index <= before.Index {
+		return rival, nil
+	}
+	i.Recovery = r
+	if err = i.save(); err != nil {
+		i.Recovery = before
+	}
+	return false, err
+}
+
 // forkTerms is how many terms a fork skips: lost replicas may have led terms that this one never heard of.
 const forkTerms = 1 << 16
 
@@ -90,7 +109,7 @@ func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
 
 func (i *identity) planRescue(st *core.State, voters []core.ReplicaID) error {
 	last, _ := endOf(st)
-	if last.Index == 0 && (len(voters) > 1 || st.HardState.Missing != core.EntryID{}) {
+	if last.Index == 0 {
 		return fmt.Errorf("server: replica %d holds no data; recover a replica that does, or restore a backup", i.ID)
 	}
 	if _, err := survivors(st, voters); err != nil {

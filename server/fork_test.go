@@ -115,26 +115,31 @@ func TestRecoveryIsANewEpoch(t *testing.T) {
 	})
 }
 
+// The second recovered replica must not follow the first one's history, also not through a third replica.
 func TestTwoRecoveriesDoNotMix(t *testing.T) {
 	inLabToday(t, func(l *lab) {
 		l.startThree()
 		l.stop(1, 2, 3)
 		for id := range core.ReplicaID(2) {
-			_, err := Rescue(l.dirOf(id+1), []core.ReplicaID{1, 2})
+			_, err := Rescue(l.dirOf(id+1), []core.ReplicaID{1, 2, 3})
 			l.must(err)
-			l.start(id + 1)
-			time.Sleep(time.Second)
 		}
-		wants(t, toldBy(l.t, l.servers[1], 2), "both were recovered")
+		l.start(1)
+		l.submit(l.start(3), put("k", "v"))
+		second := l.start(2)
+		wants(t, toldBy(l.t, second, 1), "different recoveries")
+		wants(t, toldBy(l.t, second, 3), "different recoveries")
 	})
 }
 
-func TestEmptyReplicaCannotOverwriteSurvivors(t *testing.T) {
+func TestEmptyReplicaCannotBeRecovered(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.start(1)
 		l.stop(1)
-		_, err := Rescue(l.dirOf(1), []core.ReplicaID{1, 2})
-		wants(t, fmt.Sprint(err), "holds no data")
+		for _, voters := range [][]core.ReplicaID{nil, {1, 2}} {
+			_, err := Rescue(l.dirOf(1), voters)
+			wants(t, fmt.Sprint(err), "holds no data")
+		}
 	})
 }
 

@@ -78,9 +78,11 @@ const replaceAdvice = "If its own data directory is only unmounted or misnamed, 
 	"from the cluster and add a new replica under a new id, or recover from a replica that has the data"
 
 // checkOwnLife stops this replica if a handshake shows that it has lost its data, or would found a cluster beside a
-// running one of the same name.
-func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn) {
-	if !s.credible(theirs, c) {
+// running one of the same name. expected says that the dialer has found the replica that it was looking for.
+func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn, expected bool) {
+	// Unrelated clusters may share a name. One that reaches this replica by mistake must not stop it once it has data.
+	unrelated := !s.empty.Load() && (!expected || s.otherFounders(theirs))
+	if unrelated || !s.credible(theirs, c) {
 		return
 	}
 	refused := refusal(0)
@@ -134,6 +136,6 @@ func checkNotSuperseded(dir string) error {
 	} else if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: %s. If that replica is the stale one, stop it and delete %s",
+	return fmt.Errorf("%w: %s. To start on this directory nevertheless, delete %s",
 		ErrDirectory, strings.TrimSpace(string(why)), name)
 }

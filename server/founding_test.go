@@ -134,6 +134,26 @@ func TestStaleReplicaStopsNoOne(t *testing.T) {
 	})
 }
 
+// A cluster of the same name reaches a healthy replica at a mistyped or reused address.
+func TestUnrelatedClusterStopsNoOne(t *testing.T) {
+	for _, id := range []core.ReplicaID{2, 3} {
+		inLab(t, func(l *lab) {
+			l.startThree()
+			elsewhere := func(c *Config) { c.Dir += ".other"; c.Founding = founders(id) }
+			l.stop(3)
+			s, err := Start(l.config(9, elsewhere, func(c *Config) { c.ID = id }))
+			l.must(err)
+			l.submit(s, put("k", "v"))
+			l.must(s.Close())
+			s, err = Start(l.config(9, elsewhere, func(c *Config) { c.ID, c.Listener = id, l.net.listen("3") }))
+			l.must(err)
+			defer s.Close()
+			time.Sleep(10 * time.Second)
+			l.submit(s, put("k", "w"))
+		})
+	}
+}
+
 func TestForbidFounding(t *testing.T) {
 	inLab(t, func(l *lab) {
 		forbid := func(c *Config) { c.ForbidFounding = true }
@@ -171,7 +191,8 @@ func TestUncommittedRemovalLocksNoOneOut(t *testing.T) {
 }
 
 func TestForeignFilesSurvive(t *testing.T) {
-	for _, name := range []string{"log/founding", "restoring/notes", "restoring/log/app.log", "recordings/recording-1-000001.keep"} {
+	for _, name := range []string{"log/founding", "restoring/notes", "restoring/log/app.log", "recordings/recording-1-000001.keep",
+		"recordings/recording-1-000002"} {
 		inLab(t, func(l *lab) {
 			file := filepath.Join(l.dirOf(1), name)
 			l.must(errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("precious"), 0o600)))

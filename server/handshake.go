@@ -89,7 +89,7 @@ func (s *Server) admit(c net.Conn) (*conn, error) {
 		}
 	}
 	if err == nil {
-		s.checkOwnLife(&theirs, &intro, c)
+		s.checkOwnLife(&theirs, &intro, c, theirs.to == s.config.ID)
 	}
 	if reason != 0 {
 		return nil, &HelloError{Peer: theirs.from, What: reason.explain(&ours, &theirs)}
@@ -150,7 +150,7 @@ func (s *Server) greet(c net.Conn, k *link) (*conn, error) {
 			return nil, err
 		}
 	}
-	s.checkOwnLife(&theirs, &intro, c)
+	s.checkOwnLife(&theirs, &intro, c, theirs.from == k.id)
 	if theirs.kind == helloRefusal {
 		return nil, &HelloError{Peer: k.id, Theirs: true, What: theirs.reason.explain(&theirs, &ours)}
 	}
@@ -168,6 +168,12 @@ func (s *Server) greet(c net.Conn, k *link) (*conn, error) {
 func (s *Server) establish(c net.Conn, k *link, theirs *hello, intro *introduction) (*conn, error) {
 	if what := s.introduction(theirs.from).conflict(intro); what != "" {
 		return nil, &HelloError{Peer: k.id, What: what}
+	}
+	switch rival, err := s.identity.follow(intro.Recovery); {
+	case err != nil:
+		return nil, err
+	case rival:
+		return nil, &HelloError{Peer: k.id, What: rivalRecoveries}
 	}
 	if err := s.identity.learn(intro.Lives, s.config.ID); err != nil {
 		s.logger.Warn("cannot record the data directories that a peer knows", "peer", k.id, "error", err)

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -38,7 +38,7 @@ type identityFile struct {
 	Met map[core.ReplicaID]string `json:"met,omitempty"`
 	// Version is the cluster version that a build must support to open the directory; zero: 1.
 	Version uint32 `json:"version,omitempty"`
-	// Fork is what the next start has to do after a restore or a recovery, and Recovery the latest recovery made here.
+	// Fork is what the next start has to do after a restore or a recovery, and Recovery the one that this replica follows.
 	Fork     *forkPlan `json:"fork,omitempty"`
 	Recovery recovery  `json:"recovery,omitzero"`
 }
@@ -188,10 +188,22 @@ func replaceFile(dir, name string, content []byte) error {
 	return syncDir(dir)
 }
 
-// isForeignLog reports whether dir exists and holds anything but a write-ahead log, whose lock file is created first.
+// isForeignLog reports whether dir holds something else than a write-ahead log, or the beginning of one: the lock file,
+// which is created first, and files of the log.
 func isForeignLog(dir string) bool {
 	files, _ := os.ReadDir(dir) // opening the log reports what else is wrong
-	return len(files) > 0 && !slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == "LOCK" || f.Name() == "vote-0" })
+	locked, others := false, false
+	for _, f := range files {
+		switch name := f.Name(); {
+		case name == "vote-0" || name == "vote-1":
+			return false
+		case name == "LOCK":
+			locked = true
+		case name != "founding" && name != "log-new" && !strings.HasPrefix(name, "log-0") && !strings.HasPrefix(name, "snapshot-"):
+			others = true
+		}
+	}
+	return others || len(files) > 0 && !locked
 }
 
 // syncDir makes the names in a directory durable.

@@ -24,7 +24,7 @@ type introduction struct {
 	Empty bool `json:"empty,omitempty"`
 	// Lives are the data directories (wal.Life) that the sender knows for the members and for the receiver.
 	Lives map[core.ReplicaID]string `json:"lives,omitempty"`
-	// Recovery is the latest one that was run in the sender's data directory.
+	// Recovery is the latest one that the sender has made, or has learned of from a peer.
 	Recovery recovery `json:"recovery,omitzero"`
 }
 
@@ -57,9 +57,6 @@ func (ours *introduction) conflict(theirs *introduction) string {
 	case ours.Supported < theirs.Required:
 		return fmt.Sprintf("the cluster needs version %d, and this build supports only %d; upgrade this replica",
 			theirs.Required, ours.Supported)
-	case ours.Recovery.rivals(theirs.Recovery):
-		return "both were recovered from the loss of quorum, so their histories differ; " +
-			"recover one of them again without the other, and add a new replica under a new id"
 	}
 	return ""
 }

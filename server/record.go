@@ -59,7 +59,7 @@ func (r *recorder) Start(config *core.Config, state *core.State) {
 	r.prefix = fmt.Sprintf("recording-%d-", config.ID)
 	err := os.MkdirAll(r.dir, 0o700)
 	if err == nil {
-		err = r.removeOld()
+		err = r.removeOld(config.Boot)
 	}
 	if err == nil {
 		r.file, err = os.OpenFile(filepath.Join(r.dir, fmt.Sprintf("%s%06d", r.prefix, config.Boot)), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -72,8 +72,8 @@ func (r *recorder) Start(config *core.Config, state *core.State) {
 	}
 }
 
-// removeOld leaves room for one more recording.
-func (r *recorder) removeOld() error {
+// removeOld deletes the oldest recordings to make way for that of a start, unless they are of another data directory.
+func (r *recorder) removeOld(boot core.Boot) error {
 	files, err := os.ReadDir(r.dir) // sorted
 	if err != nil {
 		return err
@@ -82,6 +82,9 @@ func (r *recorder) removeOld() error {
 		boot, ours := strings.CutPrefix(f.Name(), r.prefix)
 		return !ours || len(boot) < 6 || strings.Trim(boot, "0123456789") != "" || !f.Type().IsRegular()
 	})
+	if n := len(files); n > 0 && files[n-1].Name() >= fmt.Sprintf("%s%06d", r.prefix, boot) {
+		return fmt.Errorf("%s was recorded with another data directory; move the recordings away", files[n-1].Name())
+	}
 	for ; len(files) >= recordingsMax; files = files[1:] {
 		if err := os.Remove(filepath.Join(r.dir, files[0].Name())); err != nil {
 			return err

@@ -31,6 +31,9 @@ func parseTags(q *web.Request, name string) (t tags, err error) {
 			tag = strings.TrimPrefix(tag, "W/")
 		}
 		version, err := strconv.ParseUint(strings.Trim(tag, `"`), 10, 64)
+		if err != nil && name == "If-None-Match" && strings.HasPrefix(tag, `"`) {
+			continue // a valid tag that no key has
+		}
 		if err != nil || len(t.versions) == tagsMax {
 			return t, web.BadRequest(name + " must be a version, such as that of the ETag")
 		}

@@ -158,6 +158,8 @@ func (h *Handler) commitTransaction(q *web.Request) error {
 	if err != nil {
 		return err
 	}
+	// A client that has lost the answer rebuilds the transaction, whose conditions then name later revisions.
+	c.Fingerprint = service.Fingerprint(kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: c.Writes}))
 	r, err := h.service.Commit(q.Context(), c, service.How{Share: &q.Share})
 	if err != nil {
 		return err

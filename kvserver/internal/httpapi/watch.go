@@ -126,21 +126,29 @@ func (h *Handler) watchedFrom(q *web.Request, how url.Values) (uint64, error) {
 	if last != "" {
 		n++
 	}
-	if n > h.service.Changes.Next()+aheadMax {
-		if err := h.touch(q.Context()); err != nil { // this replica may not have heard of a recovery yet
+	if n >= forkedIndexMin && n > h.service.Changes.Next() {
+		if err := h.touch(q.Context()); err != nil { // this replica may lag, or may not have heard of a recovery yet
 			return 0, err
 		}
-		if next := h.service.Changes.Next(); n > next+aheadMax {
+		st, err := h.service.Server.Status(q.Context())
+		if err != nil {
+			return 0, err
+		}
+		if n > uint64(st.Last.Index)+aheadMax {
 			e := service.NewError("compacted", "that index belongs to another history; read the keys, and watch from the Index of that answer")
-			e.Oldest = next
+			e.Oldest = h.service.Changes.Next()
 			return 0, e
 		}
 	}
 	return max(n, 1), nil
 }
 
-// aheadMax is how far beyond the latest change a watch may begin. A restore or a recovery moves the index much further.
-const aheadMax = 1 << 30
+// A watch may begin at an entry that does not exist yet. But an index as high as those after a restore or a recovery,
+// and more than aheadMax beyond the log, was issued by another history.
+const (
+	forkedIndexMin = 1 << 34
+	aheadMax       = 1 << 10
+)
 
 // touch returns when this replica has everything that was acknowledged before. It fails if the replica has lost touch with the others.
 func (h *Handler) touch(ctx context.Context) error {

@@ -110,6 +110,23 @@ func (w *watchSet) has(key []byte) bool {
 	return slices.ContainsFunc(w.conditions, func(c kv.Condition) bool { return bytes.Equal(c.Key, key) })
 }
 
+// addTo adds the conditions to a transaction, one for each key. It reports false if they cannot hold.
+func (w *watchSet) addTo(p *kv.Command) bool {
+	for _, watched := range w.conditions {
+		i := slices.IndexFunc(p.Conditions, func(c kv.Condition) bool { return bytes.Equal(c.Key, watched.Key) })
+		if i < 0 {
+			p.Conditions = append(p.Conditions, watched)
+			continue
+		}
+		read := &p.Conditions[i]
+		if read.Kind != watched.Kind || read.Kind == kv.ConditionVersion && read.Version != watched.Version {
+			return false
+		}
+		read.Version = min(read.Version, watched.Version)
+	}
+	return !w.failed
+}
+
 func (c *redisConn) watch(args [][]byte) {
 	if c.queue != nil {
 		c.out.Error("ERR WATCH inside MULTI is not allowed")
@@ -203,13 +220,12 @@ func (c *redisConn) commit() string {
 	p, err := c.draft.Commit()
 	watched := c.watched
 	c.shut()
-	if watched.failed {
+	switch {
+	case err != nil:
+	case !watched.addTo(p):
 		return errConflict
-	}
-	if err == nil {
-		if p.Conditions = append(p.Conditions, watched.conditions...); p.Check() != nil {
-			return errPartLarge
-		}
+	case p.Check() != nil:
+		return errPartLarge
 	}
 	if err == nil && len(p.Conditions)+len(p.Writes) > 0 {
 		ctx, cancel := c.context()

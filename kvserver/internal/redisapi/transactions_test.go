@@ -184,6 +184,10 @@ func TestRedisTransactionsMissNothing(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[0])}
 	large := strings.Repeat("x", 400_000)
+	many := ""
+	for i := range 100 {
+		many += fmt.Sprint(" k", i)
+	}
 	comeAndGo := []redisStep{{1, "SET k 1", "+OK"}, {1, "FLUSHDB", "+OK"}}
 	exec := func(command, outcome string) []redisStep {
 		return []redisStep{{0, "MULTI", "+OK"}, {0, command, "+QUEUED"}, {0, "EXEC", outcome}}
@@ -197,6 +201,8 @@ func TestRedisTransactionsMissNothing(t *testing.T) {
 		[]redisStep{{0, "WATCH " + strings.Repeat("k", 1025), "-ERR a key may have 1 KiB"}}, exec("SET a 1", "*-1"),
 		[]redisStep{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "SET a 1", "+OK"}}, comeAndGo, []redisStep{{0, "COMMIT", "-" + errConflict}},
 		[]redisStep{{0, "BEGIN", "+OK"}}, watch, comeAndGo, []redisStep{{0, "COMMIT", "-" + errConflict}},
+		watch, comeAndGo, []redisStep{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "COMMIT", "-" + errConflict}},
+		[]redisStep{{0, "BEGIN", "+OK"}, {0, "WATCH" + many, "+OK"}, {0, "EXISTS" + many, ":0"}, {0, "COMMIT", "+OK"}},
 		[]redisStep{
 			{0, bulk("SET", "chart", large), "+OK"},
 			{0, "BEGIN", "+OK"}, {0, bulk("SET", "a", large), "+OK"}, {0, bulk("SET", "b", large), "+OK"},

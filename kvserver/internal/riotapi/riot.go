@@ -6,14 +6,15 @@
 package riotapi
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
@@ -325,7 +326,7 @@ func (h api) riotFind(q *web.Request) (asked riotMember, there service.Member, e
 	if err != nil {
 		return asked, there, err
 	}
-	if err := strictjson.Unmarshal(b, &asked); err != nil || asked.IP == "" || asked.Port == "" {
+	if err := json.Unmarshal(b, &asked); err != nil || asked.IP == "" || asked.Port == "" {
 		return asked, there, web.BadRequest(`want {"ip":"10.0.0.4","port":"7000"}`)
 	}
 	// A stale view would report success for a change that was not made.
@@ -337,6 +338,9 @@ func (h api) riotFind(q *web.Request) (asked riotMember, there service.Member, e
 		if m.Address == net.JoinHostPort(asked.IP, asked.Port) {
 			there = m
 		}
+	}
+	if err == nil && there.ID != 0 && (asked.ID != 0 && asked.ID != there.ID || asked.Client != "" && asked.Client != there.Client) {
+		err = web.BadRequest(fmt.Sprintf("the member at that address has id %d and the client address %s", there.ID, there.Client))
 	}
 	return asked, there, err
 }

@@ -89,7 +89,7 @@ func WithStatus(e *Error, status int) *Error {
 var (
 	errNoLeader     = NewError("no_leader", "no replica leads at the moment")
 	errSerialReused = NewError("serial_reused",
-		"the session has used this serial for another command; use the next serial, or open a new session")
+		"the session has used this serial for another command, which was executed; only a new command needs the next serial")
 )
 
 // ErrorOf returns what a client is told about an error of the replica.

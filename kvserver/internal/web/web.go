@@ -37,7 +37,7 @@ type Traits uint8
 const (
 	// Body: the route reads the request's body.
 	Body Traits = 1 << iota
-	// Session: it honours the headers Session and Serial. A GET always does, since repeating it is harmless.
+	// Session: it honours the headers Session and Serial, or repeating it is harmless, as it is for every GET.
 	Session
 	// Conditional: it honours If-Match and If-None-Match.
 	Conditional
@@ -93,11 +93,14 @@ func timeoutOf(q *http.Request) (time.Duration, error) {
 	if text == "" {
 		return service.RequestTime, nil
 	}
-	ms, err := strconv.ParseInt(text, 10, 64)
+	ms, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return 0, BadRequest(service.TimeoutHeader + " must be a number of milliseconds")
 	}
-	return time.Duration(min(max(ms, 0), service.RequestTime.Milliseconds())) * time.Millisecond, nil
+	if ms >= 0 && ms < float64(service.RequestTime.Milliseconds()) {
+		return time.Duration(ms * float64(time.Millisecond)), nil
+	}
+	return service.RequestTime, nil // a negative limit is none
 }
 
 // check refuses the inputs that the route does not honour, and parses the parameters.
@@ -110,7 +113,7 @@ func (r *Route) check(q *Request) (err error) {
 		why     string
 	}{
 		{"If-Match", conditional, " does not count here; a transaction can have any condition"},
-		{"If-None-Match", conditional || !writes && r.Traits&Local != 0, " does not count here; a transaction can have any condition"},
+		{"If-None-Match", conditional || !writes && q.Header.Get("If-None-Match") != "*", " does not count here; a transaction can have any condition"},
 		{"If-Unmodified-Since", false, " is not supported: keys have no modification time; use If-Match"},
 		{"Content-Range", !writes, " is not supported: a write replaces the whole value"},
 		{"Session", !writes || r.Traits&Session != 0, " is not supported here: this request cannot be deduplicated"},
@@ -128,7 +131,7 @@ func (r *Route) check(q *Request) (err error) {
 			return err
 		}
 	}
-	if writes && r.Traits&Body == 0 {
+	if r.Traits&(Body|AnyParams) == 0 {
 		return q.NoBody()
 	}
 	return nil
@@ -144,6 +147,10 @@ func parseQuery(query string, names []string) (url.Values, error) {
 	}
 	for name, values := range params {
 		switch {
+		case name == "_": // by convention it has no meaning, and only defeats caches
+			params.Del(name)
+		case len(names) == 0:
+			return nil, BadRequest("there is no ?" + name + " here: this route takes no parameters")
 		case !slices.Contains(names, name):
 			return nil, BadRequest(fmt.Sprintf("there is no ?%s here, only %q", name, names))
 		case len(values) > 1:
