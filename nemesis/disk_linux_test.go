@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// The leader's disk gets full: another replica leads, and writes go on. When there is room again, the replica catches up by
-// itself.
+// When the leader's disk fills up, another replica takes over and writes continue. Once space is freed, the replica
+// catches up.
 func TestFullDisk(t *testing.T) {
 	program, dir := build(t), t.TempDir()
 	at := disk(dir, 0)
@@ -44,8 +44,8 @@ func TestFullDisk(t *testing.T) {
 	if i := c.Leader(ctx, cl); i <= 0 {
 		t.Errorf("replica %d leads, with a full disk", i+1)
 	}
-	log, err := os.ReadFile(filepath.Join(own(dir, 1), "log"))
-	if err != nil || !strings.Contains(string(log), "the disk is full; writes wait until there is room") {
+	log, err := os.ReadFile(filepath.Join(outputDir(dir, 1), "log"))
+	if err != nil || !strings.Contains(string(log), "the disk is full; writes wait until space is freed") {
 		t.Errorf("replica 1 does not say that its disk is full (%v):\n%s", err, log)
 	}
 	if err := os.Remove(ballast); err != nil {
@@ -58,7 +58,7 @@ func TestFullDisk(t *testing.T) {
 
 var behind = flag.Int("behind", 100, "how many MiB a replica lags behind in TestFarBehind")
 
-// A replica that was away while much was written catches up, and no process needs more memory than its limits say.
+// A replica that has missed many writes catches up, and no process exceeds its memory limits.
 func TestFarBehind(t *testing.T) {
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -87,11 +87,11 @@ func TestFarBehind(t *testing.T) {
 	}
 }
 
-// memoryMiB is what a kvd with a small store needs at most: SnapshotBytes of log, as much again until a collection, and its
-// queues (package server lists them).
+// memoryMiB bounds the memory of a kvd with a small store: SnapshotBytes of log, as much again until a garbage
+// collection, and the queues that package server lists.
 const memoryMiB = 512
 
-// memoryKiB returns how much memory the process of replica i has (VmRSS:), or has had at once (VmHWM:).
+// memoryKiB returns the current (VmRSS:) or peak (VmHWM:) memory of replica i.
 func (c *Cluster) memoryKiB(t *testing.T, i int, what string) (n int) {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.replicas[i].running.Process.Pid))

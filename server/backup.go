@@ -19,23 +19,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// A backup is a line of JSON, backupHead, and then the bytes of the state machine's snapshot.
+// A backup is one line of JSON (backupHead), followed by the state machine's snapshot.
 
 const backupFormat = 1
 
 type backupHead struct {
-	Backup   int            `json:"seaworthy_backup"` // the format
+	Backup   int            `json:"seaworthy_backup"` // the format version
 	Cluster  core.ClusterID `json:"cluster"`
 	Term     core.Term      `json:"term"`
 	Index    core.Index     `json:"index"`
 	Digest   uint64         `json:"digest"`
-	Time     uint64         `json:"time"` // ticks, by the log
+	Time     uint64         `json:"time"` // log time, in ticks
 	Size     uint64         `json:"size"`
 	Checksum uint64         `json:"checksum"`
-	Check    uint64         `json:"check"` // of the other fields
+	Check    uint64         `json:"check"` // checksum of the other fields
 }
 
-// line returns the head as it stands in a backup, with the right Check.
+// line encodes the header with its checksum.
 func (h backupHead) line() ([]byte, error) {
 	h.Check = 0
 	text, err := json.Marshal(h)
@@ -46,14 +46,16 @@ func (h backupHead) line() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// Snapshot saves the state as it is now, and cuts the log. It returns the last entry in the snapshot once that is durable.
+// Snapshot takes a snapshot now and compacts the log. Once the snapshot is durable, Snapshot returns the index of its
+// last entry. Replicas also take snapshots automatically; see Config.SnapshotBytes.
 func (s *Server) Snapshot(ctx context.Context) (core.Index, error) {
-	r, err := s.ask(ctx, request{kind: requestSnapshot})
+	r, err := s.execute(ctx, request{kind: requestSnapshot})
 	return r.Index, err
 }
 
-// Backup writes the state to w, with everything that was acknowledged to anyone before, for Restore. It returns the last
-// entry in it. Any replica can do so, and ctx does not count any more once the first byte is written.
+// Backup writes a snapshot of the state to w, in the format that [Restore] reads, and returns the index of its last
+// entry. The backup includes every write that was acknowledged before the call. Any replica can make one. Once the
+// first byte is written, canceling ctx has no effect.
 func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 	if err := s.Barrier(ctx); err != nil {
 		return 0, err
@@ -62,13 +64,13 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 		if _, err := s.Snapshot(ctx); err != nil {
 			return 0, err
 		}
-		at, err := look(ctx, s, func(r *replica.Replica) core.Snapshot { return r.Core().Snapshot() })
+		at, err := inspect(ctx, s, func(r *replica.Replica) core.Snapshot { return r.Core().Snapshot() })
 		if err != nil {
 			return 0, err
 		}
 		from, err := s.storage.OpenSnapshot(&at)
 		if errors.Is(err, replica.ErrNoSnapshot) && ctx.Err() == nil {
-			continue // there is a newer one already
+			continue // a newer snapshot has replaced it
 		}
 		if err != nil {
 			return 0, err
@@ -85,30 +87,32 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 	}
 }
 
-// Restore makes a data directory for the first replica of a new cluster, which begins with the state in a backup. Others join
-// it: see Server.Change. The directory must be empty, if there is one, and the cluster must not be the one that the backup
-// is from: replicas of that one may still be running somewhere. Restore returns the backup's last entry; log indexes
-// jump at the first Start, see replica.Forker.
+// Restore creates a data directory from a backup, for the first replica of a new cluster. That replica is the only
+// member; add others with [Server.Change]. Restore returns the index of the backup's last entry.
+//
+// dir must be empty or not exist. cluster must differ from the ID of the cluster that made the backup, because replicas
+// of that cluster may still be running. Log indexes jump forward at the first [Start]; see [replica.Forker].
 func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Reader) (core.Index, error) {
 	in := bufio.NewReaderSize(backup, 1<<16)
 	line, err := in.ReadSlice('\n')
 	var head backupHead
 	if err != nil || json.Unmarshal(line, &head) != nil || head.Backup == 0 || head.Index == 0 {
-		return 0, errors.New("server: this is no backup")
+		return 0, errors.New("server: not a backup file: missing header")
 	}
 	right, err := head.line()
 	switch {
 	case err != nil:
 		return 0, err
 	case head.Backup != backupFormat:
-		return 0, fmt.Errorf("server: the backup was written by a newer version (format %d): use that one", head.Backup)
+		return 0, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
 	case !bytes.Equal(line, right):
-		return 0, errors.New("server: the first line of the backup is damaged")
+		return 0, errors.New("server: the backup is damaged: header checksum mismatch")
 	case head.Cluster == cluster:
-		return 0, errors.New("server: the backup is from a cluster of this name; give the new one another name, so that replicas of the two never mix")
+		return 0, errors.New("server: the backup is from a cluster of this name; " +
+			"give the new one another name, so that replicas of the two never mix")
 	}
-	// The directory may be one that cannot be renamed, such as a disk of its own, so the log is built in a directory within.
-	// It is moved into place after the identity, because it must never be opened without the plan for the fork.
+	// dir may be a mount point, which cannot be renamed, so the log is built in a subdirectory. The log is moved into
+	// place after the identity file is written, because it must never be opened without the fork plan.
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err
 	}
@@ -146,7 +150,7 @@ func isUnfinishedRestore(part string) bool {
 		len(files) == 1 && files[0].Name() == logName && files[0].IsDir() && !isForeignLog(filepath.Join(part, logName)))
 }
 
-// restoreLog makes the log of a replica that has the state of a backup, and is the only member.
+// restoreLog creates the log of a single-member cluster whose state is the backup.
 func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader) (err error) {
 	files, err := osfs.Open(dir)
 	if err != nil {
@@ -169,7 +173,8 @@ func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader)
 	if s.Size != head.Size || s.Checksum != head.Checksum {
 		return errors.New("server: the backup is damaged, or not complete")
 	}
-	err = log.Append(&replica.Write{Seq: 1, PublishSet: true, Publish: s, Reset: true, ResetTo: s, Mark: core.LogMark{Term: at.Term, Index: at.Index},
+	err = log.Append(&replica.Write{Seq: 1, PublishSet: true, Publish: s, Reset: true, ResetTo: s,
+		Mark:         core.LogMark{Term: at.Term, Index: at.Index},
 		HardStateSet: true, HardState: core.HardState{Term: at.Term, Commit: at.Index}})
 	if err != nil {
 		return err
@@ -177,7 +182,7 @@ func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader)
 	return log.Sync(1)
 }
 
-// stream is an io.WriterTo.
+// stream adapts an io.Reader to io.WriterTo.
 type stream struct{ io.Reader }
 
 // WriteTo implements io.WriterTo.

@@ -15,7 +15,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// A backup taken from a follower has what was acknowledged before, and becomes a cluster of its own, which others join.
+// A backup from a follower includes every acknowledged write. It can be restored as a new cluster, which others can
+// join.
 func TestBackup(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -40,8 +41,8 @@ func TestBackup(t *testing.T) {
 	}{
 		"the same cluster": {0x5ea, backup.Bytes(), "give the new one another name"},
 		"half of it":       {8, backup.Bytes()[:backup.Len()/2], "damaged, or not complete"},
-		"something else":   {8, []byte("{}\n"), "no backup"},
-		"nothing":          {8, nil, "no backup"},
+		"something else":   {8, []byte("{}\n"), "not a backup file"},
+		"nothing":          {8, nil, "not a backup file"},
 	} {
 		if _, err := Restore(dir, try.cluster, first, bytes.NewReader(try.bytes)); err == nil || !strings.Contains(err.Error(), try.want) {
 			t.Errorf("%s: error %v, want %q", what, err, try.want)
@@ -87,7 +88,7 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// The only replica that is left goes on alone after a rescue, with all that it had.
+// After a rescue, the only survivor continues alone, with all its data.
 func TestRescue(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -98,7 +99,7 @@ func TestRescue(t *testing.T) {
 	}
 	dir := filepath.Join(c.dir, fmt.Sprint(id))
 	if _, err := Rescue(dir, []core.ReplicaID{9}); err == nil {
-		t.Error("a stranger becomes the only voter")
+		t.Error("a replica that is not a member becomes the only voter")
 	}
 	if got, err := Rescue(dir, nil); err != nil || got != id {
 		t.Fatalf("replica %d, %v", got, err)
@@ -109,7 +110,7 @@ func TestRescue(t *testing.T) {
 	}
 }
 
-// Those who listen hear who leads, and are told how much they have missed.
+// Subscribers receive events, and a slow one learns how many it has missed.
 func TestEvents(t *testing.T) {
 	c := newCluster(t, 1)
 	l := c.leader()
@@ -122,13 +123,13 @@ func TestEvents(t *testing.T) {
 	if e := <-events; e.Kind != EventSnapshot || e.Index == 0 {
 		t.Errorf("%+v, want a snapshot", e)
 	}
-	for range eventsWaiting + 10 {
-		l.observers.tell(Event{Kind: EventConnected})
+	for range eventsBuffered + 10 {
+		l.observers.emit(Event{Kind: EventConnected})
 	}
-	for range eventsWaiting {
+	for range eventsBuffered {
 		<-late
 	}
-	l.observers.tell(Event{Kind: EventConnected})
+	l.observers.emit(Event{Kind: EventConnected})
 	if e := <-late; e.Lost != 11 {
 		t.Errorf("%d events lost, want 11", e.Lost)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// BenchmarkPropose has clients who write 16 bytes, one after the other, on three replicas in this process, with all
-// their syncs.
+// BenchmarkPropose measures sequential 16-byte writes by concurrent clients, on three in-process replicas with real
+// fsyncs.
 func BenchmarkPropose(b *testing.B) {
 	for _, clients := range []int{1, 16, 256, 1024} {
 		b.Run(fmt.Sprint(clients, "-clients"), func(b *testing.B) {

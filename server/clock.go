@@ -2,11 +2,11 @@ package server
 
 import "time"
 
-// clock says how much time has passed since the start. Package time does not count the time in which a machine is
-// suspended, but the leases and promises of other replicas go on: so that is added from time to time.
+// clock measures the time since startup, including time in which the machine was suspended. Go's monotonic clock
+// excludes that time, but leases on other replicas keep expiring during it.
 type clock struct {
 	start     time.Time
-	before    time.Duration // suspended until the start
+	before    time.Duration // total suspension before startup
 	suspended time.Duration
 }
 
@@ -14,5 +14,5 @@ func startClock() clock { return clock{start: time.Now(), before: suspended()} }
 
 func (c *clock) now() time.Duration { return time.Since(c.start) + c.suspended }
 
-// wake notes whether the machine was suspended.
+// wake adds any suspension since the last call.
 func (c *clock) wake() { c.suspended = suspended() - c.before }

@@ -8,28 +8,29 @@ import (
 	"unsafe"
 )
 
-// Clocks of Linux: the first one stands still while the machine is suspended, the other goes on.
+// Linux clock IDs. CLOCK_MONOTONIC stops while the machine is suspended; CLOCK_BOOTTIME does not.
 const (
 	clockMonotonic = 1
 	clockBoottime  = 7
 )
 
-// suspended returns for how long the machine was suspended since it was booted.
+// suspended returns how long the machine has been suspended since boot.
 func suspended() time.Duration {
-	// A preemption in between would look like a suspension, and would be gone at the next call: a tick too early.
+	// The order matters. In the other order, a preemption between the two reads would look like a suspension, and
+	// deliver a tick too early.
 	return readClock(clockBoottime) - readClock(clockMonotonic)
 }
 
 // sinceBoot returns the time since the machine was booted. It is the same for all processes.
 func sinceBoot() time.Duration { return readClock(clockBoottime) }
 
-// bootID names this machine since it was booted, as far as its processes have the same clocks.
+// bootID identifies this boot and time namespace. Processes with the same bootID share their clocks.
 func bootID() string {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return "" // times of it are compared with no others
+		return "" // timestamps will not be compared with those of other processes
 	}
-	clocks, _ := os.Readlink("/proc/self/ns/time") // older kernels have one clock for all
+	clocks, _ := os.Readlink("/proc/self/ns/time") // older kernels have no time namespaces
 	return strings.TrimSpace(string(id)) + " " + clocks
 }
 

@@ -4,10 +4,10 @@ package server
 
 import "time"
 
-// suspended is not known here: there must be no reads by lease on a machine that can be suspended.
+// suspended cannot be measured on this platform, so lease reads are unsafe on a machine that can be suspended.
 func suspended() time.Duration { return 0 }
 
-// sinceBoot and bootID are for recordings, which have no times here.
+// sinceBoot and bootID serve recordings, which have no timestamps on this platform.
 func sinceBoot() time.Duration { return 0 }
 
 func bootID() string { return "" }

@@ -14,28 +14,28 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// Frames as short as these are no messages. A ping is a byte and the sender's clock; its echo has another byte, the same, and
-// the clock of the one who answers.
+// Control frames are shorter than any Raft message. A ping is pingByte and the sender's clock. Its echo is echoByte,
+// the clock from the ping, and the responder's clock.
 const (
 	pingByte  = 0xf0
 	echoByte  = 0xf1
 	pingBytes = 9
 	echoBytes = 17
-	// refusalByte is followed by the reason: the one who has opened the connection does not talk to the other.
+	// refusalByte is followed by the reason why the dialer refuses the acceptor.
 	refusalByte = 0xf2
 )
 
-// conn is a connection to a peer, after the hello.
+// conn is a peer connection whose handshake has completed.
 type conn struct {
 	net.Conn
-	link       *link
-	accepted   bool          // the peer has opened it
-	sending    chan struct{} // holds one while somebody writes; a Mutex would stop the clock of tests (testing/synctest)
-	heard      atomic.Bool   // since the last look
-	signalling atomic.Bool   // a ping or an echo is being sent
-	silent     int           // looks without a byte
-	closed     chan struct{}
-	once       sync.Once
+	link           *link
+	accepted       bool          // the peer dialed it
+	sending        chan struct{} // write lock; waiting for a Mutex would stop the clock of testing/synctest
+	received       atomic.Bool   // bytes have arrived since the last health check
+	sendingControl atomic.Bool   // a ping or an echo is being sent
+	silent         int           // consecutive health checks without a byte
+	closed         chan struct{}
+	once           sync.Once
 
 	hello     hello  // the peer's
 	protocol  uint8  // the highest that both sides speak
@@ -45,7 +45,7 @@ type conn struct {
 	out        outbox
 	calls      forwardCalls
 	overflowed atomic.Bool // an answer was dropped
-	retired    atomic.Bool // the link has left it, and it stays open only for the answers to calls
+	retired    atomic.Bool // the link no longer uses it; it stays open only for answers to forwarded calls
 }
 
 func newConn(nc net.Conn, k *link, theirs *hello, intro *introduction) *conn {
@@ -56,19 +56,19 @@ func newConn(nc net.Conn, k *link, theirs *hello, intro *introduction) *conn {
 	return c
 }
 
-// outdated reports whether the cluster has come to need a version that the peer lacks.
+// outdated reports whether the cluster now requires a version that the peer does not support.
 func (c *conn) outdated() bool { return c.supported < c.link.s.versions.required.Load() }
 
-// Read notes that the peer is alive.
+// Read implements io.Reader, and records that the peer is alive.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.heard.Store(true)
+		c.received.Store(true)
 	}
 	return n, err
 }
 
-// Close may be called more than once.
+// Close closes the connection. It is idempotent.
 func (c *conn) Close() (err error) {
 	c.once.Do(func() {
 		close(c.closed)
@@ -77,7 +77,7 @@ func (c *conn) Close() (err error) {
 	return err
 }
 
-// isClosed reports whether a channel is closed on which nothing is ever sent.
+// isClosed reports whether c is closed. c must be a channel that is never sent on.
 func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
@@ -95,40 +95,41 @@ func (c *conn) send(b []byte) error {
 	return err
 }
 
-// signal sends a ping or an echo, unless another one is still waiting. It does not wait itself: a write may block until the
-// connection is closed, and if both readers did that, nobody would read.
-func (c *conn) signal(b []byte) {
-	if c.signalling.Swap(true) {
+// sendControl sends a ping or an echo, unless the previous one is still pending. It does not block: a write can block
+// until the connection is closed, and if the readers on both sides blocked in one, they would deadlock.
+func (c *conn) sendControl(b []byte) {
+	if c.sendingControl.Swap(true) {
 		return
 	}
 	go func() {
-		_ = c.send(wire.AppendFrame(nil, b)) // its reader will notice
-		c.signalling.Store(false)
+		_ = c.send(wire.AppendFrame(nil, b)) // the reader sees the error too
+		c.sendingControl.Store(false)
 	}()
 }
 
-// look is called every lookTime. It closes a connection on which nothing comes any more, however healthy the socket
-// seems, and asks the peer for a sign of life.
-func (c *conn) look() {
+// checkHealth is called every pingInterval. It pings the peer, and closes the connection if nothing has arrived for a
+// while, even if the socket looks healthy.
+func (c *conn) checkHealth() {
 	if c.outdated() || c.overflowed.Load() || c.retired.Load() && c.calls.idle() {
 		_ = c.Close()
 		return
 	}
-	if c.link.s.removed(c.link.id) { // its last answers have one more look; then a new handshake tells it why
+	if c.link.s.removed(c.link.id) { // let pending answers drain for one interval; the next handshake explains why
 		c.retired.Store(true)
 	}
-	if c.heard.Swap(false) {
+	if c.received.Swap(false) {
 		c.silent = 0
-	} else if c.silent++; c.silent == silentLooks {
+	} else if c.silent++; c.silent == silentPingsMax {
 		_ = c.Close()
 		return
 	}
-	c.signal(binary.LittleEndian.AppendUint64([]byte{pingByte}, uint64(c.link.s.uptime())))
+	c.sendControl(binary.LittleEndian.AppendUint64([]byte{pingByte}, uint64(c.link.s.uptime())))
 }
 
-// read hands over the messages of the peer until the connection ends.
-func (s *Server) read(c *conn) error {
-	// Limits are each replica's own and can change, so only the format bounds a frame. The buffer grows as bytes arrive.
+// readFrames delivers the peer's messages until the connection fails.
+func (s *Server) readFrames(c *conn) error {
+	// Limits differ between replicas and can change, so only the wire format bounds a frame. The buffer grows as bytes
+	// arrive.
 	frames := wire.NewFrameReader(c, wire.MessageBytesMax)
 	var decoder wire.Decoder
 	for {
@@ -138,12 +139,12 @@ func (s *Server) read(c *conn) error {
 		}
 		if len(b) == pingBytes && b[0] == pingByte {
 			echo := append(append(make([]byte, 0, echoBytes), echoByte), b[1:]...)
-			c.signal(binary.LittleEndian.AppendUint64(echo, uint64(s.uptime())))
+			c.sendControl(binary.LittleEndian.AppendUint64(echo, uint64(s.uptime())))
 			continue
 		}
 		if len(b) == echoBytes && b[0] == echoByte {
 			sent, theirs := binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])
-			c.link.echoed(moment{time.Duration(sent), s.uptime(), time.Duration(theirs)})
+			c.link.handleEcho(clockSample{time.Duration(sent), s.uptime(), time.Duration(theirs)})
 			continue
 		}
 		if len(b) == 2 && b[0] == refusalByte {
@@ -167,10 +168,10 @@ func (s *Server) read(c *conn) error {
 			return err
 		}
 		if m := &a.message; m.From != c.link.id || m.To != s.config.ID {
-			return fmt.Errorf("a message from %d to %d on the connection of %d", m.From, m.To, c.link.id)
+			return fmt.Errorf("unexpected message from %d to %d on the connection of replica %d", m.From, m.To, c.link.id)
 		}
 		if i := a.message.InstallSnapshot; i != nil {
-			i.Data = bytes.Clone(i.Data) // b is valid until the next frame only
+			i.Data = bytes.Clone(i.Data) // b is valid only until the next frame
 		}
 		a.bytes = len(b)
 		s.inbox.receive(a)
@@ -181,7 +182,7 @@ var arrivals = sync.Pool{New: func() any { return new(arrival) }}
 
 func takeArrival() *arrival { return arrivals.Get().(*arrival) }
 
-// release gives the memory back. Of the message, only the slice of entries is used again.
+// release returns a to the pool. Only the message's entry slice is reused.
 func (a *arrival) release() {
 	entries := a.message.AppendEntries.Entries
 	clear(entries)
@@ -190,29 +191,29 @@ func (a *arrival) release() {
 	arrivals.Put(a)
 }
 
-// use reads from a connection until it ends.
-func (s *Server) use(c *conn) {
-	if !s.keep(c) {
+// serveConn reads from a connection until it fails or is closed.
+func (s *Server) serveConn(c *conn) {
+	if !s.track(c) {
 		_ = c.Close()
 		return
 	}
-	defer s.drop(c)
+	defer s.untrack(c)
 	if c.accepted {
-		c.link.welcome(c)
+		c.link.noteAccepted(c)
 	}
 	if c.protocol >= protocolIntroduced {
 		s.running.Go(func() { c.out.run(c) })
 	}
-	err := s.read(c)
+	err := s.readFrames(c)
 	_ = c.Close()
 	var refused *HelloError
 	switch {
 	case isClosed(s.closed):
 	case errors.As(err, &refused):
-		if c.link.fails(err) {
-			s.logger.Warn("a peer does not talk to this replica", "peer", c.link.id, "error", err)
+		if c.link.noteFailure(err) {
+			s.logger.Warn("a peer has refused this replica", "peer", c.link.id, "error", err)
 		}
 	default:
-		s.logger.Info("a connection has ended", "peer", c.link.id, "error", err)
+		s.logger.Info("peer connection closed", "peer", c.link.id, "error", err)
 	}
 }

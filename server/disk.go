@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// disk writes what the replica submits, and makes it durable: all that has gathered during a sync with the next one.
+// disk appends the replica's writes to the log and syncs them. Writes that arrive during one fsync share the next.
 type disk struct {
 	storage  *wal.Log
 	inbox    *inbox
@@ -21,8 +21,8 @@ type disk struct {
 	identity *identity
 	versions *versions
 	recorded uint32 // the cluster version in the identity file
-	// After that many bytes of log there is a snapshot, or after as many as the latest one has, if that is more; written is when
-	// there was one.
+	// A snapshot is due when the log has grown by logBytesMax or by the size of the latest snapshot, whichever is
+	// larger. written is the log's byte count when the last snapshot was requested.
 	logBytesMax   int64
 	snapshotBytes atomic.Int64
 	written       int64
@@ -31,32 +31,32 @@ type disk struct {
 	full    atomic.Bool
 }
 
-// DiskStatus is what a replica knows about its disk.
+// DiskStatus describes a replica's disk.
 type DiskStatus struct {
-	// Full: there is no room, and writes wait.
+	// Full is set while the disk is out of space. Writes wait until space is freed.
 	Full bool
-	// SnapshotBytes is the size of the latest snapshot, before it is compressed.
+	// SnapshotBytes is the uncompressed size of the latest snapshot.
 	SnapshotBytes int64
 }
 
 func (d *disk) status() DiskStatus { return DiskStatus{d.full.Load(), d.snapshotBytes.Load()} }
 
-// setFull notes whether there is room.
+// setFull records whether the disk is full, and logs each change.
 func (d *disk) setFull(full bool) {
 	if d.full.Swap(full) == full {
 		return
 	}
 	if full {
-		d.logger.Error("the disk is full; writes wait until there is room")
+		d.logger.Error("the disk is full; writes wait until space is freed")
 	} else {
-		d.logger.Info("the disk has room again")
+		d.logger.Info("the disk has free space again")
 	}
 }
 
-// fullRetry is how long a disk without room is left alone.
+// fullRetry is the interval between write attempts while the disk is full.
 const fullRetry = 100 * time.Millisecond
 
-// run ends when the queue is closed, or when the disk has failed.
+// run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
 	var writes []*replica.Write
 	for open := true; ; {
@@ -81,7 +81,7 @@ func (d *disk) run() {
 	}
 }
 
-// write makes as many of the writes durable as there is room for, and returns how many.
+// write makes as many writes durable as fit on the disk, and returns their number.
 func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	if version := d.versions.required.Load(); version > d.recorded {
 		if err := d.identity.require(version); errors.Is(err, syscall.ENOSPC) {
@@ -111,24 +111,24 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 		d.written = now
 		d.inbox.takeSnapshot()
 	}
-	d.inbox.complete(seq, nil) // from here on the writes are the replica's
+	d.inbox.complete(seq, nil) // returns ownership of the writes to the replica
 	return n, err
 }
 
-// queue hands things from the loop to another goroutine, which takes all of them at once.
+// queue passes items from the loop to one other goroutine, which takes them in batches.
 type queue[T any] struct {
-	mu     sync.Mutex
-	items  []T
-	news   sync.Cond
-	closed chan struct{}
+	mu       sync.Mutex
+	items    []T
+	nonEmpty sync.Cond
+	closed   chan struct{}
 }
 
 func (q *queue[T]) init() {
-	q.news.L = &q.mu
+	q.nonEmpty.L = &q.mu
 	q.closed = make(chan struct{})
 }
 
-// add appends items, which the caller may use again.
+// add appends items. The caller may reuse the slice.
 func (q *queue[T]) add(items []T) {
 	if len(items) == 0 {
 		return
@@ -136,10 +136,10 @@ func (q *queue[T]) add(items []T) {
 	q.mu.Lock()
 	q.items = append(q.items, items...)
 	q.mu.Unlock()
-	q.news.Signal()
+	q.nonEmpty.Signal()
 }
 
-// take waits until there is something, and returns it. The spare slice is empty, and used from then on.
+// take waits for items and returns all of them. The queue takes over spare as its next buffer.
 func (q *queue[T]) take(spare []T) (items []T, open bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -147,13 +147,13 @@ func (q *queue[T]) take(spare []T) (items []T, open bool) {
 		if isClosed(q.closed) {
 			return nil, false
 		}
-		q.news.Wait()
+		q.nonEmpty.Wait()
 	}
 	items, q.items = q.items, spare[:0]
 	return items, true
 }
 
-// pause waits, and reports false if the queue is closed.
+// pause sleeps for d. It returns false if the queue is closed first.
 func (q *queue[T]) pause(d time.Duration) bool {
 	select {
 	case <-q.closed:
@@ -167,5 +167,5 @@ func (q *queue[T]) close() {
 	q.mu.Lock()
 	close(q.closed)
 	q.mu.Unlock()
-	q.news.Broadcast()
+	q.nonEmpty.Broadcast()
 }

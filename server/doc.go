@@ -1,19 +1,47 @@
-// Package server runs a replica of any state machine in a process, with a write-ahead log on disk, TCP connections to
-// its peers, and a clock.
+// Package server runs one Raft replica of your state machine, with a write-ahead log on disk, TCP connections to its
+// peers, and a real clock. It is the counterpart of raft.NewRaft in hashicorp/raft, with the log store, snapshot store
+// and transport built in.
 //
-// Start starts a replica. Submit replicates a command from any replica, Propose only at the leader, and Read answers
-// queries. Change and Transfer administer the cluster; Backup, Restore and Rescue deal with disasters.
+// Implement [replica.StateMachine], and call [Start] in each process with the same [Config].Founding members. The
+// package example runs three replicas in one process; package servertest does the same for your tests.
 //
-// One goroutine, the loop, owns the replica. It never waits for a disk, a peer or the state machine: in each turn it
-// takes everything in its inbox, steps the replica, and hands the resulting work to other goroutines. The busier a
-// replica is, the more commands share an fsync and a network write.
+// # Writes and reads
 //
-// # Bounds
+// [Server.Submit] replicates a command from any replica, and returns the state machine's reply. [Server.Propose] does
+// the same, but only on the leader. [Server.Read] runs a query on any replica, at the consistency [Level] that you
+// choose.
 //
-//	proposals           core.Limits.UnappliedBytes in the inbox, and as much in the replica; then ErrBusy
-//	forwarded requests  core.Limits.UnappliedBytes in flight; then ErrBusy
-//	forwarded answers   64 MiB for each follower; then ErrUnknown
-//	inbound messages    32 MiB; then connections are not read
-//	outbound messages   16 MiB and one turn's messages for each peer; then messages are dropped
-//	handshakes          256 inbound at a time, each for at most 5 s and 17 KiB
+// A write has one of three outcomes:
+//
+//   - No error: the command was committed and applied.
+//   - [ErrUnknown]: the command may or may not be applied, now or later. Retry it only if it is idempotent, or if your
+//     state machine detects duplicates, as package kv does with sessions.
+//   - Any other error, such as [ErrNotLeader] or [ErrBusy]: the command had no effect and is safe to retry.
+//
+// # Operations
+//
+// [Server.Change] changes the membership and [Server.Transfer] transfers leadership. [Server.Backup] and [Restore] copy
+// the state into a new cluster, and [Rescue] recovers from permanent loss of quorum. [Server.Status], [Server.Events]
+// and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch [Server.Done] to learn
+// when it has failed.
+//
+// # Concurrency
+//
+// All methods of Server are safe for concurrent use. One goroutine, the event loop, owns the replica and never waits
+// for the disk, a peer or the state machine. Each iteration takes everything that has arrived, steps the replica, and
+// hands the resulting work to other goroutines. Batching is therefore automatic: the busier a replica is, the more
+// commands share an fsync and a network write.
+//
+// # Backpressure
+//
+// Every queue is bounded:
+//
+//	queue               limit                                       beyond the limit
+//	proposals           core.Limits.UnappliedBytes in the inbox,    ErrBusy
+//	                    and as much again in the replica
+//	forwarded requests  core.Limits.UnappliedBytes in flight        ErrBusy
+//	forwarded replies   64 MiB per follower                         ErrUnknown
+//	inbound messages    32 MiB                                      connections are not read
+//	outbound messages   16 MiB plus one iteration's, per peer       messages are dropped
+//	inbound handshakes  256, each limited to 5 s and 17 KiB         connections are closed
 package server

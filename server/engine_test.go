@@ -15,7 +15,7 @@ import (
 
 var errFull = errors.New("no space left on device")
 
-// failing is an engine that reads and writes so often, and not again.
+// failing is an engine that fails after a given number of reads and writes.
 type failing struct {
 	kv.Engine
 	left int
@@ -35,8 +35,8 @@ func (f *failing) Put(key, value []byte) error {
 	return f.Engine.Put(key, value)
 }
 
-// The disk of the store gets full, while it writes or while it reads. Nobody has a wrong answer, the replica ends and says why, and after a
-// start with room everything that was acknowledged is there.
+// The engine fails during a write or a read. No client gets a wrong answer, the replica stops and reports why, and
+// every acknowledged write is there after a restart.
 func TestEngineFails(t *testing.T) {
 	for _, calls := range []int{0, 20, 21, 22, 23} {
 		for _, level := range []Level{Linearizable, Stale} {

@@ -9,37 +9,39 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Event is something that has happened to a replica, as this one sees it.
+// Event is a change that a replica has observed, such as a new leader or a lost connection.
 type Event struct {
 	Time time.Time `json:"time"`
 	Kind EventKind `json:"kind"`
-	// Replica is the one that the event concerns; zero: none.
+	// Replica is the replica that the event concerns, or zero.
 	Replica core.ReplicaID `json:"replica,omitempty"`
 	Term    core.Term      `json:"term,omitempty"`
-	// Index is an entry that the event is about; zero: none.
+	// Index is the log entry that the event concerns, or zero.
 	Index core.Index `json:"index,omitempty"`
-	// Lost is how many events came before this one that the listener was too slow for.
+	// Lost is the number of events dropped just before this one, because the subscriber was too slow.
 	Lost uint64 `json:"lost,omitempty"`
 }
 
-// EventKind says what has happened. Besides those below there are the names of core.EventKind, such as "entries missing".
+// EventKind is the type of an [Event]. Besides the constants below, it can be the name of any [core.EventKind], such as
+// "entries missing".
 type EventKind string
 
 const (
-	EventLeader       EventKind = "leader"       // Replica leads from now on; zero: nobody that is known
-	EventMembers      EventKind = "members"      // the members have changed, with the entry Index
-	EventSnapshot     EventKind = "snapshot"     // a snapshot up to Index is durable here
-	EventConnected    EventKind = "connected"    // messages can be sent to Replica
-	EventDisconnected EventKind = "disconnected" // they cannot any more
+	EventLeader       EventKind = "leader"       // Replica is the new leader; zero if none is known
+	EventMembers      EventKind = "members"      // the entry at Index has changed the membership
+	EventSnapshot     EventKind = "snapshot"     // a snapshot up to Index is durable on this replica
+	EventConnected    EventKind = "connected"    // the connection to Replica is up
+	EventDisconnected EventKind = "disconnected" // the connection to Replica is down
 )
 
 const (
-	// eventsWaiting is how many events may wait for a listener, and eventsKept how many are kept for Status.
-	eventsWaiting = 64
-	eventsKept    = 16
+	// eventsBuffered is the capacity of a subscriber's channel, and eventsKept the number of events that Status
+	// returns.
+	eventsBuffered = 64
+	eventsKept     = 16
 )
 
-// observers are those who want to hear of events.
+// observers are the subscribers to events.
 type observers struct {
 	mu     sync.Mutex
 	all    []*observer
@@ -52,10 +54,12 @@ type observer struct {
 	lost   uint64
 }
 
-// Events returns what happens from now on, until ctx ends or the server is closed; then the channel is closed. The replica
-// never waits for a listener: one that is 64 events late loses some, and the next event says how many.
+// Events subscribes to the replica's events. The channel is closed when ctx is done or the server is closed.
+//
+// The replica never blocks on a subscriber. The channel buffers 64 events; further ones are dropped, and counted in the
+// Lost field of the next event that is delivered.
 func (s *Server) Events(ctx context.Context) <-chan Event {
-	o := &observer{events: make(chan Event, eventsWaiting)}
+	o := &observer{events: make(chan Event, eventsBuffered)}
 	e := &s.observers
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -75,7 +79,7 @@ func (s *Server) Events(ctx context.Context) <-chan Event {
 	return o.events
 }
 
-func (o *observers) tell(e Event) {
+func (o *observers) emit(e Event) {
 	e.Time = time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -94,7 +98,7 @@ func (o *observers) tell(e Event) {
 	}
 }
 
-// recent returns the latest events, the last one first.
+// recent returns the latest events, newest first.
 func (o *observers) recent() []Event {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// counter is a state machine: each command adds one, and a query asks for the sum.
+// counter is a state machine. Each command adds one, and a query returns the sum.
 type counter struct{ sum uint64 }
 
 func (c *counter) number(reply []byte) []byte { return binary.LittleEndian.AppendUint64(reply, c.sum) }
@@ -28,7 +28,7 @@ func (c *counter) Apply(_, _ uint64, _, reply []byte) []byte {
 func (c *counter) Query(_, reply []byte) []byte { return c.number(reply) }
 func (c *counter) Digest() uint64               { return c.sum }
 
-// Snapshot returns a copy, which is written while the counter goes on.
+// Snapshot returns a copy, which is written out while the counter keeps applying commands.
 func (c *counter) Snapshot() io.WriterTo { return &counter{c.sum} }
 
 func (c *counter) WriteTo(w io.Writer) (int64, error) {
@@ -38,7 +38,8 @@ func (c *counter) WriteTo(w io.Writer) (int64, error) {
 
 func (c *counter) Restore(r io.Reader) error { return binary.Read(r, binary.LittleEndian, &c.sum) }
 
-// Three replicas of a state machine in one process, each with its own socket and disk. On three machines each would start its own.
+// This example runs three replicas in one process, each with its own listener and data directory. In production, each
+// machine would start one of them.
 func Example() {
 	dir, err := os.MkdirTemp("", "counter")
 	if err != nil {
@@ -69,7 +70,7 @@ func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
-	// Only the leader takes commands. A replica that is none says so, and nothing has happened.
+	// Only the leader accepts proposals. The others return ErrNotLeader, and the proposal has no effect.
 	for done := 0; done < 3 && ctx.Err() == nil; {
 		for _, s := range replicas {
 			if _, err := s.Propose(ctx, []byte("add")); err == nil {
@@ -80,10 +81,10 @@ func Example() {
 			}
 		}
 	}
-	// Every replica answers reads, with all that was acknowledged before.
+	// Every replica serves linearizable reads.
 	for _, s := range replicas {
 		r, err := s.Read(ctx, nil, server.Linearizable)
-		for errors.Is(err, server.ErrNotLeader) { // it has not heard of the leader yet
+		for errors.Is(err, server.ErrNotLeader) { // this replica does not know the leader yet
 			time.Sleep(time.Millisecond)
 			r, err = s.Read(ctx, nil, server.Linearizable)
 		}

@@ -24,7 +24,7 @@ import (
 // state machine derives from one, is issued twice. That snapshot needs the state machine, so Restore and Rescue only
 // record a plan, and the next Start carries it out.
 
-// forkPlan is a fork that is still to be made.
+// forkPlan describes a fork that the next Start must make.
 type forkPlan struct {
 	// After is the last entry of the old history that this directory holds.
 	After  core.Index       `json:"after"`
@@ -45,8 +45,8 @@ func (r recovery) rivals(o recovery) bool { return r.After < o.Index && o.After 
 const rivalRecoveries = "the two follow different recoveries from the loss of quorum, which must be run on one survivor " +
 	"only; keep the side that has a majority, and replace the other replicas under new ids"
 
-// follow adopts a peer's recovery before any of its data arrives, and reports whether it rivals the one followed so far.
-// A replica on the other side has committed another history at the same term, which Raft cannot repair.
+// follow adopts a peer's recovery before any of its data arrives, and reports whether it rivals the one followed so
+// far. A replica on the other side has committed another history at the same term, which Raft cannot repair.
 func (i *identity) follow(r recovery) (rival bool, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -61,7 +61,7 @@ func (i *identity) follow(r recovery) (rival bool, err error) {
 	return false, err
 }
 
-// forkTerms is how many terms a fork skips: lost replicas may have led terms that this one never heard of.
+// forkTerms is how many terms a fork skips: lost replicas may have led terms that this one has never seen.
 const forkTerms = 1 << 16
 
 // forkIndex returns the index at which a history continues that is known up to last.
@@ -76,12 +76,13 @@ func forkIndex(last core.Index, now time.Time) core.Index {
 	return last + 1<<34 + core.Index(rand.Uint64N(1<<40))
 }
 
-// Rescue recovers from the permanent loss of quorum: from the next Start of the replica in dir on, voters are the only
-// members. They must include that replica, which is the only voter if there are none. Rescue returns its id.
+// Rescue recovers from permanent loss of quorum, like RecoverCluster in hashicorp/raft. From the next [Start] of the
+// replica in dir, the given voters are the only members. They must include that replica; an empty list means that
+// replica alone. Rescue returns the replica's ID.
 //
-// Entries that this replica lacks are lost, even if they were acknowledged. Stop all survivors, call Rescue for the
-// one with the most up-to-date log only, and never start a lost replica again. Log indexes jump; see replica.Forker.
-// The log is not changed before the next Start, so another call can correct a wrong list.
+// Entries that this replica lacks are lost, even if they were acknowledged. Stop all survivors, call Rescue only for
+// the one with the most up-to-date log, and never start a lost replica again. Log indexes jump forward; see
+// [replica.Forker]. The log does not change until the next Start, so a second call can correct a wrong list.
 func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
 	i, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -160,8 +161,8 @@ func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, err
 	return c, c.Check()
 }
 
-// fork carries out the identity's plan. It returns the entry that the state machine has applied afterwards; zero if
-// an interrupted start had already written the snapshot.
+// fork executes the identity's fork plan. It returns the last entry that the state machine has applied afterwards, or
+// zero if an interrupted startup had already written the snapshot.
 func (s *Server) fork() (applied core.EntryID, err error) {
 	plan := s.identity.Fork
 	log := wal.New(s.dir, wal.Options{})
@@ -180,7 +181,8 @@ func (s *Server) fork() (applied core.EntryID, err error) {
 		}
 	}
 	if err == nil {
-		w.Mark, w.HardState = core.LogMark{Term: at.Term, Index: at.Index}, core.HardState{Term: at.Term, Commit: at.Index}
+		w.Mark = core.LogMark{Term: at.Term, Index: at.Index}
+		w.HardState = core.HardState{Term: at.Term, Commit: at.Index}
 		if err = log.Append(&w); err == nil {
 			err = log.Sync(w.Seq)
 		}
@@ -208,7 +210,8 @@ func (s *Server) forkSnapshot(log *wal.Log, st *core.State, plan *forkPlan) (cor
 		return core.Snapshot{}, err
 	}
 	last, logTime := endOf(st)
-	members.EntryID = core.EntryID{Term: max(st.HardState.Term, last.Term) + forkTerms, Index: forkIndex(plan.After, time.Now())}
+	members.EntryID = core.EntryID{Term: max(st.HardState.Term, last.Term) + forkTerms,
+		Index: forkIndex(plan.After, time.Now())}
 	if f, ok := machine.(replica.Forker); ok {
 		history := uint64(0)
 		if plan.Restored {

@@ -127,8 +127,8 @@ func TestTwoRecoveriesDoNotMix(t *testing.T) {
 		l.start(1)
 		l.submit(l.start(3), put("k", "v"))
 		second := l.start(2)
-		wants(t, toldBy(l.t, second, 1), "different recoveries")
-		wants(t, toldBy(l.t, second, 3), "different recoveries")
+		wantContains(t, refusalFrom(l.t, second, 1), "different recoveries")
+		wantContains(t, refusalFrom(l.t, second, 3), "different recoveries")
 	})
 }
 
@@ -138,7 +138,7 @@ func TestEmptyReplicaCannotBeRecovered(t *testing.T) {
 		l.stop(1)
 		for _, voters := range [][]core.ReplicaID{nil, {1, 2}} {
 			_, err := Rescue(l.dirOf(1), voters)
-			wants(t, fmt.Sprint(err), "holds no data")
+			wantContains(t, fmt.Sprint(err), "holds no data")
 		}
 	})
 }

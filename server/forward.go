@@ -13,7 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// Errors of Submit, SubmitChange and SubmitTransfer. The request had no effect.
+// Additional errors of Submit, SubmitChange and SubmitTransfer. In both cases the request had no effect.
 var (
 	// ErrCannotForward means that the leader runs a build that accepts no forwarded requests. The error also wraps a
 	// *RefusedError with the leader's address.
@@ -22,20 +22,22 @@ var (
 	ErrRemoved = errors.New("server: this replica was removed from the cluster")
 )
 
-// Submit is Propose at any replica: a follower forwards the command to the leader, and returns the reply of the
-// leader's state machine. While there is no leader, Submit waits for one.
+// Submit replicates a command from any replica, and returns the reply of the leader's state machine. A follower
+// forwards the command to the leader. While there is no leader, Submit waits for one. The command is copied.
 //
 // The command is applied at most once. If the leader fails before it answers, Submit sends the command to the next
 // leader only after the log has proved that the first copy will never be committed.
 //
-// If the error is ErrUnknown, the command may still be applied. After any other error it never will be: ErrNotLeader if
-// ctx was done before a leader took it, ErrBusy if core.Limits.UnappliedBytes of commands are in flight.
+// If the error is [ErrUnknown], the command may still be applied. After any other error it never will be. In
+// particular, Submit returns [ErrNotLeader] if ctx is done while it waits for a leader, and [ErrBusy] if
+// core.Limits.UnappliedBytes of commands are already in flight.
 func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
 	return s.submit(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
 }
 
-// SubmitChange is Change at any replica, with the errors of Submit. It returns the leader's committed configuration
-// when the leader has accepted or refused the change, and a zero one otherwise.
+// SubmitChange is like [Server.Change], but works on any replica and has the errors of [Server.Submit]. If the leader
+// has accepted or refused the change, SubmitChange also returns the leader's committed configuration; otherwise the
+// configuration is zero.
 func (s *Server) SubmitChange(ctx context.Context, change core.Change) (core.Configuration, error) {
 	change.Operations = slices.Clone(change.Operations)
 	r, err := s.submit(ctx, request{kind: requestChange, change: change})
@@ -46,20 +48,21 @@ func (s *Server) SubmitChange(ctx context.Context, change core.Change) (core.Con
 	return members, err
 }
 
-// SubmitTransfer is Transfer at any replica, with the errors of Submit. It returns the new leader.
+// SubmitTransfer is like [Server.Transfer], but works on any replica and has the errors of [Server.Submit]. It returns
+// the new leader.
 func (s *Server) SubmitTransfer(ctx context.Context, target core.ReplicaID) (core.ReplicaID, error) {
 	r, err := s.submit(ctx, request{kind: requestTransfer, target: target})
 	return r.Leader, err
 }
 
-// leadership is the leader that this replica knows of.
+// leadership is the leader and term that this replica currently knows.
 type leadership struct {
 	leader core.ReplicaID // zero: none
 	term   core.Term
 	ended  chan struct{} // closed when either changes
 }
 
-// submit carries out a request at the leader, and repeats it as long as it provably had no effect.
+// submit executes a request at the leader, and retries as long as it provably had no effect.
 func (s *Server) submit(ctx context.Context, r request) (Result, error) {
 	if err := ctx.Err(); err != nil {
 		return Result{}, err
@@ -87,13 +90,13 @@ func (s *Server) submit(ctx context.Context, r request) (Result, error) {
 	}
 }
 
-// attempt gives a request to the leader once.
+// attempt sends a request to the leader once.
 func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Result, error) {
 	if isClosed(s.done) {
 		return Result{}, ErrClosed
 	}
 	if lead.leader == 0 || lead.leader == s.config.ID {
-		return s.ask(ctx, r)
+		return s.execute(ctx, r)
 	}
 	var c *conn
 	if k := s.link(lead.leader); k != nil {
@@ -138,12 +141,12 @@ func (s *Server) forward(ctx context.Context, c *conn, lead *leadership, r *requ
 		return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 	}
 
-	// The leader or its connection is gone. Its answer may still arrive, and the next leader's log may settle the matter.
+	// The leader or its connection is gone. Its answer may still arrive, or the next leader's log may resolve it.
 	grace := 2 * time.Duration(s.config.HeartbeatTicks) * s.config.Tick
 	limit := resolveElections * time.Duration(s.config.ElectionTicks) * s.config.Tick
 	poll := time.NewTicker(s.config.Tick)
 	defer poll.Stop()
-	for begin, known := time.Now(), fateOpen; time.Since(begin) < limit; {
+	for begin, known := time.Now(), unresolved; time.Since(begin) < limit; {
 		select {
 		case a := <-answers:
 			if a.outcome != replica.AnswerUnknown {
@@ -154,19 +157,18 @@ func (s *Server) forward(ctx context.Context, c *conn, lead *leadership, r *requ
 		case <-ctx.Done():
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 		}
-		if known != fateOpen {
+		if known != unresolved {
 			continue
 		}
-		seen, err := s.ask(context.WithoutCancel(ctx), request{kind: requestLook, look: func(p *replica.Replica) {
-			known = fateOf(p.Core(), r, committed)
-		}})
+		check := func(p *replica.Replica) { known = resolve(p.Core(), r, committed) }
+		seen, err := s.execute(context.WithoutCancel(ctx), request{kind: requestInspect, inspect: check})
 		waited := time.Since(begin)
 		switch {
 		case err != nil, !isClosed(lead.ended) && waited-seen.Age > grace: // the same leader continues
 			return Result{}, ErrUnknown
-		case known == fateLost:
+		case known == resolvedLost:
 			return Result{}, &RefusedError{Reason: core.RefusedLeadershipLost}
-		case known == fateUnknown:
+		case known == resolvedUnknown:
 			limit = min(limit, waited+grace)
 		}
 	}
@@ -185,40 +187,40 @@ func (s *Server) outcomeOf(a *forwardAnswer, lead *leadership) (Result, error) {
 }
 
 const (
-	// resolveElections is how many election timeouts a request waits for the next leader to settle its fate.
+	// resolveElections is how many election timeouts a request waits for the next leader's log to resolve it.
 	resolveElections = 6
 	// resolveEntriesMax bounds the entries that the loop inspects for one request.
 	resolveEntriesMax = 1 << 16
 )
 
-// fate is what the log says about a request that was sent to a leader.
-type fate uint8
+// resolution is what the log shows about a request that was sent to a leader.
+type resolution uint8
 
 const (
-	fateOpen    fate = iota // no entry of a later term is committed yet
-	fateLost                // it was not committed, and never will be
-	fateUnknown             // it, or an identical request, may have been
+	unresolved      resolution = iota // no entry of a later term is committed yet
+	resolvedLost                      // it was not committed, and never will be
+	resolvedUnknown                   // it, or an identical request, may have been
 )
 
-// fateOf looks for r among the entries after index from. A committed entry of a later term closes r.term: whatever of
-// that term does not precede it is never committed.
-func fateOf(c *core.Raft, r *request, from core.Index) fate {
+// resolve looks for r among the entries after index from. A committed entry of a later term closes r.term: any entry of
+// r.term that does not precede it will never be committed.
+func resolve(c *core.Raft, r *request, from core.Index) resolution {
 	commit := c.Status().Commit
 	if term, _, _ := c.Position(commit); term <= r.term {
-		return fateOpen
+		return unresolved
 	}
 	for i := from + 1; i <= min(commit, from+resolveEntriesMax) && r.kind != requestTransfer; i++ {
 		e, ok := c.Entry(i)
 		switch {
 		case !ok:
-			return fateUnknown
+			return resolvedUnknown
 		case e.Term > r.term:
-			return fateLost
+			return resolvedLost
 		case e.Term < r.term:
 		case r.kind == requestChange && e.Kind == core.EntryConfiguration,
 			r.kind == requestPropose && e.Kind == core.EntryCommand && bytes.Equal(e.Data, r.data):
-			return fateUnknown
+			return resolvedUnknown
 		}
 	}
-	return fateUnknown
+	return resolvedUnknown
 }

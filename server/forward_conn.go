@@ -13,7 +13,8 @@ import (
 // messages. So an answer is lost only if the connection breaks, which the follower notices.
 
 const (
-	// outboxBatchBytes is the size from which an outbox starts another write, so that Raft messages can pass in between.
+	// outboxBatchBytes is the size from which an outbox starts another write, so that Raft messages can pass in
+	// between.
 	outboxBatchBytes = 256 << 10
 	// answerBytesMax bounds the answers queued for one follower. Beyond it replies are dropped, and their outcome is
 	// reported as unknown; beyond twice as much the connection is closed.

@@ -15,8 +15,8 @@ import (
 )
 
 // An empty data directory means either a first start or lost data, and the replica itself cannot tell which. Its peers
-// can: they remember the directory (wal.Life) of every member. So a founder tries the other founders before it votes,
-// and any replica stops when a peer knows it with another directory.
+// can: they remember the directory ID (wal.Life) of every member. So a founder contacts the other founders before it
+// votes, and any replica stops if a peer knows it with another directory.
 
 const (
 	// foundingGrace is how long a founder keeps trying founders that do not answer.
@@ -28,8 +28,8 @@ const (
 // founding tracks whether a founder with an empty directory has tried its peers. The zero value has nothing to try.
 type founding struct {
 	mu      sync.Mutex
-	untried map[core.ReplicaID]bool // no attempt to connect has ended
-	silent  map[core.ReplicaID]bool // they have not welcomed this replica
+	untried map[core.ReplicaID]bool // no connection attempt has finished yet
+	silent  map[core.ReplicaID]bool // they have not accepted this replica yet
 }
 
 func (f *founding) begin(self core.ReplicaID, founders *core.Configuration) {
@@ -53,7 +53,7 @@ func (f *founding) welcomedBy(id core.ReplicaID) {
 	delete(f.silent, id)
 }
 
-// over reports whether the replica may vote and serve, so long after its start.
+// over reports whether the replica may vote and serve at this uptime.
 func (f *founding) over(uptime time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -104,8 +104,8 @@ func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn, ex
 	}
 }
 
-// credible reports whether a peer's word may stop this replica. That of a peer which this replica refuses as removed or
-// wiped may not: a stale process must not bring down a healthy cluster.
+// credible reports whether a peer's claim may stop this replica. A peer that this replica refuses as removed or wiped
+// is not credible: a stale process must not bring down a healthy cluster.
 func (s *Server) credible(theirs *hello, c net.Conn) bool {
 	return theirs.cluster == s.config.Cluster && theirs.from != s.config.ID && s.certified(c, theirs.from) &&
 		!s.identity.contradicts(theirs.from, theirs.life) && (s.empty.Load() || !s.removed(theirs.from))

@@ -57,7 +57,7 @@ func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
 			}
 		}
 		l.stop(1, 2, 3)
-		wants(t, stopsWith(l.t, l.config(2)), "knows replica 2 with another data directory") // with no peer to ask
+		wantContains(t, stopsWith(l.t, l.config(2)), "knows replica 2 with another data directory") // with no peer to ask
 	})
 }
 
@@ -84,7 +84,7 @@ func TestWipedSoleFounderStops(t *testing.T) {
 		l.join(first, 3)
 		l.wipe(1)
 		time.Sleep(time.Minute) // the peers' backoff is at its longest
-		wants(t, stopsWith(l.t, l.config(1, foundedBy(1))), "has lost its data")
+		wantContains(t, stopsWith(l.t, l.config(1, foundedBy(1))), "has lost its data")
 	})
 }
 
@@ -94,7 +94,7 @@ func TestWipedMemberIsKnownToLaterOnes(t *testing.T) {
 		l.wipe(3)
 		l.join(l.servers[1], 4)
 		l.stop(1, 2)
-		wants(t, stopsWith(l.t, l.config(3)), "replica 4 knows replica 3")
+		wantContains(t, stopsWith(l.t, l.config(3)), "replica 4 knows replica 3")
 	})
 }
 
@@ -110,7 +110,7 @@ func TestNoFoundingBesideARestoredCluster(t *testing.T) {
 		renamed := func(c *Config) { c.Cluster = 2 }
 		restored := l.start(1, renamed)
 		l.start(3, renamed)
-		wants(t, stopsWith(l.t, l.config(2, renamed)), "with other founding members")
+		wantContains(t, stopsWith(l.t, l.config(2, renamed)), "with other founding members")
 		l.submit(restored, put("k", "v"))
 	})
 }
@@ -157,7 +157,7 @@ func TestUnrelatedClusterStopsNoOne(t *testing.T) {
 func TestForbidFounding(t *testing.T) {
 	inLab(t, func(l *lab) {
 		forbid := func(c *Config) { c.ForbidFounding = true }
-		wants(t, stopsWith(l.t, l.config(1, forbid)), "founding a cluster is forbidden")
+		wantContains(t, stopsWith(l.t, l.config(1, forbid)), "founding a cluster is forbidden")
 		if _, err := os.Stat(l.dirOf(1)); err == nil {
 			t.Error("the refused start has created the directory")
 		}

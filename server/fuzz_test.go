@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// Whatever a stranger sends, it is a hello of which every byte is understood, or none.
+// Arbitrary bytes either fail to decode, or decode to a hello that encodes to the same fields.
 func FuzzHello(f *testing.F) {
 	h := hello{version: helloVersion, kind: helloAsk, cluster: 1, from: 2, to: 3, boot: 4, process: 5, life: wal.Life{6}}
 	f.Add(h.encode())

@@ -25,15 +25,15 @@ import (
 //
 // Introductions follow a refusal too, because they may show that the refusing replica is the one at fault.
 
-// helloTime bounds a handshake, and strangersMax the number of inbound handshakes in progress.
+// handshakeTimeout bounds a handshake, and handshakesMax the number of inbound handshakes in progress.
 const (
-	helloTime    = 5 * time.Second
-	strangersMax = 256
+	handshakeTimeout = 5 * time.Second
+	handshakesMax    = 256
 )
 
 // accept admits peers until the listener is closed.
 func (s *Server) accept() {
-	strangers := make(chan struct{}, strangersMax)
+	handshakes := make(chan struct{}, handshakesMax)
 	for {
 		c, err := s.config.Listener.Accept()
 		if err != nil {
@@ -41,24 +41,24 @@ func (s *Server) accept() {
 				return
 			}
 			s.logger.Error("cannot accept a connection", "error", err)
-			time.Sleep(lookTime) // too many open files, most likely
+			time.Sleep(pingInterval) // too many open files, most likely
 			continue
 		}
 		select {
-		case strangers <- struct{}{}:
+		case handshakes <- struct{}{}:
 		default:
 			_ = c.Close()
 			continue
 		}
 		s.running.Go(func() {
 			admitted, err := s.admit(c)
-			<-strangers
+			<-handshakes
 			if err != nil {
 				_ = c.Close()
 				s.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", err)
 				return
 			}
-			s.use(admitted)
+			s.serveConn(admitted)
 		})
 	}
 }
@@ -66,7 +66,7 @@ func (s *Server) accept() {
 // admit performs the acceptor's side of a handshake.
 func (s *Server) admit(c net.Conn) (*conn, error) {
 	defer context.AfterFunc(s.context, func() { _ = c.Close() })()
-	if err := c.SetDeadline(time.Now().Add(helloTime)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
 	theirs, err := readHello(c)
@@ -74,7 +74,7 @@ func (s *Server) admit(c net.Conn) (*conn, error) {
 		return nil, err
 	}
 	ours := s.hello(helloWelcome, theirs.from)
-	k, reason := s.judge(&theirs, c)
+	k, reason := s.checkHello(&theirs, c)
 	if reason != 0 {
 		ours.kind, ours.reason = helloRefusal, reason
 	}
@@ -106,7 +106,7 @@ type unreachableError struct{ error }
 // dial opens a connection to a peer.
 func (s *Server) dial(ctx context.Context, k *link, address string) (*conn, error) {
 	defer s.founding.tried(k.id)
-	ctx, cancel := context.WithTimeout(ctx, helloTime)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	c, err := s.config.Dial(ctx, address)
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
@@ -123,14 +123,14 @@ func (s *Server) dial(ctx context.Context, k *link, address string) (*conn, erro
 		return nil, err
 	}
 	s.founding.welcomedBy(k.id)
-	s.running.Go(func() { s.use(used) })
+	s.running.Go(func() { s.serveConn(used) })
 	return used, nil
 }
 
 // greet performs the dialer's side of a handshake.
 func (s *Server) greet(c net.Conn, k *link) (*conn, error) {
 	defer context.AfterFunc(s.context, func() { _ = c.Close() })()
-	if err := c.SetDeadline(time.Now().Add(helloTime)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
 	ours := s.hello(helloAsk, k.id)
@@ -157,7 +157,7 @@ func (s *Server) greet(c net.Conn, k *link) (*conn, error) {
 	if theirs.from != k.id {
 		return nil, &HelloError{Peer: k.id, What: fmt.Sprintf("replica %d is at its address", theirs.from)}
 	}
-	if _, reason := s.judge(&theirs, c); reason != 0 {
+	if _, reason := s.checkHello(&theirs, c); reason != 0 {
 		_, _ = c.Write(wire.AppendFrame(nil, []byte{refusalByte, byte(reason)})) // so that the other side knows too
 		return nil, &HelloError{Peer: k.id, What: reason.explain(&ours, &theirs)}
 	}
@@ -182,8 +182,8 @@ func (s *Server) establish(c net.Conn, k *link, theirs *hello, intro *introducti
 	return newConn(c, k, theirs, intro), c.SetDeadline(time.Time{})
 }
 
-// judge returns the link of the peer that has sent h, or why this replica does not talk to it.
-func (s *Server) judge(h *hello, c net.Conn) (*link, refusal) {
+// checkHello returns the link of the peer that sent h, or the reason to refuse it.
+func (s *Server) checkHello(h *hello, c net.Conn) (*link, refusal) {
 	switch {
 	case h.version != helloVersion:
 		return nil, refusedVersion
@@ -204,11 +204,12 @@ func (s *Server) judge(h *hello, c net.Conn) (*link, refusal) {
 	case h.protocol < protocolIntroduced && s.versions.required.Load() > 1:
 		return nil, refusedVersion
 	}
-	// A member that this replica has not heard of yet may bring the news; a stranger must not fill the memory.
+	// An unknown peer is admitted, because it may be a new member. Only the directory IDs of known members are
+	// recorded, so that other peers cannot fill the identity file.
 	if s.membership.Load().has(h.from) {
-		switch same, err := s.identity.meet(h.from, h.life); {
+		switch same, err := s.identity.recordPeer(h.from, h.life); {
 		case err != nil:
-			s.logger.Error("the identity cannot be written", "error", err)
+			s.logger.Error("cannot write the identity file", "error", err)
 			return nil, refusedIdentity
 		case !same:
 			return nil, refusedLife
@@ -218,7 +219,7 @@ func (s *Server) judge(h *hello, c net.Conn) (*link, refusal) {
 	switch {
 	case k == nil:
 		return nil, refusedMany
-	case k.latest(h.boot, h.process):
+	case k.noteProcess(h.boot, h.process):
 		return nil, refusedProcess
 	}
 	return k, 0

@@ -11,16 +11,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// A connection begins with a hello from the replica that has opened it, and the answer of the other one, of the same
-// form: a welcome, or a refusal. Only then are there frames (wire/frame.go): messages, pings and their echoes.
+// A connection begins with the dialer's hello. The acceptor answers in the same format, with a welcome or a refusal.
+// Frames (wire/frame.go) follow: messages, pings and echoes.
 //
 //	 0       8         9      10       11         12     16        24     32   40     48        56     72         76
 //	┌───────┬─────────┬──────┬────────┬──────────┬──────┬─────────┬──────┬────┬──────┬─────────┬──────┬──────────┬────────┐
 //	│ magic │ version │ kind │ reason │ protocol │ zero │ cluster │ from │ to │ boot │ process │ life │ founders │ crc32c │
 //	└───────┴─────────┴──────┴────────┴──────────┴──────┴─────────┴──────┴────┴──────┴─────────┴──────┴──────────┴────────┘
 //
-// version is that of this layout. protocol is the highest one that the sender speaks, and a connection uses the lower
-// of the two. Builds of protocol 1 send zero there, and ignore the byte.
+// version is the version of this layout. protocol is the highest protocol that the sender speaks, and a connection uses
+// the lower of the two. Builds of protocol 1 send zero there, and ignore the byte. life is the sender's directory ID.
 const (
 	helloBytes   = 80
 	helloMagic   = "seaworth"
@@ -45,11 +45,11 @@ type hello struct {
 	reason  refusal
 	cluster core.ClusterID
 	from    core.ReplicaID
-	to      core.ReplicaID // zero in a refusal to a stranger
+	to      core.ReplicaID // zero when refusing an unidentified peer
 	boot    core.Boot
 	process uint64 // random, drawn at each start
 	life    wal.Life
-	// founders stands for the ids of the founding members; zero: the replica joined later.
+	// founders is a checksum of the founding members' IDs, or zero if the replica joined later.
 	founders uint32
 	protocol uint8
 }
@@ -80,8 +80,8 @@ func (h *hello) encode() []byte {
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// errNoHello: the other side is no replica.
-var errNoHello = errors.New("no hello: is this the address of a replica, for its peers?")
+// errNoHello means that the other side is not a replica.
+var errNoHello = errors.New("no hello in the handshake: is this the peer address of a replica?")
 
 func decodeHello(b []byte) (h hello, err error) {
 	le := binary.LittleEndian
@@ -96,8 +96,8 @@ func decodeHello(b []byte) (h hello, err error) {
 	return h, nil
 }
 
-// Caller reads how a replica begins a connection to another one, and returns which it is: for a proxy between them, which passes these
-// bytes on.
+// Caller reads the start of the handshake from an inbound peer connection. It returns the ID of the replica that
+// dialed, and the bytes that it has read. It is meant for proxies between replicas, which must pass those bytes on.
 func Caller(r io.Reader) (id core.ReplicaID, bytes []byte, err error) {
 	bytes = make([]byte, helloBytes)
 	if _, err := io.ReadFull(r, bytes); err != nil {
@@ -115,7 +115,7 @@ func readHello(r io.Reader) (hello, error) {
 	return decodeHello(b[:])
 }
 
-// refusal says why two replicas do not talk to each other.
+// refusal is the reason why a handshake was refused.
 type refusal uint8
 
 const (
@@ -126,17 +126,19 @@ const (
 	refusedLife
 	refusedProcess
 	refusedRemoved
-	refusedIdentity // the identity could not be written
+	refusedIdentity // the identity file could not be written
 	refusedMany
 	refusedCertificate
 	refusedFounders
 )
 
-// HelloError says why this replica and another one do not talk to each other.
+// HelloError reports a refused handshake between this replica and a peer, for example because they belong to different
+// clusters.
 type HelloError struct {
+	// What explains the cause and the remedy.
 	Peer   core.ReplicaID
 	What   string
-	Theirs bool // the other one has refused
+	Theirs bool // set if the peer refused this replica, unset if this replica refused the peer
 }
 
 func (e *HelloError) Error() string {
@@ -146,31 +148,36 @@ func (e *HelloError) Error() string {
 	return fmt.Sprintf("replica %d is refused: %s", e.Peer, e.What)
 }
 
-// explain says in words why refuser does not talk to refused.
+// explain describes why refuser has refused the other replica.
 func (r refusal) explain(refuser, refused *hello) string {
 	switch r {
 	case refusedVersion:
 		return fmt.Sprintf("the build of replica %d is too old for this cluster; upgrade it", refused.from)
 	case refusedCluster:
-		return fmt.Sprintf("it is of cluster %016x, and replica %d of cluster %016x; check the addresses and the names of the clusters", uint64(refused.cluster), refuser.from, uint64(refuser.cluster))
+		return fmt.Sprintf("it belongs to cluster %016x, and replica %d to cluster %016x; "+
+			"check the addresses and the cluster names", uint64(refused.cluster), refuser.from, uint64(refuser.cluster))
 	case refusedTo:
-		return fmt.Sprintf("it looks for replica %d, and found %d; check the addresses", refused.to, refuser.from)
+		return fmt.Sprintf("it dialed replica %d, but reached replica %d; check the addresses", refused.to, refuser.from)
 	case refusedSelf:
-		return fmt.Sprintf("both are replica %d; give each replica an id of its own", refuser.from)
+		return fmt.Sprintf("both are replica %d; give each replica its own id", refuser.from)
 	case refusedLife:
-		return fmt.Sprintf("replica %d was there before with another data directory, and has forgotten its votes; remove it from the cluster, and add a new one under a new id", refused.from)
+		return fmt.Sprintf("replica %d ran before with another data directory, and has forgotten its votes; "+
+			"remove it from the cluster, and add a new one under a new id", refused.from)
 	case refusedProcess:
-		return fmt.Sprintf("another process runs as replica %d, perhaps on a copy of the data directory; stop one of them", refused.from)
+		return fmt.Sprintf("another process runs as replica %d, perhaps on a copy of the data directory; "+
+			"stop one of them", refused.from)
 	case refusedRemoved:
 		return fmt.Sprintf("replica %d was removed from the cluster; add a new one under a new id", refused.from)
 	case refusedCertificate:
-		return fmt.Sprintf("its certificate does not name the address that replica %d has as a member; make one that does", refused.from)
+		return fmt.Sprintf("its certificate does not name the address that replica %d has as a member; "+
+			"issue one that does", refused.from)
 	case refusedFounders:
-		return fmt.Sprintf("it and replica %d were founded with different members, so they are two clusters; keep one of them, and have the replicas of the other join it with empty directories", refuser.from)
+		return fmt.Sprintf("it and replica %d were founded with different members, so they are two clusters; "+
+			"keep one of them, and join the other's replicas to it with empty directories", refuser.from)
 	case refusedMany:
-		return fmt.Sprintf("replica %d has heard of too many replicas that are no members", refuser.from)
+		return fmt.Sprintf("replica %d has been contacted by too many replicas that are not members", refuser.from)
 	case refusedIdentity:
 		return fmt.Sprintf("replica %d cannot write to its data directory", refuser.from)
 	}
-	return fmt.Sprintf("reason %d, which this version does not know", r)
+	return fmt.Sprintf("reason %d, which is unknown to this build", r)
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// identityName is the file that says who the data directory belongs to.
+// identityName is the file that records which replica owns the data directory.
 const identityName = "replica.json"
 
 // logName is the directory of the write-ahead log, within the data directory.
 const logName = "log"
 
-// identity is what that file holds.
+// identity is the content of the identity file.
 type identity struct {
 	dir string
 	mu  sync.Mutex
@@ -33,12 +33,13 @@ type identityFile struct {
 	Format  int            `json:"format"`
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
-	// Met has the lives (wal.Life) of the replicas that this one has talked to. Who comes with another one has lost its
-	// disk, and its votes with it.
+	// Met holds the directory IDs (wal.Life) of the peers that this replica has talked to. A peer that returns with
+	// another ID has lost its disk, and with it its votes.
 	Met map[core.ReplicaID]string `json:"met,omitempty"`
 	// Version is the cluster version that a build must support to open the directory; zero: 1.
 	Version uint32 `json:"version,omitempty"`
-	// Fork is what the next start has to do after a restore or a recovery, and Recovery the one that this replica follows.
+	// Fork is pending after a restore or a recovery, until the next start. Recovery is the one that this replica
+	// follows.
 	Fork     *forkPlan `json:"fork,omitempty"`
 	Recovery recovery  `json:"recovery,omitzero"`
 }
@@ -50,23 +51,24 @@ const (
 	identityFormatVersion = 2
 )
 
-// openIdentity reads the identity, or makes one for a new directory.
+// openIdentity reads the identity file, or returns an unsaved identity for a new directory.
 func openIdentity(dir string, cluster core.ClusterID, id core.ReplicaID) (i *identity, isNew bool, err error) {
 	i, err = readIdentity(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return &identity{dir: dir, identityFile: identityFile{Format: identityFormat, Cluster: cluster, ID: id}}, true, nil
+		file := identityFile{Format: identityFormat, Cluster: cluster, ID: id}
+		return &identity{dir: dir, identityFile: file}, true, nil
 	case err != nil:
 		return nil, false, err
 	case i.ID != id:
-		return nil, false, fmt.Errorf("%s belongs to replica %d, not %d: each replica needs a directory of its own", dir, i.ID, id)
+		return nil, false, fmt.Errorf("%s belongs to replica %d, not %d: each replica needs its own directory", dir, i.ID, id)
 	case i.Cluster != cluster:
-		return nil, false, fmt.Errorf("%s belongs to cluster %016x, not %016x: is the name of the cluster right?", dir, uint64(i.Cluster), uint64(cluster))
+		return nil, false, fmt.Errorf("%s belongs to cluster %016x, not %016x: check the cluster name", dir, uint64(i.Cluster), uint64(cluster))
 	}
 	return i, false, nil
 }
 
-// readIdentity reads the identity of a directory that has one.
+// readIdentity reads the identity file in dir.
 func readIdentity(dir string) (*identity, error) {
 	i := &identity{dir: dir}
 	text, err := os.ReadFile(filepath.Join(dir, identityName))
@@ -77,13 +79,13 @@ func readIdentity(dir string) (*identity, error) {
 		return nil, fmt.Errorf("%s in %s cannot be read: %w", identityName, dir, err)
 	}
 	if i.Format != identityFormat && i.Format != identityFormatVersion {
-		return nil, fmt.Errorf("%s was written by a newer version (format %d): use that one", dir, i.Format)
+		return nil, fmt.Errorf("%s was written by a newer version (format %d): run that version", dir, i.Format)
 	}
 	return i, nil
 }
 
-// meet notes the life of another replica, and reports whether it is the one known before.
-func (i *identity) meet(id core.ReplicaID, life wal.Life) (same bool, err error) {
+// recordPeer records a peer's directory ID. It returns false if a different one is already known.
+func (i *identity) recordPeer(id core.ReplicaID, life wal.Life) (same bool, err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	text := lifeText(life)
@@ -103,7 +105,7 @@ func (i *identity) meet(id core.ReplicaID, life wal.Life) (same bool, err error)
 
 func lifeText(life wal.Life) string { return hex.EncodeToString(life[:]) }
 
-// contradicts reports whether another life is known for a replica.
+// contradicts reports whether a different directory ID is known for a replica.
 func (i *identity) contradicts(id core.ReplicaID, life wal.Life) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -111,7 +113,7 @@ func (i *identity) contradicts(id core.ReplicaID, life wal.Life) bool {
 	return met && known != lifeText(life)
 }
 
-// known returns the lives of the replicas that wanted selects, and the latest recovery.
+// known returns the directory IDs of the replicas that wanted selects, and the latest recovery.
 func (i *identity) known(wanted func(core.ReplicaID) bool) (map[core.ReplicaID]string, recovery) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -120,8 +122,8 @@ func (i *identity) known(wanted func(core.ReplicaID) bool) (map[core.ReplicaID]s
 	return lives, i.Recovery
 }
 
-// learn adopts the lives that a peer knows, so that a wiped member is recognized by replicas that joined while it was
-// down.
+// learn adopts the directory IDs that a peer knows, so that replicas that joined while a member was down still detect
+// that it was wiped.
 func (i *identity) learn(lives map[core.ReplicaID]string, self core.ReplicaID) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -158,7 +160,7 @@ func (i *identity) require(version uint32) error {
 	return err
 }
 
-// save replaces the file, and makes that durable.
+// save durably replaces the identity file.
 func (i *identity) save() error {
 	i.Format = identityFormat
 	if i.Version > 1 || i.Fork != nil {
@@ -188,8 +190,8 @@ func replaceFile(dir, name string, content []byte) error {
 	return syncDir(dir)
 }
 
-// isForeignLog reports whether dir holds something else than a write-ahead log, or the beginning of one: the lock file,
-// which is created first, and files of the log.
+// isForeignLog reports whether dir holds anything other than a write-ahead log. A partly created log consists of the
+// lock file, which is created first, and log files.
 func isForeignLog(dir string) bool {
 	files, _ := os.ReadDir(dir) // opening the log reports what else is wrong
 	locked, others := false, false
@@ -206,7 +208,7 @@ func isForeignLog(dir string) bool {
 	return others || len(files) > 0 && !locked
 }
 
-// syncDir makes the names in a directory durable.
+// syncDir makes the entries of a directory durable.
 func syncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {

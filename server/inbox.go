@@ -7,37 +7,37 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// inboxBytes is how many bytes of messages may wait for the loop; more are not read from the connections.
+// inboxBytes bounds the messages that wait for the loop. Beyond it, connections are not read.
 const inboxBytes = 32 << 20
 
-// inbox holds what the loop has not seen yet.
+// inbox holds the inputs that the loop has not taken yet.
 type inbox struct {
-	mu     sync.Mutex
-	now    batch
-	asleep bool          // the loop waits for wake
-	wake   chan struct{} // has room for one
-	room   sync.Cond     // for messages
-	closed bool
+	mu      sync.Mutex
+	now     batch
+	asleep  bool          // the loop waits for wake
+	wake    chan struct{} // capacity 1
+	drained sync.Cond     // signaled when the loop takes a full inbox
+	closed  bool
 
 	proposalBytes    uint64
 	proposalBytesMax uint64
 }
 
-// batch is what the loop takes at once.
+// batch holds the inputs of one iteration of the loop.
 type batch struct {
 	proposals    []*request
 	requests     []*request // all others
 	messages     []*arrival
 	messageBytes int
-	// Writes up to completed are durable, or failed says why not.
+	// Writes up to sequence number completed are durable, unless failed is set.
 	completed uint64
 	failed    error
 	applied   []*replica.Task
-	snapshot  bool // the log has grown long
+	snapshot  bool // the log has grown enough for a snapshot
 	nudged    bool
 }
 
-// arrival is a message that has arrived.
+// arrival is an inbound message.
 type arrival struct {
 	message core.Message
 	bytes   int
@@ -45,24 +45,24 @@ type arrival struct {
 
 func (in *inbox) init(proposalBytesMax uint64) {
 	in.wake = make(chan struct{}, 1)
-	in.room.L = &in.mu
+	in.drained.L = &in.mu
 	in.proposalBytesMax = proposalBytesMax
 }
 
-// rouse wakes the loop. The caller holds the lock, and gives it back here.
-func (in *inbox) rouse() {
+// wakeAndUnlock wakes the loop, and releases the lock that the caller holds.
+func (in *inbox) wakeAndUnlock() {
 	asleep := in.asleep
 	in.asleep = false
 	in.mu.Unlock()
 	if asleep {
 		select {
 		case in.wake <- struct{}{}:
-		default: // it has not yet noticed that it was woken before
+		default: // a wakeup is already pending
 		}
 	}
 }
 
-// add hands over a request, or returns why it has no effect.
+// add queues a request. After an error the request has no effect.
 func (in *inbox) add(r *request) error {
 	in.mu.Lock()
 	if in.closed {
@@ -80,15 +80,15 @@ func (in *inbox) add(r *request) error {
 		in.proposalBytes += size
 		in.now.proposals = append(in.now.proposals, r)
 	}
-	in.rouse()
+	in.wakeAndUnlock()
 	return nil
 }
 
-// receive hands over a message, as soon as there is room.
+// receive queues a message. It blocks while the inbox is full.
 func (in *inbox) receive(a *arrival) {
 	in.mu.Lock()
 	for in.now.messageBytes > inboxBytes && !in.closed {
-		in.room.Wait()
+		in.drained.Wait()
 	}
 	if in.closed {
 		in.mu.Unlock()
@@ -96,7 +96,7 @@ func (in *inbox) receive(a *arrival) {
 	}
 	in.now.messages = append(in.now.messages, a)
 	in.now.messageBytes += a.bytes
-	in.rouse()
+	in.wakeAndUnlock()
 }
 
 func (in *inbox) complete(seq uint64, err error) {
@@ -104,31 +104,30 @@ func (in *inbox) complete(seq uint64, err error) {
 	if in.now.failed == nil {
 		in.now.completed, in.now.failed = seq, err
 	}
-	in.rouse()
+	in.wakeAndUnlock()
 }
 
-// takeSnapshot has the log cut short soon.
+// takeSnapshot asks the loop to take a snapshot.
 func (in *inbox) takeSnapshot() {
 	in.mu.Lock()
 	in.now.snapshot = true
-	in.rouse()
+	in.wakeAndUnlock()
 }
 
-// nudge has the loop take a turn.
+// nudge makes the loop run an iteration.
 func (in *inbox) nudge() {
 	in.mu.Lock()
 	in.now.nudged = true
-	in.rouse()
+	in.wakeAndUnlock()
 }
 
 func (in *inbox) apply(t *replica.Task) {
 	in.mu.Lock()
 	in.now.applied = append(in.now.applied, t)
-	in.rouse()
+	in.wakeAndUnlock()
 }
 
-// take returns all that has gathered, in exchange for a batch that is not needed any more. If there is nothing, the
-// next one who brings something will wake the loop.
+// take returns the queued inputs, and reuses spare for the next ones. If there are none, the next input wakes the loop.
 func (in *inbox) take(spare batch) (b batch, empty bool) {
 	spare.clear()
 	in.mu.Lock()
@@ -136,19 +135,19 @@ func (in *inbox) take(spare batch) (b batch, empty bool) {
 	b, in.now = in.now, spare
 	in.proposalBytes = 0
 	if b.messageBytes > inboxBytes {
-		in.room.Broadcast()
+		in.drained.Broadcast()
 	}
 	empty = b.empty()
 	in.asleep = empty
 	return b, empty
 }
 
-// close makes the inbox refuse all that comes, and returns the requests in it.
+// close makes the inbox refuse further inputs, and returns the requests that are still queued.
 func (in *inbox) close() []*request {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.closed = true
-	in.room.Broadcast()
+	in.drained.Broadcast()
 	left := append(in.now.proposals, in.now.requests...)
 	in.now = batch{}
 	return left

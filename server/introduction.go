@@ -22,7 +22,7 @@ type introduction struct {
 	Required  uint32 `json:"required"`
 	// Empty is set while the sender has neither a term nor an entry.
 	Empty bool `json:"empty,omitempty"`
-	// Lives are the data directories (wal.Life) that the sender knows for the members and for the receiver.
+	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.
 	Lives map[core.ReplicaID]string `json:"lives,omitempty"`
 	// Recovery is the latest one that the sender has made, or has learned of from a peer.
 	Recovery recovery `json:"recovery,omitzero"`

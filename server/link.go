@@ -14,36 +14,36 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// queueBytes is how many bytes may wait to be sent to one peer before further messages are dropped; the leader resends
-// what is still needed. The messages of one turn may exceed it, so that any entry that core.Limits allow gets through.
+// queueBytes bounds the send queue of one peer. Beyond it messages are dropped, and the leader resends what is still
+// needed. The messages of one iteration may exceed it, so that any entry that core.Limits allow gets through.
 const queueBytes = 16 << 20
 
-// Times of links. A peer from which nothing comes for silentLooks looks is gone, whatever its socket says.
+// A connection is closed after silentPingsMax ping intervals in which nothing arrives.
 const (
-	lookTime    = 500 * time.Millisecond
-	silentLooks = 4
-	redialMin   = 20 * time.Millisecond
-	redialMax   = 2 * time.Second
+	pingInterval   = 500 * time.Millisecond
+	silentPingsMax = 4
+	redialMin      = 20 * time.Millisecond
+	redialMax      = 2 * time.Second
 	// redialUnreachableMax applies while no replica answers at the address. It is short, so that a peer that returns
 	// with an empty directory is found before it serves.
 	redialUnreachableMax = 250 * time.Millisecond
 )
 
-// link sends messages to one peer: over a connection that it opens itself or, as long as the peer's address is not
-// known or nobody answers there, over one that the peer has opened.
+// link sends messages to one peer. It normally dials its own connection. While the peer's address is unknown or
+// unreachable, it uses a connection that the peer has dialed.
 type link struct {
 	s  *Server
 	id core.ReplicaID
 
-	next []byte // of this turn of the loop, which owns it
+	next []byte // messages of the current iteration; owned by the loop
 
 	mu       sync.Mutex
 	queue    []byte
-	up       bool   // somebody sends what is in the queue
-	address  string // "": not known, or not a member any more
+	up       bool   // serve is draining the queue
+	address  string // empty if unknown, or if the peer is no longer a member
 	accepted *conn
 	state    LinkState
-	refused  string // the last refusal, as it was logged
+	refused  string // the last connection error that was logged
 	boot     core.Boot
 	process  uint64
 	build    string // from the latest introduction
@@ -51,33 +51,33 @@ type link struct {
 
 	serving atomic.Pointer[conn] // the connection that serve uses, or nil
 
-	news      chan struct{} // something to send, or something new about the peer; has room for one
-	roundTrip atomic.Int64  // nanoseconds
-	clocks    rates         // of the peer and this replica, since its latest start
-	apart     float64       // what clocks said last
-	lost      atomic.Uint64 // messages, or rather turns with messages
-	sent      atomic.Uint64 // bytes
+	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
+	roundTrip atomic.Int64   // nanoseconds
+	drift     driftEstimator // since the peer's latest start
+	driftPPM  float64        // the latest estimate of drift
+	lost      atomic.Uint64  // batches of messages that were dropped
+	sent      atomic.Uint64  // bytes
 }
 
-// LinkState is what a replica does about the connection to a peer.
+// LinkState is the state of the connection to a peer.
 type LinkState string
 
 // The states of a link.
 const (
-	LinkIdle      LinkState = "idle"      // the address is not known
-	LinkDialing   LinkState = "dialing"   // a connection is being made
-	LinkConnected LinkState = "connected" // messages are sent
-	LinkBackoff   LinkState = "backoff"   // the last attempt failed, and the next one will come
-	LinkClosed    LinkState = "closed"
+	LinkIdle      LinkState = "idle"      // the peer's address is unknown
+	LinkDialing   LinkState = "dialing"   // a connection attempt is in progress
+	LinkConnected LinkState = "connected" // messages are being sent
+	LinkBackoff   LinkState = "backoff"   // the last attempt failed; waiting to retry
+	LinkClosed    LinkState = "closed"    // the server is closed
 )
 
-// add encodes a message, to be sent at the end of the turn.
+// add encodes a message, to be sent at the end of the iteration.
 func (k *link) add(m *core.Message) {
 	begin := len(k.next)
 	k.next = wire.EndFrame(wire.AppendMessage(wire.BeginFrame(k.next), m), begin)
 }
 
-// flush hands over the messages of this turn.
+// flush moves the messages of this iteration to the send queue.
 func (k *link) flush() {
 	if len(k.next) == 0 {
 		return
@@ -97,11 +97,11 @@ func (k *link) flush() {
 	k.sent.Add(size)
 	k.next = keepSmall(k.next)
 	if up {
-		k.tell()
+		k.notify()
 	}
 }
 
-// keepSmall returns b, empty, unless it is so large that its memory should not be kept.
+// keepSmall returns b[:0] for reuse, or nil if b is too large to keep.
 func keepSmall(b []byte) []byte {
 	if cap(b) > 1<<20 {
 		return nil
@@ -109,9 +109,9 @@ func keepSmall(b []byte) []byte {
 	return b[:0]
 }
 
-func (k *link) tell() {
+func (k *link) notify() {
 	select {
-	case k.news <- struct{}{}:
+	case k.wake <- struct{}{}:
 	default:
 	}
 }
@@ -135,14 +135,14 @@ func (k *link) run(ctx context.Context) {
 	}
 }
 
-// pause waits before the next attempt, but no longer than until the peer shows up by itself.
+// pause waits before the next dial, or until the peer connects first.
 func (k *link) pause(ctx context.Context, wait time.Duration) {
-	alarm := time.NewTimer(wait/2 + rand.N(wait/2))
-	defer alarm.Stop()
+	timer := time.NewTimer(wait/2 + rand.N(wait/2))
+	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-	case <-alarm.C:
-	case <-k.news:
+	case <-timer.C:
+	case <-k.wake:
 	}
 }
 
@@ -170,17 +170,17 @@ func (k *link) connect(ctx context.Context) (*conn, error) {
 		return c, nil
 	}
 	if accepted != nil && !isClosed(accepted.closed) && ctx.Err() == nil {
-		return accepted, nil // it may have moved, and this replica hears where to only if it can answer
+		return accepted, nil // the peer may have moved; this replica can learn its new address only if it can answer
 	}
 	k.set(LinkBackoff)
-	if k.fails(err) && ctx.Err() == nil {
+	if k.noteFailure(err) && ctx.Err() == nil {
 		k.s.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", err)
 	}
 	return nil, err
 }
 
-// fails notes why there is no connection, and reports whether that is news.
-func (k *link) fails(err error) bool {
+// noteFailure records a connection error, and reports whether it differs from the previous one.
+func (k *link) noteFailure(err error) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.refused
@@ -188,20 +188,20 @@ func (k *link) fails(err error) bool {
 	return before != k.refused
 }
 
-// serve sends what is in the queue until the connection breaks, or the peer has another address.
+// serve drains the send queue until the connection breaks or the peer's address changes.
 func (k *link) serve(ctx context.Context, c *conn) {
 	k.mu.Lock()
 	k.up, k.state, k.refused = true, LinkConnected, ""
 	address := k.address
 	k.mu.Unlock()
 	k.serving.Store(c)
-	k.s.observers.tell(Event{Kind: EventConnected, Replica: k.id})
+	k.s.observers.emit(Event{Kind: EventConnected, Replica: k.id})
 	defer func() {
 		k.serving.Store(nil)
 		k.mu.Lock()
 		k.up, k.queue = false, nil
 		k.mu.Unlock()
-		k.s.observers.tell(Event{Kind: EventDisconnected, Replica: k.id})
+		k.s.observers.emit(Event{Kind: EventDisconnected, Replica: k.id})
 	}()
 	var sending []byte
 	for {
@@ -211,7 +211,7 @@ func (k *link) serve(ctx context.Context, c *conn) {
 			return
 		case <-c.closed:
 			return
-		case <-k.news:
+		case <-k.wake:
 		}
 		k.mu.Lock()
 		sending, k.queue = k.queue, keepSmall(sending)
@@ -228,15 +228,15 @@ func (k *link) serve(ctx context.Context, c *conn) {
 	}
 }
 
-// welcome notes a connection that the peer has opened.
-func (k *link) welcome(c *conn) {
+// noteAccepted records a connection that the peer has dialed.
+func (k *link) noteAccepted(c *conn) {
 	k.mu.Lock()
 	k.accepted = c
 	k.mu.Unlock()
-	k.tell()
+	k.notify()
 }
 
-// introduce notes the peer's build.
+// introduce records the peer's build.
 func (k *link) introduce(i *introduction) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -251,79 +251,81 @@ func (k *link) supported() uint32 {
 	return 0
 }
 
-// move says where the peer is from now on.
-func (k *link) move(address string) {
+// setAddress changes the peer's address.
+func (k *link) setAddress(address string) {
 	k.mu.Lock()
 	moved := k.address != address
 	k.address = address
-	if address == "" { // its clock does not matter any more
-		if k.unbearable() {
-			k.s.apart.Add(-1)
+	if address == "" { // its clock no longer matters
+		if k.driftExceeded() {
+			k.s.driftingPeers.Add(-1)
 		}
-		k.apart, k.clocks = 0, rates{}
+		k.driftPPM, k.drift = 0, driftEstimator{}
 	}
 	k.mu.Unlock()
 	if moved {
-		k.tell()
+		k.notify()
 	}
 }
 
-// latest notes which process the peer is, and reports whether it may be a copy of the one known.
-func (k *link) latest(boot core.Boot, process uint64) (copied bool) {
+// noteProcess records the peer's boot number and process. It reports whether they conflict with the known ones, which
+// suggests a process that runs on a copy of the data directory.
+func (k *link) noteProcess(boot core.Boot, process uint64) (copied bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if boot < k.boot || boot == k.boot && process != k.process {
 		return true
 	}
 	if k.boot != boot {
-		k.clocks = rates{}
+		k.drift = driftEstimator{}
 	}
 	k.boot, k.process = boot, process
 	return false
 }
 
-// unbearable reports whether the peer's clock is too far from this one's for reads by lease, if there are any.
-func (k *link) unbearable() bool {
+// driftExceeded reports whether lease reads are enabled and the peer's clock drifts too much for them.
+func (k *link) driftExceeded() bool {
 	bound := k.s.config.LeaseDriftPPM
-	return bound > 0 && k.apart > float64(bound)
+	return bound > 0 && k.driftPPM > float64(bound)
 }
 
-// echoed takes the echo of a ping.
-func (k *link) echoed(m moment) {
-	k.roundTrip.Store(int64(m.heard - m.sent))
+// handleEcho updates the round-trip time and the drift estimate.
+func (k *link) handleEcho(m clockSample) {
+	k.roundTrip.Store(int64(m.received - m.sent))
 	k.mu.Lock()
-	before := k.unbearable()
-	k.apart = k.clocks.look(m)
-	now, ppm := k.unbearable(), int(k.apart)
+	before := k.driftExceeded()
+	k.driftPPM = k.drift.observe(m)
+	now, ppm := k.driftExceeded(), int(k.driftPPM)
 	k.mu.Unlock()
 	switch {
 	case now && !before:
-		k.s.apart.Add(1)
-		k.s.logger.Error("the clocks of a peer and this replica differ by more than reads by lease can bear; they are made without a lease, which takes longer. Mend the clock, or allow for more with LeaseDriftPPM",
+		k.s.driftingPeers.Add(1)
+		k.s.logger.Error("clock drift exceeds LeaseDriftPPM; lease reads fall back to the slower ReadIndex. "+
+			"Fix the clock, or raise LeaseDriftPPM",
 			"peer", k.id, "ppm", ppm, "allowed", k.s.config.LeaseDriftPPM)
 	case before && !now:
-		k.s.apart.Add(-1)
-		k.s.logger.Info("the clocks of a peer and this replica agree again", "peer", k.id)
+		k.s.driftingPeers.Add(-1)
+		k.s.logger.Info("clock drift is within LeaseDriftPPM again", "peer", k.id)
 	}
 }
 
-// LinkStatus is what a replica knows about the connection to a peer.
+// LinkStatus describes the connection to a peer.
 type LinkStatus struct {
 	Peer      core.ReplicaID `json:"peer"`
 	Address   string         `json:"address"`
 	State     LinkState      `json:"state"`
 	RoundTrip time.Duration  `json:"round_trip_ns"`
-	// Lost counts how often messages were not sent, because there was no connection or no room.
+	// Lost counts the batches of messages that were dropped because there was no connection or the send queue was full.
 	Lost uint64 `json:"lost"`
-	// Sent counts the bytes of all other messages.
+	// Sent counts the bytes of the messages that were not dropped.
 	Sent uint64 `json:"sent_bytes"`
-	// Refused says why the last attempt failed.
+	// Refused is the error of the last failed connection attempt. It is empty while the link is connected.
 	Refused string `json:"refused,omitempty"`
-	// ClockPPM is by how many millionths the peer's clock has been faster or slower than this one's, at least, in the last minute
-	// or two.
+	// ClockPPM is a lower bound on the drift between the peer's clock and this replica's over the last one to two
+	// minutes, in parts per million.
 	ClockPPM int `json:"clock_ppm,omitempty"`
-	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the latest
-	// handshake. Builds of protocol 1 report no Build.
+	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the
+	// latest handshake. Builds of protocol 1 report no Build.
 	Build            string `json:"build,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
 }
@@ -332,16 +334,17 @@ func (k *link) status() LinkStatus {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return LinkStatus{Peer: k.id, Address: k.address, State: k.state, RoundTrip: time.Duration(k.roundTrip.Load()),
-		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.apart), Build: k.build, SupportedVersion: k.version}
+		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.driftPPM), Build: k.build, SupportedVersion: k.version}
 }
 
-// SplitAddress returns the parts of a member's address: its first word is for peers, and the others are for clients.
+// SplitAddress splits a member's address at the first space, into the address for peers and the rest, which is for
+// clients. "10.0.0.1:7000 10.0.0.1:8000" yields "10.0.0.1:7000" and "10.0.0.1:8000".
 func SplitAddress(address string) (peers, clients string) {
 	peers, clients, _ = strings.Cut(address, " ")
 	return peers, clients
 }
 
-// dialTCP is Config.Dial if there is none.
+// dialTCP is the default of Config.Dial.
 func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
 	return d.DialContext(ctx, "tcp", address)

@@ -9,62 +9,64 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// loop is the only one who uses the replica, and its Host.
+// loop is the event loop. It owns the replica, and implements replica.Host.
 type loop struct {
 	s       *Server
 	replica *replica.Replica
 
-	// A tick is due every tick nanoseconds; ticked are delivered.
-	clock  clock
-	tick   time.Duration
-	ticked int64
-	now    time.Duration // as this turn began
-	time   uint64        // the log time then, by this replica's clock
-	heard  time.Duration // when a message of the leader came last
+	// A tick is due every tick. ticked counts the ticks delivered so far.
+	clock         clock
+	tick          time.Duration
+	ticked        int64
+	now           time.Duration // at the start of this iteration
+	time          uint64        // the log time at now, by this replica's clock
+	leaderMessage time.Duration // when the last message from the leader arrived
 
-	// For measures: how long there was nothing to do, the last contact with a leader before this turn, its term, and commands.
-	idle, contact time.Duration
-	led           core.Term
-	underway      underway
+	// For Measures: total idle time, the last contact with a leader before this iteration, that leader's term, and the
+	// proposals in flight.
+	idle, lastContact time.Duration
+	leaderTerm        core.Term
+	inFlight          proposalBatches
 
-	// waiting are the requests that the replica has, by tag; free are tags to be used again.
+	// waiting holds the requests that the replica has not answered yet, by tag. free holds the tags available for
+	// reuse.
 	waiting   []*request
 	free      []uint64
 	proposals []core.Proposal
-	saves     []*request // which wait for a snapshot
+	saves     []*request // requests that wait for a snapshot
 
-	seen    core.Status // after the last turn
+	seen    core.Status // after the previous iteration
 	upgrade upgrade
 	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
 	founded bool
 	halt    error // why the server has stopped the replica
 
-	// What the replica has asked for during this turn.
+	// The replica's outputs in this iteration.
 	writes []*replica.Write
 	work   []work
 	links  []*link
 }
 
-// run takes turns until the server is closed or the replica halts.
+// run iterates until the server is closed or the replica halts.
 func (l *loop) run() {
 	l.awaitEarlierCluster()
-	alarm := time.NewTimer(0)
-	defer alarm.Stop()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	var b batch
 	empty := false
 	for l.replica.Halted() == nil && !isClosed(l.s.closed) {
 		if b, empty = l.s.inbox.take(b); empty {
 			asleep := l.clock.now()
-			alarm.Reset(l.deadline() - asleep)
+			timer.Reset(l.deadline() - asleep)
 			select {
 			case <-l.s.inbox.wake:
-			case <-alarm.C:
+			case <-timer.C:
 			case <-l.s.closed:
 			}
 			l.now = l.clock.now()
 			l.idle += l.now - asleep
 		}
-		// In this order: a handshake that ends the founding has requested its halt before.
+		// The order matters: a handshake that ends the founding requests its halt first.
 		founded := l.founded || l.s.founding.over(l.clock.now())
 		if why := l.s.superseded.Load(); why != nil {
 			l.halt = *why
@@ -74,15 +76,15 @@ func (l *loop) run() {
 		if !l.founded {
 			l.ticked, l.founded = int64(l.clock.now()/l.tick), founded
 		}
-		l.bringTicks()
-		l.turn(&b)
-		l.notice()
+		l.deliverTicks()
+		l.step(&b)
+		l.reportChanges()
 		l.flush()
 	}
-	l.end()
+	l.shutdown()
 }
 
-// deadline returns until when the replica has nothing to do by itself.
+// deadline returns when the replica next needs a tick.
 func (l *loop) deadline() time.Duration {
 	if !l.founded {
 		return time.Duration(l.ticked+1) * l.tick
@@ -90,21 +92,21 @@ func (l *loop) deadline() time.Duration {
 	return time.Duration(l.ticked+int64(l.replica.NextDeadline())) * l.tick
 }
 
-// bringTicks delivers the ticks that are owed. They come before anything else: a process that was stopped must not take
-// an old lease for a new one.
-func (l *loop) bringTicks() {
+// deliverTicks delivers the ticks that are due. They precede all other inputs: a process that was paused must not rely
+// on a lease that has expired meanwhile.
+func (l *loop) deliverTicks() {
 	if l.now = l.clock.now(); int64(l.now/l.tick) <= l.ticked {
 		return
 	}
 	l.clock.wake()
 	l.now = l.clock.now()
-	owed := max(int64(l.now/l.tick)-l.ticked, 0)
-	l.ticked += owed
-	l.replica.Tick(uint32(min(owed, 1<<30)), rand.Uint32(), l.replica.WantJitter())
+	due := max(int64(l.now/l.tick)-l.ticked, 0)
+	l.ticked += due
+	l.replica.Tick(uint32(min(due, 1<<30)), rand.Uint32(), l.replica.WantJitter())
 }
 
-// turn tells the replica what has gathered in the inbox.
-func (l *loop) turn(b *batch) {
+// step feeds a batch of inputs to the replica.
+func (l *loop) step(b *batch) {
 	l.time = l.replica.Core().Status().Clock
 	if b.failed != nil || b.completed > 0 {
 		l.replica.Completed(b.completed, b.failed)
@@ -121,7 +123,7 @@ func (l *loop) turn(b *batch) {
 			l.s.noteBadMessage(a.message.From, err)
 		}
 		if a.message.Kind == core.KindAppendEntries && a.message.From == l.replica.Leader() {
-			l.heard = l.now
+			l.leaderMessage = l.now
 		}
 		a.release()
 	}
@@ -135,7 +137,7 @@ func (l *loop) turn(b *batch) {
 		before := l.replica.Core().Status().Last.Index
 		l.replica.ProposeBatch(l.proposals)
 		if last := l.replica.Core().Status().Last.Index; last > before {
-			l.underway = append(l.underway, taken{last, int(last - before), l.now})
+			l.inFlight = append(l.inFlight, proposalBatch{last, int(last - before), l.now})
 		}
 		clear(l.proposals)
 		l.proposals = l.proposals[:0]
@@ -159,14 +161,14 @@ func (l *loop) inTerm(r *request) bool {
 	return false
 }
 
-// refuseAll answers the requests of a batch that gets no turn.
+// refuseAll fails the requests of a batch that will not be processed.
 func (l *loop) refuseAll(b *batch) {
 	for _, r := range slices.Concat(b.proposals, b.requests) {
 		r.done(Result{}, ErrClosed)
 	}
 }
 
-// wait returns a tag for a request that will be answered.
+// wait registers a request that the replica will answer, and returns its tag.
 func (l *loop) wait(r *request) uint64 {
 	if n := len(l.free); n > 0 {
 		tag := l.free[n-1]
@@ -187,9 +189,9 @@ func (l *loop) request(r *request) {
 			r.age = l.silence()
 			r.time = l.time
 			l.work = append(l.work, work{read: r})
-		} else if r.level == Lease && l.s.config.LeaseDriftPPM > 0 && l.s.apart.Load() == 0 {
+		} else if r.level == Lease && l.s.config.LeaseDriftPPM > 0 && l.s.driftingPeers.Load() == 0 {
 			l.clock.wake()
-			l.bringTicks()
+			l.deliverTicks()
 			l.replica.ReadLease(l.wait(r), r.data, l.s.config.LeaseDriftPPM)
 		} else {
 			r.level = Linearizable
@@ -208,38 +210,38 @@ func (l *loop) request(r *request) {
 	case requestSnapshot:
 		r.upto = l.replica.Core().Status().Applying
 		l.saves = append(l.saves, r)
-	case requestLook:
-		r.look(l.replica)
-		r.done(Result{Age: min(l.silence(), l.now-l.contact)}, nil)
+	case requestInspect:
+		r.inspect(l.replica)
+		r.done(Result{Age: min(l.silence(), l.now-l.lastContact)}, nil)
 	}
 }
 
-// silence returns how long nothing has come from a leader, unless this replica leads.
+// silence returns the time since the last message from a leader, or zero on the leader.
 func (l *loop) silence() time.Duration {
 	if l.replica.Leader() == l.s.config.ID {
 		return 0
 	}
-	return l.now - l.heard
+	return l.now - l.leaderMessage
 }
 
-// notice tells what has changed in this turn.
-func (l *loop) notice() {
+// reportChanges publishes what has changed in this iteration, as events, status and measures.
+func (l *loop) reportChanges() {
 	st := l.replica.Core().Status()
 	before := &l.seen
 	if st.Leader != before.Leader || st.Leader != 0 && st.Term != before.Term {
-		l.s.observers.tell(Event{Kind: EventLeader, Replica: st.Leader, Term: st.Term})
+		l.s.observers.emit(Event{Kind: EventLeader, Replica: st.Leader, Term: st.Term})
 	}
 	l.publish(&st)
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
-		l.s.observers.tell(Event{Kind: EventSnapshot, Term: st.Term, Index: st.Snapshot.Index})
+		l.s.observers.emit(Event{Kind: EventSnapshot, Term: st.Term, Index: st.Snapshot.Index})
 	}
 	l.measure(before, &st)
 	l.seen = st
 	l.saves = slices.DeleteFunc(l.saves, func(r *request) bool {
 		if st.Snapshot.Index < r.upto {
-			l.replica.TakeSnapshot() // unless one is under way
+			l.replica.TakeSnapshot() // a no-op while one is in progress
 			return false
 		}
 		r.done(Result{Index: st.Snapshot.Index}, nil)
@@ -247,7 +249,7 @@ func (l *loop) notice() {
 	})
 }
 
-// publish shows other goroutines what they need to know of the core.
+// publish copies the parts of the core's state that other goroutines need.
 func (l *loop) publish(st *core.Status) {
 	s := l.s
 	s.committed.Store(uint64(st.Commit))
@@ -261,7 +263,7 @@ func (l *loop) publish(st *core.Status) {
 	}
 }
 
-// flush passes on what the replica has asked for.
+// flush hands the replica's outputs to the links, the disk and the state machine.
 func (l *loop) flush() {
 	if r := l.s.recorder; r != nil {
 		r.flush(l.replica.Core().Hash, false)
@@ -276,11 +278,11 @@ func (l *loop) flush() {
 	l.work = l.work[:0]
 }
 
-// end answers everybody who still waits. What was taken from the inbox has had its turn.
-func (l *loop) end() {
+// shutdown fails all pending requests. Every request that was taken from the inbox has been processed by now.
+func (l *loop) shutdown() {
 	for _, r := range append(l.waiting, l.saves...) {
 		if r != nil {
-			l.giveUp(r)
+			l.abandon(r)
 		}
 	}
 	for _, r := range l.s.inbox.close() {
@@ -292,10 +294,10 @@ func (l *loop) end() {
 	if halted := l.replica.Halted(); halted != nil {
 		l.halt = halted
 	}
-	l.s.ended(l.halt)
+	l.s.loopExited(l.halt)
 }
 
-func (l *loop) giveUp(r *request) {
+func (l *loop) abandon(r *request) {
 	if r.changes() {
 		r.done(Result{}, ErrUnknown)
 	} else {
@@ -357,7 +359,7 @@ func (l *loop) address(id core.ReplicaID) string {
 // Members implements replica.Host.
 func (l *loop) Members(c *core.Configuration) {
 	l.s.noteMembers(l.replica.Core())
-	l.s.observers.tell(Event{Kind: EventMembers, Term: l.replica.Core().Status().Term, Index: c.Index})
+	l.s.observers.emit(Event{Kind: EventMembers, Term: l.replica.Core().Status().Term, Index: c.Index})
 }
 
 // Event implements replica.Host.
@@ -367,13 +369,15 @@ func (l *loop) Event(e core.Event) {
 	} else {
 		l.s.logger.Info(e.Kind.String(), "about", e.Replica)
 	}
-	l.s.observers.tell(Event{Kind: EventKind(e.Kind.String()), Replica: e.Replica, Term: l.replica.Core().Status().Term})
+	l.s.observers.emit(Event{Kind: EventKind(e.Kind.String()), Replica: e.Replica,
+		Term: l.replica.Core().Status().Term})
 }
 
 // SaveFailed implements replica.Host.
 func (l *loop) SaveFailed(err error, retryTicks uint64) {
 	l.s.measures.SnapshotsFailed.Add(1)
-	l.s.logger.Error("a snapshot could not be saved; the log grows until one can", "error", err, "retry", time.Duration(retryTicks)*l.tick)
+	l.s.logger.Error("cannot save a snapshot; the log grows until a retry succeeds",
+		"error", err, "retry", time.Duration(retryTicks)*l.tick)
 	for _, r := range l.saves {
 		r.done(Result{}, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// machine owns the state machine: it applies entries, answers reads, and takes and restores snapshots.
+// machine owns the state machine. It applies entries, answers reads, and takes and restores snapshots.
 type machine struct {
 	state    replica.StateMachine
 	inbox    *inbox
@@ -19,7 +19,7 @@ type machine struct {
 	applied  core.Index
 }
 
-// work is a task of the replica, or a read that any state will do for.
+// work is either a task of the replica or a read that needs no particular index.
 type work struct {
 	task *replica.Task
 	read *request
@@ -35,7 +35,7 @@ func (m *machine) run() {
 		for i := range todo {
 			switch t := todo[i].task; {
 			case t == nil:
-				m.look(todo[i].read)
+				m.query(todo[i].read)
 			case t.Kind == replica.TaskSave:
 				m.saving.Go(func() {
 					begin := time.Now()
@@ -63,15 +63,15 @@ func (m *machine) run() {
 	}
 }
 
-// look answers a read that is no task of the replica.
-func (m *machine) look(r *request) {
+// query answers a read that is not a task of the replica.
+func (m *machine) query(r *request) {
 	var result Result
 	if r.kind == requestState {
 		r.state(m.state)
 	} else {
 		result = Result{Reply: m.state.Query(r.data, nil), Index: m.applied, Level: Stale, Age: r.age, Time: r.time}
 	}
-	if replica.Failure(m.state) != nil { // the replica halts with the next task
+	if replica.Failure(m.state) != nil { // the replica halts at its next task
 		r.done(Result{}, &RefusedError{Reason: core.RefusedHalted})
 		return
 	}

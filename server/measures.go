@@ -7,61 +7,63 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Measures are what a replica has counted since its start.
+// Measures holds a replica's latency histograms and counters, accumulated since it started. They are safe for
+// concurrent use.
 type Measures struct {
-	// Commits has each command that this replica has taken as the leader, from then until it was committed.
+	// Commits is the time from proposal to commit, for each command that this replica has accepted as leader.
 	Commits Times
-	// Applies has how long the state machine took for the entries that it got at once, and Restores for each snapshot of a leader.
+	// Applies is the time that the state machine took to apply each batch of entries, and Restores the time that it
+	// took to restore each snapshot from a leader.
 	Applies, Restores Times
-	// Syncs has how long it took each time to make the log durable.
+	// Syncs is the duration of each fsync of the log.
 	Syncs Times
-	// Elections has how long this replica had heard of no leader, each time that there was another one or the same was elected again.
+	// Elections is the time that this replica was out of contact with a leader before each new leader's term.
 	Elections Times
-	// Snapshots has how long it took to save each snapshot, and SnapshotsFailed counts those that could not be saved.
+	// Snapshots is the time taken to save each snapshot. SnapshotsFailed counts the failed saves.
 	Snapshots       Times
 	SnapshotsFailed atomic.Uint64
-	// LogBytes counts what was written to the log.
+	// LogBytes counts the bytes written to the log.
 	LogBytes atomic.Int64
 
 	busy atomic.Int64
 }
 
-// Measures returns what this replica has counted, which goes on.
+// Measures returns the replica's live measures, which keep changing after the call.
 func (s *Server) Measures() *Measures { return &s.measures }
 
-// Busy returns for how long the one goroutine was at work that every message and command passes. If that is nearly all of the time, the
-// replica cannot do more.
+// Busy returns the total time that the event loop has spent working. Every message and command passes through that one
+// goroutine, so a replica whose Busy grows as fast as wall time is saturated.
 func (m *Measures) Busy() time.Duration { return time.Duration(m.busy.Load()) }
 
-// underway are commands that this replica took as the leader, and that are not committed yet, the oldest first.
-type underway []taken
+// proposalBatches are the uncommitted commands that this replica has accepted as leader, oldest first.
+type proposalBatches []proposalBatch
 
-// taken are the commands of one turn.
-type taken struct {
-	last  core.Index // the entry of the last one
+// proposalBatch describes the commands accepted in one iteration.
+type proposalBatch struct {
+	last  core.Index // the index of the last one
 	count int
 	since time.Duration
 }
 
-// measure counts what has happened in this turn.
+// measure updates the measures after an iteration.
 func (l *loop) measure(before, now *core.Status) {
 	m := &l.s.measures
-	if now.Leader != 0 && now.Term != l.led {
-		l.led = now.Term
-		m.Elections.Add(l.now-l.contact, 1)
+	if now.Leader != 0 && now.Term != l.leaderTerm {
+		l.leaderTerm = now.Term
+		m.Elections.Add(l.now-l.lastContact, 1)
 	}
-	if l.contact = max(l.contact, l.heard); now.Role == core.RoleLeader {
-		l.contact = l.now
+	if l.lastContact = max(l.lastContact, l.leaderMessage); now.Role == core.RoleLeader {
+		l.lastContact = l.now
 	}
 	if now.Role != core.RoleLeader || now.Term != before.Term {
-		l.underway = l.underway[:0]
+		l.inFlight = l.inFlight[:0]
 	}
 	done := 0
-	for ; done < len(l.underway) && l.underway[done].last <= now.Commit; done++ {
-		m.Commits.Add(l.now-l.underway[done].since, l.underway[done].count)
+	for ; done < len(l.inFlight) && l.inFlight[done].last <= now.Commit; done++ {
+		m.Commits.Add(l.now-l.inFlight[done].since, l.inFlight[done].count)
 	}
 	if done > 0 {
-		l.underway = l.underway[:copy(l.underway, l.underway[done:])]
+		l.inFlight = l.inFlight[:copy(l.inFlight, l.inFlight[done:])]
 	}
 	m.busy.Store(int64(l.now - l.idle))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// A leader counts each command that it has committed once, also those that were committed together; the others count none.
+// A leader counts each committed command once, also in a batch. Followers count none.
 func TestMeasures(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -34,7 +34,7 @@ func TestMeasures(t *testing.T) {
 		}
 		m := s.Measures()
 		if leads := status.Role == core.RoleLeader; leads != (m.Commits.Read().Count > 0) || leads != (status.Silence == 0) {
-			t.Errorf("replica %d, %v: %d commands, and nothing was heard for %v", status.ID, status.Role, m.Commits.Read().Count, status.Silence)
+			t.Errorf("replica %d, %v: %d commands, and nothing was contact for %v", status.ID, status.Role, m.Commits.Read().Count, status.Silence)
 		}
 		if m.Elections.Read().Count == 0 || m.Syncs.Read().Count == 0 || m.Applies.Read().Count == 0 || m.LogBytes.Load() == 0 || m.Busy() <= 0 {
 			t.Errorf("replica %d has not counted everything", status.ID)
@@ -42,13 +42,13 @@ func TestMeasures(t *testing.T) {
 	}
 }
 
-// An election lasts from the last contact with the leader before, also for one who led, and a command from when it was taken. What is not
-// committed when leadership ends is not counted.
+// An election is timed from the last contact with the previous leader, also on that leader itself. A command is timed
+// from its proposal, and is not counted if leadership is lost before it commits.
 func TestWhatIsMeasured(t *testing.T) {
 	l := &loop{s: &Server{}}
-	turn := func(at time.Duration, heard bool, term core.Term, role core.Role, leader core.ReplicaID, commit core.Index) {
-		if l.now = at; heard {
-			l.heard = at
+	turn := func(at time.Duration, contact bool, term core.Term, role core.Role, leader core.ReplicaID, commit core.Index) {
+		if l.now = at; contact {
+			l.leaderMessage = at
 		}
 		now := core.Status{SoftState: core.SoftState{Term: term, Role: role, Leader: leader, Commit: commit}}
 		l.measure(&l.seen, &now)
@@ -67,7 +67,7 @@ func TestWhatIsMeasured(t *testing.T) {
 	turn(5*time.Second, false, 2, core.RoleLeader, 1, 0)
 	want("one that it wins", &m.Elections, 2, 4*time.Second)
 
-	l.underway = underway{{last: 7, count: 3, since: 5 * time.Second}, {last: 8, count: 1, since: 6 * time.Second}}
+	l.inFlight = proposalBatches{{last: 7, count: 3, since: 5 * time.Second}, {last: 8, count: 1, since: 6 * time.Second}}
 	turn(6*time.Second, false, 2, core.RoleLeader, 1, 6)
 	want("before the commit", &m.Commits, 0, 0)
 	turn(7*time.Second, false, 2, core.RoleLeader, 1, 7)

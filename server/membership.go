@@ -29,7 +29,7 @@ func (s *Server) noteMembers(r *core.Raft) {
 	s.mu.Lock()
 	for id, k := range s.links {
 		if !m.has(id) {
-			k.move("")
+			k.setAddress("")
 		}
 	}
 	s.mu.Unlock()
@@ -37,7 +37,7 @@ func (s *Server) noteMembers(r *core.Raft) {
 		c.Each(func(id core.ReplicaID) {
 			if id != s.config.ID {
 				peers, _ := SplitAddress(m.address(id))
-				s.link(id).move(peers)
+				s.link(id).setAddress(peers)
 			}
 		})
 	}

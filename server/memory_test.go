@@ -16,7 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// pipes is a network in memory, for tests with a clock of their own: time passes when nobody has anything to do.
+// pipes is an in-memory network, for tests that run on the simulated clock of testing/synctest.
 type pipes struct {
 	mu        sync.Mutex
 	listeners map[string]*pipeListener
@@ -46,7 +46,8 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: l.address} }
 
-// pipe is one end of a connection. While it is dead, what is written is lost and nothing arrives, and no end is told.
+// pipe is one end of a connection. While it is dead, writes are lost and nothing arrives, without an error at either
+// end.
 type pipe struct {
 	net.Conn
 	from, to string
@@ -72,7 +73,7 @@ func (p *pipe) Write(b []byte) (int, error) {
 func (p *pipe) Read(b []byte) (int, error) {
 	n, err := p.Conn.Read(b)
 	if err != nil && p.isDead() {
-		<-p.closed // the other end is gone, and this one does not hear of it
+		<-p.closed // the other end has closed, but this end must not notice
 	}
 	return n, err
 }
@@ -90,14 +91,14 @@ func (n *pipes) listen(address string) net.Listener {
 	return l
 }
 
-// dial returns how a replica opens connections.
+// dial returns a replica's Config.Dial.
 func (n *pipes) dial(from string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		n.mu.Lock()
 		l := n.listeners[to]
 		n.mu.Unlock()
 		if l == nil {
-			return nil, errors.New("nobody listens")
+			return nil, errors.New("connection refused")
 		}
 		a, b := net.Pipe()
 		here := &pipe{Conn: a, from: from, to: to, closed: make(chan struct{})}
@@ -105,7 +106,7 @@ func (n *pipes) dial(from string) func(context.Context, string) (net.Conn, error
 		select {
 		case l.conns <- there:
 		case <-l.closed:
-			return nil, errors.New("nobody listens any more")
+			return nil, errors.New("listener closed")
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -116,7 +117,7 @@ func (n *pipes) dial(from string) func(context.Context, string) (net.Conn, error
 	}
 }
 
-// cut kills all connections that there are between two replicas, without telling them.
+// cut silently kills all existing connections between two replicas.
 func (n *pipes) cut(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -129,7 +130,7 @@ func (n *pipes) cut(a, b string) {
 	}
 }
 
-// inMemory runs f with three replicas on a network in memory.
+// inMemory runs f with three replicas on an in-memory network.
 func inMemory(t *testing.T, f func(t *testing.T, n *pipes, servers []*Server)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &pipes{listeners: map[string]*pipeListener{}}
@@ -170,7 +171,7 @@ func leads(t *testing.T, servers []*Server) *Server {
 	return nil
 }
 
-// A connection that is dead without a word is given up within (silentLooks+1) × lookTime, and there is a new one.
+// A silently dead connection is replaced within (silentPingsMax+1) × pingInterval.
 func TestDeadConnection(t *testing.T) {
 	inMemory(t, func(t *testing.T, n *pipes, servers []*Server) {
 		l := leads(t, servers)
@@ -178,7 +179,7 @@ func TestDeadConnection(t *testing.T) {
 		peer := servers[int(l.config.ID)%3]
 		before := l.link(peer.config.ID)
 		n.cut(l.config.Founding[l.config.ID-1].Address, l.config.Founding[peer.config.ID-1].Address)
-		time.Sleep((silentLooks + 1) * lookTime)
+		time.Sleep((silentPingsMax + 1) * pingInterval)
 		// What is written now arrives at the peer over the new connection.
 		if _, err := l.Propose(t.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("ship")})); err != nil {
 			t.Fatal(err)
@@ -198,7 +199,7 @@ func TestDeadConnection(t *testing.T) {
 	})
 }
 
-// After Shutdown another replica leads at once: nobody has to notice first that the leader is gone.
+// After Shutdown another replica leads immediately, without waiting for an election timeout.
 func TestShutdownHandsOver(t *testing.T) {
 	inMemory(t, func(t *testing.T, _ *pipes, servers []*Server) {
 		l := leads(t, servers)

@@ -15,42 +15,42 @@ import (
 )
 
 const (
-	// recordingsMax is how many recordings a replica keeps in its directory, the latest ones.
+	// recordingsMax is the number of recordings that a replica keeps; older ones are deleted.
 	recordingsMax = 3
-	// recordingBytes is how long a recording gets. Then it ends, and the replica goes on.
+	// recordingBytes is the size at which a recording stops. The replica keeps running.
 	recordingBytes = 1 << 30
-	// recordingQueue is how many bytes may wait for the file; more, and the recording ends too.
+	// recordingQueue bounds the bytes that wait to be written. Beyond it the recording stops.
 	recordingQueue = 64 << 20
-	// checkEvery is after how many inputs a recording says what the state must be.
+	// checkEvery is the number of inputs between two state hashes in a recording.
 	checkEvery = 1 << 14
-	// timeEvery is how often a recording says what time it is.
+	// timeEvery is the interval between two timestamps in a recording.
 	timeEvery = time.Millisecond
 )
 
-// recorder writes a recording of this start into a directory. The loop calls it, and a goroutine of its own writes the file.
+// recorder writes the recording of one run of the replica. The loop calls it, and a separate goroutine writes the file.
 type recorder struct {
 	dir    string
-	prefix string // of the names; the number of the start follows
+	prefix string // of the file names; the boot number follows
 	logger *slog.Logger
 	file   *os.File
 
-	next    []byte // of this turn
+	next    []byte // recorded in this iteration
 	inputs  uint64
 	checked uint64
-	timed   time.Duration // the last one that was recorded
+	timed   time.Duration // the last timestamp recorded
 	bytes   int
-	ended   bool
+	stopped bool
 
-	mu     sync.Mutex
-	news   sync.Cond
-	queue  []byte
-	closed bool
-	failed error
+	mu       sync.Mutex
+	nonEmpty sync.Cond
+	queue    []byte
+	closed   bool
+	failed   error
 }
 
 func newRecorder(dir string, logger *slog.Logger) *recorder {
 	r := &recorder{dir: dir, logger: logger}
-	r.news.L = &r.mu
+	r.nonEmpty.L = &r.mu
 	return r
 }
 
@@ -68,11 +68,12 @@ func (r *recorder) Start(config *core.Config, state *core.State) {
 		r.next, err = recording.AppendStart(nil, bootID(), config, state)
 	}
 	if err != nil {
-		r.end("nothing is recorded", err)
+		r.stop("it could not be started", err)
 	}
 }
 
-// removeOld deletes the oldest recordings to make way for that of a start, unless they are of another data directory.
+// removeOld deletes the oldest recordings to make space for that of boot. It fails if they were made with another data
+// directory.
 func (r *recorder) removeOld(boot core.Boot) error {
 	files, err := os.ReadDir(r.dir) // sorted
 	if err != nil {
@@ -95,20 +96,20 @@ func (r *recorder) removeOld(boot core.Boot) error {
 
 // Input implements replica.Recorder.
 func (r *recorder) Input(in *core.Input) {
-	if !r.ended {
+	if !r.stopped {
 		r.next = recording.AppendInput(r.next, in)
 		r.inputs++
 	}
 }
 
-func (r *recorder) end(what string, err error) {
-	r.ended, r.next = true, nil
-	r.logger.Warn("the recording ends: "+what, "dir", r.dir, "error", err)
+func (r *recorder) stop(what string, err error) {
+	r.stopped, r.next = true, nil
+	r.logger.Warn("recording stopped: "+what, "dir", r.dir, "error", err)
 }
 
-// flush hands over what was recorded in this turn. hash tells how the core is now.
+// flush queues what was recorded in this iteration. hash returns the hash of the core's current state.
 func (r *recorder) flush(hash func() uint64, last bool) {
-	if r.ended {
+	if r.stopped {
 		return
 	}
 	if now := sinceBoot(); now-r.timed >= timeEvery && len(r.next) > 0 {
@@ -126,15 +127,15 @@ func (r *recorder) flush(hash func() uint64, last bool) {
 		r.queue = append(r.queue, r.next...)
 	}
 	r.mu.Unlock()
-	r.news.Signal()
+	r.nonEmpty.Signal()
 	r.next = keepSmall(r.next)
 	switch {
 	case failed != nil:
-		r.end("the file cannot be written", failed)
+		r.stop("cannot write the file", failed)
 	case waiting > recordingQueue:
-		r.end("the disk is too slow", nil)
+		r.stop("the disk is too slow", nil)
 	case r.bytes > recordingBytes:
-		r.end("it is long enough", nil)
+		r.stop("the size limit is reached", nil)
 	}
 }
 
@@ -144,7 +145,7 @@ func (r *recorder) run() {
 	for {
 		r.mu.Lock()
 		for len(r.queue) == 0 && !r.closed {
-			r.news.Wait()
+			r.nonEmpty.Wait()
 		}
 		b, r.queue = r.queue, b[:0]
 		closed := r.closed
@@ -170,5 +171,5 @@ func (r *recorder) close() {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
-	r.news.Signal()
+	r.nonEmpty.Signal()
 }

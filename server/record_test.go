@@ -14,8 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// What a replica was told on sockets and disks brings a core to the same state again, through a change of leaders and a snapshot
-// that was installed.
+// Replaying the recording of a real replica reproduces its state, across leader changes.
 func TestRecordings(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -23,7 +22,7 @@ func TestRecordings(t *testing.T) {
 		do(t, l, kv.Command{Op: kv.OpIncrement, Key: []byte("n"), Delta: 1})
 	}
 	dir := t.TempDir()
-	for id := core.ReplicaID(1); id <= 3; id++ { // each in turn, so that every one of them follows, and one leads
+	for id := core.ReplicaID(1); id <= 3; id++ { // restart each in turn, so that all of them record as followers and one as leader
 		config := c.config(id, c.stop(id))
 		config.Record = filepath.Join(dir, string('0'+rune(id)))
 		s, err := Start(config)
@@ -56,8 +55,8 @@ func TestRecordings(t *testing.T) {
 	clear(c.servers)
 }
 
-// The same of a long run: a replica that was away gets a snapshot, follows, sees another leader, and is told more than a hundred
-// thousand things.
+// A long recording replays too: a replica that was down installs a snapshot, follows, and sees a leader change. At full
+// size it receives more than 100,000 inputs.
 func TestLongRecording(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes some seconds")
@@ -98,7 +97,7 @@ func TestLongRecording(t *testing.T) {
 		all.Wait()
 	}
 	inputs := func() uint64 {
-		n, err := look(t.Context(), s, func(*replica.Replica) uint64 { return s.recorder.inputs })
+		n, err := inspect(t.Context(), s, func(*replica.Replica) uint64 { return s.recorder.inputs })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
-// toldBy waits until a replica has been refused by a peer, and returns what it was told.
-func toldBy(t *testing.T, s *Server, peer core.ReplicaID) string {
+// refusalFrom waits until a handshake with peer is refused, and returns the error text.
+func refusalFrom(t *testing.T, s *Server, peer core.ReplicaID) string {
 	t.Helper()
 	for begin := time.Now(); time.Since(begin) < 10*time.Second; time.Sleep(5 * time.Millisecond) {
 		st, err := s.Status(t.Context())
@@ -42,14 +42,14 @@ func (c *cluster) stop(id core.ReplicaID) net.Listener {
 	return listen(c.t, c.founding[id-1].Address)
 }
 
-func wants(t *testing.T, got, want string) {
+func wantContains(t *testing.T, got, want string) {
 	t.Helper()
 	if !strings.Contains(got, want) {
 		t.Errorf("it says %q, want %q in it", got, want)
 	}
 }
 
-// A replica that does not belong to the cluster, or not any more, is told so, with what to do.
+// A replica that does not belong to the cluster, or no longer does, gets an error with a remedy.
 func TestRefusedReplicas(t *testing.T) {
 	c := newCluster(t, 3)
 	c.leader()
@@ -62,7 +62,7 @@ func TestRefusedReplicas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wants(t, toldBy(t, s, 1), "it is of cluster 0000000000000bad, and replica 1 of cluster 00000000000005ea")
+		wantContains(t, refusalFrom(t, s, 1), "it belongs to cluster 0000000000000bad, and replica 1 to cluster 00000000000005ea")
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -72,13 +72,13 @@ func TestRefusedReplicas(t *testing.T) {
 		config := c.config(2, listen(t, c.founding[1].Address))
 		config.Dir = filepath.Join(t.TempDir(), "data")
 		config.Founding = c.founding[:2]
-		wants(t, stopsWith(t, config), "knows replica 2 with another data directory")
+		wantContains(t, stopsWith(t, config), "knows replica 2 with another data directory")
 	})
 
 	t.Run("without its data", func(t *testing.T) {
 		config := c.config(2, listen(t, c.founding[1].Address))
 		config.Dir = filepath.Join(t.TempDir(), "data")
-		wants(t, stopsWith(t, config), "remove it from the cluster and add a new replica under a new id")
+		wantContains(t, stopsWith(t, config), "remove it from the cluster and add a new replica under a new id")
 	})
 
 	t.Run("without its log", func(t *testing.T) {
@@ -90,7 +90,7 @@ func TestRefusedReplicas(t *testing.T) {
 		if err == nil {
 			t.Fatal("a replica starts without its votes")
 		}
-		wants(t, err.Error(), "the directory is empty, and this replica is not new")
+		wantContains(t, err.Error(), "the directory is empty, and this replica is not new")
 		if err := errors.Join(os.RemoveAll(log), os.Rename(log+".away", log)); err != nil {
 			t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func TestRefusedReplicas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wants(t, toldBy(t, other, 1), "another process runs as replica 2, perhaps on a copy of the data directory; stop one of them")
+		wantContains(t, refusalFrom(t, other, 1), "another process runs as replica 2, perhaps on a copy of the data directory; stop one of them")
 		if err := other.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestRefusedReplicas(t *testing.T) {
 		if err == nil {
 			t.Fatal("replica 3 starts in the directory of 2")
 		}
-		wants(t, err.Error(), "belongs to replica 2, not 3: each replica needs a directory of its own")
+		wantContains(t, err.Error(), "belongs to replica 2, not 3: each replica needs its own directory")
 	})
 
 	t.Run("removed", func(t *testing.T) {
@@ -140,11 +140,11 @@ func TestRefusedReplicas(t *testing.T) {
 		}
 		s := c.start(2, c.stop(2))
 		peer := core.ReplicaID(1)
-		wants(t, toldBy(t, s, peer), "replica 2 was removed from the cluster; add a new one under a new id")
+		wantContains(t, refusalFrom(t, s, peer), "replica 2 was removed from the cluster; add a new one under a new id")
 	})
 }
 
-// reaches waits until a replica has talked to all its peers.
+// reaches waits until a replica is connected to all its peers.
 func (c *cluster) reaches(s *Server) {
 	c.t.Helper()
 	for begin := time.Now(); time.Since(begin) < 10*time.Second; time.Sleep(5 * time.Millisecond) {

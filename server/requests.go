@@ -12,22 +12,25 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// The errors of requests. Match them with errors.Is; a *RefusedError says more.
+// Errors of requests. Match them with errors.Is, and use errors.As with a *[RefusedError] for details.
 var (
-	// ErrNotLeader: another replica leads, or none does. The request had no effect.
-	ErrNotLeader = errors.New("server: this replica does not lead")
-	// ErrBusy: too much is waiting already, perhaps for a disk, or an earlier change of members is. The request had no effect.
+	// ErrNotLeader means that this replica is not the leader, or that there is no leader. The request had no effect.
+	ErrNotLeader = errors.New("server: this replica is not the leader")
+	// ErrBusy means that a queue is full, the disk has stalled, or an earlier membership change or the new leader's
+	// first entry is not committed yet. The request had no effect; retry it later.
 	ErrBusy = errors.New("server: busy")
-	// ErrUnknown: the request may take effect, at most once, or may never do so.
+	// ErrUnknown means that the outcome of the request is unknown. It may have taken effect, may take effect later, or
+	// may never do so, but it takes effect at most once.
 	ErrUnknown = errors.New("server: outcome unknown")
-	// ErrClosed: this server has been closed, or has failed.
+	// ErrClosed means that the server was closed or has failed. The request had no effect.
 	ErrClosed = errors.New("server: closed")
 )
 
-// RefusedError says that a request had no effect, and never will have.
+// RefusedError reports that a request had no effect and never will. Depending on Reason, errors.Is matches it with
+// [ErrNotLeader], [ErrBusy] or [ErrClosed].
 type RefusedError struct {
 	Reason core.RefusalReason
-	// Leader is who may be asked instead, and Address where it is; zero and "": unknown.
+	// Leader and Address identify the leader, at which the request can be retried. They are zero if it is unknown.
 	Leader  core.ReplicaID
 	Address string
 }
@@ -39,7 +42,7 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("server: refused: %v; replica %d leads, at %s", e.Reason, e.Leader, e.Address)
 }
 
-// Is makes errors.Is find ErrNotLeader and ErrBusy.
+// Is reports whether Reason belongs to target, for errors.Is.
 func (e *RefusedError) Is(target error) bool {
 	switch e.Reason {
 	case core.RefusedNotLeader, core.RefusedNoLeader, core.RefusedLeadershipLost, core.RefusedTransferring:
@@ -52,17 +55,18 @@ func (e *RefusedError) Is(target error) bool {
 	return false
 }
 
-// Result is what the state machine replied.
+// Result is the outcome of a successful command or read.
 type Result struct {
+	// Reply is what the state machine returned.
 	Reply []byte
-	// Index is that of the command's entry, or for a read that of the last entry in the state that answered it.
+	// Index is the index of the command's entry. For a read, it is the last index applied to the state that answered.
 	Index core.Index
-	// Level is how recent the state was that answered a read, and Age, for Stale, how long ago this replica has heard
-	// from a leader: so old the state is at least.
+	// Level is the level at which a read was served, which can be stronger than the one requested. For a Stale read,
+	// Age is the time since this replica last received a message from a leader.
 	Level Level
 	Age   time.Duration
-	// Time is the log time by this replica's clock when it answered a read: later than that of the state if nothing was proposed
-	// since. On a follower it may lag by the time that a message takes.
+	// Time is the log time, in ticks and by this replica's clock, at which a read was served. In an idle cluster it is
+	// later than the time of the last entry. On a follower it may lag by one message delay.
 	Time uint64
 	// Leader is the new leader after a transfer.
 	Leader core.ReplicaID
@@ -70,21 +74,23 @@ type Result struct {
 	Forwarded string
 }
 
-// Level says how recent the state must be that answers a read.
+// Level is the consistency level of a read.
 type Level uint8
 
 const (
-	// Linearizable: it has everything that was acknowledged to anyone before the read.
+	// Linearizable reads see every write that was acknowledged before the read began. They use ReadIndex, which costs
+	// the leader a round trip to a quorum.
 	Linearizable Level = iota
-	// Lease: the same, without asking other replicas, as long as no clock runs faster than another by more than
-	// Config.LeaseDriftPPM. Where there is no lease, it is Linearizable.
+	// Lease reads give the same guarantee without that round trip, provided that no clock runs faster than another by
+	// more than Config.LeaseDriftPPM. Where no lease is available, they fall back to Linearizable.
 	Lease
-	// Stale: what this replica has, however old.
+	// Stale reads are served from this replica's current state, however old, and need no leader.
 	Stale
 )
 
 var levelNames = [...]string{"linearizable", "lease", "stale"}
 
+// String returns "linearizable", "lease" or "stale".
 func (l Level) String() string {
 	if int(l) < len(levelNames) {
 		return levelNames[l]
@@ -92,14 +98,14 @@ func (l Level) String() string {
 	return "invalid"
 }
 
-// ParseLevel returns the level with that name; "" is Linearizable.
+// ParseLevel is the inverse of [Level.String]. The empty name means Linearizable.
 func ParseLevel(name string) (Level, error) {
 	for l, n := range levelNames {
 		if n == name || name == "" {
 			return Level(l), nil
 		}
 	}
-	return 0, fmt.Errorf("no consistency %q: there are linearizable, lease and stale", name)
+	return 0, fmt.Errorf("unknown consistency %q: want linearizable, lease or stale", name)
 }
 
 type requestKind uint8
@@ -110,109 +116,121 @@ const (
 	requestChange
 	requestTransfer
 	requestResign
-	// Those from here on change nothing.
+	// The following kinds are read-only.
 	requestRead
 	requestBarrier
 	requestSnapshot
-	requestLook
+	requestInspect
 	requestState
 )
 
-// request is something asked of the replica.
+// request is an operation for the loop to execute.
 type request struct {
-	kind   requestKind
-	level  Level
-	age    time.Duration
-	time   uint64 // Result.Time
-	data   []byte
-	change core.Change
-	target core.ReplicaID
-	term   core.Term  // of a forwarded request: the only one in which it may be accepted
-	upto   core.Index // what a snapshot must have
-	look   func(*replica.Replica)
-	state  func(replica.StateMachine)
-	// done is called once, by the loop or, if that has ended, by the one who asks, and must not wait for anything.
+	kind    requestKind
+	level   Level
+	age     time.Duration
+	time    uint64 // Result.Time
+	data    []byte
+	change  core.Change
+	target  core.ReplicaID
+	term    core.Term  // for a forwarded request: the only term in which it may be accepted
+	upto    core.Index // the index that the snapshot must reach
+	inspect func(*replica.Replica)
+	state   func(replica.StateMachine)
+	// done is called exactly once, normally by the loop. It must not block.
 	done func(Result, error)
 }
 
-// changes reports whether the request may change anything.
+// changes reports whether the request can modify state.
 func (r *request) changes() bool { return r.kind < requestRead }
 
-// bytes is the size of the request, as the bounds on queues count it.
+// bytes returns the size that the request counts for in queue limits.
 func (r *request) bytes() uint64 { return (&core.Entry{Data: r.data}).Bytes() }
 
-// Propose replicates a command and returns the reply of this replica's state machine. Only the leader accepts it; see
-// Submit. The command is copied. If ctx is done or leadership is lost first, Propose returns ErrUnknown: the command
-// may still be applied.
+// Propose replicates a command, waits until this replica has applied it, and returns the state machine's reply. The
+// command is copied.
+//
+// Only the leader accepts proposals. Other replicas return [ErrNotLeader]; use [Server.Submit] to have them forward the
+// command. Propose returns [ErrBusy] if too many commands are in flight. If ctx is done or leadership is lost after the
+// command was queued, Propose returns [ErrUnknown]: the command may still be applied. After any other error it never
+// will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
-	return s.ask(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
+	return s.execute(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
 }
 
-// ProposeAsync is Propose for callers who do not wait: done gets the outcome, unless the returned error says that there
-// is none to come. It is called on the goroutine that drives the replica: it must be quick and wait for nothing. The reply
-// is borrowed for the call.
+// ProposeAsync is like [Server.Propose], but returns immediately. If it returns nil, done is called exactly once with
+// the outcome. Otherwise the command had no effect, and done is not called.
+//
+// done runs on the event loop, so it must be fast and must not block. Result.Reply is valid only during the call.
 func (s *Server) ProposeAsync(command []byte, done func(Result, error)) error {
 	return s.inbox.add(&request{kind: requestPropose, data: bytes.Clone(command), done: done})
 }
 
-// Read asks the state machine a question. Every replica answers, whether it leads or not.
+// Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
+// query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
-	return s.ask(ctx, request{kind: requestRead, data: bytes.Clone(query), level: level})
+	return s.execute(ctx, request{kind: requestRead, data: bytes.Clone(query), level: level})
 }
 
-// Barrier returns when this replica's state machine has applied everything that was acknowledged to anyone before.
+// Barrier waits until this replica's state machine has applied every write that was acknowledged, by any replica,
+// before the call. It works on followers too, and appends nothing to the log.
 func (s *Server) Barrier(ctx context.Context) error {
-	_, err := s.ask(ctx, request{kind: requestBarrier})
+	_, err := s.execute(ctx, request{kind: requestBarrier})
 	return err
 }
 
-// State calls f with the state machine, while nobody else uses it: f must be quick, and change nothing. The state may be as old as with
-// Stale; after a Barrier it has everything that was acknowledged before that. If ctx ends first, f may still be called later.
+// State calls f with exclusive access to the state machine. f must be fast, and must not modify the state.
+//
+// The state may be as old as that of a Stale read; call [Server.Barrier] first to make it current. If ctx is done
+// first, State returns its error, and f may still be called later.
 func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error {
-	_, err := s.ask(ctx, request{kind: requestState, state: f})
+	_, err := s.execute(ctx, request{kind: requestState, state: f})
 	return err
 }
 
-// Change changes the members, as core.Change says. It returns when the first of the configurations that it needs is
-// committed; Status shows the rest.
+// Change changes the membership; see [core.Change]. Only the leader accepts it, and the errors are those of
+// [Server.Propose].
+//
+// A change can take several configuration entries: a new voter, for example, first catches up as a learner. Change
+// returns once the first of them is committed. Use [Server.Status] to follow the rest.
 func (s *Server) Change(ctx context.Context, change core.Change) error {
 	change.Operations = slices.Clone(change.Operations)
-	_, err := s.ask(ctx, request{kind: requestChange, change: change})
+	_, err := s.execute(ctx, request{kind: requestChange, change: change})
 	return err
 }
 
-// Transfer hands leadership to target or, if target is zero, to the voter that is most up to date. It returns when that
-// one leads.
+// Transfer transfers leadership to target or, if target is zero, to the most up-to-date voter. It returns once that
+// replica is the leader. Only the leader accepts it, and the errors are those of [Server.Propose].
 func (s *Server) Transfer(ctx context.Context, target core.ReplicaID) error {
-	_, err := s.ask(ctx, request{kind: requestTransfer, target: target})
+	_, err := s.execute(ctx, request{kind: requestTransfer, target: target})
 	return err
 }
 
-// Configure changes what may be changed while the replica runs; core.Settings says how to change the ticks of a whole
-// cluster.
+// Configure changes this replica's limits and timeouts while it runs. The change is not persisted. See [core.Settings]
+// for how to change the timeouts of a whole cluster safely.
 func (s *Server) Configure(ctx context.Context, settings core.Settings) error {
-	refused, err := look(ctx, s, func(r *replica.Replica) error { return r.Configure(settings) })
+	refused, err := inspect(ctx, s, func(r *replica.Replica) error { return r.Configure(settings) })
 	return errors.Join(err, refused)
 }
 
-// Settings returns what Configure may change, as it is.
+// Settings returns the current values of the settings that [Server.Configure] can change.
 func (s *Server) Settings(ctx context.Context) (core.Settings, error) {
-	return look(ctx, s, (*replica.Replica).Settings)
+	return inspect(ctx, s, (*replica.Replica).Settings)
 }
 
-// look returns what f finds while nothing else uses the replica. If ctx ends first, f may still be called later.
-func look[T any](ctx context.Context, s *Server, f func(*replica.Replica) T) (found T, err error) {
-	told := make(chan T, 1)
-	if _, err = s.ask(ctx, request{kind: requestLook, look: func(r *replica.Replica) { told <- f(r) }}); err == nil {
-		found = <-told
+// inspect runs f on the loop, and returns its result. If ctx is done first, f may still be called later.
+func inspect[T any](ctx context.Context, s *Server, f func(*replica.Replica) T) (found T, err error) {
+	out := make(chan T, 1)
+	if _, err = s.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) { out <- f(r) }}); err == nil {
+		found = <-out
 	}
 	return found, err
 }
 
-// call is a request whose caller waits. It is used again once the outcome is there; until then the loop has it.
+// call is a synchronous request. The loop owns it until the outcome is delivered; then it is reused.
 type call struct {
 	request request
-	told    chan outcome // has room for one
+	outcome chan outcome // capacity 1
 }
 
 type outcome struct {
@@ -220,21 +238,22 @@ type outcome struct {
 	err    error
 }
 
-// takeCall returns one that nobody uses. Each server has its own: a channel must not leave the bubble of a test (testing/synctest).
+// takeCall returns an unused call. Each server has its own pool, because a channel must not leave its testing/synctest
+// bubble.
 func (s *Server) takeCall() *call {
 	if c, ok := s.calls.Get().(*call); ok {
 		return c
 	}
-	c := &call{told: make(chan outcome, 1)}
+	c := &call{outcome: make(chan outcome, 1)}
 	c.request.done = func(result Result, err error) {
 		result.Reply = bytes.Clone(result.Reply)
-		c.told <- outcome{result, err}
+		c.outcome <- outcome{result, err}
 	}
 	return c
 }
 
-// ask waits for the outcome of a request, which has no done of its own.
-func (s *Server) ask(ctx context.Context, r request) (Result, error) {
+// execute queues a request, and waits for its outcome. It sets r.done.
+func (s *Server) execute(ctx context.Context, r request) (Result, error) {
 	if err := ctx.Err(); err != nil {
 		return Result{}, err
 	}
@@ -246,7 +265,7 @@ func (s *Server) ask(ctx context.Context, r request) (Result, error) {
 		return Result{}, err
 	}
 	select {
-	case o := <-c.told:
+	case o := <-c.outcome:
 		c.request = request{done: r.done}
 		s.calls.Put(c)
 		return o.result, o.err

@@ -23,58 +23,66 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// Config says how to run a replica. ID, Cluster, Dir, Machine and Listener must be set.
+// Config configures a replica. ID, Cluster, Dir, Machine and Listener are required.
 type Config struct {
-	// ID names this replica in its cluster, forever: it is never given to another one, nor used again with another
-	// directory.
+	// ID identifies this replica in its cluster, and must not be zero. An ID is permanent: never give it to another
+	// replica, or use it with another data directory.
 	ID core.ReplicaID
-	// Cluster is a random number that all replicas of the cluster have in common, and no other cluster has.
+	// Cluster is a random nonzero number that all replicas of the cluster share. Replicas of different clusters refuse
+	// each other's connections.
 	Cluster core.ClusterID
-	// Dir is where the replica keeps its data. It is made if there is none.
+	// Dir is the data directory. It is created if it does not exist.
 	Dir string
-	// Founding are the members that found the cluster, the same on each of them. It matters only at the first start. A
-	// replica without it waits until it is added: see Server.Change. The first word of an address is for peers; what
-	// follows, for example where clients find this member, is told to those who ask for a leader.
+	// Founding lists the initial voters that bootstrap the cluster, including this replica. It must be the same on all
+	// of them, and is used only at the first start. Leave it empty to join an existing cluster: the replica then waits
+	// until it is added with Server.Change.
+	//
+	// A member's address is its peer address, optionally followed by a space and any text, such as a client address.
+	// RefusedError reports the leader's whole address; see SplitAddress.
 	Founding []core.Member
-	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start: a majority of
-	// founders that lose their data while the others are unreachable would otherwise found the cluster again, empty.
+	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start. Otherwise
+	// a majority of founders that lose their data while the others are unreachable would bootstrap a new, empty
+	// cluster.
 	ForbidFounding bool
-	// Machine is the state machine, new and empty. Nobody else may use it from now on.
+	// Machine is the state machine, which must be new and empty. The server takes ownership, and rebuilds its state
+	// from the snapshot and the log. Afterwards, access it only through Server.Read and Server.State.
 	Machine replica.StateMachine
-	// Listener accepts the connections of peers. Start takes it over.
+	// Listener accepts connections from peers. The server takes ownership, and closes it. For TLS, pass a listener from
+	// tls.NewListener and set Dial.
 	Listener net.Listener
-	// Dial opens a connection to a peer; nil: over TCP.
+	// Dial connects to a peer. The default is plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Tick is the unit of time; zero: 10 ms. ElectionTicks and HeartbeatTicks are as in core.Config, and zero: 30 and 5.
-	// All replicas of a cluster have the same.
+	// Tick is the unit of time; the default is 10 ms. ElectionTicks is the minimum election timeout (default 30), and
+	// HeartbeatTicks the heartbeat interval (default 5); see core.Config. All three must be the same on all replicas.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks uint32
-	// LeaseDriftPPM is by how many parts per million one replica's clock may be faster than another's; zero: nobody
-	// knows, and there are no reads by lease.
+	// LeaseDriftPPM enables lease reads. It is the most by which one replica's clock may run faster than another's, in
+	// parts per million. Zero disables lease reads.
 	LeaseDriftPPM uint32
-	// Limits bound memory and messages; zero: core.DefaultLimits.
+	// Limits bounds memory use and message sizes. The default is core.DefaultLimits, with TrailingBytes set to 1 MiB.
 	Limits core.Limits
-	// SnapshotBytes is how long the log on disk gets until there is another snapshot; zero: 64 MiB. It gets longer than that only if
-	// the latest snapshot is, so that snapshots take no more of the disk's time than the log. A start reads all of it.
+	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If the latest snapshot
+	// is larger, its size is used instead, so that snapshots never cost more disk bandwidth than the log. Startup reads
+	// the whole log, so a larger value makes restarts slower.
 	SnapshotBytes uint64
-	// Record, unless it is empty, is a directory for recordings of what this replica's core is told: simrun replay repeats
-	// them, step by step. There are three at most, one for each of the latest starts, each of up to 1 GiB.
+	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
+	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
 	Record string
-	// Logger gets what an operator should know; nil: nobody does.
+	// Logger receives operational messages. The default discards them.
 	Logger *slog.Logger
 }
 
-// Server runs one replica.
+// Server is a running replica, created by [Start]. Its methods are safe for concurrent use.
 type Server struct {
-	config   Config
-	logger   *slog.Logger
-	identity *identity
-	dir      *osfs.Dir
-	storage  *wal.Log
-	process  uint64       // random
-	founders uint32       // see hello
-	clock    clock        // since the start; the loop has another one
-	apart    atomic.Int32 // peers whose clocks differ too much for reads by lease
+	config        Config
+	logger        *slog.Logger
+	identity      *identity
+	dir           *osfs.Dir
+	storage       *wal.Log
+	process       uint64       // random
+	founders      uint32       // see hello
+	clock         clock        // the loop has its own
+	driftingPeers atomic.Int32 // peers whose clocks drift too much for lease reads
 
 	recorder  *recorder // or nil
 	observers observers
@@ -98,28 +106,28 @@ type Server struct {
 	links map[core.ReplicaID]*link
 	conns map[*conn]bool
 
-	stop    context.CancelFunc // ends everything
+	stop    context.CancelFunc // cancels context
 	context context.Context
 	running sync.WaitGroup // all goroutines but the loop's
 	closed  chan struct{}  // no more requests
 	closing sync.Once
-	done    chan struct{} // the loop has ended
-	err     error         // why; read it after done
+	done    chan struct{} // closed when the loop has exited
+	err     error         // why it exited; valid once done is closed
 }
 
-// linksMax is how many replicas are remembered that this one has heard of.
+// linksMax bounds the number of peers that a replica tracks.
 const linksMax = 1024
 
-// ErrDirectory: the data directory is refused as it is, and will be at the next start too. The rest of the error says why, and
-// what to do.
+// ErrDirectory means that the data directory cannot be used, for example because it belongs to another replica or its
+// log is corrupt. Restarting will not help. The wrapping error gives the cause and the remedy.
 var ErrDirectory = errors.New("server: the data directory is refused")
 
-// Check returns everything that is wrong with the configuration.
+// Check validates the configuration, and returns all of its problems as one error. [Start] calls it.
 func (c *Config) Check() error {
-	var wrong []error
+	var errs []error
 	add := func(bad bool, what string) {
 		if bad {
-			wrong = append(wrong, errors.New("server: "+what))
+			errs = append(errs, errors.New("server: "+what))
 		}
 	}
 	add(c.ID == 0, "no ID")
@@ -129,8 +137,9 @@ func (c *Config) Check() error {
 	add(c.Listener == nil, "no Listener")
 	add(c.Tick < 0, "Tick is negative")
 	founder := func(m core.Member) bool { return m.ID == c.ID }
-	add(len(c.Founding) > 0 && !slices.ContainsFunc(c.Founding, founder), "this replica is not among the Founding members")
-	return errors.Join(wrong...)
+	add(len(c.Founding) > 0 && !slices.ContainsFunc(c.Founding, founder),
+		"this replica is not among the Founding members")
+	return errors.Join(errs...)
 }
 
 func (c *Config) setDefaults() {
@@ -148,7 +157,7 @@ func (c *Config) setDefaults() {
 	}
 	if c.Limits == (core.Limits{}) {
 		c.Limits = core.DefaultLimits()
-		c.Limits.TrailingBytes = 1 << 20 // on disk it may be a hundred times as much
+		c.Limits.TrailingBytes = 1 << 20 // the log on disk may take a hundred times as much
 	}
 	if c.SnapshotBytes == 0 {
 		c.SnapshotBytes = 64 << 20
@@ -158,7 +167,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// founding returns the founding members in the form of the log.
+// founding returns the founding members as a configuration.
 func (c *Config) founding() (f core.Configuration) {
 	for _, m := range slices.SortedFunc(slices.Values(c.Founding), func(a, b core.Member) int { return cmp.Compare(a.ID, b.ID) }) {
 		f.Voters = append(f.Voters, m.ID)
@@ -169,7 +178,11 @@ func (c *Config) founding() (f core.Configuration) {
 	return f
 }
 
-// Start starts a replica. It returns as soon as the disk has been read; the replica then catches up by itself.
+// Start opens the data directory and starts a replica. It returns once the log has been read; the replica connects to
+// its peers and catches up in the background. Call [Server.Barrier] to wait for that, and [Server.Shutdown] or
+// [Server.Close] to stop the replica.
+//
+// An error that matches [ErrDirectory] is permanent.
 func Start(c Config) (_ *Server, err error) {
 	if err := c.Check(); err != nil {
 		return nil, err
@@ -210,7 +223,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.machine.state, s.machine.inbox = c.Machine, &s.inbox
 	s.disk.measure, s.machine.measure = &s.measures, &s.measures
 	l.clock = startClock()
-	for _, run := range []func(){s.disk.run, s.machine.run, s.accept, s.lookAfter} {
+	for _, run := range []func(){s.disk.run, s.machine.run, s.accept, s.monitorConns} {
 		s.running.Go(run)
 	}
 	if s.recorder != nil {
@@ -220,14 +233,14 @@ func Start(c Config) (_ *Server, err error) {
 	return s, nil
 }
 
-// open starts the replica on what the data directory holds.
+// open creates the replica from the content of the data directory.
 func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	c := &s.config
 	isNew, err := s.openDir()
 	if err != nil {
 		return nil, err
 	}
-	var options replica.Options // the disk says when it is time for a snapshot
+	var options replica.Options // no snapshot interval: disk requests the snapshots
 	if s.identity.Fork != nil {
 		if options.Applied, err = s.fork(); err != nil {
 			return nil, refuseDamaged(err)
@@ -249,10 +262,11 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	founders := s.storage.Founding()
 	s.founders = foundersOf(&founders)
 	if given := c.founding(); len(given.Voters) > 0 && foundersOf(&given) != s.founders {
-		s.logger.Warn("this replica was not founded with these members; they do not count, only those that its cluster has now", "given", given.Voters, "founders", founders.Voters)
+		s.logger.Warn("this replica was not founded with these members; ignoring them in favor of the current membership",
+			"given", given.Voters, "founders", founders.Voters)
 	}
 	if isNew {
-		// From now on the directory is in use: if the log is gone later, so are the votes.
+		// Mark the directory as used. If the log is missing later, the replica has lost its votes.
 		if err := s.identity.save(); err != nil {
 			return nil, err
 		}
@@ -264,7 +278,7 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 func (s *Server) openDir() (isNew bool, err error) {
 	c := &s.config
 	if s.identity, isNew, err = openIdentity(c.Dir, c.Cluster, c.ID); err != nil {
-		if !errors.As(err, new(*fs.PathError)) { // which may go better next time
+		if !errors.As(err, new(*fs.PathError)) { // an I/O error may be temporary
 			err = fmt.Errorf("%w: %w", ErrDirectory, err)
 		}
 		return false, err
@@ -291,7 +305,7 @@ func (s *Server) openDir() (isNew bool, err error) {
 	return isNew, err
 }
 
-// refuseDamaged marks the errors of the log that another start will not cure.
+// refuseDamaged wraps in ErrDirectory those log errors that a restart will not cure.
 func refuseDamaged(err error) error {
 	if errors.Is(err, wal.ErrEmpty) || errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
 		return fmt.Errorf("%w: %w", ErrDirectory, err)
@@ -299,14 +313,14 @@ func refuseDamaged(err error) error {
 	return err
 }
 
-// hello returns what this replica says of itself.
+// hello returns this replica's side of a handshake.
 func (s *Server) hello(kind helloKind, to core.ReplicaID) hello {
 	life, boot := s.storage.Identity()
 	return hello{version: helloVersion, kind: kind, cluster: s.config.Cluster, from: s.config.ID, to: to,
 		boot: boot, process: s.process, life: life, founders: s.founders, protocol: protocolLatest}
 }
 
-// link returns the link to a peer, and makes one if there is none; nil if there are too many.
+// link returns the link to a peer, creating it if needed. It returns nil if there are too many links.
 func (s *Server) link(id core.ReplicaID) *link {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -315,28 +329,28 @@ func (s *Server) link(id core.ReplicaID) *link {
 		if len(s.links) >= linksMax && !s.membership.Load().has(id) {
 			return nil
 		}
-		k = &link{s: s, id: id, news: make(chan struct{}, 1), state: LinkIdle}
+		k = &link{s: s, id: id, wake: make(chan struct{}, 1), state: LinkIdle}
 		s.links[id] = k
 		s.running.Go(func() { k.run(s.context) })
 	}
 	return k
 }
 
-// Cluster returns which cluster this is.
+// Cluster returns Config.Cluster.
 func (s *Server) Cluster() core.ClusterID { return s.config.Cluster }
 
-// Tick returns the length of a tick, in which log time is counted too.
+// Tick returns the duration of a tick, which is also the unit of log time.
 func (s *Server) Tick() time.Duration { return s.config.Tick }
 
-// uptime is the time since the start. Unlike the clock of the loop, any goroutine may ask.
+// uptime returns the time since startup. Unlike the loop's clock, it is safe to call from any goroutine.
 func (s *Server) uptime() time.Duration {
 	c := s.clock
 	c.wake()
 	return c.now()
 }
 
-// keep notes an open connection, so that it is looked after. It reports false if the server is closed.
-func (s *Server) keep(c *conn) bool {
+// track registers a connection for health checks. It returns false if the server is closed.
+func (s *Server) track(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.context.Err() != nil {
@@ -346,20 +360,20 @@ func (s *Server) keep(c *conn) bool {
 	return true
 }
 
-func (s *Server) drop(c *conn) {
+func (s *Server) untrack(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
 }
 
-// lookAfter looks at all connections from time to time, and closes them at the end.
-func (s *Server) lookAfter() {
-	again := time.NewTicker(lookTime)
-	defer again.Stop()
+// monitorConns checks all connections periodically, and closes them when the server is closed.
+func (s *Server) monitorConns() {
+	ticker := time.NewTicker(pingInterval)
+	defer ticker.Stop()
 	for {
 		ended := false
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-s.context.Done():
 			ended = true
 		}
@@ -368,7 +382,7 @@ func (s *Server) lookAfter() {
 			if ended {
 				_ = c.Close()
 			} else {
-				c.look()
+				c.checkHealth()
 			}
 		}
 		s.mu.Unlock()
@@ -379,14 +393,14 @@ func (s *Server) lookAfter() {
 }
 
 func (s *Server) noteBadMessage(from core.ReplicaID, err error) {
-	s.logger.Error("a message that no correct replica sends", "peer", from, "error", err)
+	s.logger.Error("invalid message from a peer", "peer", from, "error", err)
 }
 
-// Done is closed when the replica has ended: after Close, or because it has failed; Err says why. A process whose replica
-// has failed should end, and start again from its disk.
+// Done returns a channel that is closed when the replica has stopped, either through [Server.Close] or because it has
+// failed, for example on a disk error. A failed replica does not recover: exit the process and restart it.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
-// Err returns why the replica has failed, once Done is closed; nil after Close.
+// Err returns the error that made the replica fail. It returns nil while the replica runs, and after a normal Close.
 func (s *Server) Err() error {
 	select {
 	case <-s.done:
@@ -396,8 +410,8 @@ func (s *Server) Err() error {
 	}
 }
 
-// ended is told by the loop.
-func (s *Server) ended(halted error) {
+// loopExited is called by the loop as its last action.
+func (s *Server) loopExited(halted error) {
 	if halted != nil {
 		s.err = fmt.Errorf("server: replica %d has failed: %w", s.config.ID, halted)
 		s.logger.Error("the replica has failed", "error", halted)
@@ -405,21 +419,24 @@ func (s *Server) ended(halted error) {
 	close(s.done)
 }
 
-// Resign hands leadership over if this replica has it, and it does not lead again. If ctx ends first, the others elect a
-// leader by themselves. Requests are still answered until Close.
+// Resign transfers leadership away if this replica is the leader, and keeps it from campaigning again until it
+// restarts. If ctx is done before the transfer completes, the other replicas hold a normal election. The replica keeps
+// serving requests until it is closed.
 func (s *Server) Resign(ctx context.Context) error {
-	_, err := s.ask(ctx, request{kind: requestResign})
+	_, err := s.execute(ctx, request{kind: requestResign})
 	var refused *RefusedError
 	if errors.As(err, &refused) || errors.Is(err, ErrClosed) {
-		return nil // nobody to hand over to
+		return nil // there is no replica to transfer to
 	}
 	return err
 }
 
-// Shutdown is Resign and then Close.
+// Shutdown stops the replica gracefully: it calls [Server.Resign] and then [Server.Close]. The cluster fails over
+// without waiting for an election timeout.
 func (s *Server) Shutdown(ctx context.Context) error { return errors.Join(s.Resign(ctx), s.Close()) }
 
-// Close ends the replica at once, makes durable what it has written, and returns when nothing runs any more.
+// Close stops the replica immediately, without transferring leadership. It syncs the log, and returns when all
+// goroutines have exited. Pending writes fail with [ErrUnknown] or [ErrClosed]. Close is idempotent.
 func (s *Server) Close() (err error) {
 	s.closing.Do(func() {
 		close(s.closed)

@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// cluster is replicas in this process, on sockets and disks.
+// cluster holds in-process replicas on real sockets and disks.
 type cluster struct {
 	t        testing.TB
 	dir      string
@@ -77,7 +77,7 @@ func (c *cluster) start(id core.ReplicaID, l net.Listener) *Server {
 	return s
 }
 
-// leader waits until there is one that can write.
+// leader waits until a replica accepts a write, and returns it.
 func (c *cluster) leader() *Server {
 	c.t.Helper()
 	for begin := time.Now(); time.Since(begin) < 20*time.Second; time.Sleep(5 * time.Millisecond) {
@@ -113,7 +113,7 @@ func do(t testing.TB, s *Server, c kv.Command) (r kv.Reply) {
 	return r
 }
 
-// What one replica has written all can read, and after the leader has gone the others go on.
+// Every replica can read a write, and the cluster stays available when the leader stops.
 func TestCluster(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -148,7 +148,7 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// Small writes, one after the other, take a block of the disk each. The log does not grow without bound all the same.
+// Sequential small writes take a disk block each. They still trigger a snapshot, so the log stays bounded.
 func TestLogOfSmallWrites(t *testing.T) {
 	l := listen(t, anyPort)
 	s, err := Start(Config{ID: 1, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: []core.Member{{ID: 1}},
@@ -170,7 +170,7 @@ func TestLogOfSmallWrites(t *testing.T) {
 	t.Error("no snapshot after 200 writes of 8 KiB")
 }
 
-// The log of a replica that is started again before it has written much does not grow without bound either.
+// The log also stays bounded if the replica restarts before it has written much.
 func TestLogOfManyStarts(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	for range 20 {
@@ -194,7 +194,7 @@ func TestLogOfManyStarts(t *testing.T) {
 	t.Error("no snapshot after 20 starts")
 }
 
-// Each request is answered once, whatever it was doing when the server was closed.
+// Each request is answered exactly once, whatever stage it is in when the server is closed.
 func TestAnswersAtTheEnd(t *testing.T) {
 	l := listen(t, anyPort)
 	s, err := Start(Config{ID: 1, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: []core.Member{{ID: 1}},
@@ -223,7 +223,8 @@ func TestAnswersAtTheEnd(t *testing.T) {
 	}
 }
 
-// A replica that was down while another one moved still looks for it at its old address. When that one leads, they find each other all the same.
+// A replica that was down while another one moved still dials the old address. They connect anyway when the one that
+// moved leads.
 func TestLeaderThatHasMovedIsFound(t *testing.T) {
 	c := newCluster(t, 3)
 	c.leader()
@@ -236,7 +237,7 @@ func TestLeaderThatHasMovedIsFound(t *testing.T) {
 	stop(3)
 	l := listen(t, anyPort)
 	change := core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: 1, Address: l.Addr().String()}}}
-	// Nobody is there yet, so this is committed only when it has moved.
+	// Nothing listens at the new address yet, so this may commit only after the move.
 	if err := c.leader().Change(t.Context(), change); err != nil && !errors.Is(err, ErrUnknown) {
 		t.Fatal(err)
 	}

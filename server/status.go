@@ -11,36 +11,38 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// Status is what a replica knows about itself and its cluster.
+// Status is one replica's view of itself and its cluster.
 type Status struct {
 	core.Status
+	// Configuration is the latest membership in this replica's log, which may not be committed yet.
 	Configuration core.Configuration
-	// Silence is how long nothing has come from a leader; zero on the leader itself.
+	// Silence is the time since the last message from a leader. It is zero on the leader.
 	Silence time.Duration
 	// UnappliedBytes is the size of the entries that the state machine has not applied yet.
 	UnappliedBytes uint64
 	Links          []LinkStatus
 	Disk           DiskStatus
-	// Followers are what a leader knows about its peers; empty on any other replica.
+	// Followers is the replication progress of each peer. It is empty except on the leader.
 	Followers []Follower
-	// Events are the latest ones, the last one first.
+	// Events holds the latest 16 events, newest first.
 	Events []Event
 }
 
-// Follower is a peer as its leader sees it.
+// Follower is a peer's replication progress, as tracked by the leader.
 type Follower struct {
 	Replica core.ReplicaID `json:"replica"`
-	// Match is the last entry that is durable there as far as the leader knows.
+	// Match is the last index that the leader knows to be durable on the peer.
 	Match core.Index `json:"match"`
-	State string     `json:"state"`
-	// QuietTicks is how long nothing has come from it.
+	// State is "probe", "replicate" or "snapshot"; see progress.State.
+	State string `json:"state"`
+	// QuietTicks is the number of ticks since the last message from the peer.
 	QuietTicks uint32 `json:"quiet_ticks"`
 }
 
-// Status returns the present status.
+// Status returns this replica's current status. It does not contact other replicas.
 func (s *Server) Status(ctx context.Context) (Status, error) {
-	told := make(chan Status, 1)
-	looked, err := s.ask(ctx, request{kind: requestLook, look: func(r *replica.Replica) {
+	out := make(chan Status, 1)
+	inspected, err := s.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) {
 		var st Status
 		st.Status, st.Configuration, st.UnappliedBytes = r.Core().Status(), r.Core().Configuration(), r.Core().UnappliedBytes()
 		if st.Role == core.RoleLeader {
@@ -50,13 +52,13 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 				}
 			})
 		}
-		told <- st
+		out <- st
 	}})
 	if err != nil {
 		return Status{}, err
 	}
-	st := <-told
-	st.Silence = looked.Age
+	st := <-out
+	st.Silence = inspected.Age
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	s.mu.Lock()
 	for _, k := range s.links {

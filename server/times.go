@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// timeBounds are what separates short times from long ones: four bounds to each doubling, from a microsecond to a minute. They are powers
-// of two of a second, and so those of a histogram of Prometheus: a time belongs to the first bound that is not shorter.
+// timeBounds are the inclusive upper bounds of the buckets: four per doubling, from a microsecond to a minute. They are
+// powers of two of a second, to match the buckets of a Prometheus native histogram.
 var timeBounds = func() (all [4*(timeOctaveMax-timeOctaveMin) + 1]time.Duration) {
 	for i := range all {
 		all[i] = time.Duration(math.Exp2(float64(i)/4+timeOctaveMin) * float64(time.Second))
@@ -18,29 +18,31 @@ var timeBounds = func() (all [4*(timeOctaveMax-timeOctaveMin) + 1]time.Duration)
 
 const timeOctaveMin, timeOctaveMax = -20, 6
 
-// Times counts how often something took how long. Any goroutine may use it; it takes a kilobyte, and adding to it some nanoseconds.
+// Times is a histogram of durations. The zero value is ready to use, and it is safe for concurrent use. It takes about
+// a kilobyte, and Add takes a few nanoseconds.
 type Times struct {
 	counts [len(timeBounds) + 1]atomic.Uint64
 	total  atomic.Int64
 }
 
-// Add notes that so many things took that long, each of them.
+// Add records the duration took, things times.
 func (t *Times) Add(took time.Duration, things int) {
 	i, _ := slices.BinarySearch(timeBounds[:], took)
 	t.counts[i].Add(uint64(things))
 	t.total.Add(int64(took) * int64(things))
 }
 
-// TimesRead is what Times has counted.
+// TimesRead is a copy of the counts of a [Times].
 type TimesRead struct {
-	// Counts has those up to 2^-20 seconds, then those up to 2^(-20+1/4), 2^(-20+2/4) and so on, and at last those longer than 64 seconds.
+	// Counts holds one count per bucket, not cumulative. The upper bounds are 2^-20 s, 2^(-20+1/4) s, 2^(-20+2/4) s and
+	// so on. The last bucket counts durations above 64 s.
 	Counts []uint64
-	// Count is their sum, and Total how long all of them took.
+	// Count is the number of recorded durations, and Total their sum.
 	Count uint64
 	Total time.Duration
 }
 
-// Read returns what was counted so far.
+// Read returns the current counts.
 func (t *Times) Read() (r TimesRead) {
 	r.Counts = make([]uint64, len(t.counts))
 	for i := range t.counts {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Each time is counted once, in the part where it belongs, also beyond both ends.
+// Each duration is counted once, in the right bucket, also beyond both ends of the range.
 func TestTimes(t *testing.T) {
 	var all Times
 	for _, took := range []time.Duration{-time.Second, 0, timeBounds[0], timeBounds[0] + 1, timeBounds[1], time.Second, 64 * time.Second, 64*time.Second + 1, time.Hour} {

@@ -15,17 +15,19 @@ import (
 //     nothing to a peer that supports less. That covers a member that is rolled back, or added, in the meantime.
 //   - It records the version in its identity file before it writes the entry, so an older build refuses the directory.
 
-// Version describes the cluster version and the history, as far as a replica has applied its log. See
-// replica.Versioned; for other state machines both versions are 1.
+// Version describes the cluster version and the history, as of a replica's last applied entry. The cluster version
+// gates new features during rolling upgrades; see [replica.Versioned]. For a state machine that does not implement that
+// interface, both versions are 1.
 type Version struct {
 	// Cluster is the version in effect, and Supported the highest one that this replica's state machine supports.
 	Cluster, Supported uint32
-	// History tells apart clusters with the same ClusterID, and Epoch grows with each restore or recovery. Each is
+	// History distinguishes clusters that have the same ClusterID. Epoch grows with each restore or recovery. Each is
 	// zero if unknown.
 	History, Epoch uint64
 }
 
-// Version returns the versions of this replica's state. After a Barrier they are the cluster's. It does not block.
+// Version returns the versions of this replica's state, without blocking. Call [Server.Barrier] first to get the
+// cluster's current ones.
 func (s *Server) Version() Version { return *s.versions.applied.Load() }
 
 type versions struct {

@@ -31,11 +31,11 @@ func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
 			t.Errorf("replicas report %+v and %+v", a, b)
 		}
 		l.stop(3)
-		wants(t, stopsWith(l.t, l.config(3, oldBuild)), "needs cluster version 2")
+		wantContains(t, stopsWith(l.t, l.config(3, oldBuild)), "needs cluster version 2")
 
 		late := l.start(4, foundedBy(), oldBuild)
 		l.change(l.servers[1], confchange.AddLearner, 4)
-		wants(t, toldBy(l.t, l.servers[1], 4), "supports only 1; upgrade it")
+		wantContains(t, refusalFrom(l.t, l.servers[1], 4), "supports only 1; upgrade it")
 		if !late.empty.Load() {
 			t.Error("an old build has received entries")
 		}

@@ -1,4 +1,4 @@
-// Package servertest runs real clusters for tests: replicas with sockets and disks, all in the process of the test.
+// Package servertest runs a cluster inside a test process, on real sockets and disks.
 package servertest
 
 import (
@@ -13,11 +13,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Cluster is replicas that found a cluster together. Any of them may be closed at any time.
+// Cluster holds the replicas of a test cluster. A test may close any of them at any time.
 type Cluster []*server.Server
 
-// Start starts a replica for each state machine, on 127.0.0.1 and in temporary directories; the first has ID 1. They are closed at the
-// end of the test.
+// Start starts a cluster with one replica per state machine, numbered from 1. The replicas listen on 127.0.0.1, keep
+// their data in temporary directories, and are closed when the test ends.
 func Start(t testing.TB, machines ...replica.StateMachine) Cluster {
 	t.Helper()
 	var members []core.Member
@@ -32,7 +32,8 @@ func Start(t testing.TB, machines ...replica.StateMachine) Cluster {
 	}
 	var c Cluster
 	for i, m := range machines {
-		s, err := server.Start(server.Config{ID: members[i].ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Machine: m, Listener: listeners[i]})
+		s, err := server.Start(server.Config{ID: members[i].ID, Cluster: 1, Dir: t.TempDir(), Founding: members,
+			Machine: m, Listener: listeners[i]})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,27 +47,27 @@ func Start(t testing.TB, machines ...replica.StateMachine) Cluster {
 	return c
 }
 
-// askPause is how long Do waits after it has asked all replicas in vain.
-const askPause = time.Millisecond
+// retryPause is how long Do waits after all replicas have refused a request.
+const retryPause = time.Millisecond
 
-// Do has the cluster carry out a command, or a linearizable read, and returns the reply. It asks one replica after the other until there
-// is a leader, or ctx ends. After an error, a command may take effect or not.
+// Do executes a command or, if read is set, a linearizable read, and returns the reply. It tries the replicas in turn
+// until one accepts the request or ctx is done. After an error, a command may or may not take effect.
 func (c Cluster) Do(ctx context.Context, bytes []byte, read bool) ([]byte, error) {
 	for {
 		for _, s := range c {
-			ask := s.Propose
+			send := s.Propose
 			if read {
-				ask = func(ctx context.Context, query []byte) (server.Result, error) {
+				send = func(ctx context.Context, query []byte) (server.Result, error) {
 					return s.Read(ctx, query, server.Linearizable)
 				}
 			}
-			r, err := ask(ctx, bytes)
+			r, err := send(ctx, bytes)
 			if !errors.Is(err, server.ErrNotLeader) && !errors.Is(err, server.ErrClosed) && !errors.Is(err, server.ErrBusy) {
 				return r.Reply, err
 			}
 		}
 		select {
-		case <-time.After(askPause):
+		case <-time.After(retryPause):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
