@@ -8,10 +8,13 @@ import (
 	"net/http"
 )
 
-// Backup writes the whole state of the store to w, with everything that was acknowledged before, and returns how many bytes
-// that were. It asks one replica after the other, until one begins. After an error w has only a part.
+// Backup streams a backup of the whole store to w, and returns the number of bytes written. The backup includes every
+// write that was acknowledged before the call; "kvd restore" reads it.
+//
+// Backup uses the first replica that is ready, and does not retry once the stream has begun. After an error, discard
+// what was written to w.
 func (c *Client) Backup(ctx context.Context, w io.Writer) (int64, error) {
-	body, err := c.patiently(ctx, http.MethodGet, "/v1/backup")
+	body, err := c.longRequest(ctx, http.MethodGet, "/v1/backup")
 	if err != nil {
 		return 0, err
 	}
@@ -19,9 +22,10 @@ func (c *Client) Backup(ctx context.Context, w io.Writer) (int64, error) {
 	return io.Copy(w, body)
 }
 
-// Snapshot has a replica save its state now, and cut its log. It returns the last entry in the snapshot.
+// Snapshot makes the first replica that is ready take a snapshot and compact its log. It returns the index of the
+// snapshot's last entry.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
-	body, err := c.patiently(ctx, http.MethodPost, "/v1/snapshot")
+	body, err := c.longRequest(ctx, http.MethodPost, "/v1/snapshot")
 	if err != nil {
 		return 0, err
 	}
@@ -31,12 +35,12 @@ func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
 	return s.Index, err
 }
 
-// patiently makes a request that takes as long as the state is large, at the first replica that can answer. It does no harm to make it
-// twice.
-func (c *Client) patiently(ctx context.Context, method, path string) (io.ReadCloser, error) {
+// longRequest sends an idempotent request whose duration depends on the size of the state, so it has no timeout per
+// attempt. It tries each replica once, after checking that it is ready.
+func (c *Client) longRequest(ctx context.Context, method, path string) (io.ReadCloser, error) {
 	var failed []error
-	for _, at := range c.round() {
-		if _, err := c.once(ctx, tryMax, at, http.MethodGet, "/readyz", nil); err != nil { // nobody is there
+	for _, at := range c.addressOrder() {
+		if _, err := c.attempt(ctx, attemptTimeoutMax, at, http.MethodGet, "/readyz", nil); err != nil {
 			failed = append(failed, err)
 			continue
 		}
@@ -45,7 +49,7 @@ func (c *Client) patiently(ctx context.Context, method, path string) (io.ReadClo
 			return nil, err
 		}
 		body, err := c.open(q)
-		if refused, _ := errors.AsType[*Error](err); err == nil || refused != nil && !refused.passing() {
+		if refused, _ := errors.AsType[*Error](err); err == nil || refused != nil && !refused.retryable() {
 			return body, err
 		}
 		failed = append(failed, err)

@@ -18,49 +18,49 @@ import (
 	"time"
 )
 
-// answer is what a replica has answered.
+// answer is a replica's response.
 type answer struct {
 	body   []byte
 	index  uint64
-	leader string // to which the request was passed on
-	lives  time.Duration
-	// doubt: an attempt without an answer may have taken effect.
-	doubt bool
+	leader string // the leader's address, if the request was forwarded
+	ttl    time.Duration
+	// uncertain is set if an attempt may have taken effect without an answer.
+	uncertain bool
 }
 
-// call makes a request until there is an answer, first at the replica from of a round. Once one may have taken effect, it is repeated
-// only if that does no harm.
-func (c *Client) call(ctx context.Context, from int, method, path string, body []byte, harmless bool) (a answer, err error) {
-	doubt := false
-	try := tryMin
-	if !harmless {
-		try = tryMax // there is no second one
+// call retries a request until it has an answer, starting at position from of addressOrder. Once an attempt may have
+// taken effect, only an idempotent request is retried.
+func (c *Client) call(ctx context.Context, from int, method, path string, body []byte, idempotent bool) (a answer, err error) {
+	uncertain := false
+	timeout := attemptTimeoutMin
+	if !idempotent {
+		timeout = attemptTimeoutMax // there may be no second attempt
 	}
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
-		round := c.round()
+	for backoff := backoffMin; ; backoff = min(2*backoff, backoffMax) {
+		addresses := c.addressOrder()
 		var foreign error
-		home := false // a replica of the client's own cluster has answered
-		for i := range round {
-			at := round[(i+from)%len(round)]
+		ownAnswered := false // a replica of the client's own cluster has answered
+		for i := range addresses {
+			at := addresses[(i+from)%len(addresses)]
 			if err != nil && ctx.Err() != nil {
-				return answer{doubt: doubt}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
+				return answer{uncertain: uncertain}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
 			}
 			begin := time.Now()
-			a, err = c.once(ctx, try, at, method, path, body)
-			if time.Since(begin) > try*8/10 {
-				try = min(2*try, tryMax)
+			a, err = c.attempt(ctx, timeout, at, method, path, body)
+			if time.Since(begin) > timeout*8/10 {
+				timeout = min(2*timeout, attemptTimeoutMax)
 			}
-			doubt = doubt || a.doubt
-			a.doubt = doubt
+			uncertain = uncertain || a.uncertain
+			a.uncertain = uncertain
 			refused, _ := errors.AsType[*Error](err)
 			switch {
 			case err == nil:
 				c.prefer(at, a.leader)
 				return a, nil
-			case refused != nil && !refused.passing(), doubt && !harmless:
+			case refused != nil && !refused.retryable(), uncertain && !idempotent:
 				return a, err
 			case refused != nil:
-				home = true
+				ownAnswered = true
 			case errors.Is(err, ErrOtherCluster):
 				foreign = err
 				fallthrough
@@ -68,14 +68,14 @@ func (c *Client) call(ctx context.Context, from int, method, path string, body [
 				c.avoid(at)
 			}
 		}
-		if foreign != nil && !home {
+		if foreign != nil && !ownAnswered {
 			return a, foreign
 		}
-		wait(ctx, pause/2+rand.N(pause/2))
+		wait(ctx, backoff/2+rand.N(backoff/2))
 	}
 }
 
-// avoidTime is how long an address that gave no answer is not preferred for being the leader's.
+// avoidTime is how long after a failure an address is not preferred, even if it is the leader's.
 const avoidTime = 30 * time.Second
 
 func (c *Client) avoid(at string) {
@@ -95,8 +95,8 @@ func (c *Client) prefer(answered, leader string) {
 	}
 }
 
-// round returns all addresses, the one first where it went well last time.
-func (c *Client) round() []string {
+// addressOrder returns all addresses, the preferred one first.
+func (c *Client) addressOrder() []string {
 	c.mu.Lock()
 	first := c.current
 	c.mu.Unlock()
@@ -119,11 +119,11 @@ func keepMethod(q *http.Request, via []*http.Request) error {
 }
 
 func wait(ctx context.Context, d time.Duration) {
-	alarm := time.NewTimer(d)
-	defer alarm.Stop()
+	timer := time.NewTimer(d)
+	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-	case <-alarm.C:
+	case <-timer.C:
 	}
 }
 
@@ -139,9 +139,9 @@ func (c *Client) request(ctx context.Context, at, method, path string, body []by
 	return q, nil
 }
 
-// once makes a request at one address, for so long at most.
-func (c *Client) once(ctx context.Context, try time.Duration, at, method, path string, body []byte) (a answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, try)
+// attempt sends a request to one address, with a timeout.
+func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method, path string, body []byte) (a answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var connected atomic.Bool // without a connection nothing was sent
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
@@ -149,33 +149,33 @@ func (c *Client) once(ctx context.Context, try time.Duration, at, method, path s
 	if err != nil {
 		return a, err
 	}
-	if end, ok := ctx.Deadline(); ok { // the replica should say what is wrong before that
+	if end, ok := ctx.Deadline(); ok { // let the replica time out first, and say why
 		q.Header.Set("Timeout-Ms", strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
 	}
 	r, err := c.http.Do(q)
 	if err != nil {
-		return answer{doubt: connected.Load()}, err
+		return answer{uncertain: connected.Load()}, err
 	}
 	defer r.Body.Close()
 	if a.body, err = io.ReadAll(r.Body); err != nil {
-		return answer{doubt: true}, err
+		return answer{uncertain: true}, err
 	}
 	if r.StatusCode >= http.StatusMultipleChoices {
 		e := refusal(r, a.body)
-		a.doubt = e.Applied != "no"
+		a.uncertain = e.Applied != "no"
 		return a, cmp.Or(c.pin.check(r, e), error(e))
 	}
 	if err := c.pin.check(r, nil); err != nil { // concurrent first requests have reached two clusters
-		return answer{doubt: true}, err
+		return answer{uncertain: true}, err
 	}
 	a.leader = r.Header.Get("Leader")
-	a.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64) // not every answer has one
+	a.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64) // some responses have none
 	ms, _ := strconv.ParseInt(r.Header.Get("Ttl-Ms"), 10, 64)
-	a.lives = time.Duration(ms) * time.Millisecond
+	a.ttl = time.Duration(ms) * time.Millisecond
 	return a, nil
 }
 
-// open sends a request whose response is a stream, and returns that if the request has succeeded.
+// open sends a request, and returns the body of a successful response as a stream.
 func (c *Client) open(q *http.Request) (io.ReadCloser, error) {
 	r, err := c.http.Do(q)
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *Client) open(q *http.Request) (io.ReadCloser, error) {
 	if r.StatusCode == http.StatusOK {
 		err = c.pin.check(r, nil)
 	} else {
-		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // without one the status has to do
+		body, _ := io.ReadAll(io.LimitReader(r.Body, 1<<16)) // if this fails, the status still describes the error
 		e := refusal(r, body)
 		err = cmp.Or(c.pin.check(r, e), error(e))
 	}
@@ -195,11 +195,11 @@ func (c *Client) open(q *http.Request) (io.ReadCloser, error) {
 	return r.Body, nil
 }
 
-// refusal returns the error that an answer with this body is.
+// refusal decodes an error response.
 func refusal(r *http.Response, body []byte) *Error {
 	e := &Error{}
 	if json.Unmarshal(body, e) != nil || e.Code == "" {
-		// It is no replica that answers, or one that speaks TLS: the text says so.
+		// The response is from a proxy, or from a replica that expects TLS. Its first line usually says which.
 		text, _, _ := strings.Cut(string(body[:min(len(body), 200)]), "\n")
 		e = &Error{Code: "http", Message: r.Status + ": " + text, Applied: "no"}
 		if r.StatusCode >= http.StatusInternalServerError {

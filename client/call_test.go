@@ -92,7 +92,7 @@ func TestClientStaysWithItsCluster(t *testing.T) {
 		}
 	}
 	history.Store("2-0")
-	for _, err := range c.Watch(t.Context(), Watching{From: 7}) {
+	for _, err := range c.Watch(t.Context(), WatchOptions{From: 7}) {
 		if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrCompacted) {
 			t.Errorf("a watch ends with %v", err)
 		}

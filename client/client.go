@@ -1,8 +1,34 @@
-// Package client is the Go client of the key-value store.
+// Package client is the Go client of the replicated key-value store that kvd serves.
 //
-// It retries at other replicas after a failure, and still has each command applied at most once: every write goes
-// through a session of the store (kv.Command), and the client opens one session for each concurrent write. A client
-// stays with the cluster that it first reaches; see ErrOtherCluster.
+//	c, err := client.New(client.Config{Addresses: []string{"10.0.0.1:8000", "10.0.0.2:8000", "10.0.0.3:8000"}})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
+//	version, err := c.Put(ctx, "ship", []byte("Fram"))
+//
+// [Client.Get], [Client.Put], [Client.PutIf], [Client.Delete] and [Client.Increment] cover single keys. [Client.Do]
+// executes any [kv.Command], including scans and transactions, and [Client.Watch] streams changes. Reads are
+// linearizable, unless you ask [Client.Read] for less.
+//
+// # Retries
+//
+// The client fails over between replicas, and retries with backoff until it has an answer or the context is done. Give
+// the context a deadline, or a call blocks for as long as the cluster is unavailable.
+//
+// A retry never applies a write twice. Each write carries a session and a serial number, by which the store detects
+// duplicates. The client opens sessions as needed, one per concurrent write.
+//
+// # Errors
+//
+// If the error of a write matches [ErrUnknown], the write may or may not take effect. Any other error means that it had
+// no effect and never will. Use errors.As for details:
+//
+//   - *[StatusError]: the store executed the command, and it failed, for example because the key does not exist or a
+//     condition does not hold.
+//   - *[Error]: a replica refused the request, for example because the token is wrong.
+//
+// A client stays with the cluster that it first reaches; see [ErrOtherCluster].
 package client
 
 import (
@@ -21,7 +47,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Client talks to a cluster. It may be used by many goroutines.
+// Client is a client of one cluster. It is safe for concurrent use, and should be reused.
 type Client struct {
 	addresses     []string
 	scheme        string
@@ -31,38 +57,38 @@ type Client struct {
 	pin pin
 
 	mu       sync.Mutex
-	current  string               // where the next request is likely to succeed
-	failed   map[string]time.Time // when an address last gave no answer
+	current  string               // the address to try first
+	failed   map[string]time.Time // when each address last failed to answer
 	sessions []session
 }
 
-// session is one that no command uses.
+// session is an open session, and the last serial used in it.
 type session struct{ id, serial uint64 }
 
-// Times of the client: a request that takes longer than tryMin is tried elsewhere, because a process may have stopped without its connections
-// ending; each time it has twice as long, up to tryMax, because it may be the request that takes so long. Between two rounds of failures
-// there is a pause.
+// An attempt times out after attemptTimeoutMin and moves to the next replica, because a process can hang without
+// closing its connections. The timeout then doubles up to attemptTimeoutMax, because the request itself may be slow.
+// After all addresses have failed, the client backs off.
 const (
-	tryMin   = time.Second
-	tryMax   = 4 * time.Second
-	pauseMin = 20 * time.Millisecond
-	pauseMax = time.Second
+	attemptTimeoutMin = time.Second
+	attemptTimeoutMax = 4 * time.Second
+	backoffMin        = 20 * time.Millisecond
+	backoffMax        = time.Second
 )
 
-// Config says how to reach a cluster.
+// Config configures a [Client]. Only Addresses is required.
 type Config struct {
-	// Addresses are those of its replicas for clients, such as "127.0.0.1:8001". One of them is enough as long as that
-	// replica runs. The client connects to no others.
+	// Addresses are the client addresses of the replicas, as HOST:PORT. One is enough while that replica is up; list
+	// all of them for failover. The client connects to no other address.
 	Addresses []string
-	// TLS is for clusters that use it; nil: without.
+	// TLS enables HTTPS with this configuration. If it is nil, the client uses plain HTTP.
 	TLS *tls.Config
-	// Token is for clusters that ask for one.
+	// Token is the bearer token, if the cluster requires one.
 	Token string
-	// Dial connects to an address; nil: as net.Dialer does.
+	// Dial opens connections. The default is net.Dialer.DialContext.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// New returns a client. It does not connect before the first request.
+// New returns a client. It does not connect until the first request, and fails only if Addresses is empty or malformed.
 func New(config Config) (*Client, error) {
 	addresses := slices.Clone(config.Addresses)
 	if len(addresses) == 0 {
@@ -70,13 +96,15 @@ func New(config Config) (*Client, error) {
 	}
 	for _, a := range addresses {
 		if u, err := url.Parse("http://" + a); err != nil || u.Host != a {
-			return nil, fmt.Errorf("client: %q is no address: want HOST:PORT", a)
+			return nil, fmt.Errorf("client: %q is not a valid address: want HOST:PORT", a)
 		}
 	}
-	c := &Client{addresses: addresses, current: addresses[0], failed: map[string]time.Time{}, scheme: "http://", http: &http.Client{
-		CheckRedirect: keepMethod,
-		Transport:     &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial},
-	}}
+	c := &Client{addresses: addresses, current: addresses[0], failed: map[string]time.Time{}, scheme: "http://",
+		http: &http.Client{
+			CheckRedirect: keepMethod,
+			Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute,
+				TLSClientConfig: config.TLS, DialContext: config.Dial},
+		}}
 	if config.TLS != nil {
 		c.scheme = "https://"
 	}
@@ -89,49 +117,59 @@ func New(config Config) (*Client, error) {
 // Close closes the client's idle connections. The client remains usable.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// ErrUnknown: a write may take effect, or have taken effect, at most once. All other errors of a write say that it has
-// had no effect and never will.
+// ErrUnknown means that the outcome of a write is unknown, typically because the context expired after the request was
+// sent. The write may have taken effect, may take effect later, or may never do so, but it takes effect at most once.
+// Any other error of a write means that it had no effect and never will.
 var ErrUnknown = errors.New("client: outcome unknown")
 
-// Error is what a replica says about a request that it does not carry out.
+// Error is a replica's error response. Code identifies the kind of error; kvserver/openapi.yaml lists the codes.
+// Applied is "no" if this attempt had no effect, and otherwise "unknown". Leader is the leader's client address, if the
+// replica names one.
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	Applied string `json:"applied"`
 	Leader  string `json:"leader"`
-	Oldest  uint64 `json:"oldest"` // with ErrCompacted: the first entry whose changes are still there
-	Status  int    `json:"-"`      // of HTTP
+	Oldest  uint64 `json:"oldest"` // with ErrCompacted: the oldest index that can still be watched
+	Status  int    `json:"-"`      // the HTTP status code
 }
 
+// Error returns Message.
 func (e *Error) Error() string { return e.Message }
 
-// Is makes errors.Is find ErrCompacted.
+// Is makes errors.Is match [ErrCompacted] if Code is "compacted".
 func (e *Error) Is(target error) bool { return target == ErrCompacted && e.Code == "compacted" }
 
-// passing reports whether the same request may succeed later, or elsewhere.
-func (e *Error) passing() bool {
+// retryable reports whether the same request may succeed later, or at another replica.
+func (e *Error) retryable() bool {
 	return e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests
 }
 
-// Reply is the answer to a command.
+// Reply is the store's reply to a command. Check its Status, or call [Reply.Err], to see whether the command succeeded.
 type Reply struct {
 	kv.Reply
-	// Index is the last entry of the log in the state that has answered; for a write, its own entry. If it was sent
-	// Repeatedly, an earlier copy may have been the one that was applied.
-	Index      uint64
+	// Index is the log index of the state that answered. For a write it is the index of the write's own entry.
+	Index uint64
+	// Repeatedly is set if an earlier attempt had an unknown outcome. That attempt may be the one that was applied, at
+	// an index below Index.
 	Repeatedly bool
-	// Lives is for how long at least the key lives that was read, if it has a Deadline.
+	// Lives is a lower bound on the remaining time to live of the key that was read. It is set only if Deadline is.
 	Lives time.Duration
 }
 
-// Do carries out a command, in a session of the client's unless it names one. It tries again until there is an answer, or until ctx ends. The
-// reply may say that the command did not succeed: see kv.Status.
+// Do executes any command, and retries until it has a reply or ctx is done. A write runs in one of the client's
+// sessions, unless the command names its own.
+//
+// A nil error means only that the store has replied. The command may still have failed; see [Reply.Err].
 func (c *Client) Do(ctx context.Context, command *kv.Command) (Reply, error) {
 	return c.DoFor(ctx, command, 0)
 }
 
-// DoFor is Do for a command with a TTL, which is given as a time and not in ticks. The key lives for ttl at least; 0: the command stays as
-// it is. Any other command, and a ttl below zero, is a kv.ErrBadCommand.
+// DoFor is like [Client.Do], but gives the key a time to live as a duration rather than in ticks. The key lives for at
+// least ttl. A ttl of zero leaves the command unchanged.
+//
+// DoFor returns [kv.ErrBadCommand] if ttl is negative, or if it is positive and the operation is not one of kv.OpPut,
+// kv.OpPutIfAbsent, kv.OpCompareAndSet and kv.OpExpire.
 func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Duration) (Reply, error) {
 	if err := command.Check(); err != nil {
 		return Reply{}, err
@@ -156,7 +194,7 @@ func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Durati
 		return r, unknownIf(r.Repeatedly, err)
 	}
 	for {
-		s, err := c.take(ctx)
+		s, err := c.acquireSession(ctx)
 		if err != nil {
 			return Reply{}, err
 		}
@@ -166,28 +204,28 @@ func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Durati
 		r, err := c.command(ctx, path, &in)
 		switch {
 		case err != nil:
-			c.put(s) // a copy that arrives later has an old serial
+			c.releaseSession(s) // safe: a delayed copy of this command will have an old serial
 			return r, unknownIf(r.Repeatedly, err)
 		case r.Status == kv.StatusSessionUnknown && r.Repeatedly:
 			return r, fmt.Errorf("%w: the session has expired", ErrUnknown)
 		case r.Status == kv.StatusSessionUnknown:
-			continue // it has expired since the last command
+			continue // the session expired while it was idle
 		}
-		c.put(s)
+		c.releaseSession(s)
 		return r, nil
 	}
 }
 
-// unknownIf marks the error of a write that may have taken effect.
-func unknownIf(doubt bool, err error) error {
-	if err != nil && doubt {
+// unknownIf wraps err in ErrUnknown if the write may have taken effect.
+func unknownIf(uncertain bool, err error) error {
+	if err != nil && uncertain {
 		return fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 	return err
 }
 
-// take returns a session that is free, or opens one.
-func (c *Client) take(ctx context.Context) (session, error) {
+// acquireSession returns an idle session, or opens a new one.
+func (c *Client) acquireSession(ctx context.Context) (session, error) {
 	c.mu.Lock()
 	if n := len(c.sessions); n > 0 {
 		s := c.sessions[n-1]
@@ -203,7 +241,7 @@ func (c *Client) take(ctx context.Context) (session, error) {
 	return session{id: r.Session}, err
 }
 
-func (c *Client) put(s session) {
+func (c *Client) releaseSession(s session) {
 	c.mu.Lock()
 	c.sessions = append(c.sessions, s)
 	c.mu.Unlock()
@@ -211,24 +249,27 @@ func (c *Client) put(s session) {
 
 const commandPath = "/v1/command"
 
-// command sends a command until there is an answer. After an error, Repeatedly says that it may have taken effect.
+// command sends a command, with retries. After an error, Repeatedly reports whether the command may have taken effect.
 func (c *Client) command(ctx context.Context, path string, command *kv.Command) (r Reply, err error) {
 	a, err := c.call(ctx, 0, http.MethodPost, path, kv.AppendCommand(nil, command), true)
 	if err == nil {
 		err = kv.DecodeReply(a.body, &r.Reply)
-		a.doubt = a.doubt || err != nil
+		a.uncertain = a.uncertain || err != nil
 	}
-	r.Index, r.Repeatedly, r.Lives = a.index, a.doubt, a.lives
+	r.Index, r.Repeatedly, r.Lives = a.index, a.uncertain, a.ttl
 	return r, err
 }
 
-// Call makes any request that a replica understands (openapi.yaml of package kvserver), and returns the body of the
-// response. It retries at all addresses until there is one or ctx is done. A request that may have taken effect is
-// repeated only if that is harmless, as for a read or the removal of a member; otherwise the error is ErrUnknown.
+// Call sends any request of the HTTP API (kvserver/openapi.yaml), and returns the response body. path includes the
+// query. An error response is returned as an *[Error].
+//
+// Call retries at all addresses until it has a response or ctx is done. It uses no session, so a request that may have
+// taken effect is retried only if it is idempotent: a GET, a HEAD, or the removal of a member. For any other request,
+// Call returns [ErrUnknown] in that case.
 func (c *Client) Call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	// A second PUT or DELETE of a key is not harmless: it can undo another client's write, or fail its own condition.
+	// A PUT or DELETE of a key is not idempotent: a retry can undo another client's write, or fail its own condition.
 	reads := method == http.MethodGet || method == http.MethodHead
 	removes := method == http.MethodDelete && strings.HasPrefix(path, "/v1/members/") // ids are never reused
 	a, err := c.call(ctx, 0, method, path, body, reads || removes)
-	return a.body, unknownIf(a.doubt && !reads, err)
+	return a.body, unknownIf(a.uncertain && !reads, err)
 }

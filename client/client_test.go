@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// replica answers commands as f does.
+// replica starts a fake replica that answers commands with f.
 func replica(t *testing.T, f func(w http.ResponseWriter, c *kv.Command)) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -61,7 +61,7 @@ func TestRepeatedWrite(t *testing.T) {
 	}
 }
 
-// If there is no answer in time, the client says whether the write may have taken effect.
+// If the context ends before an answer, the error says whether the write may have taken effect.
 func TestUnknownOutcome(t *testing.T) {
 	for _, c := range []struct {
 		status  int
@@ -90,7 +90,7 @@ func TestUnknownOutcome(t *testing.T) {
 	}
 }
 
-// A slow replica does not hold up a hedged read.
+// A slow replica does not delay a hedged read.
 func TestHedgedRead(t *testing.T) {
 	var asked atomic.Int32
 	stop := make(chan struct{})
@@ -100,8 +100,8 @@ func TestHedgedRead(t *testing.T) {
 	})
 	defer close(stop)
 	quick := replica(t, func(w http.ResponseWriter, c *kv.Command) { reply(w, kv.Reply{Status: kv.StatusOK, Value: c.Key}) })
-	r, err := dial(t, slow, quick).Read(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("ship")}, Reading{Hedge: time.Millisecond})
-	if err != nil || string(r.Value) != "ship" || asked.Load() > 1 { // zero: its request was still on its way
+	r, err := dial(t, slow, quick).Read(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("ship")}, ReadOptions{Hedge: time.Millisecond})
+	if err != nil || string(r.Value) != "ship" || asked.Load() > 1 { // zero if its request was still in flight
 		t.Errorf("%q, %v; the slow one was asked %d times", r.Value, err, asked.Load())
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"sync"
 )
 
-// ErrOtherCluster means that the client's addresses now lead only to another cluster than the one it first reached,
-// for example one restored from a backup. Versions, sessions and watch positions of the first mean nothing there. To
-// use the other cluster, create a new Client.
+// ErrOtherCluster means that the client's addresses now lead to a different cluster than the one it first reached, for
+// example one restored from a backup. Versions, sessions and watch positions of the first cluster are meaningless
+// there. To use the new cluster, create a new [Client].
 var ErrOtherCluster = errors.New("client: another cluster answers")
 
 // Responses name their cluster in these headers, and a replica refuses a request that names another.
@@ -20,7 +20,7 @@ const (
 	historyHeader = "Seaworthy-History" // ID-EPOCH
 )
 
-// pin is the cluster that a client has reached. Its parts are empty until a response has named them.
+// pin identifies the cluster that a client has reached. Each part is empty until a response has named it.
 type pin struct {
 	mu               sync.Mutex
 	cluster, history string

@@ -10,12 +10,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// StatusError is the error of a command that the store did not carry out. Nothing was changed.
+// StatusError reports that the store executed a command, and the command failed without changing anything. Status gives
+// the reason, such as [kv.StatusNotFound] or [kv.StatusConflict].
 type StatusError struct{ kv.Reply }
 
+// Error describes Status.
 func (e *StatusError) Error() string { return "client: " + e.Status.String() }
 
-// Err returns a *StatusError if the command did not succeed. It is also an ErrUnknown if an earlier copy may have.
+// Err returns nil if the command succeeded, and otherwise a *[StatusError]. If an earlier copy of the command may have
+// been applied, the error also matches [ErrUnknown].
 func (r *Reply) Err() error {
 	if r.Status == kv.StatusOK {
 		return nil
@@ -27,7 +30,7 @@ func (r *Reply) Err() error {
 	return err
 }
 
-// ok returns an error for a reply that is not ok.
+// ok turns a failed command into an error.
 func ok(r Reply, err error) (Reply, error) {
 	if err == nil {
 		err = r.Err()
@@ -35,19 +38,20 @@ func ok(r Reply, err error) (Reply, error) {
 	return r, err
 }
 
-// Get returns the value of a key, and its version. If there is no such key, it returns a *StatusError with kv.StatusNotFound.
+// Get returns a key's value and version, with a linearizable read. If the key does not exist, Get returns a
+// *[StatusError] with [kv.StatusNotFound].
 func (c *Client) Get(ctx context.Context, key string) (value []byte, version uint64, err error) {
 	r, err := ok(c.Do(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}))
 	return r.Value, r.Version, err
 }
 
-// Put sets a key, and returns its new version.
+// Put sets a key, and returns its new version. It removes any time to live.
 func (c *Client) Put(ctx context.Context, key string, value []byte) (version uint64, err error) {
 	r, err := ok(c.Do(ctx, &kv.Command{Op: kv.OpPut, Key: []byte(key), Value: value}))
 	return r.Version, err
 }
 
-// PutFor sets a key that expires: it lives for ttl, which must be more than zero, and a little longer.
+// PutFor is like [Client.Put], but the key expires. It lives for at least ttl, which must be positive.
 func (c *Client) PutFor(ctx context.Context, key string, value []byte, ttl time.Duration) (version uint64, err error) {
 	if ttl <= 0 {
 		return 0, kv.ErrBadCommand
@@ -56,31 +60,36 @@ func (c *Client) PutFor(ctx context.Context, key string, value []byte, ttl time.
 	return r.Version, err
 }
 
-// Expire has a key expire after ttl, counted from now; 0: never.
+// Expire sets the time to live of an existing key, counted from now. A ttl of zero makes the key permanent.
 func (c *Client) Expire(ctx context.Context, key string, ttl time.Duration) error {
 	_, err := ok(c.DoFor(ctx, &kv.Command{Op: kv.OpExpire, Key: []byte(key)}, ttl))
 	return err
 }
 
-// PutIf sets a key if it has that version; zero: if there is no such key.
+// PutIf is a compare-and-set: it sets a key only if the key has the given version, and returns the new version. Version
+// zero means that the key must not exist.
+//
+// If the condition does not hold, PutIf returns a *[StatusError] with [kv.StatusConflict], which carries the key's
+// current Version and Value.
 func (c *Client) PutIf(ctx context.Context, key string, value []byte, version uint64) (uint64, error) {
 	r, err := ok(c.Do(ctx, &kv.Command{Op: kv.OpCompareAndSet, Key: []byte(key), Value: value, Version: version}))
 	return r.Version, err
 }
 
-// Delete removes a key.
+// Delete removes a key. If the key does not exist, Delete returns a *[StatusError] with [kv.StatusNotFound].
 func (c *Client) Delete(ctx context.Context, key string) error {
 	_, err := ok(c.Do(ctx, &kv.Command{Op: kv.OpDelete, Key: []byte(key)}))
 	return err
 }
 
-// Increment adds to the number in a key, and returns the sum.
+// Increment atomically adds delta to a key's value, which is a decimal 64-bit integer, and returns the sum. A key that
+// does not exist counts as zero.
 func (c *Client) Increment(ctx context.Context, key string, delta int64) (int64, error) {
 	r, err := ok(c.Do(ctx, &kv.Command{Op: kv.OpIncrement, Key: []byte(key), Delta: delta}))
 	return r.Number, err
 }
 
-// Leader returns the id of the replica that leads.
+// Leader returns the ID of the leader, as known to the replica that answers.
 func (c *Client) Leader(ctx context.Context) (id uint64, err error) {
 	body, err := c.Call(ctx, http.MethodGet, "/v1/leader", nil)
 	if err != nil {

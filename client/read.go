@@ -9,17 +9,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Reading says how to answer a read.
-type Reading struct {
-	// Consistency is linearizable, lease or stale; "": linearizable. See package server, Level.
+// ReadOptions configures [Client.Read]. The zero value is a linearizable read without hedging.
+type ReadOptions struct {
+	// Consistency is "linearizable" (the default), "lease" or "stale". Lease reads are linearizable as long as clock
+	// drift stays within the bound that the cluster is configured with. Stale reads return whatever the replica has.
 	Consistency string
-	// Hedge is after what time without an answer a second replica is asked too; zero: never. The first answer counts. It takes some
-	// load for shorter waits when a replica is slow.
+	// Hedge, if positive, is the delay after which the read is also sent to a second replica. The first reply wins.
+	// Hedging trades extra load for lower tail latency.
 	Hedge time.Duration
 }
 
-// Read carries out a command that only reads (kv.Command.ReadOnly); any other is a kv.ErrBadCommand.
-func (c *Client) Read(ctx context.Context, command *kv.Command, how Reading) (Reply, error) {
+// Reading is the former name of [ReadOptions].
+//
+// Deprecated: Use [ReadOptions].
+type Reading = ReadOptions
+
+// Read is like [Client.Do] for a read-only command, with a choice of consistency and hedging. It returns
+// [kv.ErrBadCommand] for a command that writes.
+func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions) (Reply, error) {
 	if err := command.Check(); err != nil {
 		return Reply{}, err
 	}
@@ -27,10 +34,10 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, how Reading) (Re
 		return Reply{}, kv.ErrBadCommand
 	}
 	path, body := commandPath, kv.AppendCommand(nil, command)
-	if how.Consistency != "" {
-		path += "?consistency=" + url.QueryEscape(how.Consistency)
+	if opts.Consistency != "" {
+		path += "?consistency=" + url.QueryEscape(opts.Consistency)
 	}
-	ctx, cancel := context.WithCancel(ctx) // who comes second stops
+	ctx, cancel := context.WithCancel(ctx) // cancels the slower request
 	defer cancel()
 	type answered struct {
 		reply Reply
@@ -39,18 +46,18 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, how Reading) (Re
 	answers := make(chan answered, 2)
 	ask := func(from int) {
 		a, err := c.call(ctx, from, http.MethodPost, path, body, true)
-		r := Reply{Index: a.index, Lives: a.lives}
+		r := Reply{Index: a.index, Lives: a.ttl}
 		if err == nil {
 			err = kv.DecodeReply(a.body, &r.Reply)
 		}
 		answers <- answered{r, err}
 	}
 	go ask(0)
-	var late <-chan time.Time
-	if how.Hedge > 0 && len(c.addresses) > 1 {
-		alarm := time.NewTimer(how.Hedge)
-		defer alarm.Stop()
-		late = alarm.C
+	var hedge <-chan time.Time
+	if opts.Hedge > 0 && len(c.addresses) > 1 {
+		timer := time.NewTimer(opts.Hedge)
+		defer timer.Stop()
+		hedge = timer.C
 	}
 	for open := 1; ; {
 		select {
@@ -58,7 +65,7 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, how Reading) (Re
 			if open--; a.err == nil || open == 0 {
 				return a.reply, a.err
 			}
-		case <-late:
+		case <-hedge:
 			open++
 			go ask(1)
 		}

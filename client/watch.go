@@ -17,100 +17,115 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Watching says which keys a watch is about, and from when on.
-type Watching struct {
-	// Key is a single key, and Prefix the beginning of several. Or they go from Start up to End, which is not one of them, or has no
-	// bound if it is empty. Without any of these, the watch is about all keys.
+// WatchOptions selects the keys and the starting point of [Client.Watch]. The zero value watches all keys from now on.
+type WatchOptions struct {
+	// Set Key to watch one key, Prefix for the keys with that prefix, or Start and End for the range [Start, End). An
+	// empty End means no upper bound. The three forms cannot be combined.
 	Key, Prefix, Start, End string
-	// From is the index of the first entry of the log that may have made a change: for somebody who has read the keys, one more than
-	// the Index of that Reply, and than that of the first if there were several. Zero: the watch begins now.
+	// From is the log index of the first change to deliver; zero means now. To miss no change after a read, use the
+	// Index of its Reply plus one. After a read in several pages, use the Index of the first page.
 	From uint64
 }
 
-// ErrCompacted: no replica has all that has changed since the index where the watch was to go on, because that is long ago, or much has
-// changed, or all of them were started anew, or the cluster was recovered. Read the keys again, and watch from there on. After a
-// restore the error is also an ErrOtherCluster.
+// Watching is the former name of [WatchOptions].
+//
+// Deprecated: Use [WatchOptions].
+type Watching = WatchOptions
+
+// ErrCompacted means that no reachable replica still has the changes from the position of a watch. Replicas keep only a
+// bounded history of changes in memory, and lose it when they restart or the cluster is recovered. Read the keys again,
+// and watch from there. After a restore the error also matches [ErrOtherCluster].
 var ErrCompacted = errors.New("client: too old to be watched")
 
-// silenceTime is after what silence a replica is taken for dead. One that lives says something every five seconds, or seven if the others
-// are slow.
-const silenceTime = 10 * time.Second
+// watchIdleTimeout is how long a watch waits for data before it switches replicas. A healthy replica sends a progress
+// notification every five seconds, or seven if its peers are slow.
+const watchIdleTimeout = 10 * time.Second
 
-// Watch returns what changes, in order, until ctx ends; then, or if it cannot go on, there is an error, and that is the last. Whichever
-// replica tells it, and however often that one goes away, nothing is missing and nothing comes twice.
-func (c *Client) Watch(ctx context.Context, what Watching) iter.Seq2[kv.EntryChange, error] {
+// Watch streams the changes of the selected keys, in log order. If its replica fails, the watch resumes at another one,
+// without missing or repeating a change.
+//
+// The sequence ends when the caller stops iterating, or after it yields an error: that of ctx, [ErrCompacted], or an
+// *[Error] that a retry cannot fix.
+//
+//	for change, err := range c.Watch(ctx, client.WatchOptions{Prefix: "ship/"}) {
+//		if err != nil {
+//			return err
+//		}
+//		fmt.Printf("%s = %s\n", change.Key, change.Value)
+//	}
+func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.EntryChange, error] {
 	return func(yield func(kv.EntryChange, error) bool) {
-		w := watch{client: c, Watching: what, yield: yield}
+		w := watch{client: c, WatchOptions: opts, yield: yield}
 		var compacted, foreign error
-		home := false // a replica of the client's own cluster has answered in this round
-		failed, pause := 0, pauseMin
-		for at := rand.N(len(c.addresses)); ; at++ { // not all watch the same replica
-			heard, err := w.listen(ctx, c.addresses[at%len(c.addresses)])
+		ownAnswered := false // a replica of the client's own cluster has answered in this round
+		failed, backoff := 0, backoffMin
+		for at := rand.N(len(c.addresses)); ; at++ { // spread watches over the replicas
+			progressed, err := w.stream(ctx, c.addresses[at%len(c.addresses)])
 			var refused *Error
 			switch {
-			case w.left:
+			case w.stopped:
 				return
 			case ctx.Err() != nil:
 				yield(kv.EntryChange{}, ctx.Err())
 				return
-			case heard:
-				compacted, foreign, home, failed, pause = nil, nil, false, 0, pauseMin
+			case progressed:
+				compacted, foreign, ownAnswered, failed, backoff = nil, nil, false, 0, backoffMin
 				continue
 			case errors.Is(err, ErrCompacted):
-				compacted = err // another replica may have more
+				compacted = err // another replica may have a longer history
 			case errors.Is(err, ErrOtherCluster):
 				foreign = fmt.Errorf("%w: %w", ErrCompacted, err)
-			case errors.As(err, &refused) && !refused.passing():
+			case errors.As(err, &refused) && !refused.retryable():
 				yield(kv.EntryChange{}, err)
 				return
 			case refused != nil:
-				home = true
+				ownAnswered = true
 			}
 			if failed++; failed%len(c.addresses) != 0 {
 				continue
 			}
-			if compacted == nil && !home {
+			if compacted == nil && !ownAnswered {
 				compacted = foreign
 			}
-			foreign, home = nil, false
+			foreign, ownAnswered = nil, false
 			if compacted != nil {
 				yield(kv.EntryChange{}, compacted)
 				return
 			}
-			wait(ctx, pause/2+rand.N(pause/2))
-			pause = min(2*pause, pauseMax)
+			wait(ctx, backoff/2+rand.N(backoff/2))
+			backoff = min(2*backoff, backoffMax)
 		}
 	}
 }
 
-// watch is one that goes on, from From.
+// watch is the state of one call of Watch. From advances as changes are delivered.
 type watch struct {
-	Watching
-	client *Client
-	yield  func(kv.EntryChange, error) bool
-	left   bool // the caller wants no more
+	WatchOptions
+	client  *Client
+	yield   func(kv.EntryChange, error) bool
+	stopped bool // the caller has stopped iterating
 }
 
-// path returns the request for what has not been told yet.
+// path returns the request for the changes that have not been delivered yet.
 func (w *watch) path() string {
-	how := url.Values{}
+	params := url.Values{}
 	for name, text := range map[string]string{"key": w.Key, "prefix": w.Prefix, "start": w.Start, "end": w.End} {
 		if text != "" {
-			how.Set(name, text)
+			params.Set(name, text)
 		}
 	}
 	if w.From > 0 {
-		how.Set("from", strconv.FormatUint(w.From, 10))
+		params.Set("from", strconv.FormatUint(w.From, 10))
 	}
-	return "/v1/watch?" + how.Encode()
+	return "/v1/watch?" + params.Encode()
 }
 
-// listen tells what one replica tells, until that ends, and reports whether it has said anything.
-func (w *watch) listen(ctx context.Context, at string) (heard bool, err error) {
+// stream delivers the changes from one replica until its stream ends. It reports whether any event has arrived.
+func (w *watch) stream(ctx context.Context, at string) (progressed bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(silenceTime, cancel)
-	defer silence.Stop()
+	idle := time.AfterFunc(watchIdleTimeout, cancel)
+	defer idle.Stop()
 	q, err := w.client.request(ctx, at, http.MethodGet, w.path(), nil)
 	if err != nil {
 		return false, err
@@ -126,33 +141,33 @@ func (w *watch) listen(ctx context.Context, at string) (heard bool, err error) {
 	for in := bufio.NewReader(body); ; {
 		line, err := in.ReadBytes('\n')
 		if err != nil {
-			return heard, err
+			return progressed, err
 		}
-		silence.Reset(silenceTime)
+		idle.Reset(watchIdleTimeout)
 		name, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(": "))
 		switch string(name) {
 		case "id":
 			if id, err = strconv.ParseUint(string(text), 10, 64); err != nil {
-				return heard, err
+				return progressed, err
 			}
 		case "data":
 			data = append(data, text...)
 		case "": // the event is complete
-			silence.Stop() // the caller may take long
+			idle.Stop() // the caller may be slow
 			var changes []kv.EntryChange
 			if len(data) > 0 {
 				if err := json.Unmarshal(data, &changes); err != nil {
-					return heard, err
+					return progressed, err
 				}
 			}
-			heard, data, w.From = true, nil, id+1
+			progressed, data, w.From = true, nil, id+1
 			for _, c := range changes {
 				if !w.yield(c, nil) {
-					w.left = true
+					w.stopped = true
 					return true, nil
 				}
 			}
-			silence.Reset(silenceTime)
+			idle.Reset(watchIdleTimeout)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// watched is a replica that answers watches as f does, by the "from" that they ask for.
+// watched starts a fake replica that answers watches with f, which receives the parameter "from".
 func watched(t *testing.T, f func(w http.ResponseWriter, from string)) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -29,8 +29,8 @@ func compacted(w http.ResponseWriter, _ string) {
 	_, _ = io.WriteString(w, `{"code":"compacted","message":"gone","applied":"no","oldest":9}`)
 }
 
-// Whatever a replica says last, the watch goes on with the next change: one that was not told as a whole comes again, and one that was
-// does not.
+// Wherever a stream breaks, the watch resumes with the next change. An incomplete event is requested again, and a
+// complete one is not.
 func TestWatchGoesOn(t *testing.T) {
 	var mu sync.Mutex
 	var asked []string
@@ -46,7 +46,7 @@ func TestWatchGoesOn(t *testing.T) {
 		}[from])
 	}
 	var got []string
-	for c, err := range dial(t, watched(t, breaks), watched(t, compacted)).Watch(t.Context(), Watching{}) {
+	for c, err := range dial(t, watched(t, breaks), watched(t, compacted)).Watch(t.Context(), WatchOptions{}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,19 +56,19 @@ func TestWatchGoesOn(t *testing.T) {
 		}
 	}
 	if want := []string{"6 a=", "6 b=expired", "8 a=deleted", "9 end=x"}; !slices.Equal(got, want) {
-		t.Errorf("it tells %q, want %q", got, want)
+		t.Errorf("it delivers %q, want %q", got, want)
 	}
 	if want := []string{"", "5", "7", "9"}; !slices.Equal(asked, want) {
 		t.Errorf("it asks for %q, want %q", asked, want)
 	}
 }
 
-// A watch that cannot go on says why, once.
+// A watch that cannot continue yields exactly one error.
 func TestWatchEnds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	busy := func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusTooManyRequests) }
-	stranger := func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusUnauthorized) }
+	unauthorized := func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusUnauthorized) }
 	for _, c := range []struct {
 		what string
 		ctx  context.Context
@@ -79,14 +79,14 @@ func TestWatchEnds(t *testing.T) {
 			var e *Error
 			return errors.Is(err, ErrCompacted) && errors.As(err, &e) && e.Oldest == 9
 		}},
-		{"no token", t.Context(), stranger, func(err error) bool {
+		{"no token", t.Context(), unauthorized, func(err error) bool {
 			var e *Error
 			return errors.As(err, &e) && e.Status == http.StatusUnauthorized
 		}},
 		{"no time", ctx, busy, func(err error) bool { return errors.Is(err, context.DeadlineExceeded) }},
 	} {
 		n := 0
-		for _, err := range dial(t, watched(t, c.f), watched(t, c.f)).Watch(c.ctx, Watching{From: 5}) {
+		for _, err := range dial(t, watched(t, c.f), watched(t, c.f)).Watch(c.ctx, WatchOptions{From: 5}) {
 			if n++; !c.want(err) {
 				t.Errorf("%s: %v", c.what, err)
 			}

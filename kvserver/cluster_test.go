@@ -10,7 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 )
 
-// Operators need not know that only one change of members is made at a time, and none before a new leader has begun: their client waits.
+// Only one membership change can be in progress, and none before a new leader has committed an entry. The client hides
+// that by retrying.
 func TestChangesOfMembersWaitForEachOther(t *testing.T) {
 	urls, _ := start(t, 4, Options{})
 	var all sync.WaitGroup

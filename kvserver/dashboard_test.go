@@ -11,7 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// promFunctions are those of PromQL that a dashboard or an alert may need, and the words that stand before a parenthesis like them.
+// promFunctions lists the PromQL functions that a dashboard or an alert may use, and the keywords that precede a
+// parenthesis.
 var promFunctions = strings.Fields(`abs absent avg by changes count delta deriv group_left histogram_avg histogram_count histogram_quantile histogram_sum
 	ignoring increase label_values max min on rate round sum time topk vector without`)
 
@@ -22,7 +23,7 @@ var (
 	promMetric   = regexp.MustCompile(`\b(seaworthy|process|go)_[a-z_]+`)
 )
 
-// The dashboard and the alerts can be read, and ask for nothing that there is not. The table of metrics has all of them.
+// The dashboard and the alerts parse, and use only metrics that exist. deploy/README.md lists all metrics.
 func TestDashboardAndAlerts(t *testing.T) {
 	read := func(name string) []byte {
 		text, err := os.ReadFile("../deploy/" + name)

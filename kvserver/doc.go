@@ -1,8 +1,9 @@
-// Package kvserver serves the key-value store of package kv through a running replica: over HTTP with New, and to Redis
-// clients with NewRedis. Every replica accepts every request, and forwards writes to the leader.
+// Package kvserver serves the key-value store of package kv through a running replica: over HTTP with [New], and to
+// Redis clients with [NewRedis]. Every replica accepts every request, and forwards writes to the leader.
 //
-// openapi.yaml describes the HTTP routes, and docs/redis.md the Redis commands.
+// openapi.yaml and docs/http-api.md describe the HTTP API, and docs/redis.md the Redis commands. Package client is the
+// Go client.
 //
-// The decisions are made once, in internal/service. The packages httpapi, redisapi and riotapi beside it translate
-// their protocols and do not import each other.
+// The logic lives in internal/service. The packages httpapi, redisapi and riotapi beside it only translate their
+// protocols, and do not import each other.
 package kvserver

@@ -155,13 +155,13 @@ func scan(text, format string, into *int) bool {
 // A follower's writes do not go to whatever answers at the leader's client address.
 func TestWritesAreNotForwardedOverHTTP(t *testing.T) {
 	var strays atomic.Int32
-	stranger := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { strays.Add(1) }))
-	defer stranger.Close()
+	impostor := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { strays.Add(1) }))
+	defer impostor.Close()
 	var members []core.Member
 	var peers []net.Listener
 	for id := core.ReplicaID(1); id <= 2; id++ {
 		peers = append(peers, listen(t))
-		members = append(members, core.Member{ID: id, Address: peers[id-1].Addr().String() + " " + stranger.Listener.Addr().String()})
+		members = append(members, core.Member{ID: id, Address: peers[id-1].Addr().String() + " " + impostor.Listener.Addr().String()})
 	}
 	var urls []string
 	for i, m := range members {

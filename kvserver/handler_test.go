@@ -58,8 +58,8 @@ func start(t *testing.T, n int, o Options) (urls []string, servers []*server.Ser
 	return urls, servers
 }
 
-// serveRedis gives replicas their Redis interfaces, and returns their addresses.
-func serveRedis(t *testing.T, servers []*server.Server) (addresses []string, faces []*Redis) {
+// serveRedis starts a Redis server for each replica, and returns their addresses.
+func serveRedis(t *testing.T, servers []*server.Server) (addresses []string, apis []*Redis) {
 	t.Helper()
 	for _, s := range servers {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -74,12 +74,12 @@ func serveRedis(t *testing.T, servers []*server.Server) (addresses []string, fac
 				t.Error(err)
 			}
 		})
-		addresses, faces = append(addresses, l.Addr().String()), append(faces, r)
+		addresses, apis = append(addresses, l.Addr().String()), append(apis, r)
 	}
-	return addresses, faces
+	return addresses, apis
 }
 
-// What clients ask for, one after the other, and what they are told.
+// A sequence of requests, with the exact responses.
 func TestRequests(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	for _, c := range []struct {
@@ -101,7 +101,7 @@ func TestRequests(t *testing.T) {
 		{"GET /v1/kv/a//b/../%2F%00%FF", nil, "", `200 x`},
 		{"POST /v1/kv/ship?append", nil, "!", `200 {"version":5}`},
 		{"POST /v1/kv/n?increment=-3", nil, "", `200 {"version":6,"number":-3}`},
-		{"POST /v1/kv/ship?increment=1", nil, "", `422 {"code":"not_a_number","message":"the value is no number","applied":"no"}`},
+		{"POST /v1/kv/ship?increment=1", nil, "", `422 {"code":"not_a_number","message":"the value is not a number","applied":"no"}`},
 		{"POST /v1/kv/ship", nil, "", `400 {"code":"bad_request","message":"POST wants ?append, ?increment=N or ?ttl=TIME; PUT sets a value","applied":"no"}`},
 		{"GET /v1/scan?prefix=n", nil, "", `200 {"items":[{"key":"n","value":"-3","version":6}],"more":false}`},
 		{"GET /v1/scan?start=b&keys", nil, "", `200 {"items":[{"key":"n","version":6},{"key":"ship","version":5}],"more":false}`},
@@ -117,19 +117,19 @@ func TestRequests(t *testing.T) {
 		{"POST /v1/txn", nil, `{"write":[{"put":"x"}]}`, `400 {"code":"bad_request","message":"a condition or a write has no key","applied":"no"}`},
 		{"POST /v1/txn", nil, "{\"read\":[\"\xff\"]}", `400 {"code":"bad_request","message":"want one JSON object, in UTF-8","applied":"no"}`},
 		{"DELETE /v1/kv/b", []string{`If-Match: "1"`}, "", `412 {"code":"conflict","message":"condition 0 does not hold","applied":"no","version":7,"value":"base64:AP8="}`},
-		{"DELETE /v1/kv/b", []string{"If-None-Match: *"}, "", `400 {"code":"bad_request","message":"If-None-Match does not count here; a transaction can have any condition","applied":"no"}`},
-		{"POST /v1/kv/n?increment=1", []string{`If-Match: "1"`}, "", `400 {"code":"bad_request","message":"If-Match does not count here; a transaction can have any condition","applied":"no"}`},
+		{"DELETE /v1/kv/b", []string{"If-None-Match: *"}, "", `400 {"code":"bad_request","message":"If-None-Match is not supported here; a transaction can have any condition","applied":"no"}`},
+		{"POST /v1/kv/n?increment=1", []string{`If-Match: "1"`}, "", `400 {"code":"bad_request","message":"If-Match is not supported here; a transaction can have any condition","applied":"no"}`},
 		{"PUT /v1/kv/b", []string{"Origin: http://elsewhere.example"}, "", `403 {"code":"cross_origin","message":"cross-origin request detected, and/or browser is out of date: Sec-Fetch-Site is missing, and Origin does not match Host","applied":"no"}`},
 		{"DELETE /v1/kv/b", []string{`If-Match: "7"`}, "", `200 {"version":8}`},
 		{"DELETE /v1/scan?start=a&edn=b", nil, "", `400 {"code":"bad_request","message":"there is no ?edn here, only [\"prefix\" \"start\" \"end\" \"all\"]","applied":"no"}`},
 		{"DELETE /v1/scan?all=false", nil, "", `400 {"code":"bad_request","message":"this would delete everything; say so with ?all","applied":"no"}`},
 		{"DELETE /v1/scan", nil, "", `400 {"code":"bad_request","message":"this would delete everything; say so with ?all","applied":"no"}`},
 		{"DELETE /v1/scan?prefix=a", nil, "", `200 {"version":9,"count":1}`},
-		{"GET /v1/kv/ship?consistency=perfect", nil, "", `400 {"code":"bad_request","message":"no consistency \"perfect\": there are linearizable, lease and stale","applied":"no"}`},
+		{"GET /v1/kv/ship?consistency=perfect", nil, "", `400 {"code":"bad_request","message":"unknown consistency \"perfect\": want linearizable, lease or stale","applied":"no"}`},
 		{"GET /v1/kv/ship?consistency=stale", nil, "", `200 Gjoa!`},
 		{"PUT /v1/kv/" + strings.Repeat("k", 1025), nil, "", `413 {"code":"too_large","message":"a key may have 1 KiB, a value 512 KiB, a transaction 128 parts and 1 MiB","applied":"no"}`},
 		{"PUT /v1/kv/large", nil, strings.Repeat("v", 1<<20+1), `413 {"code":"too_large","message":"the body has more than 1048576 bytes","applied":"no"}`},
-		{"PATCH /v1/kv/ship", nil, "", `405 {"code":"wrong_method","message":"there is no PATCH /v1/kv/ship; openapi.yaml lists what there is","applied":"no"}`},
+		{"PATCH /v1/kv/ship", nil, "", `405 {"code":"wrong_method","message":"there is no PATCH /v1/kv/ship; openapi.yaml lists the routes","applied":"no"}`},
 		{"GET /v1/leader", nil, "", `200 {"id":1,`},
 		{"GET /livez", nil, "", `200 ok`},
 		{"GET /readyz", nil, "", `200 ok`},
@@ -141,7 +141,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// A request with a session and a serial is applied once, however often it comes.
+// A request with a session and a serial is applied once, however often it is sent.
 func TestRepeatedRequest(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	session := strings.Trim(strings.TrimPrefix(testkit.Ask(t, urls[0], "POST /v1/sessions", nil, ""), `200 {"session":`), "}")
@@ -155,7 +155,7 @@ func TestRepeatedRequest(t *testing.T) {
 	}
 }
 
-// Every replica takes writes, also while there is no leader yet, and one that lost its leader waits for the next.
+// Every replica accepts writes. One that has no leader, at first or after a failure, waits for the next.
 func TestAnyReplica(t *testing.T) {
 	urls, servers := start(t, 3, Options{})
 	for i, url := range urls {
@@ -188,7 +188,7 @@ func TestAnyReplica(t *testing.T) {
 	}
 }
 
-// Who does not know the token learns nothing but whether a replica is alive and ready.
+// Without the token, a client can only check whether a replica is alive and ready.
 func TestToken(t *testing.T) {
 	urls, _ := start(t, 1, Options{Token: func() string { return "secret" }})
 	for _, c := range []struct {
@@ -210,7 +210,7 @@ func TestToken(t *testing.T) {
 	}
 }
 
-// openapi.yaml has the routes that there are, and the codes of errors.
+// openapi.yaml lists exactly the routes and error codes that exist.
 func TestDescription(t *testing.T) {
 	text, err := os.ReadFile("openapi.yaml")
 	if err != nil {
@@ -249,7 +249,7 @@ func TestDescription(t *testing.T) {
 	}
 }
 
-// The page says who leads without a script, and the events that keep it up to date say the same.
+// The status page shows the leader without JavaScript, and its update events agree.
 func TestPage(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	if got := testkit.Ask(t, urls[0], "PUT /v1/kv/ship", nil, ""); !strings.HasPrefix(got, "200") {

@@ -10,8 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// A transaction that is open for a while takes effect as a whole, on any replica, and not at all if a key that it has read was
-// changed meanwhile.
+// An interactive transaction commits atomically on any replica, and fails if a key that it has read has changed.
 func TestOpenTransactions(t *testing.T) {
 	urls, _ := start(t, 3, Options{})
 	for i, url := range urls {
@@ -37,7 +36,7 @@ func TestOpenTransactions(t *testing.T) {
 			{one, "PUT /v1/txns/%d/kv/b", "1", "200"},
 			{one, "DELETE /v1/txns/%d/kv/b", "", "200"},
 			{one, "GET /v1/txns/%d/kv/b", "", "404"},
-			{two, "GET /v1/txns/%d/kv/a", "", "200 5"}, // nothing of the other
+			{two, "GET /v1/txns/%d/kv/a", "", "200 5"}, // isolated from the other transaction
 			{two, "PUT /v1/txns/%d/kv/a", "9", "200"},
 			{one, "POST /v1/txns/%d", "", `200 {"version":`},
 			{two, "POST /v1/txns/%d", "", `412 {"code":"conflict"`},
@@ -55,7 +54,7 @@ func TestOpenTransactions(t *testing.T) {
 	}
 }
 
-// However often the leader changes meanwhile, no transaction takes a key for missing that is there, and none overwrites what it has not read.
+// While leaders change, no transaction misses an existing key, and none overwrites a value that it has not read.
 func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 	urls, _ := start(t, 3, Options{})
 	for i := range urls {
@@ -88,7 +87,7 @@ func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 				path, n := fmt.Sprintf("/v1/txns/%d/kv/%d", txn, i), 0
 				got := testkit.Ask(t, url, "GET "+path, nil, "")
 				if strings.HasPrefix(got, "5") {
-					continue // nobody led for long
+					continue // there was no leader for too long
 				}
 				if _, err := fmt.Sscanf(got, "200 %d", &n); err != nil {
 					t.Errorf("read %s", got)

@@ -17,14 +17,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Options configure the interfaces of a replica.
+// Options configures the HTTP and Redis APIs of a replica. The zero value is valid.
 type Options struct {
 	// Token returns the token that clients must currently present: as "Authorization: Bearer TOKEN", or with AUTH. Only
 	// /livez and /readyz are served without it. If Token is nil, every client may do everything.
 	Token func() string
 	// TLS is used to reach the client addresses of other replicas; nil means plain HTTP.
 	TLS *tls.Config
-	// Logger receives requested changes of membership and leadership and, at debug level, every request. It may be nil.
+	// Logger receives membership changes, leadership transfers and, at debug level, every request. It may be nil.
 	Logger *slog.Logger
 	// Changes feeds watches. If it is nil, watches are refused.
 	Changes *Changes
@@ -40,8 +40,8 @@ func (o *Options) service(s *server.Server) *service.Service {
 	return service.New(s, options)
 }
 
-// New returns the HTTP interface of a replica whose state machine is a kv.Machine. The second word of each member's
-// address is its client address, as in "10.0.0.4:7000 10.0.0.4:8000".
+// New returns the HTTP API of a replica whose state machine is a kv.Machine. Each member's address must be its peer
+// address and its client address, separated by a space, as in "10.0.0.4:7000 10.0.0.4:8000".
 func New(s *server.Server, o Options) http.Handler {
 	v := o.service(s)
 	return httpapi.New(v, metrics.New(s), o.Profile, riotapi.Routes(v)...)
@@ -53,7 +53,8 @@ type Redis struct {
 	web    http.Handler
 }
 
-// NewRedis returns the Redis interface of a replica whose state machine is a kv.Machine. Close releases it.
+// NewRedis returns the Redis API of a replica whose state machine is a kv.Machine. Call Serve to accept clients, and
+// Close to release it.
 func NewRedis(s *server.Server, o Options) *Redis {
 	v, m := o.service(s), metrics.New(s)
 	r := &Redis{redisapi.New(v), httpapi.New(v, m, o.Profile, riotapi.Routes(v)...)}
@@ -61,7 +62,7 @@ func NewRedis(s *server.Server, o Options) *Redis {
 	return r
 }
 
-// Web returns the HTTP interface of the same replica, as New does. Its metrics include those of Redis clients.
+// Web returns the HTTP API of the same replica, as [New] does. Its metrics also cover Redis clients.
 func (r *Redis) Web() http.Handler { return r.web }
 
 // Serve accepts clients on l until Shutdown or Close, or until l fails. It closes l.
@@ -92,7 +93,7 @@ func (c *Changes) Applied(index uint64) { c.feed.Applied(index) }
 // Restored implements kv.Observer.
 func (c *Changes) Restored(index uint64) { c.feed.Restored(index) }
 
-// The JSON objects of the HTTP interface. openapi.yaml describes their fields.
+// The JSON objects of the HTTP API. openapi.yaml describes their fields.
 type (
 	// Error is the body of every error response: its Code, a Message, and in Applied either "no" or "unknown".
 	Error = service.Error
@@ -102,5 +103,5 @@ type (
 	Member = service.Member
 )
 
-// ClusterText returns how a cluster is named in JSON and in the header Seaworthy-Cluster.
+// ClusterText formats a cluster ID as it appears in JSON and in the header Seaworthy-Cluster.
 func ClusterText(id core.ClusterID) string { return service.ClusterText(id) }

@@ -18,11 +18,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// scrape returns the metrics of the leader of a cluster with a bit of everything in it, by name.
+// scrape runs a few requests of each kind, and returns the leader's metrics by name.
 func scrape(t *testing.T) (map[string]*dto.MetricFamily, *Redis) {
 	t.Helper()
 	servers := testkit.Start(t, 3)
-	addresses, faces := serveRedis(t, servers)
+	addresses, apis := serveRedis(t, servers)
 	c := testkit.DialRedis(t, addresses[0])
 	for _, line := range []string{"SET ship Fram", "GET ship", "INCR ship", "NONSENSE"} {
 		c.Send(line)
@@ -33,7 +33,7 @@ func scrape(t *testing.T) (map[string]*dto.MetricFamily, *Redis) {
 		return err == nil && status.Role == core.RoleLeader
 	})
 	if leads < 0 {
-		t.Fatal("nobody leads")
+		t.Fatal("no leader")
 	}
 	if _, err := servers[leads].Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
@@ -44,17 +44,17 @@ func scrape(t *testing.T) (map[string]*dto.MetricFamily, *Redis) {
 		c.Reply()
 	}
 	w := httptest.NewRecorder()
-	faces[leads].Web().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/status", nil))
-	return gather(t, faces[leads]), faces[leads]
+	apis[leads].Web().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/status", nil))
+	return gather(t, apis[leads]), apis[leads]
 }
 
-func gather(t *testing.T, face *Redis) map[string]*dto.MetricFamily {
+func gather(t *testing.T, api *Redis) map[string]*dto.MetricFamily {
 	t.Helper()
 	q := httptest.NewRequest(http.MethodGet, "/metrics", nil)
 	format := expfmt.NewFormat(expfmt.TypeProtoDelim)
 	q.Header.Set("Accept", string(format))
 	w := httptest.NewRecorder()
-	face.Web().ServeHTTP(w, q)
+	api.Web().ServeHTTP(w, q)
 	all := map[string]*dto.MetricFamily{}
 	for in := expfmt.NewDecoder(w.Body, format); ; {
 		f := &dto.MetricFamily{}
@@ -67,7 +67,7 @@ func gather(t *testing.T, face *Redis) map[string]*dto.MetricFamily {
 	}
 }
 
-// What an operator asks for first has numbers, and names and forms are those that Prometheus wants.
+// The main metrics have values, and all of them follow the Prometheus conventions.
 func TestMetrics(t *testing.T) {
 	all, _ := scrape(t)
 	problems, err := promlint.NewWithMetricFamilies(slices.Collect(maps.Values(all))).Lint()
@@ -113,7 +113,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// Scrapers that cannot read native histograms get text with buckets, and others protocol buffers.
+// The text format has classic buckets. Scrapers that ask for protocol buffers get those.
 func TestMetricsForms(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	for accept, want := range map[string]string{

@@ -19,22 +19,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// session is what somebody does with three replicas.
+// session is the state of one script, which talks to three replicas.
 type session struct {
 	servers        []*server.Server
-	redis          []string // their addresses for clients of Redis
-	status, answer string   // of the latest request over HTTP
+	redis          []string // their Redis addresses
+	status, answer string   // of the latest HTTP request
 	conn           net.Conn
 	in             *bufio.Reader
 }
 
-// Sessions of other people's programs, repeated with curl, and as with telnet. The scripts have these commands:
+// The scripts repeat sessions with riot and simple-raft-py, through curl and a telnet-like connection. Their commands
+// are:
 //
-//	curl ARG...          makes a request; "$AT1" to "$AT3" are the replicas, and "$PEER1" to "$PEER3" their addresses for peers
-//	is STATUS PATTERN    the whole answer was that; T stands for a number of seconds
-//	telnet ROLE          connects to a replica that is now the leader, or a follower
-//	type LINE PATTERN    types a line there; the whole answer is that, with a space in place of each end of a line
-//	end ROLE             ends such a replica
+//	curl ARG...          send a request; "$AT1" to "$AT3" are the replicas, "$PEER1" to "$PEER3" their peer addresses
+//	is STATUS PATTERN    check the whole response; T stands for a number of seconds
+//	telnet ROLE          connect to the current leader, or to a follower
+//	type LINE PATTERN    send a line, and check the whole reply, with each CRLF replaced by a space
+//	end ROLE             stop the leader, or a follower
 func TestOtherPeoplesSessions(t *testing.T) {
 	commands := map[string]func(*testscript.TestScript, bool, []string){}
 	for name, do := range map[string]func(*session, *testscript.TestScript, []string){
@@ -102,7 +103,7 @@ func (s *session) end(ts *testscript.TestScript, args []string) {
 	ts.Check(s.servers[s.find(ts, args[0])].Close())
 }
 
-// find returns a replica that has a role, as soon as there is one.
+// find waits for a replica with the given role.
 func (s *session) find(ts *testscript.TestScript, role string) int {
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		for i, r := range s.servers {
@@ -115,7 +116,7 @@ func (s *session) find(ts *testscript.TestScript, role string) int {
 	return 0
 }
 
-// fits compares an answer with a pattern, in which braces stand for themselves, or with the same text.
+// fits reports whether an answer equals pattern, or matches it as a regular expression with literal braces.
 func fits(answer, pattern string) bool {
 	want, err := regexp.Compile("^" + strings.NewReplacer("{", `\{`, "}", `\}`).Replace(pattern) + "$")
 	return answer == pattern || err == nil && want.MatchString(answer)

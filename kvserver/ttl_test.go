@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// A key goes although nobody asks for anything else, and not before its time; and the Go client speaks in times too.
+// A key expires in an idle cluster, and not early. The Go client takes durations.
 func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 	urls, _ := start(t, 3, Options{})
 	var at []string
@@ -67,9 +67,9 @@ func TestTimesToLive(t *testing.T) {
 		{"PUT /v1/kv/watch?ttl=30", "", wrong},
 		{"PUT /v1/kv/watch?ttl=never", "", wrong},
 		{"PUT /v1/kv/watch?ttl=9999999h", "", wrong},
-		{"PUT /v1/kv/watch?ttl=0s", "", `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
-		{"PUT /v1/kv/watch?ttl=-1s", "", `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
-		{"POST /v1/kv/watch?ttl=1h&append", "", `400 {"code":"bad_request","message":"there are ?append, ?increment=N and ?ttl=TIME, one at a time","applied":"no"}`},
+		{"PUT /v1/kv/watch?ttl=0s", "", `400 {"code":"bad_request","message":"ttl must be positive","applied":"no"}`},
+		{"PUT /v1/kv/watch?ttl=-1s", "", `400 {"code":"bad_request","message":"ttl must be positive","applied":"no"}`},
+		{"POST /v1/kv/watch?ttl=1h&append", "", `400 {"code":"bad_request","message":"use only one of ?append, ?increment=N and ?ttl=TIME","applied":"no"}`},
 		{"POST /v1/kv/none?ttl=1h", "", `404 {"code":"not_found","message":"there is no such key","applied":"no"}`},
 	} {
 		var headers []string
@@ -95,7 +95,7 @@ func TestTimesToLive(t *testing.T) {
 	if got := left(); got <= 0 || got > time.Hour {
 		t.Errorf("%v are left of an hour", got)
 	}
-	for first := left(); left() == first; { // in an idle cluster too there is less and less
+	for first := left(); left() == first; { // the TTL also shrinks in an idle cluster
 		time.Sleep(time.Millisecond)
 	}
 	testkit.Ask(t, urls[0], "POST /v1/kv/watch?ttl=2h", nil, "")
@@ -110,7 +110,7 @@ func TestTimesToLive(t *testing.T) {
 		{`{"write":[{"key":"watch","ttl":"never"},{"key":"other","put":"x","ttl":"3h"}]}`, `200 {"version":5,"items":[]}`},
 		{`{"write":[{"key":"watch","ttl":"3h"}]}`, `200 {"version":6,"items":[]}`},
 		{`{"write":[{"key":"watch","append":"x","ttl":"3h"}]}`, `400 {"code":"bad_request","message":"a ttl is that of a put, or of a key that stays as it is","applied":"no"}`},
-		{`{"write":[{"key":"watch","put":"x","ttl":"0s"}]}`, `400 {"code":"bad_request","message":"ttl must be more than nothing","applied":"no"}`},
+		{`{"write":[{"key":"watch","put":"x","ttl":"0s"}]}`, `400 {"code":"bad_request","message":"ttl must be positive","applied":"no"}`},
 	} {
 		if got := testkit.Ask(t, urls[0], "POST /v1/txn", nil, c.body); got != c.want {
 			t.Errorf("%s\ngot  %s\nwant %s", c.body, got, c.want)

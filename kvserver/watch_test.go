@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// indexes are what differs from run to run: how many entries there were before.
+// indexes matches log indexes, which differ from run to run.
 var indexes = regexp.MustCompile(`("index":|"next":|"oldest":|id: )\d+`)
 
 // indexOf returns the index of the last entry in the state that answers a scan.
@@ -34,7 +34,7 @@ func indexOf(t *testing.T, url string) (index uint64) {
 	return index
 }
 
-// Every kind of change comes, once, with those of the same entry, and to those who have asked for it.
+// Every kind of change is delivered once, with the others of its entry, to the watches whose range contains it.
 func TestWatch(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	first := indexOf(t, urls[0]) + 1
@@ -66,8 +66,8 @@ func TestWatch(t *testing.T) {
 		{"key=ship/a", `200 {"changes":[` + fram + "," + goneA + `],"next":N}`},
 		{"start=other&end=ship", `200 {"changes":[{"index":N,"key":"other","value":"<","version":3}],"next":N}`},
 		{"prefix=none&wait=1ms", `200 {"changes":[],"next":N}`},
-		{"key=n&prefix=n", `400 {"code":"bad_request","message":"there are key, prefix, or start and end","applied":"no"}`},
-		{"wait=1h", `400 {"code":"bad_request","message":"wait is a time of at most a minute, such as 10s, and not for events","applied":"no"}`},
+		{"key=n&prefix=n", `400 {"code":"bad_request","message":"use only one of key, prefix, or start and end","applied":"no"}`},
+		{"wait=1h", `400 {"code":"bad_request","message":"wait must be a duration of at most a minute, such as 10s, and is not allowed for event streams","applied":"no"}`},
 	} {
 		want(t, c.query, poll(c.query+fmt.Sprint("&from=", first)), c.want)
 	}
@@ -84,7 +84,7 @@ func TestWatch(t *testing.T) {
 		`,{"index":N,"key":"ship/b","version":9,"gone":"deleted"},{"index":N,"key":"ship/empty","version":9,"gone":"deleted"}],"next":N}`)
 }
 
-// A browser gets an event for each entry, and goes on where it was.
+// An event stream has one event per entry, and resumes from Last-Event-ID.
 func TestWatchEvents(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	in, end := testkit.Events(t, urls[0], "prefix=s", 0)
@@ -106,7 +106,7 @@ func TestWatchEvents(t *testing.T) {
 	want(t, "what it has missed", indexes.ReplaceAllString(testkit.ReadEvent(t, again), "${1}N"), "id: N\ndata: [{\"index\":N,\"key\":\"s3\",\"value\":\"\",\"version\":3}]\n\n")
 }
 
-// addressesOf returns where a client finds the replicas.
+// addressesOf converts URLs to client addresses.
 func addressesOf(urls []string) (at []string) {
 	for _, url := range urls {
 		at = append(at, strings.TrimPrefix(url, "http://"))
@@ -114,7 +114,7 @@ func addressesOf(urls []string) (at []string) {
 	return at
 }
 
-// Clients who watch a counter see every number once and in order, although leaders are stopped while others count.
+// Watchers of a counter see every value once and in order, although leaders are stopped while it is incremented.
 func TestWatchWhileLeadersGo(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
@@ -136,7 +136,7 @@ func TestWatchWhileLeadersGo(t *testing.T) {
 		c := dial()
 		all.Go(func() {
 			next, version := 1, uint64(0)
-			for change, err := range c.Watch(t.Context(), client.Watching{Key: "n", From: r.Index + 1}) {
+			for change, err := range c.Watch(t.Context(), client.WatchOptions{Key: "n", From: r.Index + 1}) {
 				if err != nil || string(change.Value) != fmt.Sprint(next) || change.Version <= version {
 					t.Errorf("%q at version %d, %v; want %d after version %d", change.Value, change.Version, err, next, version)
 					return

@@ -12,8 +12,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 )
 
-// If half of four replicas count as a majority, both halves go on without the other, and what one did is lost. The clients of real processes notice it, and the
-// recordings of these processes show the same in the simulator's replay: which replicas, and from which entry on.
+// With the planted bug, two of four replicas count as a majority. Both halves then accept writes, and those of one half
+// are lost. The clients notice that, and replaying the processes' recordings shows which committed entry was lost.
 func TestRecordedBug(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes take their time")
@@ -57,11 +57,11 @@ func TestRecordedBug(t *testing.T) {
 	}
 }
 
-// splitInHalf runs a cluster that records: first one half of it, then the other, and then all. It returns what is wrong with what
-// the clients were told.
+// splitInHalf runs a recording cluster: first one half, then the other, then all. It returns the violation that the
+// clients have seen.
 func splitInHalf(t *testing.T, kvd, dir string) error {
 	c, cl := start(t, kvd, dir, 4, "--record=DIR/recordings")
-	defer c.Close() // one that has halted because of the bug is no failure of the test
+	defer c.Close() // the bug may have halted a replica
 	var w Workload
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
@@ -96,7 +96,7 @@ func splitInHalf(t *testing.T, kvd, dir string) error {
 	return errors.Join(err, w.Judge())
 }
 
-// The bugs that only processes have can still be put in.
+// The patches of the bugs that only real processes can show still apply.
 func TestProcessBugsApply(t *testing.T) {
 	bank, err := bugbank.Open("..", filepath.Join("..", filepath.FromSlash(bugbank.ProcessesDir)))
 	if err != nil {

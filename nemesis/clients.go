@@ -15,10 +15,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// Workload is clients that write and read until they are told to stop, and what they were told.
+// Workload runs HTTP clients that write and read, and records their history.
 type Workload struct {
 	History linearizability.History
-	// Rate is how many operations all clients together begin in a second; zero: as many as they can.
+	// Rate is the total number of operations per second. Zero means as many as possible.
 	Rate   int
 	start  time.Time
 	suffix string // of its keys
@@ -28,7 +28,7 @@ type Workload struct {
 	err     error
 }
 
-// answered is an operation with its answer.
+// answered is a completed operation.
 type answered struct {
 	id     linearizability.OpID
 	begin  time.Duration
@@ -36,28 +36,28 @@ type answered struct {
 	write  bool
 	key    string
 	reply  client.Reply
-	called int // how many operations were answered before the call
+	called int // the number of operations that had completed when this one began
 }
 
-// counters and registers are the keys that are incremented and set.
+// The numbers of keys that are incremented, and that are set.
 const (
 	counters  = 4
 	registers = 8
 )
 
-// Run has n clients work until stop is closed, at the replicas with these addresses. It finishes what is under way then, as a write that is
-// never answered would leave open what has happened, and reads all keys once more.
+// Run runs n clients against the given addresses until stop is closed. It then waits for the operations in flight, so
+// that no write has an unknown outcome, and reads every key once more.
 func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-chan struct{}) error {
 	if w.start.IsZero() {
 		w.start = time.Now()
 	}
 	var all sync.WaitGroup
 	for i := range n {
-		// Each replica has readers who ask nobody else, and wait for its answer however long that takes: one that was stopped finds their
-		// questions when it goes on.
+		// Each reader sticks to one replica, and waits however long that takes. A paused replica thus finds reads
+		// waiting when it resumes, which exposes stale leases.
 		at := i % len(addresses)
-		reads, err1 := client.New(client.Config{Addresses: addresses[at : at+1], Dial: careless})
-		writes, err2 := client.New(client.Config{Addresses: addresses, Dial: careless})
+		reads, err1 := client.New(client.Config{Addresses: addresses[at : at+1], Dial: lossyDial})
+		writes, err2 := client.New(client.Config{Addresses: addresses, Dial: lossyDial})
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-ch
 	return err
 }
 
-// work is what client i of n does.
+// work runs client i of n.
 func (w *Workload) work(ctx context.Context, reads, writes *client.Client, i, n int, stop <-chan struct{}) error {
 	r := rand.New(rand.NewPCG(uint64(i), 1))
 	for k := 0; ctx.Err() == nil; k++ {
@@ -104,7 +104,7 @@ func (w *Workload) note(err error) {
 	w.err = errors.Join(w.err, err)
 }
 
-// key returns a key: first the counters, then the registers.
+// key returns key i. The counters come first, then the registers.
 func key(i int) []byte {
 	if i < counters {
 		return fmt.Appendf(nil, "counter-%d", i)
@@ -112,7 +112,7 @@ func key(i int) []byte {
 	return fmt.Appendf(nil, "register-%d", i-counters)
 }
 
-// draw returns operation k of a client: an increment, a value that nobody else writes, or a read.
+// draw returns operation k of a client: an increment, a write of a unique value, or a read.
 func draw(r *rand.Rand, client, k int) *kv.Command {
 	counter, register := key(r.IntN(counters)), key(counters+r.IntN(registers))
 	switch r.IntN(4) {
@@ -126,7 +126,7 @@ func draw(r *rand.Rand, client, k int) *kv.Command {
 	return &kv.Command{Op: kv.OpGet, Key: register}
 }
 
-// one carries out a command of a client, and remembers the answer. A read may rest on a lease.
+// one executes and records one command of client i. If lease is set, a read is a lease read.
 func (w *Workload) one(ctx context.Context, at *client.Client, i int, c *kv.Command, lease bool) error {
 	c.Key = append(c.Key, w.suffix...)
 	a := answered{write: !c.ReadOnly(), key: string(c.Key)}
@@ -137,7 +137,7 @@ func (w *Workload) one(ctx context.Context, at *client.Client, i int, c *kv.Comm
 	var r client.Reply
 	var err error
 	if lease && c.ReadOnly() {
-		r, err = at.Read(ctx, c, client.Reading{Consistency: "lease"})
+		r, err = at.Read(ctx, c, client.ReadOptions{Consistency: "lease"})
 	} else {
 		r, err = at.Do(ctx, c)
 	}
@@ -152,7 +152,8 @@ func (w *Workload) one(ctx context.Context, at *client.Client, i int, c *kv.Comm
 	return nil
 }
 
-// NextWrite waits until a write is answered that began after the time t, since the start, and returns how long after t that was.
+// NextWrite waits for the first acknowledged write that began after t, and returns how long after t it was
+// acknowledged. t is a time as returned by Now.
 func (w *Workload) NextWrite(ctx context.Context, t time.Duration) (time.Duration, error) {
 	for {
 		if end, err := w.firstWrite(t); end > 0 || err != nil {
@@ -166,11 +167,11 @@ func (w *Workload) NextWrite(ctx context.Context, t time.Duration) (time.Duratio
 	}
 }
 
-// firstWrite returns when the first write that began after t was answered; zero: none was yet.
+// firstWrite returns when the first write that began after t was acknowledged, or zero if none has been.
 func (w *Workload) firstWrite(t time.Duration) (time.Duration, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Answers are in order of their ends.
+	// w.answers is sorted by end time.
 	after := sort.Search(len(w.answers), func(i int) bool { return w.answers[i].end >= t })
 	for _, a := range w.answers[after:] {
 		if a.write && a.begin >= t {
@@ -180,10 +181,10 @@ func (w *Workload) firstWrite(t time.Duration) (time.Duration, error) {
 	return 0, w.err
 }
 
-// Now is the time since the start.
+// Now returns the time since the workload started.
 func (w *Workload) Now() time.Duration { return time.Since(w.start) }
 
-// increments returns how many were answered.
+// increments returns the number of acknowledged increments.
 func (w *Workload) increments() (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

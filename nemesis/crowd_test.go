@@ -13,11 +13,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 )
 
-// connectionKiB is what a connection may cost that has not asked for anything yet.
+// connectionKiB is the memory that an idle connection may take.
 const connectionKiB = 16
 
-// Ten thousand connections on which nothing comes, and a thousand on which a request comes a byte at a time, cost little memory,
-// and other clients are answered all the same. The log says how much longer that takes.
+// Many idle connections (10,000 at full size), and a tenth as many that send a request byte by byte, take little memory
+// and do not lock other clients out. The test logs the effect on latency.
 func TestCrowd(t *testing.T) {
 	program := build(t)
 	idle, trickling := 10_000, 1000
@@ -52,7 +52,7 @@ func TestCrowd(t *testing.T) {
 	go func() {
 		for _, b := range []byte("GET /v1/kv/ship HTTP/1.1\r\nHost: me\r\nX: and so on and so on and so on") {
 			for _, one := range slow {
-				_, _ = one.Write([]byte{b}) // the server may have enough of it
+				_, _ = one.Write([]byte{b}) // the server may have closed it
 			}
 			select {
 			case <-stop:
@@ -68,7 +68,7 @@ func TestCrowd(t *testing.T) {
 	}
 }
 
-// latency returns the median time of a write.
+// latency returns the median latency of a write.
 func latency(ctx context.Context, t *testing.T, cl *client.Client) time.Duration {
 	t.Helper()
 	took := make([]time.Duration, 500)

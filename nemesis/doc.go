@@ -1,13 +1,7 @@
-// Package nemesis runs a cluster of real kvd processes, has faults happen to it, and judges what its clients were told.
+// Package nemesis is a Jepsen-style test of real kvd processes. [Run] starts a cluster, injects faults while clients
+// write and read, and checks that their history is linearizable. [List] describes the faults. [Cluster], [Links] and
+// [Workload] are its parts, for tests that schedule their own faults.
 //
-//	processes.go  replicas as processes: started, killed, restarted, replaced
-//	links.go      a proxy between them, which delays, corrupts and cuts
-//	faults*.go    the faults; upgrade.go has rolling upgrades
-//	clients.go    clients that write and read, and record every answer; redis.go has Redis clients
-//	veterans.go   a writer and a watcher that outlive restores and recoveries
-//	run.go        one fault after the other, while the clients work
-//	era.go        the clients' work between two restores or recoveries
-//	judge.go      whether a history is linearizable, and every write took effect once
-//
-// The simulator finds more, and faster; this is for what it cannot have: sockets, files, clocks and the scheduler.
+// The simulator finds more bugs, and faster. This package covers what the simulator leaves out: real sockets, files,
+// clocks and scheduling.
 package nemesis

@@ -25,7 +25,8 @@ type era struct {
 // beginEra starts the clients.
 func (r *run) beginEra() {
 	ctx, cancel := context.WithCancel(r.ctx)
-	e := &era{work: Workload{Rate: r.Rate, start: r.start}, stop: make(chan struct{}), cancel: cancel, done: make(chan error, 1)}
+	e := &era{work: Workload{Rate: r.Rate, start: r.start}, stop: make(chan struct{}), cancel: cancel,
+		done: make(chan error, 1)}
 	if r.eras++; r.eras > 1 {
 		e.work.suffix = fmt.Sprintf("-era-%d", r.eras)
 	}
@@ -50,7 +51,7 @@ func (r *run) endEra(err error) error {
 	}
 	defer e.cancel()
 	if err != nil {
-		e.cancel() // the clients may wait for an answer that never comes
+		e.cancel() // the clients may be waiting for a reply that never comes
 	}
 	close(e.stop)
 	if worked := <-e.done; err == nil {
@@ -64,7 +65,7 @@ func (r *run) endEra(err error) error {
 		err = e.work.Judge()
 	}
 	if err == nil {
-		if wrong, failed := e.redis.judge(); failed != nil {
+		if wrong, failed := e.redis.check(); failed != nil {
 			history, model, err = wrong.history, linearizability.Register{}, failed
 		}
 	}
@@ -74,7 +75,7 @@ func (r *run) endEra(err error) error {
 	return err
 }
 
-// HistoryFile is where a run that has failed leaves the clients' history, below Options.Dir; simrun check shows it.
+// HistoryFile is the file under Options.Dir in which a failed run leaves the clients' history, for simrun check.
 const HistoryFile = "history.json"
 
 func keep(h *linearizability.History, m linearizability.Model, name string) error {

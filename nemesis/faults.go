@@ -11,87 +11,105 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 )
 
-// fault is one kind of fault. Those of files and processes are in files for the systems that have them.
+// fault is one kind of fault. Those that depend on the operating system are in files with build constraints.
 type fault struct {
-	name  string
-	means string
-	// longest is how long it lasts at most.
+	name        string
+	description string
+	// longest is its maximum duration.
 	longest time.Duration
-	// alone: it happens to a cluster that is well otherwise, as operators do such things.
-	alone bool
-	// begin has it happen to a victim, or to whom it chooses.
-	begin func(*run, int) (begun, error)
-	// impossible says why it cannot be had here; nil: it always can.
+	// exclusive faults are injected only into a healthy cluster, as an operator would do.
+	exclusive bool
+	// begin injects the fault. It may ignore the suggested victim.
+	begin func(*run, int) (activeFault, error)
+	// impossible returns why the fault is unavailable here, or "". If it is nil, the fault is always available.
 	impossible func(*run) string
 }
 
-// begun is a fault that lasts.
-type begun struct {
-	what string // and to whom, for people
-	// majority: most replicas are well meanwhile, and hear each other.
+// activeFault is a fault that has been injected.
+type activeFault struct {
+	what string // description for the log
+	// majority is set if a majority stays healthy and connected during the fault.
 	majority bool
-	end      func() error // nil: it has ended
+	end      func() error // heals the fault; nil if there is nothing to heal
 
 	name string
-	// at is when it began, since the start of the clients; zero: when it was asked for.
+	// at is when the fault began, by the workload's clock. If begin leaves it zero, it is when begin was called.
 	at, until time.Duration
 }
 
-// faults are those that every system has.
+// faults are available on every operating system.
 var faults = []fault{
-	{name: "kill", means: "a replica is killed", longest: time.Second, begin: func(r *run, i int) (begun, error) {
-		return r.down([]int{i}, r.cluster.Kill)
-	}},
-	{name: "kill-most", means: "most replicas are killed at once", longest: time.Second, begin: func(r *run, _ int) (begun, error) {
-		return r.down(r.draw.Perm(r.n)[:r.n/2+1], r.cluster.Kill)
-	}},
-	{name: "kill-all", means: "all replicas are killed at once", longest: time.Second, begin: func(r *run, _ int) (begun, error) {
-		return r.down(r.draw.Perm(r.n), r.cluster.Kill)
-	}},
-	{name: "links", means: "some directed links are cut: with three replicas, each of the 64 patterns in its turn", longest: 4 * time.Second, begin: cutLinks},
-	{name: "cut-off", means: "a replica does not hear the others, nor they it", longest: 4 * time.Second, begin: func(r *run, i int) (begun, error) {
-		for k := range r.n {
-			r.cluster.Links.Set(i, k, Link{Cut: true})
-			r.cluster.Links.Set(k, i, Link{Cut: true})
-		}
-		return begun{what: r.names([]int{i}), majority: r.sparesOne(), end: func() error { r.cluster.Links.Mend(); return nil }}, nil
-	}},
-	{name: "slow-links", means: "messages come late, or a few bytes at a time", longest: 4 * time.Second, begin: slowLinks},
-	{name: "garbled-links", means: "some bytes between replicas are changed on their way", longest: 4 * time.Second, begin: func(r *run, _ int) (begun, error) {
-		for i := range r.n * r.n {
-			r.cluster.Links.Set(i/r.n, i%r.n, Link{Garbled: true})
-		}
-		return begun{what: "all", end: func() error { r.cluster.Links.Mend(); return nil }}, nil
-	}},
-	{name: "transfer", alone: true, means: "another replica is asked to lead", begin: func(r *run, i int) (begun, error) {
-		return r.ask(fmt.Sprintf("leadership goes to %d", r.cluster.ID(i)), http.MethodPost, fmt.Sprintf("/v1/leader?to=%d", r.cluster.ID(i)), "")
-	}},
-	{name: "snapshot", alone: true, means: "a replica saves its state, and cuts its log", begin: func(r *run, i int) (begun, error) {
-		return r.ask("a snapshot", http.MethodPost, "/v1/snapshot", r.cluster.Addresses()[i])
-	}},
-	{name: "backup", alone: true, means: "somebody makes a backup", begin: func(r *run, i int) (begun, error) {
-		return r.ask("a backup", http.MethodGet, "/v1/backup", r.cluster.Addresses()[i])
-	}},
-	{name: "demote", alone: true, means: "a replica has no vote for a while", longest: time.Second, begin: demote},
-	{name: "replace", alone: true, means: "a replica is removed forever, and a new one takes its place", begin: replace},
-	{name: "wipe", alone: true, means: "a replica restarts without its data, must refuse to run, and is replaced", begin: wipe, impossible: needsThree},
-	{name: "restore", alone: true, means: "a new cluster from a backup takes over the addresses", begin: restore},
-	{name: "recover", alone: true, means: "all replicas but one restart without their data, and the cluster is recovered from that one", begin: recoverQuorum, impossible: needsThree},
-	{name: "rivals", alone: true, means: "a leader that is cut off and its successor both take away votes", begin: rivals,
+	{name: "kill", description: "a replica is killed", longest: time.Second,
+		begin: func(r *run, i int) (activeFault, error) {
+			return r.down([]int{i}, r.cluster.Kill)
+		}},
+	{name: "kill-most", description: "a majority of the replicas is killed at once", longest: time.Second,
+		begin: func(r *run, _ int) (activeFault, error) {
+			return r.down(r.draw.Perm(r.n)[:r.n/2+1], r.cluster.Kill)
+		}},
+	{name: "kill-all", description: "all replicas are killed at once", longest: time.Second,
+		begin: func(r *run, _ int) (activeFault, error) {
+			return r.down(r.draw.Perm(r.n), r.cluster.Kill)
+		}},
+	{name: "links", description: "some directed links are cut: with three replicas, each of the 64 patterns in turn",
+		longest: 4 * time.Second, begin: cutLinks},
+	{name: "cut-off", description: "a replica is partitioned from all others", longest: 4 * time.Second,
+		begin: func(r *run, i int) (activeFault, error) {
+			for k := range r.n {
+				r.cluster.Links.Set(i, k, Link{Cut: true})
+				r.cluster.Links.Set(k, i, Link{Cut: true})
+			}
+			return activeFault{what: r.names([]int{i}), majority: r.sparesOne(),
+				end: func() error { r.cluster.Links.Mend(); return nil }}, nil
+		}},
+	{name: "slow-links", description: "messages are delayed, or arrive a few bytes at a time", longest: 4 * time.Second,
+		begin: slowLinks},
+	{name: "garbled-links", description: "bytes are corrupted between replicas", longest: 4 * time.Second,
+		begin: func(r *run, _ int) (activeFault, error) {
+			for i := range r.n * r.n {
+				r.cluster.Links.Set(i/r.n, i%r.n, Link{Garbled: true})
+			}
+			return activeFault{what: "all", end: func() error { r.cluster.Links.Mend(); return nil }}, nil
+		}},
+	{name: "transfer", exclusive: true, description: "leadership is transferred",
+		begin: func(r *run, i int) (activeFault, error) {
+			return r.ask(fmt.Sprintf("leadership goes to %d", r.cluster.ID(i)), http.MethodPost, fmt.Sprintf("/v1/leader?to=%d", r.cluster.ID(i)), "")
+		}},
+	{name: "snapshot", exclusive: true, description: "a replica takes a snapshot and compacts its log",
+		begin: func(r *run, i int) (activeFault, error) {
+			return r.ask("a snapshot", http.MethodPost, "/v1/snapshot", r.cluster.Addresses()[i])
+		}},
+	{name: "backup", exclusive: true, description: "a client makes a backup",
+		begin: func(r *run, i int) (activeFault, error) {
+			return r.ask("a backup", http.MethodGet, "/v1/backup", r.cluster.Addresses()[i])
+		}},
+	{name: "demote", exclusive: true, description: "a voter is demoted to a learner for a while", longest: time.Second,
+		begin: demote},
+	{name: "replace", exclusive: true, description: "a replica is removed permanently, and a new one takes its place",
+		begin: replace},
+	{name: "wipe", exclusive: true,
+		description: "a replica restarts without its data, must refuse to run, and is replaced", begin: wipe,
+		impossible: needsThree},
+	{name: "restore", exclusive: true, description: "a new cluster from a backup takes over the addresses",
+		begin: restore},
+	{name: "recover", exclusive: true,
+		description: "all replicas but one restart without their data, and the cluster is recovered from that one",
+		begin:       recoverQuorum, impossible: needsThree},
+	{name: "rivals", exclusive: true, description: "a partitioned leader and its successor both demote a voter", begin: rivals,
 		impossible: func(r *run) string {
 			if r.n < 4 {
-				return "it takes four replicas"
+				return "it needs four replicas"
 			}
 			return ""
 		}},
 }
 
-// sparesOne reports whether the others are a majority without one of them.
+// sparesOne reports whether a majority remains without one replica.
 func (r *run) sparesOne() bool { return r.n > 2 }
 
-// down ends replicas in a way until the fault ends.
-func (r *run) down(who []int, how func(int) error) (begun, error) {
-	b := begun{what: "down: " + r.names(who), majority: len(who) <= (r.n-1)/2}
+// down stops replicas with the function how, and restarts them when the fault ends.
+func (r *run) down(who []int, how func(int) error) (activeFault, error) {
+	b := activeFault{what: "down: " + r.names(who), majority: len(who) <= (r.n-1)/2}
 	b.end = func() error { return each(who, r.cluster.Start) }
 	return b, each(who, how)
 }
@@ -105,14 +123,14 @@ func (r *run) names(who []int) string {
 	return strings.Join(all, ", ")
 }
 
-// ask makes a request that operators make: of a replica, or of any that answers. One that a member is not ready for counts as made: it is
-// refused, and that is right.
-func (r *run) ask(what, method, path, at string) (begun, error) {
+// ask sends an administrative request to the replica at an address or, if at is empty, to any. A refusal is not a
+// failure: the cluster may rightly not be ready for the request.
+func (r *run) ask(what, method, path, at string) (activeFault, error) {
 	c := r.operator
 	if at != "" {
 		var err error
 		if c, err = client.New(client.Config{Addresses: []string{at}}); err != nil {
-			return begun{}, err
+			return activeFault{}, err
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
@@ -120,12 +138,12 @@ func (r *run) ask(what, method, path, at string) (begun, error) {
 	if _, err := c.Call(ctx, method, path, nil); err != nil {
 		what += ", which is refused: " + err.Error()
 	}
-	return begun{what: what, majority: true}, nil
+	return activeFault{what: what, majority: true}, nil
 }
 
-// cutLinks cuts the directed links of the next pattern: bit k stands for the kth link between two different replicas. Up to three replicas
-// there is each pattern once before any comes again.
-func cutLinks(r *run, _ int) (begun, error) {
+// cutLinks cuts the directed links of the next pattern, in which bit k stands for link k. With up to three replicas,
+// every pattern occurs once before any repeats.
+func cutLinks(r *run, _ int) (activeFault, error) {
 	var links [][2]int
 	for from := range r.n {
 		for to := range r.n {
@@ -144,25 +162,25 @@ func cutLinks(r *run, _ int) (begun, error) {
 		pattern = r.draw.Uint64()
 	}
 	r.report.Patterns[pattern]++
-	b := begun{end: func() error { r.cluster.Links.Mend(); return nil }}
+	b := activeFault{end: func() error { r.cluster.Links.Mend(); return nil }}
 	var cut []string
-	hears := make([]int, r.n) // how many replicas each one hears and is heard by, and itself
-	for i := range hears {
-		hears[i] = 1
+	connected := make([]int, r.n) // for each replica: itself, and the peers connected in both directions
+	for i := range connected {
+		connected[i] = 1
 	}
 	for k, l := range links {
 		if pattern>>k&1 == 1 {
 			r.cluster.Links.Set(l[0], l[1], Link{Cut: true})
 			cut = append(cut, fmt.Sprintf("%d to %d", r.cluster.ID(l[0]), r.cluster.ID(l[1])))
 		} else if back := position(links, l[1], l[0]); pattern>>back&1 == 0 {
-			hears[l[0]]++
+			connected[l[0]]++
 		}
 	}
-	for _, n := range hears {
+	for _, n := range connected {
 		b.majority = b.majority || n > r.n/2
 	}
 	if b.what = "cut: " + strings.Join(cut, ", "); len(cut) == 0 {
-		b.what = "all links are good"
+		b.what = "no link is cut"
 	}
 	return b, nil
 }
@@ -176,8 +194,8 @@ func position(links [][2]int, from, to int) int {
 	return -1
 }
 
-// slowLinks makes links to and from a replica slow, or all.
-func slowLinks(r *run, victim int) (begun, error) {
+// slowLinks slows down the links of one replica, or all links.
+func slowLinks(r *run, victim int) (activeFault, error) {
 	l := Link{Delay: time.Duration(r.draw.Int64N(int64(100 * time.Millisecond))), Torn: r.draw.IntN(2) == 0}
 	all := r.draw.IntN(2) == 0
 	for i := range r.n * r.n {
@@ -187,13 +205,13 @@ func slowLinks(r *run, victim int) (begun, error) {
 	}
 	whose := "all links"
 	if !all {
-		whose = "those of " + r.names([]int{victim})
+		whose = "the links of " + r.names([]int{victim})
 	}
-	return begun{what: fmt.Sprintf("%s: %v late, torn %t", whose, l.Delay.Round(time.Millisecond), l.Torn), majority: true,
+	return activeFault{what: fmt.Sprintf("%s: %v late, torn %t", whose, l.Delay.Round(time.Millisecond), l.Torn), majority: true,
 		end: func() error { r.cluster.Links.Mend(); return nil }}, nil
 }
 
-// lasts draws how long a fault lasts: as often below a tenth of the longest as above.
+// lasts draws the duration of a fault. About half of the durations are below a tenth of the maximum.
 func (f *fault) lasts(draw *rand.Rand) time.Duration {
 	if f.longest == 0 {
 		return 0

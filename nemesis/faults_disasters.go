@@ -24,18 +24,18 @@ const exitRefused = 3
 // needsThree is the condition of faults after which a majority must remain, or in which one is lost.
 func needsThree(r *run) string {
 	if r.n < 3 {
-		return "it takes three replicas"
+		return "it needs three replicas"
 	}
 	return ""
 }
 
 // wipe restarts a replica with its usual flags on an empty directory. It must exit, and is then replaced.
-func wipe(r *run, i int) (begun, error) {
+func wipe(r *run, i int) (activeFault, error) {
 	if r.mixed() {
 		return postponed, nil
 	}
-	b := begun{what: fmt.Sprintf("%d loses its data, and is replaced", r.cluster.ID(i)), majority: true}
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	b := activeFault{what: fmt.Sprintf("%d loses its data, and is replaced", r.cluster.ID(i)), majority: true}
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	if err := r.cluster.wipe(ctx, []int{i}); err != nil {
 		return b, err
@@ -50,14 +50,14 @@ func wipe(r *run, i int) (begun, error) {
 }
 
 // postponed is the outcome of a fault that older builds are not expected to survive.
-var postponed = begun{what: "not while an older build runs", majority: true}
+var postponed = activeFault{what: "not while an older build runs", majority: true}
 
 // restore replaces the cluster with one from a backup that lacks the latest writes.
-func restore(r *run, i int) (begun, error) {
+func restore(r *run, i int) (activeFault, error) {
 	if r.mixed() {
 		return postponed, nil
 	}
-	b := begun{what: "all are replaced, from a backup"}
+	b := activeFault{what: "all are replaced, from a backup"}
 	return b, r.fork(i, func(ctx context.Context) error {
 		name := filepath.Join(r.Dir, "backup")
 		file, err := os.Create(name)
@@ -75,14 +75,14 @@ func restore(r *run, i int) (begun, error) {
 }
 
 // recoverQuorum wipes all replicas but one, which lags, and recovers the cluster from that one.
-func recoverQuorum(r *run, i int) (begun, error) {
+func recoverQuorum(r *run, i int) (activeFault, error) {
 	if r.mixed() {
 		return postponed, nil
 	}
-	b := begun{what: fmt.Sprintf("all but %d lose their data", r.cluster.ID(i))}
+	b := activeFault{what: fmt.Sprintf("all but %d lose their data", r.cluster.ID(i))}
 	return b, r.fork(i, func(ctx context.Context) error {
 		c, others := r.cluster, r.others(i)
-		if err := errors.Join(c.Ready(ctx, i), r.alone(ctx, i, http.MethodPost, "/v1/snapshot", nil)); err != nil {
+		if err := errors.Join(c.Ready(ctx, i), r.callReplica(ctx, i, http.MethodPost, "/v1/snapshot", nil)); err != nil {
 			return err
 		}
 		time.Sleep(lossTime / 3) // so that entries follow the snapshot
@@ -102,7 +102,7 @@ func (r *run) others(i int) []int { return slices.Delete(r.all(), i, i+1) }
 // answers waits until the replica at place i answers, with or without a leader.
 func (r *run) answers(ctx context.Context, i int) error {
 	for {
-		err := r.alone(ctx, i, http.MethodGet, "/livez", nil)
+		err := r.callReplica(ctx, i, http.MethodGet, "/livez", nil)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -115,14 +115,14 @@ func (r *run) fork(i int, disaster func(context.Context) error) (err error) {
 	if err := r.endEra(nil); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	f := fork{safe: r.veterans.ended()}
 	if err := disaster(ctx); err != nil {
 		return err
 	}
 	var status kvserver.Status
-	if err := errors.Join(r.cluster.Start(i), r.cluster.Ready(ctx, i), r.alone(ctx, i, http.MethodGet, "/v1/status", &status)); err != nil {
+	if err := errors.Join(r.cluster.Start(i), r.cluster.Ready(ctx, i), r.callReplica(ctx, i, http.MethodGet, "/v1/status", &status)); err != nil {
 		return err
 	}
 	f.epoch = uint64(status.Snapshot)

@@ -12,41 +12,47 @@ import (
 	"time"
 )
 
-// linuxFaults are those that only Linux has.
+// linuxFaults are available only on Linux.
 var linuxFaults = []fault{
-	{name: "disk-stall", alone: true, means: "a disk stands still", longest: 2 * time.Second, impossible: (*run).ownDisks, begin: func(r *run, i int) (begun, error) {
-		return begun{what: "that of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error { return freeze(disk(r.Dir, i), requestThaw) }},
-			freeze(disk(r.Dir, i), requestFreeze)
-	}},
-	{name: "power", means: "replicas lose power, and all that was not synced", longest: time.Second, impossible: (*run).ownDisks, begin: losePower},
-	{name: "disk-full", alone: true, means: "a disk has no room left", longest: 4 * time.Second, impossible: (*run).ownDisks, begin: func(r *run, i int) (begun, error) {
-		ballast := filepath.Join(disk(r.Dir, i), "ballast")
-		return begun{what: "that of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
-			return errors.Join(os.Remove(ballast), syncDir(filepath.Dir(ballast)))
-		}}, fill(ballast)
-	}},
-	{name: "sync-slow", means: "each sync of a disk, or of all, takes a tenth of a second longer", longest: 4 * time.Second, impossible: withoutStrace, begin: func(r *run, i int) (begun, error) {
-		who := []int{i}
-		if r.draw.IntN(2) == 0 {
-			who = r.all()
-		}
-		end, err := r.slowSyncs(who)
-		return begun{what: "those of " + r.names(who), majority: true, end: end}, err
-	}},
-	{name: "sync-fail", alone: true, means: "a sync fails, and the replica has to be started again", longest: time.Second, impossible: withoutStrace, begin: func(r *run, i int) (begun, error) {
-		stop, err := r.cluster.inject(i, "error=EIO")
-		return begun{what: "one of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
-			err := stop()
-			_ = r.cluster.Kill(i) // it may have ended by itself
-			return errors.Join(err, r.cluster.Start(i))
-		}}, err
-	}},
+	{name: "disk-stall", exclusive: true, description: "a disk stalls", longest: 2 * time.Second,
+		impossible: (*run).ownDisks, begin: func(r *run, i int) (activeFault, error) {
+			b := activeFault{what: "the disk of " + r.names([]int{i}), majority: r.sparesOne()}
+			b.end = func() error { return freeze(disk(r.Dir, i), requestThaw) }
+			return b, freeze(disk(r.Dir, i), requestFreeze)
+		}},
+	{name: "power", description: "replicas lose power, and with it all unsynced writes", longest: time.Second,
+		impossible: (*run).ownDisks, begin: losePower},
+	{name: "disk-full", exclusive: true, description: "a disk runs out of space", longest: 4 * time.Second,
+		impossible: (*run).ownDisks, begin: func(r *run, i int) (activeFault, error) {
+			ballast := filepath.Join(disk(r.Dir, i), "ballast")
+			return activeFault{what: "the disk of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
+				return errors.Join(os.Remove(ballast), syncDir(filepath.Dir(ballast)))
+			}}, fill(ballast)
+		}},
+	{name: "sync-slow", description: "each fsync of one replica, or of all, takes 100 ms longer",
+		longest: 4 * time.Second, impossible: withoutStrace, begin: func(r *run, i int) (activeFault, error) {
+			who := []int{i}
+			if r.draw.IntN(2) == 0 {
+				who = r.all()
+			}
+			end, err := r.slowSyncs(who)
+			return activeFault{what: "the fsyncs of " + r.names(who), majority: true, end: end}, err
+		}},
+	{name: "sync-fail", exclusive: true, description: "an fsync fails, and the replica must be restarted",
+		longest: time.Second, impossible: withoutStrace, begin: func(r *run, i int) (activeFault, error) {
+			stop, err := r.cluster.inject(i, "error=EIO")
+			return activeFault{what: "an fsync of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
+				err := stop()
+				_ = r.cluster.Kill(i) // it may have exited already
+				return errors.Join(err, r.cluster.Start(i))
+			}}, err
+		}},
 }
 
 // diskMiB is the size of a replica's own disk.
 const diskMiB = 256
 
-// ownDisks gives each replica a disk of its own, the first time, and says why if that cannot be done.
+// ownDisks mounts a separate disk for each replica, at its first call. It returns why that is impossible, or "".
 func (r *run) ownDisks() string {
 	if r.mounted {
 		return r.noDisks
@@ -58,12 +64,12 @@ func (r *run) ownDisks() string {
 			r.noDisks = err.Error()
 			break
 		}
-		r.tidy = append(r.tidy, unmount)
+		r.cleanups = append(r.cleanups, unmount)
 	}
 	return r.noDisks
 }
 
-// mount makes a disk of so many MiB, and mounts it at a directory, which is made too. The image of the disk is beside that.
+// mount creates a disk image of mib MiB beside the directory at, and mounts it there.
 func mount(at string, mib int) (unmount func() error, err error) {
 	if os.Getuid() != 0 {
 		return nil, errors.New("only root can mount disks")
@@ -73,14 +79,15 @@ func mount(at string, mib int) (unmount func() error, err error) {
 		fmt.Sprintf("truncate -s %dM %s", mib, image), "mkfs.ext4 -q -m 0 " + image, "mkdir -p " + at, fmt.Sprintf("mount -o loop %s %s", image, at),
 	} {
 		if err := command(line); err != nil {
-			return nil, fmt.Errorf("no disk of its own can be had here: %w", err)
+			return nil, fmt.Errorf("cannot mount a disk image: %w", err)
 		}
 	}
 	return func() error { return command("umount " + at) }, nil
 }
 
-// losePower ends replicas while their syncs are under way, if these can be made to last: otherwise the kernel completes them first.
-func losePower(r *run, i int) (begun, error) {
+// losePower kills replicas, and drops their unsynced writes. With strace it first delays their fsyncs, so that some are
+// in flight; otherwise the kernel would complete them.
+func losePower(r *run, i int) (activeFault, error) {
 	who := []int{i}
 	if r.draw.IntN(2) == 0 {
 		who = r.all()
@@ -89,20 +96,20 @@ func losePower(r *run, i int) (begun, error) {
 	if withoutStrace(r) == "" {
 		var err error
 		if faster, err = r.slowSyncs(who); err != nil {
-			return begun{}, errors.Join(err, faster())
+			return activeFault{}, errors.Join(err, faster())
 		}
 		time.Sleep(time.Duration(r.draw.Int64N(int64(2 * syncDelay))))
 	}
 	at := r.work.Now()
 	b, err := r.down(who, r.cluster.Kill)
 	b.at = at
-	return b, errors.Join(err, faster(), each(who, func(i int) error { return forget(disk(r.Dir, i)) }))
+	return b, errors.Join(err, faster(), each(who, func(i int) error { return dropUnsynced(disk(r.Dir, i)) }))
 }
 
-// syncDelay is how much longer a slow sync takes.
+// syncDelay is the delay added to a slow fsync.
 const syncDelay = 100 * time.Millisecond
 
-// slowSyncs has each sync of some replicas take longer, until end is called.
+// slowSyncs delays each fsync of some replicas, until end is called.
 func (r *run) slowSyncs(who []int) (end func() error, err error) {
 	var ends []func() error
 	err = each(who, func(i int) error {
@@ -120,10 +127,11 @@ func (r *run) slowSyncs(who []int) (end func() error, err error) {
 	}, err
 }
 
-// forget has a disk that mount has made forget what the system has not written to it yet. Nobody may use it.
-func forget(at string) error {
+// dropUnsynced remounts a disk from a copy of its image, which lacks what is only in the page cache. The disk must not
+// be in use.
+func dropUnsynced(at string) error {
 	image := at + ".image"
-	for changed := true; changed; { // while it was copied
+	for changed := true; changed; { // during the copy
 		before, err := os.Stat(image)
 		if err != nil {
 			return err
@@ -153,7 +161,7 @@ func command(line string) error {
 	return nil
 }
 
-// Requests of ioctl_fs that stop all writing to a file system, as a disk that does not answer does, and let it go on.
+// The ioctl requests FIFREEZE and FITHAW. A frozen file system blocks all writes, like a stalled disk.
 const (
 	requestFreeze = 0xc0045877
 	requestThaw   = 0xc0045878
@@ -171,7 +179,7 @@ func freeze(at string, request uintptr) error {
 	return nil
 }
 
-// fill makes a file that takes all the room that is left on its disk.
+// fill creates a file that takes all free space on its disk.
 func fill(name string) error {
 	f, err := os.Create(name)
 	if err != nil {
@@ -193,7 +201,7 @@ func fill(name string) error {
 	return nil
 }
 
-// syncDir makes it last through a power loss which files there are in a directory.
+// syncDir makes the entries of a directory durable.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -202,15 +210,15 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// withoutStrace says why system calls cannot be made to fail here.
+// withoutStrace returns why faults cannot be injected into system calls, or "".
 func withoutStrace(*run) string {
 	if err := command("strace -f -o /dev/null true"); err != nil {
-		return "there is no strace that works: " + err.Error()
+		return "strace does not work: " + err.Error()
 	}
 	return ""
 }
 
-// inject has strace do something to each sync of the replica at place i, until stop is called.
+// inject attaches strace to the replica at place i, and applies the injection what to each fsync until stop is called.
 func (c *Cluster) inject(i int, what string) (stop func() error, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -221,9 +229,9 @@ func (c *Cluster) inject(i int, what string) (stop func() error, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", fmt.Sprint(p.running.Process.Pid),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+what)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it lets go of the replica, unless that has ended
-	cmd.WaitDelay = time.Second                                           // and sometimes hangs if it has
-	says, err := cmd.StderrPipe()
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // strace detaches
+	cmd.WaitDelay = time.Second                                           // it sometimes hangs if the replica has exited
+	stderr, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
@@ -231,7 +239,7 @@ func (c *Cluster) inject(i int, what string) (stop func() error, err error) {
 		cancel()
 		return nil, err
 	}
-	_, err = says.Read(make([]byte, 1)) // that it has begun
+	_, err = stderr.Read(make([]byte, 1)) // strace reports that it has attached
 	return func() error {
 		cancel()
 		_ = cmd.Wait()

@@ -15,17 +15,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 )
 
-// demote takes a replica's vote for a while.
-func demote(r *run, i int) (begun, error) {
+// demote makes a voter a learner for a while.
+func demote(r *run, i int) (activeFault, error) {
 	id := r.cluster.ID(i)
 	b, err := r.ask(fmt.Sprintf("%d has no vote", id), http.MethodPost, fmt.Sprintf("/v1/members/%d?demote", id), "")
 	b.end = func() error { return r.promote(id) }
 	return b, err
 }
 
-// promote makes a learner a voter, however often that is refused, and waits until it is one: without it the cluster would stay other than it was.
+// promote makes a learner a voter again. It retries after refusals and waits for the promotion, so that the fault
+// leaves the membership as it was.
 func (r *run) promote(id core.ReplicaID) error {
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	for {
 		_, err := r.operator.Call(ctx, http.MethodPost, fmt.Sprintf("/v1/members/%d?promote", id), nil)
@@ -38,13 +39,13 @@ func (r *run) promote(id core.ReplicaID) error {
 	}
 }
 
-// replace removes a replica forever, and has a new one take its place.
-func replace(r *run, i int) (begun, error) {
+// replace removes a replica permanently, and adds a new one in its place.
+func replace(r *run, i int) (activeFault, error) {
 	if slices.Equal(r.old(), []int{i}) { // that would complete the upgrade
 		i = (i + 1) % r.n
 	}
-	b := begun{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true}
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	b := activeFault{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true}
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	err := r.cluster.Replace(ctx, i)
 	if refused := new(client.Error); errors.As(err, &refused) {
@@ -53,21 +54,23 @@ func replace(r *run, i int) (begun, error) {
 	return b, err
 }
 
-// rivalsDelay is how late one voter hears of everything while there is no leader: it can still vote, and by then the new one is known.
+// rivalsDelay delays all messages to one voter during the election. It can still vote, but is cut off before it
+// receives the new leader's entries.
 const rivalsDelay = 100 * time.Millisecond
 
-// rivals are a leader that is cut off and its successor. Both are asked at once to take away a vote, the other's or that of one who will not be
-// heard. Then the first can be heard again, by a voter that knows nothing of the second but that it had its vote. If a leader
-// changed members before it has committed anything, two majorities without a common member would decide: see Ongaro, "bug in single-server membership
-// changes", raft-dev 2015.
-func rivals(r *run, first int) (begun, error) {
+// rivals partitions the leader, and asks both it and its successor to demote a voter. It then reconnects the old leader
+// to one voter that has voted for the successor, but has received nothing else from it.
+//
+// If a leader could change the membership before it has committed an entry of its own term, two disjoint majorities
+// would now decide. See Ongaro, "bug in single-server membership changes", raft-dev 2015.
+func rivals(r *run, first int) (activeFault, error) {
 	others := slices.DeleteFunc(r.draw.Perm(r.n), func(i int) bool { return i == first })
 	late := others[0]
 	ctx, cancel := context.WithTimeout(r.ctx, 5*electionTimeout)
 	var all sync.WaitGroup
 	takeVote := func(at, from int) {
 		all.Go(func() {
-			_ = r.alone(ctx, at, http.MethodPost, fmt.Sprintf("/v1/members/%d?demote", r.cluster.ID(from)), nil) // whatever comes of it
+			_ = r.callReplica(ctx, at, http.MethodPost, fmt.Sprintf("/v1/members/%d?demote", r.cluster.ID(from)), nil) // any outcome is fine
 		})
 	}
 	for _, k := range others {
@@ -77,9 +80,9 @@ func rivals(r *run, first int) (begun, error) {
 	}
 	takeVote(first, others[1])
 	second := r.untilOneLeads(ctx, others[1:]...)
-	what := "none comes after " + r.names([]int{first})
+	what := "no successor to " + r.names([]int{first})
 	if second >= 0 {
-		what = r.names([]int{first, second}) + "; late is " + r.names([]int{late})
+		what = r.names([]int{first, second}) + "; delayed: " + r.names([]int{late})
 		for _, k := range others[1:] {
 			r.cluster.Links.Set(k, late, Link{Cut: true})
 			r.cluster.Links.Set(late, k, Link{Cut: true})
@@ -90,7 +93,7 @@ func rivals(r *run, first int) (begun, error) {
 		r.cluster.Links.Set(late, first, Link{})
 		r.untilOneLeads(ctx, first)
 	}
-	return begun{what: what, end: func() error {
+	return activeFault{what: what, end: func() error {
 		cancel()
 		all.Wait()
 		r.cluster.Links.Mend()
@@ -102,12 +105,12 @@ func rivals(r *run, first int) (begun, error) {
 	}}, nil
 }
 
-// untilOneLeads returns which of some replicas leads as soon as one does, or -1 if ctx ends before.
+// untilOneLeads waits until one of the given replicas leads, and returns its place. It returns -1 if ctx is done first.
 func (r *run) untilOneLeads(ctx context.Context, who ...int) int {
 	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
 		for _, i := range who {
 			var status kvserver.Status
-			if r.alone(ctx, i, http.MethodGet, "/v1/status", &status) == nil && status.Role == core.RoleLeader.String() {
+			if r.callReplica(ctx, i, http.MethodGet, "/v1/status", &status) == nil && status.Role == core.RoleLeader.String() {
 				return i
 			}
 		}
@@ -115,14 +118,15 @@ func (r *run) untilOneLeads(ctx context.Context, who ...int) int {
 	return -1
 }
 
-// alone makes a request of one replica, which may not pass it on, and decodes the answer into a value, if that is not nil.
-func (r *run) alone(ctx context.Context, i int, method, path string, into any) error {
+// callReplica sends a request that the replica at place i must not forward. It decodes the response into into, unless
+// that is nil.
+func (r *run) callReplica(ctx context.Context, i int, method, path string, into any) error {
 	q, err := http.NewRequestWithContext(ctx, method, "http://"+r.cluster.Addresses()[i]+path, nil)
 	if err != nil {
 		return err
 	}
 	q.Header.Set("Forward", "no")
-	a, err := http.DefaultTransport.RoundTrip(q) // it follows nobody to another replica
+	a, err := http.DefaultTransport.RoundTrip(q) // does not follow redirects
 	if err != nil {
 		return err
 	}

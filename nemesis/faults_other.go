@@ -2,7 +2,7 @@
 
 package nemesis
 
-// systemFaults are those that this system has besides: none.
+// systemFaults is empty on this operating system.
 var systemFaults []fault
 
 // shutDown kills a replica: this system has no signal that asks a process to stop.

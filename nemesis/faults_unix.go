@@ -9,29 +9,34 @@ import (
 	"time"
 )
 
-// systemFaults are those that this system has besides.
+// systemFaults are the additional faults of Unix.
 var systemFaults = append([]fault{
-	{name: "pause", means: "a process stops for a while, as a busy machine has it do", longest: 10 * time.Second, begin: func(r *run, i int) (begun, error) {
-		b := begun{what: "stopped: " + r.names([]int{i}), majority: r.sparesOne(), end: func() error { return r.cluster.signal(i, syscall.SIGCONT) }}
-		return b, r.cluster.signal(i, syscall.SIGSTOP)
-	}},
-	{name: "restart", alone: true, means: "all replicas are shut down and started again, one after the other", begin: func(r *run, _ int) (begun, error) {
-		return begun{what: "all, one after the other", majority: true}, r.restart()
-	}},
-	{name: "upgrade", alone: true, means: "replicas move, one after the other, between an older build of kvd and this one", begin: upgrade, impossible: func(r *run) string {
-		if r.Other == "" {
-			return "there is no other build"
-		}
-		return ""
-	}},
+	{name: "pause", description: "a process is paused for a while, as on an overloaded machine",
+		longest: 10 * time.Second, begin: func(r *run, i int) (activeFault, error) {
+			b := activeFault{what: "stopped: " + r.names([]int{i}), majority: r.sparesOne(),
+				end: func() error { return r.cluster.signal(i, syscall.SIGCONT) }}
+			return b, r.cluster.signal(i, syscall.SIGSTOP)
+		}},
+	{name: "restart", exclusive: true, description: "all replicas are restarted gracefully, one at a time",
+		begin: func(r *run, _ int) (activeFault, error) {
+			return activeFault{what: "all, one after the other", majority: true}, r.restart()
+		}},
+	{name: "upgrade", exclusive: true,
+		description: "replicas move, one at a time, between an older build of kvd and this one",
+		begin:       upgrade, impossible: func(r *run) string {
+			if r.Other == "" {
+				return "there is no other build"
+			}
+			return ""
+		}},
 }, linuxFaults...)
 
-// restart shuts the replicas down, and starts each again before the next.
+// restart performs a rolling restart.
 func (r *run) restart() error { return each(r.draw.Perm(r.n), r.restartOne) }
 
 func (c *Cluster) shutDown(i int) error { return c.Stop(i) }
 
-// Stop ends the replica at place i as it should be ended.
+// Stop stops the replica at place i gracefully, with SIGTERM, and waits for it to exit.
 func (c *Cluster) Stop(i int) error {
 	return c.end(i, func(p *os.Process) error { return p.Signal(syscall.SIGTERM) })
 }
@@ -45,7 +50,7 @@ func (c *Cluster) signal(i int, s syscall.Signal) error {
 		return nil
 	}
 	if err := p.running.Process.Signal(s); err != nil {
-		return fmt.Errorf("replica %d has ended by itself: %w", p.id, err)
+		return fmt.Errorf("replica %d has exited unexpectedly: %w", p.id, err)
 	}
 	return nil
 }

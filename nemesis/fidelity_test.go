@@ -24,17 +24,17 @@ import (
 
 var programs = flag.Int("programs", 10, "how many programs of one client run in TestSimulationAndProcesses; a fifth as many have several clients")
 
-// voyage is what clients do, each one command after the other, and what happens to the replicas meanwhile.
-type voyage struct {
+// plan lists the commands of each client, and the faults that happen meanwhile.
+type plan struct {
 	prefix  string // of all keys
 	clients [][]kv.Command
-	faults  []sim.Step // of which the times count from the first command on
+	faults  []sim.Step // timed from the first command
 }
 
-// newVoyage draws one with so many clients.
-func newVoyage(seed uint64, clients, commands int) voyage {
+// newPlan draws a random plan.
+func newPlan(seed uint64, clients, commands int) plan {
 	draw := rand.New(rand.NewPCG(seed, uint64(clients)))
-	v := voyage{prefix: fmt.Sprintf("%d-%d/", clients, seed)}
+	v := plan{prefix: fmt.Sprintf("%d-%d/", clients, seed)}
 	for n := range clients {
 		var all []kv.Command
 		for i := range commands {
@@ -53,8 +53,8 @@ func newVoyage(seed uint64, clients, commands int) voyage {
 	return v
 }
 
-// command draws a command whose answer tells much about those before it.
-func (v *voyage) command(draw *rand.Rand, value string) kv.Command {
+// command draws a command whose reply depends on those before it.
+func (v *plan) command(draw *rand.Rand, value string) kv.Command {
 	key := func() []byte { return fmt.Appendf(nil, "%s%c", v.prefix, 'a'+rune(draw.IntN(3))) }
 	switch draw.IntN(8) {
 	case 0:
@@ -76,8 +76,8 @@ func (v *voyage) command(draw *rand.Rand, value string) kv.Command {
 	return kv.Command{Op: kv.OpIncrement, Key: key(), Delta: 1}
 }
 
-// told is an answer as text, without versions: those depend on what the store did before.
-func told(r *kv.Reply) string {
+// replyText formats a reply without its versions, which depend on earlier plans.
+func replyText(r *kv.Reply) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%v %q %d %d %d", r.Status, r.Value, r.Number, r.Count, r.Failed)
 	for _, it := range r.Items {
@@ -86,15 +86,15 @@ func told(r *kv.Reply) string {
 	return text.String() + "\n"
 }
 
-// outcome is everything that the clients were told, and what is there in the end.
+// outcome joins all replies of the clients with the final state.
 func outcome(clients []string, end *kv.Reply) string {
-	return strings.Join(clients, "--\n") + "==\n" + told(end)
+	return strings.Join(clients, "--\n") + "==\n" + replyText(end)
 }
 
-func (v *voyage) end() kv.Command { return kv.Command{Op: kv.OpScanPrefix, Key: []byte(v.prefix)} }
+func (v *plan) end() kv.Command { return kv.Command{Op: kv.OpScanPrefix, Key: []byte(v.prefix)} }
 
-// possible returns the outcomes that there are if the store takes one command after the other, in any order that the clients allow.
-func (v *voyage) possible() map[string]bool {
+// possible returns the outcomes of all interleavings of the clients' commands.
+func (v *plan) possible() map[string]bool {
 	all := map[string]bool{}
 	at := make([]int, len(v.clients))
 	var order []int
@@ -119,8 +119,8 @@ func (v *voyage) possible() map[string]bool {
 	return all
 }
 
-// inOrder returns the outcome if the commands are carried out in that order of their clients.
-func (v *voyage) inOrder(order []int) string {
+// inOrder returns the outcome of one interleaving, given as a sequence of clients.
+func (v *plan) inOrder(order []int) string {
 	m, at, texts := kv.New(kv.DefaultLimits()), make([]int, len(v.clients)), make([]string, len(v.clients))
 	do := func(i int, c *kv.Command) (r kv.Reply) {
 		if err := kv.DecodeReply(m.Apply(uint64(i+1), 1, kv.AppendCommand(nil, c), nil), &r); err != nil {
@@ -130,7 +130,7 @@ func (v *voyage) inOrder(order []int) string {
 	}
 	for i, n := range order {
 		r := do(i, &v.clients[n][at[n]])
-		texts[n] += told(&r)
+		texts[n] += replyText(&r)
 		at[n]++
 	}
 	last := v.end()
@@ -138,8 +138,8 @@ func (v *voyage) inOrder(order []int) string {
 	return outcome(texts, &r)
 }
 
-// simulated is the outcome in the simulator.
-func (v *voyage) simulated(seed uint64) (string, error) {
+// simulated runs the plan in the simulator.
+func (v *plan) simulated(seed uint64) (string, error) {
 	s := sim.Plain()
 	s.Traffic.Clients, s.Traffic.RatePerSecond = len(v.clients), 200*uint64(len(v.clients))
 	s.Traffic.TimeoutNanos, s.Traffic.RetriesMax, s.Traffic.FollowerReads = 200e6, 100, 0
@@ -148,7 +148,7 @@ func (v *voyage) simulated(seed uint64) (string, error) {
 		f.AtNanos += 500e6 // there is a leader
 		s.Schedule = append(s.Schedule, f)
 	}
-	w := &scripted{voyage: v}
+	w := &scripted{plan: v}
 	r := sim.Run(&sim.Options{Seed: seed, Scenario: &s, Workload: func() sim.Workload { return w }})
 	if r.Verdict != sim.Passed {
 		return "", fmt.Errorf("%v: %+v", r.Verdict, r.Failure)
@@ -165,9 +165,9 @@ func (v *voyage) simulated(seed uint64) (string, error) {
 	return outcome(texts, &end), err
 }
 
-// scripted is the workload of a voyage.
+// scripted is the workload of a plan.
 type scripted struct {
-	*voyage
+	*plan
 	machine *kv.Machine // the latest one
 	players []*player
 }
@@ -186,7 +186,7 @@ func (s *scripted) Caller(n int, _ *sim.Choices) sim.Caller {
 	return p
 }
 
-// player is one of its clients. When it has nothing more to ask, it reads.
+// player is a client of scripted. After its last command it only reads.
 type player struct {
 	commands []kv.Command
 	session  uint64
@@ -211,22 +211,22 @@ func (p *player) Done(reply []byte) bool {
 	switch {
 	case reply == nil:
 	case kv.DecodeReply(reply, &r) != nil:
-		panic("a reply that is none")
+		panic("malformed reply")
 	case p.session == 0:
 		p.session = r.Session
 	case p.at < len(p.commands):
-		p.text += told(&r)
+		p.text += replyText(&r)
 		p.at++
 	}
 	return true
 }
 
-// real is the outcome on processes.
-func (v *voyage) real(ctx context.Context, c *Cluster, cl *client.Client) (string, error) {
+// real runs the plan on processes.
+func (v *plan) real(ctx context.Context, c *Cluster, cl *client.Client) (string, error) {
 	texts, errs := make([]string, len(v.clients)), make([]error, len(v.clients)+len(v.faults))
 	var all sync.WaitGroup
 	for i, f := range v.faults {
-		all.Go(func() { errs[len(v.clients)+i] = befall(ctx, c, cl, f) })
+		all.Go(func() { errs[len(v.clients)+i] = injectStep(ctx, c, cl, f) })
 	}
 	for n, commands := range v.clients {
 		all.Go(func() {
@@ -236,7 +236,7 @@ func (v *voyage) real(ctx context.Context, c *Cluster, cl *client.Client) (strin
 					errs[n] = err
 					return
 				}
-				texts[n] += told(&r.Reply)
+				texts[n] += replyText(&r.Reply)
 				time.Sleep(5 * time.Millisecond)
 			}
 		})
@@ -252,8 +252,8 @@ func (v *voyage) real(ctx context.Context, c *Cluster, cl *client.Client) (strin
 	return outcome(texts, &end.Reply), err
 }
 
-// befall has one fault happen to a cluster.
-func befall(ctx context.Context, c *Cluster, cl *client.Client, f sim.Step) error {
+// injectStep injects one fault into a cluster.
+func injectStep(ctx context.Context, c *Cluster, cl *client.Client, f sim.Step) error {
 	time.Sleep(time.Duration(f.AtNanos))
 	i := slices.Index([]string{"r1", "r2", "r3"}, f.Replicas[0])
 	if i < 0 {
@@ -284,16 +284,16 @@ func befall(ctx context.Context, c *Cluster, cl *client.Client, f sim.Step) erro
 	return nil
 }
 
-// The same clients, with the same faults, are told the same by simulated replicas and by real ones: if there is one client, always, and if there
-// are several, something that one store could have told them.
+// The same commands and faults give the same outcome in the simulator and on real processes. With several clients, both
+// outcomes must be those of some interleaving.
 func TestSimulationAndProcesses(t *testing.T) {
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+time.Duration(*programs)*10*time.Second)
 	defer cancel()
 	various := map[string]bool{}
-	for _, kind := range []struct{ voyages, clients, commands int }{{*programs, 1, 12}, {(*programs + 4) / 5, 3, 3}} {
-		for seed := range uint64(kind.voyages) {
-			v := newVoyage(seed, kind.clients, kind.commands)
+	for _, kind := range []struct{ plans, clients, commands int }{{*programs, 1, 12}, {(*programs + 4) / 5, 3, 3}} {
+		for seed := range uint64(kind.plans) {
+			v := newPlan(seed, kind.clients, kind.commands)
 			simulated, err1 := v.simulated(seed)
 			real, err2 := v.real(ctx, c, cl)
 			if err1 != nil || err2 != nil {

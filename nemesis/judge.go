@@ -10,12 +10,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// Judge returns an error if what the clients were told cannot come from one store that does one thing after the other.
+// Judge returns an error if the recorded history is not linearizable. Call it once, after Run has returned.
 //
-// The history is judged at its points (linearizability.Points). Every write has changed a key and got a version, and all
-// versions are different: that is the order of the writes. A read belongs after the last write that it must have seen: of
-// those that its state had, as far as the indexes of the answers tell, of those that were answered before it was called or seen by
-// a read that was, and the one whose version it returned. Any later place that is also allowed would allow no more.
+// It checks the history at its linearization points (see linearizability.Checker.Points). Every write has a distinct
+// version, which gives the order of the writes. A read is placed after the last write that it must have seen, which is
+// the latest of these:
+//
+//   - the writes at or below the index of the state that answered it;
+//   - the writes that were acknowledged, or seen by a completed read, before it began;
+//   - the write whose version it returned.
+//
+// A later placement could not make more histories pass.
 func (w *Workload) Judge() error {
 	writes := slices.DeleteFunc(slices.Clone(w.answers), func(a answered) bool { return !a.write })
 	slices.SortFunc(writes, func(a, b answered) int { return cmp.Compare(a.reply.Version, b.reply.Version) })
@@ -25,10 +30,10 @@ func (w *Workload) Judge() error {
 	for i := range writes {
 		w.History.Wrote(writes[i].id, writes[i].reply.Version)
 	}
-	// By index of the log: the versions of the writes that were there.
+	// The writes whose log index is known, in index order.
 	known := slices.DeleteFunc(slices.Clone(writes), func(a answered) bool { return a.reply.Repeatedly })
 	slices.SortFunc(known, func(a, b answered) int { return cmp.Compare(a.reply.Index, b.reply.Index) })
-	seen := make([]uint64, len(w.answers)+1) // seen[i]: the latest version that the first i answers tell of
+	seen := make([]uint64, len(w.answers)+1) // seen[i] is the highest version that the first i answers prove
 	for i := range w.answers {
 		a := &w.answers[i]
 		if a.write {
@@ -50,16 +55,16 @@ func (w *Workload) Judge() error {
 	return err
 }
 
-// renumber changes the versions of all answers to what they would be if nobody else had written: clients of Redis write to other keys, and are told
-// none. writes are in order.
+// renumber makes the versions consecutive, as the model expects. The Redis clients write other keys, and use up
+// versions that they never see. writes must be sorted by version.
 func (w *Workload) renumber(writes []answered) error {
-	told := make(map[uint64]uint64, len(writes))
+	numbers := make(map[uint64]uint64, len(writes))
 	for i := range writes {
 		a := &writes[i]
-		if _, twice := told[a.reply.Version]; twice || a.reply.Status != kv.StatusOK {
+		if _, twice := numbers[a.reply.Version]; twice || a.reply.Status != kv.StatusOK {
 			return errors.New("two writes have the same version, or one has none: something was lost")
 		}
-		told[a.reply.Version] = uint64(i + 1)
+		numbers[a.reply.Version] = uint64(i + 1)
 	}
 	for _, all := range [][]answered{writes, w.answers} {
 		for i := range all {
@@ -67,9 +72,9 @@ func (w *Workload) renumber(writes []answered) error {
 			if a.reply.Version == 0 {
 				continue
 			}
-			n, known := told[a.reply.Version]
+			n, known := numbers[a.reply.Version]
 			if !known {
-				return fmt.Errorf("%s has a version that no write was told: something was applied twice", a.key)
+				return fmt.Errorf("%s has a version that no write has returned: something was applied twice", a.key)
 			}
 			a.reply.Version = n
 			w.History.Op(a.id).Output = kv.AppendReply(nil, &a.reply.Reply)

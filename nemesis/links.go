@@ -10,52 +10,52 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Link is how one replica hears another. The zero Link is a good one.
+// Link describes the faults of one direction between two replicas. The zero Link is healthy.
 type Link struct {
-	// Cut: nothing arrives. What was sent comes late, as with TCP, once the link is whole again.
+	// Cut blocks all traffic. As with TCP, what was sent arrives once the link is healed.
 	Cut bool
-	// Delay is how much later things arrive.
+	// Delay is added to every delivery.
 	Delay time.Duration
-	// Torn: they arrive a few bytes at a time.
+	// Torn delivers a few bytes at a time.
 	Torn bool
-	// Garbled: some bytes are others.
+	// Garbled corrupts random bytes.
 	Garbled bool
 }
 
-// Links are the connections between the replicas of a cluster. Each replica is a member under an address of this process, which passes on what
-// the others send there.
+// Links is a set of TCP proxies that injects network faults between replicas. Each replica's advertised peer address is
+// a proxy in this process. Replicas are identified by their place in the cluster, from 0.
 type Links struct {
 	n      int
-	lines  []*line // from one replica to another: see line
+	routes []*route // indexed as in route
 	closed chan struct{}
 	end    sync.Once
 	run    sync.WaitGroup
 
 	mu     sync.Mutex
-	places map[core.ReplicaID]int // of replicas, from 0
+	places map[core.ReplicaID]int
 }
 
-// line is what goes from one replica to another.
-type line struct {
+// route is one direction between two replicas.
+type route struct {
 	mu      sync.Mutex
 	link    Link
 	changed chan struct{} // closed when the link changes
 }
 
-// NewLinks returns good ones between n replicas.
+// NewLinks returns healthy links between n replicas.
 func NewLinks(n int) *Links {
 	l := &Links{n: n, closed: make(chan struct{}), places: map[core.ReplicaID]int{}}
 	for range n * n {
-		l.lines = append(l.lines, &line{changed: make(chan struct{})})
+		l.routes = append(l.routes, &route{changed: make(chan struct{})})
 	}
 	return l
 }
 
-func (l *Links) line(from, to int) *line { return l.lines[from*l.n+to] }
+func (l *Links) route(from, to int) *route { return l.routes[from*l.n+to] }
 
-// Set changes how the replica at place to hears the one at place from.
+// Set sets the faults of the direction from one place to another.
 func (l *Links) Set(from, to int, link Link) {
-	d := l.line(from, to)
+	d := l.route(from, to)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.link = link
@@ -63,21 +63,21 @@ func (l *Links) Set(from, to int, link Link) {
 	d.changed = make(chan struct{})
 }
 
-// Mend makes all links good.
+// Mend heals all links.
 func (l *Links) Mend() {
 	for i := range l.n * l.n {
 		l.Set(i/l.n, i%l.n, Link{})
 	}
 }
 
-// Place says where a replica is.
+// Place assigns a replica to a place.
 func (l *Links) Place(id core.ReplicaID, at int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.places[id] = at
 }
 
-// Listen passes on what comes at an address to the replica at place to, which listens at another. It returns that address.
+// Listen starts a proxy for the replica at place to, which listens at address. It returns the proxy's address.
 func (l *Links) Listen(to int, address string) (string, error) {
 	in, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -99,7 +99,7 @@ func (l *Links) Listen(to int, address string) (string, error) {
 	return in.Addr().String(), nil
 }
 
-// connect joins a connection that a replica has opened with one to the address, until either ends.
+// connect proxies one connection to address, until either side closes.
 func (l *Links) connect(c net.Conn, to int, address string) {
 	defer c.Close()
 	_ = c.SetReadDeadline(time.Now().Add(time.Second))
@@ -108,7 +108,7 @@ func (l *Links) connect(c net.Conn, to int, address string) {
 	l.mu.Lock()
 	from, known := l.places[id]
 	l.mu.Unlock()
-	if err != nil || !known || l.pass(l.line(from, to), nil, nil) != nil {
+	if err != nil || !known || l.pass(l.route(from, to), nil, nil) != nil {
 		return
 	}
 	other, err := net.Dial("tcp", address)
@@ -117,16 +117,16 @@ func (l *Links) connect(c net.Conn, to int, address string) {
 	}
 	defer other.Close()
 	ended := make(chan struct{}, 2)
-	l.run.Go(func() { l.carry(l.line(from, to), other, c, hello); ended <- struct{}{} })
-	l.run.Go(func() { l.carry(l.line(to, from), c, other, nil); ended <- struct{}{} })
+	l.run.Go(func() { l.carry(l.route(from, to), other, c, hello); ended <- struct{}{} })
+	l.run.Go(func() { l.carry(l.route(to, from), c, other, nil); ended <- struct{}{} })
 	select {
 	case <-ended:
 	case <-l.closed:
 	}
 }
 
-// carry passes on first, and then everything that comes, until there is no more. Even the end does not get through a link that is cut.
-func (l *Links) carry(d *line, to, from net.Conn, first []byte) {
+// carry forwards first, and then everything that it reads. A cut link also holds back the end of the stream.
+func (l *Links) carry(d *route, to, from net.Conn, first []byte) {
 	buffer := make([]byte, 64<<10)
 	n, err := copy(buffer, first), error(nil)
 	for {
@@ -137,11 +137,11 @@ func (l *Links) carry(d *line, to, from net.Conn, first []byte) {
 	}
 }
 
-// tornBytes is how many arrive at a time on a torn link.
+// tornBytes is the size of each delivery on a torn link.
 const tornBytes = 7
 
-// pass sends something as late as the link has it, once that lets something through.
-func (l *Links) pass(d *line, to net.Conn, b []byte) error {
+// pass sends b once the link is not cut and its delay has passed.
+func (l *Links) pass(d *route, to net.Conn, b []byte) error {
 	for late := time.Duration(0); ; {
 		d.mu.Lock()
 		link, changed := d.link, d.changed
@@ -165,7 +165,7 @@ func (l *Links) pass(d *line, to net.Conn, b []byte) error {
 	}
 }
 
-// garbledEvery is of how many bytes one is changed on a garbled link, on average.
+// garbledEvery is the average distance between corrupted bytes on a garbled link.
 const garbledEvery = 4096
 
 func send(link Link, to net.Conn, b []byte) error {
@@ -187,7 +187,7 @@ func send(link Link, to net.Conn, b []byte) error {
 	return nil
 }
 
-// Close ends all connections. It may be called more than once.
+// Close closes all connections. It is idempotent.
 func (l *Links) Close() {
 	l.end.Do(func() { close(l.closed) })
 	l.run.Wait()

@@ -26,7 +26,7 @@ func build(t *testing.T) string {
 	return program
 }
 
-// start starts a cluster of n replicas that run a program in dir, with these flags. It ends with the test.
+// start starts a cluster of n replicas in dir, which is closed when the test ends.
 func start(t *testing.T, program, dir string, n int, flags ...string) (*Cluster, *client.Client) {
 	t.Helper()
 	c, err := NewCluster(program, dir, n, flags...)
@@ -50,23 +50,23 @@ func start(t *testing.T, program, dir string, n int, flags ...string) (*Cluster,
 	return c, cl
 }
 
-// Replicas are killed at any moment, and come back soon. No write that was acknowledged is lost, every increment takes effect
-// once, and the others go on without the leader.
-func TestKilledReplicas(t *testing.T) { suffer(t, Options{Faults: []string{"kill"}, Most: *kills}) }
+// Replicas are killed at random moments, and restarted. No acknowledged write is lost, every increment is applied once,
+// and the cluster fails over.
+func TestKilledReplicas(t *testing.T) { runFaults(t, Options{Faults: []string{"kill"}, Most: *kills}) }
 
-// Neither is anything lost if the keys are in files, which are never synced: a start makes them anew.
+// The same holds with the bbolt engine, whose file is never synced and is rebuilt at each start.
 func TestKilledReplicasWithStoresInFiles(t *testing.T) {
-	suffer(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Flags: []string{"--engine=bbolt"}})
+	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Flags: []string{"--engine=bbolt"}})
 }
 
-// Whatever happens to a cluster, clients notice nothing but that it takes longer.
+// No fault is visible to clients, except as latency.
 func TestEveryFault(t *testing.T) {
 	known := len(faults) + len(systemFaults)
-	suffer(t, Options{Most: known, Rate: 500})
+	runFaults(t, Options{Most: known, Rate: 500})
 }
 
-// suffer has faults happen to a cluster, another run each time, and logs how long clients had to wait.
-func suffer(t *testing.T, o Options) {
+// runFaults runs the nemesis with a random seed, and logs the recovery times.
+func runFaults(t *testing.T, o Options) {
 	o.Program, o.Dir, o.Seed = build(t), t.TempDir(), rand.Uint64()
 	o.Told = func(at time.Duration, what string) { t.Logf("%8.3f s  %s", at.Seconds(), what) }
 	r, err := Run(t.Context(), o)

@@ -17,11 +17,11 @@ import (
 
 var overload = flag.Duration("overload", 0, "how long TestOverload has ten times as many clients as the cluster can serve, on a machine that does nothing else")
 
-// crowdSize is how many clients keep a small machine busy.
+// crowdSize is the number of clients that saturates a small machine.
 const crowdSize = 64
 
-// Ten times as many clients as a cluster can serve get as much done together. Nobody stops leading, memory stays within its bounds, and all who are
-// refused know that nothing has happened. The first two are only true of a machine that does nothing else, so they are tested if somebody asks for it.
+// Under 10× overload, memory stays bounded. With -overload, which needs an otherwise idle machine, the test also checks
+// that throughput holds, the leader stays, and no write has an unknown outcome.
 func TestOverload(t *testing.T) {
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	quiet, lasts := *overload > 0, max(*overload, 2*time.Second)
@@ -31,9 +31,9 @@ func TestOverload(t *testing.T) {
 		t.Fatal(err)
 	}
 	term := termOf(ctx, t, cl)
-	press(ctx, t, c.Addresses()[0], crowdSize, time.Second) // to get warm
-	peak, _, _ := press(ctx, t, c.Addresses()[0], crowdSize, lasts/2)
-	good, refused, unknown := press(ctx, t, c.Addresses()[0], 10*crowdSize, lasts)
+	load(ctx, t, c.Addresses()[0], crowdSize, time.Second) // warm up
+	peak, _, _ := load(ctx, t, c.Addresses()[0], crowdSize, lasts/2)
+	good, refused, unknown := load(ctx, t, c.Addresses()[0], 10*crowdSize, lasts)
 	t.Logf("%.0f writes a second by %d clients, %.0f by %d; %d were refused", peak, crowdSize, good, 10*crowdSize, refused)
 	if quiet && good < 0.9*peak {
 		t.Errorf("%.0f writes a second under ten times the load, %.0f before", good, peak)
@@ -64,9 +64,9 @@ func termOf(ctx context.Context, t *testing.T, cl *client.Client) uint64 {
 	return status.Term
 }
 
-// press has n clients write to a replica for a while, and returns how many writes a second were answered, how many were refused without
-// any effect, and of how many nobody knows.
-func press(ctx context.Context, t *testing.T, at string, n int, d time.Duration) (perSecond float64, refused, unknown int) {
+// load runs n writers against one replica for d. It returns the throughput, the number of writes refused without
+// effect, and the number with an unknown outcome.
+func load(ctx context.Context, t *testing.T, at string, n int, d time.Duration) (perSecond float64, refused, unknown int) {
 	t.Helper()
 	h := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}}
 	defer h.CloseIdleConnections()

@@ -20,33 +20,34 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
 )
 
-// Cluster is replicas that run as processes, with their data below one directory.
+// Cluster is a cluster of kvd processes, with their data under one directory. Methods identify a replica by its place,
+// from 0. A replica that replaces another takes over its place.
 type Cluster struct {
-	// Links are between the replicas.
+	// Links carries the traffic between the replicas.
 	Links *Links
 
 	flags []string
 	dir   string
-	last  core.ReplicaID // given to a replica
+	last  core.ReplicaID // the highest ID assigned so far
 
 	mu       sync.Mutex
 	program  string // kvd
 	replicas []*process
 }
 
-// process is a replica, at its place from 0.
+// process is one replica.
 type process struct {
 	id      core.ReplicaID
-	listen  string   // flag: where Links reach it
-	members []string // flags: the members when it was new
-	clients string   // address
-	redis   string   // address, for clients of Redis
+	listen  string   // flag: the address behind its proxy
+	members []string // flags: the members at its first start
+	clients string   // HTTP address
+	redis   string   // Redis address
 	program string   // another build than the cluster's, or ""
 	running *exec.Cmd
 }
 
-// NewCluster prepares a cluster of n replicas that run the program kvd with these flags, and starts none yet. In flags, DIR is
-// the directory of each.
+// NewCluster prepares a cluster of n replicas without starting them. Each runs the kvd binary program with the given
+// flags, in which "DIR" stands for the replica's own output directory.
 func NewCluster(program, dir string, n int, flags ...string) (*Cluster, error) {
 	c := &Cluster{Links: NewLinks(n), program: program, flags: flags, dir: dir}
 	var members []string
@@ -67,7 +68,7 @@ func NewCluster(program, dir string, n int, flags ...string) (*Cluster, error) {
 	return c, nil
 }
 
-// newProcess returns a replica with a new id, for place i, and the flag that makes it a member.
+// newProcess returns a replica with a new ID for place i, and its --member flag.
 func (c *Cluster) newProcess(i int, clients, redis string) (p *process, member string, err error) {
 	peers, err1 := loopback.Free()
 	address, err2 := c.Links.Listen(i, peers)
@@ -80,7 +81,7 @@ func (c *Cluster) newProcess(i int, clients, redis string) (p *process, member s
 		fmt.Sprintf("--member=%d=%s,%s", c.last, address, clients), nil
 }
 
-// Addresses returns where clients find the replicas.
+// Addresses returns the HTTP addresses of the replicas, by place.
 func (c *Cluster) Addresses() (all []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,7 +91,7 @@ func (c *Cluster) Addresses() (all []string) {
 	return all
 }
 
-// RedisAddresses returns where clients of Redis find the replicas.
+// RedisAddresses returns the Redis addresses of the replicas, by place.
 func (c *Cluster) RedisAddresses() (all []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,18 +101,18 @@ func (c *Cluster) RedisAddresses() (all []string) {
 	return all
 }
 
-// ID returns that of the replica at place i.
+// ID returns the ID of the replica at place i.
 func (c *Cluster) ID(i int) core.ReplicaID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.replicas[i].id
 }
 
-// disk returns the directory for the data of the replicas at place i, each of which has its own there.
+// disk returns the directory that holds the data directories of all replicas at place i.
 func disk(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("disk-%d", i+1)) }
 
-// own returns the directory of a replica for what it tells: its log, and DIR in flags.
-func own(dir string, id core.ReplicaID) string {
+// outputDir returns the directory of a replica's log output. It is also the DIR of its flags.
+func outputDir(dir string, id core.ReplicaID) string {
 	return filepath.Join(dir, fmt.Sprintf("replica-%d", id))
 }
 
@@ -119,7 +120,8 @@ func (p *process) data(dir string, i int) string {
 	return filepath.Join(disk(dir, i), fmt.Sprint(p.id))
 }
 
-// Start starts the replica at place i, unless it runs. What it has to say is appended to the file "log" in its directory.
+// Start starts the replica at place i, unless it is running. Its output is appended to the file "log" in its output
+// directory.
 func (c *Cluster) Start(i int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +129,7 @@ func (c *Cluster) Start(i int) error {
 	if p.running != nil {
 		return nil
 	}
-	dir, data := own(c.dir, p.id), p.data(c.dir, i)
+	dir, data := outputDir(c.dir, p.id), p.data(c.dir, i)
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.MkdirAll(filepath.Dir(data), 0o700)); err != nil {
 		return err
 	}
@@ -149,11 +151,11 @@ func (c *Cluster) Start(i int) error {
 	return nil
 }
 
-// Kill ends the replica at place i at once, as SIGKILL does, unless it does not run. It returns an error if the process had ended by
-// itself.
+// Kill kills the replica at place i with SIGKILL, if it was started. It returns an error if the process turns out to
+// have exited already.
 func (c *Cluster) Kill(i int) error { return c.end(i, (*os.Process).Kill) }
 
-// end ends a process in a way, and waits for it.
+// end stops a process with the function how, and waits for it.
 func (c *Cluster) end(i int, how func(*os.Process) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -165,12 +167,13 @@ func (c *Cluster) end(i int, how func(*os.Process) error) error {
 	p.running = nil
 	ended := how(cmd.Process)
 	if err := cmd.Wait(); ended != nil {
-		return fmt.Errorf("replica %d has ended by itself: %w; see %s", p.id, errors.Join(ended, err), filepath.Join(own(c.dir, p.id), "log"))
+		return fmt.Errorf("replica %d has exited unexpectedly: %w; see %s", p.id, errors.Join(ended, err), filepath.Join(outputDir(c.dir, p.id), "log"))
 	}
 	return nil
 }
 
-// Replace removes the replica at place i from the cluster, has a new one join it there, and waits until that votes.
+// Replace removes the replica at place i from the cluster, starts a new one in its place, and waits until that is a
+// voter.
 func (c *Cluster) Replace(ctx context.Context, i int) error {
 	old, others := c.ID(i), c.Addresses()
 	others = append(others[:i], others[i+1:]...)
@@ -181,7 +184,7 @@ func (c *Cluster) Replace(ctx context.Context, i int) error {
 	if _, err := cl.Call(ctx, http.MethodDelete, fmt.Sprintf("/v1/members/%d", old), nil); err != nil {
 		return err
 	}
-	_ = c.Kill(i) // a removed replica may end by itself
+	_ = c.Kill(i) // a removed replica may have exited already
 	return c.join(ctx, i)
 }
 
@@ -197,7 +200,7 @@ func (c *Cluster) renew(i int) (p *process, member string, err error) {
 	return p, member, os.RemoveAll(gone)
 }
 
-// join has a new replica join at place i, and waits until it votes.
+// join starts a new replica at place i, and waits until it is a voter.
 func (c *Cluster) join(ctx context.Context, i int) error {
 	others := slices.Delete(c.Addresses(), i, i+1)
 	cl, err1 := client.New(client.Config{Addresses: others})
@@ -213,7 +216,7 @@ func (c *Cluster) join(ctx context.Context, i int) error {
 	return untilVoter(ctx, cl, p.id)
 }
 
-// untilVoter waits until a member votes that is to be promoted.
+// untilVoter waits until a member has been promoted to a voter.
 func untilVoter(ctx context.Context, cl *client.Client, id core.ReplicaID) error {
 	for {
 		body, err := cl.Call(ctx, http.MethodGet, "/v1/members", nil)
@@ -238,19 +241,19 @@ func untilVoter(ctx context.Context, cl *client.Client, id core.ReplicaID) error
 	}
 }
 
-// Ready waits until the replica at place i has caught up: it can answer with all that was acknowledged before.
+// Ready waits until the replica at place i has applied every write that was acknowledged before the call.
 func (c *Cluster) Ready(ctx context.Context, i int) error {
-	alone, err := client.New(client.Config{Addresses: c.Addresses()[i : i+1]})
+	single, err := client.New(client.Config{Addresses: c.Addresses()[i : i+1]})
 	if err != nil {
 		return err
 	}
-	if _, err := alone.Call(ctx, http.MethodGet, "/readyz", nil); err != nil {
+	if _, err := single.Call(ctx, http.MethodGet, "/readyz", nil); err != nil {
 		return fmt.Errorf("replica %d does not catch up: %w", c.ID(i), err)
 	}
 	return nil
 }
 
-// AllReady is Ready for all that run.
+// AllReady calls Ready for every replica.
 func (c *Cluster) AllReady(ctx context.Context) (all error) {
 	for i := range c.replicas {
 		all = errors.Join(all, c.Ready(ctx, i))
@@ -258,7 +261,7 @@ func (c *Cluster) AllReady(ctx context.Context) (all error) {
 	return all
 }
 
-// Leader returns the place of the replica that leads, or -1.
+// Leader returns the place of the leader, or -1 if it is unknown.
 func (c *Cluster) Leader(ctx context.Context, cl *client.Client) int {
 	id, err := cl.Leader(ctx)
 	if err != nil {
@@ -272,7 +275,7 @@ func (c *Cluster) Leader(ctx context.Context, cl *client.Client) int {
 	return -1
 }
 
-// Close kills all.
+// Close kills all replicas, and closes Links.
 func (c *Cluster) Close() error {
 	var all error
 	for i := range c.replicas {

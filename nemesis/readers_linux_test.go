@@ -11,8 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Clients that ask for the largest values there can be and do not read them take a bounded part of a replica's memory, and others are
-// answered meanwhile.
+// Clients that request the largest values and never read them take bounded memory, and other clients are still served.
 func TestSlowReaders(t *testing.T) {
 	get := kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: []byte("cargo 0")})
 	for _, c := range []struct {

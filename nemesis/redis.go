@@ -15,8 +15,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// redisWork is what clients do that speak the protocol of Redis. Its replies have no versions and no places in the log, and a command whose reply
-// was lost has taken effect or not. So each key is judged by itself, over all orders, and lives for so few commands that this can be decided.
+// redisWork runs Redis clients. Their replies carry no versions or indexes, and a command whose reply is lost may or
+// may not have taken effect. Each key is therefore checked by a search over all orders, and is used for few enough
+// commands to keep that search feasible.
 type redisWork struct {
 	pause  time.Duration // between two commands of a client, on average
 	start  time.Time
@@ -34,17 +35,17 @@ type redisKey struct {
 const (
 	redisClients = 4
 	redisKeys    = 2   // in use at a time
-	redisLife    = 100 // commands with one key
+	redisLife    = 100 // commands per key
 )
 
-// run has the clients work until stop is closed.
+// run runs the clients until stop is closed.
 func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan struct{}) {
 	w.start = time.Now()
 	var all sync.WaitGroup
 	for i := range redisClients {
 		all.Go(func() {
 			c := redisClient{addresses: addresses}
-			defer c.hangUp()
+			defer c.disconnect()
 			for k := 0; ; k++ {
 				select {
 				case <-stop:
@@ -62,7 +63,7 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 	all.Wait()
 }
 
-// one sets a key to a value that nobody else sets, or reads it.
+// one reads a key, or sets it to a unique value.
 func (w *redisWork) one(c *redisClient, client int, value string) {
 	key := w.key()
 	call := linearizability.RegisterCall{Op: linearizability.RegisterRead}
@@ -72,19 +73,19 @@ func (w *redisWork) one(c *redisClient, client int, value string) {
 		command = "SET " + key.name + " " + value
 	}
 	id := key.history.Call(client, uint64(time.Since(w.start)), call.Input())
-	reply, there, err := c.do(command)
+	reply, exists, err := c.do(command)
 	now := uint64(time.Since(w.start))
 	switch {
 	case err != nil:
 		key.history.GiveUp(id, now)
 	case call.Op == linearizability.RegisterRead:
-		key.history.Return(id, now, linearizability.Found(reply, there))
+		key.history.Return(id, now, linearizability.Found(reply, exists))
 	default:
 		key.history.Return(id, now, linearizability.Done(true))
 	}
 }
 
-// key returns one of those that are in use.
+// key returns one of the keys in use.
 func (w *redisWork) key() redisKey {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -96,8 +97,8 @@ func (w *redisWork) key() redisKey {
 	return w.keys[i]
 }
 
-// judge returns the first key whose replies cannot come from one value that is set and read, and what is wrong with them.
-func (w *redisWork) judge() (redisKey, error) {
+// check returns the first key whose history is not that of a linearizable register, and an error that says so.
+func (w *redisWork) check() (redisKey, error) {
 	checker := linearizability.NewChecker(linearizability.Register{})
 	for _, k := range w.keys {
 		r, err := checker.Whole(k.history, linearizability.WholeStepsMax)
@@ -105,49 +106,50 @@ func (w *redisWork) judge() (redisKey, error) {
 		case err != nil:
 			return k, err
 		case r.Verdict == linearizability.Unknown:
-			return k, fmt.Errorf("%s: whether the replies are right cannot be decided", k.name)
+			return k, fmt.Errorf("%s: the linearizability check has exceeded its budget", k.name)
 		case r.Verdict != linearizability.Ok:
-			return k, fmt.Errorf("%s: the replies to clients of Redis are not linearizable", k.name)
+			return k, fmt.Errorf("%s: the replies to Redis clients are not linearizable", k.name)
 		}
 	}
 	return redisKey{}, nil
 }
 
-// redisClient is one client, with a connection to any replica.
+// redisClient is one client, connected to a random replica.
 type redisClient struct {
 	addresses []string
-	conn      net.Conn // nil: none
+	conn      net.Conn // nil while disconnected
 	in        *bufio.Reader
 }
 
-// patience is how long a client waits for a reply before it hangs up.
-const patience = 5 * time.Second
+// redisTimeout is how long a client waits for a reply before it disconnects.
+const redisTimeout = 5 * time.Second
 
 func (c *redisClient) connect(ctx context.Context) (err error) {
 	if c.conn != nil {
 		return nil
 	}
-	if c.conn, err = careless(ctx, "tcp", c.addresses[rand.IntN(len(c.addresses))]); err == nil {
+	if c.conn, err = lossyDial(ctx, "tcp", c.addresses[rand.IntN(len(c.addresses))]); err == nil {
 		c.in = bufio.NewReader(c.conn)
 	}
 	return err
 }
 
-func (c *redisClient) hangUp() {
+func (c *redisClient) disconnect() {
 	if c.conn != nil {
 		_ = c.conn.Close()
 	}
 	c.conn = nil
 }
 
-// do returns the reply to a command, and whether there is one. After an error it may have taken effect.
-func (c *redisClient) do(command string) (reply string, there bool, err error) {
+// do sends a command, and returns its reply; exists is false for a null reply. After an error the command may have
+// taken effect.
+func (c *redisClient) do(command string) (reply string, exists bool, err error) {
 	defer func() {
 		if err != nil {
-			c.hangUp()
+			c.disconnect()
 		}
 	}()
-	if err := c.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.conn.SetDeadline(time.Now().Add(redisTimeout)); err != nil {
 		return "", false, err
 	}
 	if _, err := fmt.Fprintf(c.conn, "%s\r\n", command); err != nil {
@@ -174,22 +176,23 @@ func (c *redisClient) do(command string) (reply string, there bool, err error) {
 	return "", false, errors.New(line)
 }
 
-// lostEvery is of how many arrivals at a client one is lost.
+// One read in lostEvery loses the connection.
 const lostEvery = 500
 
-// careless connects to a replica as through a balancer that loses a connection now and then: the request gets there, and the answer does not come.
-func careless(ctx context.Context, network, address string) (net.Conn, error) {
+// lossyDial returns a connection that sometimes breaks after a request has arrived and before its reply is read, as
+// behind a flaky load balancer.
+func lossyDial(ctx context.Context, network, address string) (net.Conn, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return &carelessConn{c}, nil
+	return &lossyConn{c}, nil
 }
 
-type carelessConn struct{ net.Conn }
+type lossyConn struct{ net.Conn }
 
-func (c *carelessConn) Read(b []byte) (int, error) {
+func (c *lossyConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 && rand.IntN(lostEvery) == 0 {
 		_ = c.Close()

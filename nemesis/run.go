@@ -16,52 +16,54 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 )
 
-// Options say what happens to a cluster, and for how long.
+// Options configures [Run].
 type Options struct {
-	Program string // kvd
-	// Other is an older build of kvd. It founds the cluster, which is upgraded to Program under faults; "": there is none.
+	Program string // path of the kvd binary
+	// Other, if set, is an older kvd binary. It founds the cluster, which is then upgraded to Program under faults.
 	Other    string
-	Dir      string   // for the data of the replicas
-	Flags    []string // of kvd, as for NewCluster
-	Replicas int      // how many there are; zero: 3
+	Dir      string   // directory for the replicas' data and logs
+	Flags    []string // additional flags of kvd, as for NewCluster
+	Replicas int      // number of replicas; the default is 3
 	Rate     int      // as in Workload
-	Seed     uint64   // decides what happens, and in which order
-	// Faults are the names of those that happen; nil: all that can be had here.
+	Seed     uint64   // decides which faults happen, and in which order
+	// Faults names the faults to inject. The default is all that this machine supports.
 	Faults []string
-	// The run ends after so much time, or so many faults, whichever comes first; zero: that does not end it.
+	// The run stops after the duration For, or after Most rounds of one or two faults, whichever comes first. Zero
+	// means no limit.
 	For  time.Duration
 	Most int
-	// Told, if not nil, hears what happens.
+	// Told, if set, is called when a fault begins or ends.
 	Told func(at time.Duration, what string)
 }
 
-// Report is what a run was.
+// Report summarizes a run.
 type Report struct {
 	Operations int               `json:"operations"` // of the clients
-	Increments int               `json:"increments"` // that were answered
-	Patterns   map[uint64]int    `json:"patterns"`   // of cut links, and how often each was there
+	Increments int               `json:"increments"` // that were acknowledged
+	Patterns   map[uint64]int    `json:"patterns"`   // how often each pattern of cut links occurred
 	Faults     map[string]*Tally `json:"faults"`
-	Missing    []string          `json:"missing,omitempty"` // faults that cannot be had here, and why
+	Missing    []string          `json:"missing,omitempty"` // unavailable faults, each with the reason
 }
 
-// Tally is how often there was a fault, and how long the clients had to wait.
+// Tally holds the statistics of one kind of fault.
 type Tally struct {
 	Times int `json:"times"`
-	// Waits are the times until the next write was answered, in order: from the moment on in which most replicas were well and could hear each
-	// other, with the fault or after it. They are measured when the cluster was well before.
+	// Waits holds the recovery times, sorted. Each runs from the moment at which a majority was healthy and connected,
+	// during or after the fault, to the next acknowledged write. Only faults injected into a healthy cluster are
+	// measured.
 	Waits []time.Duration `json:"waits_nanos"`
 }
 
-// List writes which faults there are.
+// List writes the name and a description of each fault.
 func List(to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	for _, f := range slices.Concat(faults, systemFaults) {
-		fmt.Fprintf(w, "%s\t%s\n", f.name, f.means)
+		fmt.Fprintf(w, "%s\t%s\n", f.name, f.description)
 	}
 	return w.Flush()
 }
 
-// run is one that is under way.
+// run is the state of one call of Run.
 type run struct {
 	Options
 	ctx      context.Context
@@ -73,21 +75,24 @@ type run struct {
 	*era
 	eras     int
 	veterans veterans
-	patterns []int          // of links, that are still to come
-	mounted  bool           // whether it was tried to give replicas disks of their own
-	noDisks  string         // why they have none
-	tidy     []func() error // when the run is over
+	patterns []int          // patterns of cut links that are still to come
+	mounted  bool           // ownDisks has been called
+	noDisks  string         // why it failed
+	cleanups []func() error // run at the end
 	report   Report
 }
 
-// clients is how many there are.
+// clients is the number of HTTP clients.
 const clients = 8
 
-// stuck is how long a cluster in which most replicas are well may leave a write without an answer.
-const stuck = time.Minute
+// stuckTimeout is how long a cluster with a healthy majority may leave a write unanswered.
+const stuckTimeout = time.Minute
 
-// Run starts a cluster, has faults happen to it while clients work, and judges what the clients were told. An error says what is wrong with the
-// cluster, or that a run is not possible here. If ctx ends, so does the run, and what has happened is judged.
+// Run starts a cluster, injects faults while clients write and read, and checks their history. Canceling ctx stops the
+// run early, and the history so far is still checked.
+//
+// If the report is nil, the error says why the run could not start. Otherwise an error describes a failure of the
+// cluster.
 func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if o.Replicas == 0 {
 		o.Replicas = 3
@@ -95,8 +100,8 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	r := &run{Options: o, n: o.Replicas, draw: rand.New(rand.NewPCG(o.Seed, 0)),
 		report: Report{Patterns: map[uint64]int{}, Faults: map[string]*Tally{}}}
 	defer func() {
-		for _, tidy := range r.tidy {
-			err = errors.Join(err, tidy())
+		for _, cleanup := range r.cleanups {
+			err = errors.Join(err, cleanup())
 		}
 	}()
 	choice, err := r.possible()
@@ -106,11 +111,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if r.cluster, err = NewCluster(o.Program, o.Dir, r.n, append(o.Flags, "--lease-drift-ppm=1000")...); err != nil {
 		return nil, err
 	}
-	err = r.sail(ctx, choice)
+	err = r.injectFaults(ctx, choice)
 	return &r.report, errors.Join(err, r.cluster.Close())
 }
 
-// possible returns the faults that are asked for and can be had here.
+// possible returns the requested faults that are available on this machine.
 func (r *run) possible() (choice []fault, err error) {
 	known := slices.Concat(faults, systemFaults)
 	for _, name := range r.Faults {
@@ -131,14 +136,14 @@ func (r *run) possible() (choice []fault, err error) {
 		choice = append(choice, f)
 	}
 	if len(choice) == 0 {
-		return nil, fmt.Errorf("none of these faults can be had here: %v", r.report.Missing)
+		return nil, fmt.Errorf("none of these faults is available here: %v", r.report.Missing)
 	}
 	return choice, nil
 }
 
-// sail has the clients work while one fault comes after the other, and judges what they were told.
-func (r *run) sail(ctx context.Context, choice []fault) error {
-	// The clients, and what mends the cluster, go on when ctx ends: a write without an answer would leave open what has happened.
+// injectFaults injects faults while the clients run, and then checks their history.
+func (r *run) injectFaults(ctx context.Context, choice []fault) error {
+	// The clients and the healing outlive ctx, so that no write is left with an unknown outcome.
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	r.ctx = own
@@ -159,7 +164,7 @@ func (r *run) sail(ctx context.Context, choice []fault) error {
 	go func() { retired <- r.veterans.run(serving) }()
 	err = r.ready()
 	var order []int
-	next := func() *fault { // each kind once, in another order each time
+	next := func() *fault { // every kind once, in random order, before any repeats
 		if len(order) == 0 {
 			order = r.draw.Perm(len(choice))
 		}
@@ -169,12 +174,12 @@ func (r *run) sail(ctx context.Context, choice []fault) error {
 	}
 	for begin, k := time.Now(), 0; err == nil && ctx.Err() == nil && (r.For == 0 || time.Since(begin) < r.For) && (r.Most == 0 || k < r.Most); k++ {
 		f := next()
-		if f.alone || r.draw.IntN(2) == 0 {
-			err = r.calm(f)
-		} else if g := next(); !g.alone {
-			err = r.together(f, g)
-		} else if err = r.together(f); err == nil {
-			err = r.calm(g)
+		if f.exclusive || r.draw.IntN(2) == 0 {
+			err = r.injectAlone(f)
+		} else if g := next(); !g.exclusive {
+			err = r.injectOverlapping(f, g)
+		} else if err = r.injectOverlapping(f); err == nil {
+			err = r.injectAlone(g)
 		}
 	}
 	if err == nil {
@@ -211,13 +216,13 @@ func each(who []int, do func(int) error) (all error) {
 
 // ready waits until all replicas have caught up.
 func (r *run) ready() error {
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	return r.cluster.AllReady(ctx)
 }
 
-// calm has a fault happen to a cluster that is well, to its leader if it needs a victim, and measures how long the clients have to wait.
-func (r *run) calm(f *fault) error {
+// injectAlone injects one fault into a healthy cluster, with the leader as its victim, and measures the recovery time.
+func (r *run) injectAlone(f *fault) error {
 	if err := r.ready(); err != nil {
 		return err
 	}
@@ -230,7 +235,7 @@ func (r *run) calm(f *fault) error {
 	if b.majority {
 		err = r.measure(tally, b.at)
 	}
-	at, failed := r.end(&b) // in any case: nobody can even stop a process whose disk stands still
+	at, failed := r.end(&b) // even after an error: a process whose disk is frozen cannot be killed
 	err = errors.Join(err, failed)
 	if err == nil && !b.majority {
 		err = r.measure(tally, at)
@@ -238,10 +243,10 @@ func (r *run) calm(f *fault) error {
 	return err
 }
 
-// apartMax is how long after one fault another begins that comes while it lasts.
-const apartMax = 500 * time.Millisecond
+// overlapDelayMax is the longest time between the starts of two overlapping faults.
+const overlapDelayMax = 500 * time.Millisecond
 
-// leader returns which replica leads, or any if it does not know one.
+// leader returns the place of the leader, or a random place if the leader is unknown.
 func (r *run) leader() int {
 	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 	defer cancel()
@@ -252,18 +257,18 @@ func (r *run) leader() int {
 	return other
 }
 
-// together has faults happen at any moment, the next before the last has ended, and waits until the clients can write again. Their victim is the
-// one that led before, every other time, or any replica.
-func (r *run) together(fs ...*fault) error {
+// injectOverlapping injects faults that overlap, and waits until the clients can write again. The victim is the leader
+// half of the time, and otherwise a random replica.
+func (r *run) injectOverlapping(fs ...*fault) error {
 	victim := r.leader()
 	if r.draw.IntN(2) == 0 {
 		victim = r.draw.IntN(r.n)
 	}
-	var all []begun
+	var all []activeFault
 	var err error
 	for i, f := range fs {
 		if i > 0 {
-			time.Sleep(time.Duration(r.draw.Int64N(int64(apartMax))))
+			time.Sleep(time.Duration(r.draw.Int64N(int64(overlapDelayMax))))
 		}
 		r.tally(f)
 		b, failed := r.begin(f, victim)
@@ -273,7 +278,7 @@ func (r *run) together(fs ...*fault) error {
 		}
 		all = append(all, b)
 	}
-	slices.SortStableFunc(all, func(a, b begun) int { return cmp.Compare(a.until, b.until) })
+	slices.SortStableFunc(all, func(a, b activeFault) int { return cmp.Compare(a.until, b.until) })
 	var at time.Duration
 	for i := range all {
 		ended, failed := r.end(&all[i])
@@ -295,14 +300,14 @@ func (r *run) tally(f *fault) *Tally {
 	return t
 }
 
-// begin begins a fault.
-func (r *run) begin(f *fault, victim int) (begun, error) {
+// begin injects a fault, and draws its duration.
+func (r *run) begin(f *fault, victim int) (activeFault, error) {
 	at := r.work.Now()
 	b, err := f.begin(r, victim)
 	if err != nil {
 		return b, fmt.Errorf("%s: %w", f.name, err)
 	}
-	r.tell(at, fmt.Sprintf("%s: %s", f.name, b.what))
+	r.log(at, fmt.Sprintf("%s: %s", f.name, b.what))
 	if b.at == 0 {
 		b.at = at
 	}
@@ -310,23 +315,23 @@ func (r *run) begin(f *fault, victim int) (begun, error) {
 	return b, nil
 }
 
-// end waits until a fault has lasted long enough, ends it, and returns since when it is over.
-func (r *run) end(b *begun) (time.Duration, error) {
+// end waits for the end of a fault's duration, heals it, and returns when that was done.
+func (r *run) end(b *activeFault) (time.Duration, error) {
 	if b.end == nil {
 		return b.at, nil
 	}
 	time.Sleep(b.until - r.work.Now())
 	if err := b.end(); err != nil {
-		return 0, fmt.Errorf("the end of %s: %w", b.name, err)
+		return 0, fmt.Errorf("healing %s: %w", b.name, err)
 	}
 	at := r.work.Now()
-	r.tell(at, b.name+" has ended")
+	r.log(at, b.name+" has ended")
 	return at, nil
 }
 
-// measure waits for the next write after a moment, and notes how long that took.
+// measure waits for the first write that begins after at, and records the recovery time.
 func (r *run) measure(t *Tally, at time.Duration) error {
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	d, err := r.work.NextWrite(ctx, at)
 	if err == nil {
@@ -336,16 +341,16 @@ func (r *run) measure(t *Tally, at time.Duration) error {
 	return err
 }
 
-func (r *run) tell(at time.Duration, what string) {
+func (r *run) log(at time.Duration, what string) {
 	if r.Told != nil {
 		r.Told(at, what)
 	}
 }
 
-// electionTimeout is the upper bound of that of kvd: 2 × 30 ticks of 10 ms.
+// electionTimeout is kvd's longest election timeout: 2 × 30 ticks of 10 ms.
 const electionTimeout = 600 * time.Millisecond
 
-// String returns a table of the faults.
+// String formats the report, with a table of recovery times by fault.
 func (r *Report) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d operations, %d of them increments\n", r.Operations, r.Increments)
@@ -353,7 +358,7 @@ func (r *Report) String() string {
 		fmt.Fprintf(&text, "%d different patterns of directed links\n", n)
 	}
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(&text, "until the next write, in election timeouts of %v:\n", electionTimeout)
+	fmt.Fprintf(&text, "time to the next write, in election timeouts of %v:\n", electionTimeout)
 	fmt.Fprintln(w, "fault\ttimes\tmedian\t99 %\tlongest")
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		t := r.Faults[name]
@@ -364,9 +369,9 @@ func (r *Report) String() string {
 		}
 		fmt.Fprintf(w, "%s\t%d%s\n", name, t.Times, waits)
 	}
-	_ = w.Flush() // to memory
+	_ = w.Flush() // cannot fail
 	for _, why := range r.Missing {
-		fmt.Fprintln(&text, "not here:", why)
+		fmt.Fprintln(&text, "unavailable:", why)
 	}
 	return text.String()
 }

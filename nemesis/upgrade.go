@@ -24,12 +24,12 @@ func (r *run) old() []int {
 }
 
 // upgrade draws which replicas run the other build, and restarts those that change, one after the other.
-func upgrade(r *run, _ int) (begun, error) {
+func upgrade(r *run, _ int) (activeFault, error) {
 	var old []int
 	if early := r.For == 0 || time.Since(r.start) < r.For/2; early && r.mixed() && r.n > 1 {
 		old = r.draw.Perm(r.n)[:1+r.draw.IntN(r.n-1)]
 	}
-	b := begun{what: "the other build runs at: " + r.names(old), majority: true}
+	b := activeFault{what: "the other build runs at: " + r.names(old), majority: true}
 	if len(old) == 0 {
 		b.what = "all run the new build"
 	}
@@ -51,11 +51,11 @@ func (r *run) upgradeAllBut(old []int) error {
 	if err := errors.Join(each(old, use(r.Other)), each(rest, use(""))); err != nil || len(old) > 0 {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	for {
 		var s kvserver.Status
-		if r.alone(ctx, 0, http.MethodGet, "/v1/status", &s) == nil && s.ClusterVersion == s.SupportedVersion {
+		if r.callReplica(ctx, 0, http.MethodGet, "/v1/status", &s) == nil && s.ClusterVersion == s.SupportedVersion {
 			return nil
 		} else if ctx.Err() != nil {
 			return fmt.Errorf("the cluster version stays at %d after the upgrade", s.ClusterVersion)
@@ -69,7 +69,7 @@ func (r *run) restartOne(i int) error {
 	if err := errors.Join(r.cluster.shutDown(i), r.cluster.Start(i)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, stuck)
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
 	return r.cluster.Ready(ctx, i)
 }

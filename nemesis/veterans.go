@@ -59,7 +59,7 @@ func (v *veterans) keep(ctx context.Context, step func(context.Context, *client.
 		if replaced > restores {
 			return fmt.Errorf("a client has met another cluster %d times, after %d restores", replaced, restores)
 		}
-		c, err := client.New(client.Config{Addresses: v.addresses, Dial: careless})
+		c, err := client.New(client.Config{Addresses: v.addresses, Dial: lossyDial})
 		if err != nil {
 			return err
 		}
@@ -77,13 +77,14 @@ func (v *veterans) write(ctx context.Context, c *client.Client) error {
 	r, err := c.Do(ctx, &kv.Command{Op: kv.OpIncrement, Key: []byte(veteranKey(v.ended())), Delta: 1})
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.writes = append(v.writes, veteranWrite{version: r.Version, refused: err != nil && !errors.Is(err, client.ErrUnknown)})
+	v.writes = append(v.writes, veteranWrite{version: r.Version,
+		refused: err != nil && !errors.Is(err, client.ErrUnknown)})
 	return err
 }
 
 func (v *veterans) watch(ctx context.Context, c *client.Client) (err error) {
 	var versions []uint64
-	for change, failed := range c.Watch(ctx, client.Watching{Prefix: veteranPrefix}) {
+	for change, failed := range c.Watch(ctx, client.WatchOptions{Prefix: veteranPrefix}) {
 		if err = failed; err == nil {
 			versions = append(versions, change.Version)
 		}
@@ -127,14 +128,14 @@ func (v *veterans) stored(ctx context.Context, c *client.Client) (map[string]str
 func (v *veterans) check(values map[string]string) error {
 	var acknowledged []uint64
 	for k, w := range v.writes {
-		value, there := values[veteranKey(k)]
+		value, exists := values[veteranKey(k)]
 		mayBeLost := slices.ContainsFunc(v.forks, func(f fork) bool { return k >= f.safe && w.version < f.epoch })
 		switch {
-		case there && (value != "1" || w.refused):
+		case exists && (value != "1" || w.refused):
 			return fmt.Errorf("%s was applied %s times; refused: %t", veteranKey(k), value, w.refused)
 		case w.version == 0:
 			continue
-		case !there && !mayBeLost:
+		case !exists && !mayBeLost:
 			return fmt.Errorf("%s was acknowledged with version %d, and is lost", veteranKey(k), w.version)
 		case len(acknowledged) > 0 && w.version <= acknowledged[len(acknowledged)-1]:
 			return fmt.Errorf("version %d was issued after version %d", w.version, acknowledged[len(acknowledged)-1])

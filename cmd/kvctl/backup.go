@@ -12,9 +12,10 @@ import (
 func (p *program) snapshot() *cobra.Command {
 	return &cobra.Command{
 		Use:   "snapshot",
-		Short: "Have a replica save its state now, and cut its log",
-		Long: `snapshot has the first replica that answers save its state now. Replicas do that by
-themselves; this is for those who want to free the disk, or try it out.`,
+		Short: "Take a snapshot and compact the log of one replica",
+		Long: `snapshot makes the first replica that is ready take a snapshot and compact its log.
+Replicas also do this automatically; use the command to free disk space now, or to
+test snapshots.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			index, err := p.client.Snapshot(cmd.Context())
@@ -29,15 +30,15 @@ themselves; this is for those who want to free the disk, or try it out.`,
 func (p *program) backup() *cobra.Command {
 	return &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write the whole state of the store to a new file",
-		Long: `backup writes everything that was acknowledged so far to a new file. The cluster goes on
-meanwhile. To begin a new cluster with it:
+		Short: "Write a backup of the store to a new file",
+		Long: `backup writes a backup with every acknowledged write to a new file. The cluster stays
+available meanwhile. To create a new cluster from the backup:
 
   kvd restore FILE --dir DIR --cluster NEW-NAME --member 1=HOST:PORT,HOST:PORT`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := os.Lstat(args[0]); err == nil {
-				return usageError{fmt.Errorf("%s is there already", args[0])}
+				return usageError{fmt.Errorf("%s already exists", args[0])}
 			}
 			f, err := os.CreateTemp(filepath.Dir(args[0]), filepath.Base(args[0])+".part-") // only its owner can read it
 			if err != nil {
@@ -56,7 +57,7 @@ meanwhile. To begin a new cluster with it:
 	}
 }
 
-// publish gives a complete backup its name, unless a file has taken that name meanwhile.
+// publish gives a complete backup its final name, unless another file has taken that name meanwhile.
 func publish(part, name string) error {
 	err := os.Link(part, name) // unlike a rename, it never replaces a file
 	if err == nil {

@@ -17,22 +17,21 @@ func (p *program) bench() *cobra.Command {
 	clients, length, bytes, reads, rate := 16, 5*time.Second, 16, false, 0
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure how many writes or reads a second the cluster takes",
-		Long: `bench has clients write, each one value after the other, to keys that begin with
-"bench/". It prints how many were answered in a second, and how long they took.
+		Short: "Measure the throughput and latency of writes or reads",
+		Long: `bench runs concurrent clients that each write one key with the prefix "bench/" in a
+loop. It prints the throughput and latency percentiles.
 
-With --rate the requests come at that pace, whatever the cluster does. A request that
-is late because others took long counts from when it was due: that is what users of a
-busy service wait for.`,
+With --rate, requests follow a fixed schedule, however slow the cluster is. Latency is
+then measured from when a request was due, which avoids coordinated omission.`,
 		Example: "  kvctl bench --clients 64\n  kvctl bench --clients 256 --rate 5000 --for 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if clients < 1 || clients > 10_000 || length <= 0 || bytes < 0 || bytes > kv.ValueBytesMax || rate < 0 {
-				return usageError{errors.New("want 1 to 10,000 clients, some time, and values of up to 512 KiB")}
+				return usageError{errors.New("want 1 to 10,000 clients, a positive duration, and values of up to 512 KiB")}
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), length)
 			defer cancel()
-			took := make([][]time.Duration, clients)
+			latencies := make([][]time.Duration, clients)
 			failed := make([]error, clients)
 			var all sync.WaitGroup
 			begin := time.Now()
@@ -57,30 +56,31 @@ busy service wait for.`,
 							}
 							return
 						}
-						took[i] = append(took[i], time.Since(start))
+						latencies[i] = append(latencies[i], time.Since(start))
 					}
 				})
 			}
 			all.Wait()
 			stop()
 			seconds := time.Since(begin).Seconds()
-			t := slices.Concat(took...)
+			t := slices.Concat(latencies...)
 			if len(t) == 0 {
-				return errors.Join(append(failed, errors.New("nothing was answered"))...)
+				return errors.Join(append(failed, errors.New("no request was answered"))...)
 			}
 			slices.Sort(t)
-			within := func(perMille int) float64 { return t[min(len(t)*perMille/1000, len(t)-1)].Seconds() * 1e3 }
-			r := result{float64(len(t)) / seconds, within(500), within(900), within(990), within(999), within(1000)}
-			return errors.Join(p.print(r, fmt.Sprintf("%.0f a second\nhalf of them within %.2f ms, 90%% within %.2f ms, 99%% within %.2f ms, 99.9%% within %.2f ms, longest %.2f ms",
+			percentile := func(perMille int) float64 { return t[min(len(t)*perMille/1000, len(t)-1)].Seconds() * 1e3 }
+			r := result{float64(len(t)) / seconds, percentile(500), percentile(900), percentile(990), percentile(999), percentile(1000)}
+			return errors.Join(p.print(r, fmt.Sprintf(
+				"throughput: %.0f requests a second\nlatency: p50 %.2f ms, p90 %.2f ms, p99 %.2f ms, p99.9 %.2f ms, max %.2f ms",
 				r.PerSecond, r.Median, r.P90, r.P99, r.P999, r.Longest)), errors.Join(failed...))
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&clients, "clients", clients, "`number` of clients at the same time")
-	f.DurationVar(&length, "for", length, "how long")
-	f.IntVar(&bytes, "bytes", bytes, "`length` of the values")
-	f.IntVar(&rate, "rate", 0, "`requests` a second in all; 0: as fast as the answers come")
-	f.BoolVar(&reads, "reads", false, "read instead")
+	f.IntVar(&clients, "clients", clients, "`number` of concurrent clients")
+	f.DurationVar(&length, "for", length, "how long to run")
+	f.IntVar(&bytes, "bytes", bytes, "`size` of each value, in bytes")
+	f.IntVar(&rate, "rate", 0, "total `requests` per second; 0 means as fast as possible")
+	f.BoolVar(&reads, "reads", false, "read instead of writing")
 	return cmd
 }
 
@@ -93,19 +93,19 @@ type result struct {
 	Longest   float64 `json:"longest_ms"`
 }
 
-// sleepUntil waits for a moment, and reports false if ctx ends first.
+// sleepUntil sleeps until t. It returns false if ctx is done first.
 func sleepUntil(ctx context.Context, t time.Time) bool {
-	alarm := time.NewTimer(time.Until(t))
-	defer alarm.Stop()
+	timer := time.NewTimer(time.Until(t))
+	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-alarm.C:
+	case <-timer.C:
 		return true
 	}
 }
 
-// progress says on a terminal how much time is left, until stop is called.
+// progress shows the elapsed time on a terminal, until stop is called.
 func (p *program) progress(cmd *cobra.Command, begin time.Time, length time.Duration) (stop func()) {
 	out := cmd.ErrOrStderr()
 	if !isTerminal(out) {
@@ -114,14 +114,14 @@ func (p *program) progress(cmd *cobra.Command, begin time.Time, length time.Dura
 	ended, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		again := time.NewTicker(time.Second)
-		defer again.Stop()
+		ticker := time.NewTicker(time.Second)
+		defer ticker.Stop()
 		for {
 			select {
 			case <-ended:
 				fmt.Fprint(out, "\r\x1b[K")
 				return
-			case <-again.C:
+			case <-ticker.C:
 				fmt.Fprintf(out, "\r%d of %d s", int(time.Since(begin).Seconds()), int(length.Seconds()))
 			}
 		}

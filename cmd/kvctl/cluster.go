@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// call makes a request, and reads the answer into v, if it is not nil. With --json it prints the answer instead.
+// call sends a request, and decodes the response into v. With --json it prints the response instead.
 func (p *program) call(cmd *cobra.Command, method, path string, body, v any) error {
 	var b []byte
 	if body != nil {
@@ -20,7 +20,7 @@ func (p *program) call(cmd *cobra.Command, method, path string, body, v any) err
 			return err
 		}
 	}
-	ctx, cancel := p.within(cmd)
+	ctx, cancel := p.withTimeout(cmd)
 	defer cancel()
 	answer, err := p.client.Call(ctx, method, path, b)
 	if err != nil {
@@ -44,7 +44,7 @@ type member struct {
 func (p *program) members() *cobra.Command {
 	members := &cobra.Command{
 		Use:   "members",
-		Short: "List the members, and change them",
+		Short: "List or change the members of the cluster",
 		Example: `  kvctl members
   kvctl members add 4 10.0.0.4:7000 10.0.0.4:8000
   kvctl members remove 2`,
@@ -56,15 +56,16 @@ func (p *program) members() *cobra.Command {
 	learner := false
 	add := &cobra.Command{
 		Use:   "add ID PEERS CLIENTS",
-		Short: "Add a replica, with its addresses for peers and for clients",
-		Long: `add makes a replica a member. It votes as soon as it has caught up. Start it before or
-after that, with the new id and an empty data directory.`,
+		Short: "Add a replica, given its peer address and client address",
+		Long: `add adds a replica to the cluster. It starts as a learner, and becomes a voter once it
+has caught up. Start the replica before or after this command, with the new id and an
+empty data directory.`,
 		Args: cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m := member{Kind: "voter", Address: args[1], Client: args[2]}
 			var err error
 			if m.ID, err = strconv.ParseUint(args[0], 10, 64); err != nil {
-				return usageError{fmt.Errorf("%q is no id: want a number", args[0])}
+				return usageError{fmt.Errorf("%q is not a replica id: want a number", args[0])}
 			}
 			if learner {
 				m.Kind = "learner"
@@ -72,11 +73,11 @@ after that, with the new id and an empty data directory.`,
 			return p.listMembers(cmd, http.MethodPost, "/v1/members", m)
 		},
 	}
-	add.Flags().BoolVar(&learner, "learner", false, "it only follows, and never votes")
+	add.Flags().BoolVar(&learner, "learner", false, "keep it a learner, which replicates the log but does not vote")
 	members.AddCommand(add)
 	for _, c := range []struct{ verb, method, query, short string }{
-		{"remove", http.MethodDelete, "", "Remove a replica, forever: its id is never used again"},
-		{"promote", http.MethodPost, "?promote", "Let a learner vote as soon as it has caught up"},
+		{"remove", http.MethodDelete, "", "Remove a replica permanently; its id cannot be reused"},
+		{"promote", http.MethodPost, "?promote", "Make a learner a voter once it has caught up"},
 		{"demote", http.MethodPost, "?demote", "Make a voter a learner"},
 	} {
 		members.AddCommand(&cobra.Command{
@@ -91,14 +92,14 @@ after that, with the new id and an empty data directory.`,
 	return members
 }
 
-// listMembers makes a request that is answered with the members.
+// listMembers sends a request whose response lists the members, and prints them.
 func (p *program) listMembers(cmd *cobra.Command, method, path string, body any) error {
 	var all struct{ Members []member }
 	if err := p.call(cmd, method, path, body, &all); err != nil || p.json {
 		return err
 	}
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "replica\tkind\tfor peers\tfor clients")
+	fmt.Fprintln(w, "replica\tkind\tpeer address\tclient address")
 	for _, m := range all.Members {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", m.ID, m.Kind, m.Address, m.Client)
 	}
@@ -108,7 +109,7 @@ func (p *program) listMembers(cmd *cobra.Command, method, path string, body any)
 func (p *program) transfer() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [ID]",
-		Short: "Hand leadership to another replica",
+		Short: "Transfer leadership to replica ID, or to the most up-to-date voter",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "/v1/leader"

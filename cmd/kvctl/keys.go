@@ -15,10 +15,10 @@ import (
 func (p *program) get() *cobra.Command {
 	return &cobra.Command{
 		Use:   "get KEY",
-		Short: "Print a value as it is",
+		Short: "Print the value of a key, without a trailing newline",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := p.within(cmd)
+			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()
 			r, err := p.client.Do(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(args[0])})
 			if err == nil {
@@ -49,15 +49,15 @@ type item struct {
 	Key     kv.Text  `json:"key"`
 	Value   *kv.Text `json:"value,omitempty"`
 	Version uint64   `json:"version"`
-	TTL     *int64   `json:"ttl_ms,omitempty"` // for how long it lives at least; only get says so
+	TTL     *int64   `json:"ttl_ms,omitempty"` // remaining time to live; set only by get
 }
 
-// input reads standard input, up to a byte more than is allowed: that is refused later.
-func (p *program) input(most int64) ([]byte, error) {
+// input reads standard input, up to one byte beyond limit, so that an input that is too large is refused later.
+func (p *program) input(limit int64) ([]byte, error) {
 	if p.inShell {
 		return nil, usageError{errors.New("in a shell, - would read the commands that follow")}
 	}
-	return io.ReadAll(io.LimitReader(p.in, most+1))
+	return io.ReadAll(io.LimitReader(p.in, limit+1))
 }
 
 type written struct {
@@ -69,7 +69,7 @@ func (p *program) put() *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "put KEY VALUE",
-		Short: "Set a key; with - for the value, to what comes on standard input",
+		Short: "Set a key; a VALUE of - reads standard input",
 		Example: `  kvctl put ship Fram
   kvctl put ship Gjoa --if-version 1
   kvctl put watch Amundsen --ttl 4h
@@ -84,13 +84,13 @@ func (p *program) put() *cobra.Command {
 				}
 			}
 			if cmd.Flags().Changed("ttl") && ttl <= 0 {
-				return usageError{fmt.Errorf("--ttl %s: want more than nothing", ttl)}
+				return usageError{fmt.Errorf("--ttl %s: must be positive", ttl)}
 			}
 			c := kv.Command{Op: kv.OpPut, Key: []byte(args[0]), Value: value}
 			if cmd.Flags().Changed("if-version") {
 				c.Op, c.Version = kv.OpCompareAndSet, version
 			}
-			ctx, cancel := p.within(cmd)
+			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()
 			r, err := p.client.DoFor(ctx, &c, ttl)
 			if err == nil {
@@ -102,8 +102,9 @@ func (p *program) put() *cobra.Command {
 			return p.print(written{r.Version}, fmt.Sprintf("version %d", r.Version))
 		},
 	}
-	cmd.Flags().Uint64Var(&version, "if-version", 0, "only if the key has this `version`; 0: only if there is no such key")
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "the key expires after this `time`, such as 30s")
+	cmd.Flags().Uint64Var(&version, "if-version", 0,
+		"write only if the key has this `version`; 0 means only if it does not exist")
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "expire the key after this `duration`, such as 30s")
 	return cmd
 }
 
@@ -113,7 +114,7 @@ func (p *program) delete() *cobra.Command {
 		Short: "Delete a key",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := p.within(cmd)
+			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()
 			if err := p.client.Delete(ctx, args[0]); err != nil {
 				return err
@@ -126,7 +127,7 @@ func (p *program) delete() *cobra.Command {
 func (p *program) increment() *cobra.Command {
 	return &cobra.Command{
 		Use:     "incr KEY [N]",
-		Short:   "Add to the number in a key",
+		Short:   "Add N (default 1) to the integer in a key, and print the sum",
 		Example: "  kvctl incr voyages\n  kvctl incr voyages -- -2",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -134,10 +135,10 @@ func (p *program) increment() *cobra.Command {
 			if len(args) == 2 {
 				var err error
 				if n, err = strconv.ParseInt(args[1], 10, 64); err != nil {
-					return usageError{fmt.Errorf("%q is no number", args[1])}
+					return usageError{fmt.Errorf("%q is not a number", args[1])}
 				}
 			}
-			ctx, cancel := p.within(cmd)
+			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()
 			sum, err := p.client.Increment(ctx, args[0], n)
 			if err != nil {
@@ -151,10 +152,12 @@ func (p *program) increment() *cobra.Command {
 func (p *program) txn() *cobra.Command {
 	return &cobra.Command{
 		Use:   "txn JSON",
-		Short: "If all conditions hold, read and write several keys at once",
-		Long: `txn sends a transaction: all of it happens, or nothing. With - it comes from standard
-input. Conditions have one of version, value and exists; writes one of put, append,
-increment and delete. The answer has the keys that were read, as they were before.`,
+		Short: "Run a transaction: conditions, reads and writes on several keys",
+		Long: `txn runs an atomic transaction: if all conditions in "if" hold, it reads the keys in
+"read" and applies the writes in "write". A JSON of - reads standard input.
+
+A condition has a key and one of version, value and exists. A write has a key and one
+of put, append, increment and delete. Reads return the values from before the writes.`,
 		Example: `  kvctl txn '{"if": [{"key": "ship", "value": "Fram"}], "write": [{"key": "ship", "put": "Gjoa"}]}'
   kvctl txn '{"read": ["a", "b"], "write": [{"key": "a", "increment": -5}, {"key": "b", "increment": 5}]}'`,
 		Args: cobra.ExactArgs(1),
@@ -167,12 +170,12 @@ increment and delete. The answer has the keys that were read, as they were befor
 				}
 			}
 			c, err := kv.ParseTransaction(text, func(string) (uint64, error) {
-				return 0, errors.New("kvctl does not know the ticks of the cluster: send a transaction with a ttl to /v1/txn")
+				return 0, errors.New("kvctl txn does not support ttl; send such a transaction to POST /v1/txn")
 			})
 			if err != nil {
 				return usageError{err}
 			}
-			ctx, cancel := p.within(cmd)
+			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()
 			r, err := p.client.Do(ctx, c)
 			if err == nil {
@@ -207,7 +210,7 @@ func (p *program) scan() *cobra.Command {
 				c.Key, c.End = []byte(args[0]), kv.PrefixEnd([]byte(args[0]))
 			}
 			for {
-				ctx, cancel := p.within(cmd)
+				ctx, cancel := p.withTimeout(cmd)
 				r, err := p.client.Do(ctx, &c)
 				cancel()
 				if err != nil {
@@ -233,6 +236,6 @@ func (p *program) scan() *cobra.Command {
 			}
 		},
 	}
-	cmd.Flags().BoolVar(&keys, "keys", false, "only the keys")
+	cmd.Flags().BoolVar(&keys, "keys", false, "print only the keys")
 	return cmd
 }

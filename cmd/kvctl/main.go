@@ -1,4 +1,5 @@
-// Command kvctl reads and changes a key-value store that runs, and its cluster. See kvctl --help.
+// Command kvctl is the command-line client of the key-value store. It reads and writes keys, and administers the
+// cluster. See kvctl --help.
 package main
 
 import (
@@ -39,13 +40,13 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	context.AfterFunc(ctx, func() {
-		time.Sleep(time.Second) // for what can still be said
+		time.Sleep(time.Second) // let the command report its outcome first
 		os.Exit(exitInterrupted)
 	})
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
-// program is what the commands share.
+// program holds the state that all commands share.
 type program struct {
 	at      string
 	ca      string
@@ -56,7 +57,7 @@ type program struct {
 	out     io.Writer
 	config  client.Config
 	client  *client.Client
-	inShell bool // what is printed ends with a new line
+	inShell bool // output must end with a newline
 }
 
 // usageError is an error that the help explains.
@@ -83,7 +84,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return code
 }
 
-// exitCode returns the code for an error. Before there was a client, the user was wrong.
+// exitCode returns the exit code for an error. An early error, from before the client was created, is a usage error.
 func exitCode(err error, early bool) int {
 	var usage usageError
 	var refused *client.Error
@@ -106,13 +107,19 @@ func exitCode(err error, early bool) int {
 func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "kvctl",
-		Short: "Read and change a key-value store that runs",
-		Long: `kvctl talks to the replicas of a cluster, at one address or several. It finds the
-leader, tries again while there is none, and has each write applied once.
+		Short: "Read and write keys, and administer a kvd cluster",
+		Long: `kvctl is the command-line client of kvd. It connects to one or more replicas, retries
+while there is no leader, and never applies a write twice.
 
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no such key, 4 no answer, and no
-effect, 5 a condition does not hold, 6 a write whose outcome is unknown, 130
-interrupted.`,
+Exit codes:
+    0  success
+    1  failure
+    2  usage error
+    3  key not found
+    4  cluster unavailable; the request had no effect
+    5  a condition does not hold
+    6  the outcome of a write is unknown
+  130  interrupted`,
 		Example: `  kvctl put ship Fram
   kvctl get ship
   kvctl status
@@ -122,7 +129,7 @@ interrupted.`,
 		SilenceUsage:  true,
 		PersistentPreRunE: func(*cobra.Command, []string) (err error) {
 			if p.timeout <= 0 {
-				return fmt.Errorf("--timeout %s: want more than nothing", p.timeout)
+				return fmt.Errorf("--timeout %s: must be positive", p.timeout)
 			}
 			c := client.Config{Addresses: strings.Split(p.at, ",")}
 			if p.token != "" {
@@ -150,33 +157,34 @@ interrupted.`,
 	at := cmp.Or(os.Getenv("KVCTL_AT"), "127.0.0.1:8001,127.0.0.1:8002,127.0.0.1:8003")
 	f := root.PersistentFlags()
 	f.SortFlags = false
-	f.StringVar(&p.at, "at", at, "`addresses` of replicas, separated by commas (KVCTL_AT)")
-	f.StringVar(&p.ca, "tls-ca", os.Getenv("KVCTL_TLS_CA"), "use TLS, with the authority in this `file` (KVCTL_TLS_CA)")
-	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the token that the cluster asks for (KVCTL_TOKEN_FILE)")
-	f.DurationVar(&p.timeout, "timeout", 10*time.Second, "how long to try")
-	f.BoolVar(&p.json, "json", false, "write JSON, one object per line")
+	f.StringVar(&p.at, "at", at, "client `addresses` of replicas, separated by commas (KVCTL_AT)")
+	f.StringVar(&p.ca, "tls-ca", os.Getenv("KVCTL_TLS_CA"),
+		"use TLS, and trust the CA certificate in this `file` (KVCTL_TLS_CA)")
+	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the cluster's bearer token (KVCTL_TOKEN_FILE)")
+	f.DurationVar(&p.timeout, "timeout", 10*time.Second, "how long to retry each request")
+	f.BoolVar(&p.json, "json", false, "print JSON, one object per line")
 	root.AddCommand(append(p.commands(), p.watch(), p.shell())...)
 	return root
 }
 
-// commands are those that a shell has too.
+// commands returns the commands that are also available in kvctl shell.
 func (p *program) commands() []*cobra.Command {
 	return []*cobra.Command{p.get(), p.put(), p.delete(), p.increment(), p.scan(), p.txn(), p.status(), p.members(), p.transfer(),
 		p.snapshot(), p.backup(), p.bench()}
 }
 
-// isTerminal reports whether a person is at the other end of an input or output.
+// isTerminal reports whether an input or output stream is a terminal.
 func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// within returns a context for one command.
-func (p *program) within(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+// withTimeout returns the context for one request.
+func (p *program) withTimeout(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(cmd.Context(), p.timeout)
 }
 
-// print writes v as JSON, or a line of text.
+// print writes v with --json, and otherwise text, as one line.
 func (p *program) print(v any, text string) error {
 	if !p.json {
 		_, err := fmt.Fprintln(p.out, text)

@@ -12,10 +12,10 @@ import (
 func (p *program) shell() *cobra.Command {
 	return &cobra.Command{
 		Use:   "shell",
-		Short: "Take one command after the other from standard input",
-		Long: `shell reads commands, one a line, and carries them out as kvctl would: "put ship Fram".
-What has spaces in it stands in double quotes. It goes on after an error, and ends
-with the input, or with "exit"; then the exit code is that of the last error.`,
+		Short: "Run commands from standard input",
+		Long: `shell runs kvctl commands, one per line, such as "put ship Fram". Put double quotes
+around an argument that contains spaces. The shell continues after an error, and stops
+at the end of the input or at "exit". Its exit code is that of the last error.`,
 		Example: `  kvctl shell
   printf 'put a 1\nincr a\nget a\n' | kvctl shell`,
 		Args: cobra.NoArgs,
@@ -52,13 +52,13 @@ with the input, or with "exit"; then the exit code is that of the last error.`,
 	}
 }
 
-// shownError is an error that the user has seen already.
+// shownError is an error that has already been printed.
 type shownError struct{ error }
 
-// Unwrap lets errors.As find what it is about.
+// Unwrap serves errors.As.
 func (e shownError) Unwrap() error { return e.error }
 
-// words splits a line at its spaces, but for those in double quotes. In quotes, "" is a quote.
+// words splits a line at spaces outside double quotes. Inside quotes, "" stands for one quote.
 func words(line string) (list []string, err error) {
 	word, quoted, begun := []byte(nil), false, false
 	for i := 0; i < len(line); i++ {
@@ -86,20 +86,20 @@ func words(line string) (list []string, err error) {
 	return list, nil
 }
 
-// line carries out one command of a shell, with the client that is there.
+// line runs one line of the shell, with the existing client.
 func (p *program) line(cmd *cobra.Command, args []string) error {
 	root := &cobra.Command{Use: "kvctl", SilenceErrors: true, SilenceUsage: true}
 	root.CompletionOptions.DisableDefaultCmd = true
 	defer func(json bool) { p.json = json }(p.json)
-	root.PersistentFlags().BoolVar(&p.json, "json", p.json, "write JSON, one object per line")
+	root.PersistentFlags().BoolVar(&p.json, "json", p.json, "print JSON, one object per line")
 	root.AddCommand(p.commands()...)
-	understood := false
-	root.PersistentPreRun = func(*cobra.Command, []string) { understood = true }
+	parsed := false
+	root.PersistentPreRun = func(*cobra.Command, []string) { parsed = true }
 	root.SetArgs(args)
 	root.SetOut(cmd.OutOrStdout())
 	root.SetErr(cmd.ErrOrStderr())
 	err := root.ExecuteContext(cmd.Context())
-	if err != nil && !understood {
+	if err != nil && !parsed {
 		return usageError{err}
 	}
 	return err

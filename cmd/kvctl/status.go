@@ -16,7 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 )
 
-// replica is what a replica says of itself.
+// replica is the status that a replica reports.
 type replica struct {
 	Replica uint64 `json:"replica"`
 	Role    string `json:"role"`
@@ -35,9 +35,9 @@ func (p *program) status() *cobra.Command {
 	watch := false
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show what each replica does",
-		Long: `status shows the members of the cluster that answers first. It fails if replicas of
-two clusters answer, at the addresses in --at or at those of the members.`,
+		Short: "Show the role and progress of each replica",
+		Long: `status shows the role, term, log position and version of each member. It fails if the
+addresses in --at, or those of the members, lead to more than one cluster.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for {
@@ -46,7 +46,7 @@ two clusters answer, at the addresses in --at or at those of the members.`,
 					return err
 				}
 				if err != nil {
-					fmt.Fprintln(cmd.ErrOrStderr(), err) // it may pass
+					fmt.Fprintln(cmd.ErrOrStderr(), err) // it may be temporary
 				}
 				select {
 				case <-cmd.Context().Done():
@@ -56,12 +56,12 @@ two clusters answer, at the addresses in --at or at those of the members.`,
 			}
 		},
 	}
-	cmd.Flags().BoolVar(&watch, "watch", false, "show it again each second, until Ctrl-C")
+	cmd.Flags().BoolVar(&watch, "watch", false, "repeat every second, until Ctrl-C")
 	return cmd
 }
 
 func (p *program) showStatus(cmd *cobra.Command) error {
-	ctx, cancel := p.within(cmd)
+	ctx, cancel := p.withTimeout(cmd)
 	defer cancel()
 	answer, err := p.client.Call(ctx, http.MethodGet, "/v1/cluster", nil)
 	if err != nil {
@@ -113,7 +113,7 @@ func (p *program) checkOneCluster(ctx context.Context, seen []replica) error {
 	probes.Wait()
 	for i := range seen {
 		for j := range i {
-			if namedApart(&seen[j], &seen[i]) {
+			if inDifferentClusters(&seen[j], &seen[i]) {
 				return twoClusters(&seen[j], &seen[i])
 			}
 		}
@@ -121,7 +121,8 @@ func (p *program) checkOneCluster(ctx context.Context, seen []replica) error {
 	if len(ready) < 2 {
 		return nil
 	}
-	// Clusters may share a name and have no history id. But in one cluster, the commit index after a barrier never falls.
+	// Clusters may share a name and have no history id. But in one cluster, the commit index after a barrier never
+	// falls.
 	var before replica
 	for _, at := range append(ready, ready[0]) {
 		if r, isReady := p.probe(ctx, at); isReady {
@@ -134,8 +135,8 @@ func (p *program) checkOneCluster(ctx context.Context, seen []replica) error {
 	return nil
 }
 
-// namedApart reports whether two replicas say that they are of different clusters.
-func namedApart(a, b *replica) bool {
+// inDifferentClusters reports whether two statuses prove that the replicas belong to different clusters.
+func inDifferentClusters(a, b *replica) bool {
 	differs := func(x, y string) bool { return x != "" && y != "" && x != y }
 	idA, _, _ := strings.Cut(a.History, "-")
 	idB, _, _ := strings.Cut(b.History, "-")

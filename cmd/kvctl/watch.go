@@ -9,14 +9,14 @@ import (
 )
 
 func (p *program) watch() *cobra.Command {
-	var w client.Watching
+	var w client.WatchOptions
 	cmd := &cobra.Command{
 		Use:   "watch [PREFIX]",
-		Short: "Print what changes, until Ctrl-C",
-		Long: `watch prints each change of the keys that begin with PREFIX, or of all keys, in the
-order in which they are made. It goes on at another replica when one is gone, and
-misses nothing. With --json each change has the index of its entry in the log; to go on
-later, give --from one more than the last.`,
+		Short: "Print changes to keys, until Ctrl-C",
+		Long: `watch prints each change to the keys that begin with PREFIX, or to all keys, in log
+order. If its replica fails, it resumes at another one without missing a change. With
+--json each change includes its log index; to resume later, pass the last index plus
+one to --from.`,
 		Example: `  kvctl watch ship/
   kvctl watch --json --from 1042`,
 		Args: cobra.MaximumNArgs(1),
@@ -42,6 +42,6 @@ later, give --from one more than the last.`,
 			return nil
 		},
 	}
-	cmd.Flags().Uint64Var(&w.From, "from", 0, "`index` of the first entry of the log whose changes are printed; 0: those from now on")
+	cmd.Flags().Uint64Var(&w.From, "from", 0, "start at this log `index`; 0 means now")
 	return cmd
 }

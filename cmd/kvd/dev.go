@@ -21,10 +21,10 @@ import (
 
 const devReplicas = 3
 
-// devCluster is three replicas in one process, which can be killed and started one by one.
+// devCluster runs three replicas in one process. Each can be killed and restarted.
 type devCluster struct {
 	dir      string
-	port     int // of the control; those of clients follow, then those of peers, and then those of clients of Redis
+	port     int // the control port; the HTTP, peer and Redis ports follow
 	founding []core.Member
 
 	mu      sync.Mutex
@@ -35,19 +35,20 @@ func dev() *cobra.Command {
 	d := &devCluster{running: map[core.ReplicaID]*process{}}
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run three replicas in one process, to try things out",
-		Long: `dev runs three replicas on this machine, and says what to try. They keep their data
-in a directory, so they go on where they were after the next start.`,
+		Short: "Run three replicas in one process, for development",
+		Long: `dev runs a cluster of three replicas on this machine, and prints some commands to try.
+The replicas keep their data in --dir, so it survives a restart.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if d.port < 1 || d.port > 65535-3*devReplicas {
-				return usageError{fmt.Errorf("--port %d: want one from 1 to %d", d.port, 65535-3*devReplicas)}
+				return usageError{fmt.Errorf("--port %d: want a port from 1 to %d", d.port, 65535-3*devReplicas)}
 			}
 			return d.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().StringVar(&d.dir, "dir", "kvd-dev", "data `directory`")
-	cmd.Flags().IntVar(&d.port, "port", 8000, "first of ten `ports`: one to kill and start replicas, three for clients, three for peers, three for clients of Redis")
+	cmd.Flags().IntVar(&d.port, "port", 8000,
+		"first of ten `ports`: one to kill and start replicas, then three each for HTTP, peers and Redis")
 	return cmd
 }
 
@@ -62,11 +63,12 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
 	}
 	defer control.Close()
 	for i := 1; i <= devReplicas; i++ {
-		d.founding = append(d.founding, core.Member{ID: core.ReplicaID(i), Address: d.at(devReplicas+i) + " " + d.at(i)})
+		d.founding = append(d.founding, core.Member{ID: core.ReplicaID(i),
+			Address: d.at(devReplicas+i) + " " + d.at(i)})
 	}
 	defer func() {
 		for _, p := range d.running {
-			_ = p.kill() // all at once: there is nobody to hand over to
+			_ = p.kill() // no leadership transfer: all replicas stop
 		}
 	}()
 	for _, m := range d.founding {
@@ -78,16 +80,16 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, `Three replicas run in %s; replica %d leads. In another terminal:
+	fmt.Fprintf(out, `Three replicas are running in %s; replica %d leads. In another terminal:
 
   curl -X PUT -d Fram http://%s/v1/kv/ship     # write
   curl http://%s/v1/kv/ship                    # read, from another replica
-  %[8]s --at %[3]s status            # who leads
-  redis-cli -p %[7]d incr voyages                           # or any other client of Redis
+  %[8]s --at %[3]s status            # show the leader
+  redis-cli -p %[7]d incr voyages                           # or any other Redis client
 
-  curl -X POST http://%[5]s/kill/leader           # as if its process had crashed
-  curl -X PUT -d Gjoa http://%[6]s/v1/kv/ship     # the others go on
-  curl -X POST http://%[5]s/start/%[2]d                # it comes back, and catches up
+  curl -X POST http://%[5]s/kill/leader           # simulate a crash
+  curl -X PUT -d Gjoa http://%[6]s/v1/kv/ship     # the cluster stays available
+  curl -X POST http://%[5]s/start/%[2]d                # it restarts and catches up
 
 Ctrl-C stops all of them.
 `, d.dir, leader, d.at(1), d.at(2), d.at(0), d.at(int(leader)%devReplicas+1), d.port+2*devReplicas+1, cmdline.Program("kvctl"))
@@ -101,12 +103,13 @@ func (d *devCluster) start(id core.ReplicaID) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.running[id] != nil {
-		return fmt.Errorf("replica %d runs already", id)
+		return fmt.Errorf("replica %d is already running", id)
 	}
 	if id == 0 || id > devReplicas {
 		return fmt.Errorf("there is no replica %d", id)
 	}
-	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)), Founding: d.founding}
+	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
+		Founding: d.founding}
 	p, err := launch(c, memory, d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), nil, "", true, quiet())
 	if err == nil {
 		d.running[id] = p
@@ -119,13 +122,13 @@ func (d *devCluster) kill(id core.ReplicaID) error {
 	defer d.mu.Unlock()
 	p := d.running[id]
 	if p == nil {
-		return fmt.Errorf("replica %d does not run", id)
+		return fmt.Errorf("replica %d is not running", id)
 	}
 	delete(d.running, id)
 	return p.kill()
 }
 
-// leader waits until a replica leads.
+// leader waits for a leader, and returns its ID.
 func (d *devCluster) leader(ctx context.Context) (core.ReplicaID, error) {
 	for {
 		d.mu.Lock()
@@ -144,7 +147,7 @@ func (d *devCluster) leader(ctx context.Context) (core.ReplicaID, error) {
 	}
 }
 
-// control lets the user kill and start replicas.
+// control returns the HTTP handler that kills and restarts replicas.
 func (d *devCluster) control() http.Handler {
 	mux := http.NewServeMux()
 	handle := func(path, done string, f func(core.ReplicaID) error) {

@@ -12,22 +12,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// engine is one that kvd has opened.
+// engine is an open storage engine.
 type engine interface {
 	kv.Engine
 	io.Closer
 }
 
-// memory is the engine that is none: the keys are in a btree in memory.
+// memory names the default engine, which keeps the keys in an in-memory B-tree.
 const memory = "btree"
 
-// engines opens each engine in a file that does not exist yet. Another engine needs a line here: docs/engines.md.
+// engines maps the values of --engine to functions that create the engine's file. To add an engine, add it here; see
+// docs/embedding.md.
 var engines = map[string]func(file string) (engine, error){
 	memory:  nil,
 	"bbolt": func(file string) (engine, error) { return bolt.Open(file) },
 }
 
-// engineFile is where an engine has the keys, in the data directory. It is scratch: each start begins without it.
+// engineFile is the engine's file in the data directory. It is scratch space, rebuilt at each start.
 const engineFile = "engine"
 
 // boltMagic is at boltMagicOffset in every bbolt file, in the machine's byte order.
@@ -36,8 +37,8 @@ const (
 	boltMagicOffset = 16
 )
 
-// isScratch reports whether the engine's name in dir is a file that a replica has left: dir is a data directory, and
-// the file begins as bbolt's do, or with the zeros that a power loss leaves of a file that was never synced.
+// isScratch reports whether the engine file in dir was left by a replica: dir is a data directory, and the file begins
+// with bbolt's magic number, or with the zeros that a power loss leaves of a file that was never synced.
 func isScratch(dir string) bool {
 	file := filepath.Join(dir, engineFile)
 	if _, err := os.Stat(filepath.Join(dir, "log", "LOCK")); err != nil {
@@ -58,7 +59,7 @@ func isScratch(dir string) bool {
 	return head == [len(head)]byte{} || binary.NativeEndian.Uint32(head[boltMagicOffset:]) == boltMagic
 }
 
-// newStore returns an empty store on the engine of that name, and what closes that.
+// newStore returns an empty store on the named engine, and the engine to close afterwards.
 func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 	file := filepath.Join(dir, engineFile)
 	if isScratch(dir) {

@@ -16,12 +16,13 @@ import (
 )
 
 const (
-	// joinTime is how long a replica tries to become a member, and joinPause how long it waits between two attempts at most.
-	joinTime  = 5 * time.Minute
-	joinPause = 5 * time.Second
+	// joinTimeout is how long a replica tries to join, and joinBackoffMax the longest pause between attempts.
+	joinTimeout    = 5 * time.Minute
+	joinBackoffMax = 5 * time.Second
 )
 
-// join has the cluster take in a replica that knows no members yet. It needs them to answer, so it may take a while.
+// join asks the cluster to add this replica, unless the replica already has a configuration. It retries until the
+// cluster answers.
 func (p *process) join(ctx context.Context, at string, self kvserver.Member, creds *credentials, token string, logger *slog.Logger) error {
 	s, err := p.replica.Status(ctx)
 	if err != nil || len(s.Configuration.Voters) > 0 {
@@ -39,7 +40,7 @@ func (p *process) join(ctx context.Context, at string, self kvserver.Member, cre
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinTime)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	go func() {
 		select {
@@ -48,7 +49,7 @@ func (p *process) join(ctx context.Context, at string, self kvserver.Member, cre
 		case <-ctx.Done():
 		}
 	}()
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, joinPause) {
+	for pause := 100 * time.Millisecond; ; pause = min(2*pause, joinBackoffMax) {
 		_, err := c.Call(ctx, http.MethodPost, "/v1/members", body)
 		var refused *client.Error
 		switch {
@@ -58,7 +59,7 @@ func (p *process) join(ctx context.Context, at string, self kvserver.Member, cre
 			logger.Info("this replica has joined the cluster", "at", at)
 			return nil
 		case errors.As(err, &refused) && refused.Code != "refused" && refused.Applied == "no", ctx.Err() != nil:
-			return fmt.Errorf("the cluster at %s, which must be addresses for clients, does not take this replica in: %w", at, err)
+			return fmt.Errorf("cannot join the cluster at %s (--join takes client addresses): %w", at, err)
 		}
 		logger.Warn("not a member yet", "at", at, "error", err)
 		select {

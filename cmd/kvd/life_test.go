@@ -19,14 +19,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
 )
 
-// programs are kvd and kvctl, built, with a directory to work in.
+// programs holds the binaries of kvd and kvctl, and their working directory.
 type programs struct {
 	t   *testing.T
 	dir string
-	at  string // of the replica that kvctl asks
+	at  string // the replica that kvctl connects to
 }
 
-// run runs a command line of one of the two, and returns its exit code and what it prints.
+// run runs a command line of either program, and returns its exit code and output.
 func (p *programs) run(line, input string) (int, string) {
 	p.t.Helper()
 	words := strings.Fields(line)
@@ -39,7 +39,7 @@ func (p *programs) run(line, input string) (int, string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// want runs it until it prints this, and ends with that exit code.
+// want repeats a command line until it exits with code and prints text.
 func (p *programs) want(line, input string, code int, text string) {
 	p.t.Helper()
 	got, out := 0, ""
@@ -51,7 +51,7 @@ func (p *programs) want(line, input string, code int, text string) {
 	p.t.Fatalf("%s\nexit code %d, it prints:\n%s\nwant exit code %d, and %q", line, got, out, code, text)
 }
 
-// start starts a replica, and returns a function that ends it with a signal and returns what it has logged.
+// start starts a replica. end kills it, and returns its log.
 func (p *programs) start(line string) (signal func(syscall.Signal), end func() string) {
 	p.t.Helper()
 	var log bytes.Buffer
@@ -78,7 +78,7 @@ func (p *programs) start(line string) (signal func(syscall.Signal), end func() s
 	return signal, end
 }
 
-// watch has kvctl watch a prefix from the first entry on until it has printed this, and interrupts it.
+// watch runs kvctl watch from index 1, compares its first line with a pattern, and interrupts it.
 func (p *programs) watch(prefix, line string) {
 	p.t.Helper()
 	cmd := exec.Command(filepath.Join(p.dir, "kvctl"), "watch", prefix, "--from", "1", "--json")
@@ -90,7 +90,7 @@ func (p *programs) watch(prefix, line string) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	got, _ := bufio.NewReader(out).ReadString('\n') // without one it is the wrong line
+	got, _ := bufio.NewReader(out).ReadString('\n') // an error shows as a wrong line
 	if !regexp.MustCompile("^" + line + "\n$").MatchString(got) {
 		p.t.Errorf("kvctl watch prints %q, want %s", got, line)
 	}
@@ -99,7 +99,7 @@ func (p *programs) watch(prefix, line string) {
 	}
 }
 
-// addresses returns two on which nobody listens, as --member wants them.
+// addresses returns two free addresses, in the form of --member.
 func addresses(t *testing.T) string {
 	t.Helper()
 	var list []string
@@ -113,8 +113,8 @@ func addresses(t *testing.T) string {
 	return strings.Join(list, ",")
 }
 
-// What happens to a cluster in its life, as its operators do it: the first replica, a second one that joins, new settings, a
-// backup, the loss of half the replicas, and a new cluster from the backup.
+// The life of a cluster, through the real binaries: founding, a second replica that joins, a reload, a backup, the loss
+// of quorum, and a new cluster from the backup.
 func TestLifeOfACluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds and runs programs")
@@ -154,21 +154,21 @@ func TestLifeOfACluster(t *testing.T) {
 	time.Sleep(100 * time.Millisecond)
 	p.want("kvctl snapshot", "", 0, "saved up to entry")
 	p.want("kvctl backup monday", "", 0, "bytes in monday")
-	p.want("kvctl backup monday", "", 2, "monday is there already")
+	p.want("kvctl backup monday", "", 2, "monday already exists")
 	p.want("kvctl put ship Gjoa", "", 0, "version")
 	p.want("kvctl put watch Nansen --ttl 100h", "", 0, "version")
 	p.want("kvctl get watch --json", "", 0, `"ttl_ms":359`)
-	p.want("kvctl put watch Nansen --ttl 0s", "", 2, "want more than nothing")
+	p.want("kvctl put watch Nansen --ttl 0s", "", 2, "must be positive")
 
 	log := endOne()
-	for _, want := range []string{"election-ticks=40", "counts after a restart\" setting=record", "msg=request", "a client has made a backup"} {
+	for _, want := range []string{"election-ticks=40", "takes effect after a restart\" setting=record", "msg=request", "a client has made a backup"} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the log of replica 1 has no %q:\n%s", want, log)
 		}
 	}
 	endTwo()
-	p.want("kvd recover --dir two", "", 2, "writes that were acknowledged may be gone")
-	p.want("kvd recover --dir two --accept-lost-writes", "", 0, "replica 2 can go on")
+	p.want("kvd recover --dir two", "", 2, "may lose acknowledged writes")
+	p.want("kvd recover --dir two --accept-lost-writes", "", 0, "replica 2 is ready for recovery")
 	p.start("start --id 2 --dir two --listen-peers " + strings.Replace(two, ",", " --listen-clients ", 1))
 	p.at = client(two)
 	p.want("kvctl get ship", "", 0, "Gjoa")

@@ -1,4 +1,4 @@
-// Command kvd runs replicas of the key-value store. See kvd --help.
+// Command kvd is the server of the replicated key-value store. See kvd --help.
 package main
 
 import (
@@ -25,7 +25,7 @@ const (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	context.AfterFunc(ctx, stop) // a second signal kills the process
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -44,10 +44,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := &cobra.Command{
 		Use:   "kvd",
 		Short: "Run the key-value store",
-		Long: `kvd runs replicas of a key-value store that goes on as long as most of them do.
+		Long: `kvd is the server of a replicated key-value store with HTTP and Redis APIs. The store
+stays available while a majority of its replicas is up.
 
-Exit codes: 0 stopped by a signal, 1 the replica has failed or could not start,
-2 wrong usage, 3 the data directory is refused, and another start will not help.`,
+Exit codes:
+  0  stopped by a signal
+  1  the replica failed, or could not start
+  2  usage error
+  3  the data directory is refused; restarting will not help`,
 		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,

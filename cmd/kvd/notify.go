@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// notify tells systemd what the process does, if it wants to know (sd_notify(3)): READY=1, RELOADING=1 or STOPPING=1.
+// notify sends a state to systemd, if it listens (sd_notify(3)): READY=1, RELOADING=1 or STOPPING=1.
 func notify(state string) {
 	name := os.Getenv("NOTIFY_SOCKET")
 	if name == "" {
@@ -13,7 +13,7 @@ func notify(state string) {
 	}
 	c, err := net.Dial("unixgram", name)
 	if err != nil {
-		return // it is systemd who will complain
+		return // systemd reports the missing notification
 	}
 	_, _ = c.Write([]byte(state))
 	_ = c.Close()

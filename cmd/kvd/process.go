@@ -17,18 +17,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// process is a replica with its interfaces for clients.
+// process is a replica with its HTTP and Redis servers.
 type process struct {
 	replica *server.Server
 	engine  io.Closer // of the store
 	http    *http.Server
 	redis   *kvserver.Redis
-	token   atomic.Pointer[string] // that clients must know
-	done    sync.WaitGroup         // of those who listen for clients
+	token   atomic.Pointer[string] // that clients must present
+	done    sync.WaitGroup         // the goroutines that accept clients
 }
 
-// launch starts a replica that listens for peers and for clients, and for those of Redis unless that address is empty: with TLS if it
-// has credentials, and only for clients who know the token, if there is one. The store is in the engine of that name.
+// launch starts a replica on the named engine. It listens for peers, for HTTP clients and, unless redis is empty, for
+// Redis clients. It uses TLS if creds is not nil, and requires the token unless that is empty.
 func launch(c server.Config, engine, peers, clients, redis string, creds *credentials, token string, profile bool, logger *slog.Logger) (*process, error) {
 	var err error
 	if c.Listener, err = net.Listen("tcp", peers); err != nil {
@@ -38,9 +38,9 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 	if err != nil {
 		return nil, errors.Join(err, c.Listener.Close())
 	}
-	var forRedis net.Listener
+	var redisListener net.Listener
 	if redis != "" {
-		if forRedis, err = net.Listen("tcp", redis); err != nil {
+		if redisListener, err = net.Listen("tcp", redis); err != nil {
 			return nil, errors.Join(err, c.Listener.Close(), l.Close())
 		}
 	}
@@ -53,8 +53,8 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 	if creds != nil {
 		c.Listener, c.Dial = tls.NewListener(c.Listener, creds.peers()), creds.dial
 		l, o.TLS = tls.NewListener(l, creds.clients()), creds.clients()
-		if forRedis != nil {
-			forRedis = tls.NewListener(forRedis, creds.clients())
+		if redisListener != nil {
+			redisListener = tls.NewListener(redisListener, creds.clients())
 		}
 	}
 	var machine *kv.Machine
@@ -68,8 +68,8 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 		}
 	}
 	if err != nil {
-		if forRedis != nil {
-			err = errors.Join(err, forRedis.Close())
+		if redisListener != nil {
+			err = errors.Join(err, redisListener.Close())
 		}
 		return nil, errors.Join(err, l.Close())
 	}
@@ -83,30 +83,30 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 	}
-	p.http.RegisterOnShutdown(o.Changes.Close) // a watch ends only then
+	p.http.RegisterOnShutdown(o.Changes.Close) // or Shutdown would wait for watches
 	p.done.Go(func() {
 		if err := p.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			logger.Error("clients are not served any more", "error", err)
+			logger.Error("the HTTP server has stopped", "error", err)
 		}
 	})
-	if forRedis != nil {
+	if redisListener != nil {
 		p.done.Go(func() {
-			if err := p.redis.Serve(forRedis); err != nil {
-				logger.Error("clients of Redis are not served any more", "error", err)
+			if err := p.redis.Serve(redisListener); err != nil {
+				logger.Error("the Redis server has stopped", "error", err)
 			}
 		})
 	}
 	return p, nil
 }
 
-// readyTime is how long a replica may need until it answers. Then it is called ready all the same, because the
-// others may only be started after that.
-const readyTime = 30 * time.Second
+// readyTimeout is how long a replica waits to catch up before it reports readiness anyway, because its peers may be
+// started only after that report.
+const readyTimeout = 30 * time.Second
 
-// ready waits until the replica can answer, and reports false if that takes too long. So when replicas are restarted one after the
-// other, the next one has to wait for this one.
+// ready waits until the replica has caught up, and returns false after readyTimeout. This makes a rolling restart wait
+// for each replica in turn.
 func (p *process) ready(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, readyTime)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		if p.replica.Barrier(ctx) == nil {
@@ -120,22 +120,22 @@ func (p *process) ready(ctx context.Context) bool {
 	return false
 }
 
-// drainTime is how long requests and a transfer of leadership may take at the end.
+// drainTime bounds the leadership transfer and the in-flight requests at shutdown.
 const drainTime = 5 * time.Second
 
-// shutdown hands leadership over, answers what is under way, which may need the new leader, and stops.
+// shutdown transfers leadership, drains in-flight requests, which may need the new leader, and stops.
 func (p *process) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
 	defer cancel()
 	for _, err := range []error{p.replica.Resign(ctx), p.http.Shutdown(ctx), p.redis.Shutdown(ctx)} {
-		if err != nil && ctx.Err() == nil { // a client that is too slow has had its time
+		if err != nil && ctx.Err() == nil { // running out of time is not an error
 			return errors.Join(err, p.kill())
 		}
 	}
 	return p.kill()
 }
 
-// kill stops at once, as a crash does.
+// kill stops immediately, like a crash.
 func (p *process) kill() error {
 	err := errors.Join(p.http.Close(), p.redis.Close())
 	p.done.Wait()

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// The section of the README about a cluster on this machine does what it says: its commands are run as they stand, and print
-// what the comments say, but for numbers.
+// The commands in the README's section about a local cluster work as printed. Their output matches the comments, except
+// for numbers.
 func TestReadme(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds and runs programs")

@@ -15,14 +15,14 @@ func restore() *cobra.Command {
 	var dir, cluster, member string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Begin a new cluster with a backup",
-		Long: `restore makes a data directory with the state in a backup (kvctl backup). The replica
-there is the only member of a new cluster, which needs a name of its own: replicas of
-the old one may still run somewhere. Start it, and have others join it, the lowest id
-first: ids only go up.
+		Short: "Create a new cluster from a backup",
+		Long: `restore creates a data directory from a backup (kvctl backup). Its replica is the only
+member of a new cluster. That cluster needs a new name, because replicas of the old
+one may still be running. Start the replica, then let the others join in order of
+their ids: a new member's id must be higher than all earlier ones.
 
 At the first start, log indexes and versions jump past all that the old cluster can
-have issued. Sessions end, and watches get "compacted".`,
+have issued. Sessions expire, and watches fail with "compacted".`,
 		Example: `  kvd restore monday.backup --dir /var/lib/kvd --cluster kvd-2 --member 1=10.0.0.1:7000,10.0.0.1:8000
   kvd start --id 1 --dir /var/lib/kvd --cluster kvd-2 --listen-peers 10.0.0.1:7000 --listen-clients 10.0.0.1:8000 ...
   kvd start --id 2 --dir /var/lib/kvd --cluster kvd-2 --join 10.0.0.1:8000 --member 2=10.0.0.2:7000,10.0.0.2:8000 ...`,
@@ -46,20 +46,21 @@ have issued. Sessions end, and watches get "compacted".`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s has the state up to entry %d; start replica %d there with --cluster %s\n", dir, index, first.ID, cluster)
+			fmt.Fprintf(cmd.OutOrStdout(),
+				"%s has the state up to entry %d; start replica %d there with --cluster %s\n", dir, index, first.ID, cluster)
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "new data `directory`")
 	cmd.Flags().StringVar(&cluster, "cluster", "", "`name` of the new cluster")
-	cmd.Flags().StringVar(&member, "member", "", "its first member: `ID=PEERS,CLIENTS`")
+	cmd.Flags().StringVar(&member, "member", "", "its first member, as `ID=PEERS,CLIENTS`")
 	return cmd
 }
 
 func recoverCluster() *cobra.Command {
 	var dir string
 	var voters []uint
-	sure := false
+	accepted := false
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from the permanent loss of quorum; acknowledged writes may be lost",
@@ -67,7 +68,7 @@ func recoverCluster() *cobra.Command {
 their disks. It makes the survivors the only members. ACKNOWLEDGED WRITES MAY BE
 LOST: all those that only the lost replicas had.
 
-If enough of the others can return with their disks, start those instead.
+If a majority can still be started with its disks, do that instead.
 
 Otherwise stop all survivors. Choose the one with the newest log (waldump DIR/log: the
 highest term at its end, then the highest index), and run recover in its directory
@@ -76,15 +77,15 @@ lost replica again.
 
 The recovery takes effect at that start; until then, another recover can correct
 --voters. Log indexes and versions jump past all that can have been issued, sessions
-end, and watches get "compacted".`,
+expire, and watches fail with "compacted".`,
 		Example: `  kvd recover --dir /var/lib/kvd --voters 1,4 --accept-lost-writes`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case dir == "":
 				return usageError{errors.New("--dir is missing")}
-			case !sure:
-				return usageError{errors.New("writes that were acknowledged may be gone after this; if there is no other way, say --accept-lost-writes")}
+			case !accepted:
+				return usageError{errors.New("recovery may lose acknowledged writes; if there is no other way, pass --accept-lost-writes")}
 			}
 			var ids []core.ReplicaID
 			for _, v := range voters {
@@ -94,13 +95,14 @@ end, and watches get "compacted".`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "replica %d can go on; start it, then the other survivors, and never a lost replica again\n", id)
+			fmt.Fprintf(cmd.OutOrStdout(),
+				"replica %d is ready for recovery; start it, then the other survivors, and never a lost replica again\n", id)
 			return nil
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "data `directory` of the replica with the newest log")
-	cmd.Flags().UintSliceVar(&voters, "voters", nil, "`ids` of the replicas that are left; without it, only the one in the directory")
+	cmd.Flags().UintSliceVar(&voters, "voters", nil, "`ids` of the surviving replicas (default: only the one in --dir)")
 	cmd.Flags().Lookup("voters").DefValue = ""
-	cmd.Flags().BoolVar(&sure, "accept-lost-writes", false, "there is no other way")
+	cmd.Flags().BoolVar(&accepted, "accept-lost-writes", false, "confirm that acknowledged writes may be lost")
 	return cmd
 }

@@ -15,45 +15,46 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// envPrefix begins the names of environment variables: that of --listen-peers is KVD_LISTEN_PEERS.
+// envPrefix is the prefix of environment variables: --listen-peers is KVD_LISTEN_PEERS.
 const envPrefix = "KVD_"
 
-// configFlag names the file, and printFlag asks for what counts in the end. They cannot be set in the file.
+// These two flags cannot be set in the configuration file.
 const (
 	configFlag = "config"
 	printFlag  = "print-config"
 )
 
-// layered reads the flags that were not given from the environment, and those that are not there either from the file.
-func layered(cmd *cobra.Command) error {
+// loadSettings fills the flags that were not given from the environment, and the remaining ones from the configuration
+// file.
+func loadSettings(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	given := map[string]bool{}
 	flags.Visit(func(f *pflag.Flag) { given[f.Name] = true })
-	var wrong []error
+	var errs []error
 	for _, set := range os.Environ() {
 		name, _, _ := strings.Cut(set, "=")
 		if flag, ours := strings.CutPrefix(name, envPrefix); ours && flags.Lookup(strings.ReplaceAll(strings.ToLower(flag), "_", "-")) == nil {
-			wrong = append(wrong, fmt.Errorf("%s: there is no such setting; kvd start --help lists them", name))
+			errs = append(errs, fmt.Errorf("%s: there is no such setting; kvd start --help lists them", name))
 		}
 	}
 	flags.VisitAll(func(f *pflag.Flag) {
 		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
-		text, there := os.LookupEnv(name)
-		if !there || given[f.Name] || f.Name == "help" {
+		text, ok := os.LookupEnv(name)
+		if !ok || given[f.Name] || f.Name == "help" {
 			return
 		}
 		given[f.Name] = true
 		words := []string{text}
-		if _, several := f.Value.(pflag.SliceValue); several {
+		if _, isList := f.Value.(pflag.SliceValue); isList {
 			words = strings.Fields(text)
 		}
 		for _, one := range words {
 			if err := f.Value.Set(one); err != nil {
-				wrong = append(wrong, fmt.Errorf("%s=%s: %w", name, text, err))
+				errs = append(errs, fmt.Errorf("%s=%s: %w", name, text, err))
 			}
 		}
 	})
-	if err := errors.Join(wrong...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	name, err := flags.GetString(configFlag)
@@ -72,8 +73,8 @@ func layered(cmd *cobra.Command) error {
 		if given[key] {
 			continue
 		}
-		values, several := file[key].([]any)
-		if !several {
+		values, isList := file[key].([]any)
+		if !isList {
 			values = []any{file[key]}
 		}
 		for _, v := range values {
@@ -85,19 +86,19 @@ func layered(cmd *cobra.Command) error {
 	return nil
 }
 
-// printSettings writes what counts in the end, in the form of the file.
+// printSettings writes the effective settings, in the format of the configuration file.
 func printSettings(cmd *cobra.Command, out io.Writer) error {
 	settings := map[string]any{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		text := f.Value.String()
-		switch v, several := f.Value.(pflag.SliceValue); {
+		switch v, isList := f.Value.(pflag.SliceValue); {
 		case f.Name == configFlag || f.Name == printFlag || f.Name == "help" || text == "":
-		case several:
+		case isList:
 			settings[f.Name] = v.GetSlice()
 		case f.Value.Type() == "bool":
 			settings[f.Name] = text == "true"
 		case strings.HasPrefix(f.Value.Type(), "uint"):
-			settings[f.Name], _ = strconv.ParseUint(text, 10, 64) // it comes from a number
+			settings[f.Name], _ = strconv.ParseUint(text, 10, 64) // formatted from a number
 		default:
 			settings[f.Name] = text
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Flags count before the environment, and that before the file. What nobody knows is an error.
+// Flags override the environment, which overrides the file. Unknown and invalid settings are errors.
 func TestSettings(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "kvd.toml")
 	if err := os.WriteFile(file, []byte("id = 1\ndir = \"data\"\ncluster = \"file\"\nmember = [\"1=a:1,a:2\", \"2=b:1,b:2\"]\n"), 0o600); err != nil {
@@ -40,9 +40,9 @@ func TestSettings(t *testing.T) {
 		{"start --id 1 --dir data --member 1=here", "", "want ID=HOST:PORT,HOST:PORT", exitUsage},
 		{"start --id 1 --dir data --member 1=10.0.0.1:1,10.0.0.1:2", "", "others can reach 10.0.0.1:1", exitUsage},
 		{"start --id 1 --listen-redis 10.0.0.1:6379" + lonely, "", "--listen-redis: others can reach 10.0.0.1:6379", exitUsage},
-		{"start --id 1 --tls-cert x" + lonely, "", "--tls-cert, --tls-key and --tls-ca belong together", exitUsage},
+		{"start --id 1 --tls-cert x" + lonely, "", "--tls-cert, --tls-key and --tls-ca must be given together", exitUsage},
 		{"start --id 1 --token-file nowhere" + lonely, "", "nowhere", exitUsage},
-		{"start --id 2" + lonely, "", "--listen-peers is missing: this replica is none of the members", exitUsage},
+		{"start --id 2" + lonely, "", "--listen-peers is missing: this replica is not listed in --member", exitUsage},
 		{"start here", "", "unknown command", exitUsage},
 		{"start --id 2 --dir " + other + " --member 2=127.0.0.1:0,127.0.0.1:0", "", "belongs to replica 1, not 2", exitRefused},
 		{"start --id 1 --forbid-founding --member 1=127.0.0.1:0,127.0.0.1:0 --dir " + t.TempDir(), "", "founding a cluster is forbidden", exitRefused},

@@ -13,38 +13,38 @@ import (
 	"time"
 )
 
-// credentials are the certificate of this replica, which it shows to peers and to clients, and the authority that the
-// certificates of all replicas come from.
+// credentials holds this replica's certificate, which it presents to peers and clients, and the CA that has signed the
+// certificates of all replicas.
 type credentials struct {
-	cert, key string // names of files
-	authority *x509.CertPool
+	cert, key string // file names
+	ca        *x509.CertPool
 
-	mu     sync.Mutex
-	latest *tls.Certificate
-	read   time.Time // the newer one of the two files
+	mu      sync.Mutex
+	latest  *tls.Certificate
+	modTime time.Time // the later modification time of the two files
 }
 
-// loadCredentials reads the files. All three names are given, or none.
+// loadCredentials reads the TLS files. It returns nil if none is given.
 func loadCredentials(cert, key, ca string) (*credentials, error) {
 	if cert == "" && key == "" && ca == "" {
 		return nil, nil
 	}
 	if cert == "" || key == "" || ca == "" {
-		return nil, errors.New("--tls-cert, --tls-key and --tls-ca belong together")
+		return nil, errors.New("--tls-cert, --tls-key and --tls-ca must be given together")
 	}
 	text, err := os.ReadFile(ca)
 	if err != nil {
 		return nil, err
 	}
-	c := &credentials{cert: cert, key: key, authority: x509.NewCertPool()}
-	if !c.authority.AppendCertsFromPEM(text) {
+	c := &credentials{cert: cert, key: key, ca: x509.NewCertPool()}
+	if !c.ca.AppendCertsFromPEM(text) {
 		return nil, fmt.Errorf("%s has no certificate in PEM form", ca)
 	}
 	_, err = c.current()
 	return c, err
 }
 
-// current returns the certificate, and reads the files again if they are new: a certificate is replaced without a restart.
+// current returns the certificate. It reloads the files when they change, so certificates rotate without a restart.
 func (c *credentials) current() (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,30 +61,30 @@ func (c *credentials) current() (*tls.Certificate, error) {
 			newest = s.ModTime()
 		}
 	}
-	if c.latest != nil && newest.Equal(c.read) {
+	if c.latest != nil && newest.Equal(c.modTime) {
 		return c.latest, nil
 	}
 	pair, err := tls.LoadX509KeyPair(c.cert, c.key)
 	if err != nil {
 		if c.latest != nil {
-			return c.latest, nil // perhaps only one of the two files is new yet
+			return c.latest, nil // perhaps only one of the two files has been replaced so far
 		}
 		return nil, err
 	}
-	c.latest, c.read = &pair, newest
+	c.latest, c.modTime = &pair, newest
 	return c.latest, nil
 }
 
-// peers is the configuration for both ends of the connections between replicas: each shows a certificate.
+// peers returns the configuration for both ends of peer connections, which use mutual TLS.
 func (c *credentials) peers() *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, RootCAs: c.authority, ClientCAs: c.authority, ClientAuth: tls.RequireAndVerifyClientCert,
+		MinVersion: tls.VersionTLS13, RootCAs: c.ca, ClientCAs: c.ca, ClientAuth: tls.RequireAndVerifyClientCert,
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.current() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.current() },
 	}
 }
 
-// clients is the configuration for connections of clients, who need no certificate.
+// clients returns the configuration for client connections, which need no client certificate.
 func (c *credentials) clients() *tls.Config {
 	f := c.peers()
 	f.ClientAuth, f.NextProtos = tls.NoClientCert, []string{"http/1.1"}
@@ -97,7 +97,7 @@ func (c *credentials) dial(ctx context.Context, address string) (net.Conn, error
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// readToken reads a secret from a file, so that it does not show in the list of processes.
+// readToken reads the token from a file, which keeps it out of the process list.
 func readToken(name string) (string, error) {
 	if name == "" {
 		return "", nil

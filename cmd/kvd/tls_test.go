@@ -26,7 +26,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// authority signs the certificates of a test.
+// authority is a CA for tests.
 type authority struct {
 	t    *testing.T
 	dir  string
@@ -75,13 +75,13 @@ func (a *authority) sign(name string, c *x509.Certificate, until time.Time) (*x5
 	return signed, key
 }
 
-// written is what several replicas log.
-type written struct {
+// logBuffer collects the logs of several replicas.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (w *written) Write(b []byte) (int, error) {
+func (w *logBuffer) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text.Write(b)
@@ -97,8 +97,9 @@ func (a *authority) leaf(name string, until time.Time, ip net.IP) *credentials {
 	return c
 }
 
-// With TLS and a token, replicas and clients find each other as without. A replica whose certificate has expired, or is for another
-// address, or from somebody else, is told so, and takes part as soon as it has the right one, without a restart. No log has a token or a value.
+// A cluster works with TLS and a token. A certificate that has expired, names another address or is from another CA is
+// refused with that reason, and the replica connects without a restart once it is replaced. No log contains a token or
+// a value.
 func TestTLS(t *testing.T) {
 	a := newAuthority(t)
 	hour := time.Now().Add(time.Hour)
@@ -118,7 +119,7 @@ func TestTLS(t *testing.T) {
 		founding = append(founding, core.Member{ID: core.ReplicaID(i + 1), Address: strings.Join(text[:2], " ")})
 		redis = append(redis, text[2])
 	}
-	var logs written
+	var logs logBuffer
 	debug := slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), &logs), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	var running []*process
 	for i, m := range founding {
@@ -136,7 +137,7 @@ func TestTLS(t *testing.T) {
 		}()
 	}
 	_, clients, _ := strings.Cut(founding[1].Address, " ")
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: all[0].authority}}}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: all[0].ca}}}
 	defer web.CloseIdleConnections()
 	for token, want := range map[string]int{"secret": http.StatusOK, "guess": http.StatusUnauthorized} {
 		q, err := http.NewRequest(http.MethodPut, "https://"+clients+"/v1/kv/ship", strings.NewReader("Fram"))
@@ -153,8 +154,8 @@ func TestTLS(t *testing.T) {
 			t.Errorf("with the token %s: %s", token, r.Status)
 		}
 	}
-	for _, address := range redis[:2] { // one of them does not lead, and has to pass the write on
-		c, err := tls.Dial("tcp", address, &tls.Config{RootCAs: all[0].authority})
+	for _, address := range redis[:2] { // at least one is a follower, which forwards the write
+		c, err := tls.Dial("tcp", address, &tls.Config{RootCAs: all[0].ca})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,11 +13,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 )
 
-// build builds kvd, with a bug in it if one was asked for, and with a wall clock that jumps.
+// build builds kvd with a wall clock that jumps, and with the bug of --bug, if any.
 func (p *program) build(ctx context.Context, dir string) (string, error) {
 	replace, err := jumpingClock(ctx, dir)
 	if err != nil {
-		fmt.Fprintf(p.stderr, "nemesis: the clocks of the replicas are right: %v\n", err)
+		fmt.Fprintf(p.stderr, "nemesis: running without wall-clock jumps: %v\n", err)
 	}
 	if p.bug != "" {
 		bug, err := findBug(p.bug)
@@ -36,12 +36,12 @@ func (p *program) build(ctx context.Context, dir string) (string, error) {
 	}
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", name, "-overlay", overlay, "github.com/seaworthy-raft/seaworthy/cmd/kvd")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("kvd cannot be built here; name one with --kvd: %w\n%s", err, out)
+		return "", fmt.Errorf("cannot build kvd; pass a binary with --kvd: %w\n%s", err, out)
 	}
 	return name, nil
 }
 
-// findBug returns a row of the bank, or of those bugs that only processes have.
+// findBug looks up a bug in the bank, and then among the bugs that only real processes can show.
 func findBug(name string) (*bugbank.Bug, error) {
 	var bug *bugbank.Bug
 	for _, dir := range []string{bugbank.Dir, bugbank.ProcessesDir} {
@@ -53,18 +53,18 @@ func findBug(name string) (*bugbank.Bug, error) {
 			return bug, nil
 		}
 	}
-	return nil, fmt.Errorf("there is no row %q in %s or %s", name, bugbank.Dir, bugbank.ProcessesDir)
+	return nil, fmt.Errorf("there is no bug %q in %s or %s", name, bugbank.Dir, bugbank.ProcessesDir)
 }
 
-// What jumpingClock puts into time.Now: every five seconds the time of day is another one, up to two hours wrong, and in each process by
-// itself. The monotonic clock, which the kernel keeps, goes on.
+// jumpingClock patches time.Now so that the wall clock jumps every five seconds, to up to two hours off, independently
+// in each process. The monotonic clock is unaffected.
 const (
 	rightClock = "	sec, nsec, mono := runtimeNow()\n"
 	wrongClock = rightClock + "	sec += (((mono-startNano)/5e9+startNano)%5 - 2) * 3600\n"
 )
 
-// jumpingClock returns which file of Go's package time to replace by which, so that programs are built whose wall clock jumps, as if an operator or a time
-// server set it. Nothing else can do that to one process: programs in Go ask the kernel, and no library.
+// jumpingClock returns a build overlay for package time that makes the wall clock jump, as if an operator or NTP had
+// set it. LD_PRELOAD tools cannot do that, because Go programs read the clock without libc.
 func jumpingClock(ctx context.Context, dir string) (map[string]string, error) {
 	none := map[string]string{}
 	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
@@ -78,7 +78,7 @@ func jumpingClock(ctx context.Context, dir string) (map[string]string, error) {
 	}
 	changed := strings.Replace(string(text), rightClock, wrongClock, 1)
 	if changed == string(text) {
-		return none, errors.New("this version of Go asks for the time in another way")
+		return none, errors.New("time.Now of this Go version cannot be patched")
 	}
 	copied := filepath.Join(dir, "time.go")
 	if err := os.WriteFile(copied, []byte(changed), 0o644); err != nil {

@@ -1,4 +1,5 @@
-// Command nemesis runs a cluster of real processes, has faults happen to it, and judges what its clients were told. See nemesis --help.
+// Command nemesis injects faults into a cluster of real kvd processes, and checks the clients' history for
+// linearizability. See nemesis --help.
 package main
 
 import (
@@ -31,7 +32,7 @@ const (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// failure is an error that the user did not cause; all others are about usage.
+// failure is an error that the user did not cause. All other errors are usage errors.
 type failure struct{ error }
 
 func (f failure) Unwrap() error { return f.error }
@@ -40,7 +41,7 @@ func (f failure) Unwrap() error { return f.error }
 func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	context.AfterFunc(ctx, stop) // a second signal kills the process
 	p := &program{stdout: stdout, stderr: stderr}
 	root := p.root()
 	root.SetArgs(args)
@@ -69,45 +70,49 @@ func (p *program) root() *cobra.Command {
 	o := &p.options
 	cmd := &cobra.Command{
 		Use:   "nemesis",
-		Short: "Run real replicas through faults, and judge what their clients were told",
-		Long: `nemesis starts replicas as processes, on real sockets and disks, and has clients
-write and read while they are killed, stopped, cut off from each other, restarted
-and replaced, and their disks fail. Some answers are lost all the time, and the
-clocks of a kvd that it builds itself are wrong. In the end every answer must fit one store that does one thing
-after the other. A seed decides what happens; when exactly, the
-machine does, so a second run of a seed is alike and not the same.
+		Short: "Inject faults into a real cluster, and check linearizability",
+		Long: `nemesis is a Jepsen-style test. It starts kvd processes on real sockets and disks, and
+runs clients that write and read. Meanwhile it kills, pauses, partitions, restarts and
+replaces replicas, and makes their disks fail. Some replies are dropped throughout,
+and if nemesis builds kvd itself, the wall clocks jump. At the end it checks that the
+history is linearizable.
 
-After a failure, everything is in the folder of --out: what the clients were told
-(simrun check), the log of each replica, and its recordings (simrun replay).
-The directory is named seed-N, or seed-N.2 and so on if that name is taken.
+The seed decides which faults happen, but not their exact timing, so two runs of one
+seed are similar and not identical.
 
-Faults of disks need root, and some need strace.
+A failed run leaves its files under --out: the clients' history (for simrun check),
+and each replica's log and recordings (for simrun replay). The directory is named
+seed-N, or seed-N.2 and so on if that name is taken.
+
+Disk faults need root, and some need strace.
 `,
-		Example: `  nemesis                               two minutes of everything
+		Example: `  nemesis                               all faults, for two minutes
   nemesis --for 1h --seed 7
   nemesis --faults kill,pause --for 10m
-  nemesis --other ./kvd-before          with upgrades from and to another build
+  nemesis --other ./kvd-before          with rolling upgrades from an older build
   nemesis --bug B074                    with a known bug, which it should find
-  nemesis --list                        what can happen`,
+  nemesis --list                        list the faults`,
 		Args:          cobra.NoArgs,
 		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return p.sail(cmd.Context()) },
+		RunE:          func(cmd *cobra.Command, _ []string) error { return p.runCluster(cmd.Context()) },
 	}
 	f := cmd.Flags()
-	f.DurationVar(&o.For, "for", 2*time.Minute, "how long to go on")
-	f.Uint64Var(&o.Seed, "seed", 0, "what happens, and in which order (default: another one each time)")
-	f.IntVar(&o.Replicas, "replicas", 3, "how many replicas there are")
-	f.IntVar(&o.Rate, "rate", 300, "operations a second")
-	f.StringSliceVar(&o.Faults, "faults", nil, "names of the faults, separated by commas (default: all that can be had here)")
-	f.StringVar(&o.Program, "kvd", "", "program to run (default: built from the source tree that you are in)")
-	f.StringVar(&o.Other, "other", "", "an older build of kvd; it founds the cluster, which is then upgraded under faults")
-	f.StringVar(&p.bug, "bug", "", "row of the bug bank to build into kvd")
-	f.StringVar(&p.out, "out", "nemesis-out", "folder for a run that fails")
-	f.BoolVar(&p.quiet, "quiet", false, "do not tell each fault")
-	f.BoolVar(&p.json, "json", false, "write the result as JSON, and nothing else")
-	list := f.Bool("list", false, "list the faults, and do nothing")
+	f.DurationVar(&o.For, "for", 2*time.Minute, "how long to run")
+	f.Uint64Var(&o.Seed, "seed", 0, "seed for the choice and order of faults (default: random)")
+	f.IntVar(&o.Replicas, "replicas", 3, "number of replicas")
+	f.IntVar(&o.Rate, "rate", 300, "client operations per second")
+	f.StringSliceVar(&o.Faults, "faults", nil,
+		"names of the faults, separated by commas (default: all that this machine supports)")
+	f.StringVar(&o.Program, "kvd", "", "kvd binary to run (default: built from the current source tree)")
+	f.StringVar(&o.Other, "other", "",
+		"an older build of kvd; it founds the cluster, which is then upgraded under faults")
+	f.StringVar(&p.bug, "bug", "", "id of a bug from the bug bank to build into kvd")
+	f.StringVar(&p.out, "out", "nemesis-out", "directory for the files of a failed run")
+	f.BoolVar(&p.quiet, "quiet", false, "do not print each fault")
+	f.BoolVar(&p.json, "json", false, "print only the result, as JSON")
+	list := f.Bool("list", false, "list the faults and exit")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if *list {
 			cmd.RunE = func(*cobra.Command, []string) error { return nemesis.List(p.stdout) }
@@ -117,8 +122,8 @@ Faults of disks need root, and some need strace.
 	return cmd
 }
 
-// sail runs a cluster through faults.
-func (p *program) sail(ctx context.Context) error {
+// runCluster performs one run, and keeps its files if it fails.
+func (p *program) runCluster(ctx context.Context) error {
 	o := &p.options
 	if o.Seed == 0 {
 		o.Seed = rand.Uint64N(1_000_000) + 1
@@ -147,12 +152,12 @@ func (p *program) sail(ctx context.Context) error {
 	}
 	defer story.Close()
 	fmt.Fprintf(story, "nemesis version %s\n%s\n\n", buildinfo.Version(), repeat)
-	told := io.Writer(story)
+	progress := io.Writer(story)
 	if !p.quiet && !p.json {
-		told = io.MultiWriter(story, p.stdout)
+		progress = io.MultiWriter(story, p.stdout)
 	}
 	o.Dir, o.Flags = dir, []string{"--record=DIR/recordings"}
-	o.Told = func(at time.Duration, what string) { fmt.Fprintf(told, "%9.3f s  %s\n", at.Seconds(), what) }
+	o.Told = func(at time.Duration, what string) { fmt.Fprintf(progress, "%9.3f s  %s\n", at.Seconds(), what) }
 	r, failed := nemesis.Run(ctx, *o)
 	if r == nil {
 		return errors.Join(failed, os.RemoveAll(dir))

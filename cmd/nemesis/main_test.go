@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// What is asked for wrongly is said before anything is started.
+// Usage errors are reported before anything is started.
 func TestUsage(t *testing.T) {
 	for _, c := range []struct {
 		args, says string

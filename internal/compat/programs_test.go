@@ -54,7 +54,7 @@ func scanWithKVD(t *testing.T, kvd, dir, peers, clients string, flags ...string)
 	}
 	ctx, stop := context.WithTimeout(running, hangTimeout)
 	defer stop()
-	result, err := c.Read(ctx, &kv.Command{Op: kv.OpScan}, client.Reading{})
+	result, err := c.Read(ctx, &kv.Command{Op: kv.OpScan}, client.ReadOptions{})
 	if err != nil {
 		t.Fatalf("kvd did not answer: %v", err)
 	}

@@ -1,4 +1,4 @@
-// Package loopback has addresses on this machine for servers that are started later, or again and again, in processes of their own.
+// Package loopback picks free loopback addresses for servers that start later, or restart, in other processes.
 package loopback
 
 import (
@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// Ports from 32768 on are those that Linux gives to programs that ask for any, and from 49152 on other systems do: a client that connects
-// takes one, and a server that is down for a moment would not get its own back.
+// The range lies below the ephemeral ports (from 32768 on Linux, from 49152 elsewhere). Otherwise an outgoing
+// connection could take the port of a server that is briefly down.
 const (
 	portMin = 10_000
 	portMax = 32_767
@@ -17,9 +17,9 @@ const (
 
 var last atomic.Uint32
 
-func init() { last.Store(rand.Uint32N(portMax - portMin)) } // processes that run at a time should not try the same ones
+func init() { last.Store(rand.Uint32N(portMax - portMin)) } // so that concurrent processes try different ports
 
-// Free returns an address, "127.0.0.1:PORT", on which nobody listens, and another one each time.
+// Free returns an address "127.0.0.1:PORT" on which nothing listens. Each call returns a different one.
 func Free() (string, error) {
 	var err error
 	for range 1000 {

@@ -2,8 +2,8 @@ package resp
 
 import "bytes"
 
-// split finds the words of a line, and appends where they are. Words in quotes may have spaces and, in double quotes, bytes as \n
-// or \x0a; they are rewritten in place.
+// split appends the positions of the words of an inline command to args. A quoted word may contain spaces and, in
+// double quotes, escapes such as \n or \x0a. Such words are unquoted in place.
 func split(line []byte, args *[]span) error {
 	if n := bytes.IndexByte(line, 0); n >= 0 {
 		line = line[:n]
@@ -57,7 +57,7 @@ const errQuotes = Error("unbalanced quotes in request")
 
 func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
 
-// escaped returns the byte that is written after a backslash, and how many bytes that takes.
+// escaped decodes the escape after a backslash, and returns its length.
 func escaped(rest []byte) (byte, int) {
 	if rest[0] == 'x' && len(rest) >= 3 {
 		high, ok1 := hex(rest[1])
@@ -76,6 +76,6 @@ func hex(c byte) (byte, bool) {
 	if c >= '0' && c <= '9' {
 		return c - '0', true
 	}
-	c |= 0x20 // small letters
+	c |= 0x20 // lower case
 	return c - 'a' + 10, c >= 'a' && c <= 'f'
 }

@@ -1,11 +1,5 @@
-// Package resp has the protocol of Redis as a server needs it: it reads the commands of clients, and writes replies in version 2
-// or 3.
-//
-//	reader.go  commands as they arrive, within bounds
-//	inline.go  commands as people type them
-//	reply.go   replies
-//
-// What is refused, and with which words, is as in redis-server 7.0.
+// Package resp implements the server side of the Redis protocol. It parses commands, including inline ones, and writes
+// replies in RESP2 or RESP3. Its protocol errors are those of redis-server 7.0, word for word.
 package resp
 
 import (
@@ -13,65 +7,65 @@ import (
 	"io"
 )
 
-// Bounds of what a client may send.
+// Limits on what a client may send.
 const (
-	// GuestArgsMax and GuestBulkMax are how many arguments, and how long ones, a command may have whose client is not known yet.
+	// GuestArgsMax and GuestBulkMax bound the number and the length of the arguments of an unauthenticated client.
 	GuestArgsMax = 10
 	GuestBulkMax = 16 << 10
-	// lineMax is how long a line may be: a command that was typed, or a length.
+	// lineMax bounds an inline command, and a line that holds a length.
 	lineMax = 64 << 10
 )
 
 const (
-	// bufferMin is what a connection needs that does nothing, and bufferKept what it may keep after a command. Pipelines are taken in
-	// parts of that size.
+	// bufferMin is the buffer size of an idle connection, and bufferKept the most that is kept between commands.
+	// Pipelines are read in chunks of that size.
 	bufferMin  = 1 << 10
 	bufferKept = 16 << 10
-	// argsKept is the same for the list of arguments.
+	// argsKept is the largest argument list that is kept between commands.
 	argsKept = 4 << 10
 )
 
-// Error says what is wrong with the bytes of a client. What follows them has no meaning.
+// Error is a protocol error. The rest of the stream cannot be parsed.
 type Error string
 
 func (e Error) Error() string { return "Protocol error: " + string(e) }
 
-// Reader finds the commands in what a client sends. It needs memory for what has arrived, never for what a length promises.
+// Reader parses a client's commands. It allocates memory only for bytes that have arrived, never for a declared length.
 type Reader struct {
-	// ArgsMax and BytesMax bound a command: how many arguments it may have, and how many bytes with all that is around them.
+	// ArgsMax bounds the number of arguments of a command, and BytesMax its encoded size.
 	ArgsMax, BytesMax int
-	// Guest: the client is not known yet, and smaller bounds count.
+	// Guest is set while the client is unauthenticated. Lower limits then apply.
 	Guest bool
 
 	from       io.Reader
 	buf        []byte
-	begin, end int  // of what has arrived and was not returned
-	full       bool // there was no room for more
+	begin, end int  // of the bytes that have arrived and are not returned yet
+	full       bool // the last read filled the buffer
 
-	// The command under way. Positions are counted from begin, so that the bytes may be moved.
-	at   int // what is before it has been looked at
-	left int // how many arguments are still to come; zero: none has begun
-	bulk int // the length of the next one; -1: not known yet
+	// The partly parsed command. Positions are relative to begin, so that the bytes can be moved.
+	at   int // bytes parsed so far
+	left int // arguments still to come; zero between commands
+	bulk int // the length of the next argument; -1 if not known yet
 	args []span
 
-	all [][]byte // what the latest commands have returned
+	all [][]byte // the arguments returned since the last Fill
 }
 
 type span struct{ from, to int }
 
-// NewReader returns a reader for what comes from a client.
+// NewReader returns a reader of a client's commands.
 func NewReader(from io.Reader, argsMax, bytesMax int) *Reader {
 	return &Reader{ArgsMax: argsMax, BytesMax: bytesMax, from: from, bulk: -1}
 }
 
-// Next returns the next command that has arrived as a whole, or nil: then it is time for Fill. The arguments are valid until
-// then; there is at least one. The error is an Error.
+// Next returns the next complete command, or nil if the caller must call Fill first. A command has at least one
+// argument, and its arguments are valid until the next Fill. Any error is of type Error.
 func (r *Reader) Next() ([][]byte, error) {
 	for r.begin < r.end {
 		var done bool
 		var err error
 		if r.left == 0 && r.buf[r.begin] != '*' {
-			done, err = r.typed()
+			done, err = r.inline()
 		} else {
 			done, err = r.array()
 		}
@@ -91,13 +85,13 @@ func (r *Reader) Next() ([][]byte, error) {
 	return nil, nil
 }
 
-// Buffered returns how many bytes have arrived that were not returned as a command.
+// Buffered returns the number of bytes that have arrived and are not yet returned as a command.
 func (r *Reader) Buffered() int { return r.end - r.begin }
 
-// Size returns how much memory the reader has for what arrives.
+// Size returns the size of the read buffer.
 func (r *Reader) Size() int { return len(r.buf) }
 
-// Fill waits until more has arrived.
+// Fill blocks until more bytes have arrived.
 func (r *Reader) Fill() error {
 	if r.all = r.all[:0]; cap(r.all) > argsKept {
 		r.all = nil
@@ -132,8 +126,8 @@ func (r *Reader) Fill() error {
 	return err
 }
 
-// typed looks for a line.
-func (r *Reader) typed() (done bool, err error) {
+// inline parses an inline command.
+func (r *Reader) inline() (done bool, err error) {
 	n := bytes.IndexByte(r.buf[r.begin+r.at:r.end], '\n')
 	length := r.at + n
 	if n < 0 {
@@ -158,7 +152,7 @@ func (r *Reader) lineMax() int {
 	return lineMax
 }
 
-// array goes on with an array of arguments.
+// array continues to parse an array of arguments.
 func (r *Reader) array() (done bool, err error) {
 	if r.left == 0 {
 		n, ok, err := r.length("mbulk", "multibulk")
@@ -200,7 +194,7 @@ func (r *Reader) array() (done bool, err error) {
 	return true, nil
 }
 
-// length reads a line with a length, after a byte that says of what. It reports false if the line is not there yet.
+// length parses a line that holds a type byte and a length. It returns false if the line is incomplete.
 func (r *Reader) length(short, long string) (n int64, ok bool, err error) {
 	rest := r.buf[r.begin+r.at : r.end]
 	end := bytes.IndexByte(rest, '\r')
@@ -217,7 +211,7 @@ func (r *Reader) length(short, long string) (n int64, ok bool, err error) {
 	return n, true, nil
 }
 
-// ParseInt reads a number as Redis does: in decimal within 64 bits, without a plus, spaces or zeros in front.
+// ParseInt parses an integer as Redis does: decimal, within 64 bits, without a plus sign, spaces or leading zeros.
 func ParseInt(b []byte) (int64, bool) {
 	digits, negative := b, false
 	if len(b) > 0 && b[0] == '-' {
@@ -235,7 +229,7 @@ func ParseInt(b []byte) (int64, bool) {
 	}
 	switch {
 	case negative && n <= 1<<63:
-		return -int64(n), true // also for the smallest number, which is its own opposite
+		return -int64(n), true // also correct for the smallest int64, which is its own negation
 	case !negative && n < 1<<63:
 		return int64(n), true
 	}

@@ -16,7 +16,7 @@ const (
 	bytesMax = 1 << 20
 )
 
-// readAll returns the commands that a reader finds, each argument in quotes, and then why it ends.
+// readAll returns the commands that a reader parses, with quoted arguments, followed by any error.
 func readAll(r *Reader) string {
 	var out strings.Builder
 	for {
@@ -36,7 +36,7 @@ func readAll(r *Reader) string {
 	}
 }
 
-// What clients may send, and what they are told of what they may not; the same whether it comes at once or byte by byte.
+// Valid and invalid commands parse the same way, whether they arrive at once or byte by byte.
 func TestCommands(t *testing.T) {
 	long := strings.Repeat("x", GuestBulkMax)
 	for _, c := range []struct {
@@ -78,7 +78,8 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// The longest command takes about twice its length, and nothing once it is over; a length that promises much takes nothing.
+// The longest command takes about twice its length, and that memory is released afterwards. A declared length alone
+// takes none.
 func TestMemoryFollowsWhatArrives(t *testing.T) {
 	value := strings.Repeat("x", bytesMax-100)
 	in, out := io.Pipe()
@@ -149,7 +150,7 @@ func TestReplies(t *testing.T) {
 	}
 }
 
-// Whatever the bytes are, and however they are cut, the same commands are found, and memory stays within bounds.
+// Arbitrary bytes parse to the same commands however they are split, and memory stays bounded.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte("*2\r\n$3\r\nGET\r\n$4\r\nship\r\nset \"a\\x41\" 'b'\r\n"), uint64(1))
 	f.Add([]byte("*1\r\n$99999999\r\n"), uint64(2))
@@ -168,7 +169,7 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// pieces gives a few bytes at a time.
+// pieces returns a few bytes per read.
 type pieces struct {
 	left   []byte
 	random *rand.Rand

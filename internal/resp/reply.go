@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Reply collects replies, in the order in which the client gets them.
+// Reply is a buffer of encoded replies.
 type Reply struct {
 	Bytes []byte
-	// V3: the client has asked for version 3 of the protocol.
+	// V3 is set if the client has asked for RESP3.
 	V3 bool
 }
 
@@ -20,24 +20,24 @@ func (r *Reply) head(kind byte, n int64) {
 
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 
-// Status replies with a line, such as OK.
+// Status appends a simple string, such as OK.
 func (r *Reply) Status(s string) {
 	r.Bytes = append(r.Bytes, '+')
 	r.Bytes = append(r.Bytes, s...)
 	r.Bytes = append(r.Bytes, "\r\n"...)
 }
 
-// Error replies that the command has failed. The first word of the text is for programs.
+// Error appends an error. Clients treat the first word of text as the error code.
 func (r *Reply) Error(text string) {
 	r.Bytes = append(r.Bytes, '-')
 	r.Bytes = append(r.Bytes, oneLine.Replace(strings.TrimRight(text, "\r\n"))...)
 	r.Bytes = append(r.Bytes, "\r\n"...)
 }
 
-// Int replies with a number.
+// Int appends an integer.
 func (r *Reply) Int(n int64) { r.head(':', n) }
 
-// Bulk replies with bytes, whatever they are.
+// Bulk appends a bulk string.
 func (r *Reply) Bulk(b []byte) {
 	r.head('$', int64(len(b)))
 	r.Bytes = append(r.Bytes, b...)
@@ -51,10 +51,10 @@ func (r *Reply) Text(s string) {
 	r.Bytes = append(r.Bytes, "\r\n"...)
 }
 
-// Null replies that there is no such value.
+// Null appends a null bulk string.
 func (r *Reply) Null() { r.null("$-1\r\n") }
 
-// NullArray replies that there is no such list.
+// NullArray appends a null array.
 func (r *Reply) NullArray() { r.null("*-1\r\n") }
 
 func (r *Reply) null(v2 string) {
@@ -64,10 +64,10 @@ func (r *Reply) null(v2 string) {
 	r.Bytes = append(r.Bytes, v2...)
 }
 
-// Array begins a list of n replies, which follow.
+// Array begins an array. The next n replies are its elements.
 func (r *Reply) Array(n int) { r.head('*', int64(n)) }
 
-// Map begins a list of n pairs, which follow: in version 2, a list that is twice as long.
+// Map begins a map of n pairs. In RESP2 it is an array of 2n elements.
 func (r *Reply) Map(n int) {
 	if r.V3 {
 		r.head('%', int64(n))

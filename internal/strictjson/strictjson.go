@@ -37,7 +37,7 @@ func checkFields(in *json.Decoder) error {
 			token, _ := in.Token()
 			name := strings.ToLower(strings.ToUpper(fmt.Sprint(token))) // encoding/json ignores case
 			if seen[name] {
-				return fmt.Errorf("the field %q is there twice", token)
+				return fmt.Errorf("the field %q appears twice", token)
 			}
 			seen[name] = true
 		}

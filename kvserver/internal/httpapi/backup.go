@@ -9,50 +9,50 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
-// writeTime is how long a reader may take for a part of a backup.
-const writeTime = time.Minute
+// backupWriteTimeout is how long a client may take to read one chunk of a backup.
+const backupWriteTimeout = time.Minute
 
-// snapshot has this replica save its state now, and cut its log.
+// snapshot takes a snapshot and compacts the log.
 func (h *Handler) snapshot(q *web.Request) error {
-	ctx, cancel := patient(q)
+	ctx, cancel := snapshotContext(q)
 	defer cancel()
 	saved, err := h.service.Snapshot(ctx)
 	return respond(h, q, saved, err)
 }
 
-// backup answers with the whole state, as kvd restore takes it.
+// backup streams a backup, in the format that kvd restore reads.
 func (h *Handler) backup(q *web.Request) error {
-	ctx, cancel := patient(q)
+	ctx, cancel := snapshotContext(q)
 	defer cancel()
-	out := &begun{ResponseWriter: q.W}
+	out := &backupWriter{ResponseWriter: q.W}
 	index, err := h.service.Server.Backup(ctx, out)
 	if err == nil {
 		h.service.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request))
-	} else if out.is {
-		panic(http.ErrAbortHandler) // so that the client does not take it for complete
+	} else if out.started {
+		panic(http.ErrAbortHandler) // so that the client sees that the backup is incomplete
 	}
 	return err
 }
 
-// patient returns a context for what may take longer than other requests. It ends no sooner if the client goes.
-func patient(q *web.Request) (context.Context, context.CancelFunc) {
-	_ = http.NewResponseController(q.W).SetWriteDeadline(time.Time{}) // in a test there is none
+// snapshotContext returns a context with the long timeout of snapshots. It is not canceled when the client disconnects.
+func snapshotContext(q *web.Request) (context.Context, context.CancelFunc) {
+	_ = http.NewResponseController(q.W).SetWriteDeadline(time.Time{}) // not supported by test recorders
 	return context.WithTimeout(context.WithoutCancel(q.Context()), service.SnapshotTime)
 }
 
-// begun knows whether an answer has begun.
-type begun struct {
+// backupWriter records whether the response has started.
+type backupWriter struct {
 	http.ResponseWriter
-	is bool
+	started bool
 }
 
 // Write implements io.Writer.
-func (b *begun) Write(p []byte) (int, error) {
-	if !b.is {
-		b.is = true
+func (b *backupWriter) Write(p []byte) (int, error) {
+	if !b.started {
+		b.started = true
 		b.Header().Set("Content-Type", "application/octet-stream")
 	}
-	// One who stops reading does not keep the snapshot open forever.
-	_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(writeTime))
+	// A client that stops reading must not keep the snapshot open forever.
+	_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(backupWriteTimeout))
 	return b.ResponseWriter.Write(p)
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// Open transactions take a bounded part of the memory, in number and in bytes, and one that ends makes room for others.
+// Open transactions are bounded in number and in bytes. One that finishes frees its share.
 func TestOpenTransactionsAreBounded(t *testing.T) {
 	var o openTxns
-	used := func() int { return int(o.room.Used()) }
+	used := func() int { return int(o.budget.Used()) }
 	value := make([]byte, kv.ValueBytesMax-100) // two of them fit into a transaction
 	write := func(id uint64, name string) error {
-		return o.with(id, func(d *service.Draft) error { return d.Put([]byte(name), value, true) })
+		return o.with(id, func(tx *service.TxnBuffer) error { return tx.Put([]byte(name), value, true) })
 	}
 	var ids []uint64
 	for {
@@ -53,7 +53,8 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 	}
 }
 
-// There is an end to the number of watches, and to how many large values are on their way at once; small ones do not wait for them.
+// The number of watches is bounded, and so is the number of large values in flight. Small values do not wait for large
+// ones.
 func TestWatchesAreBounded(t *testing.T) {
 	m := kv.New(kv.DefaultLimits())
 	h := newHandler(t, service.NewChanges(m))
@@ -64,7 +65,7 @@ func TestWatchesAreBounded(t *testing.T) {
 	}
 	none := httptest.NewServer(newHandler(t, nil))
 	defer none.Close()
-	want(t, "without changes", testkit.Ask(t, none.URL, "GET /v1/watch", nil, ""), `404 {"code":"not_found","message":"this replica does not keep what has changed","applied":"no"}`)
+	want(t, "without changes", testkit.Ask(t, none.URL, "GET /v1/watch", nil, ""), `404 {"code":"not_found","message":"watches are not enabled on this replica","applied":"no"}`)
 	h.watches.open.Store(watchesMax)
 	want(t, "one too many", testkit.Ask(t, web.URL, "GET /v1/watch?from=1", nil, ""), `429 {"code":"busy","message":"there are 4096 watches at this replica already","applied":"no"}`)
 	h.watches.open.Store(0)
@@ -89,11 +90,11 @@ func TestWatchesAreBounded(t *testing.T) {
 	want(t, "a large value in its turn", <-large, "id: 2\n")
 }
 
-// A client that reads nothing holds up nobody, and is cut off. When it comes back too late, it is told.
+// A client that does not read blocks no other, and is disconnected. If it reconnects too late, it gets ErrCompacted.
 func TestWatchTooSlow(t *testing.T) {
 	m := kv.New(kv.DefaultLimits())
 	h := newHandler(t, service.NewChanges(m))
-	h.watches.takeTime = 50 * time.Millisecond
+	h.watches.writeTimeout = 50 * time.Millisecond
 	web := httptest.NewServer(h)
 	defer web.Close()
 	in, end := testkit.Events(t, web.URL, "from=1", 0)
@@ -103,7 +104,7 @@ func TestWatchTooSlow(t *testing.T) {
 		index++
 		m.Apply(index, 0, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("k"), Value: make([]byte, kv.ValueBytesMax)}), nil)
 	}
-	for range service.ChangesBytesMax/kv.ValueBytesMax - 1 { // in JSON more than a connection holds
+	for range service.ChangesBytesMax/kv.ValueBytesMax - 1 { // as JSON, more than the socket buffers hold
 		apply()
 	}
 	for h.watches.open.Load() > 0 {
@@ -117,7 +118,7 @@ func TestWatchTooSlow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range c.Watch(t.Context(), client.Watching{From: 1}) {
+	for _, err := range c.Watch(t.Context(), client.WatchOptions{From: 1}) {
 		var refused *client.Error
 		if !errors.Is(err, client.ErrCompacted) || !errors.As(err, &refused) || refused.Oldest != 2 {
 			t.Errorf("%v, at index %d", err, index)

@@ -8,8 +8,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
-// command takes any command in the encoding of package kv, and answers with the encoded reply, whatever its status. A
-// command that only reads, and has no session, is a read. A command's TTL is in ticks; "?ttl=30s" fills it in.
+// command executes any command in the encoding of package kv, and responds with the encoded reply, whatever its status.
+// A read-only command without a session is served as a read. A command's TTL is in ticks; "?ttl=30s" sets it from a
+// duration.
 func (h *Handler) command(q *web.Request) error {
 	b, err := q.ReadBody(kv.CommandBytesMax)
 	if err != nil {
@@ -30,7 +31,7 @@ func (h *Handler) command(q *web.Request) error {
 			return err
 		}
 	}
-	if c.ReadOnly() && c.Session != 0 { // a read in the log happens once, so its reply needs memory in advance
+	if c.ReadOnly() && c.Session != 0 { // a read through the log cannot be repeated, so reserve memory for its reply first
 		if err := q.Share.Wait(q.Context(), kv.ReplyBytesMax); err != nil {
 			return err
 		}
@@ -43,7 +44,7 @@ func (h *Handler) command(q *web.Request) error {
 }
 
 func (h *Handler) transaction(q *web.Request) error {
-	b, err := q.ReadBody(8 * kv.CommandBytesMax) // a byte may take six in JSON
+	b, err := q.ReadBody(8 * kv.CommandBytesMax) // JSON may escape one byte as six
 	if err != nil {
 		return err
 	}
@@ -70,8 +71,7 @@ func writeTransaction(w http.ResponseWriter, r *kv.Reply) {
 	web.WriteJSON(w, http.StatusOK, &answer)
 }
 
-// register opens a session. A request with the headers Session and Serial can be repeated until it is answered, and is
-// applied once.
+// register opens a session. A request with the headers Session and Serial can be retried, and is applied at most once.
 func (h *Handler) register(q *web.Request) error {
 	r, err := h.do(q, &kv.Command{Op: kv.OpRegister})
 	if err == nil {

@@ -45,7 +45,7 @@ func parseTags(q *web.Request, name string) (t tags, err error) {
 // match reports whether the version of an existing key is among the tags.
 func (t *tags) match(version uint64) bool { return t.any || slices.Contains(t.versions, version) }
 
-// setVersion gives the version as an entity tag.
+// setVersion sets the ETag to a version.
 func setVersion(q *web.Request, version uint64) {
 	q.W.Header().Set("ETag", `"`+strconv.FormatUint(version, 10)+`"`)
 }

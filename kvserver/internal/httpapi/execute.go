@@ -38,21 +38,21 @@ func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	return nil, e
 }
 
-// execute executes a command, and describes in the response's headers the state that has answered.
+// execute executes a command, and sets the response headers that describe the state that answered.
 func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error) {
-	how := service.How{Share: &q.Share, LeaderOnly: leaderOnly(q)}
+	opts := service.ExecOptions{Share: &q.Share, LeaderOnly: leaderOnly(q)}
 	var err error
-	if how.Level, err = server.ParseLevel(q.Params.Get("consistency")); err != nil {
+	if opts.Level, err = server.ParseLevel(q.Params.Get("consistency")); err != nil {
 		return nil, web.BadRequest(err.Error())
 	}
 	if q.Params.Has("max_age") {
 		age, err := time.ParseDuration(q.Params.Get("max_age"))
-		if err != nil || how.Level != server.Stale {
-			return nil, web.BadRequest("max_age is a time, such as 2s, and belongs to consistency=stale")
+		if err != nil || opts.Level != server.Stale {
+			return nil, web.BadRequest("max_age must be a duration, such as 2s, and needs consistency=stale")
 		}
-		how.MaxAge = &age
+		opts.MaxAge = &age
 	}
-	r, err := h.service.Execute(q.Context(), c, how)
+	r, err := h.service.Execute(q.Context(), c, opts)
 	if err != nil {
 		return nil, h.redirect(q, err)
 	}
@@ -76,7 +76,8 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error
 	return r, nil
 }
 
-// leaderOnly reports whether a request must not be forwarded: the client says so, or it has been forwarded already.
+// leaderOnly reports whether a request must not be forwarded, because the client forbids it or it was forwarded
+// already.
 func leaderOnly(q *web.Request) bool {
 	return q.Header.Get("Forward") == "no" || q.Header.Get(service.ForwardedHeader) != ""
 }
@@ -87,16 +88,16 @@ func (h *Handler) redirect(q *web.Request, err error) error {
 	if e.Leader == "" || q.Header.Get("Forward") != "no" || q.Header.Get(service.ForwardedHeader) != "" {
 		return e
 	}
-	there := *q.URL
-	there.Scheme, there.Host = h.service.Scheme(), e.Leader
-	q.W.Header().Set("Location", there.String())
+	location := *q.URL
+	location.Scheme, location.Host = h.service.Scheme(), e.Leader
+	q.W.Header().Set("Location", location.String())
 	return service.WithStatus(e, http.StatusTemporaryRedirect)
 }
 
 // never is the time to live that removes a key's deadline.
 const never = "never"
 
-// ttlOf reads a time to live, such as 30s, and returns it in ticks.
+// ttlOf parses a time to live, such as 30s, and returns it in ticks.
 func (h *Handler) ttlOf(text string) (uint64, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
-// Handler answers the HTTP clients of one replica.
+// Handler serves the HTTP clients of one replica.
 type Handler struct {
 	service *service.Service
 	metrics *metrics.Metrics
@@ -23,14 +23,15 @@ type Handler struct {
 
 	origin http.CrossOriginProtection
 	mux    *http.ServeMux
-	// byKey has the routes whose paths end with a key, by pattern. A ServeMux would clean such a path.
+	// byKey holds the routes whose paths end with a key, by pattern. They bypass mux, which would clean the path.
 	byKey    map[string]http.Handler
 	patterns []string
 }
 
 // New returns a handler that also serves the routes of other protocols, and pprof if profile is set.
 func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Route) *Handler {
-	h := &Handler{service: s, metrics: m, watches: newWatches(), mux: http.NewServeMux(), byKey: map[string]http.Handler{}}
+	h := &Handler{service: s, metrics: m, watches: newWatches(), mux: http.NewServeMux(),
+		byKey: map[string]http.Handler{}}
 	for _, r := range append(h.routes(), others...) {
 		h.patterns = append(h.patterns, r.Pattern)
 		if strings.HasSuffix(r.Pattern, "/kv/{key}") {
@@ -49,7 +50,7 @@ func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Rou
 	return h
 }
 
-// Patterns returns those of the routes, apart from /metrics and pprof.
+// Patterns returns the patterns of all routes, except /metrics and pprof.
 func (h *Handler) Patterns() []string { return h.patterns }
 
 const keyPath = "/v1/kv/"
@@ -98,13 +99,14 @@ func (h *Handler) routes() []web.Route {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	w.Header().Set("Cache-Control", "no-store") // a cached read is not linearizable
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if err := h.origin.Check(q); err != nil { // a browser that knows the token shows other people's pages too
+	if err := h.origin.Check(q); err != nil { // a browser that has the token would also send it for other sites' pages
 		web.WriteError(w, service.NewError("cross_origin", err.Error()))
 		return
 	}
 	if !h.authenticated(q) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="the token, as password"`)
-		web.WriteError(w, service.NewError("unauthorized", `the header "Authorization: Bearer TOKEN" is missing, or its token is wrong`))
+		web.WriteError(w, service.NewError("unauthorized",
+			`the header "Authorization: Bearer TOKEN" is missing, or its token is wrong`))
 		return
 	}
 	h.nameCluster(w)
@@ -146,14 +148,14 @@ func (h *Handler) authenticated(q *http.Request) bool {
 	if !h.service.NeedsToken() || q.URL.Path == "/livez" || q.URL.Path == "/readyz" {
 		return true
 	}
-	if _, password, ok := q.BasicAuth(); ok { // a browser asks its user
+	if _, password, ok := q.BasicAuth(); ok { // lets a browser prompt for the token
 		return h.service.Accepts([]byte(password))
 	}
 	scheme, token, _ := strings.Cut(q.Header.Get("Authorization"), " ")
 	return strings.EqualFold(scheme, "Bearer") && h.service.Accepts([]byte(token))
 }
 
-// noRoute tells a wrong method from a wrong path.
+// noRoute distinguishes a wrong method from a wrong path.
 func (h *Handler) noRoute(w http.ResponseWriter, q *http.Request) {
 	var allowed []string
 	path, _, _ := keyPattern(q.URL.Path)
@@ -169,7 +171,7 @@ func (h *Handler) noRoute(w http.ResponseWriter, q *http.Request) {
 		code = "wrong_method"
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 	}
-	web.WriteError(w, service.NewError(code, "there is no "+q.Method+" "+q.URL.Path+"; openapi.yaml lists what there is"))
+	web.WriteError(w, service.NewError(code, "there is no "+q.Method+" "+q.URL.Path+"; openapi.yaml lists the routes"))
 }
 
 // observe serves, measures and logs the requests of a route.

@@ -13,33 +13,31 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
-// A transaction that a client opens, to read and write one key after the other, is a draft on the replica that it was
-// opened at. It takes effect as a whole, at the end, if no key that was read has changed since; and one that is forgotten costs
-// nobody anything.
+// An interactive transaction is a service.TxnBuffer on the replica that opened it. It is optimistic: it commits
+// atomically if no key that it has read has changed. It holds no locks, so an abandoned one blocks no other client.
 
 const (
 	txnPath = "/v1/txns/"
-	// txnIdle is how long a transaction stays open without a request, and txnsMax how many a replica has at once. Together they
-	// may take txnBytesMax.
+	// txnIdle is the idle timeout of a transaction. txnsMax bounds the open transactions of a replica, and txnBytesMax
+	// their total memory.
 	txnIdle     = time.Minute
 	txnsMax     = 1024
 	txnBytesMax = 64 << 20
 )
 
-// openTxns are the transactions that are open here.
+// openTxns are the open transactions of this replica.
 type openTxns struct {
-	mu   sync.Mutex
-	all  map[uint64]*openTxn
-	room service.Budget // for all of them
+	mu     sync.Mutex
+	all    map[uint64]*openTxn
+	budget service.Budget
 }
 
-// openTxn is one of them.
 type openTxn struct {
-	used  time.Time
-	draft *service.Draft
+	used   time.Time
+	buffer *service.TxnBuffer
 }
 
-// open makes a transaction, unless there are too many.
+// open opens a transaction, unless there are too many.
 func (o *openTxns) open() (uint64, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -52,36 +50,36 @@ func (o *openTxns) open() (uint64, error) {
 		return 0, service.Busy("there are " + strconv.Itoa(txnsMax) + " open transactions already")
 	}
 	if o.all == nil {
-		o.all, o.room.Max = map[uint64]*openTxn{}, txnBytesMax
+		o.all, o.budget.Max = map[uint64]*openTxn{}, txnBytesMax
 	}
-	id := rand.Uint64()>>11 | 1 // a number that JavaScript can hold, and nobody guesses
-	o.all[id] = &openTxn{used: time.Now(), draft: service.NewDraft(&o.room, nil)}
+	id := rand.Uint64()>>11 | 1 // unguessable, and exact as a JavaScript number
+	o.all[id] = &openTxn{used: time.Now(), buffer: service.NewTxnBuffer(&o.budget, nil)}
 	return id, nil
 }
 
 func (o *openTxns) drop(id uint64) {
 	if t := o.all[id]; t != nil {
-		t.draft.Forget()
+		t.buffer.Discard()
 		delete(o.all, id)
 	}
 }
 
-// with calls f for an open transaction, while nobody else uses any.
-func (o *openTxns) with(id uint64, f func(*service.Draft) error) error {
+// with calls f for an open transaction, under the lock of all transactions.
+func (o *openTxns) with(id uint64, f func(*service.TxnBuffer) error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	t := o.all[id]
 	if t == nil || time.Since(t.used) > txnIdle {
 		o.drop(id)
-		e := service.NewError("no_txn", "there is no such transaction here: it has ended, or was idle for a minute, or is open on another replica")
+		e := service.NewError("no_txn",
+			"there is no such transaction here: it has finished, was idle for a minute, or is open on another replica")
 		e.Applied = "unknown" // it may have been committed
 		return e
 	}
 	t.used = time.Now()
-	return f(t.draft)
+	return f(t.buffer)
 }
 
-// openTransaction opens one.
 func (h *Handler) openTransaction(q *web.Request) error {
 	id, err := h.txns.open()
 	if err != nil {
@@ -92,17 +90,17 @@ func (h *Handler) openTransaction(q *web.Request) error {
 }
 
 func txnID(q *web.Request) uint64 {
-	id, _ := strconv.ParseUint(q.PathValue("txn"), 10, 64) // there is none with number 0
+	id, _ := strconv.ParseUint(q.PathValue("txn"), 10, 64) // no transaction has ID 0
 	return id
 }
 
-// txnGet reads what the transaction has written, and otherwise what the store had when it first looked.
+// txnGet returns the transaction's own write, or else the value that it first read from the store.
 func (h *Handler) txnGet(q *web.Request) error {
 	id, name := txnID(q), key(q)
 	var value []byte
-	known, there := false, false
-	peek := func(d *service.Draft) error {
-		value, there, known = d.Peek(name)
+	known, exists := false, false
+	peek := func(tx *service.TxnBuffer) error {
+		value, exists, known = tx.Peek(name)
 		return nil
 	}
 	if err := h.txns.with(id, peek); err != nil {
@@ -113,15 +111,15 @@ func (h *Handler) txnGet(q *web.Request) error {
 		if c.Check() != nil {
 			return service.NewError("too_large", "a key may have 1 KiB")
 		}
-		r, err := h.service.Execute(q.Context(), c, service.How{Share: &q.Share})
+		r, err := h.service.Execute(q.Context(), c, service.ExecOptions{Share: &q.Share})
 		if err != nil {
 			return err
 		}
-		if err := h.txns.with(id, func(d *service.Draft) error { return cmp.Or(d.Learn(r.Items, r.Version), peek(d)) }); err != nil {
+		if err := h.txns.with(id, func(tx *service.TxnBuffer) error { return cmp.Or(tx.Load(r.Items, r.Version), peek(tx)) }); err != nil {
 			return err
 		}
 	}
-	if !there {
+	if !exists {
 		return service.NewError("not_found", "there is no such key")
 	}
 	web.WriteBytes(q.W, value)
@@ -135,19 +133,19 @@ func (h *Handler) txnPut(q *web.Request) error {
 	if err := cmp.Or(err1, err2); err != nil {
 		return err
 	}
-	return h.txns.with(txnID(q), func(d *service.Draft) error { return d.PutFor(key(q), value, true, ttl) })
+	return h.txns.with(txnID(q), func(tx *service.TxnBuffer) error { return tx.PutFor(key(q), value, true, ttl) })
 }
 
 func (h *Handler) txnDelete(q *web.Request) error {
-	return h.txns.with(txnID(q), func(d *service.Draft) error { return d.Put(key(q), nil, false) })
+	return h.txns.with(txnID(q), func(tx *service.TxnBuffer) error { return tx.Put(key(q), nil, false) })
 }
 
 // commitTransaction commits a transaction. Unless the request is malformed, the transaction ends whatever the outcome.
 func (h *Handler) commitTransaction(q *web.Request) error {
 	id := txnID(q)
 	var c *kv.Command
-	err := h.txns.with(id, func(d *service.Draft) (err error) {
-		if c, err = d.Commit(); err == nil {
+	err := h.txns.with(id, func(tx *service.TxnBuffer) (err error) {
+		if c, err = tx.Commit(); err == nil {
 			if err := q.SetSession(c); err != nil {
 				return err
 			}
@@ -160,7 +158,7 @@ func (h *Handler) commitTransaction(q *web.Request) error {
 	}
 	// A client that has lost the answer rebuilds the transaction, whose conditions then name later revisions.
 	c.Fingerprint = service.Fingerprint(kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: c.Writes}))
-	r, err := h.service.Commit(q.Context(), c, service.How{Share: &q.Share})
+	r, err := h.service.Commit(q.Context(), c, service.ExecOptions{Share: &q.Share})
 	if err != nil {
 		return err
 	}
@@ -171,10 +169,10 @@ func (h *Handler) commitTransaction(q *web.Request) error {
 	return nil
 }
 
-// abortTransaction forgets a transaction.
+// abortTransaction discards a transaction.
 func (h *Handler) abortTransaction(q *web.Request) error {
 	id := txnID(q)
-	if err := h.txns.with(id, func(*service.Draft) error { h.txns.drop(id); return nil }); err != nil {
+	if err := h.txns.with(id, func(*service.TxnBuffer) error { h.txns.drop(id); return nil }); err != nil {
 		return err
 	}
 	web.WriteJSON(q.W, http.StatusOK, struct{}{})

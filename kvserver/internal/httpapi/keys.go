@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
-// get answers with the value as it is.
+// get responds with the raw value.
 func (h *Handler) get(q *web.Request) error {
 	match, err1 := parseTags(q, "If-Match")
 	none, err2 := parseTags(q, "If-None-Match")
@@ -51,7 +51,7 @@ func (h *Handler) put(q *web.Request) error {
 	c := &kv.Command{Op: kv.OpPut, Key: key(q), Value: value, TTL: ttl}
 	switch {
 	case none.present && (match.present || !none.any):
-		return web.BadRequest(`there are "If-Match: VERSION" and "If-None-Match: *", one at a time`)
+		return web.BadRequest(`use either "If-Match: VERSION" or "If-None-Match: *"`)
 	case none.present:
 		c.Op = kv.OpPutIfAbsent
 	case match.present:
@@ -60,7 +60,7 @@ func (h *Handler) put(q *web.Request) error {
 	return h.write(q, c)
 }
 
-// written is the answer to a command that has changed something.
+// written is the response to a write.
 type written struct {
 	Version uint64 `json:"version"`
 	Number  *int64 `json:"number,omitempty"`
@@ -81,15 +81,15 @@ func (h *Handler) write(q *web.Request, c *kv.Command) error {
 	return nil
 }
 
-// update changes a value: "?append" adds the body to its end, and "?increment=N" adds a number to it. Or it changes
-// when the key expires: "?ttl=30s", or "?ttl=never".
+// update modifies a key. "?append" appends the body to the value, "?increment=N" adds N to it, and "?ttl=30s" or
+// "?ttl=never" changes when the key expires.
 func (h *Handler) update(q *web.Request) (err error) {
 	c := &kv.Command{Key: key(q)}
 	switch {
 	case len(q.Params) == 0:
 		return web.BadRequest("POST wants ?append, ?increment=N or ?ttl=TIME; PUT sets a value")
 	case len(q.Params) > 1:
-		return web.BadRequest("there are ?append, ?increment=N and ?ttl=TIME, one at a time")
+		return web.BadRequest("use only one of ?append, ?increment=N and ?ttl=TIME")
 	case q.Params.Has("append"):
 		c.Op = kv.OpAppend
 		c.Value, err = q.ReadBody(kv.CommandBytesMax)
@@ -117,7 +117,7 @@ func (h *Handler) delete(q *web.Request) error {
 	c := &kv.Command{Op: kv.OpDelete, Key: key(q)}
 	switch match, err := parseTags(q, "If-Match"); {
 	case q.Header["If-None-Match"] != nil:
-		return web.BadRequest("If-None-Match does not count here; a transaction can have any condition")
+		return web.BadRequest("If-None-Match is not supported here; a transaction can have any condition")
 	case err != nil:
 		return err
 	case match.present:
@@ -126,7 +126,7 @@ func (h *Handler) delete(q *web.Request) error {
 	return h.write(q, c)
 }
 
-// item is a key in an answer; without a value if there is no such key, or nobody asked for it.
+// item is a key in a response. Value is nil if the key does not exist, or only keys were requested.
 type item struct {
 	Key     kv.Text  `json:"key"`
 	Value   *kv.Text `json:"value,omitempty"`
@@ -142,23 +142,23 @@ func itemOf(i *kv.Item, keysOnly bool) item {
 	return j
 }
 
-// page is the answer to a scan.
+// page is the response to a scan.
 type page struct {
 	Items []item `json:"items"`
-	// More: the range has further keys. Next is the query that gets them.
+	// More is set if the range has further keys. Next is then the URL of the next page.
 	More bool   `json:"more"`
 	Next string `json:"next,omitempty"`
 }
 
 // scan lists keys in order: those from start to end, or those with a prefix.
 func (h *Handler) scan(q *web.Request) error {
-	how := q.Params
-	c, err := rangeOf(how, kv.OpScan)
+	params := q.Params
+	c, err := rangeOf(params, kv.OpScan)
 	if err != nil {
 		return err
 	}
-	c.Reverse = how.Has("reverse")
-	if text := how.Get("limit"); text != "" {
+	c.Reverse = params.Has("reverse")
+	if text := params.Get("limit"); text != "" {
 		n, err := strconv.ParseUint(text, 10, 32)
 		if err != nil {
 			return web.BadRequest("limit must be a number")
@@ -172,44 +172,44 @@ func (h *Handler) scan(q *web.Request) error {
 	}
 	p := page{Items: []item{}, More: r.More}
 	for i := range r.Items {
-		p.Items = append(p.Items, itemOf(&r.Items[i], how.Has("keys")))
+		p.Items = append(p.Items, itemOf(&r.Items[i], params.Has("keys")))
 	}
 	if n := len(r.Items); r.More && n > 0 {
 		last := r.Items[n-1].Key
-		how.Del("prefix")
-		how.Set("start", string(c.Key))
-		how.Set("end", string(c.End))
+		params.Del("prefix")
+		params.Set("start", string(c.Key))
+		params.Set("end", string(c.End))
 		if c.Reverse {
-			how.Set("end", string(last))
+			params.Set("end", string(last))
 		} else {
-			how.Set("start", string(kv.NextKey(last))) // there is one: otherwise there would not be more
+			params.Set("start", string(kv.NextKey(last))) // there is a next key, since More is set
 		}
-		p.Next = q.URL.Path + "?" + how.Encode()
+		p.Next = q.URL.Path + "?" + params.Encode()
 	}
 	web.WriteJSON(q.W, http.StatusOK, &p)
 	return nil
 }
 
 func (h *Handler) deleteRange(q *web.Request) error {
-	how := q.Params
-	c, err := rangeOf(how, kv.OpDeleteRange)
+	params := q.Params
+	c, err := rangeOf(params, kv.OpDeleteRange)
 	if err != nil {
 		return err
 	}
-	if len(c.Key)+len(c.End) == 0 && !how.Has("all") {
+	if len(c.Key)+len(c.End) == 0 && !params.Has("all") {
 		return web.BadRequest("this would delete everything; say so with ?all")
 	}
 	return h.write(q, c)
 }
 
 // rangeOf returns a command on the range that the query names: start and end, or prefix.
-func rangeOf(how url.Values, op kv.Op) (*kv.Command, error) {
-	c := &kv.Command{Op: op, Key: []byte(how.Get("start")), End: []byte(how.Get("end"))}
-	if how.Has("prefix") {
-		if how.Has("start") || how.Has("end") {
-			return nil, web.BadRequest("there are start and end, or prefix")
+func rangeOf(params url.Values, op kv.Op) (*kv.Command, error) {
+	c := &kv.Command{Op: op, Key: []byte(params.Get("start")), End: []byte(params.Get("end"))}
+	if params.Has("prefix") {
+		if params.Has("start") || params.Has("end") {
+			return nil, web.BadRequest("use either start and end, or prefix")
 		}
-		c.Key = []byte(how.Get("prefix"))
+		c.Key = []byte(params.Get("prefix"))
 		c.End = kv.PrefixEnd(c.Key)
 	}
 	return c, nil

@@ -19,7 +19,7 @@ var pageText string
 
 var pageTemplate = template.Must(template.New("page").Parse(pageText))
 
-// view is what the page shows: at first, and again with each event.
+// view is the content of the status page, and of each event that updates it.
 type view struct {
 	Leader   core.ReplicaID `json:"leader"`
 	Replicas []viewRow      `json:"replicas"`
@@ -32,7 +32,7 @@ type viewRow struct {
 	Term    core.Term      `json:"term"`
 	Commit  core.Index     `json:"commit"`
 	Applied core.Index     `json:"applied"`
-	// Lag is how many committed entries are not applied there yet.
+	// Lag is the number of committed entries that the replica has not applied yet.
 	Lag   core.Index `json:"lag"`
 	Links string     `json:"links"`
 }
@@ -47,7 +47,8 @@ func viewOf(all []*service.Status) view {
 		}
 	}
 	for _, s := range all {
-		r := viewRow{Replica: s.Replica, Role: s.Role, Term: s.Term, Commit: s.Commit, Applied: s.Applied, Lag: committed - s.Applied}
+		r := viewRow{Replica: s.Replica, Role: s.Role, Term: s.Term, Commit: s.Commit, Applied: s.Applied,
+			Lag: committed - s.Applied}
 		up := 0
 		for _, k := range s.Peers {
 			if k.State == server.LinkConnected {
@@ -66,7 +67,7 @@ func viewOf(all []*service.Status) view {
 	return v
 }
 
-// page is for people: who leads, and how far everybody is. Without scripts it stays as it is.
+// page serves the status page, which shows the leader and each replica's progress. Without JavaScript it is static.
 func (h *Handler) page(q *web.Request) error {
 	all, err := h.service.ClusterStatus(q.Context())
 	if err != nil {
@@ -76,23 +77,24 @@ func (h *Handler) page(q *web.Request) error {
 	return pageTemplate.Execute(q.W, viewOf(all))
 }
 
-// eventTime is how often the page gets news, and eventsMax how often in one answer: a server that stops waits for its end.
+// eventInterval is the time between updates of the page. eventsMax keeps each response short, because a server that
+// shuts down waits for it.
 const (
-	eventTime = time.Second
-	eventsMax = 3
+	eventInterval = time.Second
+	eventsMax     = 3
 )
 
-// events sends the view a few times. A browser then asks again.
+// events streams a few updates. The browser then reconnects.
 func (h *Handler) events(q *web.Request) error {
 	q.W.Header().Set("Content-Type", "text/event-stream")
 	out := http.NewResponseController(q.W)
 	if _, err := fmt.Fprint(q.W, "retry: 200\n\n"); err != nil {
-		return nil // the client has gone
+		return nil // the client has disconnected
 	}
 	for range eventsMax {
 		all, err := h.service.ClusterStatus(q.Context())
 		if err != nil {
-			return nil // this replica has stopped, or the time is over
+			return nil // this replica has stopped, or the request has timed out
 		}
 		text, err := json.Marshal(viewOf(all))
 		if err != nil {
@@ -104,7 +106,7 @@ func (h *Handler) events(q *web.Request) error {
 		select {
 		case <-q.Context().Done():
 			return nil
-		case <-time.After(eventTime):
+		case <-time.After(eventInterval):
 		}
 	}
 	return nil

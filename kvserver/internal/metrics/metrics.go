@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Metrics are what /metrics shows: requests as they are served, and the replica at the time of the scrape.
+// Metrics holds what /metrics exports: request latencies, and the state of the replica at scrape time.
 type Metrics struct {
 	Registry *prometheus.Registry
 	Requests *prometheus.HistogramVec // by route and status
@@ -25,7 +25,7 @@ func New(s *server.Server) *Metrics {
 	m := &Metrics{
 		Registry: prometheus.NewRegistry(),
 		Requests: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "seaworthy_http_request_duration_seconds", Help: "How long requests of clients took, by route and status.",
+			Name: "seaworthy_http_request_duration_seconds", Help: "Latency of HTTP requests, by route and status code.",
 			Buckets: classicBounds(), NativeHistogramBucketFactor: 1.2, NativeHistogramMaxBucketNumber: 100,
 		}, []string{"route", "code"}),
 	}
@@ -39,17 +39,17 @@ func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m.Registry, promhttp.HandlerOpts{})
 }
 
-// Describe names a metric. Its labels get their values in this order.
+// Describe returns the descriptor of a metric, with the prefix seaworthy_.
 func Describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("seaworthy_"+name, help, labels, nil)
 }
 
-// Times are shown as native histograms and, for those who cannot read them, with some classic buckets. A bucket ends with 2^(i/4) seconds
-// in native histograms of this schema, and in server.Times from nativeFirst on.
+// Durations are exported as native histograms, with a few classic buckets for scrapers that cannot read those. Bucket i
+// of this schema has the upper bound 2^(i/4) seconds, and the buckets of server.Times start at nativeFirst.
 const (
 	nativeSchema              = 2
 	nativeFirst               = -20 * 4
-	classicFirst, classicLast = -14 * 4, 4 * 4 // 61 µs and 16 s, and each doubling in between
+	classicFirst, classicLast = -14 * 4, 4 * 4 // every doubling from 61 µs to 16 s
 	classicStep               = 4
 )
 
@@ -60,7 +60,7 @@ func classicBounds() (bounds []float64) {
 	return bounds
 }
 
-// histogram is a prometheus.Metric of what server.Times has counted.
+// histogram adapts server.Times to prometheus.Metric.
 type histogram struct {
 	prometheus.Metric
 	classic []*dto.Bucket

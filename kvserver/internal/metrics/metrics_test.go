@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// A time is in the bucket of a native histogram, and in the classic ones, that Prometheus would put it in.
+// Each duration lands in the native bucket and the classic buckets that Prometheus would choose.
 func TestHistogram(t *testing.T) {
 	var times server.Times
 	times.Add(0, 1)

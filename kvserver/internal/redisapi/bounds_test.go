@@ -16,8 +16,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// A client that sends an increment again, because the connection was closed without an answer, has it carried out once, on whatever
-// replica it comes to; without ONCE, it would count twice.
+// A client resends a command after losing the reply. With ONCE the command takes effect once, on any replica; without
+// it, twice.
 func TestRedisOnce(t *testing.T) {
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
@@ -38,11 +38,11 @@ func TestRedisOnce(t *testing.T) {
 		}
 	}
 	for _, s := range []struct{ command, want string }{
-		{fmt.Sprintf("ONCE %d 1 INCR once", session), "-UNKNOWN the session has gone on; this copy of the request had no effect, an earlier one may have had"},
+		{fmt.Sprintf("ONCE %d 1 INCR once", session), "-UNKNOWN the session has moved on to a later serial; this copy of the request had no effect, an earlier one may have had"},
 		{"ONCE 1 x INCR once", "-ERR want ONCE session serial command ..., with numbers from 1 on; SESSION NEW opens a session"},
-		{fmt.Sprintf("ONCE %d 9 SETRANGE once 0 x", session), "-ERR setrange cannot be carried out with ONCE"},
+		{fmt.Sprintf("ONCE %d 9 SETRANGE once 0 x", session), "-ERR setrange cannot be used with ONCE"},
 		{fmt.Sprintf("SESSION CLOSE %d", session), "+OK"},
-		{fmt.Sprintf("ONCE %d 9 INCR once", session), "-UNKNOWN the session has ended; this copy of the request had no effect, an earlier one may have had"},
+		{fmt.Sprintf("ONCE %d 9 INCR once", session), "-UNKNOWN the session has expired or was closed; this copy of the request had no effect, an earlier one may have had"},
 	} {
 		if got := c.Do(s.command); got != s.want {
 			t.Errorf("%s: %s, want %s", s.command, got, s.want)
@@ -50,7 +50,7 @@ func TestRedisOnce(t *testing.T) {
 	}
 }
 
-// unanswered sends a command through something that closes the connection as soon as the answer is there, instead of passing it on.
+// unanswered sends a command, and closes the connection without reading the reply once it has arrived.
 func unanswered(t *testing.T, address, command string) {
 	t.Helper()
 	c := testkit.DialRedis(t, address)
@@ -61,7 +61,7 @@ func unanswered(t *testing.T, address, command string) {
 	_ = c.Conn.Close()
 }
 
-// Who does not know the token can say it, and nothing else, and cannot make the server keep much.
+// An unauthenticated client can only authenticate, and cannot make the server buffer much.
 func TestRedisToken(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{Token: func() string { return "secret" }})
 	c := testkit.DialRedis(t, addresses[0])
@@ -87,7 +87,7 @@ func TestRedisToken(t *testing.T) {
 	if got := c.Do("HELLO 3 AUTH default secret SETNAME me"); !strings.HasPrefix(got, "%7") {
 		t.Error(got)
 	}
-	// All at once, as clients do it.
+	// Pipelined, as client libraries do it.
 	c = testkit.DialRedis(t, addresses[0])
 	c.Send("AUTH secret\r\n*21\r\n$4\r\nMSET" + strings.Repeat("\r\n$1\r\nx", 20))
 	for range 2 {
@@ -101,7 +101,7 @@ func TestRedisToken(t *testing.T) {
 	}
 }
 
-// What is as large as it may be works, and what is larger is refused with a reason.
+// Commands at each size limit work, and larger ones are refused with a reason.
 func TestRedisLargest(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
@@ -126,7 +126,7 @@ func TestRedisLargest(t *testing.T) {
 		{"many keys", bulk(many(128, "MSET", "x")...), "+OK"},
 		{"one more key", bulk(many(129, "MSET", "x")...), errPartLarge},
 		{"one more key to read", bulk(many(129, "MGET")...), errPartLarge},
-		{"the longest list", bulk(many(redisArgsMax-1, "DEL")...), errPartLarge},
+		{"the longest list", bulk(many(argsMax-1, "DEL")...), errPartLarge},
 		{"a transaction", "MULTI", "+OK"},
 		{"its first half", bulk("SET", "b", value), "+QUEUED"},
 		{"its second half", bulk("SET", "c", value), "ERR the transaction is too large"},
@@ -134,10 +134,10 @@ func TestRedisLargest(t *testing.T) {
 		{"an open transaction", "BEGIN", "+OK"},
 		{"its first value", bulk("SET", "b", value[1000:]), "+OK"},
 		{"its second value", bulk("SET", "c", value[1000:]), "+OK"},
-		{"its third value", bulk("SET", "d", value[1000:]), "ERR a transaction may write 1 MiB and look at 4 MiB, and there is a bound for all that are open together"},
+		{"its third value", bulk("SET", "d", value[1000:]), "ERR a transaction may write 1 MiB and read 4 MiB, and all open transactions share a memory limit"},
 		{"its end", "COMMIT", "+OK"},
 		{"what it has written", "EXISTS b c d", ":2"},
-		{"the end", fmt.Sprintf("*2\r\n$3\r\nGET\r\n$%d", redisCommandMax), "ERR Protocol error: invalid bulk length"},
+		{"the end", fmt.Sprintf("*2\r\n$3\r\nGET\r\n$%d", commandBytesMax), "ERR Protocol error: invalid bulk length"},
 	} {
 		if got := c.Do(s.command); strings.TrimPrefix(got, "-") != strings.TrimPrefix(s.want, "-") {
 			t.Errorf("%s: %.100q, want %.100q", s.name, got, s.want)
@@ -145,23 +145,23 @@ func TestRedisLargest(t *testing.T) {
 	}
 }
 
-// The longest commands are answered. One more byte or argument ends the connection, with a reason; and what a client only promises to
-// send takes no memory.
+// The longest commands are answered. One more byte or argument closes the connection with an error. A declared length
+// alone takes no memory.
 func TestRedisLongestCommand(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	const head = "*2\r\n$4\r\nECHO\r\n$1000000\r\n"
-	most := redisCommandMax - len(head)
+	most := commandBytesMax - len(head)
 	c := testkit.DialRedis(t, addresses[0])
 	text := strings.Repeat("x", most)
 	if got := c.Do(fmt.Sprintf("*2\r\n$4\r\nECHO\r\n$%d\r\n%s", most, text)); got != fmt.Sprintf("$%d %s", most, text) {
 		t.Errorf("%.100q", got)
 	}
-	if got := c.Do(fmt.Sprintf("*%d", redisArgsMax) + strings.Repeat("\r\n$1\r\nx", redisArgsMax)); !strings.HasPrefix(got, "-ERR unknown command 'x'") {
+	if got := c.Do(fmt.Sprintf("*%d", argsMax) + strings.Repeat("\r\n$1\r\nx", argsMax)); !strings.HasPrefix(got, "-ERR unknown command 'x'") {
 		t.Errorf("%.100q", got)
 	}
 	for _, s := range []struct{ command, want string }{
 		{fmt.Sprintf("*2\r\n$4\r\nECHO\r\n$%d", most+1), "-ERR Protocol error: invalid bulk length"},
-		{fmt.Sprintf("*%d", redisArgsMax+1), "-ERR Protocol error: invalid multibulk length"},
+		{fmt.Sprintf("*%d", argsMax+1), "-ERR Protocol error: invalid multibulk length"},
 	} {
 		c := testkit.DialRedis(t, addresses[0])
 		if got := c.Do(s.command); got != s.want {
@@ -182,7 +182,7 @@ func TestRedisLongestCommand(t *testing.T) {
 	}
 }
 
-// Large values in a pipeline come one after the other, whatever fits into one reply of the store.
+// A pipeline returns large values in order, even if they do not fit into one reply of the store.
 func TestRedisLargePipeline(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
@@ -205,10 +205,10 @@ func TestRedisLargePipeline(t *testing.T) {
 	}
 }
 
-// A client may send a million commands before it reads the first reply. All are answered in order, and what waits meanwhile is little
-// more than the replies.
+// A client may send a long pipeline, a million commands at full size, before it reads the first reply. All are answered
+// in order, and the server buffers little more than the replies.
 func TestRedisMillionCommands(t *testing.T) {
-	addresses, faces, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET n 0")
 	const n = 1_000_000
@@ -228,10 +228,10 @@ func TestRedisMillionCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 		part.Reset()
-		if more := heapBytes() - before; more > redisUnreadMax+16<<20 {
+		if more := heapBytes() - before; more > unreadBytesMax+16<<20 {
 			t.Fatalf("after %d commands, they take %d bytes", i, more)
 		}
-		if got := faces[0].room.Used(); got > redisUnreadMax+2<<20 {
+		if got := apis[0].budget.Used(); got > unreadBytesMax+2<<20 {
 			t.Fatalf("after %d commands, %d bytes wait", i, got)
 		}
 	}
@@ -247,7 +247,7 @@ func TestRedisMillionCommands(t *testing.T) {
 	}
 }
 
-// heapBytes is what the memory of this process holds that is still in use.
+// heapBytes returns the size of the live heap.
 func heapBytes() int64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -255,9 +255,9 @@ func heapBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// A client that never reads is not served any further, and takes a bounded part of the memory.
+// A client that never reads is no longer served, and takes bounded memory.
 func TestRedisClientThatDoesNotRead(t *testing.T) {
-	addresses, faces, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET a " + strings.Repeat("v", 60<<10))
 	var sent atomic.Int64
@@ -270,14 +270,14 @@ func TestRedisClientThatDoesNotRead(t *testing.T) {
 			}
 		}
 	}()
-	used := &faces[0].room
+	used := &apis[0].budget
 	for used.Used() == 0 {
 		time.Sleep(10 * time.Millisecond)
 	}
 	for before := int64(-1); before != sent.Load(); time.Sleep(300 * time.Millisecond) {
 		before = sent.Load()
 	}
-	if n := used.Used(); n > redisUnreadMax+2<<20 {
+	if n := used.Used(); n > unreadBytesMax+2<<20 {
 		t.Errorf("%d bytes wait for a client that does not read", n)
 	}
 	_ = c.Conn.Close()
@@ -286,7 +286,7 @@ func TestRedisClientThatDoesNotRead(t *testing.T) {
 	}
 }
 
-// Every replica takes writes, also while the leader is replaced, and a command without a majority had no effect.
+// Every replica accepts writes, also during a failover. Without a quorum, commands are refused.
 func TestRedisWithoutLeader(t *testing.T) {
 	addresses, _, servers := startRedis(t, 3, service.Options{})
 	for i, a := range addresses {
@@ -322,16 +322,16 @@ func TestRedisWithoutLeader(t *testing.T) {
 	}
 }
 
-// There is a bound on connections, and those that do nothing do not keep a shutdown waiting.
+// Idle connections do not delay a shutdown.
 func TestRedisShutdown(t *testing.T) {
-	addresses, faces, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	var idle []*testkit.RedisClient
 	for range 20 {
 		c := testkit.DialRedis(t, addresses[0])
 		c.Do("PING")
 		idle = append(idle, c)
 	}
-	if err := faces[0].Shutdown(t.Context()); err != nil {
+	if err := apis[0].Shutdown(t.Context()); err != nil {
 		t.Error(err)
 	}
 	for _, c := range idle {
@@ -345,26 +345,26 @@ func TestRedisShutdown(t *testing.T) {
 	}
 }
 
-// A transaction of Redis with large replies waits for room, too, and gives it back with the replies.
+// A Redis transaction with large replies waits for the reply budget, and releases it afterwards.
 func TestRoomForTransactions(t *testing.T) {
-	addresses, faces, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	value := strings.Repeat("x", 300<<10)
 	c.Do(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$5\r\ncargo\r\n$%d\r\n%s", len(value), value))
-	room := faces[0].service.Replies
-	if !room.TryAcquire(service.RepliesBytesMax) {
+	budget := apis[0].service.Replies
+	if !budget.TryAcquire(service.RepliesBytesMax) {
 		t.Fatal("something is taken already")
 	}
 	c.Do("MULTI")
 	for range 4 {
 		c.Do("GET cargo")
 	}
-	time.AfterFunc(10*time.Millisecond, func() { room.Release(service.RepliesBytesMax) })
+	time.AfterFunc(10*time.Millisecond, func() { budget.Release(service.RepliesBytesMax) })
 	if got := c.Do("EXEC"); strings.Count(got, value) != 4 {
 		t.Errorf("%d bytes: %.80s", len(got), got)
 	}
-	if err := room.Acquire(t.Context(), service.RepliesBytesMax); err != nil {
-		t.Error("some of the room is not given back")
+	if err := budget.Acquire(t.Context(), service.RepliesBytesMax); err != nil {
+		t.Error("part of the budget is not released")
 	}
 }
 

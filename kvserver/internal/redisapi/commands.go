@@ -13,27 +13,28 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// redisCommand is one command of Redis. Exactly one of plan, change and do carries it out.
-type redisCommand struct {
+// command describes one Redis command. Exactly one of plan, change and do implements it.
+type command struct {
 	name string
-	// arity is how many words it has, with its own; if negative, there may be more.
+	// arity is the number of arguments, including the name. A negative arity is a minimum.
 	arity int
-	flags redisFlags
-	// keys are the positions of the first and the last key, counted from the end if negative, and how far they are apart.
-	keys    [3]int
-	summary string
-	parts   map[string]*redisCommand // such as CLIENT SETNAME
-	counts  *redisCounts
+	flags commandFlags
+	// keys holds the positions of the first and the last key (from the end if negative), and the step between keys.
+	keys        [3]int
+	summary     string
+	subcommands map[string]*command // such as CLIENT SETNAME
+	counts      *outcomeCounts
 
-	// plan adds to a transaction of the store what the command reads, requires and writes, or returns an error for the client. answer
-	// turns what comes of it into a reply: Items are what plan has read, from before the writes, and the status is StatusOK or, with a
-	// condition, StatusConflict.
+	// plan appends the command's reads, conditions and writes to a transaction of the store, or returns an error reply.
+	// answer turns the result into a reply. Its Items are the planned reads, from before the writes, and its status is
+	// StatusOK or, if there was a condition, StatusConflict.
 	plan   func(p *kv.Command, args [][]byte) string
 	answer func(out *resp.Reply, args [][]byte, r *kv.Reply)
-	// change works on a draft. It may be called again, with another one. An error says that there can be no reply.
-	change func(d *service.Draft, args [][]byte, out *resp.Reply) error
-	// do is for everything else.
-	do func(c *redisConn, args [][]byte)
+	// change executes the command on a transaction buffer. After a conflict it is called again with a new buffer. If it
+	// returns an error, its output is discarded.
+	change func(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error
+	// do implements all other commands.
+	do func(c *clientConn, args [][]byte)
 }
 
 // The usual positions of keys.
@@ -41,66 +42,67 @@ var (
 	oneKey   = [3]int{1, 1, 1}
 	twoKeys  = [3]int{1, 2, 1}
 	allKeys  = [3]int{1, -1, 1}
-	keyPairs = [3]int{1, -1, 2} // each with its value
+	keyPairs = [3]int{1, -1, 2} // each followed by its value
 )
 
-type redisFlags uint8
+type commandFlags uint8
 
 const (
-	redisWrites redisFlags = 1 << iota // it may change keys
-	redisReads                         // it changes none
-	redisGuests                        // it is for those who have not said the token, too
-	redisAlone                         // it cannot be queued
-	redisAll                           // it is about all keys, of which an open transaction knows nothing
-	redisNow                           // it is never queued
+	flagWrite     commandFlags = 1 << iota // may modify keys
+	flagRead                               // only reads keys
+	flagNoAuth                             // allowed before authentication
+	flagNoMulti                            // cannot be queued by MULTI
+	flagKeyspace                           // concerns all keys, so it cannot run in a transaction
+	flagImmediate                          // runs immediately, even inside MULTI
 )
 
-// redisTable has all commands, with counts of their own.
-func redisTable() map[string]*redisCommand {
-	all := map[string]*redisCommand{}
-	for _, list := range [][]redisCommand{redisStrings, redisKeys, redisExpiry, redisWhole, redisTransactions, redisOnce,
-		redisConnections, redisServer, redisCluster} {
+// commandTable returns all commands by name, each with fresh counters.
+func commandTable() map[string]*command {
+	all := map[string]*command{}
+	for _, list := range [][]command{stringCommands, keyCommands, expiryCommands, keyspaceCommands, transactionCommands, sessionCommands,
+		connectionCommands, serverCommands, clusterCommands} {
 		for _, one := range list {
 			c := &one
-			c.counts = &redisCounts{}
+			c.counts = &outcomeCounts{}
 			name, part, isPart := strings.Cut(c.name, "|")
 			if !isPart {
 				all[name] = c
 				continue
 			}
-			if all[name].parts == nil {
-				all[name].parts = map[string]*redisCommand{}
+			if all[name].subcommands == nil {
+				all[name].subcommands = map[string]*command{}
 			}
-			all[name].parts[part] = c
+			all[name].subcommands[part] = c
 		}
 	}
 	for name, c := range all {
-		if c.parts != nil {
-			c.parts["help"] = &redisCommand{name: name + "|help", arity: 2, summary: "This list", counts: &redisCounts{}, do: func(conn *redisConn, _ [][]byte) { help(conn, c) }}
+		if c.subcommands != nil {
+			c.subcommands["help"] = &command{name: name + "|help", arity: 2, summary: "List the subcommands",
+				counts: &outcomeCounts{}, do: func(conn *clientConn, _ [][]byte) { help(conn, c) }}
 		}
 	}
 	return all
 }
 
-// help lists the parts of a command.
-func help(c *redisConn, of *redisCommand) {
-	parts := slices.Sorted(maps.Keys(of.parts))
+// help lists the subcommands of a command.
+func help(c *clientConn, of *command) {
+	parts := slices.Sorted(maps.Keys(of.subcommands))
 	c.out.Array(len(parts))
 	for _, p := range parts {
-		c.out.Status(strings.ToUpper(of.name+" "+p) + ": " + of.parts[p].summary)
+		c.out.Status(strings.ToUpper(of.name+" "+p) + ": " + of.subcommands[p].summary)
 	}
 }
 
-// redisCall is a command that a client has sent.
-type redisCall struct {
-	*redisCommand
-	args    [][]byte
-	refused string // why it is not carried out
-	alone   bool   // together with others, it has failed
-	outcome redisOutcome
+// invocation is a command with the arguments that a client has sent.
+type invocation struct {
+	*command
+	args        [][]byte
+	refused     string // the error reply, if the command is not executed
+	startsBatch bool   // must start a batch, because an earlier batch failed at it
+	outcome     outcome
 }
 
-// lower writes a name in small letters, if it is short enough for one.
+// lower converts a name to lower case. It returns nil if the name is too long for a command or an option.
 func lower(name []byte, to *[24]byte) []byte {
 	if len(name) > len(to) {
 		return nil
@@ -114,21 +116,21 @@ func lower(name []byte, to *[24]byte) []byte {
 	return to[:len(name)]
 }
 
-// find returns the command that somebody calls, or why there is none.
-func (r *Server) find(args [][]byte) (call redisCall) {
+// find looks up a command, and checks its arity. It sets refused if either fails.
+func (r *Server) find(args [][]byte) (call invocation) {
 	var short [24]byte
 	call.args = args
-	if call.redisCommand = r.commands[string(lower(args[0], &short))]; call.redisCommand == nil {
+	if call.command = r.commands[string(lower(args[0], &short))]; call.command == nil {
 		call.refused = unknownCommand(args)
 		return call
 	}
-	if call.parts != nil && len(args) > 1 {
-		part := call.parts[string(lower(args[1], &short))]
+	if call.subcommands != nil && len(args) > 1 {
+		part := call.subcommands[string(lower(args[1], &short))]
 		if part == nil {
 			call.refused = fmt.Sprintf("ERR unknown subcommand '%.128s'. Try %s HELP.", cString(args[1]), strings.ToUpper(call.name))
 			return call
 		}
-		call.redisCommand = part
+		call.command = part
 	}
 	if n := call.arity; n > 0 && len(args) != n || len(args) < -n {
 		call.refused = wrongNumber(call.name)
@@ -153,69 +155,69 @@ func unknownCommand(args [][]byte) string {
 	return fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", name[:min(len(name), 128)], &with)
 }
 
-// cString returns what C takes for the string.
+// cString cuts b at the first NUL byte, as Redis does in its error messages.
 func cString(b []byte) []byte {
 	before, _, _ := bytes.Cut(b, []byte{0})
 	return before
 }
 
-// take looks at a command that has arrived.
-func (c *redisConn) take(args [][]byte) {
+// dispatch refuses, queues, batches or holds a command that has arrived.
+func (c *clientConn) dispatch(args [][]byte) {
 	c.arrived = true
-	call := c.face.find(args)
-	if call.redisCommand == nil && isHTTP(args[0]) {
-		c.face.service.Logger.Warn("a browser has talked to the port for Redis, perhaps for a page that is up to no good", "client", c.conn.RemoteAddr())
-		c.now, c.closing = true, true
+	call := c.server.find(args)
+	if call.command == nil && isHTTP(args[0]) {
+		c.server.service.Logger.Warn("HTTP request on the Redis port; possible cross-protocol attack from a web page", "client", c.conn.RemoteAddr())
+		c.runNow, c.closing = true, true
 		return
 	}
 	switch {
-	case !c.known && (call.redisCommand == nil || call.flags&redisGuests == 0):
+	case !c.authenticated && (call.command == nil || call.flags&flagNoAuth == 0):
 		call.refused = "NOAUTH Authentication required."
-	case call.refused == "" && (c.queue != nil && call.flags&(redisAlone|redisAll) != 0 || c.draft != nil && call.flags&redisAll != 0):
+	case call.refused == "" && (c.queue != nil && call.flags&(flagNoMulti|flagKeyspace) != 0 || c.txn != nil && call.flags&flagKeyspace != 0):
 		call.refused = errInTransaction
 	}
-	if c.queue != nil && (call.refused != "" || call.flags&redisNow == 0) {
+	if c.queue != nil && (call.refused != "" || call.flags&flagImmediate == 0) {
 		begin := len(c.out.Bytes)
 		c.enqueue(&call)
-		c.face.metrics.note(&call, outcomeOf(c.out.Bytes[begin:]))
+		c.server.metrics.note(&call, outcomeOf(c.out.Bytes[begin:]))
 		return
 	}
-	if call.refused != "" || call.plan != nil && c.draft == nil {
+	if call.refused != "" || call.plan != nil && c.txn == nil {
 		c.calls = append(c.calls, call)
-		c.now = len(c.calls) == redisCallsMax
+		c.runNow = len(c.calls) == batchCallsMax
 		return
 	}
-	c.held, c.now = &call, true
+	c.held, c.runNow = &call, true
 }
 
-// isHTTP reports whether a command is the beginning or a header of a request over HTTP. What follows it was chosen by a page that a
-// browser shows, and must not be carried out.
+// isHTTP reports whether a command is really part of an HTTP request. A web page may have chosen the bytes that follow,
+// so they must not be executed.
 func isHTTP(name []byte) bool {
 	return bytes.EqualFold(name, []byte("post")) || bytes.EqualFold(name, []byte("host:"))
 }
 
-// run carries out a command by itself.
-func (c *redisConn) run(call *redisCall) {
+// run executes a command outside a batch.
+func (c *clientConn) run(call *invocation) {
 	begin, began := len(c.out.Bytes), time.Now()
 	defer func() {
-		c.face.metrics.note(call, outcomeOf(c.out.Bytes[begin:]))
-		c.face.metrics.took(call.kind(), time.Since(began), 1)
+		c.server.metrics.note(call, outcomeOf(c.out.Bytes[begin:]))
+		c.server.metrics.took(call.kind(), time.Since(began), 1)
 	}()
 	switch {
 	case call.refused != "":
 		c.out.Error(call.refused)
 	case call.do != nil:
 		call.do(c, call.args)
-	case c.draft != nil:
-		c.runInDraft(call)
+	case c.txn != nil:
+		c.runInTxn(call)
 	default:
-		c.transact([]redisCall{*call}, watchSet{}, false)
+		c.transact([]invocation{*call}, watchSet{}, false)
 	}
 }
 
 // keysOf returns the arguments that are keys.
-func (call *redisCall) keysOf() (keys [][]byte) {
-	if call.redisCommand == nil || call.keys[0] == 0 || call.refused != "" {
+func (call *invocation) keysOf() (keys [][]byte) {
+	if call.command == nil || call.keys[0] == 0 || call.refused != "" {
 		return nil
 	}
 	last := call.keys[1]
@@ -228,16 +230,16 @@ func (call *redisCall) keysOf() (keys [][]byte) {
 	return keys
 }
 
-// listCommands is COMMAND: what clients want to know of the commands.
-func (c *redisConn) listCommands(args [][]byte) {
-	all := slices.Sorted(maps.Keys(c.face.commands))
+// listCommands implements COMMAND.
+func (c *clientConn) listCommands(args [][]byte) {
+	all := slices.Sorted(maps.Keys(c.server.commands))
 	c.out.Array(len(all))
 	for _, name := range all {
-		c.describeOne(c.face.commands[name])
+		c.describeOne(c.server.commands[name])
 	}
 }
 
-func (c *redisConn) describeOne(d *redisCommand) {
+func (c *clientConn) describeOne(d *command) {
 	out := &c.out
 	if d == nil {
 		out.NullArray()
@@ -248,9 +250,9 @@ func (c *redisConn) describeOne(d *redisCommand) {
 	out.Int(int64(d.arity))
 	var flags []string
 	for _, f := range []struct {
-		flag redisFlags
+		flag commandFlags
 		name string
-	}{{redisWrites, "write"}, {redisReads, "readonly"}, {redisGuests, "no_auth"}, {redisAlone | redisAll, "no_multi"}} {
+	}{{flagWrite, "write"}, {flagRead, "readonly"}, {flagNoAuth, "no_auth"}, {flagNoMulti | flagKeyspace, "no_multi"}} {
 		if d.flags&f.flag != 0 {
 			flags = append(flags, f.name)
 		}
@@ -262,49 +264,49 @@ func (c *redisConn) describeOne(d *redisCommand) {
 	for _, k := range d.keys {
 		out.Int(int64(k))
 	}
-	out.Array(0) // categories of access
+	out.Array(0) // ACL categories
 	out.Array(0) // tips
-	out.Array(0) // more about keys
-	parts := slices.Sorted(maps.Keys(d.parts))
+	out.Array(0) // key specifications
+	parts := slices.Sorted(maps.Keys(d.subcommands))
 	out.Array(len(parts))
 	for _, p := range parts {
-		c.describeOne(d.parts[p])
+		c.describeOne(d.subcommands[p])
 	}
 }
 
-// describeCommands is COMMAND INFO.
-func (c *redisConn) describeCommands(args [][]byte) {
+// describeCommands implements COMMAND INFO.
+func (c *clientConn) describeCommands(args [][]byte) {
 	if len(args) == 2 {
 		c.listCommands(args)
 		return
 	}
 	c.out.Array(len(args) - 2)
 	for _, name := range args[2:] {
-		c.describeOne(c.face.commands[strings.ToLower(string(name))])
+		c.describeOne(c.server.commands[strings.ToLower(string(name))])
 	}
 }
 
-// documentCommands is COMMAND DOCS, from which redis-cli has its hints.
-func (c *redisConn) documentCommands(args [][]byte) {
-	all := slices.Sorted(maps.Keys(c.face.commands))
+// documentCommands implements COMMAND DOCS, from which redis-cli takes its hints.
+func (c *clientConn) documentCommands(args [][]byte) {
+	all := slices.Sorted(maps.Keys(c.server.commands))
 	if len(args) > 2 {
 		all = nil
 		for _, name := range args[2:] {
-			if d := c.face.commands[strings.ToLower(string(name))]; d != nil {
+			if d := c.server.commands[strings.ToLower(string(name))]; d != nil {
 				all = append(all, d.name)
 			}
 		}
 	}
 	c.out.Map(len(all))
 	for _, name := range all {
-		c.documentOne(c.face.commands[name])
+		c.documentOne(c.server.commands[name])
 	}
 }
 
-func (c *redisConn) documentOne(d *redisCommand) {
+func (c *clientConn) documentOne(d *command) {
 	c.out.Text(d.name)
 	fields := 2
-	if d.parts != nil {
+	if d.subcommands != nil {
 		fields++
 	}
 	c.out.Map(fields)
@@ -312,13 +314,13 @@ func (c *redisConn) documentOne(d *redisCommand) {
 	c.out.Text(d.summary)
 	c.out.Text("group")
 	c.out.Text("generic")
-	if d.parts != nil {
+	if d.subcommands != nil {
 		c.out.Text("subcommands")
-		c.out.Map(len(d.parts))
-		for _, p := range slices.Sorted(maps.Keys(d.parts)) {
-			c.documentOne(d.parts[p])
+		c.out.Map(len(d.subcommands))
+		for _, p := range slices.Sorted(maps.Keys(d.subcommands)) {
+			c.documentOne(d.subcommands[p])
 		}
 	}
 }
 
-func (c *redisConn) countCommands(_ [][]byte) { c.out.Int(int64(len(c.face.commands))) }
+func (c *clientConn) countCommands(_ [][]byte) { c.out.Int(int64(len(c.server.commands))) }

@@ -15,18 +15,19 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// startRedis runs a cluster of n replicas, and returns where clients of Redis find each. At the end, nothing may be left running.
-func startRedis(t *testing.T, n int, o service.Options) (addresses []string, faces []*Server, servers []*server.Server) {
+// startRedis starts a cluster of n replicas, and returns their Redis addresses. It checks for leaked goroutines at the
+// end.
+func startRedis(t *testing.T, n int, o service.Options) (addresses []string, apis []*Server, servers []*server.Server) {
 	t.Helper()
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	servers = testkit.Start(t, n)
-	addresses, faces = serveRedis(t, servers, o)
-	return addresses, faces, servers
+	addresses, apis = serveRedis(t, servers, o)
+	return addresses, apis, servers
 }
 
-// serveRedis gives replicas their faces for clients of Redis.
-func serveRedis(t *testing.T, servers []*server.Server, o service.Options) (addresses []string, faces []*Server) {
+// serveRedis starts a Redis server for each replica.
+func serveRedis(t *testing.T, servers []*server.Server, o service.Options) (addresses []string, apis []*Server) {
 	t.Helper()
 	for _, s := range servers {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -41,12 +42,12 @@ func serveRedis(t *testing.T, servers []*server.Server, o service.Options) (addr
 				t.Error(err)
 			}
 		})
-		addresses, faces = append(addresses, l.Addr().String()), append(faces, r)
+		addresses, apis = append(addresses, l.Addr().String()), append(apis, r)
 	}
-	return addresses, faces
+	return addresses, apis
 }
 
-// What people type, one after the other, and what they are told.
+// A session of commands, with the exact replies.
 func TestRedisCommands(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
@@ -116,7 +117,7 @@ func TestRedisCommands(t *testing.T) {
 	if got := c.Do("RAFT TRANSFER 9"); !strings.HasPrefix(got, "-ERR") {
 		t.Error(got)
 	}
-	if got := c.Do("COMMAND DOCS get"); got != "*2 $3 get *4 $7 summary $18 The value of a key $5 group $7 generic" {
+	if got := c.Do("COMMAND DOCS get"); got != "*2 $3 get *4 $7 summary $25 Return the value of a key $5 group $7 generic" {
 		t.Error(got)
 	}
 	if got := c.Do("QUIT"); got != "+OK" {
@@ -127,7 +128,7 @@ func TestRedisCommands(t *testing.T) {
 	}
 }
 
-// How long a key lives is known at each replica, also if the question reaches the leader together with a write.
+// Every replica reports a key's TTL, also if the query reaches the leader in a batch with a write.
 func TestRedisTimeLeftAnywhere(t *testing.T) {
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	for _, address := range addresses {
@@ -144,7 +145,7 @@ func TestRedisTimeLeftAnywhere(t *testing.T) {
 	}
 }
 
-// A malformed command gets an answer, and those before it too.
+// A malformed command gets an error, after the replies to the commands before it.
 func TestRedisProtocolError(t *testing.T) {
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
@@ -155,9 +156,9 @@ func TestRedisProtocolError(t *testing.T) {
 		}
 	}
 	if _, err := c.In.ReadByte(); err == nil {
-		t.Error("the connection goes on")
+		t.Error("the connection stays open")
 	}
-	// It hears why even if it goes on sending what is too large.
+	// The client receives the error even if it keeps sending an oversized command.
 	c = testkit.DialRedis(t, addresses[0])
 	c.Send("*2\r\n$4\r\nECHO\r\n$5000000")
 	if _, err := c.Conn.Write(make([]byte, 5_000_000)); err != nil {

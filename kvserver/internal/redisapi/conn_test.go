@@ -13,7 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// pipeToRedis connects a client to an interface without a replica, for commands that need none.
+// pipeToRedis connects a client to a server without a replica, for commands that need none.
 func pipeToRedis(t *testing.T, token func() string) (*testkit.RedisClient, *Server) {
 	r := New(service.New(nil, service.Options{Token: token}))
 	ours, theirs := net.Pipe()
@@ -21,8 +21,8 @@ func pipeToRedis(t *testing.T, token func() string) (*testkit.RedisClient, *Serv
 	return testkit.Dialed(t, theirs), r
 }
 
-// A connection may be idle for as long as it likes, and a steady stream of commands may go on. One that has begun a command and does not
-// go on is closed, and so is one that does not say the token.
+// An idle connection stays open, and so does a steady stream of commands. A connection is closed if it stalls within a
+// command, or does not authenticate in time.
 func TestRedisPatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, r := pipeToRedis(t, nil)
@@ -32,34 +32,34 @@ func TestRedisPatience(t *testing.T) {
 		}
 		_, _ = io.WriteString(c.Conn, "PI")
 		for range 100 {
-			time.Sleep(redisArrival / 2)
+			time.Sleep(ioTimeout / 2)
 			_, _ = io.WriteString(c.Conn, "NG\r\nPI")
 			if got := c.Reply(); got != "+PONG" {
 				t.Fatal(got)
 			}
 		}
 		begin := time.Now()
-		if _, err := c.In.ReadByte(); err == nil || time.Since(begin) != redisArrival {
+		if _, err := c.In.ReadByte(); err == nil || time.Since(begin) != ioTimeout {
 			t.Errorf("%v after %v", err, time.Since(begin))
 		}
 		_ = r.Close()
 
 		c, r = pipeToRedis(t, func() string { return "secret" })
 		begin = time.Now()
-		for time.Since(begin) < redisArrival-time.Second {
+		for time.Since(begin) < ioTimeout-time.Second {
 			time.Sleep(time.Second)
 			if got := c.Do("PING"); got != "-NOAUTH Authentication required." {
 				t.Fatal(got)
 			}
 		}
-		if _, err := c.In.ReadByte(); err == nil || time.Since(begin) != redisArrival {
+		if _, err := c.In.ReadByte(); err == nil || time.Since(begin) != ioTimeout {
 			t.Errorf("%v after %v", err, time.Since(begin))
 		}
 		_ = r.Close()
 	})
 }
 
-// While replies wait for the client, further commands are carried out, and the replies come in order.
+// While the client does not read, further commands are executed, and the replies stay in order.
 func TestRedisGoesOnWhileRepliesWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, r := pipeToRedis(t, nil)
@@ -74,15 +74,15 @@ func TestRedisGoesOnWhileRepliesWait(t *testing.T) {
 				t.Fatalf("%q, want %q", got, want)
 			}
 		}
-		synctest.Wait() // the room of the last reply is given back after the client has it
-		if used := r.room.Used(); used != 0 {
+		synctest.Wait() // the budget of the last reply is released after the client has read it
+		if used := r.budget.Used(); used != 0 {
 			t.Errorf("%d bytes are left", used)
 		}
 		_ = r.Close()
 	})
 }
 
-// A page in a browser can send what it likes to a port on the same machine, but not without the head of a request.
+// A web page can send arbitrary bytes to a local port, but only after an HTTP request header.
 func TestRedisAndBrowsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, head := range []string{"POST / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n"} {
@@ -97,20 +97,20 @@ func TestRedisAndBrowsers(t *testing.T) {
 	})
 }
 
-// Each bound on what clients take together is reached here, with an answer for the one who is beyond it.
+// Each limit that clients share is reached here, and the client that exceeds it gets an error.
 func TestRedisHasRoomForSoMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, r := pipeToRedis(t, nil)
-		for len(r.conns) < redisConnsMax {
+		for len(r.conns) < connsMax {
 			ours, _ := net.Pipe()
-			r.conns[&redisConn{conn: ours}] = true // they do nothing
+			r.conns[&clientConn{conn: ours}] = true // they do nothing
 		}
 		ours, theirs := net.Pipe()
 		r.connect(ours)
 		if got := testkit.Dialed(t, theirs).Reply(); got != "-ERR max number of clients reached" {
 			t.Error(got)
 		}
-		r.room.Max = 100_000
+		r.budget.Max = 100_000
 		go func() {
 			_, _ = fmt.Fprintf(first.Conn, "*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\n", 200_000, strings.Repeat("x", 200_000))
 		}()
@@ -119,7 +119,7 @@ func TestRedisHasRoomForSoMany(t *testing.T) {
 		}
 		_ = first.Conn.Close()
 		_ = r.Close()
-		if used := r.room.Used(); used != 0 {
+		if used := r.budget.Used(); used != 0 {
 			t.Errorf("%d bytes are left", used)
 		}
 	})

@@ -8,28 +8,38 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 )
 
-// redisConnections are the commands about the connection itself.
-var redisConnections = []redisCommand{
-	{name: "ping", arity: -1, summary: "PONG, or the argument", do: (*redisConn).ping},
-	{name: "echo", arity: 2, summary: "The argument", do: func(c *redisConn, args [][]byte) { c.out.Bulk(args[1]) }},
-	{name: "quit", arity: -1, flags: redisNow | redisGuests, summary: "Close the connection", do: (*redisConn).quit},
-	{name: "reset", arity: 1, flags: redisNow | redisGuests, summary: "Make the connection as if it were new", do: (*redisConn).reset},
-	{name: "auth", arity: -2, flags: redisGuests | redisAlone, summary: "Say the token, as the password of the user default", do: (*redisConn).authenticate},
-	{name: "hello", arity: -1, flags: redisGuests | redisAlone, summary: "Choose the version of the protocol", do: (*redisConn).hello},
-	{name: "select", arity: 2, summary: "There is database 0 only", do: (*redisConn).selectDatabase},
-	{name: "client", arity: -2, summary: "About connections"},
-	{name: "client|id", arity: 2, summary: "The number of this connection", do: func(c *redisConn, _ [][]byte) { c.out.Int(c.id) }},
-	{name: "client|getname", arity: 2, summary: "Its name", do: (*redisConn).clientName},
-	{name: "client|setname", arity: 3, summary: "Give it a name", do: (*redisConn).setClientName},
-	{name: "client|setinfo", arity: 4, summary: "Say which library the client uses", do: (*redisConn).setClientInfo},
-	{name: "client|info", arity: 2, summary: "This connection", do: func(c *redisConn, _ [][]byte) { c.out.Text(c.describeClient() + "\n") }},
-	{name: "client|no-evict", arity: 3, summary: "Accepted; nothing is evicted", do: (*redisConn).accept},
-	{name: "client|no-touch", arity: 3, summary: "Accepted; no times of use are kept", do: (*redisConn).accept},
+// connectionCommands concern the connection itself.
+var connectionCommands = []command{
+	{name: "ping", arity: -1, summary: "Return PONG, or the argument", do: (*clientConn).ping},
+	{name: "echo", arity: 2,
+		summary: "Return the argument", do: func(c *clientConn, args [][]byte) { c.out.Bulk(args[1]) }},
+	{name: "quit", arity: -1, flags: flagImmediate | flagNoAuth,
+		summary: "Close the connection", do: (*clientConn).quit},
+	{name: "reset", arity: 1, flags: flagImmediate | flagNoAuth,
+		summary: "Reset the connection to its initial state", do: (*clientConn).reset},
+	{name: "auth", arity: -2, flags: flagNoAuth | flagNoMulti,
+		summary: "Authenticate, with the token as the password of the user default", do: (*clientConn).authenticate},
+	{name: "hello", arity: -1, flags: flagNoAuth | flagNoMulti,
+		summary: "Choose the protocol version", do: (*clientConn).hello},
+	{name: "select", arity: 2, summary: "Select a database; only 0 exists", do: (*clientConn).selectDatabase},
+	{name: "client", arity: -2, summary: "Manage this connection"},
+	{name: "client|id", arity: 2,
+		summary: "Return the ID of this connection", do: func(c *clientConn, _ [][]byte) { c.out.Int(c.id) }},
+	{name: "client|getname", arity: 2, summary: "Return the name of this connection", do: (*clientConn).clientName},
+	{name: "client|setname", arity: 3, summary: "Set the name of this connection", do: (*clientConn).setClientName},
+	{name: "client|setinfo", arity: 4,
+		summary: "Set the client library's name or version", do: (*clientConn).setClientInfo},
+	{name: "client|info", arity: 2,
+		summary: "Describe this connection",
+		do:      func(c *clientConn, _ [][]byte) { c.out.Text(c.describeClient() + "\n") }},
+	{name: "client|no-evict", arity: 3, summary: "Accepted and ignored: nothing is evicted", do: (*clientConn).accept},
+	{name: "client|no-touch", arity: 3,
+		summary: "Accepted and ignored: access times are not tracked", do: (*clientConn).accept},
 }
 
-func (c *redisConn) accept(_ [][]byte) { c.out.Status("OK") }
+func (c *clientConn) accept(_ [][]byte) { c.out.Status("OK") }
 
-func (c *redisConn) ping(args [][]byte) {
+func (c *clientConn) ping(args [][]byte) {
 	switch len(args) {
 	case 1:
 		c.out.Status("PONG")
@@ -40,49 +50,49 @@ func (c *redisConn) ping(args [][]byte) {
 	}
 }
 
-func (c *redisConn) quit(_ [][]byte) {
+func (c *clientConn) quit(_ [][]byte) {
 	c.out.Status("OK")
 	c.closing = true
 }
 
-func (c *redisConn) reset(_ [][]byte) {
-	c.forget()
+func (c *clientConn) reset(_ [][]byte) {
+	c.discardTxn()
 	c.manual, c.name, c.out.V3 = false, "", false
-	c.know(!c.face.service.NeedsToken())
+	c.setAuthenticated(!c.server.service.NeedsToken())
 	c.out.Status("RESET")
 }
 
-// know notes whether the client may do everything.
-func (c *redisConn) know(known bool) {
-	c.known, c.in.Guest = known, !known
+// setAuthenticated also sets the reader's limits.
+func (c *clientConn) setAuthenticated(known bool) {
+	c.authenticated, c.in.Guest = known, !known
 }
 
-func (c *redisConn) authenticate(args [][]byte) {
+func (c *clientConn) authenticate(args [][]byte) {
 	switch {
 	case len(args) > 3:
 		c.out.Error(errSyntax)
-	case len(args) == 2 && !c.face.service.NeedsToken():
+	case len(args) == 2 && !c.server.service.NeedsToken():
 		c.out.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 	case !c.allow("default", args[len(args)-1]) || len(args) == 3 && string(args[1]) != "default":
 		c.out.Error(errPassword)
 	default:
-		c.know(true)
+		c.setAuthenticated(true)
 		c.out.Status("OK")
 	}
 }
 
 const errPassword = "WRONGPASS invalid username-password pair or user is disabled."
 
-// allow reports whether a user has said the token.
-func (c *redisConn) allow(user string, password []byte) bool {
-	ok := c.face.service.Accepts(password) && user == "default"
+// allow checks a user's credentials, and logs a failure.
+func (c *clientConn) allow(user string, password []byte) bool {
+	ok := c.server.service.Accepts(password) && user == "default"
 	if !ok {
-		c.face.service.Logger.Warn("a client of Redis has said a wrong token", "client", c.conn.RemoteAddr())
+		c.server.service.Logger.Warn("Redis authentication failed", "client", c.conn.RemoteAddr())
 	}
 	return ok
 }
 
-func (c *redisConn) hello(args [][]byte) {
+func (c *clientConn) hello(args [][]byte) {
 	version := int64(2)
 	if c.out.V3 {
 		version = 3
@@ -98,7 +108,7 @@ func (c *redisConn) hello(args [][]byte) {
 			return
 		}
 	}
-	known, name := c.known, c.name
+	known, name := c.authenticated, c.name
 	for i := 2; i < len(args); i++ {
 		switch option := strings.ToLower(string(args[i])); {
 		case option == "auth" && i+2 < len(args):
@@ -122,7 +132,7 @@ func (c *redisConn) hello(args [][]byte) {
 		c.out.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 		return
 	}
-	c.know(true)
+	c.setAuthenticated(true)
 	c.name, c.out.V3 = name, version == 3
 	out := &c.out
 	out.Map(7)
@@ -142,7 +152,7 @@ func (c *redisConn) hello(args [][]byte) {
 	out.Array(0)
 }
 
-func (c *redisConn) selectDatabase(args [][]byte) {
+func (c *clientConn) selectDatabase(args [][]byte) {
 	if refused := wrongDatabase(args[1]); refused != "" {
 		c.out.Error(refused)
 		return
@@ -150,7 +160,7 @@ func (c *redisConn) selectDatabase(args [][]byte) {
 	c.out.Status("OK")
 }
 
-// wrongDatabase refuses all databases but the first.
+// wrongDatabase returns an error reply for any database but 0.
 func wrongDatabase(number []byte) string {
 	switch n, ok := resp.ParseInt(number); {
 	case !ok:
@@ -167,7 +177,7 @@ func validName(name []byte) bool {
 	return len(name) <= 256 && bytes.IndexFunc(name, func(r rune) bool { return r < '!' || r > '~' }) < 0
 }
 
-func (c *redisConn) clientName(_ [][]byte) {
+func (c *clientConn) clientName(_ [][]byte) {
 	if c.name == "" {
 		c.out.Null()
 		return
@@ -175,7 +185,7 @@ func (c *redisConn) clientName(_ [][]byte) {
 	c.out.Text(c.name)
 }
 
-func (c *redisConn) setClientName(args [][]byte) {
+func (c *clientConn) setClientName(args [][]byte) {
 	if !validName(args[2]) {
 		c.out.Error(errName)
 		return
@@ -184,7 +194,7 @@ func (c *redisConn) setClientName(args [][]byte) {
 	c.out.Status("OK")
 }
 
-func (c *redisConn) setClientInfo(args [][]byte) {
+func (c *clientConn) setClientInfo(args [][]byte) {
 	i := 0
 	switch strings.ToLower(string(args[2])) {
 	case "lib-name":
@@ -202,7 +212,7 @@ func (c *redisConn) setClientInfo(args [][]byte) {
 	c.out.Status("OK")
 }
 
-func (c *redisConn) describeClient() string {
+func (c *clientConn) describeClient() string {
 	version := 2
 	if c.out.V3 {
 		version = 3

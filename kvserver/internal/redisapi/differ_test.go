@@ -23,7 +23,7 @@ var (
 	redisSeed     = settings.Uint64("redis-seed", 0, "which ones; zero: others each time")
 )
 
-// realRedis starts a redis-server on this machine, and returns where it is.
+// realRedis starts a redis-server on a loopback port, and returns its address.
 func realRedis(t *testing.T) string {
 	t.Helper()
 	program, err := exec.LookPath("redis-server")
@@ -55,7 +55,7 @@ func realRedis(t *testing.T) string {
 	return ""
 }
 
-// inTime are commands that reply with a time. Two servers look at their clocks at different moments.
+// inTime lists the commands that reply with a time. The two servers read their clocks at different moments.
 var inTime = []string{"TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"}
 
 // near reports whether two replies are times with less than 10 seconds between them.
@@ -65,18 +65,18 @@ func near(a, b string) bool {
 	return err1 == nil && err2 == nil && x > 0 && y > 0 && x-y < 10_000 && y-x < 10_000
 }
 
-// Not compared is what differs on purpose, as docs/redis.md says: what is about the server itself, numbers that
-// the store reads and Redis does not (+5 and 05), the order of keys, commands on all keys in a transaction, a watched key that was
-// made and deleted again, and how many keys there are while some are past their end.
+// The test avoids the deliberate differences that docs/redis.md lists: commands about the server itself, numbers that
+// only the store accepts (+5 and 05), the order of keys, commands on all keys in a transaction, a watched key that was
+// created and deleted again, and the number of keys while some have expired.
 var onAllKeys = []string{"DBSIZE", "KEYS", "FLUSHDB"}
 
-// commandsOf draws commands that the store has, with arguments that are right, wrong, or at the edge.
+// commandsOf generates supported commands, with valid, invalid and boundary arguments.
 type commandsOf struct{ *rand.Rand }
 
 func (r commandsOf) one(of ...string) string { return of[r.IntN(len(of))] }
 func (r commandsOf) key() string             { return r.one("a", "b", "c", "d", "e:1", "e:2", "", "k\r\n") }
 
-// counter returns a key whose value is not made of parts: 0 and 5 would become 05.
+// counter returns a key that is never appended to: 0 and 5 would become 05.
 func (r commandsOf) counter() string { return r.one("n", "m") }
 func (r commandsOf) any() string     { return r.one(r.key(), r.counter()) }
 
@@ -88,7 +88,7 @@ func (r commandsOf) number() string {
 	return r.one("0", "1", "-1", "2", "5", "-3", "100", "9223372036854775807", "-9223372036854775808", "9223372036854775808", "01", "+1", "x", "", "1.5", " 1")
 }
 
-// time returns some hours, in so many parts of a second, and never the same number twice; or what is past or no time.
+// time returns a random duration of several hours or more, in units of 1/parts seconds, or else an invalid one.
 func (r commandsOf) time(parts int) string {
 	if r.IntN(5) == 0 {
 		return r.one("0", "-1", "x", "9223372036854775807", "9223372036854775806", "-9223372036854775808")
@@ -96,7 +96,7 @@ func (r commandsOf) time(parts int) string {
 	return strconv.Itoa((10_000 + r.IntN(1<<30)) * parts)
 }
 
-// moment returns one that is far away, before or after now.
+// moment returns a Unix time far in the past or the future, or an invalid one.
 func (r commandsOf) moment() string {
 	return r.one("1", "1000000000", strconv.FormatInt(time.Now().Unix()+10_000+r.Int64N(1<<30), 10), "0", "x")
 }
@@ -145,7 +145,7 @@ func (r commandsOf) command() []string {
 	return all[r.IntN(len(all))]
 }
 
-// encode writes a command as a program does, or sometimes as a person.
+// encode encodes a command as an array, or sometimes inline.
 func (r commandsOf) encode(args []string) string {
 	var out strings.Builder
 	if r.IntN(10) == 0 {
@@ -165,7 +165,7 @@ func (r commandsOf) encode(args []string) string {
 	return out.String()
 }
 
-// sorted puts a reply that is a list of keys in order.
+// sorted sorts a reply that is a list of keys.
 func sorted(reply string) string {
 	in := bufio.NewReader(strings.NewReader(reply))
 	head, _ := in.ReadString('\n')
@@ -179,8 +179,8 @@ func sorted(reply string) string {
 	return head + strings.Join(parts, "")
 }
 
-// The replies are those of a real redis-server, byte for byte: to commands alone and in pipelines of two clients that take turns,
-// queued and watched, in both versions of the protocol.
+// Replies match those of a real redis-server byte for byte: for single commands and pipelines from two alternating
+// clients, with MULTI and WATCH, in RESP2 and RESP3.
 func TestRedisAgainstRealOne(t *testing.T) {
 	address := realRedis(t)
 	ours, _, _ := startRedis(t, 1, service.Options{})

@@ -12,32 +12,46 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Clients count seconds or milliseconds, and the store counts ticks of log time. In what the commands of Redis plan, and in the replies that
-// they get, a TTL and a deadline are milliseconds from now on. carryOut translates both.
+// Clients count in seconds or milliseconds, and the store counts ticks of log time. Within this package, the TTLs in
+// commands and the deadlines in replies are milliseconds from now. execute converts both.
 
-// redisExpiry are the commands on how long keys live.
-var redisExpiry = []redisCommand{
-	{name: "ttl", arity: 2, flags: redisReads, keys: oneKey, summary: "For how many seconds a key lives; -1: forever, -2: there is no such key", plan: planGet, answer: answerTTL},
-	{name: "pttl", arity: 2, flags: redisReads, keys: oneKey, summary: "TTL in milliseconds", plan: planGet, answer: answerTTL},
-	{name: "expiretime", arity: 2, flags: redisReads, keys: oneKey, summary: "When a key ends, in seconds since 1970; -1, -2 as for TTL", plan: planGet, answer: answerTTL},
-	{name: "pexpiretime", arity: 2, flags: redisReads, keys: oneKey, summary: "EXPIRETIME in milliseconds", plan: planGet, answer: answerTTL},
-	{name: "persist", arity: 2, flags: redisWrites, keys: oneKey, summary: "Let a key live forever", plan: planPersist, answer: answerPersist},
-	{name: "expire", arity: -3, flags: redisWrites, keys: oneKey, summary: "Say for how many seconds a key lives; NX, XX, GT, LT: only if it has no end, one, an earlier one, a later one", change: expire},
-	{name: "pexpire", arity: -3, flags: redisWrites, keys: oneKey, summary: "EXPIRE in milliseconds", change: expire},
-	{name: "expireat", arity: -3, flags: redisWrites, keys: oneKey, summary: "Say when a key ends, in seconds since 1970; options as for EXPIRE", change: expire},
-	{name: "pexpireat", arity: -3, flags: redisWrites, keys: oneKey, summary: "EXPIREAT in milliseconds", change: expire},
-	{name: "setex", arity: 4, flags: redisWrites, keys: oneKey, summary: "Set a key that lives for so many seconds", plan: planSetEx, answer: answerOK},
-	{name: "psetex", arity: 4, flags: redisWrites, keys: oneKey, summary: "SETEX in milliseconds", plan: planSetEx, answer: answerOK},
-	{name: "getex", arity: -2, flags: redisWrites, keys: oneKey, summary: "The value of a key; EX, PX, EXAT, PXAT, PERSIST: and say how long it lives", change: getEx},
+// expiryCommands read and set times to live.
+var expiryCommands = []command{
+	{name: "ttl", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Return the time to live in seconds; -1 if there is none, -2 if the key does not exist",
+		plan:    planGet, answer: answerTTL},
+	{name: "pttl", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Like TTL, in milliseconds", plan: planGet, answer: answerTTL},
+	{name: "expiretime", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Return the expiry as Unix time in seconds; -1 and -2 as for TTL", plan: planGet, answer: answerTTL},
+	{name: "pexpiretime", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Like EXPIRETIME, in milliseconds", plan: planGet, answer: answerTTL},
+	{name: "persist", arity: 2, flags: flagWrite, keys: oneKey,
+		summary: "Remove a key's time to live", plan: planPersist, answer: answerPersist},
+	{name: "expire", arity: -3, flags: flagWrite, keys: oneKey,
+		summary: "Set the time to live in seconds; NX, XX, GT, LT: only if the expiry is unset, set, earlier, later",
+		change:  expire},
+	{name: "pexpire", arity: -3, flags: flagWrite, keys: oneKey,
+		summary: "Like EXPIRE, in milliseconds", change: expire},
+	{name: "expireat", arity: -3, flags: flagWrite, keys: oneKey,
+		summary: "Set the expiry as Unix time in seconds; options as for EXPIRE", change: expire},
+	{name: "pexpireat", arity: -3, flags: flagWrite, keys: oneKey,
+		summary: "Like EXPIREAT, in milliseconds", change: expire},
+	{name: "setex", arity: 4, flags: flagWrite, keys: oneKey,
+		summary: "Set a key with a time to live in seconds", plan: planSetEx, answer: answerOK},
+	{name: "psetex", arity: 4, flags: flagWrite, keys: oneKey,
+		summary: "Like SETEX, in milliseconds", plan: planSetEx, answer: answerOK},
+	{name: "getex", arity: -2, flags: flagWrite, keys: oneKey,
+		summary: "Return the value of a key; EX, PX, EXAT, PXAT, PERSIST: also change its expiry", change: getEx},
 }
 
-// carryOut runs a command of the store, as recent as clients of Redis expect.
-func (c *redisConn) carryOut(ctx context.Context, p *kv.Command) (*kv.Reply, error) {
-	tick := c.face.service.Server.Tick()
+// execute runs a command of the store. Reads use a lease if there is one.
+func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, error) {
+	tick := c.server.service.Server.Tick()
 	limited := func(w kv.TxnWrite) bool { return w.TTL != 0 && w.TTL != kv.KeepTTL }
 	if slices.ContainsFunc(p.Writes, limited) {
 		ticks := *p
-		ticks.Writes = slices.Clone(p.Writes) // the reply to a pipeline needs the others
+		ticks.Writes = slices.Clone(p.Writes) // a pipeline's replies still need the milliseconds
 		for i := range ticks.Writes {
 			if w := &ticks.Writes[i]; limited(*w) {
 				w.TTL, _ = service.TicksOf(time.Duration(w.TTL)*time.Millisecond, tick) // within bounds
@@ -45,7 +59,7 @@ func (c *redisConn) carryOut(ctx context.Context, p *kv.Command) (*kv.Reply, err
 		}
 		p = &ticks
 	}
-	r, err := c.face.service.Commit(ctx, p, service.How{Level: server.Lease, Share: &c.owed})
+	r, err := c.server.service.Commit(ctx, p, service.ExecOptions{Level: server.Lease, Share: &c.share})
 	if err != nil {
 		return nil, err
 	}
@@ -57,22 +71,23 @@ func (c *redisConn) carryOut(ctx context.Context, p *kv.Command) (*kv.Reply, err
 	return &r.Reply, nil
 }
 
-// lifetime is a time as a client says it.
+// lifetime is an expiry time as a client has given it.
 type lifetime struct {
-	number  []byte // nil: none
-	seconds bool
-	since   bool // 1970; otherwise from now on
+	number   []byte // nil: none
+	seconds  bool
+	absolute bool // Unix time, rather than relative to now
 }
 
-// timeUnits are what the options of SET and GETEX, and the commands, take.
+// timeUnits maps the expiry commands, and the options of SET and GETEX, to their units.
 var timeUnits = map[string]lifetime{
-	"ex": {seconds: true}, "px": {}, "exat": {seconds: true, since: true}, "pxat": {since: true},
-	"expire": {seconds: true}, "pexpire": {}, "expireat": {seconds: true, since: true}, "pexpireat": {since: true},
+	"ex": {seconds: true}, "px": {}, "exat": {seconds: true, absolute: true}, "pxat": {absolute: true},
+	"expire": {seconds: true}, "pexpire": {}, "expireat": {seconds: true,
+		absolute: true}, "pexpireat": {absolute: true},
 	"setex": {seconds: true}, "psetex": {},
 }
 
-// left returns how many milliseconds that is from now on: zero or less if the time is past, which must not be said as such if positive
-// is set.
+// left returns the milliseconds from now, which are zero or less for a time in the past. If positive is set, the
+// client's number must be positive.
 func (l *lifetime) left(command string, positive bool) (ms int64, refused string) {
 	n, ok := resp.ParseInt(l.number)
 	if !ok {
@@ -84,7 +99,7 @@ func (l *lifetime) left(command string, positive bool) (ms int64, refused string
 		invalid = invalid || n > math.MaxInt64/1000 || n < math.MinInt64/1000
 		n *= 1000
 	}
-	if l.since {
+	if l.absolute {
 		return n - now, refuseTime(command, invalid || n < math.MinInt64+now)
 	}
 	return n, refuseTime(command, invalid || n > math.MaxInt64-now)
@@ -97,11 +112,11 @@ func refuseTime(command string, invalid bool) string {
 	return ""
 }
 
-// lifeMax is the longest time to live, in milliseconds: a hundred years. What is said to live longer lives as long.
-const lifeMax = 100 * 365 * 24 * 60 * 60 * 1000
+// ttlMillisMax is the longest time to live: a hundred years. Longer ones are capped.
+const ttlMillisMax = 100 * 365 * 24 * 60 * 60 * 1000
 
-// ttlFor returns the TTL for so many milliseconds, at least one.
-func ttlFor(ms int64) uint64 { return uint64(min(ms, lifeMax)) }
+// ttlFor caps a positive number of milliseconds.
+func ttlFor(ms int64) uint64 { return uint64(min(ms, ttlMillisMax)) }
 
 func answerTTL(out *resp.Reply, args [][]byte, r *kv.Reply) {
 	it := &r.Items[0]
@@ -150,7 +165,7 @@ func planSetEx(p *kv.Command, args [][]byte) string {
 	return refused
 }
 
-// expireOptions are those of EXPIRE: what must be so of the end that the key has.
+// expireOptions are the conditions that EXPIRE places on the key's current expiry.
 type expireOptions struct{ none, any, sooner, later bool }
 
 func parseExpire(args [][]byte) (o expireOptions, refused string) {
@@ -177,13 +192,13 @@ func parseExpire(args [][]byte) (o expireOptions, refused string) {
 	return o, ""
 }
 
-// hold reports whether a key that lives for so many milliseconds, zero: forever, may live for others.
+// hold reports whether the conditions allow changing a TTL from before to after. A before of zero means no expiry.
 func (o *expireOptions) hold(before uint64, after int64) bool {
 	has := before != 0
 	return !(o.none && has) && !(o.any && !has) && !(o.sooner && (!has || after <= int64(before))) && !(o.later && has && after >= int64(before))
 }
 
-func expire(d *service.Draft, args [][]byte, out *resp.Reply) error {
+func expire(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	name := string(lower(args[0], new([24]byte)))
 	o, refused := parseExpire(args[3:])
 	l := timeUnits[name]
@@ -196,28 +211,28 @@ func expire(d *service.Draft, args [][]byte, out *resp.Reply) error {
 		out.Error(refused)
 		return nil
 	}
-	_, there, err := d.Get(args[1])
+	_, exists, err := tx.Get(args[1])
 	if err != nil {
 		return err
 	}
-	yes := there && o.hold(d.Left(args[1]), ms)
+	yes := exists && o.hold(tx.TTL(args[1]), ms)
 	out.Int(oneIf(yes))
 	if !yes {
 		return nil
 	}
-	return live(d, args[1], ms)
+	return expireAfter(tx, args[1], ms)
 }
 
-// live lets a key that is there live for so many milliseconds, or end now.
-func live(d *service.Draft, key []byte, ms int64) error {
+// expireAfter sets the TTL of an existing key, or deletes the key if ms is not positive.
+func expireAfter(tx *service.TxnBuffer, key []byte, ms int64) error {
 	if ms <= 0 {
-		return d.Put(key, nil, false)
+		return tx.Put(key, nil, false)
 	}
-	d.Expire(key, ttlFor(ms))
+	tx.Expire(key, ttlFor(ms))
 	return nil
 }
 
-func getEx(d *service.Draft, args [][]byte, out *resp.Reply) error {
+func getEx(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	l, persists := lifetime{}, false
 	for i := 2; i < len(args); i++ {
 		option := string(lower(args[i], new([24]byte)))
@@ -225,7 +240,7 @@ func getEx(d *service.Draft, args [][]byte, out *resp.Reply) error {
 		switch {
 		case option == "persist" && l.number == nil:
 			persists = true
-		case is && len(option) <= len("exat") && !persists && i+1 < len(args) && (l.number == nil || l.seconds == unit.seconds && l.since == unit.since):
+		case is && len(option) <= len("exat") && !persists && i+1 < len(args) && (l.number == nil || l.seconds == unit.seconds && l.absolute == unit.absolute):
 			i++
 			l = unit
 			l.number = args[i]
@@ -234,8 +249,8 @@ func getEx(d *service.Draft, args [][]byte, out *resp.Reply) error {
 			return nil
 		}
 	}
-	value, there, err := d.Get(args[1])
-	if err != nil || !there {
+	value, exists, err := tx.Get(args[1])
+	if err != nil || !exists {
 		out.Null()
 		return err
 	}
@@ -246,11 +261,11 @@ func getEx(d *service.Draft, args [][]byte, out *resp.Reply) error {
 			return nil
 		}
 		out.Bulk(value)
-		return live(d, args[1], ms)
+		return expireAfter(tx, args[1], ms)
 	}
 	out.Bulk(value)
-	if persists && d.Left(args[1]) != 0 {
-		d.Expire(args[1], 0)
+	if persists && tx.TTL(args[1]) != 0 {
+		tx.Expire(args[1], 0)
 	}
 	return nil
 }

@@ -9,16 +9,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// redisKeys are the commands on keys, whatever their values are.
-var redisKeys = []redisCommand{
-	{name: "del", arity: -2, flags: redisWrites, keys: allKeys, summary: "Delete keys, and count them", plan: planDelete, answer: answerCount},
-	{name: "unlink", arity: -2, flags: redisWrites, keys: allKeys, summary: "DEL", plan: planDelete, answer: answerCount},
-	{name: "exists", arity: -2, flags: redisReads, keys: allKeys, summary: "How many of these keys there are", plan: planReads, answer: answerExists},
-	{name: "touch", arity: -2, flags: redisReads, keys: allKeys, summary: "EXISTS", plan: planReads, answer: answerExists},
-	{name: "type", arity: 2, flags: redisReads, keys: oneKey, summary: "string, or none if there is no such key", plan: planGet, answer: answerType},
-	{name: "rename", arity: 3, flags: redisWrites, keys: twoKeys, summary: "Give a key another name", change: rename},
-	{name: "renamenx", arity: 3, flags: redisWrites, keys: twoKeys, summary: "Give a key another name that is free", change: rename},
-	{name: "copy", arity: -3, flags: redisWrites, keys: twoKeys, summary: "Copy a key; REPLACE: also to a name that is not free", change: copyKey},
+// keyCommands work on keys, whatever their values.
+var keyCommands = []command{
+	{name: "del", arity: -2, flags: flagWrite, keys: allKeys,
+		summary: "Delete keys, and return how many existed", plan: planDelete, answer: answerCount},
+	{name: "unlink", arity: -2, flags: flagWrite, keys: allKeys,
+		summary: "Alias of DEL", plan: planDelete, answer: answerCount},
+	{name: "exists", arity: -2, flags: flagRead, keys: allKeys,
+		summary: "Return how many of the keys exist", plan: planReads, answer: answerExists},
+	{name: "touch", arity: -2, flags: flagRead, keys: allKeys,
+		summary: "Alias of EXISTS", plan: planReads, answer: answerExists},
+	{name: "type", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Return string, or none if the key does not exist", plan: planGet, answer: answerType},
+	{name: "rename", arity: 3, flags: flagWrite, keys: twoKeys, summary: "Rename a key", change: rename},
+	{name: "renamenx", arity: 3, flags: flagWrite, keys: twoKeys,
+		summary: "Rename a key, unless the new name exists", change: rename},
+	{name: "copy", arity: -3, flags: flagWrite, keys: twoKeys,
+		summary: "Copy a key; REPLACE: overwrite the destination", change: copyKey},
 }
 
 func planDelete(p *kv.Command, args [][]byte) string {
@@ -38,19 +45,19 @@ func answerExists(out *resp.Reply, _ [][]byte, r *kv.Reply) {
 	out.Int(int64(n))
 }
 
-// answerCount is answerExists, but counts a key once that was named twice.
+// answerCount is like answerExists, but counts a repeated key once.
 func answerCount(out *resp.Reply, _ [][]byte, r *kv.Reply) {
 	if len(r.Items) == 1 {
 		answerExists(out, nil, r)
 		return
 	}
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	for i := range r.Items {
 		if r.Items[i].Version > 0 {
-			there[string(r.Items[i].Key)] = true
+			exists[string(r.Items[i].Key)] = true
 		}
 	}
-	out.Int(int64(len(there)))
+	out.Int(int64(len(exists)))
 }
 
 func answerType(out *resp.Reply, _ [][]byte, r *kv.Reply) {
@@ -61,18 +68,18 @@ func answerType(out *resp.Reply, _ [][]byte, r *kv.Reply) {
 	out.Status("string")
 }
 
-func rename(d *service.Draft, args [][]byte, out *resp.Reply) error {
+func rename(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	onlyFree := len(args[0]) == len("renamenx")
-	value, there, err := d.Get(args[1])
+	value, exists, err := tx.Get(args[1])
 	if err != nil {
 		return err
 	}
-	if !there {
+	if !exists {
 		out.Error("ERR no such key")
 		return nil
 	}
 	if onlyFree {
-		if _, taken, err := d.Get(args[2]); err != nil || taken {
+		if _, taken, err := tx.Get(args[2]); err != nil || taken {
 			out.Int(0)
 			return err
 		}
@@ -83,14 +90,14 @@ func rename(d *service.Draft, args [][]byte, out *resp.Reply) error {
 	if bytes.Equal(args[1], args[2]) {
 		return nil
 	}
-	left := d.Left(args[1])
-	if err := d.Put(args[1], nil, false); err != nil {
+	left := tx.TTL(args[1])
+	if err := tx.Put(args[1], nil, false); err != nil {
 		return err
 	}
-	return d.PutFor(args[2], value, true, left)
+	return tx.PutFor(args[2], value, true, left)
 }
 
-func copyKey(d *service.Draft, args [][]byte, out *resp.Reply) error {
+func copyKey(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	replace := false
 	for i := 3; i < len(args); i++ {
 		switch option := strings.ToLower(string(args[i])); {
@@ -111,16 +118,16 @@ func copyKey(d *service.Draft, args [][]byte, out *resp.Reply) error {
 		out.Error("ERR source and destination objects are the same")
 		return nil
 	}
-	value, there, err := d.Get(args[1])
-	if err != nil || !there {
+	value, exists, err := tx.Get(args[1])
+	if err != nil || !exists {
 		out.Int(0)
 		return err
 	}
-	if _, taken, err := d.Get(args[2]); err != nil || taken && !replace {
+	if _, taken, err := tx.Get(args[2]); err != nil || taken && !replace {
 		out.Int(0)
 		return err
 	}
 	out.Int(1)
-	left := d.Left(args[1])
-	return d.PutFor(args[2], value, true, left)
+	left := tx.TTL(args[1])
+	return tx.PutFor(args[2], value, true, left)
 }

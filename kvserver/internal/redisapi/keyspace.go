@@ -14,19 +14,25 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// redisWhole are the commands on all keys.
-var redisWhole = []redisCommand{
-	{name: "keys", arity: 2, flags: redisReads | redisAll, summary: "All keys that match a pattern", do: (*redisConn).listKeys},
-	{name: "scan", arity: -2, flags: redisReads | redisAll, summary: "Some keys, and a cursor for the next ones; MATCH, COUNT and TYPE", do: (*redisConn).scanKeys},
-	{name: "dbsize", arity: 1, flags: redisReads | redisAll, summary: "How many keys there are", do: (*redisConn).countKeys},
-	{name: "flushdb", arity: -1, flags: redisWrites | redisAll, summary: "Delete all keys", do: (*redisConn).deleteAll},
-	{name: "flushall", arity: -1, flags: redisWrites | redisAll, summary: "Delete all keys", do: (*redisConn).deleteAll},
+// keyspaceCommands work on all keys.
+var keyspaceCommands = []command{
+	{name: "keys", arity: 2, flags: flagRead | flagKeyspace,
+		summary: "Return all keys that match a pattern", do: (*clientConn).listKeys},
+	{name: "scan", arity: -2, flags: flagRead | flagKeyspace,
+		summary: "Iterate over keys with a cursor; supports MATCH, COUNT and TYPE", do: (*clientConn).scanKeys},
+	{name: "dbsize", arity: 1, flags: flagRead | flagKeyspace,
+		summary: "Return the number of keys", do: (*clientConn).countKeys},
+	{name: "flushdb", arity: -1, flags: flagWrite | flagKeyspace,
+		summary: "Delete all keys", do: (*clientConn).deleteAll},
+	{name: "flushall", arity: -1, flags: flagWrite | flagKeyspace,
+		summary: "Delete all keys", do: (*clientConn).deleteAll},
 }
 
-// cursors remember where scans go on. Clients want a number for that, so there is a table of the latest ones.
+// cursors holds the positions of the latest scans. Clients expect a cursor to be a number, so it cannot be the key
+// itself.
 type cursors struct {
 	mu     sync.Mutex
-	next   map[uint64][]byte // the first key of the next part
+	next   map[uint64][]byte // the first key of the next page
 	latest [cursorsMax]uint64
 	made   int
 }
@@ -39,7 +45,7 @@ func (s *cursors) add(next []byte) uint64 {
 	if s.next == nil {
 		s.next = map[uint64][]byte{}
 	}
-	id := rand.Uint64()>>11 | 1 // a number that JavaScript can hold
+	id := rand.Uint64()>>11 | 1 // exact as a JavaScript number
 	at := s.made % cursorsMax
 	delete(s.next, s.latest[at])
 	s.next[id], s.latest[at] = next, id
@@ -54,11 +60,11 @@ func (s *cursors) find(id uint64) ([]byte, bool) {
 	return next, ok || id == 0
 }
 
-// page reads keys from a first one on, and returns where the next ones begin; nil: there are none.
-func (c *redisConn) page(from, end []byte, limit uint32) (items []kv.Item, next []byte, err error) {
+// page reads one page of keys. next is the first key of the following page, or nil if there is none.
+func (c *clientConn) page(from, end []byte, limit uint32) (items []kv.Item, next []byte, err error) {
 	ctx, cancel := c.context()
 	defer cancel()
-	r, err := c.carryOut(ctx, &kv.Command{Op: kv.OpScan, Key: from, End: end, Limit: limit})
+	r, err := c.execute(ctx, &kv.Command{Op: kv.OpScan, Key: from, End: end, Limit: limit})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -71,7 +77,7 @@ func (c *redisConn) page(from, end []byte, limit uint32) (items []kv.Item, next 
 	return r.Items, next, nil
 }
 
-// rangeFor returns the keys among which all are that match a pattern.
+// rangeFor returns a range that contains all keys that match a pattern.
 func rangeFor(pattern []byte) (from, end []byte) {
 	n := bytes.IndexAny(pattern, `*?[\`)
 	if n < 0 {
@@ -81,7 +87,7 @@ func rangeFor(pattern []byte) (from, end []byte) {
 	return pattern[:n], kv.PrefixEnd(pattern[:n])
 }
 
-func (c *redisConn) listKeys(args [][]byte) {
+func (c *clientConn) listKeys(args [][]byte) {
 	if len(args[1]) > patternMax {
 		c.out.Error(errPattern)
 		return
@@ -91,16 +97,16 @@ func (c *redisConn) listKeys(args [][]byte) {
 	for from, end := rangeFor(args[1]); ; {
 		items, next, err := c.page(from, end, 0)
 		if err != nil {
-			c.out.Error(redisError(err))
+			c.out.Error(errorReply(err))
 			return
 		}
 		for i := range items {
 			if matches(args[1], items[i].Key) {
-				found = append(found, bytes.Clone(items[i].Key)) // the others, and all values, are not kept
+				found = append(found, bytes.Clone(items[i].Key)) // so that the page can be freed
 				size += len(items[i].Key) + 32
 			}
 		}
-		if size > redisUnreadMax {
+		if size > unreadBytesMax {
 			c.out.Error("ERR there are too many keys for one reply; use SCAN")
 			return
 		}
@@ -108,8 +114,8 @@ func (c *redisConn) listKeys(args [][]byte) {
 			break
 		}
 	}
-	if !c.owed.Fits(size) {
-		c.out.Error(redisError(service.ErrReplies))
+	if !c.share.Fits(size) {
+		c.out.Error(errorReply(service.ErrReplyBudget))
 		return
 	}
 	c.out.Array(len(found))
@@ -118,14 +124,14 @@ func (c *redisConn) listKeys(args [][]byte) {
 	}
 }
 
-func (c *redisConn) scanKeys(args [][]byte) {
+func (c *clientConn) scanKeys(args [][]byte) {
 	cursor, err := strconv.ParseUint(string(args[1]), 10, 64)
-	from, known := c.face.cursors.find(cursor)
+	from, known := c.server.cursors.find(cursor)
 	if err != nil {
 		c.out.Error("ERR invalid cursor")
 		return
 	}
-	pattern, limit, strings_ := []byte("*"), int64(10), true
+	pattern, limit, wantStrings := []byte("*"), int64(10), true
 	for i := 2; i < len(args); i += 2 {
 		option := strings.ToLower(string(args[i]))
 		if i+1 == len(args) {
@@ -146,7 +152,7 @@ func (c *redisConn) scanKeys(args [][]byte) {
 				return
 			}
 		case "type":
-			strings_ = strings.EqualFold(string(value), "string")
+			wantStrings = strings.EqualFold(string(value), "string")
 		default:
 			c.out.Error(errSyntax)
 			return
@@ -157,7 +163,7 @@ func (c *redisConn) scanKeys(args [][]byte) {
 		return
 	}
 	if !known {
-		c.out.Error("ERR unknown cursor: it is from another replica, or from long ago; begin anew with 0")
+		c.out.Error("ERR unknown cursor: it is from another replica, or has expired; start again with 0")
 		return
 	}
 	first, end := rangeFor(pattern)
@@ -166,18 +172,18 @@ func (c *redisConn) scanKeys(args [][]byte) {
 	}
 	items, next, err := c.page(from, end, uint32(min(limit, kv.ScanItemsMax)))
 	if err != nil {
-		c.out.Error(redisError(err))
+		c.out.Error(errorReply(err))
 		return
 	}
 	var found [][]byte
 	for i := range items {
-		if strings_ && matches(pattern, items[i].Key) {
+		if wantStrings && matches(pattern, items[i].Key) {
 			found = append(found, items[i].Key)
 		}
 	}
 	cursor = 0
 	if next != nil {
-		cursor = c.face.cursors.add(next)
+		cursor = c.server.cursors.add(next)
 	}
 	c.out.Array(2)
 	c.out.Text(strconv.FormatUint(cursor, 10))
@@ -187,45 +193,45 @@ func (c *redisConn) scanKeys(args [][]byte) {
 	}
 }
 
-func (c *redisConn) countKeys(_ [][]byte) {
+func (c *clientConn) countKeys(_ [][]byte) {
 	ctx, cancel := c.context()
 	defer cancel()
-	_, _, err := c.fetch(ctx, [][]byte{nil}, new(int)) // from now on, this replica has all that was acknowledged before
+	_, _, err := c.fetch(ctx, [][]byte{nil}, new(int)) // a barrier: this replica now has every acknowledged write
 	n := 0
 	if err == nil {
-		n, err = c.face.count(ctx)
+		n, err = c.server.count(ctx)
 	}
 	if err != nil {
-		c.out.Error(redisError(err))
+		c.out.Error(errorReply(err))
 		return
 	}
 	c.out.Int(int64(n))
 }
 
-func (c *redisConn) deleteAll(args [][]byte) {
+func (c *clientConn) deleteAll(args [][]byte) {
 	if len(args) > 2 || len(args) == 2 && !strings.EqualFold(string(args[1]), "sync") && !strings.EqualFold(string(args[1]), "async") {
 		c.out.Error(errSyntax)
 		return
 	}
 	ctx, cancel := c.context()
 	defer cancel()
-	if _, err := c.carryOut(ctx, &kv.Command{Op: kv.OpDeleteRange}); err != nil {
-		c.out.Error(redisError(err))
+	if _, err := c.execute(ctx, &kv.Command{Op: kv.OpDeleteRange}); err != nil {
+		c.out.Error(errorReply(err))
 		return
 	}
 	c.out.Status("OK")
 }
 
-// patternMax is how long a pattern may be: what it costs to compare it grows with that, for each key.
+// patternMax bounds the length of a pattern, because the cost of matching each key grows with it.
 const (
 	patternMax = kv.KeyBytesMax
 	errPattern = "ERR a pattern may have 1 KiB"
 )
 
-// matches reports whether a key is as a pattern of Redis says: * stands for any bytes, ? for one, and [a-c] or [^a-c] for one of a
-// set; after a backslash, a byte stands for itself. It takes no more time than the product of both lengths.
+// matches reports whether a key matches a Redis glob pattern: * matches any bytes, ? one byte, and [a-c] or [^a-c] one
+// byte of a set. A backslash escapes the next byte. The time is at most the product of the two lengths.
 func matches(pattern, key []byte) bool {
-	star, tried := -1, 0 // the latest *, and the first byte after those that it stands for
+	star, tried := -1, 0 // the latest *, and the end of the bytes that it matches
 	p, k := 0, 0
 	for k < len(key) {
 		if p < len(pattern) && pattern[p] == '*' {
@@ -247,7 +253,7 @@ func matches(pattern, key []byte) bool {
 	return len(bytes.TrimLeft(pattern[p:], "*")) == 0
 }
 
-// matchOne matches a byte with the beginning of a pattern, and returns how long that is.
+// matchOne matches one byte against the first element of a pattern, and returns that element's length.
 func matchOne(pattern []byte, b byte) (n int, ok bool) {
 	if len(pattern) == 0 {
 		return 0, false
@@ -282,7 +288,7 @@ func matchOne(pattern []byte, b byte) (n int, ok bool) {
 	return 1, pattern[0] == b
 }
 
-// count returns how many keys this replica has.
+// count returns the number of keys in this replica's state.
 func (r *Server) count(ctx context.Context) (n int, err error) {
 	err = r.service.Server.State(ctx, func(m replica.StateMachine) {
 		if m, ok := m.(interface{ Len() int }); ok {

@@ -11,119 +11,121 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// redisOutcome says what a client was told.
-type redisOutcome uint8
+// outcome classifies a reply.
+type outcome uint8
 
 const (
-	redisDone    redisOutcome = iota
-	redisRefused              // an error: the command had no effect
-	redisUnknown              // it may take effect
-	redisOutcomes
+	outcomeDone    outcome = iota
+	outcomeRefused         // an error: the command had no effect
+	outcomeUnknown         // it may take effect
+	numOutcomes
 )
 
-var redisOutcomeNames = [redisOutcomes]string{"done", "refused", "unknown"}
+var outcomeNames = [numOutcomes]string{"done", "refused", "unknown"}
 
-// redisCounts are how often a command had each outcome.
-type redisCounts [redisOutcomes]atomic.Uint64
+// outcomeCounts counts the outcomes of one command.
+type outcomeCounts [numOutcomes]atomic.Uint64
 
-// outcomeOf reads the reply to a command.
-func outcomeOf(reply []byte) redisOutcome {
+// outcomeOf classifies an encoded reply.
+func outcomeOf(reply []byte) outcome {
 	switch {
 	case len(reply) == 0 || reply[0] != '-':
-		return redisDone
+		return outcomeDone
 	case bytes.HasPrefix(reply, []byte("-UNKNOWN ")):
-		return redisUnknown
+		return outcomeUnknown
 	}
-	return redisRefused
+	return outcomeRefused
 }
 
-// redisKind is what a command does to keys: much of what a write costs a read does not.
-type redisKind uint8
+// commandKind separates reads from writes, whose latencies differ widely.
+type commandKind uint8
 
 const (
-	redisOther redisKind = iota
-	redisRead
-	redisWrite
-	redisKinds
+	kindOther commandKind = iota
+	kindRead
+	kindWrite
+	numKinds
 )
 
-var redisKindNames = [redisKinds]string{"other", "read", "write"}
+var kindNames = [numKinds]string{"other", "read", "write"}
 
-func (call *redisCall) kind() redisKind {
+func (call *invocation) kind() commandKind {
 	switch {
-	case call.redisCommand == nil:
-	case call.flags&redisWrites != 0:
-		return redisWrite
-	case call.flags&redisReads != 0:
-		return redisRead
+	case call.command == nil:
+	case call.flags&flagWrite != 0:
+		return kindWrite
+	case call.flags&flagRead != 0:
+		return kindRead
 	}
-	return redisOther
+	return kindOther
 }
 
-func (m *merged) kind() redisKind {
+func (m *merged) kind() commandKind {
 	switch {
 	case len(m.Writes) > 0:
-		return redisWrite
+		return kindWrite
 	case len(m.Reads) > 0:
-		return redisRead
+		return kindRead
 	}
-	return redisOther
+	return kindOther
 }
 
-// redisMetrics are what /metrics shows of clients of Redis.
-type redisMetrics struct {
-	face    *Server
+// collector exports the metrics of Redis clients.
+type collector struct {
+	server  *Server
 	since   time.Time
-	unknown redisCounts // commands that there are not
-	times   [redisKinds]server.Times
+	unknown outcomeCounts // of unknown commands
+	times   [numKinds]server.Times
 }
 
-func (m *redisMetrics) note(call *redisCall, outcome redisOutcome) {
-	if call.redisCommand == nil {
-		m.unknown[outcome].Add(1)
+func (m *collector) note(call *invocation, o outcome) {
+	if call.command == nil {
+		m.unknown[o].Add(1)
 	} else {
-		call.counts[outcome].Add(1)
+		call.counts[o].Add(1)
 	}
 }
 
-func (m *redisMetrics) took(kind redisKind, time time.Duration, commands int) {
+func (m *collector) took(kind commandKind, time time.Duration, commands int) {
 	m.times[kind].Add(time, commands)
 }
 
 var (
-	redisCommandsTotal = metrics.Describe("redis_commands_total", "How many commands of clients of Redis were answered, by command and outcome; in a transaction, as they are queued.", "command", "outcome")
-	redisDuration      = metrics.Describe("redis_command_duration_seconds", "How long such commands took; those that are carried out together, as long as all of them.", "kind")
-	redisClients       = metrics.Describe("redis_clients", "How many clients of Redis are connected.")
+	commandsDesc = metrics.Describe("redis_commands_total",
+		"Redis commands answered, by command and outcome. Commands in MULTI count when they are queued.", "command", "outcome")
+	durationDesc = metrics.Describe("redis_command_duration_seconds",
+		"Latency of Redis commands. Each command of a batch counts with the duration of the batch.", "kind")
+	clientsDesc = metrics.Describe("redis_clients", "Number of connected Redis clients.")
 )
 
 // Describe implements prometheus.Collector.
-func (m *redisMetrics) Describe(out chan<- *prometheus.Desc) {
-	out <- redisCommandsTotal
-	out <- redisDuration
-	out <- redisClients
+func (m *collector) Describe(out chan<- *prometheus.Desc) {
+	out <- commandsDesc
+	out <- durationDesc
+	out <- clientsDesc
 }
 
 // Collect implements prometheus.Collector.
-func (m *redisMetrics) Collect(out chan<- prometheus.Metric) {
-	tell := func(command string, counts *redisCounts) {
+func (m *collector) Collect(out chan<- prometheus.Metric) {
+	emit := func(command string, counts *outcomeCounts) {
 		for i := range counts {
 			if n := counts[i].Load(); n > 0 {
-				out <- prometheus.MustNewConstMetric(redisCommandsTotal, prometheus.CounterValue, float64(n), command, redisOutcomeNames[i])
+				out <- prometheus.MustNewConstMetric(commandsDesc, prometheus.CounterValue, float64(n), command, outcomeNames[i])
 			}
 		}
 	}
-	tell("unknown", &m.unknown)
-	for _, c := range m.face.commands {
-		tell(c.name, c.counts)
-		for _, part := range c.parts {
-			tell(part.name, part.counts)
+	emit("unknown", &m.unknown)
+	for _, c := range m.server.commands {
+		emit(c.name, c.counts)
+		for _, part := range c.subcommands {
+			emit(part.name, part.counts)
 		}
 	}
-	for kind, name := range redisKindNames {
-		out <- metrics.NewHistogram(redisDuration, m.times[kind].Read(), m.since, name)
+	for kind, name := range kindNames {
+		out <- metrics.NewHistogram(durationDesc, m.times[kind].Read(), m.since, name)
 	}
-	m.face.mu.Lock()
-	clients := len(m.face.conns)
-	m.face.mu.Unlock()
-	out <- prometheus.MustNewConstMetric(redisClients, prometheus.GaugeValue, float64(clients))
+	m.server.mu.Lock()
+	clients := len(m.server.conns)
+	m.server.mu.Unlock()
+	out <- prometheus.MustNewConstMetric(clientsDesc, prometheus.GaugeValue, float64(clients))
 }

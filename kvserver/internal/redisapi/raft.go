@@ -12,32 +12,44 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// redisCluster are the commands about the cluster. Their replies have the fields of the HTTP responses, in the same order.
-var redisCluster = []redisCommand{
-	{name: "raft", arity: -2, summary: "About the cluster and its members"},
-	{name: "raft|leader", arity: 2, flags: redisAlone, summary: "The replica that leads", do: report((*service.Service).Leader)},
-	{name: "raft|status", arity: 2, flags: redisAlone, summary: "What this replica knows about itself and its peers", do: report((*service.Service).Status)},
-	{name: "raft|members", arity: 2, flags: redisAlone, summary: "The members, and where they are", do: report((*service.Service).Members)},
-	{name: "raft|add", arity: 5, flags: redisAlone, summary: "RAFT ADD id address-for-peers address-for-clients: add a replica, a voter as soon as it has caught up", do: (*redisConn).addReplica},
-	{name: "raft|promote", arity: 3, flags: redisAlone, summary: "Make a learner a voter", do: changeMember((*service.Service).Promote)},
-	{name: "raft|demote", arity: 3, flags: redisAlone, summary: "Make a voter a learner", do: changeMember((*service.Service).Demote)},
-	{name: "raft|remove", arity: 3, flags: redisAlone, summary: "Remove a replica", do: changeMember((*service.Service).Remove)},
-	{name: "raft|transfer", arity: -2, flags: redisAlone, summary: "Hand leadership to the replica with this id, or to the best one", do: (*redisConn).transferLeader},
-	{name: "raft|snapshot", arity: 2, flags: redisAlone, summary: "Have this replica save its state now, and cut its log", do: (*redisConn).snapshot},
-	{name: "cluster", arity: -2, flags: redisReads, summary: "Refused: clients need not know who leads", do: (*redisConn).noCluster},
+// clusterCommands administer the cluster. Their replies have the fields of the HTTP responses, in the same order.
+var clusterCommands = []command{
+	{name: "raft", arity: -2, summary: "Inspect and administer the cluster"},
+	{name: "raft|leader", arity: 2, flags: flagNoMulti,
+		summary: "Return the leader", do: report((*service.Service).Leader)},
+	{name: "raft|status", arity: 2, flags: flagNoMulti,
+		summary: "Return the status of this replica and its peer connections", do: report((*service.Service).Status)},
+	{name: "raft|members", arity: 2, flags: flagNoMulti,
+		summary: "Return the members and their addresses", do: report((*service.Service).Members)},
+	{name: "raft|add", arity: 5, flags: flagNoMulti,
+		summary: "RAFT ADD id peer-address client-address: add a replica, which votes once it has caught up",
+		do:      (*clientConn).addReplica},
+	{name: "raft|promote", arity: 3, flags: flagNoMulti,
+		summary: "Make a learner a voter", do: changeMember((*service.Service).Promote)},
+	{name: "raft|demote", arity: 3, flags: flagNoMulti,
+		summary: "Make a voter a learner", do: changeMember((*service.Service).Demote)},
+	{name: "raft|remove", arity: 3, flags: flagNoMulti,
+		summary: "Remove a replica", do: changeMember((*service.Service).Remove)},
+	{name: "raft|transfer", arity: -2, flags: flagNoMulti,
+		summary: "Transfer leadership to the given replica, or to the most up-to-date voter",
+		do:      (*clientConn).transferLeader},
+	{name: "raft|snapshot", arity: 2, flags: flagNoMulti,
+		summary: "Take a snapshot and compact the log of this replica", do: (*clientConn).snapshot},
+	{name: "cluster", arity: -2, flags: flagRead,
+		summary: "Not supported: every replica accepts every command", do: (*clientConn).noCluster},
 }
 
-func (c *redisConn) noCluster(_ [][]byte) {
+func (c *clientConn) noCluster(_ [][]byte) {
 	c.out.Error("ERR This instance has cluster support disabled")
 }
 
 // administer replies with the outcome of a call of the service.
-func administer[T any](c *redisConn, limit time.Duration, call func(context.Context, service.Caller) (T, error)) {
-	ctx, cancel := context.WithTimeout(c.face.context, limit)
+func administer[T any](c *clientConn, limit time.Duration, call func(context.Context, service.Caller) (T, error)) {
+	ctx, cancel := context.WithTimeout(c.server.context, limit)
 	defer cancel()
 	answer, err := call(ctx, service.Caller{Address: c.conn.RemoteAddr().String()})
 	if err != nil {
-		c.out.Error(redisError(err))
+		c.out.Error(errorReply(err))
 		return
 	}
 	text, err := json.Marshal(answer)
@@ -52,35 +64,36 @@ func administer[T any](c *redisConn, limit time.Duration, call func(context.Cont
 }
 
 // report returns a command that reports this replica's view.
-func report[T any](view func(*service.Service, context.Context) (T, error)) func(*redisConn, [][]byte) {
-	return func(c *redisConn, _ [][]byte) {
-		administer(c, service.RequestTime, func(ctx context.Context, _ service.Caller) (T, error) { return view(c.face.service, ctx) })
+func report[T any](view func(*service.Service, context.Context) (T, error)) func(*clientConn, [][]byte) {
+	return func(c *clientConn, _ [][]byte) {
+		administer(c, service.RequestTime, func(ctx context.Context, _ service.Caller) (T, error) { return view(c.server.service, ctx) })
 	}
 }
 
 type memberChange func(*service.Service, context.Context, service.Caller, core.ReplicaID) (service.Members, error)
 
 // changeMember returns a command that changes the member named by its argument.
-func changeMember(change memberChange) func(*redisConn, [][]byte) {
-	return func(c *redisConn, args [][]byte) {
+func changeMember(change memberChange) func(*clientConn, [][]byte) {
+	return func(c *clientConn, args [][]byte) {
 		administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (service.Members, error) {
 			id, err := service.ParseMemberID(string(args[2]))
 			if err != nil {
 				return service.Members{}, err
 			}
-			return change(c.face.service, ctx, by, id)
+			return change(c.server.service, ctx, by, id)
 		})
 	}
 }
 
-func (c *redisConn) addReplica(args [][]byte) {
+func (c *clientConn) addReplica(args [][]byte) {
 	id, _ := service.ParseMemberID(string(args[2])) // the error for id 0 shows the whole form
 	administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (service.Members, error) {
-		return c.face.service.AddMember(ctx, by, service.Member{ID: id, Address: string(args[3]), Client: string(args[4])})
+		return c.server.service.AddMember(ctx, by, service.Member{ID: id, Address: string(args[3]),
+			Client: string(args[4])})
 	})
 }
 
-func (c *redisConn) transferLeader(args [][]byte) {
+func (c *clientConn) transferLeader(args [][]byte) {
 	if len(args) > 3 {
 		c.out.Error(wrongNumber("raft|transfer"))
 		return
@@ -92,13 +105,13 @@ func (c *redisConn) transferLeader(args [][]byte) {
 				return service.Member{}, err
 			}
 		}
-		return c.face.service.Transfer(ctx, by, to)
+		return c.server.service.Transfer(ctx, by, to)
 	})
 }
 
-func (c *redisConn) snapshot(_ [][]byte) {
+func (c *clientConn) snapshot(_ [][]byte) {
 	administer(c, service.SnapshotTime, func(ctx context.Context, _ service.Caller) (service.Saved, error) {
-		return c.face.service.Snapshot(ctx)
+		return c.server.service.Snapshot(ctx)
 	})
 }
 

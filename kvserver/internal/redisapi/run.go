@@ -12,12 +12,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// Commands that arrive together become one transaction of the store: one entry of the log for a whole pipeline, and one request to the
-// leader if it is elsewhere. The transaction takes effect at once, which nobody can tell from one command after the other, and
-// reads what was there before it, from which the reply to each command follows.
+// Pipelined commands are batched into one transaction of the store. That costs one log entry, and one request to the
+// leader if this replica is a follower. A client cannot tell the atomic batch from sequential execution. The
+// transaction reads the values from before its writes, and the reply to each command is derived from those.
 
-// redisCallsMax is how many commands are carried out together.
-const redisCallsMax = 128
+// batchCallsMax is the largest number of commands in a batch.
+const batchCallsMax = 128
 
 var (
 	errValueNumber = "ERR value is not an integer or out of range"
@@ -42,8 +42,9 @@ func (m *merged) cut(to partEnds) {
 	m.Reads, m.Conditions, m.Writes = m.Reads[:to.reads], m.Conditions[:to.conditions], m.Writes[:to.writes]
 }
 
-// add adds a command, unless the transaction gets too large. If it would be too large by itself, it is refused.
-func (m *merged) add(call *redisCall) bool {
+// add adds a command, and returns false if the transaction would get too large. A command that is too large by itself
+// is marked as refused.
+func (m *merged) add(call *invocation) bool {
 	before := m.at()
 	if call.refused == "" && call.plan != nil {
 		call.refused = call.plan(&m.Command, call.args)
@@ -59,7 +60,7 @@ func (m *merged) add(call *redisCall) bool {
 		m.cut(before)
 	}
 	full := len(m.Reads) > kv.TxnReadsMax || len(m.Conditions) > kv.TxnConditionsMax || len(m.Writes) > kv.TxnWritesMax ||
-		m.bytes+size > kv.CommandBytesMax-around
+		m.bytes+size > kv.CommandBytesMax-encodingOverhead
 	if full && len(m.ends) > 0 {
 		m.cut(before)
 		return false
@@ -69,25 +70,25 @@ func (m *merged) add(call *redisCall) bool {
 	return true
 }
 
-// around is more than the encoding needs for a key or a value, besides its bytes.
-const around = 24
+// encodingOverhead is an upper bound on the bytes that the encoding adds to a key or a value.
+const encodingOverhead = 24
 
-// sizeOf returns more than the encoding of a transaction takes.
+// sizeOf returns an upper bound on the encoded size of a transaction.
 func sizeOf(p *kv.Command) (size int) {
 	for _, key := range p.Reads {
-		size += around + len(key)
+		size += encodingOverhead + len(key)
 	}
 	for i := range p.Conditions {
-		size += around + len(p.Conditions[i].Key) + len(p.Conditions[i].Value)
+		size += encodingOverhead + len(p.Conditions[i].Key) + len(p.Conditions[i].Value)
 	}
 	for i := range p.Writes {
-		size += around + len(p.Writes[i].Key) + len(p.Writes[i].Value)
+		size += encodingOverhead + len(p.Writes[i].Key) + len(p.Writes[i].Value)
 	}
 	return size
 }
 
-// runSome carries out commands that wait, as many as can be carried out together.
-func (c *redisConn) runSome() {
+// runBatch executes as many of the waiting commands as fit into one transaction.
+func (c *clientConn) runBatch() {
 	m := &c.merged
 	m.cut(partEnds{})
 	m.Command = kv.Command{Op: kv.OpTxn, Reads: m.Reads, Conditions: m.Conditions, Writes: m.Writes}
@@ -95,16 +96,16 @@ func (c *redisConn) runSome() {
 	for i := range c.calls {
 		call := &c.calls[i]
 		before := m.at()
-		if i > 0 && call.alone || !m.add(call) {
+		if i > 0 && call.startsBatch || !m.add(call) {
 			break
 		}
-		// A condition is for its command only. And what is read before anything is written does not have to be in the log.
+		// A condition must affect only its own command. Reads that precede all writes need not go through the log.
 		if i > 0 && (len(m.Conditions) > 0 || before.writes == 0 && before.reads > 0 && len(m.Writes) > 0) {
 			m.cut(before)
 			m.ends = m.ends[:i]
 			break
 		}
-		if call.alone || len(m.Conditions) > 0 {
+		if call.startsBatch || len(m.Conditions) > 0 {
 			break
 		}
 	}
@@ -112,15 +113,15 @@ func (c *redisConn) runSome() {
 	r, err := &kv.Reply{Status: kv.StatusOK}, error(nil)
 	if len(m.Reads)+len(m.Writes) > 0 {
 		ctx, cancel := c.context()
-		r, err = c.carryOut(ctx, &m.Command)
+		r, err = c.execute(ctx, &m.Command)
 		cancel()
 	}
 	if err == nil && r.Status != kv.StatusOK && n > 1 {
-		c.part(r)
+		c.splitBatch(r)
 		return
 	}
 	if err != nil {
-		text := redisError(err)
+		text := errorReply(err)
 		for i := range n {
 			begin := len(c.out.Bytes)
 			c.out.Error(orElse(c.calls[i].refused, text))
@@ -130,9 +131,9 @@ func (c *redisConn) runSome() {
 		c.answer(c.calls[:n], m, r)
 	}
 	for i := range n {
-		c.face.metrics.note(&c.calls[i], c.calls[i].outcome)
+		c.server.metrics.note(&c.calls[i], c.calls[i].outcome)
 	}
-	c.face.metrics.took(m.kind(), time.Since(began), n)
+	c.server.metrics.took(m.kind(), time.Since(began), n)
 	rest := copy(c.calls, c.calls[n:])
 	clear(c.calls[rest:])
 	c.calls = c.calls[:rest]
@@ -145,24 +146,24 @@ func orElse(text, other string) string {
 	return other
 }
 
-// part sees to it that commands which have failed together, and had no effect, are carried out in smaller parts.
-func (c *redisConn) part(r *kv.Reply) {
+// splitBatch marks where to split a batch that has failed without effect, so that it is retried in smaller parts.
+func (c *clientConn) splitBatch(r *kv.Reply) {
 	m := &c.merged
 	if r.Status == kv.StatusReplyTooLarge {
-		c.calls[len(m.ends)/2].alone = true
+		c.calls[len(m.ends)/2].startsBatch = true
 		return
 	}
 	for i := range m.ends {
 		if int(r.Failed) < m.ends[i].writes {
-			c.calls[i].alone = true
+			c.calls[i].startsBatch = true
 			return
 		}
 	}
-	c.calls[0].alone = true
+	c.calls[0].startsBatch = true
 }
 
-// answer replies to commands that have taken effect together.
-func (c *redisConn) answer(calls []redisCall, m *merged, r *kv.Reply) {
+// answer replies to the commands of a batch that has been executed.
+func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 	if len(calls) == 1 {
 		begin := len(c.out.Bytes)
 		calls[0].reply(&c.out, r)
@@ -170,18 +171,18 @@ func (c *redisConn) answer(calls []redisCall, m *merged, r *kv.Reply) {
 		return
 	}
 	var begin partEnds
-	var d *service.Draft
-	if len(m.Writes) > 0 && len(m.Reads) > 0 { // a command may read what one before it has written
-		d = &service.Draft{}
-		_ = d.Learn(r.Items, 0) // within bounds
+	var tx *service.TxnBuffer
+	if len(m.Writes) > 0 && len(m.Reads) > 0 { // a command may read what an earlier one has written
+		tx = &service.TxnBuffer{}
+		_ = tx.Load(r.Items, 0) // within bounds
 	}
 	for i := range calls {
 		call, end := &calls[i], m.ends[i]
 		one := kv.Reply{Status: kv.StatusOK}
 		switch {
-		case d != nil:
+		case tx != nil:
 			part := kv.Command{Reads: m.Reads[begin.reads:end.reads], Writes: m.Writes[begin.writes:end.writes]}
-			r, err := d.Apply(&part)
+			r, err := tx.Apply(&part)
 			if err != nil {
 				panic(fmt.Sprintf("kvserver: %q has taken effect, and cannot be repeated: %v", call.args[0], err))
 			}
@@ -196,8 +197,8 @@ func (c *redisConn) answer(calls []redisCall, m *merged, r *kv.Reply) {
 	}
 }
 
-// reply answers a command that plan has begun.
-func (call *redisCall) reply(out *resp.Reply, r *kv.Reply) {
+// reply writes the reply to a planned command.
+func (call *invocation) reply(out *resp.Reply, r *kv.Reply) {
 	text := call.refused
 	switch {
 	case text != "":
@@ -213,19 +214,19 @@ func (call *redisCall) reply(out *resp.Reply, r *kv.Reply) {
 	case r.Status == kv.StatusReplyTooLarge:
 		text = errReplyLarge
 	default:
-		text = redisError(service.ReplyError(r))
+		text = errorReply(service.ReplyError(r))
 	}
 	out.Error(text)
 }
 
-// applyTo carries out a command on a draft.
-func (call *redisCall) applyTo(d *service.Draft, out *resp.Reply) error {
+// applyTo executes a command on a transaction buffer.
+func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
 	switch {
 	case call.refused != "":
 		out.Error(call.refused)
 		return nil
 	case call.change != nil:
-		return call.change(d, call.args, out)
+		return call.change(tx, call.args, out)
 	}
 	var m merged
 	m.add(call)
@@ -234,30 +235,31 @@ func (call *redisCall) applyTo(d *service.Draft, out *resp.Reply) error {
 		call.refused = ""
 		return nil
 	}
-	r, err := d.Apply(&m.Command)
+	r, err := tx.Apply(&m.Command)
 	if err == nil {
 		call.reply(out, r)
 	}
 	return err
 }
 
-// newDraft returns a draft for this client. Each read of the store gets its time limit from allowed, and is counted in parts.
-func (c *redisConn) newDraft(allowed func() (context.Context, context.CancelFunc), parts *int) *service.Draft {
-	return service.NewDraft(&c.face.room, func(keys [][]byte) ([]kv.Item, uint64, error) {
+// newTxn returns a transaction buffer for this client. Each read of the store gets its context from allowed, and is
+// counted in parts.
+func (c *clientConn) newTxn(allowed func() (context.Context, context.CancelFunc), parts *int) *service.TxnBuffer {
+	return service.NewTxnBuffer(&c.server.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
 		ctx, cancel := allowed()
 		defer cancel()
 		return c.fetch(ctx, keys, parts)
 	})
 }
 
-// fetch is a service.Fetch that reads in several parts if need be, and counts them.
-func (c *redisConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv.Item, uint64, error) {
+// fetch implements service.Fetch. It splits the read if the reply is too large, and counts the reads in parts.
+func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv.Item, uint64, error) {
 	*parts++
 	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true}
 	if p.Check() != nil {
 		return nil, 0, service.NewError("too_large", "a key may have 1 KiB")
 	}
-	r, err := c.carryOut(ctx, p)
+	r, err := c.execute(ctx, p)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -276,12 +278,12 @@ func (c *redisConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv.
 	return r.Items, r.Version, nil
 }
 
-// errWatched: a key that was watched has changed.
+// errWatched aborts a transaction whose watched key has changed.
 var errWatched = errors.New("kvserver: a watched key has changed")
 
-// transact carries out commands as one transaction, and replies to each; as a list, if they were queued. If a key that they have read
-// changes meanwhile, they are carried out again. Those to whom that happens go one after the other, so that each has its turn.
-func (c *redisConn) transact(calls []redisCall, watched watchSet, queued bool) {
+// transact executes commands as one optimistic transaction, and replies to each; in an array if they were queued. After
+// a conflict it retries. Retries run one at a time, so that no client starves.
+func (c *clientConn) transact(calls []invocation, watched watchSet, queued bool) {
 	ctx, cancel := c.context()
 	defer cancel()
 	begin, began := len(c.out.Bytes), time.Now()
@@ -290,27 +292,27 @@ func (c *redisConn) transact(calls []redisCall, watched watchSet, queued bool) {
 		if err == nil && !done && !again {
 			select {
 			case <-ctx.Done():
-			case c.face.turn <- struct{}{}:
-				defer func() { <-c.face.turn }()
+			case c.server.retrying <- struct{}{}:
+				defer func() { <-c.server.retrying }()
 			}
 		}
 		if done && err == nil {
 			return
 		}
 		c.out.Bytes = c.out.Bytes[:begin]
-		if errors.Is(err, service.ErrReplies) {
-			c.out.Bytes = bytes.Clone(c.out.Bytes) // the replies so far take no memory while this waits
-			if err = c.owed.Wait(ctx, redisUnreadMax); err == nil {
+		if errors.Is(err, service.ErrReplyBudget) {
+			c.out.Bytes = bytes.Clone(c.out.Bytes) // free the partial replies while waiting
+			if err = c.share.Wait(ctx, unreadBytesMax); err == nil {
 				continue
 			}
 		}
 		switch {
 		case errors.Is(err, errWatched):
 			c.out.NullArray()
-		case err == nil && time.Since(began) > redisTime/2: // the rest is for an attempt that succeeds
-			c.out.Error("BUSY others change the same keys all the time, and nothing was done")
+		case err == nil && time.Since(began) > commandTimeout/2: // leave enough time for an attempt that succeeds
+			c.out.Error("BUSY other clients keep changing the same keys, and nothing was done")
 		case err != nil:
-			c.out.Error(redisError(err))
+			c.out.Error(errorReply(err))
 		default:
 			continue
 		}
@@ -318,11 +320,11 @@ func (c *redisConn) transact(calls []redisCall, watched watchSet, queued bool) {
 	}
 }
 
-// attempt is one of them. It reports false if a key has changed that was read.
-func (c *redisConn) attempt(ctx context.Context, calls []redisCall, watched watchSet, queued bool) (done bool, err error) {
+// attempt tries the transaction once. It returns false if a key that it has read has changed.
+func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched watchSet, queued bool) (done bool, err error) {
 	fetched := 0
-	d := c.newDraft(func() (context.Context, context.CancelFunc) { return ctx, func() {} }, &fetched)
-	defer d.Forget()
+	tx := c.newTxn(func() (context.Context, context.CancelFunc) { return ctx, func() {} }, &fetched)
+	defer tx.Discard()
 	var keys [][]byte
 	for _, one := range watched.conditions {
 		keys = append(keys, one.Key)
@@ -330,11 +332,11 @@ func (c *redisConn) attempt(ctx context.Context, calls []redisCall, watched watc
 	for i := range calls {
 		keys = append(keys, calls[i].keysOf()...)
 	}
-	if err := d.Prepare(keys); err != nil {
+	if err := tx.Prepare(keys); err != nil {
 		return false, err
 	}
 	for _, one := range watched.conditions {
-		if !d.Require(one) {
+		if !tx.Require(one) {
 			return false, errWatched
 		}
 	}
@@ -345,21 +347,21 @@ func (c *redisConn) attempt(ctx context.Context, calls []redisCall, watched watc
 	for i := range calls {
 		if calls[i].do != nil && calls[i].refused == "" {
 			calls[i].do(c, calls[i].args)
-		} else if err := calls[i].applyTo(d, &c.out); err != nil {
+		} else if err := calls[i].applyTo(tx, &c.out); err != nil {
 			return false, err
 		}
 		switch size := len(c.out.Bytes) - begin; {
-		case size > redisUnreadMax:
+		case size > unreadBytesMax:
 			return false, service.NewError("too_large", "the replies to one transaction would have more than 8 MiB")
-		case !c.owed.Fits(size):
-			return false, service.ErrReplies
+		case !c.share.Fits(size):
+			return false, service.ErrReplyBudget
 		}
 	}
-	p, err := d.Commit()
-	if err != nil || len(p.Writes) == 0 && fetched <= 1 && len(watched.conditions) == 0 { // all was read at once
+	p, err := tx.Commit()
+	if err != nil || len(p.Writes) == 0 && fetched <= 1 && len(watched.conditions) == 0 { // a single read is already atomic
 		return true, err
 	}
-	r, err := c.carryOut(ctx, p)
+	r, err := c.execute(ctx, p)
 	if err != nil || r.Status == kv.StatusOK {
 		return true, err
 	}
@@ -372,9 +374,9 @@ func (c *redisConn) attempt(ctx context.Context, calls []redisCall, watched watc
 	return false, nil
 }
 
-// whole carries out queued commands without a look at the store before, if all of them can be: then nobody has to wait for others
-// who change the same keys. It reports false if they cannot.
-func (c *redisConn) whole(calls []redisCall, watched watchSet) bool {
+// execBlind executes queued commands without reading the store first, so that they cannot conflict with other clients.
+// It returns false, without any effect, if the commands do not allow that.
+func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 	m := &merged{Command: kv.Command{Op: kv.OpTxn}}
 	for i := range calls {
 		if call := &calls[i]; call.plan == nil || call.refused != "" || !m.add(call) || call.refused != "" || len(m.Conditions) > 0 {
@@ -388,16 +390,16 @@ func (c *redisConn) whole(calls []redisCall, watched watchSet) bool {
 	}
 	ctx, cancel := c.context()
 	defer cancel()
-	r, err := c.carryOut(ctx, &m.Command)
+	r, err := c.execute(ctx, &m.Command)
 	switch {
 	case err != nil:
-		c.out.Error(redisError(err))
+		c.out.Error(errorReply(err))
 	case r.Status == kv.StatusConflict:
 		c.out.NullArray()
-	case r.Status == kv.StatusReplyTooLarge && c.owed.Wait(ctx, redisUnreadMax) != nil:
-		c.out.Error(redisError(service.ErrReplies))
+	case r.Status == kv.StatusReplyTooLarge && c.share.Wait(ctx, unreadBytesMax) != nil:
+		c.out.Error(errorReply(service.ErrReplyBudget))
 	case r.Status != kv.StatusOK:
-		return false // one of them fails, and the others do not; or the replies are large, and there is room for them now
+		return false // one command fails but the others must not, or the replies are large and memory is now reserved
 	default:
 		c.out.Array(len(calls))
 		c.answer(calls, m, r)
@@ -405,7 +407,7 @@ func (c *redisConn) whole(calls []redisCall, watched watchSet) bool {
 	return true
 }
 
-// clone returns arguments that outlive the next command, and their size.
+// clone copies arguments out of the read buffer, and returns their size.
 func clone(args [][]byte) (all [][]byte, size int) {
 	for _, a := range args {
 		all = append(all, bytes.Clone(a))

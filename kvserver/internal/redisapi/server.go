@@ -1,5 +1,7 @@
-// Package redisapi serves the store to Redis clients; docs/redis.md is its manual. commands.go has the table of
-// commands, run.go turns them into transactions of the store, and conn.go manages a connection.
+// Package redisapi serves the store to Redis clients; docs/redis.md is its manual.
+//
+// conn.go reads commands from a connection, commands.go looks them up, and run.go turns them into transactions of the
+// store. Most other files implement one group of commands each.
 package redisapi
 
 import (
@@ -15,39 +17,40 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// Bounds of what clients of Redis take together.
+// Limits shared by all Redis clients.
 const (
-	redisConnsMax = 10_000
-	// redisBytesMax is for everything that they have open: long commands, transactions, and replies that they do not read.
-	redisBytesMax = 128 << 20
+	connsMax = 10_000
+	// budgetBytes covers long commands, open transactions and unread replies.
+	budgetBytes = 128 << 20
 )
 
-// Server answers the Redis clients of one replica.
+// Server serves the Redis clients of one replica.
 type Server struct {
 	service  *service.Service
-	metrics  redisMetrics
-	commands map[string]*redisCommand
+	metrics  collector
+	commands map[string]*command
 	started  time.Time
-	room     service.Budget
+	budget   service.Budget
 	cursors  cursors
 	ids      atomic.Int64  // of connections
-	turn     chan struct{} // held by a transaction that others have been in the way of; has room for one
+	retrying chan struct{} // lock held while a transaction retries after a conflict
 
-	context context.Context // ends with Close
+	context context.Context // canceled by Close
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
 	mu        sync.Mutex
 	listeners []net.Listener
-	conns     map[*redisConn]bool
-	ending    atomic.Bool // connections end as soon as they have nothing to do
+	conns     map[*clientConn]bool
+	closing   atomic.Bool // connections close as soon as they are idle
 }
 
-// New returns a server, which Close ends.
+// New returns a server. Close releases it.
 func New(s *service.Service) *Server {
-	r := &Server{service: s, commands: redisTable(), started: time.Now(), conns: map[*redisConn]bool{}, turn: make(chan struct{}, 1)}
-	r.metrics.face, r.metrics.since = r, r.started
-	r.room.Max = redisBytesMax
+	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
+		retrying: make(chan struct{}, 1)}
+	r.metrics.server, r.metrics.since = r, r.started
+	r.budget.Max = budgetBytes
 	r.context, r.stop = context.WithCancel(context.Background())
 	return r
 }
@@ -55,39 +58,39 @@ func New(s *service.Service) *Server {
 // Collector returns the metrics of Redis clients.
 func (r *Server) Collector() prometheus.Collector { return &r.metrics }
 
-// Serve answers the clients that connect to l, until Shutdown or Close, or until l fails. It closes l.
+// Serve accepts clients on l until Shutdown or Close, or until l fails. It closes l.
 func (r *Server) Serve(l net.Listener) error {
 	defer l.Close()
 	r.mu.Lock()
 	r.listeners = append(r.listeners, l)
 	r.mu.Unlock()
-	for !r.ending.Load() {
+	for !r.closing.Load() {
 		conn, err := l.Accept()
 		switch {
 		case err == nil:
 			r.connect(conn)
-		case r.ending.Load():
+		case r.closing.Load():
 		case errors.Is(err, net.ErrClosed):
 			return err
-		default: // there are too many open files, for example
-			r.service.Logger.Warn("a client of Redis could not connect", "error", err)
+		default: // too many open files, for example
+			r.service.Logger.Warn("cannot accept a Redis connection", "error", err)
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
 	return nil
 }
 
-// connect begins to serve a client, unless there are too many.
+// connect starts to serve a client, unless there are too many.
 func (r *Server) connect(conn net.Conn) {
-	c := newRedisConn(r, conn)
+	c := newClientConn(r, conn)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ending.Load() {
+	if r.closing.Load() {
 		_ = conn.Close()
 		return
 	}
 	r.running.Add(1)
-	if len(r.conns) < redisConnsMax {
+	if len(r.conns) < connsMax {
 		r.conns[c] = true
 		go c.serve()
 		return
@@ -100,15 +103,16 @@ func (r *Server) connect(conn net.Conn) {
 	}()
 }
 
-func (r *Server) drop(c *redisConn) {
+func (r *Server) drop(c *clientConn) {
 	r.mu.Lock()
 	delete(r.conns, c)
 	r.mu.Unlock()
 }
 
-// Shutdown lets no more clients in, has those go who have got their answers, and closes the others when ctx ends.
+// Shutdown stops accepting clients, closes each connection once its commands are answered, and closes the rest when ctx
+// is done.
 func (r *Server) Shutdown(ctx context.Context) error {
-	r.end(func(c *redisConn) { _ = c.conn.SetReadDeadline(time.Now()) })
+	r.stopAccepting(func(c *clientConn) { _ = c.conn.SetReadDeadline(time.Now()) })
 	done := make(chan struct{})
 	go func() {
 		r.running.Wait()
@@ -121,37 +125,37 @@ func (r *Server) Shutdown(ctx context.Context) error {
 	return r.Close()
 }
 
-// Close ends all connections, and returns when nothing runs any more.
+// Close closes all connections, and returns when their goroutines have exited.
 func (r *Server) Close() error {
 	r.stop()
-	r.end(func(c *redisConn) { _ = c.conn.Close() })
+	r.stopAccepting(func(c *clientConn) { _ = c.conn.Close() })
 	r.running.Wait()
 	r.service.Close()
 	return nil
 }
 
-// end lets no more clients in, and tells the others.
-func (r *Server) end(tell func(*redisConn)) {
+// stopAccepting closes the listeners, and calls interrupt for each connection.
+func (r *Server) stopAccepting(interrupt func(*clientConn)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ending.Store(true)
+	r.closing.Store(true)
 	for _, l := range r.listeners {
 		_ = l.Close()
 	}
 	for c := range r.conns {
-		tell(c)
+		interrupt(c)
 	}
 }
 
-// redisError says why a command could not be carried out. Some clients send a command again by themselves after some of the first
-// words, so those must not be there when it may have taken effect.
-func redisError(err error) string {
+// errorReply returns the Redis error for err. Some clients retry automatically after certain error codes, so those
+// codes must not be used if the command may have taken effect.
+func errorReply(err error) string {
 	e := service.ErrorOf(err)
 	switch status, _ := service.StatusOf(e); {
 	case e.Applied == "unknown":
 		return "UNKNOWN " + e.Message
 	case e.Code == "busy":
-		return "BUSY too much is waiting already, and nothing was done; try again later"
+		return "BUSY the request queue is full, and nothing was done; try again later"
 	case e.Code == "timeout":
 		return "CLUSTERDOWN no answer in time from the cluster, and nothing was done"
 	case status == service.Codes["no_leader"]:

@@ -11,26 +11,45 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// redisStrings are the commands on the value of a key.
-var redisStrings = []redisCommand{
-	{name: "get", arity: 2, flags: redisReads, keys: oneKey, summary: "The value of a key", plan: planGet, answer: answerGet},
-	{name: "set", arity: -3, flags: redisWrites, keys: oneKey, summary: "Set a key; NX, XX: only if there is none, or one; GET: return what was there", plan: planSet, answer: answerSet},
-	{name: "setnx", arity: 3, flags: redisWrites, keys: oneKey, summary: "Set a key if there is none", plan: planSetNX, answer: answerNX},
-	{name: "getset", arity: 3, flags: redisWrites, keys: oneKey, summary: "Set a key, and return what was there", plan: planGetSet, answer: answerGet},
-	{name: "getdel", arity: 2, flags: redisWrites, keys: oneKey, summary: "Delete a key, and return what was there", plan: planGetDel, answer: answerGet},
-	{name: "mget", arity: -2, flags: redisReads, keys: allKeys, summary: "The values of several keys", plan: planReads, answer: answerMGet},
-	{name: "mset", arity: -3, flags: redisWrites, keys: keyPairs, summary: "Set several keys", plan: planMSet, answer: answerOK},
-	{name: "msetnx", arity: -3, flags: redisWrites, keys: keyPairs, summary: "Set several keys, if there is none of them", plan: planMSetNX, answer: answerNX},
-	{name: "incr", arity: 2, flags: redisWrites, keys: oneKey, summary: "Add one to a number", plan: planIncrement, answer: answerIncrement},
-	{name: "decr", arity: 2, flags: redisWrites, keys: oneKey, summary: "Subtract one from a number", plan: planIncrement, answer: answerIncrement},
-	{name: "incrby", arity: 3, flags: redisWrites, keys: oneKey, summary: "Add to a number", plan: planIncrement, answer: answerIncrement},
-	{name: "decrby", arity: 3, flags: redisWrites, keys: oneKey, summary: "Subtract from a number", plan: planIncrement, answer: answerIncrement},
-	{name: "incrbyfloat", arity: 3, flags: redisWrites, keys: oneKey, summary: "Add to a number with a fraction", change: incrementFloat},
-	{name: "append", arity: 3, flags: redisWrites, keys: oneKey, summary: "Add to the end of a value", plan: planAppend, answer: answerAppend},
-	{name: "strlen", arity: 2, flags: redisReads, keys: oneKey, summary: "The length of a value", plan: planGet, answer: answerLength},
-	{name: "getrange", arity: 4, flags: redisReads, keys: oneKey, summary: "A part of a value", plan: planGetRange, answer: answerRange},
-	{name: "substr", arity: 4, flags: redisReads, keys: oneKey, summary: "GETRANGE", plan: planGetRange, answer: answerRange},
-	{name: "setrange", arity: 4, flags: redisWrites, keys: oneKey, summary: "Replace a part of a value", change: setRange},
+// stringCommands read and write values.
+var stringCommands = []command{
+	{name: "get", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Return the value of a key", plan: planGet, answer: answerGet},
+	{name: "set", arity: -3, flags: flagWrite, keys: oneKey,
+		summary: "Set a key; NX: only if it does not exist; XX: only if it exists; GET: return the old value",
+		plan:    planSet, answer: answerSet},
+	{name: "setnx", arity: 3, flags: flagWrite, keys: oneKey,
+		summary: "Set a key if it does not exist", plan: planSetNX, answer: answerNX},
+	{name: "getset", arity: 3, flags: flagWrite, keys: oneKey,
+		summary: "Set a key, and return the old value", plan: planGetSet, answer: answerGet},
+	{name: "getdel", arity: 2, flags: flagWrite, keys: oneKey,
+		summary: "Delete a key, and return its value", plan: planGetDel, answer: answerGet},
+	{name: "mget", arity: -2, flags: flagRead, keys: allKeys,
+		summary: "Return the values of several keys", plan: planReads, answer: answerMGet},
+	{name: "mset", arity: -3, flags: flagWrite, keys: keyPairs,
+		summary: "Set several keys", plan: planMSet, answer: answerOK},
+	{name: "msetnx", arity: -3, flags: flagWrite, keys: keyPairs,
+		summary: "Set several keys, if none of them exists", plan: planMSetNX, answer: answerNX},
+	{name: "incr", arity: 2, flags: flagWrite, keys: oneKey,
+		summary: "Add one to an integer", plan: planIncrement, answer: answerIncrement},
+	{name: "decr", arity: 2, flags: flagWrite, keys: oneKey,
+		summary: "Subtract one from an integer", plan: planIncrement, answer: answerIncrement},
+	{name: "incrby", arity: 3, flags: flagWrite, keys: oneKey,
+		summary: "Add to an integer", plan: planIncrement, answer: answerIncrement},
+	{name: "decrby", arity: 3, flags: flagWrite, keys: oneKey,
+		summary: "Subtract from an integer", plan: planIncrement, answer: answerIncrement},
+	{name: "incrbyfloat", arity: 3, flags: flagWrite, keys: oneKey,
+		summary: "Add to a floating-point number", change: incrementFloat},
+	{name: "append", arity: 3, flags: flagWrite, keys: oneKey,
+		summary: "Append to a value", plan: planAppend, answer: answerAppend},
+	{name: "strlen", arity: 2, flags: flagRead, keys: oneKey,
+		summary: "Return the length of a value", plan: planGet, answer: answerLength},
+	{name: "getrange", arity: 4, flags: flagRead, keys: oneKey,
+		summary: "Return a substring of a value", plan: planGetRange, answer: answerRange},
+	{name: "substr", arity: 4, flags: flagRead, keys: oneKey,
+		summary: "Alias of GETRANGE", plan: planGetRange, answer: answerRange},
+	{name: "setrange", arity: 4, flags: flagWrite, keys: oneKey,
+		summary: "Overwrite part of a value", change: setRange},
 }
 
 func planGet(p *kv.Command, args [][]byte) string {
@@ -62,7 +81,7 @@ func answerMGet(out *resp.Reply, _ [][]byte, r *kv.Reply) {
 
 func answerOK(out *resp.Reply, _ [][]byte, _ *kv.Reply) { out.Status("OK") }
 
-// setOptions are what may follow SET key value.
+// setOptions are the options of SET.
 type setOptions struct {
 	absent, exists, get, keepTTL bool
 	life                         lifetime
@@ -82,7 +101,7 @@ func parseSet(args [][]byte) (o setOptions, refused string) {
 			o.keepTTL = true
 		case "ex", "px", "exat", "pxat":
 			unit := timeUnits[name]
-			if i++; i == len(args) || o.life.number != nil && (o.life.seconds != unit.seconds || o.life.since != unit.since) {
+			if i++; i == len(args) || o.life.number != nil && (o.life.seconds != unit.seconds || o.life.absolute != unit.absolute) {
 				return o, errSyntax
 			}
 			o.life, o.life.number = unit, args[i]
@@ -188,7 +207,7 @@ func planMSetNX(p *kv.Command, args [][]byte) string {
 	return planMSet(p, args)
 }
 
-// deltaOf returns by how much INCR, DECR, INCRBY and DECRBY change a number.
+// deltaOf returns the signed delta of INCR, DECR, INCRBY or DECRBY.
 func deltaOf(args [][]byte) (n int64, refused string) {
 	n = 1
 	if len(args) > 2 {
@@ -198,7 +217,7 @@ func deltaOf(args [][]byte) (n int64, refused string) {
 		}
 	}
 	if args[0][0]|0x20 == 'd' {
-		if n == -n && n != 0 { // the smallest number
+		if n == -n && n != 0 { // the smallest int64
 			return 0, "ERR decrement would overflow"
 		}
 		n = -n
@@ -240,7 +259,7 @@ func planGetRange(p *kv.Command, args [][]byte) string {
 	return planGet(p, args)
 }
 
-// answerRange replies with the bytes from the first position to the last one. Negative ones are counted from the end.
+// answerRange replies with the bytes between two inclusive positions. Negative positions count from the end.
 func answerRange(out *resp.Reply, args [][]byte, r *kv.Reply) {
 	first, _ := resp.ParseInt(args[2])
 	last, _ := resp.ParseInt(args[3])
@@ -262,7 +281,7 @@ func answerRange(out *resp.Reply, args [][]byte, r *kv.Reply) {
 	out.Bulk(value[first : last+1])
 }
 
-func setRange(d *service.Draft, args [][]byte, out *resp.Reply) error {
+func setRange(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	at, ok := resp.ParseInt(args[2])
 	switch {
 	case !ok:
@@ -272,7 +291,7 @@ func setRange(d *service.Draft, args [][]byte, out *resp.Reply) error {
 		out.Error("ERR offset is out of range")
 		return nil
 	}
-	old, _, err := d.Get(args[1])
+	old, _, err := tx.Get(args[1])
 	part := args[3]
 	switch {
 	case err != nil:
@@ -288,10 +307,10 @@ func setRange(d *service.Draft, args [][]byte, out *resp.Reply) error {
 	copy(value, old)
 	copy(value[at:], part)
 	out.Int(int64(len(value)))
-	return d.Write(args[1], value, true)
+	return tx.Write(args[1], value, true)
 }
 
-// floatBits is the precision with which Redis computes on most machines, and floatExponentMax the range.
+// floatBits and floatExponentMax are the precision and range of the long double that Redis uses on most machines.
 const (
 	floatBits        = 64
 	floatExponentMax = 16384
@@ -308,13 +327,13 @@ func parseFloat(b []byte) (*big.Float, bool) {
 	return f, err == nil && (f.IsInf() || f.MantExp(nil) <= floatExponentMax)
 }
 
-func incrementFloat(d *service.Draft, args [][]byte, out *resp.Reply) error {
-	old, there, err := d.Get(args[1])
+func incrementFloat(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+	old, exists, err := tx.Get(args[1])
 	if err != nil {
 		return err
 	}
 	sum, ok := new(big.Float).SetPrec(floatBits), true
-	if there {
+	if exists {
 		sum, ok = parseFloat(old)
 	}
 	more, ok2 := parseFloat(args[2])
@@ -334,5 +353,5 @@ func incrementFloat(d *service.Draft, args [][]byte, out *resp.Reply) error {
 		text = "0"
 	}
 	out.Text(text)
-	return d.Write(args[1], []byte(text), true)
+	return tx.Write(args[1], []byte(text), true)
 }

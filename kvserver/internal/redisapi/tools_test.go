@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// redis-cli and redis-benchmark, as they are, do what people use them for.
+// Unmodified redis-cli and redis-benchmark work against every replica.
 func TestRedisTools(t *testing.T) {
 	for _, tool := range []string{"redis-cli", "redis-benchmark"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -9,58 +9,67 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// redisTransactions are the transactions of Redis, which are queued and then carried out at once, and those of a database, whose
-// commands are answered one by one, and take effect with COMMIT.
-var redisTransactions = []redisCommand{
-	{name: "multi", arity: 1, flags: redisNow, summary: "Begin to queue commands, for EXEC", do: (*redisConn).multi},
-	{name: "exec", arity: 1, flags: redisNow, summary: "Carry out what is queued, as a whole", do: (*redisConn).exec},
-	{name: "discard", arity: 1, flags: redisNow, summary: "Forget what is queued", do: (*redisConn).discard},
-	{name: "watch", arity: -2, flags: redisNow, keys: allKeys, summary: "Have the next EXEC do nothing if one of these keys has changed", do: (*redisConn).watch},
-	{name: "unwatch", arity: 1, summary: "Forget the keys of WATCH", do: (*redisConn).unwatch},
-	{name: "begin", arity: 1, flags: redisAlone, summary: "Open a transaction, whose writes take effect with COMMIT", do: (*redisConn).beginDraft},
-	{name: "commit", arity: 1, flags: redisAlone, summary: "Have the open transaction take effect, if no key that it has read was changed", do: (*redisConn).commitDraft},
-	{name: "rollback", arity: 1, flags: redisAlone, summary: "Forget the open transaction", do: (*redisConn).rollbackDraft},
-	{name: "autocommit", arity: 2, flags: redisAlone, summary: "With OFF, a transaction is always open; ON commits it", do: (*redisConn).autocommit},
+// transactionCommands implement two kinds of transaction. MULTI queues commands and EXEC runs them atomically, as in
+// Redis. After BEGIN, as in SQL, each command is answered immediately, and the writes take effect at COMMIT.
+var transactionCommands = []command{
+	{name: "multi", arity: 1, flags: flagImmediate,
+		summary: "Start queuing commands for EXEC", do: (*clientConn).multi},
+	{name: "exec", arity: 1, flags: flagImmediate,
+		summary: "Execute the queued commands atomically", do: (*clientConn).exec},
+	{name: "discard", arity: 1, flags: flagImmediate,
+		summary: "Discard the queued commands", do: (*clientConn).discard},
+	{name: "watch", arity: -2, flags: flagImmediate, keys: allKeys,
+		summary: "Abort the next EXEC if one of these keys changes", do: (*clientConn).watch},
+	{name: "unwatch", arity: 1, summary: "Stop watching all keys", do: (*clientConn).unwatch},
+	{name: "begin", arity: 1, flags: flagNoMulti,
+		summary: "Open a transaction, whose writes take effect with COMMIT", do: (*clientConn).beginTxn},
+	{name: "commit", arity: 1, flags: flagNoMulti,
+		summary: "Commit the open transaction, unless a key that it has read has changed", do: (*clientConn).commitTxn},
+	{name: "rollback", arity: 1, flags: flagNoMulti,
+		summary: "Discard the open transaction", do: (*clientConn).rollbackTxn},
+	{name: "autocommit", arity: 2, flags: flagNoMulti,
+		summary: "With OFF, a transaction is always open; ON commits it", do: (*clientConn).autocommit},
 }
 
-// redisQueue is what MULTI has queued.
-type redisQueue struct {
-	calls []redisCall
-	bytes int
-	wrong bool // a command was refused
+// multiQueue holds the commands queued after MULTI.
+type multiQueue struct {
+	calls   []invocation
+	bytes   int
+	aborted bool // a command was refused
 }
 
 const (
 	errInTransaction = "ERR Command not allowed inside a transaction"
-	errConflict      = "CONFLICT a key that the transaction has read was changed meanwhile, and nothing was done; begin anew"
+	errConflict      = "CONFLICT a key that the transaction has read was changed meanwhile, and nothing was done; " +
+		"retry the transaction"
 )
 
-func (c *redisConn) multi(_ [][]byte) {
+func (c *clientConn) multi(_ [][]byte) {
 	switch {
 	case c.queue != nil:
 		c.out.Error("ERR MULTI calls can not be nested")
-	case c.draft != nil:
+	case c.txn != nil:
 		c.out.Error(errInTransaction)
 	default:
-		c.queue = &redisQueue{}
+		c.queue = &multiQueue{}
 		c.out.Status("OK")
 	}
 }
 
-// enqueue takes a command for EXEC.
-func (c *redisConn) enqueue(call *redisCall) {
+// enqueue queues a command for EXEC.
+func (c *clientConn) enqueue(call *invocation) {
 	q := c.queue
 	if call.refused == "" {
 		var size int
 		call.args, size = clone(call.args)
-		if q.bytes+size > kv.CommandBytesMax || !c.face.room.Take(size) {
+		if q.bytes+size > kv.CommandBytesMax || !c.server.budget.Take(size) {
 			call.refused = "ERR the transaction is too large"
 		} else {
 			q.bytes += size
 		}
 	}
 	if call.refused != "" {
-		q.wrong = true
+		q.aborted = true
 		c.out.Error(call.refused)
 		return
 	}
@@ -68,7 +77,7 @@ func (c *redisConn) enqueue(call *redisCall) {
 	c.out.Status("QUEUED")
 }
 
-func (c *redisConn) exec(_ [][]byte) {
+func (c *clientConn) exec(_ [][]byte) {
 	q := c.queue
 	if q == nil {
 		c.out.Error("ERR EXEC without MULTI")
@@ -76,29 +85,29 @@ func (c *redisConn) exec(_ [][]byte) {
 	}
 	watched := c.watched
 	c.queue, c.watched = nil, watchSet{}
-	defer c.face.room.Take(-q.bytes)
+	defer c.server.budget.Take(-q.bytes)
 	switch {
-	case q.wrong:
+	case q.aborted:
 		c.out.Error("EXECABORT Transaction discarded because of previous errors.")
 	case watched.failed:
 		c.out.NullArray()
 	case len(q.calls) == 0 && len(watched.conditions) == 0:
 		c.out.Array(0)
-	case !c.whole(q.calls, watched):
+	case !c.execBlind(q.calls, watched):
 		c.transact(q.calls, watched, true)
 	}
 }
 
-func (c *redisConn) discard(_ [][]byte) {
+func (c *clientConn) discard(_ [][]byte) {
 	if c.queue == nil {
 		c.out.Error("ERR DISCARD without MULTI")
 		return
 	}
-	c.forget()
+	c.discardTxn()
 	c.out.Status("OK")
 }
 
-// watchSet is what WATCH has asked of the next EXEC or COMMIT.
+// watchSet holds the conditions that WATCH places on the next EXEC or COMMIT.
 type watchSet struct {
 	conditions []kv.Condition
 	// failed is set if a WATCH was refused. A client that pipelines does not see that in time, so its transaction must
@@ -127,7 +136,7 @@ func (w *watchSet) addTo(p *kv.Command) bool {
 	return !w.failed
 }
 
-func (c *redisConn) watch(args [][]byte) {
+func (c *clientConn) watch(args [][]byte) {
 	if c.queue != nil {
 		c.out.Error("ERR WATCH inside MULTI is not allowed")
 		return
@@ -143,7 +152,7 @@ func (c *redisConn) watch(args [][]byte) {
 	items, revision, err := c.fetch(ctx, args[1:], new(int))
 	if err != nil {
 		w.failed = true
-		c.out.Error(redisError(err))
+		c.out.Error(errorReply(err))
 		return
 	}
 	for i := range items {
@@ -154,57 +163,57 @@ func (c *redisConn) watch(args [][]byte) {
 	c.out.Status("OK")
 }
 
-func (c *redisConn) unwatch(_ [][]byte) {
+func (c *clientConn) unwatch(_ [][]byte) {
 	c.watched = watchSet{}
 	c.out.Status("OK")
 }
 
-func (c *redisConn) beginDraft(_ [][]byte) {
-	if c.draft != nil && !c.manual {
+func (c *clientConn) beginTxn(_ [][]byte) {
+	if c.txn != nil && !c.manual {
 		c.out.Error("ERR a transaction is open already")
 		return
 	}
-	c.open()
+	c.openTxn()
 	c.out.Status("OK")
 }
 
-// open opens a transaction, unless there is one.
-func (c *redisConn) open() {
-	if c.draft == nil {
-		c.draft = c.newDraft(c.context, new(int))
+// openTxn opens a transaction, unless one is open.
+func (c *clientConn) openTxn() {
+	if c.txn == nil {
+		c.txn = c.newTxn(c.context, new(int))
 	}
 }
 
-// shut forgets the open transaction. Without commits by themselves, another one begins.
-func (c *redisConn) shut() {
-	c.draft.Forget()
+// closeTxn discards the open transaction. With AUTOCOMMIT OFF it opens the next one.
+func (c *clientConn) closeTxn() {
+	c.txn.Discard()
 	c.watched = watchSet{}
-	if c.draft = nil; c.manual {
-		c.open()
+	if c.txn = nil; c.manual {
+		c.openTxn()
 	}
 }
 
-// runInDraft carries out a command in the open transaction.
-func (c *redisConn) runInDraft(call *redisCall) {
+// runInTxn executes a command in the open transaction.
+func (c *clientConn) runInTxn(call *invocation) {
 	begin := len(c.out.Bytes)
-	err := c.draft.Atomically(func() error {
-		if err := c.draft.Prepare(call.keysOf()); err != nil {
+	err := c.txn.Atomically(func() error {
+		if err := c.txn.Prepare(call.keysOf()); err != nil {
 			return err
 		}
-		err := call.applyTo(c.draft, &c.out)
-		if err == nil && !c.owed.Fits(len(c.out.Bytes)-begin) {
-			err = service.ErrReplies
+		err := call.applyTo(c.txn, &c.out)
+		if err == nil && !c.share.Fits(len(c.out.Bytes)-begin) {
+			err = service.ErrReplyBudget
 		}
 		return err
 	})
 	if err != nil {
 		c.out.Bytes = c.out.Bytes[:begin]
-		c.out.Error(redisError(err))
+		c.out.Error(errorReply(err))
 	}
 }
 
-func (c *redisConn) commitDraft(_ [][]byte) {
-	if c.draft == nil {
+func (c *clientConn) commitTxn(_ [][]byte) {
+	if c.txn == nil {
 		c.out.Error("ERR COMMIT without BEGIN")
 		return
 	}
@@ -215,11 +224,11 @@ func (c *redisConn) commitDraft(_ [][]byte) {
 	c.out.Status("OK")
 }
 
-// commit ends the open transaction, and returns why it has had no effect.
-func (c *redisConn) commit() string {
-	p, err := c.draft.Commit()
+// commit commits the open transaction. It returns the error reply, or "" on success.
+func (c *clientConn) commit() string {
+	p, err := c.txn.Commit()
 	watched := c.watched
-	c.shut()
+	c.closeTxn()
 	switch {
 	case err != nil:
 	case !watched.addTo(p):
@@ -231,35 +240,35 @@ func (c *redisConn) commit() string {
 		ctx, cancel := c.context()
 		defer cancel()
 		var r *kv.Reply
-		if r, err = c.carryOut(ctx, p); err == nil && r.Status == kv.StatusConflict {
+		if r, err = c.execute(ctx, p); err == nil && r.Status == kv.StatusConflict {
 			return errConflict
 		} else if err == nil && r.Status != kv.StatusOK {
 			err = service.ReplyError(r)
 		}
 	}
 	if err != nil {
-		return redisError(err)
+		return errorReply(err)
 	}
 	return ""
 }
 
-func (c *redisConn) rollbackDraft(_ [][]byte) {
-	if c.draft == nil {
+func (c *clientConn) rollbackTxn(_ [][]byte) {
+	if c.txn == nil {
 		c.out.Error("ERR ROLLBACK without BEGIN")
 		return
 	}
-	c.shut()
+	c.closeTxn()
 	c.out.Status("OK")
 }
 
-func (c *redisConn) autocommit(args [][]byte) {
+func (c *clientConn) autocommit(args [][]byte) {
 	text := ""
 	switch strings.ToLower(string(args[1])) {
 	case "off":
 		c.manual = true
-		c.open()
+		c.openTxn()
 	case "on":
-		if c.manual = false; c.draft != nil {
+		if c.manual = false; c.txn != nil {
 			text = c.commit()
 		}
 	default:

@@ -14,23 +14,23 @@ import (
 )
 
 // redisStep is a command of one of several clients, and its reply.
-type redisStep struct {
+type step struct {
 	client        int
 	command, want string
 }
 
-func (s *redisStep) check(t *testing.T, clients []*testkit.RedisClient) {
+func (s *step) check(t *testing.T, clients []*testkit.RedisClient) {
 	t.Helper()
 	if got := clients[s.client].Do(s.command); got != s.want {
 		t.Errorf("client %d: %s\ngot  %q\nwant %q", s.client, s.command, got, s.want)
 	}
 }
 
-// Transactions that are queued, and keys that are watched, on different replicas.
+// MULTI and WATCH, with clients on different replicas.
 func TestRedisMulti(t *testing.T) {
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])}
-	for _, s := range []redisStep{
+	for _, s := range []step{
 		{0, "EXEC", "-ERR EXEC without MULTI"},
 		{0, "DISCARD", "-ERR DISCARD without MULTI"},
 		{0, "MULTI", "+OK"},
@@ -41,7 +41,7 @@ func TestRedisMulti(t *testing.T) {
 		{1, "GET a", "$-1"},
 		{0, "EXEC", "*3 +OK :2 $1 2"},
 		{1, "GET a", "$1 2"},
-		// One that fails does not keep the others from taking effect.
+		// A command that fails during EXEC does not abort the others.
 		{0, "MULTI", "+OK"},
 		{0, "SET a x", "+QUEUED"},
 		{0, "INCR a", "+QUEUED"},
@@ -50,7 +50,7 @@ func TestRedisMulti(t *testing.T) {
 		{0, "PING", "+QUEUED"},
 		{0, "EXEC", "*5 +OK -ERR value is not an integer or out of range :2 $-1 +PONG"},
 		{1, "GET a", "$2 xy"},
-		// One that is wrong does.
+		// A command that is refused when it is queued does.
 		{0, "MULTI", "+OK"},
 		{0, "SET a 1", "+QUEUED"},
 		{0, "SET a", "-ERR wrong number of arguments for 'set' command"},
@@ -60,7 +60,7 @@ func TestRedisMulti(t *testing.T) {
 		{0, "SET a 1", "+QUEUED"},
 		{0, "DISCARD", "+OK"},
 		{0, "GET a", "$2 xy"},
-		// A key that has changed ends it; one that has not does not.
+		// A watched key aborts the transaction only if it has changed.
 		{0, "WATCH a b", "+OK"},
 		{1, "SET b 1", "+OK"},
 		{0, "MULTI", "+OK"},
@@ -88,11 +88,11 @@ func TestRedisMulti(t *testing.T) {
 	}
 }
 
-// A transaction that is open sees what it has written, and others do not, until it is committed.
+// An open transaction sees its own writes. Other clients see them only after the commit.
 func TestRedisOpenTransaction(t *testing.T) {
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])}
-	for _, s := range []redisStep{
+	for _, s := range []step{
 		{0, "COMMIT", "-ERR COMMIT without BEGIN"},
 		{0, "SET a 1", "+OK"},
 		{0, "BEGIN", "+OK"},
@@ -110,12 +110,12 @@ func TestRedisOpenTransaction(t *testing.T) {
 		{0, "SET a 9", "+OK"},
 		{0, "ROLLBACK", "+OK"},
 		{0, "GET a", "$1 2"},
-		// Who has read what has changed begins anew; who has only written does not.
+		// A transaction conflicts if a key that it has read has changed, but not one that it has only written.
 		{0, "BEGIN", "+OK"},
 		{0, "GET a", "$1 2"},
 		{1, "INCR a", ":3"},
 		{0, "SET b 1", "+OK"},
-		{0, "COMMIT", "-CONFLICT a key that the transaction has read was changed meanwhile, and nothing was done; begin anew"},
+		{0, "COMMIT", "-" + errConflict},
 		{0, "GET b", "$-1"},
 		{0, "AUTOCOMMIT OFF", "+OK"},
 		{0, "SET a 7", "+OK"},
@@ -138,8 +138,8 @@ func TestRedisOpenTransaction(t *testing.T) {
 	}
 }
 
-// However many change the same keys at once, on all replicas, nothing is lost: whether commands come alone, in pipelines, queued, or
-// need a look at the value first.
+// Concurrent updates of one key on all replicas lose nothing, whether they are single, pipelined, queued, or read the
+// value first.
 func TestRedisAtOnce(t *testing.T) {
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	const times = 40
@@ -163,7 +163,7 @@ func TestRedisAtOnce(t *testing.T) {
 					done++
 					for range strings.Count(way, "\n") {
 						if r, err := testkit.ReadReply(c.In); strings.HasPrefix(r, "-BUSY") {
-							done-- // nothing was done: the others were faster each time
+							done-- // no effect: every attempt had a conflict
 						} else if err != nil || strings.Contains(r, "-") {
 							t.Errorf("way %d: %q, %v", i, r, err)
 							return
@@ -188,25 +188,25 @@ func TestRedisTransactionsMissNothing(t *testing.T) {
 	for i := range 100 {
 		many += fmt.Sprint(" k", i)
 	}
-	comeAndGo := []redisStep{{1, "SET k 1", "+OK"}, {1, "FLUSHDB", "+OK"}}
-	exec := func(command, outcome string) []redisStep {
-		return []redisStep{{0, "MULTI", "+OK"}, {0, command, "+QUEUED"}, {0, "EXEC", outcome}}
+	comeAndGo := []step{{1, "SET k 1", "+OK"}, {1, "FLUSHDB", "+OK"}}
+	exec := func(command, outcome string) []step {
+		return []step{{0, "MULTI", "+OK"}, {0, command, "+QUEUED"}, {0, "EXEC", outcome}}
 	}
-	watch := []redisStep{{0, "WATCH k", "+OK"}}
+	watch := []step{{0, "WATCH k", "+OK"}}
 	for _, s := range slices.Concat(
 		watch, comeAndGo, exec("SET a 1", "*-1"),
 		watch, comeAndGo, exec("RENAME a b", "*-1"),
 		watch, comeAndGo, exec("PING", "*-1"),
 		watch, exec("PING", "*1 +PONG"),
-		[]redisStep{{0, "WATCH " + strings.Repeat("k", 1025), "-ERR a key may have 1 KiB"}}, exec("SET a 1", "*-1"),
-		[]redisStep{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "SET a 1", "+OK"}}, comeAndGo, []redisStep{{0, "COMMIT", "-" + errConflict}},
-		[]redisStep{{0, "BEGIN", "+OK"}}, watch, comeAndGo, []redisStep{{0, "COMMIT", "-" + errConflict}},
-		watch, comeAndGo, []redisStep{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "COMMIT", "-" + errConflict}},
-		[]redisStep{{0, "BEGIN", "+OK"}, {0, "WATCH" + many, "+OK"}, {0, "EXISTS" + many, ":0"}, {0, "COMMIT", "+OK"}},
-		[]redisStep{
+		[]step{{0, "WATCH " + strings.Repeat("k", 1025), "-ERR a key may have 1 KiB"}}, exec("SET a 1", "*-1"),
+		[]step{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "SET a 1", "+OK"}}, comeAndGo, []step{{0, "COMMIT", "-" + errConflict}},
+		[]step{{0, "BEGIN", "+OK"}}, watch, comeAndGo, []step{{0, "COMMIT", "-" + errConflict}},
+		watch, comeAndGo, []step{{0, "BEGIN", "+OK"}, {0, "GET k", "$-1"}, {0, "COMMIT", "-" + errConflict}},
+		[]step{{0, "BEGIN", "+OK"}, {0, "WATCH" + many, "+OK"}, {0, "EXISTS" + many, ":0"}, {0, "COMMIT", "+OK"}},
+		[]step{
 			{0, bulk("SET", "chart", large), "+OK"},
 			{0, "BEGIN", "+OK"}, {0, bulk("SET", "a", large), "+OK"}, {0, bulk("SET", "b", large), "+OK"},
-			{0, "RENAME chart other", "-ERR a transaction may write 1 MiB and look at 4 MiB, and there is a bound for all that are open together"},
+			{0, "RENAME chart other", "-ERR a transaction may write 1 MiB and read 4 MiB, and all open transactions share a memory limit"},
 			{0, "COMMIT", "+OK"}, {0, "EXISTS chart b", ":2"}, {0, "EXISTS other", ":0"},
 		}) {
 		s.check(t, clients)

@@ -27,56 +27,56 @@ type api struct{ service *service.Service }
 func Routes(s *service.Service) []web.Route {
 	h := api{s}
 	return []web.Route{
-		keyRoute("GET /riot", 0, h.riotGet),
-		keyRoute("POST /riot", web.Body, h.riotSet),
-		keyRoute("DELETE /riot", 0, h.riotDelete),
-		bucketRoute("POST /riot/bucket", web.Body, h.riotCreateBucket),
-		bucketRoute("GET /riot/bucket/{bucket}", 0, h.riotBucketInfo),
-		bucketRoute("DELETE /riot/bucket/{bucket}", 0, h.riotDeleteBucket),
-		bucketRoute("GET /riot/bucket/{bucket}/key/{key}", 0, h.riotBucketGet),
-		bucketRoute("POST /riot/bucket/{bucket}/key/{key}", web.Body, h.riotBucketSet),
-		bucketRoute("DELETE /riot/bucket/{bucket}/key/{key}", 0, h.riotBucketDelete),
-		adminRoute("GET /admin/{command}", web.Local|web.AnyParams, h.riotLook),
-		adminRoute("POST /admin/join", web.Body, h.riotJoin),
-		adminRoute("DELETE /admin/remove", web.Body, h.riotRemove),
+		keyRoute("GET /riot", 0, h.get),
+		keyRoute("POST /riot", web.Body, h.set),
+		keyRoute("DELETE /riot", 0, h.delete),
+		bucketRoute("POST /riot/bucket", web.Body, h.createBucket),
+		bucketRoute("GET /riot/bucket/{bucket}", 0, h.bucketInfo),
+		bucketRoute("DELETE /riot/bucket/{bucket}", 0, h.deleteBucket),
+		bucketRoute("GET /riot/bucket/{bucket}/key/{key}", 0, h.bucketGet),
+		bucketRoute("POST /riot/bucket/{bucket}/key/{key}", web.Body, h.bucketSet),
+		bucketRoute("DELETE /riot/bucket/{bucket}/key/{key}", 0, h.bucketDelete),
+		adminRoute("GET /admin/{command}", web.Local|web.AnyParams, h.query),
+		adminRoute("POST /admin/join", web.Body, h.join),
+		adminRoute("DELETE /admin/remove", web.Body, h.remove),
 	}
 }
 
-var errRiotKey = web.BadRequest("invalid key")
+var errInvalidKey = web.BadRequest("invalid key")
 
-// riotError is what riot says of an error.
-type riotError struct {
+// errorBody is riot's error response.
+type errorBody struct {
 	Code    int    `json:"errCode"`
 	Message string `json:"msg"`
-	// Applied is "unknown" if the request may have taken effect, and else not there. riot does not say.
+	// Applied is "unknown" if the request may have taken effect, and is otherwise omitted. riot has no such field.
 	Applied string `json:"applied,omitempty"`
 }
 
-// riotErrorOf returns that, and the status.
-func riotErrorOf(err error) (int, riotError) {
+// errorBodyOf returns the HTTP status and the response for an error.
+func errorBodyOf(err error) (int, errorBody) {
 	e := service.ErrorOf(err)
 	switch status, _ := service.StatusOf(e); {
-	case error(e) == errRiotKey:
-		return http.StatusForbidden, riotError{Code: 40003, Message: "invalid key"}
+	case error(e) == errInvalidKey:
+		return http.StatusForbidden, errorBody{Code: 40003, Message: "invalid key"}
 	case e.Code == "not_found":
-		return http.StatusNotFound, riotError{Code: 40004, Message: "not found"}
+		return http.StatusNotFound, errorBody{Code: 40004, Message: "not found"}
 	case e.Code == "bad_request", e.Code == "too_large", e.Code == "serial_reused":
-		return http.StatusForbidden, riotError{Code: 40005, Message: "Invalid Request"}
+		return http.StatusForbidden, errorBody{Code: 40005, Message: "Invalid Request"}
 	case e.Applied == "unknown":
-		return http.StatusConflict, riotError{Code: 40002, Message: "net work timeout", Applied: e.Applied}
+		return http.StatusConflict, errorBody{Code: 40002, Message: "net work timeout", Applied: e.Applied}
 	case status == http.StatusServiceUnavailable, e.Code == "timeout", e.Code == "busy":
-		return http.StatusConflict, riotError{Code: 40002, Message: "net work timeout"}
+		return http.StatusConflict, errorBody{Code: 40002, Message: "net work timeout"}
 	}
-	return http.StatusInternalServerError, riotError{Code: 50000, Message: "riot server error"}
+	return http.StatusInternalServerError, errorBody{Code: 50000, Message: "riot server error"}
 }
 
-// keyRoute answers with the value as it is, or with an error.
+// keyRoute returns a route that responds with the raw value.
 func keyRoute(pattern string, traits web.Traits, f func(q *web.Request, key, value []byte) ([]byte, error)) web.Route {
 	return web.Route{Pattern: pattern, Traits: traits | web.Session, Params: []string{"key", "qs"},
 		Serve: func(q *web.Request) error {
 			value, err := q.ReadBody(kv.CommandBytesMax)
 			if err == nil && q.Params.Get("key") == "" {
-				err = errRiotKey
+				err = errInvalidKey
 			}
 			if err == nil {
 				value, err = f(q, []byte(q.Params.Get("key")), value)
@@ -87,13 +87,13 @@ func keyRoute(pattern string, traits web.Traits, f func(q *web.Request, key, val
 			return err
 		},
 		Fail: func(q *web.Request, err error) {
-			status, e := riotErrorOf(err)
+			status, e := errorBodyOf(err)
 			web.WriteJSON(q.W, status, e)
 		}}
 }
 
-// riotRun carries out a command, and returns an error if it did not succeed.
-func (h api) riotRun(q *web.Request, c *kv.Command) (*kv.Reply, error) {
+// run executes a command, and returns an error unless it succeeded.
+func (h api) run(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	level := server.Linearizable
 	switch q.Params.Get("qs") {
 	case "", "1":
@@ -108,7 +108,7 @@ func (h api) riotRun(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	if err := c.Check(); err != nil {
 		return nil, web.BadRequest(err.Error())
 	}
-	r, err := h.service.Execute(q.Context(), c, service.How{Level: level, Share: &q.Share})
+	r, err := h.service.Execute(q.Context(), c, service.ExecOptions{Level: level, Share: &q.Share})
 	if err != nil {
 		return nil, err
 	}
@@ -118,33 +118,33 @@ func (h api) riotRun(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	return &r.Reply, nil
 }
 
-func (h api) riotGet(q *web.Request, key, _ []byte) ([]byte, error) {
-	r, err := h.riotRun(q, &kv.Command{Op: kv.OpGet, Key: key})
+func (h api) get(q *web.Request, key, _ []byte) ([]byte, error) {
+	r, err := h.run(q, &kv.Command{Op: kv.OpGet, Key: key})
 	if err != nil {
 		return nil, err
 	}
 	return r.Value, nil
 }
 
-func (h api) riotSet(q *web.Request, key, value []byte) ([]byte, error) {
+func (h api) set(q *web.Request, key, value []byte) ([]byte, error) {
 	if len(value) == 0 {
 		return nil, web.BadRequest("the value is empty")
 	}
-	_, err := h.riotRun(q, &kv.Command{Op: kv.OpPut, Key: key, Value: value})
+	_, err := h.run(q, &kv.Command{Op: kv.OpPut, Key: key, Value: value})
 	return nil, err
 }
 
-// riotDelete succeeds if there is no such key, too.
-func (h api) riotDelete(q *web.Request, key, _ []byte) ([]byte, error) {
-	_, err := h.riotRun(q, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: key}}})
+// delete also succeeds if the key does not exist.
+func (h api) delete(q *web.Request, key, _ []byte) ([]byte, error) {
+	_, err := h.run(q, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: key}}})
 	return nil, err
 }
 
-// bucketAnswer has zero in Ret, or a number for an error.
+// bucketAnswer is the response of the bucket routes. Ret is zero, or an error number.
 type bucketAnswer struct {
 	Data    any    `json:"data,omitempty"`
 	Ret     int    `json:"ret"`
-	Applied string `json:"applied,omitempty"` // as in riotError
+	Applied string `json:"applied,omitempty"` // as in errorBody
 }
 
 func bucketRoute(pattern string, traits web.Traits, f func(q *web.Request, b kv.Bucket, value []byte) (any, error)) web.Route {
@@ -155,11 +155,11 @@ func bucketRoute(pattern string, traits web.Traits, f func(q *web.Request, b kv.
 				return err
 			}
 			name := q.PathValue("bucket")
-			if name == "" { // a new one
+			if name == "" { // the body names a new bucket
 				name = string(value)
 			}
 			if name == "" || strings.Contains(name, "/") {
-				return errRiotKey
+				return errInvalidKey
 			}
 			data, err := f(q, kv.Bucket(name), value)
 			if err == nil {
@@ -168,7 +168,7 @@ func bucketRoute(pattern string, traits web.Traits, f func(q *web.Request, b kv.
 			return err
 		},
 		Fail: func(q *web.Request, err error) {
-			status, e := riotErrorOf(err)
+			status, e := errorBodyOf(err)
 			answer := bucketAnswer{Applied: e.Applied}
 			switch status {
 			case http.StatusForbidden:
@@ -182,27 +182,27 @@ func bucketRoute(pattern string, traits web.Traits, f func(q *web.Request, b kv.
 		}}
 }
 
-func (h api) riotCreateBucket(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
+func (h api) createBucket(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
 	c := b.Create()
-	_, err := h.riotRun(q, &c)
+	_, err := h.run(q, &c)
 	return nil, err
 }
 
-func (h api) riotDeleteBucket(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
+func (h api) deleteBucket(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
 	c := b.Delete()
-	_, err := h.riotRun(q, &c)
+	_, err := h.run(q, &c)
 	return nil, err
 }
 
-// riotBucketInfo counts the keys. What else riot tells of a bucket is about its files.
-func (h api) riotBucketInfo(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
-	if _, err := h.riotRun(q, &kv.Command{Op: kv.OpGet, Key: b.Key("")}); err != nil {
+// bucketInfo counts the keys. riot's other statistics describe its files, and are omitted.
+func (h api) bucketInfo(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
+	if _, err := h.run(q, &kv.Command{Op: kv.OpGet, Key: b.Key("")}); err != nil {
 		return nil, err
 	}
 	keys := 0
 	for after, more := []byte(nil), true; more; {
 		c := b.Keys(after)
-		r, err := h.riotRun(q, &c)
+		r, err := h.run(q, &c)
 		if err != nil {
 			return nil, err
 		}
@@ -214,43 +214,43 @@ func (h api) riotBucketInfo(q *web.Request, b kv.Bucket, _ []byte) (any, error) 
 	return map[string]int{"KeyN": keys}, nil
 }
 
-func (h api) riotBucketGet(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
-	r, err := h.riotRun(q, &kv.Command{Op: kv.OpGet, Key: b.Key(q.PathValue("key"))})
+func (h api) bucketGet(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
+	r, err := h.run(q, &kv.Command{Op: kv.OpGet, Key: b.Key(q.PathValue("key"))})
 	if err != nil {
 		return nil, err
 	}
 	return kv.Text(r.Value), nil
 }
 
-// riotBucketSet sets a key only if there is the bucket.
-func (h api) riotBucketSet(q *web.Request, b kv.Bucket, value []byte) (any, error) {
+// bucketSet sets a key if the bucket exists.
+func (h api) bucketSet(q *web.Request, b kv.Bucket, value []byte) (any, error) {
 	c := b.Put(q.PathValue("key"), value)
-	_, err := h.riotRun(q, &c)
+	_, err := h.run(q, &c)
 	if e := (*service.Error)(nil); errors.As(err, &e) && e.Code == "conflict" {
 		err = service.NewError("not_found", "there is no such bucket")
 	}
 	return nil, err
 }
 
-func (h api) riotBucketDelete(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
-	_, err := h.riotDelete(q, b.Key(q.PathValue("key")), nil)
+func (h api) bucketDelete(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
+	_, err := h.delete(q, b.Key(q.PathValue("key")), nil)
 	return nil, err
 }
 
-// The errors of the administration, which come with status 200.
+// The error numbers of /admin, which responds with status 200 even then.
 const (
-	riotBadBody = iota + 2
-	riotNoLeader
-	riotFailed
-	riotNoCommand
+	adminBadBody = iota + 2
+	adminNoLeader
+	adminFailed
+	adminNoCommand
 )
 
-// adminAnswer has zero in Error, or a number and the error's message in Results.
+// adminAnswer is the response of /admin. After a failure, Error is its number and Results its message.
 type adminAnswer struct {
 	Results any     `json:"results"`
 	Error   int     `json:"error"`
 	Time    float64 `json:"time"`              // seconds
-	Applied string  `json:"applied,omitempty"` // as in riotError
+	Applied string  `json:"applied,omitempty"` // as in errorBody
 }
 
 func adminRoute(pattern string, traits web.Traits, f func(q *web.Request) (results any, err error)) web.Route {
@@ -264,22 +264,23 @@ func adminRoute(pattern string, traits web.Traits, f func(q *web.Request) (resul
 		},
 		Fail: func(q *web.Request, err error) {
 			e := service.ErrorOf(err)
-			_, riot := riotErrorOf(e)
-			answer := adminAnswer{Results: e.Message, Error: riotBadBody, Time: time.Since(q.Began).Seconds(), Applied: riot.Applied}
+			_, riot := errorBodyOf(e)
+			answer := adminAnswer{Results: e.Message, Error: adminBadBody, Time: time.Since(q.Began).Seconds(),
+				Applied: riot.Applied}
 			switch status, _ := service.StatusOf(e); {
 			case e.Code == "no_leader":
-				answer.Error = riotNoLeader
+				answer.Error = adminNoLeader
 			case e.Code == "not_found":
-				answer.Error = riotNoCommand
+				answer.Error = adminNoCommand
 			case status >= http.StatusInternalServerError:
-				answer.Error = riotFailed
+				answer.Error = adminFailed
 			}
 			web.WriteJSON(q.W, http.StatusOK, answer)
 		}}
 }
 
-// riotLook answers the questions of /admin.
-func (h api) riotLook(q *web.Request) (any, error) {
+// query serves GET /admin/{command}.
+func (h api) query(q *web.Request) (any, error) {
 	s, err := h.service.Server.Status(q.Context())
 	if err != nil {
 		return nil, err
@@ -299,7 +300,7 @@ func (h api) riotLook(q *web.Request) (any, error) {
 		}
 		address, _ := server.SplitAddress(s.Configuration.Member(s.Leader).Address)
 		return address, nil
-	case "lrpc": // where requests for this replica are sent to
+	case "lrpc": // this replica's client address
 		_, clients := server.SplitAddress(s.Configuration.Member(s.ID).Address)
 		return clients, nil
 	case "peer":
@@ -312,56 +313,57 @@ func (h api) riotLook(q *web.Request) (any, error) {
 	return nil, service.NewError("not_found", "there are status, peer, leader and lrpc")
 }
 
-// riotMember is a member as riot names it. A new one has an id here, and an address for clients.
-type riotMember struct {
+// member is a member as riot identifies it. To join, it also needs ID and Client, which riot does not have.
+type member struct {
 	IP     string         `json:"ip"`
 	Port   string         `json:"port"`
 	ID     core.ReplicaID `json:"id"`
 	Client string         `json:"client"`
 }
 
-// riotFind returns the member that a request is about. Its id is zero if there is none at that address.
-func (h api) riotFind(q *web.Request) (asked riotMember, there service.Member, err error) {
+// findMember returns the member at the address in a request. Its ID is zero if there is none.
+func (h api) findMember(q *web.Request) (asked member, found service.Member, err error) {
 	b, err := q.ReadBody(kv.CommandBytesMax)
 	if err != nil {
-		return asked, there, err
+		return asked, found, err
 	}
 	if err := json.Unmarshal(b, &asked); err != nil || asked.IP == "" || asked.Port == "" {
-		return asked, there, web.BadRequest(`want {"ip":"10.0.0.4","port":"7000"}`)
+		return asked, found, web.BadRequest(`want {"ip":"10.0.0.4","port":"7000"}`)
 	}
 	// A stale view would report success for a change that was not made.
 	if err := h.service.Barrier(q.Context()); err != nil {
-		return asked, there, err
+		return asked, found, err
 	}
 	s, err := h.service.Server.Status(q.Context())
 	for _, m := range service.MembersOf(&s.Configuration) {
 		if m.Address == net.JoinHostPort(asked.IP, asked.Port) {
-			there = m
+			found = m
 		}
 	}
-	if err == nil && there.ID != 0 && (asked.ID != 0 && asked.ID != there.ID || asked.Client != "" && asked.Client != there.Client) {
-		err = web.BadRequest(fmt.Sprintf("the member at that address has id %d and the client address %s", there.ID, there.Client))
+	if err == nil && found.ID != 0 && (asked.ID != 0 && asked.ID != found.ID || asked.Client != "" && asked.Client != found.Client) {
+		err = web.BadRequest(fmt.Sprintf("the member at that address has id %d and the client address %s", found.ID, found.Client))
 	}
-	return asked, there, err
+	return asked, found, err
 }
 
-func (h api) riotJoin(q *web.Request) (any, error) {
-	asked, there, err := h.riotFind(q)
-	if err != nil || there.ID != 0 {
+func (h api) join(q *web.Request) (any, error) {
+	asked, found, err := h.findMember(q)
+	if err != nil || found.ID != 0 {
 		return nil, err
 	}
 	if asked.ID == 0 || asked.Client == "" {
-		return nil, web.BadRequest(`a new member also needs "id":4, the one that it was started with, and "client":"10.0.0.4:8000"; kvd start --join does all this by itself`)
+		return nil, web.BadRequest(`a new member also needs "id":4, the one that it was started with, ` +
+			`and "client":"10.0.0.4:8000"; kvd start --join does all this by itself`)
 	}
 	m := service.Member{ID: asked.ID, Address: net.JoinHostPort(asked.IP, asked.Port), Client: asked.Client}
 	_, err = h.service.AddMember(q.Context(), service.Caller{Address: q.RemoteAddr}, m)
 	return nil, err
 }
 
-func (h api) riotRemove(q *web.Request) (any, error) {
-	_, there, err := h.riotFind(q)
-	if err == nil && there.ID != 0 {
-		_, err = h.service.Remove(q.Context(), service.Caller{Address: q.RemoteAddr}, there.ID)
+func (h api) remove(q *web.Request) (any, error) {
+	_, found, err := h.findMember(q)
+	if err == nil && found.ID != 0 {
+		_, err = h.service.Remove(q.Context(), service.Caller{Address: q.RemoteAddr}, found.ID)
 	}
 	return nil, err
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// A large answer waits until others have been taken, and gives back what it does not need. Small ones never wait.
+// A large reply waits until others are released, and releases what it does not need. Small ones never wait.
 func TestRoomForAnswers(t *testing.T) {
-	room := semaphore.NewWeighted(kv.ReplyBytesMax)
-	first, second := Share{room: room}, Share{room: room}
-	if !first.Fits(answerSmall+1) || second.Fits(kv.ReplyBytesMax) || !second.Fits(answerSmall) {
-		t.Fatal("there is room for one large answer, and for any number of small ones")
+	budget := semaphore.NewWeighted(kv.ReplyBytesMax)
+	first, second := Share{budget: budget}, Share{budget: budget}
+	if !first.Fits(smallReplyBytes+1) || second.Fits(kv.ReplyBytesMax) || !second.Fits(smallReplyBytes) {
+		t.Fatal("the budget should fit one large reply, and any number of small ones")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := second.Wait(ctx, kv.ReplyBytesMax); !errors.Is(err, ErrReplies) {
-		t.Fatalf("error %v, want %v", err, ErrReplies)
+	if err := second.Wait(ctx, kv.ReplyBytesMax); !errors.Is(err, ErrReplyBudget) {
+		t.Fatalf("error %v, want %v", err, ErrReplyBudget)
 	}
 	waited := make(chan error)
 	go func() { waited <- second.Wait(t.Context(), kv.ReplyBytesMax) }()
@@ -28,12 +28,12 @@ func TestRoomForAnswers(t *testing.T) {
 	if err := <-waited; err != nil {
 		t.Fatal(err)
 	}
-	if second.keep(answerSmall + 1); !first.Fits(kv.ReplyBytesMax - answerSmall - 1) {
+	if second.keep(smallReplyBytes + 1); !first.Fits(kv.ReplyBytesMax - smallReplyBytes - 1) {
 		t.Error("it keeps more than it needs")
 	}
 	first.Release()
 	second.Release()
-	if !room.TryAcquire(kv.ReplyBytesMax) {
+	if !budget.TryAcquire(kv.ReplyBytesMax) {
 		t.Error("something is missing at the end")
 	}
 }

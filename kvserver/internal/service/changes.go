@@ -8,39 +8,40 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Changes are the latest changes of the store, as the state machine of this replica has made them, for those who watch it.
+// Changes is the feed of this replica's latest changes, from which watches read.
 //
-// The state machine waits for nobody: it adds what an entry has changed, all at once, and rings a bell. One of the watches hears it, and
-// wakes the others.
+// The state machine never waits for a watch. It publishes the changes of one entry atomically, and sends one signal.
+// The watch that receives the signal wakes all others.
 type Changes struct {
-	bell chan struct{} // has room for one
-	done chan struct{} // closed by Close
-	end  sync.Once
+	signal chan struct{} // capacity 1
+	done   chan struct{} // closed by Close
+	end    sync.Once
 
 	mu   sync.Mutex
 	kept *kv.Changes
-	wake chan struct{} // closed when there is more
+	wake chan struct{} // closed when there are new changes
 }
 
-// ChangesBytesMax is how much memory they take.
+// ChangesBytesMax bounds the memory of the feed.
 const ChangesBytesMax = 32 << 20
 
-// NewChanges returns those of a machine that has not been started yet, to be given to New in Options.
+// NewChanges observes a machine that has not been started yet. Pass the result in Options.
 func NewChanges(m *kv.Machine) *Changes {
-	c := &Changes{bell: make(chan struct{}, 1), done: make(chan struct{}), wake: make(chan struct{}), kept: kv.NewChanges(ChangesBytesMax)}
+	c := &Changes{signal: make(chan struct{}, 1), done: make(chan struct{}), wake: make(chan struct{}),
+		kept: kv.NewChanges(ChangesBytesMax)}
 	m.Observe(c)
 	return c
 }
 
-// Close ends all watches, and those that come later at once: before the server that they are at waits for its requests to end.
+// Close ends all watches and refuses new ones. Call it before waiting for an HTTP server to drain.
 func (c *Changes) Close() { c.end.Do(func() { close(c.done) }) }
 
-// Ended reports whether Close was called, or that channel is closed.
-func (c *Changes) Ended(too <-chan struct{}) bool {
+// Ended reports whether Close was called or stopped is closed.
+func (c *Changes) Ended(stopped <-chan struct{}) bool {
 	select {
 	case <-c.done:
 		return true
-	case <-too:
+	case <-stopped:
 		return true
 	default:
 		return false
@@ -48,14 +49,14 @@ func (c *Changes) Ended(too <-chan struct{}) bool {
 }
 
 // Changed implements kv.Observer.
-func (c *Changes) Changed(told kv.Change) { c.kept.Changed(told) }
+func (c *Changes) Changed(change kv.Change) { c.kept.Changed(change) }
 
 // Applied implements kv.Observer.
 func (c *Changes) Applied(index uint64) {
 	c.mu.Lock()
 	c.kept.Applied(index)
 	c.mu.Unlock()
-	c.ring()
+	c.notify()
 }
 
 // Restored implements kv.Observer.
@@ -63,70 +64,72 @@ func (c *Changes) Restored(index uint64) {
 	c.mu.Lock()
 	c.kept.Restored(index)
 	c.mu.Unlock()
-	c.ring()
+	c.notify()
 }
 
-func (c *Changes) ring() {
+func (c *Changes) notify() {
 	select {
-	case c.bell <- struct{}{}:
-	default: // somebody is about to hear it
+	case c.signal <- struct{}{}:
+	default: // a signal is already pending
 	}
 }
 
-// Reader is how far a watch has come.
+// Reader is the position of one watch in the feed.
 type Reader struct {
 	kv.ChangeReader
 	changes *Changes
 }
 
-// Read returns a reader of what the entries from an index on have changed, and will change.
+// Read returns a reader of the past and future changes in a range, starting at index from.
 func (c *Changes) Read(within kv.KeyRange, from uint64) (*Reader, error) {
 	r := &Reader{kv.ChangeReader{Within: within, From: from}, c}
-	_, _, err := r.look(0)
+	_, _, err := r.scan(0)
 	return r, err
 }
 
-// Next returns the index from which on nothing has changed yet.
+// Next returns the index after the last applied entry.
 func (c *Changes) Next() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.kept.Last() + 1
 }
 
-// lookMax is how many changes a reader looks at while the state machine may have to wait for it.
-const lookMax = 256
+// scanMax is the number of changes that a reader scans while it holds the lock, which the state machine needs.
+const scanMax = 256
 
-// Next returns the next change in the reader's range; or false: there is none yet. It fails if the reader was too slow.
+// Next returns the next change in the reader's range, or false if there is none yet. It fails if the reader has fallen
+// out of the feed.
 func (r *Reader) Next() (found kv.EntryChange, ok bool, err error) {
 	for more := true; more && found.Index == 0 && err == nil; {
-		found, more, err = r.look(lookMax)
+		found, more, err = r.scan(scanMax)
 	}
 	return found, found.Index != 0, err
 }
 
-func (r *Reader) look(most int) (found kv.EntryChange, more bool, err error) {
+func (r *Reader) scan(limit int) (found kv.EntryChange, more bool, err error) {
 	r.changes.mu.Lock()
 	defer r.changes.mu.Unlock()
-	found, more, err = r.changes.kept.Next(&r.ChangeReader, most)
-	if gone := (*kv.CompactedError)(nil); errors.As(err, &gone) {
-		e := NewError("compacted", "what changed at that time is gone here; read the keys, and go on after the Index of that answer")
-		e.Oldest, err = gone.Oldest, e
+	found, more, err = r.changes.kept.Next(&r.ChangeReader, limit)
+	if compacted := (*kv.CompactedError)(nil); errors.As(err, &compacted) {
+		e := NewError("compacted",
+			"this replica no longer has the changes at that index; read the keys, and watch from the Index of that answer")
+		e.Oldest, err = compacted.Oldest, e
 	}
 	return found, more, err
 }
 
-// Wait returns when there may be more; or false: ctx or the replica has ended, or Close was called.
+// Wait blocks until there may be new changes. It returns false if ctx is done, ended is closed, or Close was called.
 func (r *Reader) Wait(ctx context.Context, ended <-chan struct{}) bool {
 	c := r.changes
 	c.mu.Lock()
-	wake, there := c.wake, c.kept.More(&r.ChangeReader)
+	wake, exists := c.wake, c.kept.More(&r.ChangeReader)
 	c.mu.Unlock()
-	if there {
+	if exists {
 		return true
 	}
 	select {
 	case <-wake:
-	case <-c.bell:
+	case <-c.signal:
 		c.mu.Lock()
 		wake, c.wake = c.wake, make(chan struct{})
 		c.mu.Unlock()

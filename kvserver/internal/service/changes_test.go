@@ -7,11 +7,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// All who wait hear of a change, although only one of them hears the bell.
+// All waiting readers wake up after a change, although only one of them receives the signal.
 func TestAllAreWoken(t *testing.T) {
 	c := NewChanges(kv.New(kv.DefaultLimits()))
 	const readers, entries = 50, 200
-	heard := make(chan uint64)
+	positions := make(chan uint64)
 	for range readers {
 		r, err := c.Read(kv.KeyRange{}, 1)
 		if err != nil {
@@ -26,7 +26,7 @@ func TestAllAreWoken(t *testing.T) {
 				}
 			}
 			_, _, _ = r.Next()
-			heard <- r.From
+			positions <- r.From
 		}()
 	}
 	for i := range uint64(entries) {
@@ -37,8 +37,8 @@ func TestAllAreWoken(t *testing.T) {
 		}
 	}
 	for range readers {
-		if from := <-heard; from != 1+entries {
-			t.Errorf("a reader goes on from %d", from)
+		if from := <-positions; from != 1+entries {
+			t.Errorf("a reader resumes at %d", from)
 		}
 	}
 }

@@ -12,18 +12,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Error is the body of every answer that is an error.
+// Error is the body of every error response.
 type Error struct {
-	// Code names the kind of error, for programs; codes lists them.
+	// Code identifies the kind of error, for programs. Codes lists them.
 	Code    string `json:"code"`
 	Message string `json:"message"`
-	// Applied says whether the request has taken effect: "no", and it never will, or "unknown".
+	// Applied is "no" if the request had no effect and never will, and otherwise "unknown".
 	Applied string `json:"applied"`
 	Leader  string `json:"leader,omitempty"`
-	// Version and Value are those of the key, after a condition that does not hold.
+	// Version and Value are those of the key whose condition does not hold.
 	Version uint64  `json:"version,omitempty"`
 	Value   kv.Text `json:"value,omitempty"`
-	// Oldest is the first entry whose changes a replica still has, after a watch from an older one.
+	// Oldest is the oldest index that can still be watched, if the code is "compacted".
 	Oldest uint64 `json:"oldest,omitempty"`
 
 	status int
@@ -32,7 +32,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// Codes are all codes with their HTTP status, in one table with the documentation.
+// Codes maps every error code to its HTTP status. A test keeps openapi.yaml equal to it.
 var Codes = map[string]int{
 	"bad_request":     http.StatusBadRequest,
 	"unauthorized":    http.StatusUnauthorized,
@@ -92,7 +92,7 @@ var (
 		"the session has used this serial for another command, which was executed; only a new command needs the next serial")
 )
 
-// ErrorOf returns what a client is told about an error of the replica.
+// ErrorOf converts an error of the replica into the error that clients see.
 func ErrorOf(err error) *Error {
 	var e *Error
 	var refused *server.RefusedError
@@ -100,7 +100,8 @@ func ErrorOf(err error) *Error {
 	case errors.As(err, &e):
 		return e
 	case errors.Is(err, server.ErrUnknown):
-		e = NewError("unknown", "it is not known whether the request will take effect; with a session it can be repeated safely")
+		e = NewError("unknown",
+			"it is not known whether the request will take effect; with a session it can be repeated safely")
 		e.Applied = unknown
 	case errors.Is(err, server.ErrRemoved):
 		e = NewError("removed", "this replica was removed from the cluster; ask another one")
@@ -129,7 +130,7 @@ func ErrorOf(err error) *Error {
 	return e
 }
 
-// ReplyError returns what a client is told about a reply of the store that is not ok, or nil.
+// ReplyError converts a failed reply of the store into the error that clients see. It returns nil for success.
 func ReplyError(r *kv.Reply) *Error {
 	var e *Error
 	switch r.Status {
@@ -141,16 +142,18 @@ func ReplyError(r *kv.Reply) *Error {
 		e = NewError("conflict", "condition "+strconv.Itoa(int(r.Failed))+" does not hold")
 		e.Version, e.Value = r.Version, kv.Text(r.Value)
 	case kv.StatusNotNumber:
-		e = NewError("not_a_number", "the value is no number")
+		e = NewError("not_a_number", "the value is not a number")
 	case kv.StatusOverflow:
 		e = NewError("overflow", "the sum has more than 64 bits")
 	case kv.StatusTooLarge, kv.StatusReplyTooLarge:
 		e = NewError("too_large", r.Status.String())
 	case kv.StatusSessionUnknown:
-		e = NewError("session_unknown", "the session has ended; this copy of the request had no effect, an earlier one may have had")
+		e = NewError("session_unknown",
+			"the session has expired or was closed; this copy of the request had no effect, an earlier one may have had")
 		e.Applied = unknown
 	case kv.StatusSerialOld:
-		e = NewError("serial_old", "the session has gone on; this copy of the request had no effect, an earlier one may have had")
+		e = NewError("serial_old",
+			"the session has moved on to a later serial; this copy of the request had no effect, an earlier one may have had")
 		e.Applied = unknown
 	default:
 		e = NewError("bad_request", r.Status.String())

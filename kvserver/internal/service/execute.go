@@ -15,8 +15,8 @@ import (
 // checkedVersion is the cluster version from which the log may hold fingerprints and kv.ConditionAbsentSince.
 const checkedVersion = 2
 
-// How says how to execute a command. The zero value is a linearizable read, or a write through any replica.
-type How struct {
+// ExecOptions configures Execute. The zero value is a linearizable read, or a write through any replica.
+type ExecOptions struct {
 	Level server.Level
 	// MaxAge, unless nil, makes a stale read linearizable if the leader has been silent for longer.
 	MaxAge *time.Duration
@@ -35,13 +35,13 @@ type Result struct {
 
 // Execute runs a command that is within the bounds of package kv. Reads without a session are answered here, and
 // everything else goes through the leader's log. It waits for a leader until ctx is done. ErrorOf classifies the error.
-func (s *Service) Execute(ctx context.Context, c *kv.Command, how How) (*Result, error) {
+func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) (*Result, error) {
 	r := &Result{}
 	var err error
 	if c.ReadOnly() && c.Session == 0 {
-		r.Server, err = s.query(ctx, kv.AppendCommand(nil, c), &how)
+		r.Server, err = s.query(ctx, kv.AppendCommand(nil, c), &opts)
 	} else {
-		r.Server, err = s.write(ctx, c, &how)
+		r.Server, err = s.write(ctx, c, &opts)
 	}
 	if err != nil {
 		return nil, err
@@ -55,19 +55,20 @@ func (s *Service) Execute(ctx context.Context, c *kv.Command, how How) (*Result,
 	return r, nil
 }
 
-func (s *Service) query(ctx context.Context, query []byte, how *How) (result server.Result, err error) {
+func (s *Service) query(ctx context.Context, query []byte, opts *ExecOptions) (result server.Result, err error) {
 	err = s.withLeader(ctx, func() (err error) {
-		result, err = s.read(ctx, query, how.Level, how.Share)
-		if err == nil && how.MaxAge != nil && result.Age > *how.MaxAge {
-			result, err = s.read(ctx, query, server.Linearizable, how.Share)
+		result, err = s.read(ctx, query, opts.Level, opts.Share)
+		if err == nil && opts.MaxAge != nil && result.Age > *opts.MaxAge {
+			result, err = s.read(ctx, query, server.Linearizable, opts.Share)
 		}
 		return err
 	})
 	return result, err
 }
 
-func (s *Service) write(ctx context.Context, c *kv.Command, how *How) (result server.Result, err error) {
-	// A registration is a client's first write. Its response must name the history, which is known once checked returns.
+func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (result server.Result, err error) {
+	// A registration is a client's first write. Its response must name the history, which is known once checked
+	// returns.
 	checked := false
 	if c.Serial != 0 || c.Op == kv.OpRegister {
 		if checked, err = s.checked(ctx); err != nil {
@@ -75,7 +76,7 @@ func (s *Service) write(ctx context.Context, c *kv.Command, how *How) (result se
 		}
 	}
 	command := encode(*c, checked)
-	if how.LeaderOnly {
+	if opts.LeaderOnly {
 		err = s.leaderOnly(ctx, func() (err error) {
 			result, err = s.Server.Propose(ctx, command)
 			return err
@@ -149,17 +150,17 @@ func answers(r *kv.Reply, c *kv.Command) bool {
 //
 // Before checkedVersion the log cannot hold that condition. It is then checked by a query just before the commit, which
 // only requires the key to be absent. That misses only a key that comes and goes while the commit is in flight.
-func (s *Service) Commit(ctx context.Context, c *kv.Command, how How) (*Result, error) {
+func (s *Service) Commit(ctx context.Context, c *kv.Command, opts ExecOptions) (*Result, error) {
 	since := func(one kv.Condition) bool { return one.Kind == kv.ConditionAbsentSince }
 	if c.ReadOnly() && c.Session == 0 || !slices.ContainsFunc(c.Conditions, since) {
-		return s.Execute(ctx, c, how)
+		return s.Execute(ctx, c, opts)
 	}
 	if checked, err := s.checked(ctx); err != nil {
 		return nil, err
 	} else if checked {
-		return s.Execute(ctx, c, how)
+		return s.Execute(ctx, c, opts)
 	}
-	r, err := s.Execute(ctx, &kv.Command{Op: kv.OpTxn, Conditions: c.Conditions}, how)
+	r, err := s.Execute(ctx, &kv.Command{Op: kv.OpTxn, Conditions: c.Conditions}, opts)
 	if err != nil || r.Status != kv.StatusOK {
 		return r, err
 	}
@@ -170,5 +171,5 @@ func (s *Service) Commit(ctx context.Context, c *kv.Command, how How) (*Result, 
 			plain.Conditions[i] = kv.Condition{Kind: kv.ConditionAbsent, Key: one.Key}
 		}
 	}
-	return s.Execute(ctx, &plain, how)
+	return s.Execute(ctx, &plain, opts)
 }

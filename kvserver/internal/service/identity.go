@@ -30,7 +30,7 @@ type Identity struct {
 // ClusterText is how a cluster is named in JSON and in ClusterHeader.
 func ClusterText(id core.ClusterID) string { return fmt.Sprintf("%016x", uint64(id)) }
 
-// Identity returns that of this replica's state.
+// Identity returns the identity of the cluster, as of this replica's state.
 func (s *Service) Identity() *Identity {
 	v := s.Server.Version()
 	if i := s.identity.Load(); i != nil && i.of == v {

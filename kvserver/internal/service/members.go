@@ -52,7 +52,7 @@ func memberOf(c *core.Configuration, id core.ReplicaID) Member {
 	return m
 }
 
-// ParseMemberID reads the id of a member.
+// ParseMemberID parses the ID of a member.
 func ParseMemberID(text string) (core.ReplicaID, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || n == 0 {
@@ -61,7 +61,7 @@ func ParseMemberID(text string) (core.ReplicaID, error) {
 	return core.ReplicaID(n), nil
 }
 
-// ParseTarget reads the id of the replica that is to lead; zero stands for the most up-to-date voter.
+// ParseTarget parses the target of a leadership transfer. Zero stands for the most up-to-date voter.
 func ParseTarget(text string) (core.ReplicaID, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
@@ -188,7 +188,8 @@ func (s *Service) mayAdminister(ctx context.Context, by Caller) error {
 	return s.leaderOnly(ctx, func() error {
 		st, err := s.Server.Status(ctx)
 		if err == nil && st.Leader != st.ID {
-			err = &server.RefusedError{Reason: core.RefusedNotLeader, Leader: st.Leader, Address: st.Configuration.Member(st.Leader).Address}
+			err = &server.RefusedError{Reason: core.RefusedNotLeader, Leader: st.Leader,
+				Address: st.Configuration.Member(st.Leader).Address}
 		}
 		return err
 	})
@@ -237,7 +238,7 @@ type Saved struct {
 	Index core.Index `json:"index"`
 }
 
-// Snapshot has this replica take a snapshot and compact its log.
+// Snapshot takes a snapshot and compacts this replica's log.
 func (s *Service) Snapshot(ctx context.Context) (Saved, error) {
 	index, err := s.Server.Snapshot(ctx)
 	if err != nil && ctx.Err() != nil {

@@ -59,7 +59,8 @@ type Service struct {
 func New(s *server.Server, o Options) *Service {
 	v := &Service{Server: s, Logger: o.Logger, Changes: o.Changes, Replies: semaphore.NewWeighted(RepliesBytesMax),
 		token: o.Token, scheme: "http", peers: &http.Client{
-			Transport:     &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS},
+			Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute,
+				TLSClientConfig: o.TLS},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}}
 	if o.TLS != nil {
@@ -71,7 +72,7 @@ func New(s *server.Server, o Options) *Service {
 	return v
 }
 
-// Scheme returns that of the replicas' client addresses: http or https.
+// Scheme returns the scheme of the replicas' client addresses: http or https.
 func (s *Service) Scheme() string { return s.scheme }
 
 // Close releases idle connections to other replicas.

@@ -6,15 +6,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// People give keys a time to live, and the store counts ticks. A key must never go early, so these are rounded up, and slackTicks more:
-// one because the tick has begun in which the command gets its log time, and one because the ticks of the next leader do not begin when
-// those of this one do. Only if leadership changes again and again may a key go a tick early for each further change.
+// Clients give a time to live as a duration, and the store counts ticks. A key must never expire early, so the duration
+// is rounded up, and slackTicks are added: one because the tick in which the command gets its log time has already
+// begun, and one because the next leader's ticks are not aligned with this leader's. Each further change of leader can
+// make a key expire up to one tick early.
 const slackTicks = 2
 
-// TicksOf returns the TTL of a key that is to live for d at least.
+// TicksOf returns the TTL, in ticks, of a key that must live for at least d.
 func TicksOf(d, tick time.Duration) (uint64, error) {
 	if d <= 0 {
-		return 0, NewError("bad_request", "ttl must be more than nothing")
+		return 0, NewError("bad_request", "ttl must be positive")
 	}
 	ticks := uint64((d-1)/tick) + 1 + slackTicks
 	if ticks > kv.TTLTicksMax {
@@ -23,7 +24,7 @@ func TicksOf(d, tick time.Duration) (uint64, error) {
 	return ticks, nil
 }
 
-// TimeLeft returns for how long a key with that deadline lives at least, now that log time is now.
+// TimeLeft returns a lower bound on the remaining life of a key with that deadline, at log time now.
 func TimeLeft(deadline, now uint64, tick time.Duration) time.Duration {
 	return time.Duration(deadline-min(deadline, now+slackTicks)) * tick
 }

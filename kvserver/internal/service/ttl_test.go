@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A key lives for as long as somebody asked for, at least, and little longer.
+// A key lives at least as long as requested, and not much longer.
 func TestTicksOf(t *testing.T) {
 	const tick = 10 * time.Millisecond
 	for _, c := range []struct {

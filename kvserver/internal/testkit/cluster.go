@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/servertest"
 )
 
-// Start starts a cluster of n replicas of the store, which ends with the test.
+// Start starts a cluster of n replicas of the store, which is closed when the test ends.
 func Start(t *testing.T, n int) []*server.Server {
 	t.Helper()
 	var machines []replica.StateMachine

@@ -19,7 +19,7 @@ func Ask(t *testing.T, url, request string, headers []string, body string) strin
 	if err != nil {
 		t.Fatal(err)
 	}
-	q.URL.Opaque = strings.TrimPrefix(url, "http:") + path // as it is
+	q.URL.Opaque = strings.TrimPrefix(url, "http:") + path // not cleaned or escaped
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		q.Header.Set(name, value)
@@ -36,7 +36,7 @@ func Ask(t *testing.T, url, request string, headers []string, body string) strin
 	return fmt.Sprint(r.StatusCode, " ", strings.TrimSpace(string(text)))
 }
 
-// Events begins a stream, and returns its lines.
+// Events opens a watch as an event stream.
 func Events(t *testing.T, url, query string, last uint64) (lines *bufio.Reader, end func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -58,7 +58,7 @@ func Events(t *testing.T, url, query string, last uint64) (lines *bufio.Reader, 
 	}
 }
 
-// ReadEvent returns what comes next, up to the end of an event.
+// ReadEvent reads one event.
 func ReadEvent(t *testing.T, in *bufio.Reader) string {
 	t.Helper()
 	var text strings.Builder

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// RedisClient is a connection of a client that shows replies as they come.
+// RedisClient is a Redis connection that returns raw replies.
 type RedisClient struct {
 	t    testing.TB
 	Conn net.Conn
@@ -38,7 +38,7 @@ func (c *RedisClient) Send(commands string) {
 	}
 }
 
-// Reply returns the next reply, with a space in place of each end of a line.
+// Reply returns the next reply, with each CRLF replaced by a space.
 func (c *RedisClient) Reply() string {
 	c.t.Helper()
 	text, err := ReadReply(c.In)
@@ -54,7 +54,7 @@ func (c *RedisClient) Do(command string) string {
 	return c.Reply()
 }
 
-// ReadReply reads a reply as it is.
+// ReadReply reads one raw reply.
 func ReadReply(in *bufio.Reader) (string, error) {
 	line, err := in.ReadString('\n')
 	if err != nil {

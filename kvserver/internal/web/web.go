@@ -112,8 +112,9 @@ func (r *Route) check(q *Request) (err error) {
 		allowed bool
 		why     string
 	}{
-		{"If-Match", conditional, " does not count here; a transaction can have any condition"},
-		{"If-None-Match", conditional || !writes && q.Header.Get("If-None-Match") != "*", " does not count here; a transaction can have any condition"},
+		{"If-Match", conditional, " is not supported here; a transaction can have any condition"},
+		{"If-None-Match", conditional || !writes && q.Header.Get("If-None-Match") != "*",
+			" is not supported here; a transaction can have any condition"},
 		{"If-Unmodified-Since", false, " is not supported: keys have no modification time; use If-Match"},
 		{"Content-Range", !writes, " is not supported: a write replaces the whole value"},
 		{"Session", !writes || r.Traits&Session != 0, " is not supported here: this request cannot be deduplicated"},
@@ -154,7 +155,7 @@ func parseQuery(query string, names []string) (url.Values, error) {
 		case !slices.Contains(names, name):
 			return nil, BadRequest(fmt.Sprintf("there is no ?%s here, only %q", name, names))
 		case len(values) > 1:
-			return nil, BadRequest("?" + name + " is there twice")
+			return nil, BadRequest("?" + name + " is given twice")
 		case !slices.Contains(switches, name) || values[0] == "" || values[0] == "true":
 		case values[0] == "false":
 			params.Del(name)
@@ -207,7 +208,7 @@ func (q *Request) SetSession(c *kv.Command) error {
 	return nil
 }
 
-// Client returns the client's address, as far as a replica that has forwarded the request can be believed.
+// Client returns the client's address for the log. For a forwarded request it trusts the forwarding replica's header.
 func Client(q *http.Request) string {
 	return cmp.Or(q.Header.Get(service.ForwardedHeader), q.RemoteAddr)
 }
@@ -231,12 +232,12 @@ func WriteJSON[T any](w http.ResponseWriter, status int, v T) {
 	w.WriteHeader(status)
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
-	_ = out.Encode(v) // the client has gone
+	_ = out.Encode(v) // the client has disconnected
 }
 
-// WriteBytes writes a value as it is.
+// WriteBytes writes a raw value.
 func WriteBytes(w http.ResponseWriter, b []byte) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
-	_, _ = w.Write(b) // the client has gone
+	_, _ = w.Write(b) // the client has disconnected
 }

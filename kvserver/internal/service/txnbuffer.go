@@ -1,0 +1,344 @@
+package service
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// txnBytesMax bounds the keys and values that one transaction buffers.
+const txnBytesMax = 4 << 20
+
+// TxnBuffer is an optimistic transaction's view of the store: each key as the transaction first read it, overlaid with
+// its own writes. It takes no locks. The store sees the writes only in the command that Commit returns.
+type TxnBuffer struct {
+	// fetch reads up to kv.TxnReadsMax keys from the store. It may be nil if the caller loads all keys itself.
+	fetch  Fetch
+	budget *Budget // nil when replaying a command that was within the limits
+
+	keys    map[string]*bufferedKey
+	bytes   int // of all keys and values
+	written int // of those that will be written
+}
+
+// Fetch reads keys, and returns them with a revision of the store no later than the read.
+type Fetch func(keys [][]byte) (items []kv.Item, revision uint64, err error)
+
+// NewTxnBuffer returns an empty transaction whose memory counts against budget. The zero TxnBuffer has no limits.
+func NewTxnBuffer(budget *Budget, fetch Fetch) *TxnBuffer {
+	return &TxnBuffer{budget: budget, fetch: fetch}
+}
+
+// Unchanged returns the condition that a key, read at that revision, has not been written since.
+func Unchanged(key []byte, version, revision uint64) kv.Condition {
+	if version == 0 {
+		return kv.Condition{Kind: kv.ConditionAbsentSince, Key: key, Version: revision}
+	}
+	return kv.Condition{Kind: kv.ConditionVersion, Key: key, Version: version}
+}
+
+// bufferedKey is the state of one key in a transaction.
+type bufferedKey struct {
+	version  uint64 // in the store; zero if the key was absent or not read
+	revision uint64 // of the store when the key was read
+	read     bool   // the transaction depends on the value that it has read
+	written  bool
+	exists   bool   // as the transaction sees it
+	value    []byte // owned by the buffer, and immutable
+
+	// ttl is the time to live, in the unit of the items and commands that the buffer receives; zero means none. ttlSet
+	// is true if the transaction has set it.
+	ttl    uint64
+	ttlSet bool
+}
+
+// errTxnParts means that a transaction has more keys than one command can hold.
+var errTxnParts = NewError("too_large", "a transaction may read and write 128 keys")
+
+// ErrTooLarge means that a command exceeds a bound of package kv.
+var ErrTooLarge = NewError("too_large", "a key may have 1 KiB, a value 512 KiB, a transaction 128 parts and 1 MiB")
+
+var errTxnBytes = NewError("too_large",
+	"a transaction may write 1 MiB and read 4 MiB, and all open transactions share a memory limit")
+
+// lookup returns the buffered state of a key, or nil. It adds the key to the read set, unless it was written.
+func (tx *TxnBuffer) lookup(key []byte) *bufferedKey {
+	e := tx.keys[string(key)]
+	if e != nil && !e.written {
+		e.read = true
+	}
+	return e
+}
+
+// Load adds items read from the store. It ignores keys that the buffer already has.
+func (tx *TxnBuffer) Load(items []kv.Item, revision uint64) error {
+	for i := range items {
+		it := &items[i]
+		if e := tx.keys[string(it.Key)]; e != nil {
+			continue
+		}
+		if tx.full() {
+			return errTxnParts
+		}
+		if err := tx.grow(len(it.Key)+len(it.Value), 0); err != nil {
+			return err
+		}
+		tx.add(it.Key, &bufferedKey{version: it.Version, revision: revision, exists: it.Version > 0, value: it.Value,
+			ttl: it.Deadline})
+	}
+	return nil
+}
+
+func (tx *TxnBuffer) add(key []byte, e *bufferedKey) {
+	if tx.keys == nil {
+		tx.keys = map[string]*bufferedKey{}
+	}
+	tx.keys[string(key)] = e
+}
+
+// Peek is like Get, but never reads the store. known is false if the key is not in the buffer.
+func (tx *TxnBuffer) Peek(key []byte) (value []byte, exists, known bool) {
+	if e := tx.lookup(key); e != nil {
+		return e.value, e.exists, true
+	}
+	return nil, false, false
+}
+
+// TTL returns the time to live of a buffered key, or zero if it has none.
+func (tx *TxnBuffer) TTL(key []byte) uint64 { return tx.keys[string(key)].ttl }
+
+// Require makes the transaction depend on a key that it has fetched being unchanged since an earlier read, which
+// Unchanged has turned into earlier. It reports false if the key is known to have changed.
+func (tx *TxnBuffer) Require(earlier kv.Condition) bool {
+	e := tx.lookup(earlier.Key)
+	if earlier.Kind == kv.ConditionVersion {
+		return e.version == earlier.Version
+	}
+	e.revision = min(e.revision, earlier.Version)
+	return e.version == 0
+}
+
+// Atomically runs one command of a transaction. If f fails, the buffer is left as it was.
+func (tx *TxnBuffer) Atomically(f func() error) error {
+	before := *tx
+	before.keys = make(map[string]*bufferedKey, len(tx.keys))
+	for key, e := range tx.keys {
+		saved := *e
+		before.keys[key] = &saved
+	}
+	err := f()
+	if err != nil {
+		tx.budget.used.Add(int64(before.bytes - tx.bytes))
+		*tx = before
+	}
+	return err
+}
+
+// Get returns the value of a key, and reads it from the store if necessary.
+func (tx *TxnBuffer) Get(key []byte) (value []byte, exists bool, err error) {
+	e := tx.lookup(key)
+	if e == nil {
+		if err := tx.Prepare([][]byte{key}); err != nil {
+			return nil, false, err
+		}
+		e = tx.lookup(key)
+	}
+	return e.value, e.exists, nil
+}
+
+// Prepare reads all keys that are not buffered yet, in as few requests as possible.
+func (tx *TxnBuffer) Prepare(keys [][]byte) error {
+	var want [][]byte
+	for _, key := range keys {
+		if tx.keys[string(key)] == nil {
+			want = append(want, key)
+		}
+	}
+	for part := range slices.Chunk(want, kv.TxnReadsMax) {
+		items, revision, err := tx.fetch(part)
+		if err == nil {
+			err = tx.Load(items, revision)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Put sets a key without a time to live, or deletes it if exists is false. The buffer takes ownership of value.
+func (tx *TxnBuffer) Put(key, value []byte, exists bool) error {
+	return tx.PutFor(key, value, exists, 0)
+}
+
+// PutFor is like Put, with a time to live; zero means none.
+func (tx *TxnBuffer) PutFor(key, value []byte, exists bool, ttl uint64) error {
+	err := tx.Write(key, value, exists)
+	if err == nil {
+		tx.Expire(key, ttl)
+	}
+	return err
+}
+
+// Expire sets the time to live of a buffered key.
+func (tx *TxnBuffer) Expire(key []byte, ttl uint64) {
+	e := tx.keys[string(key)]
+	e.ttl, e.ttlSet = ttl, true
+}
+
+// Write is like Put, but keeps the key's time to live.
+func (tx *TxnBuffer) Write(key, value []byte, exists bool) error {
+	if len(key) > kv.KeyBytesMax || len(value) > kv.ValueBytesMax {
+		return ErrTooLarge
+	}
+	e := tx.keys[string(key)]
+	if e == nil && tx.full() {
+		return errTxnParts
+	}
+	more, writes := len(value), len(value)
+	switch {
+	case e == nil:
+		more, writes = more+len(key), writes+len(key)
+	case !e.written:
+		more, writes = more-len(e.value), writes+len(key)
+	default:
+		more, writes = more-len(e.value), writes-len(e.value)
+	}
+	if err := tx.grow(more, writes); err != nil {
+		return err
+	}
+	if e == nil {
+		e = &bufferedKey{}
+		tx.add(key, e)
+	}
+	e.written, e.exists, e.value = true, exists, value
+	return nil
+}
+
+// full reports whether a bounded transaction has reached its limit of keys.
+func (tx *TxnBuffer) full() bool { return tx.budget != nil && len(tx.keys) >= kv.TxnConditionsMax }
+
+// grow accounts for more buffered bytes, and for more bytes to be written, unless that exceeds a limit.
+func (tx *TxnBuffer) grow(more, writes int) error {
+	if tx.budget != nil && (tx.bytes+more > txnBytesMax || tx.written+writes > kv.CommandBytesMax || !tx.budget.Take(more)) {
+		return errTxnBytes
+	}
+	tx.bytes, tx.written = tx.bytes+more, tx.written+writes
+	return nil
+}
+
+// Discard empties the buffer, and releases its budget.
+func (tx *TxnBuffer) Discard() {
+	if tx.budget != nil {
+		tx.budget.Take(-tx.bytes)
+	}
+	*tx = TxnBuffer{}
+}
+
+// Commit returns the command that applies the writes, on the condition that no key in the read set has changed.
+func (tx *TxnBuffer) Commit() (*kv.Command, error) {
+	c := &kv.Command{Op: kv.OpTxn}
+	for _, key := range slices.Sorted(maps.Keys(tx.keys)) {
+		e := tx.keys[key]
+		if e.read {
+			c.Conditions = append(c.Conditions, Unchanged([]byte(key), e.version, e.revision))
+		}
+		switch {
+		case e.written && e.exists:
+			ttl := uint64(kv.KeepTTL)
+			if e.ttlSet {
+				ttl = e.ttl
+			}
+			c.Writes = append(c.Writes, kv.TxnWrite{Op: kv.OpPut, Key: []byte(key), Value: e.value, TTL: ttl})
+		case e.written:
+			c.Writes = append(c.Writes, kv.TxnWrite{Op: kv.OpDelete, Key: []byte(key)})
+		case e.ttlSet:
+			c.Writes = append(c.Writes, kv.TxnWrite{Op: kv.OpExpire, Key: []byte(key), TTL: e.ttl})
+		}
+	}
+	if c.Check() != nil {
+		return nil, errTxnParts
+	}
+	return c, nil
+}
+
+// Apply executes a transaction of the store on the buffer. It does not roll back, so a command with several writes must
+// be one that cannot fail.
+func (tx *TxnBuffer) Apply(c *kv.Command) (*kv.Reply, error) {
+	r := &kv.Reply{Status: kv.StatusOK}
+	for i := range c.Conditions {
+		cond := &c.Conditions[i]
+		value, exists, err := tx.Get(cond.Key)
+		if err != nil {
+			return nil, err
+		}
+		holds := exists == (cond.Kind != kv.ConditionAbsent)
+		if cond.Kind == kv.ConditionValue {
+			holds = exists && bytes.Equal(value, cond.Value)
+		}
+		if !holds {
+			r.Status, r.Failed, r.Value = kv.StatusConflict, uint32(i), value
+			if exists {
+				r.Version = 1 // any nonzero version will do
+			}
+			return r, nil
+		}
+	}
+	for _, key := range c.Reads {
+		value, exists, err := tx.Get(key)
+		if err != nil {
+			return nil, err
+		}
+		it := kv.Item{Key: key, Value: value}
+		if exists {
+			it.Version, it.Deadline = 1, tx.keys[string(key)].ttl
+		}
+		r.Items = append(r.Items, it)
+	}
+	for i := range c.Writes {
+		if status, err := tx.applyWrite(&c.Writes[i]); err != nil || status != kv.StatusOK {
+			return &kv.Reply{Status: status}, err
+		}
+	}
+	return r, nil
+}
+
+func (tx *TxnBuffer) applyWrite(w *kv.TxnWrite) (kv.Status, error) {
+	if w.Op == kv.OpDelete || w.Op == kv.OpPut && w.TTL != kv.KeepTTL {
+		return kv.StatusOK, tx.PutFor(w.Key, bytes.Clone(w.Value), w.Op == kv.OpPut, w.TTL)
+	}
+	old, exists, err := tx.Get(w.Key)
+	if err != nil {
+		return kv.StatusOK, err
+	}
+	var value []byte
+	switch w.Op {
+	case kv.OpExpire:
+		if exists && (w.When == kv.ExpireAlways || tx.keys[string(w.Key)].ttl != 0) { // or ExpireIfAny
+			tx.Expire(w.Key, w.TTL)
+		}
+		return kv.StatusOK, nil
+	case kv.OpPut:
+		value = bytes.Clone(w.Value)
+	case kv.OpAppend:
+		if len(old)+len(w.Value) > kv.ValueBytesMax {
+			return kv.StatusTooLarge, nil
+		}
+		value = slices.Concat(old, w.Value)
+	case kv.OpIncrement:
+		n := int64(0)
+		if exists {
+			if n, err = strconv.ParseInt(string(old), 10, 64); err != nil {
+				return kv.StatusNotNumber, nil
+			}
+		}
+		if sum := n + w.Delta; (sum < n) != (w.Delta < 0) {
+			return kv.StatusOverflow, nil
+		}
+		value = strconv.AppendInt(nil, n+w.Delta, 10)
+	}
+	return kv.StatusOK, tx.Write(w.Key, value, true)
+}
