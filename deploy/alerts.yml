@@ -1,6 +1,6 @@
-# Rules for Prometheus, for clusters whose replicas are scraped as one job each.
+# Prometheus alerting rules. They assume one scrape job per cluster.
 #
-# Whether a disk is nearly full, a replica does not know: watch the file system of its directory, too.
+# A replica does not report free disk space, so also monitor the file system of its data directory.
 groups:
   - name: seaworthy
     rules:
@@ -9,23 +9,23 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has no leader, and takes no writes"
-          description: "Most of the voters must run and reach each other. kvctl status shows who does."
+          summary: "{{ $labels.job }} has no leader, and accepts no writes"
+          description: "A majority of the voters must be up and connected. kvctl status shows which replicas answer."
 
       - alert: SeaworthyReplicaNotScraped
         expr: count by (job) (seaworthy_term) < max by (job) (seaworthy_voters)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A voter of {{ $labels.job }} gives no metrics: perhaps it does not run"
+          summary: "A voter of {{ $labels.job }} reports no metrics, and may be down"
 
       - alert: SeaworthyReplicaLags
         expr: seaworthy_peer_lag_entries > 10000 or seaworthy_peer_needs_snapshot == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Replica {{ $labels.peer }} of {{ $labels.job }} lags, and does not catch up"
-          description: "Until it does, the cluster bears the loss of one replica less. Look at its disk, its network, and its log."
+          summary: "Replica {{ $labels.peer }} of {{ $labels.job }} is lagging and not catching up"
+          description: "Until it catches up, the cluster tolerates one failure less. Check its disk, network and log."
 
       - alert: SeaworthySlowDisk
         expr: >-
@@ -34,32 +34,32 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to make the log durable"
+          summary: "The p90 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
 
       - alert: SeaworthyDiskFull
         expr: seaworthy_disk_full == 1
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full; its writes wait until there is room"
+          summary: "The disk of {{ $labels.instance }} is full; its writes wait until space is freed"
 
       - alert: SeaworthyManyElections
         expr: max by (job) (changes(seaworthy_term[15m])) > 3
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} had {{ $value }} elections within 15 minutes"
-          description: "A disk or a network stands still again and again, or a machine has too much to do. Each election holds up the clients."
+          description: "A disk or the network keeps stalling, or a machine is overloaded. Each election delays clients."
 
       - alert: SeaworthySnapshotsFail
         expr: increase(seaworthy_snapshots_failed_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot save its state, and its log grows until it can"
-          description: "Its log says why."
+          summary: "{{ $labels.instance }} cannot save snapshots, so its log keeps growing"
+          description: "The replica logs the cause."
 
       - alert: SeaworthyBusy
         expr: rate(seaworthy_busy_seconds_total[5m]) > 0.9
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can do no more than it does"
+          summary: "The event loop of {{ $labels.instance }} is saturated"

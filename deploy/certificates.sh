@@ -1,17 +1,17 @@
 #!/bin/sh
-# Makes an authority and one certificate for each argument, with openssl:
+# Creates a CA and one certificate per argument, with openssl:
 #
 #   deploy/certificates.sh DIRECTORY replica1,10.0.0.1 replica2,10.0.0.2,two.example.org
 #
-# writes replica1.crt and replica1.key, valid for the names and addresses after the comma, and so on. An authority that
-# is there already is used again, so more replicas can follow later. Also writes a token for clients, if there is none.
+# writes replica1.crt and replica1.key, valid for the names and addresses after the comma, and so on. An existing CA is
+# reused, so more replicas can be added later. The script also writes a client token, unless one exists.
 set -eu
 
 if [ $# -lt 2 ]; then
 	sed -n 's/^# \{0,1\}//; 2,4p' "$0" >&2
 	exit 2
 fi
-umask 077 # also closes the directory to others
+umask 077 # also makes the directory private
 mkdir -p "$1"
 cd "$1"
 shift
@@ -28,7 +28,7 @@ fi
 
 for replica; do
 	name=${replica%%,*}
-	# Programs look at these names only, and want addresses marked as such.
+	# TLS clients check only these subject alternative names, and IP addresses need their own prefix.
 	names=$(echo "${replica#*,}" | tr , '\n' | sed -E '/^[0-9.]+$|:/s/^/IP:/; /^IP:/!s/^/DNS:/' | paste -sd , -)
 	new_key "$name.key"
 	# A replica is a server to some of its peers, and a client to others.

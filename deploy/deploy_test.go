@@ -1,4 +1,5 @@
-// Package deploy has files to run clusters with: README.md. Its tests try out what can be tried without an installation.
+// Package deploy holds files for deploying clusters; see README.md. Its tests check what can be checked without
+// installing anything.
 package deploy
 
 import (
@@ -18,7 +19,7 @@ import (
 	"time"
 )
 
-// build makes kvd and kvctl with the command of the Dockerfile, and returns their directory.
+// build builds kvd and kvctl with the command in the Dockerfile, and returns their directory.
 func build(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -44,7 +45,7 @@ func build(t *testing.T) string {
 	return dir
 }
 
-// find returns what a pattern matches in a file, which is something.
+// find returns the matches of a pattern in a file, and fails if there are none.
 func find(t *testing.T, name, pattern string) [][]string {
 	t.Helper()
 	text, err := os.ReadFile(name)
@@ -68,7 +69,7 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
-// Three replicas with addresses of their own go on without their leader, and without one that is cut off.
+// Three replicas in separate network namespaces survive the death of the leader, and a partition.
 func TestNamespaces(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes take their time")
@@ -78,7 +79,7 @@ func TestNamespaces(t *testing.T) {
 			t.Skip(err)
 		}
 	}
-	// The same that run.sh does first.
+	// Try the first steps of run.sh.
 	own := []string{"--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if os.Getuid() != 0 {
 		own = append(own, "--user", "--map-root-user")
@@ -100,7 +101,7 @@ func TestNamespaces(t *testing.T) {
 // composeDefault matches ${NAME:-DEFAULT}.
 var composeDefault = regexp.MustCompile(`\$\{\w+:-(\w+)\}`)
 
-// All settings in these files are settings of kvd, which refuses others, and of kvctl.
+// kvd and kvctl accept every setting that the deployment files use.
 func TestSettings(t *testing.T) {
 	programs := build(t)
 	kvd, kvctl := filepath.Join(programs, "kvd"), filepath.Join(programs, "kvctl")
@@ -142,7 +143,7 @@ func TestUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// kvd is not installed here, but there is another program.
+	// kvd is not installed here, so substitute another program.
 	name := filepath.Join(t.TempDir(), "kvd.service")
 	if err := os.WriteFile(name, bytes.ReplaceAll(text, []byte("/usr/local/bin/kvd"), []byte("/bin/true")), 0o644); err != nil {
 		t.Fatal(err)
@@ -158,7 +159,7 @@ func TestCertificates(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "secrets")
 	output(t, exec.Command("./certificates.sh", dir, "replica1,10.0.0.1", "replica2,kvd2,localhost,::1"))
-	output(t, exec.Command("./certificates.sh", dir, "replica3")) // later, from the same authority
+	output(t, exec.Command("./certificates.sh", dir, "replica3")) // later, with the same CA
 	read := func(name string) []byte {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {

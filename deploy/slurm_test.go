@@ -18,7 +18,7 @@ import (
 
 var slurm = flag.String("slurm", "", "run a hunt with these `flags`, such as --seeds 480, under a Slurm of its own, with tasks that are preempted")
 
-// A hunt under a real Slurm, one of whose tasks is preempted, comes to the result of one process.
+// A hunt under a real Slurm, with preempted tasks, gives the same result as a single process.
 func TestSlurm(t *testing.T) {
 	if *slurm == "" {
 		t.Skip("without -slurm")
@@ -55,7 +55,7 @@ func TestSlurm(t *testing.T) {
 	flags := append(strings.Fields(*slurm), "--json")
 	job := run("sbatch", append([]string{"--parsable", "--cpus-per-task=1", script}, flags...)...)
 
-	// The first two shards have all processors. Once both have come to something, another job needs these.
+	// The first two shards occupy all processors. Once both have made progress, another job preempts them.
 	logs := func(task int) string {
 		text, _ := os.ReadFile(filepath.Join(dir, fmt.Sprintf("hunt-%s-%d.log", job, task)))
 		return string(text)
@@ -91,7 +91,7 @@ func TestSlurm(t *testing.T) {
 	}
 }
 
-// startSlurm starts a Slurm that ends with the test, and returns its folder.
+// startSlurm starts a Slurm cluster that stops with the test, and returns its directory.
 func startSlurm(ctx context.Context, t *testing.T) string {
 	dir := t.TempDir()
 	host, err := os.Hostname()
@@ -161,7 +161,7 @@ func freePort(t *testing.T) string {
 	return fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
 }
 
-// until waits for something that other processes do.
+// until polls until done returns true.
 func until(ctx context.Context, t *testing.T, what string, done func() bool) {
 	t.Helper()
 	for !done() {

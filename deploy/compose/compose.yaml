@@ -1,4 +1,4 @@
-# Three replicas on one machine, each in a container with an address and a volume of its own. They speak TLS, and clients
+# Three replicas on one machine, each in a container with its own address and volume. They use TLS, and clients
 # need a token. From the root of the repository:
 #
 #   deploy/certificates.sh deploy/compose/secrets replica,kvd1,kvd2,kvd3,localhost,127.0.0.1
@@ -7,8 +7,8 @@
 #   docker compose -f deploy/compose/compose.yaml up --detach   # from now on an empty volume is refused
 #   docker compose -f deploy/compose/compose.yaml exec kvd1 /kvctl put ship Fram
 #
-# The chmod is for kvd, which does not run as root, and sees the files with the rights that they have here. Others on this
-# machine still cannot read them: the directory is closed to them.
+# The chmod is needed because kvd does not run as root, and the files keep their permissions in the container. Other
+# users of this machine still cannot read them, because the directory is private.
 name: kvd
 
 x-replica: &replica
@@ -27,12 +27,12 @@ x-replica: &replica
     KVCTL_TOKEN_FILE: /run/secrets/token
   secrets: [replica.crt, replica.key, ca.crt, token]
   restart: unless-stopped
-  stop_grace_period: 20s # to hand leadership over, and answer what is under way
+  stop_grace_period: 20s # to transfer leadership and drain in-flight requests
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
-# The ports are open to this machine only. kvctl looks there when nobody tells it otherwise.
+# The ports are published on localhost only. They are the default addresses of kvctl.
 services:
   kvd1:
     <<: *replica
@@ -50,7 +50,7 @@ services:
     volumes: ["data3:/data"]
     ports: ["127.0.0.1:8003:8000"]
 
-# A volume belongs to one replica, forever. A replica that comes back without its data has forgotten its votes, and
+# A volume belongs to one replica permanently. A replica that returns without its data has lost its votes, and
 # refuses to start.
 volumes:
   data1:

@@ -1,4 +1,4 @@
-# A hunt every night, with other seeds each time, as a matrix: each job runs one shard, and the last one merges them.
+# A nightly hunt with new seeds each time. Each job of the matrix runs one shard, and a final job merges them.
 # Copy this file to .github/workflows.
 name: hunt
 
@@ -27,7 +27,7 @@ jobs:
       with:
         go-version-file: go.mod
     - run: go build ./cmd/simrun
-    # With exec, simrun hears when the job is cancelled, and keeps what it has.
+    # With exec, simrun receives the signal when the job is cancelled, and saves its results.
     - run: exec ./simrun hunt --seeds "$SEEDS" --base "${{ github.run_number }}000000" --shard "${{ matrix.shard }}/${{ strategy.job-total }}"
     - uses: actions/upload-artifact@v4
       if: always()

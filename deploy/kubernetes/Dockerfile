@@ -1,10 +1,10 @@
-# simrun, and nothing else. Built from the root of the repository:
+# An image with only simrun. Build it from the root of the repository:
 #
 #   docker build -t simrun -f deploy/kubernetes/Dockerfile .
 
 FROM golang:1.26 AS build
 WORKDIR /src
-# On their own, so that modules are downloaded again only when these change.
+# A separate layer, so that modules are downloaded again only when these files change.
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .

@@ -1,11 +1,11 @@
 # A hunt as an Indexed Job: each pod runs one shard.
 #
 #   kubectl apply -f deploy/kubernetes/hunt.yaml
-#   kubectl get job/hunt --watch      # until it is Complete, or Failed because seeds have
+#   kubectl get job/hunt --watch      # until it is Complete, or Failed if a seed has failed
 #   kubectl apply -f deploy/kubernetes/merge.yaml
 #   kubectl logs --follow job/hunt-merge
 #
-# A pod that is evicted, or loses its machine, is replaced, and the next one goes on.
+# A pod that is evicted, or loses its machine, is replaced by one that resumes from its checkpoint.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -27,17 +27,17 @@ spec:
   backoffLimitPerIndex: 3
   podFailurePolicy:
     rules:
-    # Evicted and preempted pods count as no failure.
+    # Evicted and preempted pods do not count as failures.
     - action: Ignore
       onPodConditions:
       - type: DisruptionTarget
-    # Wrong usage: no other pod would do better.
+    # A usage error would recur in every pod.
     - action: FailJob
       onExitCodes:
         containerName: simrun
         operator: In
         values: [2]
-    # Seeds have failed: that is a result, and another try would be the same.
+    # Failed seeds are a result, and a retry would give the same one.
     - action: FailIndex
       onExitCodes:
         containerName: simrun
@@ -52,10 +52,10 @@ spec:
         fsGroup: 65532
       containers:
       - name: simrun
-        image: simrun # where you have pushed that of the Dockerfile
+        image: simrun # replace with the image that you have built from the Dockerfile and pushed
         args: [hunt, --seeds, "1000000", --out, /hunt]
         env:
-        # Pods are told their index, but not how many there are: the same number as in completions.
+        # Kubernetes gives a pod its index, but not the number of shards. Keep this equal to completions.
         - name: JOB_COMPLETIONS
           value: "8"
         resources:

@@ -1,4 +1,4 @@
-// Package kubernetes has a hunt as an Indexed Job. Its test is a module of its own, because it needs the code of Kubernetes.
+// Package kubernetes runs a hunt as an Indexed Job. Its test is a separate module, because it imports Kubernetes.
 package kubernetes
 
 import (
@@ -24,7 +24,7 @@ import (
 	"k8s.io/kubernetes/pkg/registry/core/persistentvolumeclaim"
 )
 
-// create does what an API server does with an object before it stores it.
+// create decodes and validates an object as an API server does.
 func create(text []byte) (runtime.Object, error) {
 	codecs := serializer.NewCodecFactory(legacyscheme.Scheme, serializer.EnableStrict)
 	obj, err := runtime.Decode(codecs.UniversalDecoder(), text)
@@ -51,7 +51,7 @@ func create(text []byte) (runtime.Object, error) {
 	return obj, nil
 }
 
-// objects returns the objects in a file, each as text.
+// objects returns the YAML documents in a file.
 func objects(t *testing.T, name string) (texts [][]byte) {
 	file, err := os.Open(name)
 	if err != nil {
@@ -71,7 +71,7 @@ func objects(t *testing.T, name string) (texts [][]byte) {
 	}
 }
 
-// An API server takes the files, and each pod of the hunt learns how many there are.
+// An API server accepts the manifests, and each pod of the hunt is given the number of shards.
 func TestManifests(t *testing.T) {
 	hunt := 0
 	for _, name := range []string{"hunt.yaml", "merge.yaml"} {
@@ -98,7 +98,7 @@ func TestManifests(t *testing.T) {
 	}
 }
 
-// The test is no better than the code that it calls: this must be refused.
+// The validation that TestManifests relies on does refuse invalid manifests.
 func TestRefusals(t *testing.T) {
 	text := objects(t, "hunt.yaml")[1]
 	for _, c := range [][2]string{

@@ -1,4 +1,4 @@
-# The result of all shards of hunt.yaml.
+# Merges the results of all shards of hunt.yaml.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,15 +1,14 @@
 #!/bin/bash
-# Three replicas on one machine, each in a network namespace with an address of its own, joined by a bridge. Shows what
+# Three replicas on one machine, each in a network namespace with its own address, joined by a bridge. Shows what
 # happens when the leader is killed, and when a replica is cut off.
 #
 #   deploy/namespaces/run.sh                # builds kvd and kvctl first
 #   deploy/namespaces/run.sh DIRECTORY      # takes them from there
 #
-# Needs Linux, bash, util-linux and iproute2; and root, unless the kernel lets everybody make namespaces.
+# Needs Linux, bash, util-linux and iproute2; and root, unless the kernel allows unprivileged user namespaces.
 #
-# Nothing of it can be left behind, not even after kill -9: the script runs in namespaces of its own, for processes, mounts
-# and the network, and keeps its files in memory there. All of it goes when its first process does. The network of the
-# machine does not change.
+# The script leaves nothing behind, even after kill -9. It runs in its own process, mount and network namespaces, and
+# keeps its files in a tmpfs there, so everything disappears with its first process. The host's network is unchanged.
 set -euo pipefail
 
 if [ $# = 0 ]; then
@@ -27,7 +26,7 @@ if [ "$1" != --inside ]; then
 fi
 
 trap '[ $? = 0 ] || tail -n 20 log? >&2' EXIT
-trap 'exit 130' INT TERM  # the first process of a namespace gets no signal that it does not ask for
+trap 'exit 130' INT TERM  # PID 1 of a namespace receives only the signals that it handles
 mount -t tmpfs tmpfs /run # for the names of namespaces, and for data
 mkdir /run/kvd
 cp "$2/kvd" "$2/kvctl" /run/kvd
@@ -37,7 +36,7 @@ address() { echo "10.77.0.$1"; }
 clients() { echo "$(address "$1"):8000"; }
 at=$(clients 1),$(clients 2),$(clients 3)
 
-# A user of the cluster is at the bridge.
+# Clients connect from the bridge's address.
 kvctl() { ./kvctl --at "$at" "$@"; }
 
 declare -A process
@@ -50,7 +49,7 @@ start() {
 	disown # so that bash does not report that it was killed
 }
 
-# leader waits until a replica leads that is not $1.
+# leader waits for a leader other than $1.
 leader() {
 	for _ in {1..100}; do
 		found=$(kvctl status 2> /dev/null | awk -v not="${1-0}" '$2 == "leader" && $1 != not { print $1 }') || true
@@ -106,7 +105,7 @@ ip link set "port$second" down
 others=$(for i in 1 2 3; do [ "$i" = "$second" ] || clients "$i"; done | paste -sd , -)
 at=$others kvctl put ship Maud
 
-echo "== replica $second does not know of that, so it does not answer a read"
+echo "== replica $second has missed that write, and must not answer a read"
 if old=$(ip netns exec "replica$second" ./kvctl --at "$(clients "$second")" --timeout 1s get ship 2>&1); then
 	echo "it answered: $old" >&2
 	exit 1

@@ -1,12 +1,12 @@
 #!/bin/bash
-# A hunt as an array: each task runs one shard. From the root of the repository, on a disk that all machines share:
+# A hunt as a job array: each task runs one shard. From the root of the repository, on a shared file system:
 #
 #   go build ./cmd/simrun
 #   sbatch --parsable deploy/slurm/hunt.sh --seeds 1000000              # prints the id of the job, such as 1234
 #   sbatch --dependency=afterany:1234 --wrap './simrun merge simrun-out' # afterok would wait forever if a seed fails
 #
-# A task that is preempted, or loses its machine, is queued again and goes on. One that reaches its time limit is not:
-# submit the same hunt again, and it goes on too; shards that are done end at once.
+# A task that is preempted, or loses its machine, is requeued and resumes. One that reaches its time limit is not
+# requeued: submit the same hunt again to resume it. Finished shards then exit immediately.
 
 #SBATCH --job-name=hunt
 #SBATCH --array=1-8
