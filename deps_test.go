@@ -65,6 +65,8 @@ internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
 internal/cmdline < cmd/kvd
 internal/strictjson < kv
+internal/certs < cmd/kvd, cmd/kvctl
+core/ids < internal/kvapi < client, kvserver/internal/service
 server, kv < kvserver/internal/service, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit
 kvserver/internal/service < kvserver/internal/web < kvserver/internal/riotapi < kvserver

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 // answer is a replica's response.
@@ -150,7 +152,7 @@ func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method,
 		return a, err
 	}
 	if end, ok := ctx.Deadline(); ok { // let the replica time out first, and say why
-		q.Header.Set("Timeout-Ms", strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
+		q.Header.Set(kvapi.TimeoutHeader, strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
 	}
 	r, err := c.http.Do(q)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -70,9 +71,9 @@ func TestClientStaysWithItsCluster(t *testing.T) {
 	var served atomic.Int32
 	at := serve(t, func(w http.ResponseWriter, q *http.Request) {
 		own := history.Load().(string)
-		w.Header().Set(clusterHeader, "a")
-		w.Header().Set(historyHeader, own)
-		if sent := q.Header.Get(historyHeader); sent != "" && (sent[0] != own[0] || sent > own) {
+		w.Header().Set(kvapi.ClusterHeader, "a")
+		w.Header().Set(kvapi.HistoryHeader, own)
+		if sent := q.Header.Get(kvapi.HistoryHeader); sent != "" && (sent[0] != own[0] || sent > own) {
 			w.WriteHeader(http.StatusConflict)
 			_, _ = io.WriteString(w, `{"code":"other_cluster","applied":"no"}`)
 			return

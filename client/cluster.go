@@ -7,18 +7,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 // ErrOtherCluster means that the client's addresses now lead to a different cluster than the one it first reached, for
 // example one restored from a backup. Versions, sessions and watch positions of the first cluster are meaningless
 // there. To use the new cluster, create a new [Client].
 var ErrOtherCluster = errors.New("client: another cluster answers")
-
-// Responses name their cluster in these headers, and a replica refuses a request that names another.
-const (
-	clusterHeader = "Seaworthy-Cluster"
-	historyHeader = "Seaworthy-History" // ID-EPOCH
-)
 
 // pin identifies the cluster that a client has reached. Each part is empty until a response has named it.
 type pin struct {
@@ -30,17 +26,17 @@ func (p *pin) set(h http.Header) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cluster != "" {
-		h.Set(clusterHeader, p.cluster)
+		h.Set(kvapi.ClusterHeader, p.cluster)
 	}
 	if p.history != "" {
-		h.Set(historyHeader, p.history)
+		h.Set(kvapi.HistoryHeader, p.history)
 	}
 }
 
 // check adopts what a response says about its cluster, or returns ErrOtherCluster. refusal is the response's error, if
 // it has one. The epoch may grow: a cluster that has recovered from the loss of quorum is still the same.
 func (p *pin) check(r *http.Response, refusal *Error) error {
-	cluster, history := r.Header.Get(clusterHeader), r.Header.Get(historyHeader)
+	cluster, history := r.Header.Get(kvapi.ClusterHeader), r.Header.Get(kvapi.HistoryHeader)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	id, epoch := splitHistory(history)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -95,7 +96,7 @@ func (c *Client) Leader(ctx context.Context) (id uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	var m struct{ ID uint64 }
+	var m kvapi.Member
 	err = json.Unmarshal(body, &m)
-	return m.ID, err
+	return uint64(m.ID), err
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
 )
 
@@ -220,12 +221,7 @@ func (c *Cluster) join(ctx context.Context, i int) error {
 func untilVoter(ctx context.Context, cl *client.Client, id core.ReplicaID) error {
 	for {
 		body, err := cl.Call(ctx, http.MethodGet, "/v1/members", nil)
-		var all struct {
-			Members []struct {
-				ID   core.ReplicaID
-				Kind string
-			}
-		}
+		var all kvapi.Members
 		if err == nil {
 			err = json.Unmarshal(body, &all)
 		}

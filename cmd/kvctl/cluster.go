@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"text/tabwriter"
 
+	"github.com/seaworthy-raft/seaworthy/core/ids"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/spf13/cobra"
 )
 
@@ -33,14 +35,6 @@ func (p *program) call(cmd *cobra.Command, method, path string, body, v any) err
 	return json.Unmarshal(answer, v)
 }
 
-// member is a replica of the cluster.
-type member struct {
-	ID      uint64 `json:"id"`
-	Kind    string `json:"kind"`
-	Address string `json:"address"`
-	Client  string `json:"client"`
-}
-
 func (p *program) members() *cobra.Command {
 	members := &cobra.Command{
 		Use:   "members",
@@ -62,11 +56,11 @@ has caught up. Start the replica before or after this command, with the new id a
 empty data directory.`,
 		Args: cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			m := member{Kind: "voter", Address: args[1], Client: args[2]}
-			var err error
-			if m.ID, err = strconv.ParseUint(args[0], 10, 64); err != nil {
+			id, err := strconv.ParseUint(args[0], 10, 64)
+			if err != nil {
 				return usageError{fmt.Errorf("%q is not a replica id: want a number", args[0])}
 			}
+			m := kvapi.Member{ID: ids.ReplicaID(id), Kind: "voter", Address: args[1], Client: args[2]}
 			if learner {
 				m.Kind = "learner"
 			}
@@ -94,7 +88,7 @@ empty data directory.`,
 
 // listMembers sends a request whose response lists the members, and prints them.
 func (p *program) listMembers(cmd *cobra.Command, method, path string, body any) error {
-	var all struct{ Members []member }
+	var all kvapi.Members
 	if err := p.call(cmd, method, path, body, &all); err != nil || p.json {
 		return err
 	}
@@ -116,7 +110,7 @@ func (p *program) transfer() *cobra.Command {
 			if len(args) == 1 {
 				path += "?to=" + url.QueryEscape(args[0])
 			}
-			var m member
+			var m kvapi.Member
 			if err := p.call(cmd, http.MethodPost, path, nil, &m); err != nil || p.json {
 				return err
 			}

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/certs"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -140,14 +140,11 @@ Exit codes:
 				c.Token = strings.TrimSpace(string(text))
 			}
 			if p.ca != "" {
-				text, err := os.ReadFile(p.ca)
+				pool, err := certs.LoadCA(p.ca)
 				if err != nil {
 					return err
 				}
-				c.TLS = &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
-				if !c.TLS.RootCAs.AppendCertsFromPEM(text) {
-					return fmt.Errorf("%s has no certificate in PEM form", p.ca)
-				}
+				c.TLS = &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: pool}
 			}
 			p.config = c
 			p.client, err = client.New(c)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/certs"
 )
 
 // credentials holds this replica's certificate, which it presents to peers and clients, and the CA that has signed the
@@ -32,14 +34,11 @@ func loadCredentials(cert, key, ca string) (*credentials, error) {
 	if cert == "" || key == "" || ca == "" {
 		return nil, errors.New("--tls-cert, --tls-key and --tls-ca must be given together")
 	}
-	text, err := os.ReadFile(ca)
+	pool, err := certs.LoadCA(ca)
 	if err != nil {
 		return nil, err
 	}
-	c := &credentials{cert: cert, key: key, ca: x509.NewCertPool()}
-	if !c.ca.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s has no certificate in PEM form", ca)
-	}
+	c := &credentials{cert: cert, key: key, ca: pool}
 	_, err = c.current()
 	return c, err
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
@@ -138,9 +139,9 @@ func keyPattern(path string) (pattern, txn, key string) {
 // have learned its history meanwhile.
 func (h *Handler) nameCluster(w http.ResponseWriter) {
 	own := h.service.Identity()
-	w.Header().Set(service.ClusterHeader, own.Cluster)
+	w.Header().Set(kvapi.ClusterHeader, own.Cluster)
 	if own.History != "" {
-		w.Header().Set(service.HistoryHeader, own.History)
+		w.Header().Set(kvapi.HistoryHeader, own.History)
 	}
 }
 

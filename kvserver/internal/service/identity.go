@@ -7,13 +7,8 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/server"
-)
-
-// Every HTTP response names its cluster in these headers. In a request they are preconditions.
-const (
-	ClusterHeader = "Seaworthy-Cluster"
-	HistoryHeader = "Seaworthy-History"
 )
 
 // Identity names a cluster to its clients.
@@ -59,7 +54,7 @@ func (s *Service) CheckIdentity(ctx context.Context, cluster, history string, co
 	id, err1 := strconv.ParseUint(idText, 16, 64)
 	epoch, err2 := strconv.ParseUint(epochText, 10, 64)
 	if err1 != nil || err2 != nil {
-		return NewError("bad_request", HistoryHeader+" must be a value of that header in a response")
+		return NewError("bad_request", kvapi.HistoryHeader+" must be a value of that header in a response")
 	}
 	if own.of.History == 0 || own.of.History == id && own.of.Epoch < epoch {
 		if !confirm {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -26,8 +27,6 @@ const (
 	InVainHeader = "Seaworthy-In-Vain"
 	// TimeHeader carries the log time of the reply to a forwarded request.
 	TimeHeader = "Seaworthy-Time"
-	// TimeoutHeader shortens RequestTime, in milliseconds.
-	TimeoutHeader = "Timeout-Ms"
 )
 
 // errNotSent means that a request to an older leader had no effect, and may be repeated.
@@ -99,9 +98,9 @@ func (s *Service) legacy(ctx context.Context, leader, method, path string, body 
 		return nil, nil, err
 	}
 	q.Header.Set(ForwardedHeader, "a replica")
-	q.Header.Set(ClusterHeader, s.Identity().Cluster)
+	q.Header.Set(kvapi.ClusterHeader, s.Identity().Cluster)
 	if end, ok := ctx.Deadline(); ok {
-		q.Header.Set(TimeoutHeader, strconv.FormatInt(max(time.Until(end).Milliseconds(), 1), 10))
+		q.Header.Set(kvapi.TimeoutHeader, strconv.FormatInt(max(time.Until(end).Milliseconds(), 1), 10))
 	}
 	answer, err := s.peers.Do(q)
 	if err != nil && !connected.Load() {

@@ -11,25 +11,15 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// Member is a replica of the cluster.
-type Member struct {
-	ID core.ReplicaID `json:"id"`
-	// Kind is voter or learner.
-	Kind string `json:"kind"`
-	// Address is for peers, and Client for clients.
-	Address string `json:"address"`
-	Client  string `json:"client"`
-	// Cluster, in a request to add a member, is the only cluster that it may join.
-	Cluster string `json:"cluster,omitempty"`
-}
-
-// Members is the answer to requests about the membership.
-type Members struct {
-	Members []Member `json:"members"`
-}
+// The JSON objects about the membership.
+type (
+	Member  = kvapi.Member
+	Members = kvapi.Members
+)
 
 // Caller is the client behind an administrative request.
 type Caller struct {
@@ -76,7 +66,7 @@ func (s *Service) Members(ctx context.Context) (Members, error) {
 	if err == nil && removed(&st) {
 		err = server.ErrRemoved
 	}
-	return Members{MembersOf(&st.Configuration)}, err
+	return Members{Members: MembersOf(&st.Configuration)}, err
 }
 
 // AddMember adds a replica, which becomes a voter when it has caught up, unless its Kind is learner. Adding a member
@@ -142,7 +132,7 @@ type change struct {
 func (s *Service) change(ctx context.Context, by Caller, c change) (answer Members, err error) {
 	submit := func() error {
 		committed, err := s.Server.SubmitChange(ctx, core.Change{Operations: []core.Operation{c.op}})
-		answer = Members{MembersOf(&committed)}
+		answer = Members{Members: MembersOf(&committed)}
 		refused, _ := errors.AsType[*server.RefusedError](err)
 		switch {
 		case refused == nil || errors.Is(err, server.ErrNotLeader) || errors.Is(err, server.ErrBusy):

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
@@ -73,7 +74,7 @@ func (r *Route) Run(s *service.Service, w http.ResponseWriter, hq *http.Request)
 		err = r.check(q)
 	}
 	if err == nil {
-		err = s.CheckIdentity(ctx, q.Header.Get(service.ClusterHeader), q.Header.Get(service.HistoryHeader), r.Traits&Local == 0)
+		err = s.CheckIdentity(ctx, q.Header.Get(kvapi.ClusterHeader), q.Header.Get(kvapi.HistoryHeader), r.Traits&Local == 0)
 	}
 	if err == nil {
 		err = r.Serve(q)
@@ -89,13 +90,13 @@ func (r *Route) Run(s *service.Service, w http.ResponseWriter, hq *http.Request)
 func BadRequest(message string) error { return service.NewError("bad_request", message) }
 
 func timeoutOf(q *http.Request) (time.Duration, error) {
-	text := q.Header.Get(service.TimeoutHeader)
+	text := q.Header.Get(kvapi.TimeoutHeader)
 	if text == "" {
 		return service.RequestTime, nil
 	}
 	ms, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		return 0, BadRequest(service.TimeoutHeader + " must be a number of milliseconds")
+		return 0, BadRequest(kvapi.TimeoutHeader + " must be a number of milliseconds")
 	}
 	if ms >= 0 && ms < float64(service.RequestTime.Milliseconds()) {
 		return time.Duration(ms * float64(time.Millisecond)), nil

@@ -1,0 +1,34 @@
+// Package kvapi holds the parts of the store's HTTP API that its server and its clients share. Clients can import it
+// without linking the server.
+//
+// The error response is not here: client.Error and kvserver.Error are released with different fields. A test in
+// package kvserver keeps their JSON in agreement.
+package kvapi
+
+import "github.com/seaworthy-raft/seaworthy/core/ids"
+
+const (
+	// ClusterHeader and HistoryHeader name the cluster in every response. In a request they are preconditions: any
+	// other cluster refuses it.
+	ClusterHeader = "Seaworthy-Cluster"
+	HistoryHeader = "Seaworthy-History" // ID-EPOCH
+	// TimeoutHeader shortens the time that a replica spends on a request, in milliseconds.
+	TimeoutHeader = "Timeout-Ms"
+)
+
+// Member is a replica of the cluster.
+type Member struct {
+	ID ids.ReplicaID `json:"id"`
+	// Kind is voter or learner.
+	Kind string `json:"kind"`
+	// Address is for peers, and Client for clients.
+	Address string `json:"address"`
+	Client  string `json:"client"`
+	// Cluster, in a request to add a member, is the only cluster that it may join.
+	Cluster string `json:"cluster,omitempty"`
+}
+
+// Members is the response to requests about the membership.
+type Members struct {
+	Members []Member `json:"members"`
+}
