@@ -67,6 +67,7 @@ internal/cmdline < cmd/kvd
 internal/strictjson < kv
 internal/certs < cmd/kvd, cmd/kvctl
 core/ids < internal/kvapi < client, kvserver/internal/service
+core < internal/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/service, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit
 kvserver/internal/service < kvserver/internal/web < kvserver/internal/riotapi < kvserver

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -73,19 +74,60 @@ func TestUnknownOutcome(t *testing.T) {
 		{http.StatusGatewayTimeout, `{"code":"unknown","applied":"unknown"}`, true},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		at := replica(t, func(w http.ResponseWriter, command *kv.Command) {
-			if command.Op == kv.OpRegister {
-				reply(w, kv.Reply{Status: kv.StatusOK, Session: 7})
-				return
-			}
-			w.WriteHeader(c.status)
-			_, _ = io.WriteString(w, c.body)
-			time.AfterFunc(5*time.Millisecond, cancel) // while the client waits before the next attempt
+		cl := dial(t, "replica.invalid:1")
+		cl.releaseSession(session{id: 7})
+		// A transport without a network delivers the response even though the context has ended. With a real one, the
+		// cancellation would race with the response, and rightly make any outcome unknown if it won.
+		cl.http.Transport = roundTripper(func(q *http.Request) (*http.Response, error) {
+			cancel()
+			return &http.Response{StatusCode: c.status, Body: io.NopCloser(strings.NewReader(c.body)), Request: q}, nil
 		})
-		_, err := dial(t, at).Put(ctx, "ship", nil)
-		cancel()
-		if err == nil || errors.Is(err, ErrUnknown) != c.unknown {
+		_, err := cl.Put(ctx, "ship", nil)
+		if !errors.Is(err, context.Canceled) || errors.Is(err, ErrUnknown) != c.unknown {
 			t.Errorf("%d %s: %v", c.status, c.body, err)
+		}
+	}
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(q *http.Request) (*http.Response, error) { return f(q) }
+
+// PutIf writes only if the key has the given version, and otherwise reports the key's current state.
+func TestPutIf(t *testing.T) {
+	var mu sync.Mutex
+	store, index := kv.New(kv.DefaultLimits()), uint64(0)
+	c := dial(t, replica(t, func(w http.ResponseWriter, command *kv.Command) {
+		mu.Lock()
+		defer mu.Unlock()
+		index++
+		_, _ = w.Write(store.Apply(index, 0, kv.AppendCommand(nil, command), nil))
+	}))
+	for _, step := range []struct {
+		ifVersion uint64
+		value     string
+		conflict  bool
+		version   uint64 // of the key afterwards
+		stored    string
+	}{
+		{1, "Maud", true, 0, ""},
+		{0, "Fram", false, 1, "Fram"},
+		{0, "Maud", true, 1, "Fram"},
+		{1, "Gjoa", false, 2, "Gjoa"},
+		{1, "Maud", true, 2, "Gjoa"},
+	} {
+		version, err := c.PutIf(t.Context(), "ship", []byte(step.value), step.ifVersion)
+		if step.conflict {
+			failed, _ := errors.AsType[*StatusError](err)
+			if failed == nil || failed.Status != kv.StatusConflict || errors.Is(err, ErrUnknown) ||
+				failed.Version != step.version || string(failed.Value) != step.stored {
+				t.Errorf("%+v: error %#v", step, err)
+			}
+		} else if err != nil || version != step.version {
+			t.Errorf("%+v: version %d, %v", step, version, err)
+		}
+		if value, version, _ := c.Get(t.Context(), "ship"); string(value) != step.stored || version != step.version {
+			t.Errorf("%+v: the key has %q at version %d", step, value, version)
 		}
 	}
 }

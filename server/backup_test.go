@@ -12,14 +12,16 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // A backup from a follower includes every acknowledged write. It can be restored as a new cluster, which others can
 // join.
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
-	l := c.leader()
+	l := c.heldLeader()
 	for i := range 100 {
 		do(t, l, kv.Command{Op: kv.OpPut, Key: fmt.Append(nil, i), Value: bytes.Repeat([]byte{byte(i)}, 1000)})
 	}
@@ -48,7 +50,7 @@ func TestBackup(t *testing.T) {
 			t.Errorf("%s: error %v, want %q", what, err, try.want)
 		}
 	}
-	for at := 0; at < backup.Len(); at += backup.Len()/30 + 1 {
+	for at := 0; at < backup.Len(); at += backup.Len()/testsize.Pick(8, 30) + 1 {
 		damaged := bytes.Clone(backup.Bytes())
 		damaged[at] ^= 1
 		if _, err := Restore(dir, 8, first, bytes.NewReader(damaged)); err == nil {
@@ -90,8 +92,9 @@ func TestBackup(t *testing.T) {
 
 // After a rescue, the only survivor continues alone, with all its data.
 func TestRescue(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
-	l := c.leader()
+	l := c.heldLeader()
 	do(t, l, kv.Command{Op: kv.OpPut, Key: []byte("ship"), Value: []byte("Fram")})
 	id := l.config.ID
 	for other := range c.servers {
@@ -112,6 +115,7 @@ func TestRescue(t *testing.T) {
 
 // Subscribers receive events, and a slow one learns how many it has missed.
 func TestEvents(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	l := c.leader()
 	ctx, cancel := context.WithCancel(t.Context())

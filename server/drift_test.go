@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // A clock that runs too fast or too slow is detected within a minute. A correct clock is never suspected, however the
@@ -31,4 +33,36 @@ func TestRates(t *testing.T) {
 			}
 		})
 	}
+}
+
+// While a peer's clock drifts by more than LeaseDriftPPM, lease reads fall back to ReadIndex. They use the lease again
+// once the clocks have agreed for two windows.
+func TestDriftSuspendsLeaseReads(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.start(1, foundedBy(1), func(c *Config) { c.LeaseDriftPPM = 1000 })
+		l.submit(leader, incrementN)
+		wantLevel := func(when string, want Level) {
+			l.t.Helper()
+			r, err := leader.Read(l.within(time.Minute), kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet}), Lease)
+			if err != nil || r.Level != want {
+				l.t.Errorf("%s: a lease read was served as %v (%v), want %v", when, r.Level, err, want)
+			}
+		}
+		// Replicas in one process share a clock, so the test plays the peer.
+		echo := func(at, ahead time.Duration) {
+			leader.link(2).handleEcho(clockSample{sent: at, received: at + time.Millisecond, theirs: at + ahead})
+		}
+		echo(time.Second, 0)
+		echo(2*time.Second, 0)
+		wantLevel("before the drift", Lease)
+
+		const ahead = 100 * time.Millisecond
+		echo(3*time.Second, ahead)
+		wantLevel("during the drift", Linearizable)
+		echo(driftWindow+5*time.Second, ahead)
+		wantLevel("one window later", Linearizable)
+		echo(2*driftWindow+10*time.Second, ahead)
+		wantLevel("two windows later", Lease)
+	})
 }

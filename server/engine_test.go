@@ -38,17 +38,18 @@ func (f *failing) Put(key, value []byte) error {
 // The engine fails during a write or a read. No client gets a wrong answer, the replica stops and reports why, and
 // every acknowledged write is there after a restart.
 func TestEngineFails(t *testing.T) {
+	t.Parallel()
 	for _, calls := range []int{0, 20, 21, 22, 23} {
 		for _, level := range []Level{Linearizable, Stale} {
 			t.Run(fmt.Sprint(calls, level), func(t *testing.T) {
-				dir, l := t.TempDir(), listen(t, anyPort)
+				dir := t.TempDir()
 				start := func(calls int) *Server {
 					file, err := bolt.Open(filepath.Join(dir, "engine"))
 					if err != nil {
 						t.Fatal(err)
 					}
-					s, err := Start(Config{ID: 1, Cluster: 1, Dir: filepath.Join(dir, "data"), Founding: []core.Member{{ID: 1, Address: l.Addr().String()}},
-						Machine: kv.NewOn(kv.DefaultLimits(), &failing{file, calls}), Listener: l})
+					s, err := Start(Config{ID: 1, Cluster: 1, Dir: filepath.Join(dir, "data"), Founding: []core.Member{{ID: 1}},
+						Machine: kv.NewOn(kv.DefaultLimits(), &failing{file, calls}), Listener: listen(t, anyPort)})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -87,7 +88,6 @@ func TestEngineFails(t *testing.T) {
 				if err := s.Close(); err != nil {
 					t.Fatal(err)
 				}
-				l = listen(t, l.Addr().String())
 				if r := do(t, start(1000), kv.Command{Op: kv.OpGet, Key: []byte("n")}); string(r.Value) != fmt.Sprint(written) && string(r.Value) != fmt.Sprint(written+1) && written > 0 {
 					t.Errorf("after a start there is %q, and %d were acknowledged", r.Value, written)
 				}

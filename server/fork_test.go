@@ -55,6 +55,7 @@ func inLabToday(t *testing.T, f func(*lab)) {
 }
 
 func TestRestoresAreNewHistories(t *testing.T) {
+	t.Parallel()
 	inLabToday(t, func(l *lab) {
 		s := l.start(1, foundedBy(1))
 		all := []issued{l.issue(s)}
@@ -78,6 +79,7 @@ func TestRestoresAreNewHistories(t *testing.T) {
 }
 
 func TestRecoveryIsANewEpoch(t *testing.T) {
+	t.Parallel()
 	inLabToday(t, func(l *lab) {
 		five := foundedBy(1, 2, 3, 4, 5)
 		for id := range core.ReplicaID(5) {
@@ -117,6 +119,7 @@ func TestRecoveryIsANewEpoch(t *testing.T) {
 
 // The second recovered replica must not follow the first one's history, also not through a third replica.
 func TestTwoRecoveriesDoNotMix(t *testing.T) {
+	t.Parallel()
 	inLabToday(t, func(l *lab) {
 		l.startThree()
 		l.stop(1, 2, 3)
@@ -133,6 +136,7 @@ func TestTwoRecoveriesDoNotMix(t *testing.T) {
 }
 
 func TestEmptyReplicaCannotBeRecovered(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.start(1)
 		l.stop(1)

@@ -32,6 +32,7 @@ func (l *lab) isolate(s *Server) {
 }
 
 func TestSubmitAtAnyReplica(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree()
 		var all sync.WaitGroup
@@ -59,6 +60,7 @@ func TestSubmitAtAnyReplica(t *testing.T) {
 
 // A command that went to a silent leader is sent to the next one, once the log shows that it was lost.
 func TestSubmitOutlivesASilentLeader(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree()
 		l.isolate(leader)
@@ -101,6 +103,7 @@ func (l *lab) commandsAt(s *Server) string {
 
 // A command that was committed, and whose answer was lost, is not sent again.
 func TestSubmitNeverRepeatsACommittedCommand(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)
 		gateOf(leader).Store(true)
@@ -117,6 +120,7 @@ func TestSubmitNeverRepeatsACommittedCommand(t *testing.T) {
 }
 
 func TestSubmitWithoutALeaderHasNoEffect(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)
 		other := 6 - leader.config.ID - follower.config.ID
@@ -135,6 +139,7 @@ func TestSubmitWithoutALeaderHasNoEffect(t *testing.T) {
 
 // The sender of a request for an earlier term may already have sent it again.
 func TestLeaderRefusesARequestOfAnotherTerm(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)
 		lead := *follower.leadership.Load()
@@ -149,6 +154,7 @@ func TestLeaderRefusesARequestOfAnotherTerm(t *testing.T) {
 }
 
 func TestForwardedRequestsAreBounded(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate, func(c *Config) {
 			c.Limits = core.DefaultLimits()
@@ -188,6 +194,7 @@ func TestForwardedAnswersAreBounded(t *testing.T) {
 }
 
 func TestBuffersMayBeReused(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)
 		async := func(_ context.Context, b []byte) (Result, error) {
@@ -209,6 +216,7 @@ func TestBuffersMayBeReused(t *testing.T) {
 
 // Whatever the limits of one replica allow reaches the others.
 func TestLargeEntries(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree(withGate)
 		settings, err := leader.Settings(l.t.Context())

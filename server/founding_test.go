@@ -28,6 +28,7 @@ func (l *lab) join(at *Server, id core.ReplicaID, changes ...func(*Config)) *Ser
 }
 
 func TestMajorityFounds(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		first := l.start(1)
 		if _, err := first.Read(l.within(time.Second), nil, Stale); !errors.Is(err, ErrNotLeader) {
@@ -42,6 +43,7 @@ func TestMajorityFounds(t *testing.T) {
 }
 
 func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, _ := l.startThree()
 		l.submit(leader, put("k", "v"))
@@ -63,6 +65,7 @@ func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
 
 // What could not be prevented ends as soon as a replica with the data returns.
 func TestSecondClusterStopsWhenFound(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.startThree()
 		l.wipe(2, 3)
@@ -78,6 +81,7 @@ func TestSecondClusterStopsWhenFound(t *testing.T) {
 }
 
 func TestWipedSoleFounderStops(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		first := l.start(1, foundedBy(1))
 		l.join(first, 2)
@@ -89,6 +93,7 @@ func TestWipedSoleFounderStops(t *testing.T) {
 }
 
 func TestWipedMemberIsKnownToLaterOnes(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.startThree()
 		l.wipe(3)
@@ -99,6 +104,7 @@ func TestWipedMemberIsKnownToLaterOnes(t *testing.T) {
 }
 
 func TestNoFoundingBesideARestoredCluster(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, _ := l.startThree()
 		var backup bytes.Buffer
@@ -117,6 +123,7 @@ func TestNoFoundingBesideARestoredCluster(t *testing.T) {
 
 // The old directory of a replaced member must not stop the cluster that has replaced it.
 func TestStaleReplicaStopsNoOne(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.startThree()
 		l.wipe(1, 2)
@@ -136,6 +143,7 @@ func TestStaleReplicaStopsNoOne(t *testing.T) {
 
 // A cluster of the same name reaches a healthy replica at a mistyped or reused address.
 func TestUnrelatedClusterStopsNoOne(t *testing.T) {
+	t.Parallel()
 	for _, id := range []core.ReplicaID{2, 3} {
 		inLab(t, func(l *lab) {
 			l.startThree()
@@ -155,6 +163,7 @@ func TestUnrelatedClusterStopsNoOne(t *testing.T) {
 }
 
 func TestForbidFounding(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		forbid := func(c *Config) { c.ForbidFounding = true }
 		wantContains(t, stopsWith(l.t, l.config(1, forbid)), "founding a cluster is forbidden")
@@ -172,6 +181,7 @@ func TestForbidFounding(t *testing.T) {
 
 // A leader appends the removal of a member and crashes. The member it wanted to remove is later its only peer.
 func TestUncommittedRemovalLocksNoOneOut(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree()
 		a, b := leader.config.ID, follower.config.ID
@@ -191,6 +201,7 @@ func TestUncommittedRemovalLocksNoOneOut(t *testing.T) {
 }
 
 func TestForeignFilesSurvive(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"log/founding", "restoring/notes", "restoring/log/app.log", "recordings/recording-1-000001.keep",
 		"recordings/recording-1-000002"} {
 		inLab(t, func(l *lab) {

@@ -6,39 +6,40 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // A leader counts each committed command once, also in a batch. Followers count none.
 func TestMeasures(t *testing.T) {
-	c := newCluster(t, 3)
-	l := c.leader()
-	before := l.Measures().Commits.Read().Count
-	const commands = 200
-	var all sync.WaitGroup
-	for range commands {
-		all.Go(func() {
-			if _, err := l.Propose(t.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("ship")})); err != nil {
-				t.Error(err)
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree()
+		before := leader.Measures().Commits.Read().Count
+		const commands = 200
+		var all sync.WaitGroup
+		for range commands {
+			all.Go(func() { l.submit(leader, incrementN) })
+		}
+		all.Wait()
+		// Let the followers apply everything, and stop between two ticks, so that no heartbeat has just arrived.
+		time.Sleep(time.Second + leader.Tick()/2)
+		if got := leader.Measures().Commits.Read().Count - before; got != commands {
+			l.t.Errorf("%d commands were counted, want %d", got, commands)
+		}
+		for id, s := range l.servers {
+			status, err := s.Status(l.t.Context())
+			l.must(err)
+			m := s.Measures()
+			if commits := m.Commits.Read().Count; (s == leader) != (commits > 0) || (s == leader) != (status.Silence == 0) {
+				l.t.Errorf("replica %d, %v: %d commands, and a silence of %v", id, status.Role, commits, status.Silence)
 			}
-		})
-	}
-	all.Wait()
-	if got := l.Measures().Commits.Read().Count - before; got != commands {
-		t.Errorf("%d commands were counted, want %d", got, commands)
-	}
-	for _, s := range c.servers {
-		status, err := s.Status(t.Context())
-		if err != nil {
-			t.Fatal(err)
+			if m.Elections.Read().Count == 0 || m.Syncs.Read().Count == 0 || m.Applies.Read().Count == 0 || m.LogBytes.Load() == 0 {
+				l.t.Errorf("replica %d has not counted everything", id)
+			}
 		}
-		m := s.Measures()
-		if leads := status.Role == core.RoleLeader; leads != (m.Commits.Read().Count > 0) || leads != (status.Silence == 0) {
-			t.Errorf("replica %d, %v: %d commands, and nothing was contact for %v", status.ID, status.Role, m.Commits.Read().Count, status.Silence)
-		}
-		if m.Elections.Read().Count == 0 || m.Syncs.Read().Count == 0 || m.Applies.Read().Count == 0 || m.LogBytes.Load() == 0 || m.Busy() <= 0 {
-			t.Errorf("replica %d has not counted everything", status.ID)
-		}
+	})
+	// Work takes no time on the simulated clock, so Busy needs a real one.
+	if busy := newCluster(t, 1).leader().Measures().Busy(); busy <= 0 {
+		t.Errorf("the loop was busy for %v", busy)
 	}
 }
 

@@ -173,6 +173,7 @@ func leads(t *testing.T, servers []*Server) *Server {
 
 // A silently dead connection is replaced within (silentPingsMax+1) × pingInterval.
 func TestDeadConnection(t *testing.T) {
+	t.Parallel()
 	inMemory(t, func(t *testing.T, n *pipes, servers []*Server) {
 		l := leads(t, servers)
 		time.Sleep(time.Second)
@@ -201,6 +202,7 @@ func TestDeadConnection(t *testing.T) {
 
 // After Shutdown another replica leads immediately, without waiting for an election timeout.
 func TestShutdownHandsOver(t *testing.T) {
+	t.Parallel()
 	inMemory(t, func(t *testing.T, _ *pipes, servers []*Server) {
 		l := leads(t, servers)
 		if _, err := l.Propose(t.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("ship")})); err != nil {

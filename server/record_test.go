@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/recording"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -16,43 +18,35 @@ import (
 
 // Replaying the recording of a real replica reproduces its state, across leader changes.
 func TestRecordings(t *testing.T) {
-	c := newCluster(t, 3)
-	l := c.leader()
-	for range 50 {
-		do(t, l, kv.Command{Op: kv.OpIncrement, Key: []byte("n"), Delta: 1})
-	}
-	dir := t.TempDir()
-	for id := core.ReplicaID(1); id <= 3; id++ { // restart each in turn, so that all of them record as followers and one as leader
-		config := c.config(id, c.stop(id))
-		config.Record = filepath.Join(dir, string('0'+rune(id)))
-		s, err := Start(config)
-		if err != nil {
-			t.Fatal(err)
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.startThree()
+		dir := t.TempDir()
+		record := func(c *Config) { c.Record = filepath.Join(dir, fmt.Sprint(c.ID)) }
+		// Restart each replica in turn, so that all of them record as followers and one as leader.
+		for id := core.ReplicaID(1); id <= 3; id++ {
+			l.must(l.servers[id].Shutdown(l.t.Context()))
+			s := l.start(id, record)
+			time.Sleep(5 * time.Second)
+			for range 50 {
+				l.submit(s, incrementN)
+			}
 		}
-		c.servers[id] = s
-		for range 50 {
-			do(t, c.leader(), kv.Command{Op: kv.OpIncrement, Key: []byte("n"), Delta: 1})
+		for id := core.ReplicaID(1); id <= 3; id++ {
+			l.stop(id)
+			files, err := filepath.Glob(filepath.Join(dir, fmt.Sprint(id), "*"))
+			if err != nil || len(files) != 1 {
+				l.t.Fatalf("replica %d has the recordings %v: %v", id, files, err)
+			}
+			f, err := os.Open(files[0])
+			l.must(err)
+			defer f.Close()
+			r, err := recording.Replay(f, nil)
+			if err != nil || r.Checked != r.Inputs || r.Inputs < 50 || r.Cut || r.Status.ID != id {
+				l.t.Errorf("replica %d: %+v, %v", id, r, err)
+			}
 		}
-	}
-	for id, s := range c.servers {
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
-		files, err := os.ReadDir(s.config.Record)
-		if err != nil || len(files) != 1 {
-			t.Fatalf("replica %d has the recordings %v: %v", id, files, err)
-		}
-		f, err := os.Open(filepath.Join(s.config.Record, files[0].Name()))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		r, err := recording.Replay(f, nil)
-		if err != nil || r.Checked != r.Inputs || r.Inputs < 50 || r.Cut || r.Status.ID != id {
-			t.Errorf("replica %d: %+v, %v", id, r, err)
-		}
-	}
-	clear(c.servers)
+	})
 }
 
 // A long recording replays too: a replica that was down installs a snapshot, follows, and sees a leader change. At full
@@ -62,7 +56,8 @@ func TestLongRecording(t *testing.T) {
 		t.Skip("it takes some seconds")
 	}
 	c := newCluster(t, 3)
-	l := c.leader()
+	l := c.heldLeader()
+	total := testsize.Pick[uint64](20_000, 100_000)
 	away := l.config.ID%3 + 1
 	config := c.config(away, c.stop(away))
 	for i := range 4 { // more than the log keeps
@@ -80,9 +75,9 @@ func TestLongRecording(t *testing.T) {
 	}
 	c.servers[away] = s
 
-	write := func(seconds time.Duration) {
+	write := func() {
 		l := c.leader()
-		stop := time.Now().Add(seconds * time.Second)
+		stop := time.Now().Add(100 * time.Millisecond)
 		var all sync.WaitGroup
 		for i := range 64 {
 			all.Go(func() {
@@ -103,14 +98,14 @@ func TestLongRecording(t *testing.T) {
 		}
 		return n
 	}
-	for inputs() < 50_000 {
-		write(1)
+	for inputs() < total/2 {
+		write()
 	}
 	if err := c.leader().Transfer(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	for inputs() < 100_000 {
-		write(1)
+	for after := inputs(); inputs() < after+total/2; {
+		write()
 	}
 	delete(c.servers, away)
 	if err := s.Close(); err != nil {
@@ -135,7 +130,7 @@ func TestLongRecording(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil || r.Checked != r.Inputs || r.Inputs < 100_000 || installed == 0 || len(leaders) < 2 {
+	if err != nil || r.Checked != r.Inputs || r.Inputs < total || installed == 0 || len(leaders) < 2 {
 		t.Errorf("%d snapshots installed, leaders %v, %+v, %v", installed, leaders, r, err)
 	}
 	t.Logf("%d inputs, compared %d times, hash %016x; %d snapshots installed, leaders %v", r.Inputs, r.Checks, r.Hash, installed, leaders)

@@ -135,7 +135,7 @@ func TestRefusedReplicas(t *testing.T) {
 
 	t.Run("removed", func(t *testing.T) {
 		change := core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: 2}}}
-		if err := c.leader().Change(t.Context(), change); err != nil {
+		if err := c.heldLeader().Change(t.Context(), change); err != nil {
 			t.Fatal(err)
 		}
 		s := c.start(2, c.stop(2))

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -77,6 +80,16 @@ func (c *cluster) start(id core.ReplicaID, l net.Listener) *Server {
 	return s
 }
 
+// running returns the replicas that have not been stopped.
+func (c *cluster) running() []*Server { return slices.Collect(maps.Values(c.servers)) }
+
+// heldLeader returns a leader that stays, however busy the machine is; see package testleader.
+func (c *cluster) heldLeader() *Server {
+	c.t.Helper()
+	testleader.Hold(c.t, c.running())
+	return c.leader()
+}
+
 // leader waits until a replica accepts a write, and returns it.
 func (c *cluster) leader() *Server {
 	c.t.Helper()
@@ -116,7 +129,7 @@ func do(t testing.TB, s *Server, c kv.Command) (r kv.Reply) {
 // Every replica can read a write, and the cluster stays available when the leader stops.
 func TestCluster(t *testing.T) {
 	c := newCluster(t, 3)
-	l := c.leader()
+	l := c.heldLeader()
 	do(t, l, kv.Command{Op: kv.OpPut, Key: []byte("ship"), Value: []byte("Fram")})
 	for id, s := range c.servers {
 		if r := do(t, s, kv.Command{Op: kv.OpGet, Key: []byte("ship")}); string(r.Value) != "Fram" {
@@ -130,11 +143,12 @@ func TestCluster(t *testing.T) {
 			}
 		}
 	}
+	testleader.Release(t, c.running())
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	delete(c.servers, l.config.ID)
-	if r := do(t, c.leader(), kv.Command{Op: kv.OpGet, Key: []byte("ship")}); string(r.Value) != "Fram" {
+	if r := do(t, c.heldLeader(), kv.Command{Op: kv.OpGet, Key: []byte("ship")}); string(r.Value) != "Fram" {
 		t.Errorf("lost: %+v", r)
 	}
 	// It comes back at the same address, and catches up.
@@ -150,6 +164,7 @@ func TestCluster(t *testing.T) {
 
 // Sequential small writes take a disk block each. They still trigger a snapshot, so the log stays bounded.
 func TestLogOfSmallWrites(t *testing.T) {
+	t.Parallel()
 	l := listen(t, anyPort)
 	s, err := Start(Config{ID: 1, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: []core.Member{{ID: 1}},
 		Machine: kv.New(kv.DefaultLimits()), Listener: l, SnapshotBytes: 256 << 10})
@@ -172,6 +187,7 @@ func TestLogOfSmallWrites(t *testing.T) {
 
 // The log also stays bounded if the replica restarts before it has written much.
 func TestLogOfManyStarts(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	for range 20 {
 		l := listen(t, anyPort)
@@ -196,6 +212,7 @@ func TestLogOfManyStarts(t *testing.T) {
 
 // Each request is answered exactly once, whatever stage it is in when the server is closed.
 func TestAnswersAtTheEnd(t *testing.T) {
+	t.Parallel()
 	l := listen(t, anyPort)
 	s, err := Start(Config{ID: 1, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: []core.Member{{ID: 1}},
 		Machine: kv.New(kv.DefaultLimits()), Listener: l})
@@ -238,12 +255,13 @@ func TestLeaderThatHasMovedIsFound(t *testing.T) {
 	l := listen(t, anyPort)
 	change := core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: 1, Address: l.Addr().String()}}}
 	// Nothing listens at the new address yet, so this may commit only after the move.
-	if err := c.leader().Change(t.Context(), change); err != nil && !errors.Is(err, ErrUnknown) {
+	if err := c.heldLeader().Change(t.Context(), change); err != nil && !errors.Is(err, ErrUnknown) {
 		t.Fatal(err)
 	}
+	testleader.Release(t, c.running())
 	stop(1)
 	first := c.start(1, l)
-	for leader := c.leader(); leader != first; leader = c.leader() {
+	for leader := c.heldLeader(); leader != first; leader = c.leader() {
 		_ = leader.Transfer(t.Context(), 1)
 	}
 	again := listen(t, c.founding[2].Address)

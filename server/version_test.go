@@ -14,6 +14,7 @@ import (
 func oldBuild(c *Config) { c.Machine = struct{ replica.StateMachine }{c.Machine} }
 
 func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.startThree(oldBuild)
 		restart := func(id core.ReplicaID, changes ...func(*Config)) uint32 {
@@ -44,6 +45,7 @@ func TestClusterVersionRisesWithTheLastMember(t *testing.T) {
 
 // A peer that is connected when the upgrade entry is appended must not receive it.
 func TestNothingIsSentToAnOutdatedPeer(t *testing.T) {
+	t.Parallel()
 	inLab(t, func(l *lab) {
 		l.start(1)
 		l.start(2)
@@ -64,6 +66,7 @@ func TestNothingIsSentToAnOutdatedPeer(t *testing.T) {
 
 // A build of protocol 1 gets a bare hello that it accepts, until the cluster version rises.
 func TestHelloOfProtocol1(t *testing.T) {
+	t.Parallel()
 	for _, upgraded := range []bool{false, true} {
 		inLab(t, func(l *lab) {
 			changes := []func(*Config){foundedBy(1)}
