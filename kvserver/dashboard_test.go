@@ -25,6 +25,7 @@ var (
 
 // The dashboard and the alerts parse, and use only metrics that exist. deploy/README.md lists all metrics.
 func TestDashboardAndAlerts(t *testing.T) {
+	t.Parallel()
 	read := func(name string) []byte {
 		text, err := os.ReadFile("../deploy/" + name)
 		if err != nil {

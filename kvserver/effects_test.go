@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -45,6 +46,7 @@ func openTxn(t *testing.T, url string) string {
 
 // An input that a route would ignore is refused, and the request has no effect.
 func TestInputsAreHonouredOrRefused(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	url := urls[0]
 	testkit.Ask(t, url, "PUT /v1/kv/k", nil, "5")
@@ -115,6 +117,7 @@ func TestInputsAreHonouredOrRefused(t *testing.T) {
 
 // A client that has lost the answer to a commit can build the same transaction again under the same serial.
 func TestRebuiltTransactionIsARetry(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	var session int
 	scan(testkit.Ask(t, urls[0], "POST /v1/sessions", nil, ""), `200 {"session":%d`, &session)
@@ -129,6 +132,7 @@ func TestRebuiltTransactionIsARetry(t *testing.T) {
 
 // The leader's removal succeeds, and says so, whichever replica and protocol is asked.
 func TestRemovalOfTheLeaderIsAcknowledged(t *testing.T) {
+	t.Parallel()
 	for _, through := range []string{"leader", "follower", "Redis"} {
 		urls, servers := start(t, 3, Options{})
 		addresses, _ := serveRedis(t, servers)
@@ -154,6 +158,7 @@ func scan(text, format string, into *int) bool {
 
 // A follower's writes do not go to whatever answers at the leader's client address.
 func TestWritesAreNotForwardedOverHTTP(t *testing.T) {
+	t.Parallel()
 	var strays atomic.Int32
 	impostor := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { strays.Add(1) }))
 	defer impostor.Close()
@@ -164,10 +169,12 @@ func TestWritesAreNotForwardedOverHTTP(t *testing.T) {
 		members = append(members, core.Member{ID: id, Address: peers[id-1].Addr().String() + " " + impostor.Listener.Addr().String()})
 	}
 	var urls []string
+	var servers []*server.Server
 	for i, m := range members {
-		url, _ := serve(t, server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Listener: peers[i]})
-		urls = append(urls, url)
+		url, s := serve(t, server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Listener: peers[i]})
+		urls, servers = append(urls, url), append(servers, s)
 	}
+	testleader.Hold(t, servers)
 	for i, url := range urls {
 		want(t, "increment", testkit.Ask(t, url, "POST /v1/kv/n?increment=1", []string{"Idempotency-Key: 7"}, ""),
 			fmt.Sprintf(`200 {"version":%d,"number":%[1]d}`, i+1))
@@ -204,6 +211,7 @@ func serve(t *testing.T, c server.Config) (string, *server.Server) {
 
 // While the cluster version cannot rise, absent keys are still checked, and a reused serial does no harm.
 func TestChecksBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
 	var members []core.Member
 	var peers []net.Listener
 	for id := core.ReplicaID(1); id <= 3; id++ {
@@ -216,9 +224,7 @@ func TestChecksBeforeTheUpgrade(t *testing.T) {
 		_, s := serve(t, server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(), Founding: members, Listener: peers[i]})
 		servers = append(servers, s)
 	}
-	if _, err := servers[0].Submit(t.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPassTime})); err != nil {
-		t.Fatal(err)
-	}
+	testleader.Hold(t, servers)
 	addresses, _ := serveRedis(t, servers)
 	c, other := testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])
 	for meanwhile, outcome := range map[string]string{"PING": "*1 +OK", "SET voucher 1": "*-1"} {
@@ -238,6 +244,7 @@ func TestChecksBeforeTheUpgrade(t *testing.T) {
 }
 
 func TestWatchPositionsOfOtherHistories(t *testing.T) {
+	t.Parallel()
 	only := core.Member{ID: 1}
 	old, s := serve(t, server.Config{ID: 1, Cluster: 1, Dir: t.TempDir(), Founding: []core.Member{only}, Listener: listen(t)})
 	testkit.Ask(t, old, "PUT /v1/kv/k", nil, "")

@@ -2,8 +2,8 @@ package kvserver
 
 import (
 	"bufio"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"net/http"
@@ -13,9 +13,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
@@ -23,8 +24,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// start runs a cluster of n replicas, and returns the URL of each.
+// start starts a cluster of n replicas with a leader that stays (see package testleader), and returns their URLs.
 func start(t *testing.T, n int, o Options) (urls []string, servers []*server.Server) {
+	t.Helper()
+	urls, servers = startUnheld(t, n, o)
+	testleader.Hold(t, servers)
+	return urls, servers
+}
+
+// startUnheld is like start, but returns before the first election and keeps the default election timeout.
+func startUnheld(t *testing.T, n int, o Options) (urls []string, servers []*server.Server) {
 	t.Helper()
 	var founding []core.Member
 	var peers []net.Listener
@@ -81,6 +90,7 @@ func serveRedis(t *testing.T, servers []*server.Server) (addresses []string, api
 
 // A sequence of requests, with the exact responses.
 func TestRequests(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	for _, c := range []struct {
 		request string
@@ -143,6 +153,7 @@ func TestRequests(t *testing.T) {
 
 // A request with a session and a serial is applied once, however often it is sent.
 func TestRepeatedRequest(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	session := strings.Trim(strings.TrimPrefix(testkit.Ask(t, urls[0], "POST /v1/sessions", nil, ""), `200 {"session":`), "}")
 	for range 3 {
@@ -157,39 +168,45 @@ func TestRepeatedRequest(t *testing.T) {
 
 // Every replica accepts writes. One that has no leader, at first or after a failure, waits for the next.
 func TestAnyReplica(t *testing.T) {
-	urls, servers := start(t, 3, Options{})
-	for i, url := range urls {
-		if got, want := testkit.Ask(t, url, "PUT /v1/kv/ship", nil, "Fram"), fmt.Sprintf(`200 {"version":%d}`, i+1); got != want {
-			t.Errorf("got %s, want %s", got, want)
+	t.Parallel()
+	urls, servers := startUnheld(t, 3, Options{})
+	// A leader change may leave the outcome of a write unknown. A refusal for lack of a leader would be a failure.
+	put := func(url string) {
+		t.Helper()
+		got := testkit.Ask(t, url, "PUT /v1/kv/ship", nil, "Fram")
+		for try := 0; try < 5 && strings.HasPrefix(got, `504 {"code":"unknown"`); try++ {
+			got = testkit.Ask(t, url, "PUT /v1/kv/ship", nil, "Fram")
 		}
+		wantPrefix(t, url, got, `200 {"version":`)
 	}
-	leader := 0
-	for i, s := range servers {
-		if st, err := s.Status(t.Context()); err != nil {
-			t.Fatal(err)
-		} else if st.Role == core.RoleLeader {
-			leader = i
-		}
+	for _, url := range urls {
+		put(url)
 	}
-	if got := testkit.Ask(t, urls[(leader+1)%3], "PUT /v1/kv/ship", []string{"Forward: no"}, ""); !strings.HasPrefix(got, "307") {
-		t.Error(got)
-	}
+	testleader.Hold(t, servers)
+	leader := leaderOf(t, servers)
+	wantPrefix(t, "Forward: no", testkit.Ask(t, urls[(leader+1)%3], "PUT /v1/kv/ship", []string{"Forward: no"}, ""), "307")
+	testleader.Release(t, servers)
 	if err := servers[leader].Close(); err != nil {
 		t.Fatal(err)
 	}
-	begin := time.Now()
-	for _, i := range []int{1, 2} {
-		if got := testkit.Ask(t, urls[(leader+i)%3], "PUT /v1/kv/ship", nil, "Gjoa"); !strings.HasPrefix(got, "200") {
-			t.Errorf("%s after %v", got, time.Since(begin))
-		}
+	put(urls[(leader+1)%3])
+	put(urls[(leader+2)%3])
+	wantPrefix(t, "the stopped replica", testkit.Ask(t, urls[leader], "GET /v1/kv/ship", nil, ""), `503 {"code":"stopped"`)
+}
+
+// leaderOf returns the index of the leader in a cluster whose leader is held.
+func leaderOf(t *testing.T, servers []*server.Server) int {
+	t.Helper()
+	st, err := servers[0].Status(t.Context())
+	if err != nil || st.Leader == 0 {
+		t.Fatalf("no leader: %v", err)
 	}
-	if got := testkit.Ask(t, urls[leader], "GET /v1/kv/ship", nil, ""); !strings.HasPrefix(got, `503 {"code":"stopped"`) {
-		t.Error(got)
-	}
+	return int(st.Leader) - 1
 }
 
 // Without the token, a client can only check whether a replica is alive and ready.
 func TestToken(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{Token: func() string { return "secret" }})
 	for _, c := range []struct {
 		request string
@@ -212,6 +229,7 @@ func TestToken(t *testing.T) {
 
 // openapi.yaml lists exactly the routes and error codes that exist.
 func TestDescription(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -251,6 +269,7 @@ func TestDescription(t *testing.T) {
 
 // The status page shows the leader without JavaScript, and its update events agree.
 func TestPage(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	if got := testkit.Ask(t, urls[0], "PUT /v1/kv/ship", nil, ""); !strings.HasPrefix(got, "200") {
 		t.Fatal(got)
@@ -273,4 +292,16 @@ func TestPage(t *testing.T) {
 		}
 	}
 	t.Error("no event")
+}
+
+// The Go client decodes every field of an error response that it declares.
+func TestClientDecodesErrors(t *testing.T) {
+	text, err := json.Marshal(Error{Code: "compacted", Message: "gone", Applied: "no", Leader: "a:1", Oldest: 7})
+	var got client.Error
+	if err == nil {
+		err = json.Unmarshal(text, &got)
+	}
+	if want := (client.Error{Code: "compacted", Message: "gone", Applied: "no", Leader: "a:1", Oldest: 7}); err != nil || got != want {
+		t.Errorf("%s decodes to %#v: %v", text, got, err)
+	}
 }

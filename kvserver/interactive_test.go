@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
 // An interactive transaction commits atomically on any replica, and fails if a key that it has read has changed.
 func TestOpenTransactions(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 3, Options{})
 	for i, url := range urls {
 		if got := testkit.Ask(t, url, "PUT /v1/kv/a", nil, "5"); !strings.HasPrefix(got, "200") {
@@ -56,6 +58,7 @@ func TestOpenTransactions(t *testing.T) {
 
 // While leaders change, no transaction misses an existing key, and none overwrites a value that it has not read.
 func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 3, Options{})
 	for i := range urls {
 		if got := testkit.Ask(t, urls[0], fmt.Sprintf("PUT /v1/kv/%d", i), nil, "1000"); !strings.HasPrefix(got, "200") {
@@ -78,7 +81,7 @@ func TestOpenTransactionsWhileLeadersChange(t *testing.T) {
 	for i, url := range urls {
 		all.Go(func() {
 			done := 0
-			for range 200 {
+			for range testsize.Pick(40, 200) {
 				var txn uint64
 				if _, err := fmt.Sscanf(testkit.Ask(t, url, "POST /v1/txns", nil, ""), `200 {"idle_seconds":60,"txn":%d}`, &txn); err != nil {
 					t.Error(err)

@@ -69,6 +69,7 @@ func gather(t *testing.T, api *Redis) map[string]*dto.MetricFamily {
 
 // The main metrics have values, and all of them follow the Prometheus conventions.
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	all, _ := scrape(t)
 	problems, err := promlint.NewWithMetricFamilies(slices.Collect(maps.Values(all))).Lint()
 	if err != nil {
@@ -115,6 +116,7 @@ func TestMetrics(t *testing.T) {
 
 // The text format has classic buckets. Scrapers that ask for protocol buffers get those.
 func TestMetricsForms(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	for accept, want := range map[string]string{
 		"": "text/plain", "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited": "application/vnd.google.protobuf",

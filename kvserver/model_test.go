@@ -17,12 +17,13 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
 var (
-	modelSeeds = flag.Int("model-seeds", 2, "how many seeds TestEveryAnswerIsTrue runs")
+	modelSeeds = flag.Int("model-seeds", testsize.Pick(1, 5), "how many seeds TestEveryAnswerIsTrue runs")
 	modelBase  = flag.Uint64("model-base", 1, "its first seed")
 )
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -21,6 +22,7 @@ import (
 
 // session is the state of one script, which talks to three replicas.
 type session struct {
+	t              *testing.T
 	servers        []*server.Server
 	redis          []string // their Redis addresses
 	status, answer string   // of the latest HTTP request
@@ -36,10 +38,12 @@ type session struct {
 //	telnet ROLE          connect to the current leader, or to a follower
 //	type LINE PATTERN    send a line, and check the whole reply, with each CRLF replaced by a space
 //	end ROLE             stop the leader, or a follower
+//	settle               wait until replica 1 has applied the last step of a membership change
 func TestOtherPeoplesSessions(t *testing.T) {
 	commands := map[string]func(*testscript.TestScript, bool, []string){}
 	for name, do := range map[string]func(*session, *testscript.TestScript, []string){
 		"curl": (*session).curl, "is": (*session).is, "telnet": (*session).telnet, "type": (*session).typeLine, "end": (*session).end,
+		"settle": (*session).settle,
 	} {
 		commands[name] = func(ts *testscript.TestScript, _ bool, args []string) { do(ts.Value("session").(*session), ts, args) }
 	}
@@ -49,7 +53,7 @@ func TestOtherPeoplesSessions(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			urls, servers := start(t, 3, Options{})
 			redis, _ := serveRedis(t, servers)
-			e.Values["session"] = &session{servers: servers, redis: redis}
+			e.Values["session"] = &session{t: t, servers: servers, redis: redis}
 			st, err := servers[0].Status(t.Context())
 			if err != nil {
 				return err
@@ -82,6 +86,7 @@ func (s *session) is(ts *testscript.TestScript, args []string) {
 }
 
 func (s *session) telnet(ts *testscript.TestScript, args []string) {
+	testleader.Hold(s.t, s.servers) // after "end leader", wait for the next one
 	var err error
 	s.conn, err = net.Dial("tcp", s.redis[s.find(ts, args[0])])
 	ts.Check(err)
@@ -100,7 +105,26 @@ func (s *session) typeLine(ts *testscript.TestScript, args []string) {
 }
 
 func (s *session) end(ts *testscript.TestScript, args []string) {
-	ts.Check(s.servers[s.find(ts, args[0])].Close())
+	victim := s.servers[s.find(ts, args[0])]
+	testleader.Release(s.t, s.servers)
+	ts.Check(victim.Close())
+}
+
+// settle is needed because a change is acknowledged when its first entry commits on the leader. A follower may not have
+// that entry yet, and the next change is refused until the last entry has committed too.
+func (s *session) settle(ts *testscript.TestScript, _ []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		if s.servers[0].Barrier(ctx) != nil {
+			continue
+		}
+		st, err := s.servers[0].Status(ctx)
+		if c := &st.Configuration; err == nil && len(c.Outgoing) == 0 && c.Index <= st.Commit {
+			return
+		}
+	}
+	ts.Fatalf("the membership change does not finish")
 }
 
 // find waits for a replica with the given role.

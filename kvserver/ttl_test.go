@@ -14,6 +14,7 @@ import (
 
 // A key expires in an idle cluster, and not early. The Go client takes durations.
 func TestKeyExpiresInAnIdleCluster(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 3, Options{})
 	var at []string
 	for _, url := range urls {
@@ -58,6 +59,7 @@ func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 }
 
 func TestTimesToLive(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	const wrong = `400 {"code":"bad_request","message":"ttl is a time of at most 292 years, such as 30s or 1h30m","applied":"no"}`
 	for _, c := range []struct{ request, header, want string }{

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
@@ -36,6 +37,7 @@ func indexOf(t *testing.T, url string) (index uint64) {
 
 // Every kind of change is delivered once, with the others of its entry, to the watches whose range contains it.
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	first := indexOf(t, urls[0]) + 1
 	for _, request := range []string{
@@ -86,6 +88,7 @@ func TestWatch(t *testing.T) {
 
 // An event stream has one event per entry, and resumes from Last-Event-ID.
 func TestWatchEvents(t *testing.T) {
+	t.Parallel()
 	urls, _ := start(t, 1, Options{})
 	in, end := testkit.Events(t, urls[0], "prefix=s", 0)
 	defer end()
@@ -118,7 +121,7 @@ func addressesOf(urls []string) (at []string) {
 func TestWatchWhileLeadersGo(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
-	urls, servers := start(t, 5, Options{})
+	urls, servers := startUnheld(t, 5, Options{})
 	dial := func() *client.Client {
 		c, err := client.New(client.Config{Addresses: addressesOf(urls)})
 		if err != nil {
@@ -130,7 +133,8 @@ func TestWatchWhileLeadersGo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const total, writers = 600, 3
+	const writers = 3
+	total := testsize.Pick(180, 600)
 	var all sync.WaitGroup
 	for range 8 {
 		c := dial()
@@ -155,7 +159,7 @@ func TestWatchWhileLeadersGo(t *testing.T) {
 				if _, err := c.Increment(t.Context(), "n", 1); err != nil {
 					t.Error(err)
 				}
-				if w == 0 && (i == 50 || i == 120) {
+				if w == 0 && (i == total/12 || i == total/5) {
 					for _, s := range servers {
 						if st, err := s.Status(t.Context()); err == nil && st.Role == core.RoleLeader {
 							if err := s.Close(); err != nil {

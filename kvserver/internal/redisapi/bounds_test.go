@@ -10,7 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
@@ -19,6 +20,7 @@ import (
 // A client resends a command after losing the reply. With ONCE the command takes effect once, on any replica; without
 // it, twice.
 func TestRedisOnce(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	var session int
@@ -63,6 +65,7 @@ func unanswered(t *testing.T, address, command string) {
 
 // An unauthenticated client can only authenticate, and cannot make the server buffer much.
 func TestRedisToken(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 1, service.Options{Token: func() string { return "secret" }})
 	c := testkit.DialRedis(t, addresses[0])
 	for _, s := range []struct{ command, want string }{
@@ -103,6 +106,7 @@ func TestRedisToken(t *testing.T) {
 
 // Commands at each size limit work, and larger ones are refused with a reason.
 func TestRedisLargest(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	many := func(n int, word string, more ...string) (all []string) {
@@ -184,6 +188,7 @@ func TestRedisLongestCommand(t *testing.T) {
 
 // A pipeline returns large values in order, even if they do not fit into one reply of the store.
 func TestRedisLargePipeline(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	value := strings.Repeat("v", 300<<10)
@@ -211,7 +216,7 @@ func TestRedisMillionCommands(t *testing.T) {
 	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET n 0")
-	const n = 1_000_000
+	n := testsize.Pick(100_000, 1_000_000)
 	sets := func(i int) bool { return i%1000 == 0 || i%2 == 0 && i < n/10 } // writes wait for the disk, a hundred at a time
 	before := heapBytes()
 	var part strings.Builder
@@ -257,6 +262,7 @@ func heapBytes() int64 {
 
 // A client that never reads is no longer served, and takes bounded memory.
 func TestRedisClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET a " + strings.Repeat("v", 60<<10))
@@ -288,25 +294,29 @@ func TestRedisClientThatDoesNotRead(t *testing.T) {
 
 // Every replica accepts writes, also during a failover. Without a quorum, commands are refused.
 func TestRedisWithoutLeader(t *testing.T) {
+	t.Parallel()
 	addresses, _, servers := startRedis(t, 3, service.Options{})
 	for i, a := range addresses {
 		if got := testkit.DialRedis(t, a).Do("INCR n"); got != fmt.Sprintf(":%d", i+1) {
 			t.Error(got)
 		}
 	}
-	leader := 0
-	for i, s := range servers {
-		if st, err := s.Status(t.Context()); err == nil && st.Role == core.RoleLeader {
-			leader = i
-		}
+	st, err := servers[0].Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
+	leader := int(st.Leader) - 1
+	increment := "ONCE " + testkit.DialRedis(t, addresses[leader]).Do("SESSION NEW")[1:] + " 1 INCR n"
+	addresses, _ = serveRedis(t, servers, service.Options{}, commandTimeout)
+	testleader.Release(t, servers)
 	if err := servers[leader].Close(); err != nil {
 		t.Fatal(err)
 	}
+	// The command may be forwarded to the old leader, and time out before the next one has resolved it.
 	other := testkit.DialRedis(t, addresses[(leader+1)%3])
-	got := other.Do("INCR n")
-	for strings.HasPrefix(got, "-CLUSTERDOWN") { // it had no effect, and there will be a leader
-		got = other.Do("INCR n")
+	got := other.Do(increment)
+	for try := 0; try < 20 && (strings.HasPrefix(got, "-CLUSTERDOWN") || strings.HasPrefix(got, "-UNKNOWN")); try++ {
+		got = other.Do(increment)
 	}
 	if got != ":4" {
 		t.Error(got)
@@ -347,6 +357,7 @@ func TestRedisShutdown(t *testing.T) {
 
 // A Redis transaction with large replies waits for the reply budget, and releases it afterwards.
 func TestRoomForTransactions(t *testing.T) {
+	t.Parallel()
 	addresses, apis, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	value := strings.Repeat("x", 300<<10)

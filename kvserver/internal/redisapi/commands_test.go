@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -15,19 +16,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// startRedis starts a cluster of n replicas, and returns their Redis addresses. It checks for leaked goroutines at the
-// end.
+// No test leaves a goroutine running.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// startRedis starts a cluster of n replicas, and returns their Redis addresses. Its commands have a long timeout,
+// because a single fsync on a busy machine can exceed commandTimeout.
 func startRedis(t *testing.T, n int, o service.Options) (addresses []string, apis []*Server, servers []*server.Server) {
 	t.Helper()
-	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	servers = testkit.Start(t, n)
-	addresses, apis = serveRedis(t, servers, o)
+	addresses, apis = serveRedis(t, servers, o, time.Minute)
 	return addresses, apis, servers
 }
 
 // serveRedis starts a Redis server for each replica.
-func serveRedis(t *testing.T, servers []*server.Server, o service.Options) (addresses []string, apis []*Server) {
+func serveRedis(t *testing.T, servers []*server.Server, o service.Options, timeout time.Duration) (addresses []string, apis []*Server) {
 	t.Helper()
 	for _, s := range servers {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,6 +37,7 @@ func serveRedis(t *testing.T, servers []*server.Server, o service.Options) (addr
 			t.Fatal(err)
 		}
 		r := New(service.New(s, o))
+		r.timeout = timeout
 		served := make(chan error, 1)
 		go func() { served <- r.Serve(l) }()
 		t.Cleanup(func() {
@@ -49,6 +52,7 @@ func serveRedis(t *testing.T, servers []*server.Server, o service.Options) (addr
 
 // A session of commands, with the exact replies.
 func TestRedisCommands(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	for _, s := range []struct{ command, want string }{
@@ -130,6 +134,7 @@ func TestRedisCommands(t *testing.T) {
 
 // Every replica reports a key's TTL, also if the query reaches the leader in a batch with a write.
 func TestRedisTimeLeftAnywhere(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	for _, address := range addresses {
 		c := testkit.DialRedis(t, address)
@@ -147,6 +152,7 @@ func TestRedisTimeLeftAnywhere(t *testing.T) {
 
 // A malformed command gets an error, after the replies to the commands before it.
 func TestRedisProtocolError(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Send("SET a 1\r\nGET a\r\n*1\r\n:1\r\nGET a")

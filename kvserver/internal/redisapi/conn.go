@@ -281,5 +281,5 @@ func (c *clientConn) takeOver() {
 }
 
 func (c *clientConn) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.server.context, commandTimeout)
+	return context.WithTimeout(c.server.context, c.server.timeout)
 }

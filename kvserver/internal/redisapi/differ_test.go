@@ -14,12 +14,13 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
 var (
-	redisCommands = settings.Int("redis-commands", 20_000, "how many `commands` to compare with a real redis-server")
+	redisCommands = settings.Int("redis-commands", testsize.Pick(3_000, 20_000), "how many `commands` to compare with a real redis-server")
 	redisSeed     = settings.Uint64("redis-seed", 0, "which ones; zero: others each time")
 )
 
@@ -182,6 +183,7 @@ func sorted(reply string) string {
 // Replies match those of a real redis-server byte for byte: for single commands and pipelines from two alternating
 // clients, with MULTI and WATCH, in RESP2 and RESP3.
 func TestRedisAgainstRealOne(t *testing.T) {
+	t.Parallel()
 	address := realRedis(t)
 	ours, _, _ := startRedis(t, 1, service.Options{})
 	seed := *redisSeed

@@ -309,7 +309,7 @@ func (c *clientConn) transact(calls []invocation, watched watchSet, queued bool)
 		switch {
 		case errors.Is(err, errWatched):
 			c.out.NullArray()
-		case err == nil && time.Since(began) > commandTimeout/2: // leave enough time for an attempt that succeeds
+		case err == nil && time.Since(began) > c.server.timeout/2: // leave enough time for an attempt that succeeds
 			c.out.Error("BUSY other clients keep changing the same keys, and nothing was done")
 		case err != nil:
 			c.out.Error(errorReply(err))

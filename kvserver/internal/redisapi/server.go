@@ -30,6 +30,7 @@ type Server struct {
 	metrics  collector
 	commands map[string]*command
 	started  time.Time
+	timeout  time.Duration // commandTimeout, except in tests
 	budget   service.Budget
 	cursors  cursors
 	ids      atomic.Int64  // of connections
@@ -50,7 +51,7 @@ func New(s *service.Service) *Server {
 	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
-	r.budget.Max = budgetBytes
+	r.budget.Max, r.timeout = budgetBytes, commandTimeout
 	r.context, r.stop = context.WithCancel(context.Background())
 	return r
 }

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
 // Unmodified redis-cli and redis-benchmark work against every replica.
 func TestRedisTools(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"redis-cli", "redis-benchmark"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)
@@ -25,7 +27,7 @@ func TestRedisTools(t *testing.T) {
 			{"redis-cli -p PORT", "MULTI\nSET n 1\nINCR n\nEXEC\n", "OK\nQUEUED\nQUEUED\nOK\n2"},
 			{"redis-cli -p PORT --pipe", strings.Repeat("SET n 1\r\nINCR n\r\n", 500), "errors: 0, replies: 1000"},
 			{"redis-cli -p PORT --scan --pattern s*", "", "ship"},
-			{"redis-benchmark -p PORT -t ping,set,get,incr,mset -n 2000 -P 4 -q", "", "MSET (10 keys)"},
+			{"redis-benchmark -p PORT -t ping,set,get,incr,mset -P 4 -q -n " + testsize.Pick("200", "2000"), "", "MSET (10 keys)"},
 		} {
 			words := strings.Fields(strings.ReplaceAll(c.tool, "PORT", port))
 			cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)

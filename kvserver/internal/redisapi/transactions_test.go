@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
@@ -28,6 +29,7 @@ func (s *step) check(t *testing.T, clients []*testkit.RedisClient) {
 
 // MULTI and WATCH, with clients on different replicas.
 func TestRedisMulti(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])}
 	for _, s := range []step{
@@ -90,6 +92,7 @@ func TestRedisMulti(t *testing.T) {
 
 // An open transaction sees its own writes. Other clients see them only after the commit.
 func TestRedisOpenTransaction(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 3, service.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])}
 	for _, s := range []step{
@@ -141,8 +144,9 @@ func TestRedisOpenTransaction(t *testing.T) {
 // Concurrent updates of one key on all replicas lose nothing, whether they are single, pipelined, queued, or read the
 // value first.
 func TestRedisAtOnce(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 3, service.Options{})
-	const times = 40
+	times := testsize.Pick(10, 40)
 	ways := []string{
 		"INCR n\r\n",
 		"SET x 1\r\nINCR n\r\nGET x\r\n",
@@ -181,6 +185,7 @@ func TestRedisAtOnce(t *testing.T) {
 }
 
 func TestRedisTransactionsMissNothing(t *testing.T) {
+	t.Parallel()
 	addresses, _, _ := startRedis(t, 1, service.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[0])}
 	large := strings.Repeat("x", 400_000)
