@@ -4,7 +4,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -15,8 +14,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
 )
 
 // programs holds the binaries of kvd and kvctl, and their working directory.
@@ -51,12 +48,12 @@ func (p *programs) want(line, input string, code int, text string) {
 	p.t.Fatalf("%s\nexit code %d, it prints:\n%s\nwant exit code %d, and %q", line, got, out, code, text)
 }
 
-// start starts a replica. end kills it, and returns its log.
-func (p *programs) start(line string) (signal func(syscall.Signal), end func() string) {
+// start starts a replica. log returns its output so far, and end kills it.
+func (p *programs) start(line string) (signal func(syscall.Signal), log func() string, end func()) {
 	p.t.Helper()
-	var log bytes.Buffer
+	var output logBuffer
 	cmd := exec.Command(filepath.Join(p.dir, "kvd"), strings.Fields(line)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &log, &log
+	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &output, &output
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
@@ -66,16 +63,15 @@ func (p *programs) start(line string) (signal func(syscall.Signal), end func() s
 			p.t.Error(err)
 		}
 	}
-	end = func() string {
+	end = func() {
 		if !ended {
 			ended = true
 			_ = cmd.Process.Kill()
 			_ = cmd.Wait()
 		}
-		return log.String()
 	}
-	p.t.Cleanup(func() { end() })
-	return signal, end
+	p.t.Cleanup(end)
+	return signal, output.String, end
 }
 
 // watch runs kvctl watch from index 1, compares its first line with a pattern, and interrupts it.
@@ -99,31 +95,16 @@ func (p *programs) watch(prefix, line string) {
 	}
 }
 
-// addresses returns two free addresses, in the form of --member.
-func addresses(t *testing.T) string {
-	t.Helper()
-	var list []string
-	for range 2 {
-		free, err := loopback.Free()
-		if err != nil {
-			t.Fatal(err)
-		}
-		list = append(list, free)
-	}
-	return strings.Join(list, ",")
-}
-
 // The life of a cluster, through the real binaries: founding, a second replica that joins, a reload, a backup, the loss
 // of quorum, and a new cluster from the backup.
 func TestLifeOfACluster(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("it builds and runs programs")
 	}
 	p := &programs{t: t, dir: t.TempDir()}
-	for _, name := range []string{"kvd", "kvctl"} {
-		if out, err := exec.Command("go", "build", "-o", filepath.Join(p.dir, name), "../"+name).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+	if out, err := exec.Command("go", "build", "-o", p.dir, ".", "../kvctl").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 	one, two, three := addresses(t), addresses(t), addresses(t)
 	client := func(both string) string { return both[strings.IndexByte(both, ',')+1:] }
@@ -135,23 +116,23 @@ func TestLifeOfACluster(t *testing.T) {
 		}
 	}
 	settings("log-level = \"info\"\n")
-	signal, endOne := p.start("start --config kvd.toml --id 1 --dir one --member 1=" + one)
+	signal, logOne, endOne := p.start("start --config kvd.toml --id 1 --dir one --member 1=" + one)
 	p.at = client(one)
 	p.want("kvctl put ship Fram", "", 0, "version 1")
 	p.want("kvctl txn -", `{"if":[{"key":"ship","value":"Fram"}],"read":["ship"],"write":[{"key":"crew","increment":13}]}`, 0, "\"ship\" = \"Fram\"\nversion 2")
 	p.want("kvctl txn -", `{"if":[{"key":"ship","value":"Gjoa"}]}`, 5, "")
-	p.want("kvctl shell", "get ship\n\nincr crew -- -1\nput \"a b\" \"c d\"\nscan --json\nget nobody\n", 3,
+	p.want("kvctl shell", "get ship\n\nincr crew -- -1\nput \"a b\" \"c d\"\nscan --json\nget absent\n", 3,
 		"Fram\n12\nversion 4\n"+`{"key":"a b","value":"c d","version":4}`+"\n"+`{"key":"crew","value":"12","version":3}`)
 	p.want("kvctl scan --keys --json", "", 0, `{"key":"a b","version":4}`)
 
 	p.watch("a", `{"index":\d+,"key":"a b","value":"c d","version":4}`)
 
-	_, endTwo := p.start("start --id 2 --dir two --join " + client(one) + " --member 2=" + two)
+	_, _, endTwo := p.start("start --id 2 --dir two --join " + client(one) + " --member 2=" + two)
 	p.want("kvctl members", "", 0, "2        voter")
 
 	settings("log-level = \"debug\"\nelection-ticks = 40\nrecord = \"there\"\n")
 	signal(syscall.SIGHUP)
-	time.Sleep(100 * time.Millisecond)
+	eventually(t, "the reload", func() bool { return strings.Contains(logOne(), "settings read again") })
 	p.want("kvctl snapshot", "", 0, "saved up to entry")
 	p.want("kvctl backup monday", "", 0, "bytes in monday")
 	p.want("kvctl backup monday", "", 2, "monday already exists")
@@ -160,7 +141,8 @@ func TestLifeOfACluster(t *testing.T) {
 	p.want("kvctl get watch --json", "", 0, `"ttl_ms":359`)
 	p.want("kvctl put watch Nansen --ttl 0s", "", 2, "must be positive")
 
-	log := endOne()
+	endOne()
+	log := logOne()
 	for _, want := range []string{"election-ticks=40", "takes effect after a restart\" setting=record", "msg=request", "a client has made a backup"} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the log of replica 1 has no %q:\n%s", want, log)

@@ -9,13 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // The commands in the README's section about a local cluster work as printed. Their output matches the comments, except
 // for numbers.
 func TestReadme(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds and runs programs")
+	if testing.Short() || !testsize.Full() {
+		t.Skip("it builds programs and needs fixed ports; set SEAWORTHY_FULL=1. TestDevCluster covers kvd dev")
 	}
 	for _, tool := range []string{"sh", "curl"} {
 		if _, err := exec.LookPath(tool); err != nil {

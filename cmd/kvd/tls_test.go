@@ -23,6 +23,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -87,6 +88,12 @@ func (w *logBuffer) Write(b []byte) (int, error) {
 	return w.text.Write(b)
 }
 
+func (w *logBuffer) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.text.String()
+}
+
 func (a *authority) leaf(name string, until time.Time, ip net.IP) *credentials {
 	a.t.Helper()
 	a.sign(a.file(name), &x509.Certificate{IPAddresses: []net.IP{ip}}, until)
@@ -101,6 +108,7 @@ func (a *authority) leaf(name string, until time.Time, ip net.IP) *credentials {
 // refused with that reason, and the replica connects without a restart once it is replaced. No log contains a token or
 // a value.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	a := newAuthority(t)
 	hour := time.Now().Add(time.Hour)
 	here, elsewhere := net.IPv4(127, 0, 0, 1), net.IPv4(10, 9, 9, 9)
@@ -136,6 +144,7 @@ func TestTLS(t *testing.T) {
 			}
 		}()
 	}
+	testleader.Hold(t, []*server.Server{running[0].replica, running[1].replica})
 	_, clients, _ := strings.Cut(founding[1].Address, " ")
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: all[0].ca}}}
 	defer web.CloseIdleConnections()
