@@ -17,15 +17,22 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
-// build builds kvd and kvctl with the command in the Dockerfile, and returns their directory.
+// build builds kvd and kvctl with the command in the Dockerfile, and returns their directory. That static
+// build shares nothing with the build cache of go test, so the quick tests use an ordinary one.
 func build(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("all of this is for Linux")
 	}
 	dir := t.TempDir()
+	if !testsize.Full() {
+		output(t, exec.Command("go", "build", "-o", dir, "../cmd/kvd", "../cmd/kvctl"))
+		return dir
+	}
 	line := find(t, "compose/Dockerfile", `(?m)^RUN (.* go build .*)$`)[0][1]
 	cmd := exec.Command("sh", "-c", strings.Replace(line, "/out/", dir, 1))
 	cmd.Dir = ".."
@@ -71,8 +78,8 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 
 // Three replicas in separate network namespaces survive the death of the leader, and a partition.
 func TestNamespaces(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real processes take their time")
+	if testing.Short() || !testsize.Full() {
+		t.Skip("it builds static programs and runs a cluster; set SEAWORTHY_FULL=1")
 	}
 	for _, program := range []string{"bash", "ip", "unshare"} {
 		if _, err := exec.LookPath(program); err != nil {

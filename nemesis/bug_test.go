@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // With the planted bug, two of four replicas count as a majority. Both halves then accept writes, and those of one half
 // are lost. The clients notice that, and replaying the processes' recordings shows which committed entry was lost.
 func TestRecordedBug(t *testing.T) {
-	if testing.Short() {
-		t.Skip("real processes take their time")
+	if testing.Short() || !testsize.Full() {
+		t.Skip("it builds kvd and simrun with a bug; set SEAWORTHY_FULL=1. TestJudgeFindsAStaleRead covers the check")
 	}
 	bank, err := bugbank.Open("..", filepath.Join("..", "testdata", "bugs"))
 	if err != nil {

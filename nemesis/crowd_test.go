@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // connectionKiB is the memory that an idle connection may take.
@@ -19,8 +20,10 @@ const connectionKiB = 16
 // Many idle connections (10,000 at full size), and a tenth as many that send a request byte by byte, take little memory
 // and do not lock other clients out. The test logs the effect on latency.
 func TestCrowd(t *testing.T) {
+	t.Parallel()
 	program := build(t)
-	idle, trickling := 10_000, 1000
+	idle := testsize.Pick(2000, 10_000)
+	trickling := idle / 10
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil || files.Max < uint64(idle+trickling+100) {
 		t.Skipf("this process may open only %d files (%v)", files.Max, err)
@@ -28,9 +31,7 @@ func TestCrowd(t *testing.T) {
 	c, cl := start(t, program, t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 	defer cancel()
-	if _, err := cl.Call(ctx, "POST", "/v1/leader?to=1", nil); err != nil {
-		t.Fatal(err)
-	}
+	makeFirstLead(ctx, t, cl)
 	before, memory := latency(ctx, t, cl), c.memoryKiB(t, 0, "VmRSS:")
 
 	open := func(n int) (all []net.Conn) {
@@ -71,7 +72,7 @@ func TestCrowd(t *testing.T) {
 // latency returns the median latency of a write.
 func latency(ctx context.Context, t *testing.T, cl *client.Client) time.Duration {
 	t.Helper()
-	took := make([]time.Duration, 500)
+	took := make([]time.Duration, testsize.Pick(50, 500))
 	for i := range took {
 		begin := time.Now()
 		if _, err := cl.Put(ctx, "ship", []byte("Fram")); err != nil {

@@ -10,14 +10,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // When the leader's disk fills up, another replica takes over and writes continue. Once space is freed, the replica
 // catches up.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	program, dir := build(t), t.TempDir()
 	at := disk(dir, 0)
-	unmount, err := mount(at, 100)
+	const mib = 100 // a smaller disk cannot hold the log up to the first snapshot
+	unmount, err := mount(at, mib)
 	if err != nil {
 		t.Skip(err)
 	}
@@ -27,16 +31,14 @@ func TestFullDisk(t *testing.T) {
 		}
 	})
 	ballast := filepath.Join(at, "ballast")
-	if err := os.WriteFile(ballast, make([]byte, 50<<20), 0o600); err != nil {
+	if err := os.WriteFile(ballast, make([]byte, mib/2<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c, cl := start(t, program, dir, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 	defer cancel()
-	if _, err := cl.Call(ctx, "POST", "/v1/leader?to=1", nil); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 500 { // 100 MB
+	makeFirstLead(ctx, t, cl)
+	for i := range 5 * mib { // as much as the whole disk
 		if _, err := cl.Put(ctx, fmt.Sprint(i%10), make([]byte, 200_000)); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
@@ -56,16 +58,15 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-var behind = flag.Int("behind", 100, "how many MiB a replica lags behind in TestFarBehind")
+var behind = flag.Int("behind", testsize.Pick(10, 100), "how many MiB a replica lags behind in TestFarBehind")
 
 // A replica that has missed many writes catches up, and no process exceeds its memory limits.
 func TestFarBehind(t *testing.T) {
+	t.Parallel()
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	if _, err := cl.Call(ctx, "POST", "/v1/leader?to=1", nil); err != nil {
-		t.Fatal(err)
-	}
+	makeFirstLead(ctx, t, cl)
 	if err := c.Kill(2); err != nil {
 		t.Fatal(err)
 	}

@@ -16,13 +16,14 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-var programs = flag.Int("programs", 10, "how many programs of one client run in TestSimulationAndProcesses; a fifth as many have several clients")
+var programs = flag.Int("programs", testsize.Pick(3, 10), "how many programs of one client run in TestSimulationAndProcesses; a fifth as many have several clients")
 
 // plan lists the commands of each client, and the faults that happen meanwhile.
 type plan struct {
@@ -287,6 +288,7 @@ func injectStep(ctx context.Context, c *Cluster, cl *client.Client, f sim.Step) 
 // The same commands and faults give the same outcome in the simulator and on real processes. With several clients, both
 // outcomes must be those of some interleaving.
 func TestSimulationAndProcesses(t *testing.T) {
+	t.Parallel()
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+time.Duration(*programs)*10*time.Second)
 	defer cancel()

@@ -1,29 +1,51 @@
 package nemesis
 
 import (
+	"context"
 	"flag"
+	"log"
 	"math/rand/v2"
+	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-var kills = flag.Int("kills", 6, "how often a replica is killed in TestKilledReplicas")
+var kills = flag.Int("kills", testsize.Pick(2, 6), "how often a replica is killed in TestKilledReplicas")
+
+// binaries is the directory of the kvd that all tests share.
+var binaries string
+
+func TestMain(m *testing.M) {
+	var err error
+	if binaries, err = os.MkdirTemp("", "nemesis-test-"); err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(binaries)
+	m.Run()
+}
+
+var buildOnce = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-o", binaries, "../cmd/kvd").CombinedOutput()
+})
 
 // build returns the path of kvd.
 func build(t *testing.T) string {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("real processes take their time")
+		t.Skip("it runs real processes")
 	}
-	program := filepath.Join(t.TempDir(), "kvd")
-	if out, err := exec.Command("go", "build", "-o", program, "../cmd/kvd").CombinedOutput(); err != nil {
+	if out, err := buildOnce(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	return program
+	return filepath.Join(binaries, "kvd")
 }
 
 // start starts a cluster of n replicas in dir, which is closed when the test ends.
@@ -50,19 +72,45 @@ func start(t *testing.T, program, dir string, n int, flags ...string) (*Cluster,
 	return c, cl
 }
 
+// makeFirstLead transfers leadership to replica 1. It retries, because a transfer is aborted if its target is still
+// starting, or is slow.
+func makeFirstLead(ctx context.Context, t *testing.T, cl *client.Client) {
+	t.Helper()
+	for {
+		_, err := cl.Call(ctx, http.MethodPost, "/v1/leader?to=1", nil)
+		if err == nil {
+			return
+		}
+		if ctx.Err() != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
 // Replicas are killed at random moments, and restarted. No acknowledged write is lost, every increment is applied once,
 // and the cluster fails over.
-func TestKilledReplicas(t *testing.T) { runFaults(t, Options{Faults: []string{"kill"}, Most: *kills}) }
+func TestKilledReplicas(t *testing.T) {
+	t.Parallel()
+	runFaults(t, Options{Faults: []string{"kill"}, Most: *kills})
+}
 
 // The same holds with the bbolt engine, whose file is never synced and is rebuilt at each start.
 func TestKilledReplicasWithStoresInFiles(t *testing.T) {
+	t.Parallel()
 	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Flags: []string{"--engine=bbolt"}})
 }
 
-// No fault is visible to clients, except as latency.
+// No fault is visible to clients, except as latency. The quick size injects only a leadership transfer and
+// the three kinds of data loss.
 func TestEveryFault(t *testing.T) {
-	known := len(faults) + len(systemFaults)
-	runFaults(t, Options{Most: known, Rate: 500})
+	t.Parallel()
+	o := Options{Most: len(faults) + len(systemFaults), Rate: 500}
+	if !testsize.Full() {
+		o.Faults = []string{"transfer", "wipe", "restore", "recover"}
+		o.Most, o.Rate = len(o.Faults), 200
+	}
+	runFaults(t, o)
 }
 
 // runFaults runs the nemesis with a random seed, and logs the recovery times.
@@ -75,5 +123,30 @@ func runFaults(t *testing.T, o Options) {
 	}
 	if r != nil {
 		t.Logf("seed %d\n%s", o.Seed, r)
+	}
+}
+
+// Judge rejects a read that misses a write which was acknowledged before the read began.
+func TestJudgeFindsAStaleRead(t *testing.T) {
+	for _, stale := range []bool{false, true} {
+		var w Workload
+		record := func(c kv.Command, index uint64, r kv.Reply) {
+			now := uint64(2 * len(w.answers))
+			c.Key = []byte("ship")
+			a := answered{write: !c.ReadOnly(), key: "ship", called: len(w.answers), reply: client.Reply{Reply: r, Index: index}}
+			a.id = w.History.Call(0, now, kv.AppendCommand(nil, &c))
+			w.History.Return(a.id, now+1, kv.AppendReply(nil, &r))
+			w.answers = append(w.answers, a)
+		}
+		record(kv.Command{Op: kv.OpPut, Value: []byte("Fram")}, 1, kv.Reply{Status: kv.StatusOK, Version: 1})
+		record(kv.Command{Op: kv.OpPut, Value: []byte("Gjoa")}, 2, kv.Reply{Status: kv.StatusOK, Version: 2})
+		if stale {
+			record(kv.Command{Op: kv.OpGet}, 1, kv.Reply{Status: kv.StatusOK, Version: 1, Value: []byte("Fram")})
+		} else {
+			record(kv.Command{Op: kv.OpGet}, 2, kv.Reply{Status: kv.StatusOK, Version: 2, Value: []byte("Gjoa")})
+		}
+		if err := w.Judge(); (err != nil) != stale {
+			t.Errorf("with a stale read %t: %v", stale, err)
+		}
 	}
 }

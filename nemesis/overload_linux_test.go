@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 var overload = flag.Duration("overload", 0, "how long TestOverload has ten times as many clients as the cluster can serve, on a machine that does nothing else")
@@ -24,14 +25,12 @@ const crowdSize = 64
 // that throughput holds, the leader stays, and no write has an unknown outcome.
 func TestOverload(t *testing.T) {
 	c, cl := start(t, build(t), t.TempDir(), 3)
-	quiet, lasts := *overload > 0, max(*overload, 2*time.Second)
+	quiet, lasts := *overload > 0, max(*overload, testsize.Pick(400*time.Millisecond, 2*time.Second))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+3*lasts)
 	defer cancel()
-	if _, err := cl.Call(ctx, "POST", "/v1/leader?to=1", nil); err != nil {
-		t.Fatal(err)
-	}
+	makeFirstLead(ctx, t, cl)
 	term := termOf(ctx, t, cl)
-	load(ctx, t, c.Addresses()[0], crowdSize, time.Second) // warm up
+	load(ctx, t, c.Addresses()[0], crowdSize, min(lasts/2, time.Second)) // warm up
 	peak, _, _ := load(ctx, t, c.Addresses()[0], crowdSize, lasts/2)
 	good, refused, unknown := load(ctx, t, c.Addresses()[0], 10*crowdSize, lasts)
 	t.Logf("%.0f writes a second by %d clients, %.0f by %d; %d were refused", peak, crowdSize, good, 10*crowdSize, refused)

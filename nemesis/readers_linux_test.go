@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // Clients that request the largest values and never read them take bounded memory, and other clients are still served.
 func TestSlowReaders(t *testing.T) {
+	t.Parallel()
 	get := kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: []byte("cargo 0")})
 	for _, c := range []struct {
 		name, ask string
@@ -29,7 +31,7 @@ func TestSlowReaders(t *testing.T) {
 }
 
 func testSlowReaders(t *testing.T, ask string, redis bool) {
-	c, cl := start(t, build(t), t.TempDir(), 3)
+	c, cl := start(t, build(t), t.TempDir(), testsize.Pick(1, 3))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for i := range 8 {
@@ -41,7 +43,7 @@ func testSlowReaders(t *testing.T, ask string, redis bool) {
 	if redis {
 		to = c.RedisAddresses()[0]
 	}
-	for range 1000 {
+	for range testsize.Pick(200, 1000) {
 		one, err := net.Dial("tcp", to)
 		if err != nil {
 			t.Fatal(err)
@@ -54,7 +56,7 @@ func testSlowReaders(t *testing.T, ask string, redis bool) {
 			t.Fatal(err)
 		}
 	}
-	for i := range 100 {
+	for i := range testsize.Pick(20, 100) {
 		if _, err := cl.Put(ctx, "ship", fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
 		}
