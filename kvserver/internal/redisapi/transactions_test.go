@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
-// redisStep is a command of one of several clients, and its reply.
+// step is a command of one of several clients, and its reply.
 type step struct {
 	client        int
 	command, want string
