@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// A peer that is silent, and needs a snapshot, costs heartbeats until it is
-// heard again.
+// A silent peer that needs a snapshot gets only heartbeats until it responds again.
 func TestSilentPeerIsNotSentASnapshotAgainAndAgain(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -139,7 +138,7 @@ func TestLastTermIsRefused(t *testing.T) {
 	}
 }
 
-// Who has no vote is not remembered.
+// Ballots from non-voters are not recorded.
 func TestBallotsOfStrangersAreNotKept(t *testing.T) {
 	c := newTestCluster(t, 3)
 	c.cut = func(m *Message) bool { return true }
@@ -165,9 +164,8 @@ func newBoundedCluster(t *testing.T, unapplied, messageBytes uint64) *testCluste
 	return c
 }
 
-// A follower whose state machine stands still holds no more than its bound. It
-// costs its leader an append with each heartbeat, and it is there again as
-// soon as its state machine is.
+// A follower whose state machine is stalled holds no more than its limit. It costs its leader one append per heartbeat,
+// and catches up as soon as its state machine resumes.
 func TestFollowerHoldsNoMoreThanItsStateMachineCanTake(t *testing.T) {
 	c := newBoundedCluster(t, 2000, 300)
 	l := c.elect()
@@ -202,7 +200,7 @@ func TestFollowerHoldsNoMoreThanItsStateMachineCanTake(t *testing.T) {
 	c.sameLogs(1, 2, 3)
 }
 
-// All of them stand still: nothing is lost, nobody waits forever.
+// All state machines stall: nothing is lost, and no request waits forever.
 func TestStateMachinesThatStandStillDoNotDeadlock(t *testing.T) {
 	c := newBoundedCluster(t, 1000, 300)
 	l := c.elect()
@@ -277,8 +275,8 @@ func TestLateAcknowledgementOfATailThatWasNotReplaced(t *testing.T) {
 	}
 }
 
-// While a snapshot is on its way, the log after it stays: who receives it needs
-// no second one. But that has a bound.
+// While a snapshot is being sent, the log after it is kept, up to a limit, so that the receiver needs no second
+// snapshot.
 func TestCompactionKeepsTheLogBehindAStream(t *testing.T) {
 	for _, bounded := range []bool{false, true} {
 		c := newBoundedCluster(t, 4000, 1000)

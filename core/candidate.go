@@ -13,8 +13,8 @@ type candidate struct {
 	elapsedTicks uint32 // since the round's requests were last sent
 	transfer     bool   // it campaigns because the leader asked it to
 	refused      bool   // a voter has rejected it in this round
-	// delayTicks is how long a pre-candidate that has won still waits before it becomes a
-	// candidate; zero: it has not won, or does not wait.
+	// delayTicks is how much longer the winner of a pre-vote waits before it becomes a candidate. It is zero if the
+	// pre-vote is undecided or there is no delay.
 	delayTicks uint32
 }
 
@@ -34,9 +34,8 @@ func (r *Raft) becomePreCandidate(out *Ready) {
 	r.countBallot(r.cfg.ID, quorum.BallotYes, out)
 }
 
-// becomeCandidate campaigns in a new term: of its own accord or, with transfer, because the
-// leader asked for it. Its own vote counts, and the requests leave, when term and vote are
-// durable.
+// becomeCandidate campaigns in a new term. transfer is true if the leader asked for it. The requests are sent, and the
+// replica's own vote counts, once the term and vote are durable.
 func (r *Raft) becomeCandidate(transfer bool, out *Ready) {
 	var promised []ballot
 	if r.role == RolePreCandidate {
@@ -74,7 +73,7 @@ func (r *Raft) requestVotes(out *Ready) {
 func (r *Raft) tickCandidate(n uint32, out *Ready) {
 	r.tickElection(n)
 	if r.durableTerm < r.term {
-		// The requests have not left yet: the round begins when the new term is durable.
+		// The requests have not been sent yet: the round starts when the new term is durable.
 		r.electionElapsed, r.candidate.elapsedTicks = 0, 0
 		return
 	}
@@ -98,35 +97,32 @@ func (r *Raft) tickCandidate(n uint32, out *Ready) {
 	}
 }
 
-// awaitsVotes reports whether it is better to keep asking than to start over. A voter that
-// has just granted the pre-vote, and has not rejected the candidate since, is up: its vote
-// arrives when its disk is done. A candidate that starts over before that, with yet another
-// term to write, is never elected. A candidate that campaigns at the leader's request has
-// had no pre-vote, and waits until a voter rejects it.
+// awaitsVotes reports whether the candidate should keep waiting instead of starting over. A voter that has just granted
+// the pre-vote, and has not rejected the candidate since, is up, and its vote will arrive after its fsync. A candidate
+// that starts over sooner, with yet another term to write, would never be elected. A transfer target has had no
+// pre-vote, so it waits until a voter rejects it.
 func (r *Raft) awaitsVotes() bool {
 	switch c := &r.candidate; {
-	case r.role != RoleCandidate || r.electionElapsed >= r.patienceTicks():
+	case r.role != RoleCandidate || r.electionElapsed >= r.stallTicksMax():
 		return false
 	case c.transfer:
 		return !c.refused
 	default:
-		return r.voters().Tally(r.hopedFrom) == quorum.Won
+		return r.voters().Tally(r.expectedBallot) == quorum.Won
 	}
 }
 
-// hopedFrom returns id's ballot or, if it has not voted yet, the ballot it gave in the
-// pre-vote.
-func (r *Raft) hopedFrom(id ReplicaID) quorum.Ballot {
+// expectedBallot returns id's ballot or, if it has not voted yet, its ballot in the pre-vote.
+func (r *Raft) expectedBallot(id ReplicaID) quorum.Ballot {
 	if say := r.ballotOf(id); say != quorum.BallotMissing {
 		return say
 	}
 	return ballotIn(r.candidate.promised, id)
 }
 
-// wonPreVote makes this replica a candidate, at once if the answers came quickly. If they
-// were late, a slow voter may just have answered every pre-candidate, and all of them would
-// campaign at the same moment, again and again. So this one waits for a random time, in
-// which another may ask for its vote.
+// wonPreVote makes this replica a candidate, immediately if the responses were prompt. If they were late, a slow voter
+// may just have answered every pre-candidate at once, and they would split the vote again and again. In that case the
+// replica waits for a random time, during which another candidate may ask for its vote.
 func (r *Raft) wonPreVote(out *Ready) {
 	switch c := &r.candidate; {
 	case r.electionElapsed < r.cfg.ElectionTicks/2:

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// An answer to a pre-vote counts in the round that asked for it. One that was on
-// its way for long says nothing about who hears the leader by now, and could
-// depose one that a majority hears (dissertation §9.6).
+// A pre-vote response counts only in the round that requested it. A long-delayed grant says nothing about the voter's
+// current contact with the leader, and could depose a working leader (dissertation §9.6).
 func TestPreVotesCountInTheirRound(t *testing.T) {
 	for name, between := range map[string]func(c *testCluster, x ReplicaID){
 		"of one boot":        func(*testCluster, ReplicaID) {},
@@ -59,7 +58,7 @@ func TestPreVotesCountInTheirRound(t *testing.T) {
 	}
 }
 
-// A candidate that is told of a newer term gives up, and takes no votes along.
+// A candidate that learns of a newer term steps down and discards its votes.
 func TestCandidateGivesUpInANewerTerm(t *testing.T) {
 	c := newTestCluster(t, 5)
 	c.cut = func(m *Message) bool { return m.Kind == KindRequestVoteResponse && !m.RequestVoteResponse.Pre }
@@ -89,8 +88,8 @@ func TestCandidateGivesUpInANewerTerm(t *testing.T) {
 	}
 }
 
-// Who votes in the outgoing half alone counts there like any other, for itself too
-// (dissertation §4.3). The half comes back with the snapshot.
+// A replica that votes only in the outgoing half counts there like any other, also for itself (dissertation §4.3). The
+// outgoing half is restored from the snapshot.
 func TestCandidateOfTheOutgoingHalfCountsItself(t *testing.T) {
 	joint := Configuration{EntryID: EntryID{Term: 1, Index: 1}, Voters: []ReplicaID{4}, Outgoing: []ReplicaID{1, 2, 3}, Highest: 4}
 	st := State{HardState: HardState{Term: 1}, Snapshot: Snapshot{EntryID: EntryID{Term: 1, Index: 1}, Configuration: joint}}

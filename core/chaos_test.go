@@ -6,10 +6,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// chaos is a test cluster to which everything happens: messages are lost, late,
-// repeated and out of order, replicas lose power or stand still, disks and
-// state machines stall, clocks differ, and all the while members change and
-// leadership moves. What must hold between replicas is checked after each step.
+// chaos is a test cluster under random faults. Messages are lost, delayed, duplicated and reordered; replicas lose
+// power or pause; disks and state machines stall; clocks drift; and meanwhile the membership and the leader change. The
+// safety properties are checked after each step.
 type chaos struct {
 	*testCluster
 	rng    splitmix
@@ -17,8 +16,8 @@ type chaos struct {
 	lost   uint64
 	cuts   map[[2]ReplicaID]bool
 	paused map[ReplicaID]bool
-	// Time goes on in quarters of a tick. Clocks go at up to a tenth more than
-	// that; due is what each owes its replica, in thousandths.
+	// Time advances in quarter ticks, and clocks run up to a tenth faster. due is the undelivered time of each replica,
+	// in thousandths of a tick.
 	rate, due map[ReplicaID]uint64
 
 	committed map[Index]uint64 // the digest at each index that anyone has committed
@@ -29,13 +28,13 @@ type chaos struct {
 	tag   uint64
 	asked map[uint64]ReplicaID // tags that are not answered for sure
 
-	// A change of the election timeout, in its two rounds: who is yet to be told.
+	// A change of the election timeout, in its two rounds, and the replicas that have not received it yet.
 	timing     Settings
 	untold     map[ReplicaID]bool
 	configured int
 
-	// forgets: disks lose entries that were durable, and know it; beyond: also if the cluster
-	// may then have no way to go on.
+	// forgets: disks lose durable entries and detect it. beyond: they do so even if the cluster may then be unable to
+	// recover.
 	forgets, beyond  bool
 	forgotten, found int
 
@@ -72,7 +71,7 @@ func (c *chaos) add(id ReplicaID, known Configuration) {
 	c.startedAnew(id)
 }
 
-// startedAnew: who starts in the first round has to be told again.
+// startedAnew handles a restart during the first round: the replica must receive the new settings again.
 func (c *chaos) startedAnew(id ReplicaID) {
 	if c.untold != nil && !c.timing.Everywhere {
 		c.untold[id] = true
@@ -81,7 +80,7 @@ func (c *chaos) startedAnew(id ReplicaID) {
 	}
 }
 
-// do gives an input, after the ticks that its replica's clock owes.
+// do delivers the replica's elapsed ticks and then an input.
 func (c *chaos) do(id ReplicaID, in Input) {
 	c.t.Helper()
 	r := c.replicas[id]
@@ -157,7 +156,7 @@ func (c *chaos) someLeader() ReplicaID {
 	return first
 }
 
-// ask gives an input with a tag, unless its replica stands still.
+// ask delivers a tagged input, unless the replica is paused.
 func (c *chaos) ask(id ReplicaID, in Input) {
 	c.t.Helper()
 	if c.paused[id] {
@@ -197,8 +196,7 @@ func (c *chaos) tally(id ReplicaID) {
 	r.accepted, r.reads, r.done, r.refused = nil, nil, nil, nil
 }
 
-// quarter is a quarter of a tick: clocks go on, messages arrive or do not, and
-// perhaps something happens.
+// quarter advances by a quarter tick: clocks advance, messages arrive or are lost, and a fault may occur.
 func (c *chaos) quarter() {
 	c.t.Helper()
 	for _, id := range c.ids {
@@ -274,7 +272,7 @@ func (c *chaos) happen() {
 			c.forget(id)
 		}
 		c.startedAnew(id)
-		if now := c.replicas[id]; now.restoreOwed && now.disk.Applied.Index > now.snapshot.Index {
+		if now := c.replicas[id]; now.restorePending && now.disk.Applied.Index > now.snapshot.Index {
 			c.ahead++
 		}
 		c.looked[id], c.due[id] = 0, c.due[id]%1000
@@ -319,14 +317,14 @@ func (c *chaos) happen() {
 	}
 }
 
-// configure takes a change of the election timeout on by one replica, or begins the
-// next round, or the next change. Limits change whenever someone is told.
+// configure advances a change of the election timeout by one replica, or starts the next round or the next change. Each
+// new setting also changes the limits.
 func (c *chaos) configure() {
 	c.t.Helper()
 	s := &c.timing
 	if len(c.untold) == 0 {
 		if s.Everywhere = !s.Everywhere && s.ElectionTicks != 0; s.Everywhere {
-			c.slower = s.ElectionTicks - 10 // for who starts from now on
+			c.slower = s.ElectionTicks - 10 // for replicas that start from now on
 			c.configured++
 		} else {
 			s.ElectionTicks = 10 + uint32(c.rng.below(3))*10
@@ -350,7 +348,7 @@ func (c *chaos) configure() {
 	}
 }
 
-// persistSome has the disk of id do a part of what it owes.
+// persistSome completes some of id's pending writes.
 func (c *chaos) persistSome(id ReplicaID) {
 	c.t.Helper()
 	r := c.replicas[id]
@@ -399,7 +397,7 @@ func (c *chaos) change() {
 	}
 }
 
-// heal ends all faults. Who has resigned is started again.
+// heal ends all faults and restarts the replicas that have resigned.
 func (c *chaos) heal() {
 	c.t.Helper()
 	c.lost = 0
@@ -423,7 +421,7 @@ func (c *chaos) heal() {
 	}
 }
 
-// calm lets n ticks pass in which nothing happens.
+// calm advances by n ticks without faults.
 func (c *chaos) calm(n int) {
 	c.t.Helper()
 	for range 4 * n {
@@ -463,10 +461,9 @@ func (c *chaos) settled() string {
 	return missing
 }
 
-// Whatever happens: no term has two leaders, no index two committed entries, no
-// lease read is stale, every tag is answered once, no invariant breaks; and
-// when it is over, the change under way comes to its end by itself, and all
-// members agree.
+// Under any faults, no term has two leaders, no index has two committed entries, no lease read is stale, every tag is
+// answered once, and the invariants hold. After the faults end, any membership change in progress completes by itself
+// and all members agree.
 func TestChaos(t *testing.T) {
 	sum := &chaos{}
 	for seed := uint64(1); seed <= chaosSeeds(t, 40); seed++ {

@@ -13,7 +13,7 @@ func (r *Raft) leaderCommit(out *Ready) {
 	r.startRound(out)
 }
 
-// matchOf returns what id counts for: nothing while entries are missing on its disk.
+// matchOf returns the index up to which id counts towards a quorum: zero while it is missing entries.
 func (r *Raft) matchOf(id ReplicaID) uint64 {
 	if p := r.peer(id); !p.Missing {
 		return uint64(p.Match)

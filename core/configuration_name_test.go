@@ -6,9 +6,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// replacedConfiguration leads five replicas to where two leaders have each
-// appended a configuration at one index: that of 1 has reached nobody but 3,
-// that of 2 is in effect for 2, 4 and 5.
+// replacedConfiguration sets up five replicas in which two leaders have each appended a configuration at the same
+// index. Replica 1's has reached only 3, and replica 2's is in effect on 2, 4 and 5.
 func replacedConfiguration(t *testing.T, of1, of2 Operation) (c *testCluster, old Configuration) {
 	t.Helper()
 	c = newTestCluster(t, 5)
@@ -43,8 +42,8 @@ func replacedConfiguration(t *testing.T, of1, of2 Operation) (c *testCluster, ol
 	return c, old
 }
 
-// A configuration that takes the place of another at the same index is told to
-// the host: it has other members, at other addresses.
+// A configuration that replaces another at the same index is reported to the host, because its members and addresses
+// differ.
 func TestConfigurationReplacedAtItsIndexIsTold(t *testing.T) {
 	c, old := replacedConfiguration(t,
 		Operation{Kind: confchange.Update, ID: 1, Address: "of a leader that is gone"},

@@ -2,27 +2,27 @@ package core
 
 import "fmt"
 
-// Settings is the part of a Config that can be changed while a replica runs, by
-// InputConfigure.
+// Settings is the part of a Config that InputConfigure can change at run time.
 //
-// Limits are each replica's own, and take effect at once. What is already on its way beyond
-// a smaller limit stays, and nothing is added until there is room again; waiting reads
-// beyond the limit are refused.
+// Limits are local to each replica and take effect immediately. If a limit shrinks, data that is already in flight
+// stays, and nothing is added until usage is below the limit. Pending reads beyond the limit are refused.
 //
-// ElectionTicks and HeartbeatTicks concern the whole cluster: a leader answers reads by
-// lease because its followers have promised to vote for no other replica for ElectionTicks
-// of theirs. So they are changed in two rounds. First, tell every replica the new values.
-// Then, when all of them run with these, tell every replica the same values again with
-// Everywhere set. Between the rounds a replica promises the longer of the two election
-// timeouts, relies on the shorter, and uses the shorter heartbeat interval, so replicas
-// that have been told and replicas that have not work together. Change what a replica reads
-// at its start between the two rounds; a replica that restarts before that must be told the
-// first round again.
+// ElectionTicks and HeartbeatTicks affect the whole cluster, because a leader's lease rests on its followers' promise
+// not to vote for another replica for their ElectionTicks. Change them in three steps:
+//
+//  1. Send the new values to every replica.
+//  2. Update the configuration that each replica reads at startup. A replica that restarts before this needs step 1
+//     again.
+//  3. Once all replicas run with the new values, send them to every replica again with Everywhere set.
+//
+// Between steps 1 and 3, a replica promises the longer election timeout, relies on the shorter one, and uses the
+// shorter heartbeat interval. Replicas with old and new values therefore work together safely.
 type Settings struct {
 	Limits         Limits
 	ElectionTicks  uint32
 	HeartbeatTicks uint32
-	// Everywhere says that every replica of the cluster has been told these ticks.
+	// Everywhere asserts that every replica in the cluster has received these values of ElectionTicks and
+	// HeartbeatTicks.
 	Everywhere bool
 }
 
@@ -31,10 +31,10 @@ type timing struct {
 	electionTicks, heartbeatTicks uint32
 }
 
-// Settings returns the settings that this replica was last told, ready to be changed and
-// told again: Everywhere is not set.
+// Settings returns the most recently configured settings, with Everywhere unset. The caller can modify them and pass
+// them to InputConfigure.
 func (r *Raft) Settings() Settings {
-	return Settings{Limits: r.cfg.Limits, ElectionTicks: r.told.electionTicks, HeartbeatTicks: r.told.heartbeatTicks}
+	return Settings{Limits: r.cfg.Limits, ElectionTicks: r.requested.electionTicks, HeartbeatTicks: r.requested.heartbeatTicks}
 }
 
 // handleConfigure applies new settings, or returns what is wrong with them and changes
@@ -47,14 +47,14 @@ func (r *Raft) handleConfigure(s *Settings, out *Ready) error {
 	}
 	next := timing{s.ElectionTicks, s.HeartbeatTicks}
 	switch {
-	case s.Everywhere && next != r.told:
+	case s.Everywhere && next != r.requested:
 		return fmt.Errorf("%w: Everywhere is set with an election timeout of %d ticks and a heartbeat every %d, but this replica was told %d and %d: tell every replica without Everywhere first",
-			ErrConfig, next.electionTicks, next.heartbeatTicks, r.told.electionTicks, r.told.heartbeatTicks)
-	case r.told != r.agreed && next != r.told && next != r.agreed:
+			ErrConfig, next.electionTicks, next.heartbeatTicks, r.requested.electionTicks, r.requested.heartbeatTicks)
+	case r.requested != r.agreed && next != r.requested && next != r.agreed:
 		return fmt.Errorf("%w: the change of the election timeout from %d to %d ticks is not finished: tell every replica the new ticks with Everywhere, or go back to the old ones",
-			ErrConfig, r.agreed.electionTicks, r.told.electionTicks)
+			ErrConfig, r.agreed.electionTicks, r.requested.electionTicks)
 	}
-	r.told = next
+	r.requested = next
 	if s.Everywhere {
 		r.agreed = next
 	}
@@ -69,9 +69,9 @@ func (r *Raft) handleConfigure(s *Settings, out *Ready) error {
 // shorter.
 func (r *Raft) setTiming() {
 	before := r.cfg.ElectionTicks
-	r.cfg.ElectionTicks = max(r.agreed.electionTicks, r.told.electionTicks)
-	r.cfg.HeartbeatTicks = min(r.agreed.heartbeatTicks, r.told.heartbeatTicks)
-	lease := min(r.agreed.electionTicks, r.told.electionTicks)
+	r.cfg.ElectionTicks = max(r.agreed.electionTicks, r.requested.electionTicks)
+	r.cfg.HeartbeatTicks = min(r.agreed.heartbeatTicks, r.requested.heartbeatTicks)
+	lease := min(r.agreed.electionTicks, r.requested.electionTicks)
 	if lease > r.leaseTicks {
 		// Followers that have answered up to now may have promised less.
 		r.lead.leaseAfter = r.lead.ticks
@@ -79,7 +79,7 @@ func (r *Raft) setTiming() {
 	r.leaseTicks = lease
 	if r.cfg.ElectionTicks != before {
 		if r.contactTicks >= before {
-			r.contactTicks = r.cfg.ElectionTicks // no leader is heard, as before
+			r.contactTicks = r.cfg.ElectionTicks // still not in contact with a leader
 		}
 		r.restartElectionTimer()
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 func ticksOf(r *testReplica, election, heartbeat uint32, everywhere bool) Settings {
@@ -12,13 +14,12 @@ func ticksOf(r *testReplica, election, heartbeat uint32, everywhere bool) Settin
 	return s
 }
 
-// A leader is cut off, and all replicas are told another election timeout, in two
-// rounds, at whatever time that happens to each: as long as its lease holds, no
-// follower is free to vote for another.
+// A leader is cut off while all replicas change their election timeout in two rounds, each at an arbitrary time. As
+// long as its lease holds, no follower may be free to vote for another replica.
 func TestLeaseOutlastsNoPromiseWhileTimeoutsChange(t *testing.T) {
 	held := 0
 	rng := splitmix(1)
-	for range 600 {
+	for range testsize.Pick(200, 600) {
 		before, after := uint32(10), uint32(30)
 		if rng.below(2) == 0 {
 			before, after = after, before
@@ -31,7 +32,7 @@ func TestLeaseOutlastsNoPromiseWhileTimeoutsChange(t *testing.T) {
 		}
 		l := c.elect()
 		c.run(2)
-		// When each is told, the second round after the first.
+		// When each replica is configured; the second round follows the first.
 		var at [2]map[ReplicaID]uint64
 		second := uint64(0)
 		for round := range at {
@@ -58,7 +59,7 @@ func TestLeaseOutlastsNoPromiseWhileTimeoutsChange(t *testing.T) {
 			if leader.role == RoleLeader && leader.leaseHolds(0) {
 				held++
 				for _, id := range c.ids {
-					if f := c.replicas[id]; !f.hearsLeader() {
+					if f := c.replicas[id]; !f.hasRecentLeader() {
 						t.Fatalf("from %d to %d ticks, told at %v, cut off at %d: the lease holds at %d, and replica %d is free to vote", before, after, at, cut, tick, id)
 					}
 				}

@@ -21,7 +21,7 @@ func TestTicksDoNotWrapAround(t *testing.T) {
 	}
 }
 
-// In the last term nobody campaigns: there is none to campaign for.
+// No replica campaigns in the last term, because there is no next one.
 func TestNobodyCampaignsInTheLastTerm(t *testing.T) {
 	c := newTestCluster(t, 1)
 	c.start(1, State{HardState: HardState{Term: termMax}, Snapshot: Snapshot{Configuration: Configuration{Voters: c.ids}}}, 2, testLimits())
@@ -31,7 +31,8 @@ func TestNobodyCampaignsInTheLastTerm(t *testing.T) {
 	}
 }
 
-// A smaller limit refuses the reads of a follower that came last, whether they wait for the request that is out or for the next.
+// A smaller limit refuses the reads of a follower that came last, whether they wait for the request that is out or for
+// the next.
 func TestFollowerRefusesReadsBeyondASmallerLimit(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -80,7 +81,7 @@ func TestLeaderRefusesRequestsBeyondASmallerLimit(t *testing.T) {
 	}
 }
 
-// A leader without room for another read does not refuse a request that waits already and comes again.
+// A leader whose read queue is full does not refuse the retransmission of a pending request.
 func TestRepeatedRequestIsNotRefused(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -100,7 +101,7 @@ func TestRepeatedRequestIsNotRefused(t *testing.T) {
 	}
 }
 
-// A leader with a stalled disk that nobody can replace takes proposals for as long as the others commit them.
+// A leader with a stalled disk and no successor accepts proposals for as long as the others commit them.
 func TestStalledLeaderTakesWhatTheOthersCommit(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -147,7 +148,8 @@ func TestChangeAlongWithTheReportThatCommitsAJointOne(t *testing.T) {
 	}
 }
 
-// A follower without room for what replaces the end of its log has to write that this end is gone: in a restart it would be back.
+// A follower that has no capacity for the entries that replace its tail must still write the truncation, or the tail
+// would be back after a restart.
 func TestTruncationWithoutRoomIsWritten(t *testing.T) {
 	c := newBoundedCluster(t, 2000, 300)
 	l := c.elect()
@@ -200,7 +202,8 @@ func TestReadsOfOthers(t *testing.T) {
 	}
 }
 
-// A host may report its snapshots out of their order. Those that are of no use any more are released, or would stay forever.
+// A host may report its snapshots out of their order. Those that are of no use any more are released, or would stay
+// forever.
 func TestSnapshotsReportedLateAreReleased(t *testing.T) {
 	released := func(r *testReplica, s *Snapshot) bool {
 		return slices.ContainsFunc(r.out.Released, func(k Snapshot) bool { return k.Same(s) })
@@ -250,8 +253,8 @@ func TestSnapshotsReportedLateAreReleased(t *testing.T) {
 	}
 }
 
-// Two replicas may take snapshots of the same position that differ in their bytes. A leader goes on only with its own: what a
-// follower holds of another is no part of it.
+// Two replicas may take snapshots at the same index with different bytes. A leader resumes only the transfer of its own
+// snapshot; a follower's part of another one does not count.
 func TestLeaderGoesOnWithItsOwnSnapshotOnly(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

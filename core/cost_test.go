@@ -21,7 +21,7 @@ func TestHintIsSearchedFor(t *testing.T) {
 	for i := range Index(1000) {
 		l.append([]Entry{{EntryID: EntryID{Term: 2 + Term(i/100), Index: 101 + i}}}, 20)
 	}
-	l.at(1096).Term = 0 // out of order: nobody must stop here
+	l.at(1096).Term = 0 // out of order: no search may stop here
 	for _, tt := range []struct{ id, want EntryID }{
 		{EntryID{Term: 2, Index: 1100}, EntryID{Term: 2, Index: 200}},
 		{EntryID{Term: 4, Index: 5000}, EntryID{Term: 4, Index: 400}},
@@ -64,7 +64,7 @@ func TestCommitLooksAtNoConfigurationOfThePast(t *testing.T) {
 	r := benchConfigurations(1000)
 	r.log = newLog(EntryID{Index: 20000}, 0, 0)
 	r.log.commitIndex = 9975
-	// Out of order, and a walk would find that it promotes somebody.
+	// Out of order; a linear scan would find a promotion here.
 	r.configurations[0].Learners = []ReplicaID{9}
 	r.configurations[1] = Configuration{EntryID: EntryID{Term: 1, Index: 9995}, Voters: []ReplicaID{1, 2, 3, 9}}
 	r.configurations[2] = Configuration{EntryID: EntryID{Term: 1, Index: 10005}, Voters: []ReplicaID{1, 2, 3, 9}}

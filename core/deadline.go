@@ -5,13 +5,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
-// NextDeadline returns the number of ticks, at least 1, after which this replica may next
-// do something of its own accord. A host with no other input may let that many ticks pass,
-// and deliver them as one input. If another input comes sooner, the ticks passed so far go
-// first (see InputTick).
+// NextDeadline returns the number of ticks, at least 1, until this replica's next timer may fire. An idle host may
+// sleep for that long and then deliver the ticks in a single input. If another input arrives sooner, the host must
+// deliver the elapsed ticks first; see InputTick.
 func (r *Raft) NextDeadline() uint32 {
-	if l := &r.log; r.restoreOwed || r.term != r.writtenTerm || l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex {
-		return 1 // after a start, the first step hands out what was found
+	if l := &r.log; r.restorePending || r.term != r.writtenTerm || l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex {
+		return 1 // the first step after startup delivers the recovered state
 	}
 	d := deadline{next: ^uint32(0)}
 	timeout := r.cfg.ElectionTicks
@@ -29,7 +28,7 @@ func (r *Raft) NextDeadline() uint32 {
 	}
 	switch r.role {
 	case RoleFollower:
-		if (r.electionDue() || r.needsNobody()) && r.mayCampaign() {
+		if (r.electionDue() || r.canElectItself()) && r.mayCampaign() {
 			d.next = 1
 		}
 		if r.voters().Alone(r.cfg.ID) {
@@ -46,11 +45,11 @@ func (r *Raft) NextDeadline() uint32 {
 			break
 		}
 		if r.durableTerm == r.term && r.electionDue() && !r.awaitsVotes() {
-			d.next = 1 // a vote that it still hoped for was refused
+			d.next = 1 // a vote that it was waiting for was rejected
 		}
 		d.at(r.electionElapsed, r.electionTimeout)
 		if r.role == RoleCandidate {
-			d.at(r.electionElapsed, r.patienceTicks())
+			d.at(r.electionElapsed, r.stallTicksMax())
 		}
 		d.at(r.candidate.elapsedTicks, r.cfg.HeartbeatTicks)
 	case RoleLeader:
@@ -65,11 +64,11 @@ func (r *Raft) NextDeadline() uint32 {
 				d.at(p.QuietTicks, 2*timeout)
 			}
 		}
-		if lost && r.voters().Tally(r.heardFrom) != quorum.Won {
-			d.next = 1 // it counted on a replica until it heard that its disk was lost
+		if lost && r.voters().Tally(r.activeBallot) != quorum.Won {
+			d.next = 1 // its quorum depended on a replica whose disk is now known to be lost
 		}
 		if !r.transfer.active() && (r.diskStalled() && !r.voters().Alone(r.cfg.ID) || r.preferred() != 0) {
-			d.next = 1 // a voter to transfer leadership to is in touch, or may be
+			d.next = 1 // a transfer target may be available
 		}
 	}
 	return d.next

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// duties says what a host owes, if anything.
+// duties describes the actions in a Ready, or returns "".
 func duties(out *Ready) string {
 	if out.WriteSet || out.ChunkSet || out.RestoreSet || out.LeaderChanged || out.LostLeadership || out.ConfigurationSet ||
 		len(out.Released)+len(out.Messages)+len(out.Held)+len(out.Committed)+len(out.Reads)+
@@ -17,8 +17,8 @@ func duties(out *Ready) string {
 	return ""
 }
 
-// checkDeadline holds r to what NextDeadline says: before it nothing is owed,
-// and ticks that come as one do what they do one by one.
+// checkDeadline checks NextDeadline: no action is requested before it, and a batch of ticks has the same effect as
+// single ticks.
 func checkDeadline(t *testing.T, r *Raft) (next uint32) {
 	t.Helper()
 	next = r.NextDeadline()
@@ -162,8 +162,8 @@ func TestDeadlineAfterTheDiskHasRecovered(t *testing.T) {
 	}
 }
 
-// A candidate waits longer for a voter that has promised its vote. If that one refuses after all, the candidate begins anew with the
-// next tick, and says so.
+// A candidate waits longer for a voter that has promised its vote. If that one refuses after all, the candidate begins
+// anew with the next tick, and says so.
 func TestDeadlineAfterALateRefusal(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -172,7 +172,7 @@ func TestDeadlineAfterALateRefusal(t *testing.T) {
 	isolated := c.cut
 	c.cut = func(m *Message) bool { return isolated(m) || m.Kind == KindRequestVote && !m.RequestVote.Pre }
 	r := c.replicas[id]
-	c.tick(other, r.cfg.ElectionTicks) // it hears no leader either
+	c.tick(other, r.cfg.ElectionTicks) // it loses contact with the leader too
 	for ticks := 0; r.role != RoleCandidate || !r.electionDue() || r.NextDeadline() == 1; ticks++ {
 		if ticks > 200 {
 			t.Fatal("no candidate is left waiting")
@@ -187,7 +187,8 @@ func TestDeadlineAfterALateRefusal(t *testing.T) {
 	}
 }
 
-// A pre-candidate whose votes came late waits before it campaigns, and sleeps until then, although its election timeout is over.
+// A pre-candidate whose votes came late waits before it campaigns, and sleeps until then, although its election timeout
+// is over.
 func TestDeadlineAfterLatePreVotes(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

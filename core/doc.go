@@ -1,51 +1,70 @@
-// Package core is Raft as a pure state machine: inputs go in, duties come out. It has no
-// clock, no I/O, no goroutine, no random numbers and no global state, and imports nothing but
-// the standard library.
+// Package core implements the Raft consensus protocol as a deterministic state machine, in the style of etcd's raft
+// package. The caller, called the host, passes each event to [Raft.Step] and performs the actions that come back in a
+// [Ready]. The package has no clock, I/O, goroutines, random numbers or global state, and depends only on the standard
+// library.
+//
+// Most applications should use package server, which runs a state machine on real sockets and disks, or package
+// replica, which adds storage and a state machine but leaves the I/O to the caller. Use core directly to control all of
+// that yourself. The examples contain a complete host, and docs/embedding.md explains it.
 //
 // # Inputs
 //
-// A host owns a Raft and calls Step with one Input at a time: ticks, a peer's message,
-// proposals, a read, or a report that a duty is done (persisted, applied, snapshot taken or
-// installed). Before any other input it delivers the ticks that its monotonic clock owes.
-// State describes the three ways to start a replica: to found a cluster, to join one, or
-// again after a stop. The examples contain a whole host, and docs/embedding.md explains it.
+// A host creates a [Raft] with [New]. [State] describes how to bootstrap a cluster, join one, or restart. The host then
+// calls Step with one [Input] at a time: elapsed ticks, a message from a peer, proposals, a read, a membership change,
+// or a report that earlier work has finished. Before any other input, the host must deliver the ticks that have elapsed
+// on its monotonic clock. A Raft is not safe for concurrent use.
 //
-// # Order of duties
+// # Actions
 //
-// Step writes the duties into a Ready, and the host performs them from top to bottom: write
-// to the disk, send the messages that may leave now, send the messages that wait for the disk
-// once it has synced, hand committed entries to the state machine, release reads, answer
-// refusals. There is no second phase: the host reports a finished duty as an input, at any
-// time after it has handled the Ready that asked for it. Several writes may be in flight.
+// Step fills in a Ready, and the host handles its fields from top to bottom:
 //
-// # Map of the files
+//  1. Write the hard state and the entries to storage.
+//  2. Send Messages, without waiting for the write.
+//  3. Send Held once the write is durable (after fsync).
+//  4. Apply the Committed entries to the state machine.
+//  5. Answer confirmed reads and refused requests.
 //
-//	types.go message.go input.go ready.go   what goes in and out
-//	raft.go deadline.go                     Raft, Config, New, Step; what is durable, and what ends a step
-//	resume.go                               where the state machine stands at a start
-//	configure.go                            limits and timeouts changed at run time
-//	gate.go                                 rejects messages that no honest peer could send
-//	follower.go candidate.go leader.go      one role each: enter, tick, handlers
-//	election.go                             where a vote is granted
-//	replication.go                          what a leader sends, and what it learns from answers
-//	commit.go                               where the commit index advances
-//	read.go                                 linearizable reads by read index or lease
-//	membership.go                           configurations in the log, and changes from one to another
-//	transfer.go                             leadership transfers, requested or not
-//	snapshot.go                             chunks of snapshots, in and out; compaction
-//	lost.go                                 replicas whose disk has lost what it acknowledged
-//	rescue.go                               the way out when a majority is lost for good
-//	log.go pages.go                         positions, persisted or not yet; entries in memory
+// Unlike etcd's raft, there is no Advance call. The host reports finished work with a later Input (InputPersisted,
+// InputApplied), at any time after it has handled the Ready that requested the work. Several writes may be in flight at
+// once.
+//
+// # Safety
+//
+// PreVote, CheckQuorum and leader stickiness are always enabled. A new leader appends a no-op entry. The term and vote
+// are durable before any message mentions them, and entries are durable before they are acknowledged or count towards a
+// quorum.
+//
+// Step validates each message before it changes any state, and returns [ErrBadMessage] for one that no correct peer
+// could have sent. If the host violates its contract, for example by acknowledging a write that was never requested,
+// the replica halts permanently and [Raft.Halted] returns the reason.
+//
+// # Terminology
+//
+// A replica is one member of a cluster; other libraries call it a server or a peer. A refused request had no effect.
+// Log time is the leader's timestamp on an entry, in ticks. A boot is one run of a replica, from start to stop.
+// "Dissertation" refers to Diego Ongaro's "Consensus: Bridging Theory and Practice" (2014).
+//
+// # Source files
+//
+//	types.go message.go input.go ready.go   inputs and outputs
+//	raft.go                                 Raft, Config, New, Step; tracking what is durable
+//	deadline.go                             how long the host may sleep
+//	resume.go                               where the state machine resumes at startup
+//	configure.go                            changing limits and timeouts at run time
+//	gate.go                                 message validation
+//	follower.go candidate.go leader.go      one role each: transition, tick, handlers
+//	election.go                             the election timer; granting votes
+//	replication.go                          sending entries and handling responses
+//	commit.go                               advancing the commit index
+//	read.go                                 linearizable reads: ReadIndex and leases
+//	membership.go                           membership changes and joint consensus
+//	transfer.go                             leadership transfer; detecting a stalled disk
+//	snapshot.go                             snapshot transfer and log compaction
+//	missing.go                              recovering entries lost to disk corruption
+//	lost.go                                 detecting a wiped or rolled-back disk
+//	rescue.go                               recovering from permanent loss of quorum
+//	log.go pages.go                         the in-memory log
 //	invariants.go                           what must hold after every step
 //	inspect.go                              Status, Clone, Hash
-//	show.go                                 messages as lines of text
-//	ids quorum progress confchange digest   small packages of arithmetic below this one
-//
-// # Safety beyond the paper
-//
-// PreVote, CheckQuorum and leader stickiness are always on. A leader opens its term with a
-// no-op. Term and vote are durable before any message mentions them; entries are durable
-// before they count towards a quorum or are promised. Messages are checked once, at the gate:
-// ErrBadMessage leaves the state unchanged. A host that breaks its contract halts the replica
-// for good, with a reason.
+//	show.go                                 formatting messages
 package core

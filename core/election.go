@@ -5,13 +5,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
-// restartElectionTimer draws the next election timeout, from ElectionTicks up to twice
-// that. It uses a random number from the host as it is only once. Until the host brings
-// another, it hashes the number with this replica's id and boot; otherwise replicas with
-// equal numbers would split the vote forever.
+// restartElectionTimer chooses the next election timeout, between ElectionTicks and twice that. It uses each random
+// number from the host directly only once. Until the host supplies another, it hashes the number with this replica's ID
+// and boot number; otherwise replicas with equal numbers would split the vote forever.
 //
-// A candidate sends nothing until its own vote is durable. With a slow disk the timeout is
-// drawn from a wider range, so that not every replica campaigns in the meantime.
+// A candidate sends nothing until its own vote is durable. If the disk is slow, the range is widened so that the other
+// replicas do not all campaign in the meantime.
 func (r *Raft) restartElectionTimer() {
 	if r.jitterUsed {
 		mixed := digest.Word(digest.Word(uint64(r.jitter), uint64(r.cfg.ID)), uint64(r.cfg.Boot))
@@ -39,7 +38,7 @@ func (r *Raft) electionDue() bool { return r.electionElapsed >= r.electionTimeou
 // here, whatever the answer (§9.6).
 func (r *Raft) handleRequestVote(m *Message, out *Ready) {
 	v := &m.RequestVote
-	grant := !r.lost && (v.Transfer || !r.hearsLeader()) && v.Last.UpToDate(r.acknowledged())
+	grant := !r.lost && (v.Transfer || !r.hasRecentLeader()) && v.Last.UpToDate(r.acknowledged())
 	if v.Pre {
 		grant = grant && v.For > r.term
 	} else {

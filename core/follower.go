@@ -1,16 +1,14 @@
 package core
 
-// follower is the state of a follower: reads forwarded to the leader, and a snapshot being
-// received. It is emptied when the role changes, except for the snapshot, which does not
-// depend on who sends it.
+// follower holds the reads forwarded to the leader and the snapshot being received. A role change clears the reads but
+// keeps the snapshot, which does not depend on its sender.
 type follower struct {
 	reads    forwardedReads
 	incoming incomingSnapshot
 }
 
-// becomeFollower gives up whatever this replica was doing, and stays in the same term. The
-// vote stays too, because it is final for the term (dissertation §3.4). No leader is known
-// until one is heard.
+// becomeFollower abandons the current role and stays in the same term. It keeps the vote, which is final for the term
+// (dissertation §3.4). The leader is unknown until a message from it arrives.
 func (r *Raft) becomeFollower(out *Ready) {
 	r.leader = 0
 	switch r.role {
@@ -20,15 +18,15 @@ func (r *Raft) becomeFollower(out *Ready) {
 		r.candidate = candidate{}
 	case RoleLeader:
 		r.leaderResigns(out)
-		// This replica heard no other leader while it led.
+		// A leader has had no contact with another leader.
 		r.contactTicks = r.cfg.ElectionTicks
 	}
 	r.role = RoleFollower
 	r.restartElectionTimer()
 }
 
-// hearFrom records contact with the leader of this term, and follows it.
-func (r *Raft) hearFrom(leader ReplicaID, out *Ready) {
+// followLeader records a message from the leader of this term and becomes its follower.
+func (r *Raft) followLeader(leader ReplicaID, out *Ready) {
 	if r.role != RoleFollower {
 		r.becomeFollower(out)
 	}
@@ -40,51 +38,46 @@ func (r *Raft) hearFrom(leader ReplicaID, out *Ready) {
 	}
 }
 
-// hearsLeader reports whether a leader was heard within the minimum election timeout. If
-// so, this replica rejects candidates and ignores their newer terms, so that a replica that
-// was cut off cannot depose a working leader (dissertation §4.2.3). After a start a leader
-// counts as heard, because the previous incarnation may have promised it as much.
-func (r *Raft) hearsLeader() bool {
+// hasRecentLeader reports whether this replica was in contact with a leader within the minimum election timeout. If so,
+// it rejects candidates and ignores their newer terms, so that a partitioned replica cannot depose a working leader
+// (dissertation §4.2.3). Startup counts as contact, because a lease may rest on a promise made before the restart.
+func (r *Raft) hasRecentLeader() bool {
 	return r.role == RoleLeader || r.contactTicks < r.cfg.ElectionTicks
 }
 
 func (r *Raft) tickFollower(n uint32, out *Ready) {
 	r.tickElection(n)
 	if r.durableTerm < r.term || r.durableVote != r.vote {
-		// The vote is not durable, so the candidate cannot have it yet. To campaign against
-		// that candidate now would keep a cluster with slow disks without a leader.
+		// The vote is not durable, so the candidate cannot have received it yet. Campaigning against that candidate now
+		// would keep a cluster with slow disks leaderless.
 		r.electionElapsed = 0
 	}
 	r.tickForwarded(n, out)
 	r.tickPreference(n)
 	switch {
-	case (r.electionDue() || r.needsNobody()) && r.mayCampaign():
+	case (r.electionDue() || r.canElectItself()) && r.mayCampaign():
 		r.becomePreCandidate(out)
 	case r.electionDue() && r.leader != 0:
-		// A replica that may not campaign stops naming a leader that is gone, or that no
-		// longer talks to it.
+		// A replica that may not campaign must still forget a leader that has gone silent.
 		r.becomeFollower(out)
-	case r.electionDue() && !r.waitTold && r.missing != (EntryID{}) && r.decidesAlone():
-		r.waitTold = true
+	case r.electionDue() && !r.waitReported && r.missing != (EntryID{}) && r.decidesAlone():
+		r.waitReported = true
 		out.Events = append(out.Events, Event{EventEntriesMissing, r.cfg.ID})
-	case r.electionDue() && !r.waitTold && len(r.latestConfiguration().Voters) == 0:
-		r.waitTold = true
+	case r.electionDue() && !r.waitReported && len(r.latestConfiguration().Voters) == 0:
+		r.waitReported = true
 		out.Events = append(out.Events, Event{EventMembersUnknown, r.cfg.ID})
 	}
 }
 
-// needsNobody reports whether this replica is the only voter and has no leader to wait for.
-// The leader that made it the only voter may still be at work, or may have been when this
-// replica stopped: its lease rests on this replica's promise to stay quiet while it hears
-// that leader. A cluster that was founded with one voter, and still has its founding
-// configuration, never had such a leader.
-func (r *Raft) needsNobody() bool {
-	return r.voters().Alone(r.cfg.ID) && (!r.hearsLeader() || r.leader == 0 && r.latestConfiguration().Index == 0)
+// canElectItself reports whether this replica is the only voter and has no leader to wait for. The leader that made it
+// the only voter may still be active, or may have been when this replica stopped, and its lease rests on this replica's
+// promise not to campaign. A cluster that still has an initial configuration with one voter never had such a leader.
+func (r *Raft) canElectItself() bool {
+	return r.voters().Alone(r.cfg.ID) && (!r.hasRecentLeader() || r.leader == 0 && r.latestConfiguration().Index == 0)
 }
 
-// handleAppendEntries is the receiver of dissertation figure 3.1. The answer promises that
-// the log matches up to the message's last entry and no further: later entries are not
-// known to match (§3.5).
+// handleAppendEntries implements the receiver in dissertation figure 3.1. The response acknowledges the log only up to
+// the message's last entry, because later entries are not known to match (§3.5).
 func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 	a := &m.AppendEntries
 	if m.Term < r.term {
@@ -93,9 +86,9 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		r.message(out, KindAppendEntriesResponse, m.From, false).AppendEntriesResponse.Reject = true
 		return
 	}
-	r.hearFrom(m.From, out)
+	r.followLeader(m.From, out)
 	if a.Lost {
-		r.learnLoss(out)
+		r.markDiskLost(out)
 	}
 	if r.lost {
 		resp := &r.message(out, KindAppendEntriesResponse, m.From, false).AppendEntriesResponse
@@ -115,7 +108,7 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 		return
 	}
 	if a.Found == r.cfg.Boot {
-		r.nothingMissing(out)
+		r.clearMissing(out)
 	}
 
 	// Only an entry of a different term proves that this log must be truncated: an old,
@@ -131,24 +124,23 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 			r.truncateConfigurations(e.Index)
 		}
 		rest := entries[i:]
-		if n := r.roomFor(rest); n < len(rest) {
-			// Treat what does not fit as lost on the way: the leader sends it again.
+		if n := r.acceptableCount(rest); n < len(rest) {
+			// Treat the entries that do not fit as dropped by the network: the leader sends them again.
 			verified = rest[n].Index - 1
 			rest = rest[:n]
 		}
 		r.appendEntries(rest)
-		// Not the later of the two: this replica's clock may be ahead of that of a leader that was
-		// restarted, and if it led next, log time would leap. It must never outrun the clocks.
+		// Do not take the maximum: this replica's clock may be ahead of a restarted leader's, and log time would jump
+		// if this replica became leader next. Log time must never run faster than the real clocks.
 		r.clock = r.log.lastTime()
 		break
 	}
 	r.commitTo(min(a.Commit, verified), out)
-	r.giveUpPassed()
+	r.dropObsoleteIncoming()
 
-	// An answer to a heartbeat promises contact, and nothing about the disk. So it leaves
-	// at once, with what is durable by now, and a slow disk does not make its replica
-	// silent (dissertation §10.2.1). Only an answer that promises more waits for the write:
-	// see Ready.Held.
+	// A heartbeat response confirms only contact, so it is sent immediately with whatever is durable by now. That way a
+	// slow disk does not make the replica look dead (dissertation §10.2.1). Only a response that acknowledges more
+	// waits for the write; see Ready.Held.
 	waits := verified > r.log.persistedIndex && (len(a.Entries) > 0 || r.durableTerm < r.term)
 	resp := &r.message(out, KindAppendEntriesResponse, m.From, waits).AppendEntriesResponse
 	resp.Match, resp.Round, resp.Sent, resp.Unfit = verified, a.Round, a.Sent, !r.mayTakeOver()
@@ -156,13 +148,13 @@ func (r *Raft) handleAppendEntries(m *Message, out *Ready) {
 	if !waits {
 		resp.Match = min(verified, r.log.persistedIndex)
 	}
-	r.lookForMissing(out) // the leader is told before it is found
+	r.maybeClearMissing(out) // only now, so that the response above still reports the loss
 }
 
-// roomFor returns how many of the entries this replica can accept; the rest must wait until
-// the state machine has applied more of what is committed. Once that is all applied, every
-// entry is accepted: uncommitted entries may need this replica to become committed.
-func (r *Raft) roomFor(entries []Entry) int {
+// acceptableCount returns how many of the entries this replica can accept. The rest must wait until the state machine
+// has applied more committed entries. Once it has applied them all, every entry is accepted, because the uncommitted
+// entries may need this replica's acknowledgement to commit.
+func (r *Raft) acceptableCount(entries []Entry) int {
 	if r.log.commitIndex <= r.log.appliedIndex {
 		return len(entries)
 	}

@@ -2,27 +2,23 @@ package core
 
 import "fmt"
 
-// These bounds lie beyond what any cluster reaches. They ensure that after everything a
-// message brings there is still room for another term, index and time. Log time stops at
-// timeMax.
+// No real cluster reaches these bounds. They ensure that the next term, index and timestamp cannot overflow, whatever a
+// message contains. Log time stops at timeMax.
 //
-// A single message with the largest term would end all elections forever. So a replica does
-// not adopt a term more than termLeapMax above its own at once: with each message it hears it
-// moves up by termLeapMax. To reject such messages would be wrong: two replicas that follow
-// the protocol could become deaf to each other.
+// A single message with the largest term would end all elections forever, so one message raises a replica's term by at
+// most termLeapMax. Rejecting such messages would be wrong: two correct replicas could end up ignoring each other
+// permanently.
 const (
 	termMax     = 1 << 62
 	termLeapMax = 1 << 32
 	indexMax    = 1 << 62
-	// snapshotIndexMax leaves room for the entries that follow a snapshot.
+	// snapshotIndexMax leaves enough indexes for the entries that follow a snapshot.
 	snapshotIndexMax = 1 << 61
-	timeMax          = 1<<56 - 1 // all that goes into a digest
+	timeMax          = 1<<56 - 1 // the digest covers 56 bits of the time
 )
 
-// checkMessage is the gate: everything in a message is checked here, once, before any state
-// changes. It rejects what no replica that follows the protocol could have sent. Messages
-// that are merely late, repeated or from a stranger pass, and their handlers ignore or answer
-// them.
+// checkMessage validates a message once, before any state changes. It rejects what no correct replica could have sent.
+// Messages that are merely late, duplicated or from a non-member pass, and their handlers ignore or answer them.
 func (r *Raft) checkMessage(m *Message) error {
 	switch {
 	case m.Kind == 0 || m.Kind >= kindEnd:
@@ -177,10 +173,10 @@ func (r *Raft) checkAgainstCommitted(id EntryID, chain uint64) error {
 	return nil
 }
 
-// checkAgainstSnapshot compares an append with a snapshot that is complete and being made
-// durable, and so proves what is committed. From then on no leader has a different entry at
-// its position, and none has a later entry that this log holds while this log has a different
-// one there: the disk would hold two histories.
+// checkAgainstSnapshot compares an append with a fully received snapshot that is being made durable. The snapshot
+// proves what is committed, so no leader can have a different entry at its index. Nor can a leader match a later entry
+// of this log while this log differs from the snapshot at that index. Accepting either would leave two histories on the
+// disk.
 func (r *Raft) checkAgainstSnapshot(a *AppendEntries) error {
 	in := &r.follower.incoming
 	s := &in.snapshot
@@ -273,9 +269,9 @@ func (r *Raft) checkInstallSnapshot(m *Message) error {
 	return r.checkSnapshotContinues(s)
 }
 
-// checkAgainstSent compares an entry of the leader of term with what that leader has sent before: a
-// log that has changed in a term is the beginning of its leader's log. If such a log could change
-// again, a late acknowledgement of the disk would be taken for one of the new log (see LogMark).
+// checkAgainstSent compares an entry from the leader of term with what that leader sent before: a log that changed in a
+// term is a prefix of that leader's log. If such a log could be overwritten again, a late report from the disk would be
+// mistaken for one about the new log; see LogMark.
 func (r *Raft) checkAgainstSent(term Term, id EntryID) error {
 	if own, _, ok := r.log.position(id.Index); ok && own != id.Term && r.log.acceptTerm == term {
 		return fmt.Errorf("%w: the leader of term %d has %v, but has sent %v before", ErrBadMessage, term, id, EntryID{Term: own, Index: id.Index})

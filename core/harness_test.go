@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
-// testCluster drives replicas by hand: every message waits in flight until a
-// test delivers it, every write is durable when the test says so. What the
-// host owes is done in the order of Ready.
+// testCluster drives replicas step by step: a message stays in flight until the test delivers it, and a write becomes
+// durable when the test says so. It performs actions in the order of Ready.
 type testCluster struct {
 	t        testing.TB
 	replicas map[ReplicaID]*testReplica
@@ -19,14 +20,14 @@ type testCluster struct {
 	cut      func(m *Message) bool // true: the message is lost
 	installs bool                  // a snapshot that is complete is durable at once
 	rng      *splitmix             // draws jitter, unless nil
-	slower   uint32                // what election timeouts of who starts have beyond 10 ticks
+	slower   uint32                // ticks added to the election timeout of replicas that start
 }
 
 type testReplica struct {
 	*Raft
 	out      Ready
 	auto     bool // writes are durable, and pages applied, at once
-	noApply  bool // the state machine stands still
+	noApply  bool // the state machine is stalled
 	writes   []testWrite
 	held     [][]Message
 	owed     []Input // what the state machine has not done yet
@@ -43,7 +44,7 @@ type testReplica struct {
 	jitter   bool
 }
 
-// testWrite is one write on its way to the disk.
+// testWrite is a write in flight.
 type testWrite struct {
 	Persisted
 	hard     HardState
@@ -144,7 +145,7 @@ func (c *testCluster) snapshot(id ReplicaID) {
 	c.step(id, Input{Kind: InputSnapshotTaken, Snapshot: s})
 }
 
-// step gives one input and does what is owed.
+// step delivers one input and performs the resulting actions.
 func (c *testCluster) step(id ReplicaID, in Input) {
 	c.t.Helper()
 	r := c.replicas[id]
@@ -328,8 +329,8 @@ func (c *testCluster) sameLogs(ids ...ReplicaID) {
 	}
 }
 
-// chaosSeeds is how many runs of chaos there are, unless SEAWORTHY_CHAOS says
-// otherwise.
+// chaosSeeds returns the number of chaos runs: count at full size, and a quarter of it by default. SEAWORTHY_CHAOS
+// overrides both.
 func chaosSeeds(t testing.TB, count uint64) uint64 {
 	if s := os.Getenv("SEAWORTHY_CHAOS"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 32)
@@ -338,5 +339,5 @@ func chaosSeeds(t testing.TB, count uint64) uint64 {
 		}
 		return n
 	}
-	return count
+	return testsize.Pick(count/4, count)
 }

@@ -2,8 +2,8 @@ package core
 
 import "testing"
 
-// A snapshot on its way is given up when the log is committed up to it, or holds something there that the snapshot contradicts; a log that is
-// merely older, or agrees with it, is no reason.
+// An incoming snapshot is abandoned when the log is committed up to it or contradicts it, but not when the log is
+// merely older or agrees with it.
 func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 	type run = struct {
 		term Term
@@ -33,7 +33,7 @@ func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 		}
 		in := &r.follower.incoming
 		in.snapshot, in.installing = Snapshot{EntryID: c.id, Digest: c.digest}, c.installs
-		if r.giveUpPassed(); in.snapshot.IsZero() != c.useless {
+		if r.dropObsoleteIncoming(); in.snapshot.IsZero() != c.useless {
 			t.Errorf("%s: given up: %t, want %t", c.name, in.snapshot.IsZero(), c.useless)
 		}
 	}

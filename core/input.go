@@ -1,118 +1,112 @@
 package core
 
-// InputKind says what an Input brings, and which of its fields are read.
+// InputKind is the type of an Input. It determines which fields Step reads.
 type InputKind uint8
 
 const (
-	// InputTick: Ticks have passed. A host delivers the ticks that its monotonic clock owes,
-	// as one input, before any other input.
+	// InputTick reports that Ticks ticks have elapsed. Before any other input, the host must deliver all ticks that
+	// have elapsed on its monotonic clock, in a single InputTick.
 	InputTick InputKind = iota + 1
-	// InputMessage: a peer's Message arrived.
+	// InputMessage delivers Message from a peer.
 	InputMessage
-	// InputPropose: a client wants the Proposals in the log, in this order.
+	// InputPropose asks the leader to append Proposals to the log, in order.
 	InputPropose
-	// InputRead: a client wants a linearizable read, named by Tag.
+	// InputRead requests a linearizable read, identified by Tag.
 	InputRead
-	// InputChange: the host wants to change the members; see Change.
+	// InputChange requests a membership change; see Change.
 	InputChange
-	// InputTransfer: the host wants Target to lead, or, if Target is zero, the best of the
-	// other voters (dissertation §3.10).
+	// InputTransfer asks the leader to transfer leadership to Target or, if Target is zero, to the most suitable other
+	// voter (dissertation §3.10).
 	InputTransfer
-	// InputCampaign: the host wants this replica to campaign now. This is refused while a
-	// leader is heard, and asks for pre-votes first, so it does not disturb a working leader.
+	// InputCampaign asks this replica to campaign now. It cannot disrupt a working leader: the request is refused while
+	// the replica is in contact with a leader, and the campaign starts with a pre-vote.
 	InputCampaign
-	// InputResign: this replica is about to be shut down. If it leads, it transfers
-	// leadership to the best of the others. From now on it does not campaign.
+	// InputResign prepares this replica for shutdown. A leader transfers leadership to the most suitable other voter.
+	// The replica does not campaign again until it is restarted.
 	InputResign
-	// InputPersisted: a write with WriteSet is durable, and so is every earlier one.
-	// Persisted holds the LogMark of its Ready, and Term and Vote of its HardState.
+	// InputPersisted reports that a write (Ready.WriteSet) and all earlier writes are durable. Persisted must hold the
+	// LogMark of that Ready and the Term and Vote of its HardState.
 	InputPersisted
-	// InputApplied: the state machine has applied everything up to Applied: the
-	// index of the last entry of Committed, or of Restore.
+	// InputApplied reports that the state machine has applied everything up to Applied, which is the index of the last
+	// entry in Ready.Committed, or the index of Ready.Restore.
 	InputApplied
-	// InputSnapshotTaken: Snapshot, made by this replica's own state machine, is durable, and
-	// a restart would find it; the log up to it may be compacted. See Raft.SnapshotAt.
+	// InputSnapshotTaken reports that Snapshot, taken from the local state machine, is durable and would be found after
+	// a restart. The log may then be compacted up to it. See Raft.SnapshotAt.
 	InputSnapshotTaken
-	// InputSnapshotInstalled: Snapshot, received from the leader, is durable, and its bytes
-	// match its Checksum.
+	// InputSnapshotInstalled reports that Snapshot, received from the leader, is durable and matches its checksum.
 	InputSnapshotInstalled
-	// InputSnapshotFailed: Snapshot could not be installed, because the bytes received do not
-	// match its Checksum. The core forgets them.
+	// InputSnapshotFailed reports that the data received for Snapshot does not match its checksum. The core discards
+	// the transfer.
 	InputSnapshotFailed
-	// InputConfigure: the host wants to change the Settings. If they are refused, Step
-	// returns ErrConfig.
+	// InputConfigure changes the Settings. Step returns ErrConfig if they are invalid.
 	InputConfigure
 )
 
-// Input is one thing that happens to a replica. The core keeps the data of proposals and of
-// entries in messages, and that of State.Entries, for good: never change or reuse those
-// bytes. All other slices are borrowed for the call.
+// Input is one event for Raft.Step. The core retains the data of proposals, of entries in messages and of State.Entries
+// indefinitely, so the caller must never modify or reuse those bytes. All other slices are only borrowed for the
+// duration of the call.
 type Input struct {
 	Kind InputKind
 
 	Ticks uint32
-	// Jitter, when JitterSet, is a fresh random number for the next election timeout, uniform
-	// over all uint32, zero included, as rand.Uint32 draws them, and drawn by each replica
-	// for itself. The timeout is ElectionTicks + Jitter % ElectionTicks (the range is wider
-	// with slow disks). A host brings one with the next tick after Ready.WantJitter;
-	// EventJitterMissing tells a host that does not.
+	// Jitter, if JitterSet is true, is a fresh random number for the next election timeout. It must be uniform over all
+	// uint32 values, including zero (as from rand.Uint32), and independent for each replica. The timeout is
+	// ElectionTicks + Jitter % ElectionTicks; the range is wider if the disk is slow. The host supplies a new value
+	// with the first tick after Ready.WantJitter. If it does not, the core reports EventJitterMissing.
 	Jitter    uint32
 	JitterSet bool
 
 	Message   *Message
 	Proposals []Proposal
-	// Tag identifies a request. The host chooses it, and the core returns it exactly once:
-	// for InputRead in Ready.Reads or Refusals, for InputChange in Accepted or Refusals, for
-	// the others in Done or Refusals. With InputPropose each of the Proposals has its own
-	// Tag, and this one is not read.
+	// Tag is the host's identifier for a request. The core returns it exactly once: in Ready.Refusals if the request is
+	// refused, and otherwise in Ready.Reads (InputRead), Ready.Accepted (InputChange) or Ready.Done (other requests).
+	// InputPropose ignores this field, because each Proposal has its own Tag.
 	Tag uint64
-	// Lease, with InputRead, lets a leader answer without contacting anyone while its lease
-	// lasts (dissertation §6.4.1). LeaseDriftPPM is the assumed bound on how much faster one
-	// replica's clock may run than another's, in parts per million: if a clock ever exceeds
-	// it, the read may be stale.
+	// Lease, with InputRead, allows the leader to answer without contacting a quorum while it holds a lease
+	// (dissertation §6.4.1). LeaseDriftPPM is the assumed maximum clock drift between any two replicas, in parts per
+	// million. If the actual drift exceeds it, the read may be stale.
 	Lease         bool
 	LeaseDriftPPM uint32
 	Change        Change
 	Target        ReplicaID
-	// Persisted and Applied are reports. They may come with an input of any kind, and are handled before it: a host that has news from its disk or state machine
-	// when the next input arrives saves a step.
+	// Persisted and Applied report finished work. They may accompany an input of any kind and are handled first, so a
+	// host can save a step by attaching them to its next input.
 	Persisted Persisted
 	Applied   Index
 	Snapshot  Snapshot
 	Settings  Settings
 }
 
-// Proposal is a command on its way into the log. The caller chooses Tag; it comes back
-// exactly once, in Ready.Accepted or in Ready.Refusals.
+// Proposal is a command to append to the log. The caller chooses Tag, and the core returns it exactly once, in
+// Ready.Accepted or Ready.Refusals.
 type Proposal struct {
 	Tag  uint64
 	Data []byte
 }
 
-// Change asks for other members. It goes through as many configurations as it takes, and a
-// new leader continues it: learners that are to become voters catch up first, and a joint
-// configuration is left automatically (dissertation §4.2.1, §4.3).
+// Change is a membership change. It may pass through several configurations: learners catch up before they are
+// promoted, and a joint configuration is left automatically (dissertation §4.2.1, §4.3). If leadership changes, the new
+// leader continues it.
 type Change struct {
-	// Operations are of the kinds in package confchange, such as confchange.AddVoter. A
-	// replica that is to be added is started with a zero State, before the change or after
-	// it.
+	// Operations lists the changes, such as confchange.AddVoter. Start a new replica with a zero State, either before
+	// or after proposing the change that adds it.
 	Operations []Operation
-	// If, when IfSet, names the configuration that the change was made for. The change is
-	// refused if another one is in effect.
+	// If, when IfSet is true, makes the change conditional: it is refused unless the configuration in effect has this
+	// ID.
 	If    EntryID
 	IfSet bool
 }
 
-// LogMark identifies a state of the log: the term in which its last change was accepted, and
-// its last index. Within one such term a log only grows, so a mark tells a late
-// acknowledgement of an overwritten tail from one that is still valid.
+// LogMark identifies a version of the log by the term in which the log last changed and by its last index. Within one
+// such term the log only grows, so a mark distinguishes a late acknowledgement of overwritten entries from one that is
+// still valid.
 type LogMark struct {
 	Term  Term
 	Index Index
 }
 
-// Persisted says what is durable: the log as of Log, and the hard state's
-// Term and Vote. Acknowledgements may be late, repeated, or out of order.
+// Persisted describes what is durable: the log as of the mark Log, and the Term and Vote of the hard state. These
+// reports may arrive late, repeatedly or out of order.
 type Persisted struct {
 	Log  LogMark
 	Term Term

@@ -11,10 +11,9 @@ type SoftState struct {
 	Term   Term
 	Leader ReplicaID // zero: unknown
 	Commit Index
-	// Configuration names the configuration in effect; zero: the founding one.
+	// Configuration identifies the configuration in effect. It is zero for the initial configuration.
 	Configuration EntryID
-	// Successor is the target of a transfer of leadership that this replica has begun; zero:
-	// none.
+	// Successor is the target of the leadership transfer that this replica has started, or zero.
 	Successor ReplicaID
 }
 
@@ -24,7 +23,7 @@ func (r *Raft) SoftState() (s SoftState) {
 	return s
 }
 
-// readSoftState fills s in place: a struct that is built field by field, and copied at once, makes the processor wait for its own stores.
+// readSoftState fills s in place. Building a struct field by field and then copying it causes a store-forwarding stall.
 func (r *Raft) readSoftState(s *SoftState) {
 	s.Role, s.Term, s.Leader, s.Commit = r.role, r.term, r.leader, r.log.commitIndex
 	s.Configuration, s.Successor = r.latestConfiguration().EntryID, r.transfer.target
@@ -37,15 +36,14 @@ type Status struct {
 	Vote   ReplicaID
 	Halted HaltReason
 
-	// Positions: first-1 <= snapshot <= commit <= last, applied <= applying <= commit,
-	// persisted <= last. Commit is in SoftState. Applied lies before first-1 only while a
-	// snapshot from the leader is restored.
+	// The indexes satisfy First-1 <= Snapshot <= Commit <= Last, Applied <= Applying <= Commit, and Persisted <= Last.
+	// Applied is less than First-1 only while a snapshot from the leader is being restored.
 	First      Index // the first entry still in the log; last+1 when there is none
 	Last       EntryID
 	LastDigest uint64 // the digest of the whole log
 	Snapshot   EntryID
 	Applied    Index
-	Applying   Index // handed out to be applied
+	Applying   Index // the last entry delivered to the state machine
 	Persisted  Index
 
 	DurableTerm Term // what the disk has acknowledged
@@ -54,16 +52,13 @@ type Status struct {
 
 	ReadsWaiting int
 
-	// Lost: a leader has proof that this disk has lost what it had acknowledged; see
-	// EventDiskLost.
+	// Lost reports that a leader has proved that this replica lost acknowledged data; see EventDiskLost.
 	Lost bool
-	// Missing is the last entry that this disk has lost and the replica had acknowledged; see
-	// HardState.Missing.
+	// Missing is the last acknowledged entry that this replica has lost to corruption; see HardState.Missing.
 	Missing EntryID
 }
 
-// UnappliedBytes returns the size of the entries in the log that are not applied yet, of
-// which Limits.UnappliedBytes are allowed.
+// UnappliedBytes returns the size of the log entries that are not applied yet. Limits.UnappliedBytes bounds it.
 func (r *Raft) UnappliedBytes() uint64 { return r.log.unappliedBytes() }
 
 // Status returns the current Status. It allocates nothing.
@@ -72,7 +67,7 @@ func (r *Raft) Status() (s Status) {
 	return s
 }
 
-// ReadStatus sets s to the Status. It saves a copy, for callers that look after every step.
+// ReadStatus stores the current Status in s. It avoids a copy, for callers that poll after every step.
 func (r *Raft) ReadStatus(s *Status) {
 	r.readSoftState(&s.SoftState)
 	s.ID, s.Vote, s.Halted = r.cfg.ID, r.vote, r.halted
@@ -92,11 +87,11 @@ func (r *Raft) Entry(i Index) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Position returns the term and the chain digest at i. They are known from the last compacted
-// entry to the end of the log.
+// Position returns the term and chain digest at index i. ok is true for indexes from the last compacted entry to the
+// end of the log.
 func (r *Raft) Position(i Index) (term Term, chain uint64, ok bool) { return r.log.position(i) }
 
-// PositionTime returns the log time at i, which is known where Position is.
+// PositionTime returns the log time at index i. The result is valid only if Position(i) reports ok.
 func (r *Raft) PositionTime(i Index) uint64 {
 	if i == r.log.end.Index {
 		return r.log.end.time
@@ -111,12 +106,10 @@ func (r *Raft) PositionTime(i Index) uint64 {
 // not be changed.
 func (r *Raft) Configuration() Configuration { return *r.latestConfiguration() }
 
-// SnapshotAt returns what the core knows about a snapshot that the replica's own state
-// machine takes after applying everything up to i: all fields for InputSnapshotTaken except
-// Size and Checksum. Call it while i is the last entry applied, or handed out to be applied.
-// It reports false if the log does not go back to i, or if this replica is new and has not
-// been told the members yet: then there is no snapshot to take. The slices of its
-// configuration are shared and must not be changed.
+// SnapshotAt returns the metadata for a snapshot of the local state machine at index i, with every field that
+// InputSnapshotTaken needs except Size and Checksum. Call it while i is the last entry that was applied or delivered in
+// Ready.Committed. It returns false, and no snapshot can be taken, if i is not in the log or if the replica is joining
+// and has no configuration yet. The slices in the configuration are shared and must not be modified.
 func (r *Raft) SnapshotAt(i Index) (Snapshot, bool) {
 	term, chain, ok := r.log.position(i)
 	c := r.configurationAt(i)
@@ -127,32 +120,32 @@ func (r *Raft) SnapshotAt(i Index) (Snapshot, bool) {
 // Snapshot returns the latest durable snapshot.
 func (r *Raft) Snapshot() Snapshot { return r.snapshot }
 
-// Peers calls f for every replica whose log this leader keeps track of, itself included, in
-// order of ID. A replica that does not lead has none. f must not change or keep the progress.
+// Peers calls f with the replication progress of every replica that this leader tracks, including itself, in ID order.
+// It does nothing if this replica is not the leader. f must not modify or retain its argument.
 func (r *Raft) Peers(f func(*progress.Progress)) {
 	for i := range r.lead.peers {
 		f(&r.lead.peers[i])
 	}
 }
 
-// Clone returns a copy of the replica. The two share only entry data, which nobody changes.
+// Clone returns a deep copy of the replica. The two share only entry data, which is immutable.
 func (r *Raft) Clone() *Raft {
-	c := r.cloneWithout()
+	c := r.cloneWithoutEntries()
 	c.log.entries = r.log.entries.clone()
 	return c
 }
 
-// TryTicks returns what would be visible of the replica if so many ticks passed now, and what it would ask of its host in
-// out. The replica itself stays as it is; out is valid until the next Step.
+// TryTicks runs an InputTick on a temporary copy of the replica. It returns the resulting SoftState and stores the
+// resulting actions in out, which is valid until the next Step. The replica itself is unchanged.
 func (r *Raft) TryTicks(ticks uint32, out *Ready) (SoftState, error) {
-	c := r.cloneWithout()
+	c := r.cloneWithoutEntries()
 	c.log.entries = r.log.entries.shared()
 	err := c.Step(&Input{Kind: InputTick, Ticks: ticks}, out)
 	return c.SoftState(), err
 }
 
-// cloneWithout is Clone without entries.
-func (r *Raft) cloneWithout() *Raft {
+// cloneWithoutEntries is like Clone, but leaves the log entries to the caller.
+func (r *Raft) cloneWithoutEntries() *Raft {
 	c := *r
 	c.candidate.ballots = append([]ballot(nil), r.candidate.ballots...)
 	c.candidate.promised = append([]ballot(nil), r.candidate.promised...)
@@ -168,15 +161,14 @@ func (r *Raft) cloneWithout() *Raft {
 	return &c
 }
 
-// Hash identifies the exact state: two replicas with the same hash answer every input alike.
+// Hash returns a hash of the exact state. Replicas with the same hash respond identically to every input.
 func (r *Raft) Hash() uint64 {
 	h := hasher{exact: true, rename: func(id ReplicaID) ReplicaID { return id }}
 	return h.raft(r)
 }
 
-// CanonicalHash identifies the state as far as a search has to distinguish it: it leaves out
-// timers, log times and counters that only grow, and calls each replica by the name that
-// rename gives it.
+// CanonicalHash returns a hash for state-space searches. It omits timers, log times and monotonic counters, and maps
+// every replica ID through rename so that symmetric states can hash alike.
 func (r *Raft) CanonicalHash(rename func(ReplicaID) ReplicaID) uint64 {
 	h := hasher{rename: rename}
 	return h.raft(r)
@@ -270,7 +262,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.free(uint64(r.cfg.Boot))
 	h.free(uint64(r.cfg.ElectionTicks))
 	h.free(uint64(r.cfg.HeartbeatTicks))
-	for _, t := range [...]timing{r.told, r.agreed} {
+	for _, t := range [...]timing{r.requested, r.agreed} {
 		h.free(uint64(t.electionTicks))
 		h.free(uint64(t.heartbeatTicks))
 	}
@@ -296,7 +288,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 		h.configuration(&r.configurations[i])
 	}
 	h.snapshot(&r.snapshot)
-	h.flag(r.restoreOwed)
+	h.flag(r.restorePending)
 	h.word(uint64(r.role))
 	h.id(r.leader)
 	h.free(r.clock)
@@ -309,7 +301,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 		h.flag(r.jitterWanted)
 	}
 	h.free(uint64(r.jitterTicks))
-	h.flag(r.waitTold)
+	h.flag(r.waitReported)
 	h.free(uint64(r.contactTicks))
 	h.flag(r.contactTicks < r.cfg.ElectionTicks)
 	h.free(uint64(r.stalledTicks))
@@ -324,7 +316,7 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.free(r.voteRounds)
 	h.free(r.candidate.round)
 	h.id(r.preference.target)
-	h.word(uint64(r.preference.vain))
+	h.word(uint64(r.preference.attempts))
 	h.free(uint64(r.preference.ledTicks))
 	h.followerPart(&r.follower)
 	h.set(len(r.candidate.ballots), func(h *hasher, i int) {
@@ -417,7 +409,7 @@ func (h *hasher) leaderPart(l *leaderState) {
 		h.word(uint64(p.Next))
 		h.free(uint64(p.Boot))
 		h.free(uint64(p.QuietTicks))
-		h.flag(p.Round == l.reads.round) // one round is out at a time
+		h.flag(p.Round == l.reads.round) // only one round is in flight at a time
 		h.free(p.Round)
 		h.flag(p.ProbeSent)
 		h.word(uint64(p.ProbeLast))

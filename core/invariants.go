@@ -7,9 +7,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// CheckInvariants returns an error if this replica's state contradicts itself. It looks at
-// a single moment; a simulator checks what may change between two moments, and what must
-// hold between replicas. It is cheap enough to run after every step of a simulation.
+// CheckInvariants returns an error if the replica's state is inconsistent. It checks one replica at one moment; the
+// simulator checks properties across time and across replicas. It is cheap enough to run after every step of a
+// simulation.
 func (r *Raft) CheckInvariants() error {
 	for _, check := range &invariants {
 		if broken := check.broken(r); broken {
@@ -88,7 +88,7 @@ var invariants = [...]struct {
 	{"a quorum holds everything that a leader has committed", func(r *Raft) bool {
 		for i := range r.lead.peers {
 			if r.lead.peers[i].Lost || r.lead.peers[i].MissingBoot != 0 {
-				return false // that peer held what it has lost, or had to get again
+				return false // that peer may have held the entries before it lost them
 			}
 		}
 		return r.role == RoleLeader && r.log.commitIndex >= max(r.lead.termStart, r.latestConfiguration().Index) &&

@@ -17,12 +17,12 @@ type leaderState struct {
 	// mean none.
 	ticks            uint64
 	heartbeatElapsed uint32
-	// preferredTicks have passed since it became leader, or last tried to transfer
-	// leadership to a voter of higher priority.
+	// preferredTicks is the time since this replica became leader, or since it last tried to transfer leadership to a
+	// voter with a higher priority.
 	preferredTicks uint32
-	// leaseVoid: it has asked another replica to campaign in this term.
+	// leaseVoid is set once this leader has sent a TimeoutNow in this term.
 	leaseVoid bool
-	// leaseAfter: messages sent while ticks was at most this hold no lease.
+	// leaseAfter is a tick: messages sent at or before it do not establish a lease.
 	leaseAfter uint64
 	reads      confirmedReads
 	// sending is a snapshot older than the latest one that a peer is still receiving; zero:
@@ -61,7 +61,7 @@ func (r *Raft) addPeer(id ReplicaID) {
 	r.lead.peers[i] = r.newProgress(id)
 }
 
-// peer returns what this leader knows of id, or nil if id is not a peer. All members of the latest configuration are.
+// peer returns the progress of id, or nil if id is not a peer. Every member of the latest configuration is a peer.
 func (r *Raft) peer(id ReplicaID) *progress.Progress {
 	for i := range r.lead.peers {
 		if r.lead.peers[i].ID == id {
@@ -81,9 +81,9 @@ func (r *Raft) leaderResigns(out *Ready) {
 	r.lead = leaderState{}
 }
 
-// tickLeader sends heartbeats, and steps down when it has heard no quorum within the
-// minimum election timeout: the others may have elected another leader by then, and clients
-// should look for it (dissertation §6.2).
+// tickLeader sends heartbeats and implements CheckQuorum: the leader steps down if no quorum has responded within the
+// minimum election timeout. The others may have elected a new leader by then, and clients should look for it
+// (dissertation §6.2).
 func (r *Raft) tickLeader(n uint32, out *Ready) {
 	r.lead.ticks += uint64(n)
 	for i := range r.lead.peers {
@@ -97,7 +97,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	}
 	r.dropLeaving()
 	r.releaseSending(out)
-	if r.voters().Tally(r.heardFrom) != quorum.Won {
+	if r.voters().Tally(r.activeBallot) != quorum.Won {
 		r.becomeFollower(out)
 		return
 	}
@@ -108,7 +108,7 @@ func (r *Raft) tickLeader(n uint32, out *Ready) {
 	r.tickPreferred(out)
 }
 
-func (r *Raft) heardFrom(id ReplicaID) quorum.Ballot {
+func (r *Raft) activeBallot(id ReplicaID) quorum.Ballot {
 	if p := r.peer(id); id == r.cfg.ID || !p.Lost && p.QuietTicks < r.cfg.ElectionTicks {
 		return quorum.BallotYes
 	}
@@ -160,8 +160,7 @@ func (r *Raft) leaderAppend(kind EntryKind, data []byte) EntryID {
 	return e.EntryID
 }
 
-// leaderPersisted counts this leader's own log towards the quorum, like any other replica's
-// only as far as it is durable.
+// leaderPersisted counts the leader's own log towards the quorum. As for any replica, only durable entries count.
 func (r *Raft) leaderPersisted(out *Ready) {
 	if self := r.peer(r.cfg.ID); self != nil {
 		self.Accepted(r.log.persistedIndex, r.lead.ticks)
@@ -169,9 +168,9 @@ func (r *Raft) leaderPersisted(out *Ready) {
 	}
 }
 
-// noteContact records that a peer was heard in this term, and returns it; nil: this replica
-// does not lead in the message's term, or the sender is not a peer. A peer that has
-// restarted has forgotten what was on its way to it.
+// noteContact records a message from a peer and returns the peer's progress. It returns nil if this replica is not the
+// leader of the message's term or the sender is not a peer. If the peer has restarted, everything in flight to it is
+// considered lost.
 func (r *Raft) noteContact(m *Message) *progress.Progress {
 	if r.role != RoleLeader || m.Term != r.term {
 		return nil

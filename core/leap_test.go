@@ -6,16 +6,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// leap lets id hear one message of a term as far ahead as a message may move it,
-// or further.
+// leap delivers to id one message whose term is at least as far ahead as one message may advance it.
 func (c *testCluster) leap(id ReplicaID, by Term) {
 	c.t.Helper()
 	m := Message{Kind: KindAppendEntriesResponse, Cluster: 7, From: 99, To: id, Boot: 1, Term: c.replicas[id].term + by}
 	c.step(id, Input{Kind: InputMessage, Message: &m})
 }
 
-// However far terms lie apart, replicas that follow the protocol hear each other:
-// the one behind comes nearer with every message.
+// However far apart their terms are, correct replicas do not ignore each other: the one behind gets closer with every
+// message.
 func TestLeapOfTermsMakesNobodyDeaf(t *testing.T) {
 	works := func(t *testing.T, c *testCluster) {
 		t.Helper()
@@ -79,7 +78,7 @@ func TestOneMessageMovesATermOnlySoFar(t *testing.T) {
 	}
 }
 
-// A new member's id may not take away those of all who come after.
+// A new member's ID must not exhaust the IDs for later members.
 func TestOneIDDoesNotEndAllAdding(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

@@ -36,7 +36,7 @@ type raftLog struct {
 	entries entryPages
 	// end is the last entry, or the base when there is none.
 	end logEnd
-	// baseBytes is the size of all entries up to the base, counted since the start.
+	// baseBytes is the total size of the entries up to the base, counted from startup.
 	baseBytes uint64
 	// acceptTerm is the term in which the log last changed. Within one such term the log only
 	// grows; see LogMark.
@@ -44,7 +44,7 @@ type raftLog struct {
 
 	persistedIndex Index
 	commitIndex    Index
-	applyingIndex  Index // handed out to be applied
+	applyingIndex  Index // delivered to the state machine
 	appliedIndex   Index
 }
 
@@ -52,7 +52,7 @@ type raftLog struct {
 type logEnd struct {
 	EntryID
 	digest, time uint64
-	bytes        uint64 // of all entries up to here, since the start
+	bytes        uint64 // total size of the entries up to here, counted from startup
 }
 
 // newLog returns an empty log after base, whose digest and log time are known.
@@ -106,7 +106,7 @@ func (l *raftLog) at(i Index) *Entry {
 // position returns the term and digest at i, which are known from the base to the end.
 func (l *raftLog) position(i Index) (term Term, chain uint64, ok bool) {
 	switch i {
-	case l.end.Index: // the most frequent
+	case l.end.Index: // the common case
 		return l.end.Term, l.end.digest, true
 	case l.base.Index:
 		return l.base.Term, l.baseDigest, true
@@ -159,9 +159,9 @@ func (l *raftLog) append(entries []Entry, term Term) {
 	l.acceptTerm = term
 }
 
-// appendNew appends an entry of this leader's own, built in the place where it stays.
+// appendNew appends a new entry on the leader. It builds the entry in place to avoid a copy.
 func (l *raftLog) appendNew(term Term, kind EntryKind, time uint64, data []byte) *Entry {
-	page := l.entries.room(l.end.Index + 1)
+	page := l.entries.pageFor(l.end.Index + 1)
 	n := len(page.entries)
 	page.entries = page.entries[:n+1]
 	e := &page.entries[n]
@@ -173,9 +173,9 @@ func (l *raftLog) appendNew(term Term, kind EntryKind, time uint64, data []byte)
 	return e
 }
 
-// truncate drops the entries from index from on, which must not be committed, and notes term
-// as the one of the change. It does so even if no entry is appended in this step, so that
-// acknowledgements of the old tail that are still on their way do not count.
+// truncate drops the entries from index from on, which must not be committed, and records term as the term of the
+// change. It records the term even if this step appends nothing, so that late acknowledgements of the old tail do not
+// count.
 func (l *raftLog) truncate(from Index, term Term) {
 	if from <= l.commitIndex {
 		panic(fmt.Sprintf("core: truncation from %d with commit at %d", from, l.commitIndex))
@@ -186,8 +186,7 @@ func (l *raftLog) truncate(from Index, term Term) {
 	l.persistedIndex = min(l.persistedIndex, from-1)
 }
 
-// tail returns the first position, from the base on, after which the entries up to end have
-// at most bytesMax.
+// tail returns the lowest index, at or after the base, such that the entries after it up to end fit in bytesMax.
 func (l *raftLog) tail(end Index, bytesMax uint64) Index {
 	bytes := l.bytesTo(end)
 	n := sort.Search(int(end-l.base.Index), func(i int) bool { return bytes-l.bytesTo(l.base.Index+Index(i)) <= bytesMax })
@@ -220,10 +219,9 @@ func (l *raftLog) reset(s *Snapshot, term Term) {
 	l.persistedIndex = s.Index
 }
 
-// conflict returns the last position at or before id that may match a log that holds id, when
-// this one does not. Terms never decrease along a log, so entries here with a term above id's
-// cannot match. Each use skips a whole term on one side or the other (paper §5.3). Before the
-// base nothing is known: then id itself, or the base, is returned.
+// conflict returns the last position at or before id at which this log may match another log that contains id. Terms
+// never decrease along a log, so local entries with a term above id's cannot match. Each use skips a whole term on one
+// side or the other (paper §5.3). Nothing is known before the base, so the result there is id itself or the base.
 func (l *raftLog) conflict(id EntryID) EntryID {
 	if id.Index < l.base.Index {
 		return id

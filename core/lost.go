@@ -2,44 +2,41 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
-// A disk that is emptied, or put back to an older state, under the same replica id breaks
-// the one promise that everything else rests on: what was acknowledged stays. No protocol
-// can make that safe by itself, because votes and entries that no other replica has may be
-// gone. What can be done is to notice it soon, and to exclude the replica from then on.
+// Detecting a lost disk.
+//
+// Wiping a disk, or rolling it back, under the same replica ID violates Raft's basic assumption that acknowledged data
+// survives. No protocol can make that safe, because votes and entries that exist nowhere else may be gone. The best
+// that can be done is to detect the loss quickly and exclude the replica.
 //
 // A leader has proof in two cases, whichever part of the disk was lost:
 //
-//   - The replica's answer shows that it lacks entries which it has acknowledged in this
-//     term: it rejects an append although it has acknowledged the entry before it, or names
-//     an earlier index as the end of its log, or (when it rejects a later append) as the
-//     last that may match. In addition, the append left after the leader had learnt of the
-//     acknowledgement, or the answer is of a later boot than all acknowledgements. During a
-//     term only its leader truncates a log, and never what was acknowledged; so a disk that
-//     keeps everything never leads to such an answer, in whatever order messages arrive.
-//   - The replica answers in an earlier boot than the leader has heard of, and the message
-//     it answers left after the leader had heard of the later boot. Boot numbers grow with
-//     each start, so a replica that starts later cannot have a smaller one.
+//   - A response shows that the replica lacks entries that it acknowledged in this term. It rejects an append although
+//     it acknowledged the preceding entry, or its hint (the end of its log or, in a rejection, its last possible match)
+//     precedes what it acknowledged. In addition, either the append was sent after the leader received that
+//     acknowledgement, or the response comes from a later boot than all acknowledgements. Within a term only the leader
+//     causes truncation, and never of acknowledged entries, so an intact disk cannot produce such a response, however
+//     messages are reordered.
+//   - A response carries an older boot number than the leader has seen, and answers a message that was sent after the
+//     leader saw the newer one. Boot numbers increase with each start, so a later start cannot have a smaller one.
 //
-// From then on the replica is part of no quorum: not for matches, contact, rounds of reads
-// or leases. The leader sends it no entries, does not ask it to take over, and tells it of
-// the loss. A replica that was told does not vote, campaign or take entries until it is
-// restarted, and tells every leader that does not know. So it is as good as crashed, which
-// Raft survives as long as the others include a majority of all voters. An operator removes
-// it, and adds a new replica under a new id.
+// From then on the replica counts towards no quorum, whether for commits, CheckQuorum, reads or leases. The leader
+// sends it no entries, never transfers leadership to it, and notifies it of the loss. Once notified, the replica does
+// not vote, campaign or accept entries until it is restarted, and reports the loss to every later leader. It is
+// equivalent to a crashed replica, which Raft tolerates as long as the others form a quorum. An operator then removes
+// it and adds a replacement with a new ID.
 //
-// What remains is the time between its start and the proof. It votes for nobody within the
-// first election timeout (hearsLeader), and by then a leader that is in touch with it has
-// its proof. If there is no leader, or only one that had not heard of this replica in its
-// own term, nobody notices: a replica whose disk was lost must never be started under its
-// old id while there is no leader (see State).
+// The remaining risk is the time between startup and the proof. A replica grants no votes during its first election
+// timeout (hasRecentLeader), and by then a leader that can reach it has the proof. But the loss goes undetected if
+// there is no leader, or if the leader has had no response from this replica in its term. A replica that lost its disk
+// must therefore never be started under its old ID while there is no leader; see State.
 //
-// Nor is there proof if the older state is one that missed entries (missing.go). The leader
-// takes all that the replica lacks for that damage, and sends it again. Meanwhile the replica
-// counts for no commit, but it may vote for a candidate that lacks what it has forgotten.
+// There is also no proof if the disk was rolled back to a state with missing entries (missing.go). The leader
+// attributes everything that the replica lacks to that corruption and sends it again. Meanwhile the replica counts
+// towards no commit, but it may vote for a candidate that lacks the entries it has forgotten.
 
-// countsForNothing examines an answer to an append for proof that its sender has lost what
-// it had, and reports whether there is proof, from this answer or an earlier one.
-func (r *Raft) countsForNothing(m *Message, out *Ready) bool {
+// detectDiskLoss examines an AppendEntriesResponse for proof that its sender has lost acknowledged data. It reports
+// whether there is such proof, from this response or an earlier one.
+func (r *Raft) detectDiskLoss(m *Message, out *Ready) bool {
 	p := r.peer(m.From)
 	if r.role != RoleLeader || m.Term != r.term || p == nil {
 		return false
@@ -61,15 +58,14 @@ func (r *Raft) countsForNothing(m *Message, out *Ready) bool {
 	return p.Lost
 }
 
-// tellLoss sends a replica that has lost its disk a heartbeat that tells it so.
-func (r *Raft) tellLoss(p *progress.Progress, out *Ready) {
+// sendDiskLost sends a heartbeat that notifies a replica that it has lost acknowledged data.
+func (r *Raft) sendDiskLost(p *progress.Progress, out *Ready) {
 	a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
 	a.Round, a.Sent, a.Lost = r.lead.reads.round, r.lead.ticks, true
 }
 
-// learnLoss excludes this replica, because its leader has proof that this disk has lost
-// what it held.
-func (r *Raft) learnLoss(out *Ready) {
+// markDiskLost stops this replica from participating, because the leader has proved that it lost acknowledged data.
+func (r *Raft) markDiskLost(out *Ready) {
 	if !r.lost {
 		r.lost = true
 		out.Events = append(out.Events, Event{EventDiskLost, r.cfg.ID})

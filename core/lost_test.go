@@ -17,15 +17,15 @@ func lostDisk(t *testing.T, left func(st State, boot Boot) (State, Boot)) (c *te
 	c.propose(l, 3, 4)
 	c.run(3)
 	boot := c.replicas[x].cfg.Boot
-	c.restart(x) // so that the leader has heard of a boot before the last
+	c.restart(x) // so that the leader has seen an earlier boot
 	c.run(3)
 	st, boot := left(old, boot)
 	c.start(x, st, boot, testLimits())
 	return c, l, x
 }
 
-// Whatever was lost, the leader notices, within an election timeout, and no word
-// of that replica counts from then on.
+// Whatever was lost, the leader detects it within an election timeout, and the replica counts towards no quorum from
+// then on.
 func TestLostDiskIsNoticedAndCountsForNothing(t *testing.T) {
 	empty := func(st State, _ Boot) State { return State{Snapshot: st.Snapshot} }
 	for name, left := range map[string]func(st State, boot Boot) (State, Boot){
@@ -42,11 +42,11 @@ func TestLostDiskIsNoticedAndCountsForNothing(t *testing.T) {
 			if c.leader() != l || c.happened(l, Event{EventDiskLost, x}) != 1 || c.happened(x, Event{EventDiskLost, x}) != 1 {
 				t.Fatalf("leader %d, its events %+v, those of replica %d %+v", c.leader(), c.replicas[l].events, x, c.replicas[x].events)
 			}
-			// It votes for nobody and takes nothing.
+			// It grants no votes and accepts no entries.
 			if r := c.replicas[x]; r.mayCampaign() || r.log.lastIndex() >= c.replicas[l].log.lastIndex() {
 				t.Errorf("%+v", r.Status())
 			}
-			// The others go on without it.
+			// The others continue without it.
 			c.propose(l, 9)
 			c.run(5)
 			if s := c.replicas[l].Status(); s.Commit != s.Last.Index {
@@ -62,7 +62,7 @@ func TestLostDiskIsNoticedAndCountsForNothing(t *testing.T) {
 			if c.leader() != 0 || c.replicas[l].log.commitIndex != commit {
 				t.Errorf("leader %d, commit %d after %d", c.leader(), c.replicas[l].log.commitIndex, commit)
 			}
-			// The next leader hears of it from the replica itself.
+			// The next leader learns of the loss from the replica itself.
 			c.replicas[other] = down
 			c.restart(other)
 			c.run(100)
@@ -92,9 +92,8 @@ func TestBootNumberThatGoesBackIsNoticed(t *testing.T) {
 	}
 }
 
-// Nor does a disk that is emptied after it had lost some entries and got them back: its boot
-// numbers begin anew, and answers of earlier boots than the one with the loss are ignored only
-// if they may have been under way.
+// A disk that is wiped after it had lost and recovered some entries is detected too. Its boot numbers restart, and
+// responses from boots before the loss are ignored only if they may have been in flight.
 func TestLostDiskIsNoticedAfterMissingEntries(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -113,8 +112,8 @@ func TestLostDiskIsNoticedAfterMissingEntries(t *testing.T) {
 	}
 }
 
-// Nor does it go unnoticed when the leader has compacted all that it lacks: a
-// snapshot would heal it, and nobody would know.
+// The loss is also detected if the leader has compacted everything that the replica lacks. Otherwise a snapshot would
+// silently hide it.
 func TestLostDiskIsNoticedBehindACompactedLog(t *testing.T) {
 	c, l, x := lostDisk(t, func(st State, boot Boot) (State, Boot) { return st, boot + 2 })
 	c.installs = true
@@ -136,7 +135,7 @@ func TestLostDiskIsNoticedBehindACompactedLog(t *testing.T) {
 	}
 }
 
-// Nor when it is lost while a snapshot is on its way in.
+// The loss is also detected during a snapshot transfer.
 func TestLostDiskIsNoticedDuringAStream(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

@@ -11,15 +11,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
-// Membership (dissertation §4). Every configuration is an entry of the log. It is in
-// effect from the moment it is appended, at the leader and at every replica that receives
-// it; if it is truncated, the previous one is in effect again. A leader appends a
-// configuration only when the previous one is committed, and an entry of its own term is
-// too. Without the latter, two leaders could each change the same configuration to a
-// different one, and decide independently.
+// Membership changes (dissertation §4). Every configuration is a log entry. It takes effect on each replica as soon as
+// it is appended there; if it is truncated, the previous one takes effect again. A leader appends a configuration only
+// after it has committed both the previous configuration and an entry of its own term. Without the second rule, two
+// leaders could each derive a different configuration from the same one and commit independently.
 //
-// A change is under way from the first of its configurations to the last. Any leader can
-// continue it from what the log says:
+// A change is in progress from its first configuration to its last. Any leader can continue it from the log:
 //
 //	learners to be promoted ─► all caught up ─► joint ─► committed ─► left
 
@@ -33,7 +30,7 @@ func checkEntry(e *Entry) error {
 		return err
 	}
 	if c.EntryID != e.EntryID {
-		return fmt.Errorf("%w: it names entry %v, but is in entry %v", confchange.ErrForm, c.EntryID, e.EntryID)
+		return fmt.Errorf("%w: it names entry %v, but is in entry %v", confchange.ErrInvalid, c.EntryID, e.EntryID)
 	}
 	return c.Check()
 }
@@ -57,8 +54,8 @@ func (r *Raft) truncateConfigurations(from Index) {
 	r.configurations = r.configurations[:n]
 }
 
-// compactConfigurations drops the configurations that were in effect only before i. It
-// moves the rest only if that is no more than what it drops.
+// compactConfigurations drops the configurations that were superseded by index i. It copies the remaining ones only if
+// there are no more of them than it drops, which keeps the amortized cost constant.
 func (r *Raft) compactConfigurations(i Index) {
 	n := r.effectiveAt(i)
 	rest := r.configurations[n:]
@@ -162,7 +159,7 @@ func (r *Raft) handleChange(tag uint64, change *Change, out *Ready) {
 	case err != nil:
 		r.refuse(out, tag, refusalOf(err))
 		return
-	case !r.hearsQuorum(&next):
+	case !r.quorumActive(&next):
 		r.refuse(out, tag, RefusedQuorumSilent)
 		return
 	}
@@ -189,8 +186,8 @@ func refusalOf(err error) RefusalReason {
 	return RefusedNoChange
 }
 
-// advanceChange takes the next step of a change that is under way, as soon as that is
-// allowed. It is called at the end of every Step.
+// advanceChange takes the next step of a membership change as soon as that is allowed. A leader calls it at the end of
+// every Step.
 func (r *Raft) advanceChange(out *Ready) {
 	if r.changeRefused() != RefusedNone {
 		return
@@ -200,29 +197,29 @@ func (r *Raft) advanceChange(out *Ready) {
 	case c.IsJoint():
 		r.appendConfiguration(c.Leave(), out)
 	case !c.Votes(r.cfg.ID) && !c.Promotes(r.cfg.ID):
-		// This leader is no longer a voter, and led until that was committed. It tells the
-		// others, and one of them takes over (dissertation §4.2.2).
+		// This leader is no longer a voter, and has now committed that configuration. It announces the commit index and
+		// transfers leadership (dissertation §4.2.2).
 		r.sendHeartbeats(out)
 		if !r.beginTransfer(transferRemoved, 0, out) {
 			r.becomeFollower(out)
 		}
 	case len(c.Planned) > 0 && r.allCaughtUp(c):
-		if next := c.Enter(); r.hearsQuorum(&next) {
+		if next := c.Enter(); r.quorumActive(&next) {
 			r.appendConfiguration(next, out)
 		}
 	}
 }
 
-// hearsQuorum reports whether a quorum of c is in touch, and counts for commits. A configuration
-// is in effect at once: if its quorum were silent, the leader could commit nothing more, and no
-// replica that has the entry could be elected. A replica with missing entries counts only after
-// something was committed without it, so there has to be a quorum without it.
-func (r *Raft) hearsQuorum(c *Configuration) bool {
+// quorumActive reports whether a quorum of c is responding and able to commit. A configuration takes effect
+// immediately, so without such a quorum the leader could commit nothing more, and no replica that has the entry could
+// be elected. A replica with missing entries does not count, because it recovers only after something has been
+// committed without it.
+func (r *Raft) quorumActive(c *Configuration) bool {
 	return c.Joint().Tally(func(id ReplicaID) quorum.Ballot {
 		if r.peer(id).Missing {
 			return quorum.BallotNo
 		}
-		return r.heardFrom(id)
+		return r.activeBallot(id)
 	}) == quorum.Won
 }
 
@@ -283,8 +280,8 @@ func (r *Raft) followMembers() {
 	}
 }
 
-// dropLeaving drops peers that are no longer members once they know it, are silent, or
-// would need a snapshot to learn it.
+// dropLeaving drops removed peers once they have learned of their removal, stop responding, or would need a snapshot to
+// learn of it.
 func (r *Raft) dropLeaving() {
 	for i := 0; i < len(r.lead.peers); i++ {
 		if p := &r.lead.peers[i]; p.Leaving && r.mayDrop(p) {
@@ -296,6 +293,6 @@ func (r *Raft) dropLeaving() {
 
 func (r *Raft) mayDrop(p *progress.Progress) bool {
 	c := r.latestConfiguration()
-	told := r.log.commitIndex >= c.Index && p.Match >= c.Index && p.ToldCommit >= c.Index
-	return told || p.Lost || r.quiet(p) || p.State == progress.Snapshot
+	informed := r.log.commitIndex >= c.Index && p.Match >= c.Index && p.ToldCommit >= c.Index
+	return informed || p.Lost || r.quiet(p) || p.State == progress.Snapshot
 }

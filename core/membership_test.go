@@ -43,14 +43,14 @@ func (c *testCluster) mustChange(ops ...Operation) {
 	c.t.Fatalf("%v does not come to its end", ops)
 }
 
-// join starts a replica that knows nobody.
+// join starts a replica without a configuration.
 func (c *testCluster) join(id ReplicaID) {
 	c.t.Helper()
 	c.start(id, State{}, 1, testLimits())
 	c.ids = append(c.ids, id)
 }
 
-// crash stops a replica for good.
+// crash stops a replica permanently.
 func (c *testCluster) crash(id ReplicaID) {
 	delete(c.replicas, id)
 	c.flight = slices.DeleteFunc(c.flight, func(m Message) bool { return m.From == id })
@@ -146,7 +146,7 @@ func TestChangesAreRefusedWithAReason(t *testing.T) {
 		t.Error("a refused change was appended")
 	}
 
-	// Another change is on its way, and then a joint configuration.
+	// Another change is in flight, and then a joint configuration.
 	c.cut = func(m *Message) bool { return m.To == l }
 	if why := c.change(l, 4, Operation{Kind: confchange.Remove, ID: l%3 + 1}, Operation{Kind: confchange.Demote, ID: (l+1)%3 + 1}); why != RefusedNone {
 		t.Fatal(why)
@@ -199,9 +199,8 @@ func appended(prev Entry, term Term, conf *Configuration) Entry {
 	return e
 }
 
-// A follower may be told of several configurations before it knows that any is
-// committed. Each counts at once, and each truncation brings back the one that
-// counted before.
+// A follower may receive several configurations before it knows that any is committed. Each takes effect immediately,
+// and each truncation restores the previous one.
 func TestTruncationBringsEarlierConfigurationsBack(t *testing.T) {
 	c := newTestCluster(t, 3)
 	f := c.replicas[1]
@@ -255,8 +254,8 @@ func TestTruncationBringsEarlierConfigurationsBack(t *testing.T) {
 	}
 }
 
-// The configurations after a start are those before it, whether they stood in
-// the log, in the snapshot, or after it, and whatever the log still holds.
+// A restart restores the same configurations, whether they were in the log, in the snapshot or after it, and however
+// much of the log remains.
 func TestRestartRestoresTheConfigurations(t *testing.T) {
 	for _, trailing := range []uint64{0, 500, 1 << 20} {
 		for at := range 7 {
@@ -312,7 +311,7 @@ func TestRestartRestoresTheConfigurations(t *testing.T) {
 				if x, y := before.Configuration(), after.Configuration(); !x.Encodes(y.Append(nil)) || !x.Promotes(5) {
 					t.Fatalf("was %+v, is %+v", x, y)
 				}
-				// What was planned goes on under any leader.
+				// A planned change continues under any leader.
 				c.join(5)
 				c.run(60)
 				if got := c.members(c.leader()); !slices.Equal(got.Voters, []ReplicaID{1, 3, 4, 5}) {
@@ -323,7 +322,8 @@ func TestRestartRestoresTheConfigurations(t *testing.T) {
 	}
 }
 
-// The founding configuration has no entry, and neither has the lack of any: that a snapshot brings the one for the other is news all the same.
+// The initial configuration and the empty one have the same zero ID. A snapshot that replaces the empty one with the
+// initial one must still be reported to the host.
 func TestFoundersFromASnapshotAreTold(t *testing.T) {
 	c := newTestCluster(t, 3)
 	c.installs = true
@@ -341,8 +341,7 @@ func TestFoundersFromASnapshotAreTold(t *testing.T) {
 	}
 }
 
-// A snapshot brings the configuration along, to a new replica as to one that
-// holds a later configuration of its own that nobody else has.
+// A snapshot carries its configuration, both to a new replica and to one that holds a later, uncommitted configuration.
 func TestInstalledSnapshotBringsItsConfiguration(t *testing.T) {
 	c := newTestCluster(t, 3)
 	c.installs = true
@@ -384,7 +383,7 @@ func TestInstalledSnapshotBringsItsConfiguration(t *testing.T) {
 	}
 }
 
-// A replica that lives on a snapshot in which it is no member has been removed.
+// A replica that installs a snapshot in which it is not a member has been removed.
 func TestSnapshotTellsOfARemoval(t *testing.T) {
 	c := newTestCluster(t, 3)
 	c.installs = true
@@ -509,7 +508,7 @@ func TestDemotedVoterFollowsAndDecidesNothing(t *testing.T) {
 	c.propose(l, 1)
 	c.run(3)
 	c.sameLogs(1, 2, 3)
-	// Its word alone commits nothing, and it does not stand.
+	// Its acknowledgement alone commits nothing, and it does not campaign.
 	other := 6 - l - x
 	c.cut = func(m *Message) bool { return m.From == other || m.To == other }
 	before := c.replicas[l].log.commitIndex
@@ -556,8 +555,8 @@ func TestRemovedLeaderHandsOverAndStepsDown(t *testing.T) {
 	}
 }
 
-// A leader that is none of the voters any more does not stay because nobody
-// can take over at that moment, and does not repeat itself at every answer.
+// A leader that is no longer a voter steps down even if no replica can take over at that moment, and does not resend on
+// every response.
 func TestRemovedLeaderStepsDownWhenNobodyCanTakeOver(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -565,7 +564,7 @@ func TestRemovedLeaderStepsDownWhenNobodyCanTakeOver(t *testing.T) {
 	if why := c.change(l, 1, Operation{Kind: confchange.Remove, ID: l}); why != RefusedNone {
 		t.Fatal(why)
 	}
-	// A transfer that fails is under way when the removal is committed.
+	// A failing transfer is in progress when the removal is committed.
 	c.step(l, Input{Kind: InputTransfer, Tag: 2, Target: l%3 + 1})
 	c.cut = func(m *Message) bool { return m.Kind == KindTimeoutNow }
 	for range 9 {
@@ -590,15 +589,14 @@ func TestRemovedLeaderStepsDownWhenNobodyCanTakeOver(t *testing.T) {
 	}
 }
 
-// The last configuration of the log is not committed, and this replica is no
-// voter there: it may be the only one with all that is committed, and has to
-// stand (dissertation §4.2.2).
+// The last configuration in the log is uncommitted, and this replica is not a voter in it. It may be the only replica
+// with all committed entries, so it must campaign (dissertation §4.2.2).
 func TestVoterOfAConfigurationThatMayCountAgainStands(t *testing.T) {
 	c := newTestCluster(t, 4)
 	l := c.elect()
 	x := l%4 + 1
 	c.run(3)
-	// The removal of x reaches nobody but x, and the leader is gone.
+	// The removal of x reaches only x, and the leader is gone.
 	c.cut = func(m *Message) bool { return m.From == l && m.To != x }
 	if why := c.change(l, 1, Operation{Kind: confchange.Remove, ID: x}); why != RefusedNone {
 		t.Fatal(why)
@@ -632,8 +630,7 @@ func TestVoterOfAConfigurationThatMayCountAgainStands(t *testing.T) {
 	}
 }
 
-// A replica that was removed while it was away never hears of it, and disturbs
-// nobody.
+// A replica that was removed while it was unreachable never learns of it, and does not disrupt the cluster.
 func TestReplicaThatDoesNotKnowOfItsRemovalDisturbsNobody(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -666,7 +663,7 @@ func TestReplicaThatDoesNotKnowOfItsRemovalDisturbsNobody(t *testing.T) {
 	}
 }
 
-// A removed replica that answers is told, and then left alone.
+// A removed replica that responds is notified of its removal and then dropped.
 func TestRemovedReplicaIsToldAndLeftAlone(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -719,9 +716,8 @@ func TestRemovedReplicaRemembersItsRemoval(t *testing.T) {
 	}
 }
 
-// A change after which those who decide are not in touch would be the last one
-// for a long time: two of three voters are a majority, and one of them is to go
-// while the third is down.
+// A change that leaves no reachable quorum would stall the cluster. Here two of three voters are up, and one of them is
+// to be removed while the third is down.
 func TestChangeIsRefusedWhenThoseWhoWouldDecideAreSilent(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -769,10 +765,9 @@ func TestPlanWaitsForThoseWhoWouldDecide(t *testing.T) {
 	}
 }
 
-// The leader has promoted a learner, and nobody knows; the next one has told
-// nobody but that learner what it began with, and is gone. Of the two voters that
-// are left one needs the learner's vote, and does not get it: so the learner
-// stands, though nothing it knows says yet that it votes.
+// The leader has promoted a learner, and no other replica knows. The next leader has sent its no-op only to that
+// learner, and is gone. Of the two remaining voters, one needs the learner's vote and does not get it. So the learner
+// campaigns, although it does not know yet that it is a voter.
 func TestLearnerWhoseVoteIsNeededStands(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

@@ -2,22 +2,21 @@ package core
 
 import "slices"
 
-// MessageKind says which body of a Message is set.
+// MessageKind is the type of a Message. It determines which body is set.
 type MessageKind uint8
 
-// The messages, their senders and receivers, and what answers them. A pre-vote is a
-// RequestVote with Pre set; a heartbeat is an AppendEntries without entries.
+// The message types. A pre-vote is a RequestVote with Pre set, and a heartbeat is an AppendEntries without entries.
 //
-//	message          from                  to         answer
+//	message          from                  to         response
 //	RequestVote      (pre-)candidate       voter      RequestVoteResponse
 //	AppendEntries    leader                peer       AppendEntriesResponse
 //	InstallSnapshot  leader                peer       InstallSnapshotResponse
 //	ReadIndex        follower              leader     ReadIndexResponse
 //	TimeoutNow       leader                voter      RequestVote, to all voters
 //
-// Every answer carries its sender's term, so a replica in a lower term learns the newer one.
-// To an AppendEntries or InstallSnapshot of a lower term the answer says nothing else. A
-// TimeoutNow of a lower term gets no answer, and neither does an answer of one.
+// Every response carries its sender's term, so a replica in an older term learns of the newer one. The response to an
+// AppendEntries or InstallSnapshot from an older term carries nothing else. A TimeoutNow or a response from an older
+// term is ignored.
 const (
 	KindRequestVote MessageKind = iota + 1
 	KindRequestVoteResponse
@@ -31,17 +30,18 @@ const (
 	kindEnd
 )
 
-// Message is what replicas send each other: an envelope and the one body that Kind names; the
-// other bodies are zero. InstallSnapshot, the largest and rarest body, is a pointer, and nil
-// in all other messages. Slices inside are borrowed: to keep a message after the call that
-// passed it, Clone it. Entry data is never changed by anyone, and need not be copied.
+// Message is a Raft message: an envelope and the one body selected by Kind. The other bodies are zero. InstallSnapshot,
+// the largest and rarest body, is a pointer and is nil in all other messages.
+//
+// The slices in a message are borrowed. Use Clone to keep a message after the call that supplied it. Entry data is
+// immutable and need not be copied.
 type Message struct {
 	Kind    MessageKind
 	Cluster ClusterID
 	From    ReplicaID
 	To      ReplicaID
-	Boot    Boot // how often the sender was started
-	// Term is always the sender's own term; a pre-vote asks for the next one in its body.
+	Boot    Boot // the sender's boot number
+	// Term is always the sender's current term. A pre-vote carries the next term in RequestVote.For.
 	Term Term
 
 	RequestVote             RequestVote
@@ -55,8 +55,7 @@ type Message struct {
 	TimeoutNow              TimeoutNow
 }
 
-// Clone returns a copy of m that may be kept after the call that passed m. Only the data of
-// entries is shared.
+// Clone returns a copy of m that may be retained. The copy shares only the entries' data with m.
 func (m *Message) Clone() Message {
 	c := *m
 	c.AppendEntries.Entries = slices.Clone(m.AppendEntries.Entries)
@@ -66,25 +65,23 @@ func (m *Message) Clone() Message {
 	return c
 }
 
-// RequestVote asks a voter for its vote, or with Pre whether it would give it (dissertation
-// §3.4, §9.6). A pre-vote changes nothing at the voter.
+// RequestVote asks a voter for its vote or, if Pre is set, whether it would grant it (dissertation §3.4, §9.6). A
+// pre-vote does not change the voter's state.
 type RequestVote struct {
 	Pre bool
-	// Transfer: the leader has asked the sender to campaign, so voters that still hear this
-	// leader consider the request all the same (§4.2.3). Never set together with Pre.
+	// Transfer means that the leader asked the sender to campaign, so voters consider the request even if they are in
+	// contact with that leader (§4.2.3). It is never set together with Pre.
 	Transfer bool
-	// For is the term of the vote: the sender's term, or with Pre the next one.
+	// For is the term that the vote is for: the sender's term, or the next term in a pre-vote.
 	For Term
-	// Round, with Pre, identifies the sender's round of pre-votes. Several rounds may ask for
-	// the same term, and their grants must not be added up, so a replica never uses a number
-	// twice, not even after a restart. Without Pre it is zero: a replica asks for real votes
-	// only once in a term.
+	// Round identifies the sender's pre-vote round. Several rounds may ask for the same term, and grants from different
+	// rounds must not be added up, so a replica never reuses a number, even after a restart. Round is zero in a real
+	// vote, which a replica requests only once per term.
 	Round uint64
-	Last  EntryID // where the candidate's log ends
+	Last  EntryID // the candidate's last entry
 }
 
-// RequestVoteResponse grants or rejects a vote or pre-vote. It repeats Pre, For and Round of
-// the request.
+// RequestVoteResponse grants or rejects a vote or pre-vote. It echoes the request's Pre, For and Round.
 type RequestVoteResponse struct {
 	Pre     bool
 	For     Term
@@ -92,60 +89,53 @@ type RequestVoteResponse struct {
 	Granted bool
 }
 
-// AppendEntries is how a leader replicates its log and shows that it still leads
-// (dissertation §3.5). The receiver appends Entries after Prev if its own log holds Prev, and
-// rejects them otherwise. Prev with index zero matches every log.
+// AppendEntries replicates the leader's log and serves as its heartbeat (dissertation §3.5). The receiver appends
+// Entries after Prev if its log contains Prev, and rejects them otherwise. A Prev with index zero matches every log.
 type AppendEntries struct {
 	Prev       EntryID
 	PrevDigest uint64 // chain digest of Prev, see Entry.Digest
-	// Commit is the leader's commit index. It is zero, like Prev, in heartbeats to a peer
-	// that needs a snapshot, and with Lost.
+	// Commit is the leader's commit index. Commit and Prev are zero if Lost is set, and in heartbeats to a peer that
+	// needs a snapshot.
 	Commit Index
-	// Round is the leader's latest round of contact, counted within its term; the answer
-	// repeats it. A read is confirmed by a quorum of answers to its round or a later one
-	// (dissertation §6.4).
+	// Round is the leader's latest ReadIndex round in this term, and is echoed in the response. A read is confirmed
+	// once a quorum has responded to its round or a later one (dissertation §6.4).
 	Round uint64
-	// Sent is how long the leader had led when it sent this, in its ticks, from 1 on; the
-	// answer repeats it. A quorum of answers holds a lease, counted from the earliest Sent
-	// among them (dissertation §6.4.1).
+	// Sent is the send time, in ticks since the sender became leader, starting at 1. It is echoed in the response.
+	// Responses from a quorum establish a lease that starts at the earliest Sent among them (dissertation §6.4.1).
 	Sent uint64
-	// Lost tells the receiver that its disk has lost what it had acknowledged. There are no
-	// entries then.
+	// Lost notifies the receiver that it has lost data that it had acknowledged; see EventDiskLost. Such a message has
+	// no entries.
 	Lost bool
-	// Found tells the receiver, if this is its boot, that nothing is missing on its disk any
-	// more, see HardState.Missing; zero: it does not say.
+	// Found, if it equals the receiver's boot number, notifies the receiver that it has recovered its missing entries;
+	// see HardState.Missing. Zero carries no information.
 	Found   Boot
 	Entries []Entry
 }
 
-// AppendEntriesResponse tells the leader how far the sender's log matches: the durable log up
-// to Match, or, with Reject, not at Prev.
+// AppendEntriesResponse reports that the sender's durable log matches the leader's up to Match or, if Reject is set,
+// that the logs do not match at Prev.
 type AppendEntriesResponse struct {
 	Reject bool
-	// Unfit: leadership cannot be transferred to the sender, because it may not campaign now
-	// or its disk is too slow to win an election in time. An answer with Unfit also rejects a
-	// TimeoutNow.
+	// Unfit means that the sender cannot take over leadership, because it may not campaign now or its disk is too slow
+	// to win an election in time. A response with Unfit also rejects a TimeoutNow.
 	Unfit bool
-	// Lost: the sender was told that its disk has lost what it had acknowledged.
+	// Lost means that a leader has notified the sender that it lost acknowledged data; see EventDiskLost.
 	Lost bool
-	// Missing: the sender's disk has lost entries that it had acknowledged; see
-	// HardState.Missing.
+	// Missing means that the sender has lost acknowledged entries to corruption; see HardState.Missing.
 	Missing bool
 	Match   Index
-	// Prev is the index of Prev in the message that this answers. Without Reject the sender's
-	// log matches there, durable or not.
+	// Prev echoes the index of the request's Prev. Unless Reject is set, the sender's log matches at that index, though
+	// the entry may not be durable yet.
 	Prev Index
-	// Hint, with Reject, is the last entry of the sender's log that may match: the last one
-	// at or before Prev whose term is not above Prev's. Without Reject it is the last entry
-	// of the log.
+	// Hint, in a rejection, is the sender's last entry that may match: the last one at or before Prev whose term does
+	// not exceed Prev's. Otherwise it is the sender's last entry.
 	Hint  EntryID
-	Round uint64 // of the message that this answers, like Sent
+	Round uint64 // echoed from the request, like Sent
 	Sent  uint64
 }
 
-// InstallSnapshot sends a chunk of the leader's snapshot to a peer that needs entries which
-// the leader has compacted (dissertation §5). The core sets Length; before the host sends the
-// message it reads that many bytes from storage, from Offset on, into Data.
+// InstallSnapshot carries one chunk of the leader's snapshot to a peer that needs compacted entries (dissertation §5).
+// The core sets Offset and Length. The host must read that range from storage into Data before it sends the message.
 type InstallSnapshot struct {
 	Snapshot Snapshot
 	Offset   uint64
@@ -155,11 +145,10 @@ type InstallSnapshot struct {
 	Sent     uint64
 }
 
-// InstallSnapshotResponse tells the leader which chunk to send next: the sender holds the
-// first Received bytes without a gap. If Match is set it needs no more of them: its durable
-// log matches the leader's up to Match.
+// InstallSnapshotResponse reports that the sender has the first Received bytes of a snapshot, which determines the next
+// chunk. If Match is not zero, the sender needs no more chunks: its durable log matches the leader's up to Match.
 type InstallSnapshotResponse struct {
-	Snapshot EntryID // with Checksum, identifies the stream
+	Snapshot EntryID // with Checksum, identifies the snapshot
 	Checksum uint64
 	Received uint64
 	Match    Index
@@ -167,22 +156,21 @@ type InstallSnapshotResponse struct {
 	Sent     uint64
 }
 
-// ReadIndex asks the leader, on behalf of a follower's reads, for the index that the follower
-// must have applied before it may answer them (dissertation §6.4).
+// ReadIndex asks the leader for the index that a follower must apply before it may answer its pending reads
+// (dissertation §6.4).
 type ReadIndex struct {
 	ID ReadID
 }
 
-// ReadIndexResponse gives that index, or refuses. Index is valid if Refused is RefusedNone.
+// ReadIndexResponse answers a ReadIndex request. Index is valid only if Refused is RefusedNone.
 type ReadIndexResponse struct {
 	ID      ReadID
 	Index   Index
 	Refused RefusalReason
 }
 
-// TimeoutNow transfers leadership: the leader of this term asks a voter to campaign at once,
-// without waiting for an election timeout (dissertation §3.10). Last is the last entry of the
-// leader's log; the voter campaigns only if its own log holds it.
+// TimeoutNow transfers leadership: the leader asks a voter to campaign without waiting for an election timeout
+// (dissertation §3.10). Last is the leader's last entry. The voter campaigns only if its log contains that entry.
 type TimeoutNow struct {
 	Last EntryID
 }

@@ -2,29 +2,28 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
-// A disk may lose entries that its replica has acknowledged, and know it: a sector in the middle
-// of the log cannot be read any more, say. HardState.Missing names the last of them. The replica
-// goes on with the log up to the damage, keeps the promises that it can keep, and gets the rest
-// from a leader:
+// Recovering from detected corruption.
 //
-//   - It votes only for candidates whose logs are at least as up to date as what it had
-//     acknowledged, not only as what it has. So nobody wins its vote who lacks an entry that it
-//     helped to commit. If the name is lost too, no log is up to date enough.
+// A replica may find at startup that it has lost acknowledged entries, for example because a sector in the middle of
+// its log is unreadable. HardState.Missing identifies the last of them. The replica continues with the log up to the
+// corruption and gets the rest from a leader. Until then:
+//
+//   - It votes only for candidates whose logs are at least as up to date as what it had acknowledged, rather than what
+//     it still has. A candidate that lacks an entry that this replica helped to commit therefore cannot get its vote.
+//     If the entry's ID is lost too, no log is up to date enough.
 //   - It does not campaign.
-//   - Its answers say so, and the leader forgets what it acknowledged before, sends that again, and
-//     counts it for no commit until nothing is missing.
+//   - Its responses report the loss. The leader forgets the earlier acknowledgements, resends the entries, and does not
+//     count the replica towards commits.
 //
-// Nothing is missing any more when its durable log is as up to date as what it had acknowledged
-// or, whatever that was, when a leader says so (vouch). docs/missing-entries.md has the argument.
+// Recovery is complete when the durable log is as up to date as what was acknowledged, or when a leader confirms it
+// (recoveredBoot). docs/design.md gives the safety argument.
 //
-// Its term and vote are intact, so its answers still confirm who leads: for reads, for leases, and
-// for a leader that wants to know whether it is in touch with a quorum.
+// The term and vote are intact, so the replica's responses still confirm leadership for reads, leases and CheckQuorum.
 
-// TermUnknown, as the term of HardState.Missing, says that the names of the missing entries are
-// lost too.
+// TermUnknown, as the term of HardState.Missing, means that the IDs of the missing entries are lost too.
 const TermUnknown Term = 1<<64 - 1
 
-// acknowledged returns the end of the log, or what is missing if that is more up to date.
+// acknowledged returns the last entry of the log, or the last missing entry if that is more up to date.
 func (r *Raft) acknowledged() EntryID {
 	if last := r.log.last(); last.UpToDate(r.missing) {
 		return last
@@ -32,28 +31,28 @@ func (r *Raft) acknowledged() EntryID {
 	return r.missing
 }
 
-// lookForMissing notes whether the durable log has reached what was missing. A log that did so when it was found is no
-// exception from the rule that the leader hears of it: what is left may be from before a truncation, and then it is
-// up to date enough, and not what was acknowledged.
-func (r *Raft) lookForMissing(out *Ready) {
+// maybeClearMissing ends recovery if the durable log has caught up with the missing entries. The leader must learn of
+// the loss even if the log was up to date enough at startup: the surviving entries may predate a truncation, and then
+// they are not the ones that were acknowledged.
+func (r *Raft) maybeClearMissing(out *Ready) {
 	if r.missing == (EntryID{}) {
 		return
 	}
 	term, _, _ := r.log.position(r.log.persistedIndex)
 	if (EntryID{Term: term, Index: r.log.persistedIndex}).UpToDate(r.missing) {
-		r.nothingMissing(out)
+		r.clearMissing(out)
 	}
 }
 
-func (r *Raft) nothingMissing(out *Ready) {
+func (r *Raft) clearMissing(out *Ready) {
 	if r.missing != (EntryID{}) {
 		r.missing = EntryID{}
 		out.Events = append(out.Events, Event{EventEntriesFound, r.cfg.ID})
 	}
 }
 
-// noteMissing handles what an answer to an append says about entries that its sender has lost, and
-// reports whether the answer is outdated: it was given when the sender still had them.
+// noteMissing handles the Missing flag of an AppendEntriesResponse. It reports whether the response is outdated because
+// it was sent before the entries were lost.
 func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	p := r.peer(m.From)
 	if r.role != RoleLeader || m.Term != r.term || p == nil || p.Lost {
@@ -61,7 +60,7 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 	}
 	switch a := &m.AppendEntriesResponse; {
 	case m.Boot < p.MissingBoot:
-		return a.Sent <= p.BootSince // otherwise its disk has been lost: see countsForNothing
+		return a.Sent <= p.BootSince // otherwise its disk has been lost: see detectDiskLoss
 	case a.Missing && m.Boot > p.MissingBoot:
 		r.noteContact(m)
 		p.BecomeMissing(r.nextAfter(a.Hint), r.log.lastIndex())
@@ -69,15 +68,15 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 		out.Events = append(out.Events, Event{EventEntriesMissing, p.ID})
 	case p.Missing && !a.Missing:
 		p.Missing = false
-		r.leaderCommit(out) // what it holds counts now
+		r.leaderCommit(out) // its entries count again
 	}
 	return false
 }
 
-// vouch returns the boot of p if nothing is missing there any more, whatever it was: p holds an
-// entry of this leader's own term that was committed without counting p, and that comes after
-// everything p was counted for in this term. Otherwise it returns zero.
-func (r *Raft) vouch(p *progress.Progress) Boot {
+// recoveredBoot returns p's boot number if p has recovered whatever it lost, and zero otherwise. p has recovered once
+// it holds an entry of this leader's term that was committed without counting p and that follows everything p was
+// counted for in this term.
+func (r *Raft) recoveredBoot(p *progress.Progress) Boot {
 	if !p.Missing {
 		return 0
 	}

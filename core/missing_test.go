@@ -60,7 +60,7 @@ func TestCommitBeyondLogRestart(t *testing.T) {
 		t.Errorf("the leader was told %d times", n)
 	}
 
-	// Without a leader it votes for nobody, and does not campaign, although its log is complete.
+	// Without a leader it grants no votes and does not campaign, although its log is complete.
 	down := c.replicas[l]
 	delete(c.replicas, l)
 	c.cut = nil
@@ -90,7 +90,7 @@ func TestCommitBeyondLogRestart(t *testing.T) {
 	c.elect()
 }
 
-// A leader may hear that entries are missing when a snapshot is on its way already. Then it does not begin again.
+// A leader may learn of missing entries while a snapshot transfer is in progress. It does not restart the transfer.
 func TestSnapshotGoesOnWhenEntriesAreMissing(t *testing.T) {
 	c := newTestCluster(t, 3)
 	c.installs = true
@@ -126,7 +126,7 @@ func TestSnapshotGoesOnWhenEntriesAreMissing(t *testing.T) {
 	c.sameLogs(1, 2, 3)
 }
 
-// What is missing has a name: the replica votes for those who have it, and for nobody else.
+// The ID of the missing entry is known, so the replica votes only for candidates that have it.
 func TestMissingEntriesAreNotVotedAway(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -209,8 +209,8 @@ func TestLeaderSaysWhenNothingIsMissing(t *testing.T) {
 	}
 }
 
-// No change may leave the decision to a replica with missing entries: it counts only after something was committed without
-// it, and nothing would be.
+// No change may leave the decision to a replica with missing entries: it counts only after something was committed
+// without it, and nothing would be.
 func TestChangeDoesNotRelyOnMissingEntries(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -259,7 +259,7 @@ func TestMissingUntilDurable(t *testing.T) {
 	}
 }
 
-// The only voter has nobody to send anything again. It waits, says so once, and can be rescued.
+// The only voter has no peer to resend its entries. It waits, reports that once, and can be rescued.
 func TestOnlyVoterWithMissingEntries(t *testing.T) {
 	c := newTestCluster(t, 1)
 	c.elect()

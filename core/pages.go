@@ -2,17 +2,16 @@ package core
 
 import "sort"
 
-// entryPages holds consecutive entries of a log in memory that is filled once and never
-// moved: a slice of them stays valid until they are truncated, and a growing log does not
-// copy what it has.
+// entryPages stores consecutive log entries in pages that are filled once and never moved. A slice of entries stays
+// valid until they are truncated, and a growing log copies nothing.
 //
 //	      page           page                     page
 //	first            first                    first
 //	 ▼                ▼                        ▼
-//	│ 41 42 43 … 56 │ 57 58 …            88 │ 89 90 91 (room for more) │
+//	│ 41 42 43 … 56 │ 57 58 …            88 │ 89 90 91 (spare capacity) │
 //
-// No page is empty. A new page has room for as many entries as there are already, but at
-// least pageMin and at most pageMax, so a short log takes little memory.
+// No page is empty. The capacity of a new page is the current number of entries, clamped between pageMin and pageMax,
+// so a short log takes little memory.
 type entryPages struct {
 	pages []entryPage
 }
@@ -71,8 +70,8 @@ func (p *entryPages) bytesTo(i Index) uint64 {
 	return page.bytes[i-page.first]
 }
 
-// fit returns the last index from lo to hi, which must be held, such that all entries of the
-// log up to it have at most to bytes; lo-1 if there is none. Those up to hi must have more.
+// fit returns the last index in [lo, hi] at which the cumulative size of the log is at most to, or lo-1 if there is
+// none. The range must be held, and the cumulative size at hi must exceed to.
 func (p *entryPages) fit(lo, hi Index, to uint64) Index {
 	for n := p.find(lo); ; n++ {
 		page := &p.pages[n]
@@ -84,8 +83,8 @@ func (p *entryPages) fit(lo, hi Index, to uint64) Index {
 	}
 }
 
-// newest returns the entries from lo to hi, and their size, if all of them and the one before
-// are in the last page, as mostly they are.
+// newest is the fast path of slice. It returns the entries from lo to hi and their size if they and the entry before lo
+// are all in the last page, and nil otherwise.
 func (p *entryPages) newest(lo, hi Index) ([]Entry, uint64) {
 	page := &p.pages[len(p.pages)-1]
 	if lo <= page.first {
@@ -112,8 +111,8 @@ func (p *entryPages) slice(lo, hi Index) []Entry {
 	return all
 }
 
-// room returns the page for the entry at i, which must follow the last entry.
-func (p *entryPages) room(i Index) *entryPage {
+// pageFor returns the page for the entry at i, which must follow the last entry. It adds a page if necessary.
+func (p *entryPages) pageFor(i Index) *entryPage {
 	n := len(p.pages) - 1
 	if n < 0 || len(p.pages[n].entries) == cap(p.pages[n].entries) {
 		size := min(max(p.number(), pageMin), pageMax)
@@ -123,10 +122,10 @@ func (p *entryPages) room(i Index) *entryPage {
 	return &p.pages[n]
 }
 
-// append appends as many of the entries as fit into one page, and returns how many. bytes is the
-// size of all entries before them; what it returns includes them.
+// append appends as many of the entries as fit into one page. bytes is the cumulative size of the log before them. It
+// returns the number appended and the new cumulative size.
 func (p *entryPages) append(entries []Entry, bytes uint64) (int, uint64) {
-	page := p.room(entries[0].Index)
+	page := p.pageFor(entries[0].Index)
 	entries = entries[:min(len(entries), cap(page.entries)-len(page.entries))]
 	page.entries = append(page.entries, entries...)
 	for i := range entries {
@@ -168,7 +167,7 @@ func (p *entryPages) compact(i Index) {
 	}
 }
 
-// shared returns a copy for which p has to stay as it is. It may grow, and that does not change p.
+// shared returns a shallow copy that is valid while p is unchanged. Appending to the copy does not affect p.
 func (p *entryPages) shared() entryPages {
 	c := entryPages{append([]entryPage(nil), p.pages...)}
 	if n := len(c.pages); n > 0 {

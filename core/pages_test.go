@@ -20,7 +20,7 @@ func TestPagesAreFilled(t *testing.T) {
 	}
 }
 
-// A copy and what it was made of go on apart from each other.
+// A copy and its original grow independently.
 func TestSharedPagesGrowApart(t *testing.T) {
 	var p entryPages
 	p.append(pageEntry(1, "both"), 0)

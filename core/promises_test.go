@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // What a README may promise, a test each.
@@ -124,10 +125,10 @@ func TestMalformedMessages(t *testing.T) {
 }
 
 // No message and no input panics, a refused message changes
-// nothing, and every tag is answered once. The test runs 10^5 inputs;
-// SEAWORTHY_MESSAGES says otherwise.
+// nothing, and every tag is answered once. At full size the test runs 10^5 inputs;
+// SEAWORTHY_MESSAGES overrides the number.
 func TestGeneratedMessages(t *testing.T) {
-	count := 100_000
+	count := testsize.Pick(20_000, 100_000)
 	if s := os.Getenv("SEAWORTHY_MESSAGES"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil {
@@ -696,10 +697,8 @@ func TestRepeatedReadTagIsNeverAnsweredEarly(t *testing.T) {
 	}
 }
 
-// A transfer to a target that is dead, or cannot catch up, or never
-// hears of it, is given up within one election timeout. There is an event, an
-// answer for who asked, and writes go on; so they do when the leader is elected
-// again.
+// A transfer to a target that is dead, cannot catch up, or never receives the request is aborted within one election
+// timeout. An event is reported, the caller gets an answer, and writes resume, also if the leader is elected again.
 func TestTransferThatFailsIsGivenUp(t *testing.T) {
 	for name, cut := range map[string]func(to ReplicaID, m *Message) bool{
 		"dead":    func(to ReplicaID, m *Message) bool { return m.From == to || m.To == to },
@@ -728,8 +727,7 @@ func TestTransferThatFailsIsGivenUp(t *testing.T) {
 			if c.happened(l, Event{EventTransferAborted, to}) != 1 {
 				t.Errorf("%+v", c.replicas[l].events)
 			}
-			// A target that stood in vain has moved the term on, and then the leader is
-			// elected again, or another.
+			// A target that campaigned and lost has advanced the term, and then this leader or another is elected.
 			before := c.replicas[l].term
 			if name != "mute" && (c.leader() != l || c.replicas[l].term != before) {
 				t.Fatalf("leader %d", c.leader())
@@ -772,9 +770,8 @@ func TestTransferThatFailsIsGivenUp(t *testing.T) {
 	}
 }
 
-// The disk of the leader stands still. The others commit without it, and
-// within one upper election timeout of its noticing one of them leads; the old
-// leader does not come back before its disk does.
+// The leader's disk stalls. The others commit without it, and one of them is leader within one maximum election timeout
+// of the detection. The old leader does not return before its disk does.
 func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 	for _, voters := range []int{3, 5} {
 		c := newTestCluster(t, voters)
@@ -826,8 +823,7 @@ func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 	}
 }
 
-// A leader whose disk stands still and that has nobody to hand over to leads
-// on: nobody could do better.
+// A leader with a stalled disk and no successor remains leader.
 func TestStalledLeaderWithNobodyToHandOverToLeadsOn(t *testing.T) {
 	c := newTestCluster(t, 1)
 	l := c.elect()
@@ -934,7 +930,7 @@ func TestProbesAreBoundedByDivergentTerms(t *testing.T) {
 			theirs = append(theirs, run{Term(2 + 2*i), 500})
 			mine = append(mine, run{Term(3 + 2*i), 300})
 		}
-		mine = append(mine, run{Term(50), 100_000})
+		mine = append(mine, run{Term(50), testsize.Pick(5_000, 100_000)})
 		c := newTestCluster(t, 2)
 		conf := Snapshot{Configuration: Configuration{Voters: c.ids}}
 		c.start(1, State{HardState: HardState{Term: 60}, Snapshot: conf, Entries: logOf(mine...)}, 1, testLimits())
@@ -1003,7 +999,8 @@ func TestSlowFollowerIsBoundedByTheWindow(t *testing.T) {
 	}
 }
 
-// A follower that lacks more than the window gets it in few messages, although each answer makes room for only a part of it.
+// A follower that lacks more than one window gets it in few messages, although each response frees only part of the
+// window.
 func TestFullWindowDoesNotMakeMessagesSmall(t *testing.T) {
 	limits := testLimits()
 	limits.InflightBytes, limits.MessageBytes = 1000, 800
@@ -1066,7 +1063,7 @@ func TestEveryTagIsAnsweredExactlyOnce(t *testing.T) {
 			case InputChange:
 				c.step(id, Input{Kind: kind, Tag: tag, Change: Change{Operations: []Operation{
 					{Kind: confchange.OperationKind(rng.below(7)), ID: ReplicaID(rng.below(3) + 1), Address: "a"}}}})
-				// Nobody leaves: what is asked for is only who votes.
+				// No member is removed; the change only affects which members vote.
 			default:
 				c.step(id, Input{Kind: kind, Tag: tag, Lease: rng.below(2) == 0, Target: ReplicaID(rng.below(4))})
 			}
@@ -1241,8 +1238,7 @@ func TestChangesSurviveTheLossOfTheLeader(t *testing.T) {
 // of the members: one that does not know yet that it votes, or that the
 // candidate does, must not leave the cluster without a leader.
 func TestVotesDoNotDependOnTheVotersConfiguration(t *testing.T) {
-	// S2 is the last voter that knows: S3 votes, by a configuration that S3 has
-	// not heard of. Nobody else is there.
+	// S2 is the last voter that knows that S3 votes; S3 has not received that configuration. No other replica is up.
 	c := newTestCluster(t, 2)
 	c.replicas[1].electionTimeout = 10
 	c.replicas[2].electionTimeout = 19
@@ -1266,7 +1262,7 @@ func TestVotesDoNotDependOnTheVotersConfiguration(t *testing.T) {
 		t.Fatal("S3 is the only other voter, and does not vote")
 	}
 
-	// A replica that knows nobody, a learner, and one that was removed.
+	// A replica without a configuration, a learner, and a removed replica.
 	candidate := Message{Kind: KindRequestVote, Cluster: 7, From: 77, Boot: 1, Term: 9,
 		RequestVote: RequestVote{For: 9, Last: EntryID{Term: 8, Index: 1000}}}
 	for name, st := range map[string]State{

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
-// Role is what a replica does in its term (dissertation §3.3).
+// Role is a replica's role in its current term (dissertation §3.3).
 type Role uint8
 
 const (
@@ -22,32 +22,32 @@ func (r Role) String() string {
 	return [...]string{"follower", "pre-candidate", "candidate", "leader"}[r]
 }
 
-// Limits bound what a replica holds in memory and sends at once. All are in bytes unless they
-// say otherwise. A message of MessageBytes or ChunkBytes must cross each link in a fraction
-// of ElectionTicks, unless heartbeats can overtake it: until it has arrived, its receiver
-// hears nothing from the leader.
+// Limits bounds a replica's memory use and the data that it has in flight.
+//
+// Unless the transport lets heartbeats overtake other messages, a message of MessageBytes or ChunkBytes must cross
+// every link in a fraction of the election timeout. The follower receives nothing else from the leader in the meantime.
 type Limits struct {
-	EntryBytes       uint64 // one proposal's data
-	MessageBytes     uint64 // entries of one AppendEntries; one entry always fits
-	InflightMessages uint32 // AppendEntries on their way to one peer, messages
-	InflightBytes    uint64 // the same in bytes
-	// UnappliedBytes bounds the entries that the state machine has not applied. A leader
-	// refuses proposals beyond it, but one always fits. A follower takes no entries beyond it
-	// while its state machine lags behind the commit index.
+	EntryBytes       uint64 // the data of one proposal
+	MessageBytes     uint64 // the entries in one AppendEntries; a single entry always fits
+	InflightMessages uint32 // the number of AppendEntries in flight to one peer
+	InflightBytes    uint64 // the entries in flight to one peer
+	// UnappliedBytes bounds the entries that the state machine has not applied yet. A leader refuses proposals beyond
+	// it, though a single proposal always fits. A follower accepts no entries beyond it while its state machine lags
+	// behind the commit index.
 	UnappliedBytes uint64
-	ApplyBytes     uint64 // one page of committed entries; one entry always fits
-	TrailingBytes  uint64 // log kept after a snapshot for slow followers
-	ChunkBytes     uint32 // one InstallSnapshot's data
-	Reads          uint32 // reads waiting, number
+	ApplyBytes     uint64 // one batch of committed entries; a single entry always fits
+	TrailingBytes  uint64 // the log that is kept after a snapshot, for slow followers
+	ChunkBytes     uint32 // the data in one InstallSnapshot
+	Reads          uint32 // the number of pending reads
 }
 
-// LimitBytesMax bounds Limits.EntryBytes, MessageBytes and ChunkBytes: every peer must be
-// able to read what a leader may send. Package wire refuses messages longer than 256 MiB, and
-// what a message has besides entries or a chunk fits into the difference.
+// LimitBytesMax is the maximum for Limits.EntryBytes, MessageBytes and ChunkBytes. It ensures that every peer can
+// decode what a leader sends: package wire rejects messages over 256 MiB, and the remaining MiB covers the rest of the
+// message.
 const LimitBytesMax = 255 << 20
 
-// DefaultLimits returns limits that suit a server: entries of up to 1 MiB, messages of 256 KiB
-// and 64 of them in flight to each peer, and 64 MiB of entries that are not applied yet.
+// DefaultLimits returns limits suitable for a server: entries of up to 1 MiB, messages of 256 KiB, up to 64 messages in
+// flight to each peer, and 64 MiB of unapplied entries.
 func DefaultLimits() Limits {
 	return Limits{
 		EntryBytes:       1 << 20,
@@ -62,99 +62,93 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Config is what a replica is told at its start. Every field except Jitter and
-// Limits.TrailingBytes must be non-zero.
+// Config holds the parameters for starting a replica. Every field except Jitter and Limits.TrailingBytes must be
+// non-zero.
 type Config struct {
-	// ID identifies this replica forever. It is never given to another, not even to one that
-	// replaces it.
+	// ID identifies this replica permanently. It must never be reused, not even for a replacement.
 	ID ReplicaID
-	// Cluster is chosen when the cluster is founded, and is the same for all its replicas.
+	// Cluster is chosen when the cluster is bootstrapped, and is the same on all its replicas.
 	Cluster ClusterID
-	// Boot is how often this replica has been started, this time included. Storage counts it,
-	// and makes it durable before New is called.
+	// Boot is the number of times this replica has been started, including this time. Storage must increment it and
+	// make it durable before New is called.
 	Boot Boot
-	// ElectionTicks is the least election timeout; each timeout is drawn from ElectionTicks
-	// up to twice that. HeartbeatTicks is the time between a leader's heartbeats;
-	// ElectionTicks must be at least three times that. Both must be the same on all replicas
-	// of a cluster, because a leader's lease relies on the timeouts of its followers. A
-	// message and its answer should take less than HeartbeatTicks together: with 10 ms
-	// ticks, 100 and 10 suit most networks. To change them, see Settings.
+	// ElectionTicks is the minimum election timeout. Each timeout is chosen at random between ElectionTicks and twice
+	// that. HeartbeatTicks is the heartbeat interval, and must be at most a third of ElectionTicks.
+	//
+	// Both must be the same on all replicas, because a leader's lease relies on its followers' timeouts. A round trip
+	// should take less than HeartbeatTicks. With 10 ms ticks, 100 and 10 suit most networks. To change them in a
+	// running cluster, see Settings.
 	ElectionTicks  uint32
 	HeartbeatTicks uint32
-	// Jitter is the first random number for an election timeout; see Input.Jitter.
+	// Jitter is the random number for the first election timeout; see Input.Jitter.
 	Jitter uint32
 	Limits Limits
 }
 
-// State is what storage found at the start. The first start of a replica finds a new disk,
-// and there are two kinds of first start:
+// State is the stored state from which a replica starts. After a restart, it is whatever storage recovered. On the
+// first start the disk is empty, and there are two cases:
 //
-//   - A replica that founds a cluster, together with others or alone, starts with
-//     State{Snapshot: Snapshot{Configuration: founding}}. founding lists all founding replicas
-//     in Voters, in order and including this one, and their addresses in Members, if hosts need
-//     them. It must be the same for all of them: two different ones found two clusters.
-//   - A replica that joins a cluster later starts with State{}. It waits until a leader that was
-//     told to add it (InputChange) contacts it.
+//   - To bootstrap (found) a cluster, start each initial replica with State{Snapshot: Snapshot{Configuration: c}}.
+//     c.Voters lists all initial replicas in ascending order, including this one, and c.Members holds their addresses
+//     if the hosts need them. Every replica must use the same c; different values create separate clusters.
+//   - To join an existing cluster, start with State{}. The replica waits until the leader has added it (InputChange)
+//     and contacts it.
 //
-// A disk that has lost its contents is not a new disk. Never start its replica again under
-// the same ID: it may have voted and acknowledged entries, and could now vote or acknowledge
-// differently.
+// Never restart a replica under its old ID after its disk has been wiped. It may have voted and acknowledged entries,
+// and could now contradict itself.
 type State struct {
 	HardState HardState
-	// Snapshot is the latest durable one. Before the first, it has position zero and the
-	// configuration that the cluster was founded with, at every start.
+	// Snapshot is the latest durable snapshot. Until there is one, pass a Snapshot with index zero and the cluster's
+	// initial configuration at every start.
 	Snapshot Snapshot
-	// Entries follow each other without a gap. They begin at or before the position after the
-	// snapshot; Base is the position before the first of them, with its digest and log time.
-	// Without entries, Base is the snapshot's position.
+	// Entries are consecutive, and the first has an index of at most Snapshot.Index+1. Base, BaseDigest and BaseTime
+	// describe the entry that precedes the first one. If there are no entries, Base is the snapshot's position.
 	//
-	// A log that ends before the snapshot, or has another entry at its position, is left over
-	// from a crash before the write with Ready.Reset. Delete it from the disk, and pass no
-	// entries.
+	// If the stored log ends before the snapshot, or has a different entry at the snapshot's index, the replica crashed
+	// before a write with Ready.Reset became durable. Delete that log from the disk and pass no entries.
 	Base       EntryID
 	BaseDigest uint64
 	BaseTime   uint64
 	Entries    []Entry
-	// Applied is the last entry that the state machine has applied. Zero means that the state
-	// machine is empty, as one in memory is at every start. Do not load the snapshot into it
-	// before New: the first Ready brings it as Restore.
+	// Applied is the last entry that the state machine has applied. Zero means that the state machine is empty, as an
+	// in-memory one is at every start. Do not load the snapshot before calling New: the first Ready delivers it in
+	// Restore.
 	//
-	// A state machine with durable state of its own names here the last entry it has applied,
-	// and gets only what follows. It must store this EntryID together with the entry's
-	// effect, so that a crash leaves both or neither. If a power loss has left it ahead of
-	// the log, it goes back to the snapshot: it gets Restore.
+	// A state machine with its own durable state sets Applied and receives only later entries. It must store this
+	// EntryID atomically with the entry's effects. If a power loss has left it ahead of the log, Ready.Restore rolls it
+	// back to the snapshot.
 	Applied EntryID
 }
 
-// ErrBadMessage: no replica of this cluster that follows the protocol could have sent this
-// message. The state is unchanged.
+// ErrBadMessage is returned by Step for a message that no correct replica of this cluster could have sent. The message
+// has no effect.
 var ErrBadMessage = errors.New("core: bad message")
 
-// ErrHalted: the replica found that its host or its disk broke a promise, and does nothing
-// any more; see Raft.Halted.
+// ErrHalted is returned by Step once the replica has detected that its host or disk violated the contract. The replica
+// handles no further input; see Raft.Halted.
 var ErrHalted = errors.New("core: halted")
 
-// New returns one of these errors, wrapped with the details; errors.Is tells which. Step
-// returns ErrConfig for bad settings.
+// Errors returned by New, wrapped with details; test for them with errors.Is. ErrConfig means an invalid Config, and
+// Step also returns it for invalid Settings. ErrState means an inconsistent State.
 var (
 	ErrConfig = errors.New("core: bad configuration")
-	// ErrLostLog: the disk has lost data that was durable. To continue could undo what was
-	// acknowledged.
+	// ErrLostLog means that the disk has lost durable data. Continuing could undo acknowledged writes.
 	ErrLostLog = errors.New("core: the log ends before its commit index")
 	ErrState   = errors.New("core: bad stored state")
 )
 
-// Raft is the state of one replica, as plain data: no maps, no function values, no
-// interfaces, and no pointers to anything that another Raft also changes. Clone copies it,
-// Hash identifies its state.
+// Raft is the protocol state of one replica. It is not safe for concurrent use.
+//
+// It is plain data, without maps, function values, interfaces or mutable state shared with another Raft. That lets
+// Clone copy it and Hash fingerprint it.
 type Raft struct {
 	cfg    Config
 	halted HaltReason
-	// told is the timing that this replica was last given, agreed the one that all other
-	// replicas are known to have been given. While they differ, cfg holds values that are
-	// safe with both, and a lease lasts leaseTicks; see Settings.
-	told, agreed timing
-	leaseTicks   uint32
+	// requested is the timing that this replica was last configured with, and agreed is the timing that all replicas
+	// are known to have. While they differ, cfg holds values that are safe with both, and a lease lasts leaseTicks; see
+	// Settings.
+	requested, agreed timing
+	leaseTicks        uint32
 
 	// Hard state, and how much of it is durable.
 	term        Term
@@ -176,14 +170,14 @@ type Raft struct {
 	configurations []Configuration
 	// snapshot is the latest durable one.
 	snapshot Snapshot
-	// restoreOwed: the first Ready after the start has to bring the snapshot as Restore.
-	restoreOwed bool
+	// restorePending is set if the first Ready must deliver the snapshot in Restore.
+	restorePending bool
 
 	role   Role
 	leader ReplicaID // zero: unknown
-	// clock is the log time in ticks: that of the entry appended last, and the ticks since then.
+	// clock is the current log time: the timestamp of the last appended entry plus the ticks since then.
 	clock uint64
-	// ticks have passed since the start.
+	// ticks is the time since startup.
 	ticks uint64
 
 	// The election timer, and the one random number that it may use.
@@ -191,26 +185,25 @@ type Raft struct {
 	electionTimeout uint32
 	jitter          uint32
 	jitterUsed      bool
-	// jitterWanted: a Ready has asked for another, jitterTicks ago.
+	// jitterWanted is set if a Ready has asked for a new random number, jitterTicks ago.
 	jitterWanted bool
 	jitterTicks  uint32
-	// waitTold: EventMembersUnknown was reported, or EventEntriesMissing of this replica.
-	waitTold bool
-	// contactTicks have passed since a leader was heard; it stops at ElectionTicks.
+	// waitReported is set once this replica has reported EventMembersUnknown, or EventEntriesMissing about itself.
+	waitReported bool
+	// contactTicks is the time since the last message from a leader, capped at ElectionTicks.
 	contactTicks uint32
-	// stalledTicks have passed since anything became durable, while a write was waiting.
+	// stalledTicks is how long a write has been pending without anything becoming durable.
 	stalledTicks uint32
-	// diskTicks is about how long a write took on this replica's disk when it was last
-	// measured, which was when ticks was diskMeasured; see diskPace. An election takes at
-	// least as long.
+	// diskTicks is the estimated write latency of the local disk, last measured at tick diskMeasured; see diskPace. An
+	// election takes at least that long.
 	diskTicks    uint32
 	diskMeasured uint64
-	// diskWrites counts the writes since the start, up to stallWrites.
+	// diskWrites counts the writes since startup, up to stallWrites.
 	diskWrites uint32
-	// resigned: this replica does not campaign until it is started again.
+	// resigned is set if this replica must not campaign until it is restarted.
 	resigned bool
-	// lost: a leader has proof that this disk has lost what it had acknowledged. The replica
-	// takes part in nothing until it is started again.
+	// lost is set if a leader has proved that this replica lost acknowledged data. The replica then stops participating
+	// until it is restarted.
 	lost bool
 
 	follower   follower
@@ -219,15 +212,15 @@ type Raft struct {
 	transfer   transfer
 	preference preference
 
-	// readCounter numbers the read index requests of this boot, voteRounds its rounds of
-	// pre-votes.
+	// readCounter numbers the ReadIndex requests of this boot, and voteRounds numbers its pre-vote rounds.
 	readCounter uint64
 	voteRounds  uint64
 	// appendedFrom is the first index appended in the current step; zero: none.
 	appendedFrom Index
 }
 
-// New starts a replica as a follower from what storage found.
+// New returns a replica that starts as a follower with the stored state st. Its error wraps ErrConfig, ErrState or
+// ErrLostLog.
 func New(cfg Config, st State) (*Raft, error) {
 	if err := checkConfig(&cfg); err != nil {
 		return nil, err
@@ -242,7 +235,7 @@ func New(cfg Config, st State) (*Raft, error) {
 	ticks := timing{cfg.ElectionTicks, cfg.HeartbeatTicks}
 	r := &Raft{
 		cfg:            cfg,
-		told:           ticks,
+		requested:      ticks,
 		agreed:         ticks,
 		leaseTicks:     ticks.electionTicks,
 		term:           st.HardState.Term,
@@ -284,11 +277,11 @@ func New(cfg Config, st State) (*Raft, error) {
 	return r, nil
 }
 
-// Step takes one input and writes the resulting duties into out, which it empties first. For
-// a bad message it returns ErrBadMessage and for bad settings ErrConfig; the state and out
-// are then as if the input had only brought its reports (Persisted, Applied), if any. Once
-// the replica has halted it returns ErrHalted, with refusals for the tags in this input and
-// for all that were waiting.
+// Step handles one input. It resets out and fills it with the actions that the host must perform.
+//
+// Step returns ErrBadMessage for an invalid message and ErrConfig for invalid settings. In both cases only the input's
+// Persisted and Applied reports take effect, and the host must still handle out. Once the replica has halted, Step
+// returns ErrHalted, and out refuses the requests in this input and all pending ones.
 func (r *Raft) Step(in *Input, out *Ready) error {
 	out.reset()
 	if r.halted != HaltNone {
@@ -317,7 +310,7 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.handleCampaign(in.Tag, out)
 	case InputResign:
 		r.handleResign(in.Tag, out)
-	case InputPersisted, InputApplied: // handled above, as reports may come with any input
+	case InputPersisted, InputApplied: // handled above, because reports may accompany any input
 	case InputSnapshotTaken:
 		r.handleSnapshotTaken(&in.Snapshot, out)
 	case InputSnapshotInstalled:
@@ -341,8 +334,8 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 	return err
 }
 
-// handleMessage checks a message once, adopts its term if that is newer, and passes it to its
-// handler. The handlers trust everything in it.
+// handleMessage validates a message, adopts its term if that is newer, and dispatches it. The handlers rely on this
+// validation.
 func (r *Raft) handleMessage(m *Message, out *Ready) error {
 	if m == nil {
 		r.halt(HaltUnknownInput)
@@ -354,7 +347,7 @@ func (r *Raft) handleMessage(m *Message, out *Ready) error {
 	if m.Term > r.term && r.adopts(m) {
 		r.adoptTerm(min(m.Term, r.term+termLeapMax), out)
 		if m.Term > r.term {
-			return nil // not there yet: see termLeapMax
+			return nil // still behind: see termLeapMax
 		}
 	}
 	switch m.Kind {
@@ -380,14 +373,14 @@ func (r *Raft) handleMessage(m *Message, out *Ready) error {
 	return nil
 }
 
-// adopts reports whether a message of a newer term moves this replica to that term. A
-// pre-vote never does (dissertation §9.6), and a candidate's request does not while a leader
-// is heard, unless that leader asked for the campaign (§4.2.3).
+// adopts reports whether a message from a newer term moves this replica to that term. A pre-vote never does
+// (dissertation §9.6). A vote request does not while this replica is in contact with a leader, unless that leader asked
+// for the campaign (§4.2.3).
 func (r *Raft) adopts(m *Message) bool {
 	if m.Kind != KindRequestVote {
 		return true
 	}
-	return !m.RequestVote.Pre && (m.RequestVote.Transfer || !r.hearsLeader())
+	return !m.RequestVote.Pre && (m.RequestVote.Transfer || !r.hasRecentLeader())
 }
 
 // adoptTerm moves to a newer term as a follower, with no known leader and no vote given.
@@ -424,8 +417,7 @@ func (r *Raft) handleTick(in *Input, out *Ready) {
 	}
 }
 
-// handleReports handles what the input says of the disk and the state machine, and reports
-// whether that was anything.
+// handleReports handles the input's Persisted and Applied fields, and reports whether either was set.
 func (r *Raft) handleReports(in *Input, out *Ready) bool {
 	disk, machine := in.Persisted != (Persisted{}), in.Applied != 0
 	if disk {
@@ -437,8 +429,8 @@ func (r *Raft) handleReports(in *Input, out *Ready) bool {
 	return disk || machine
 }
 
-// handlePersisted notes what has become durable. A late mark of a log that has changed since
-// is ignored: the write with the change is still on its way.
+// handlePersisted records what has become durable. It ignores a late mark for a log that has since been overwritten,
+// because the write with that change is still in flight.
 func (r *Raft) handlePersisted(p Persisted, out *Ready) {
 	if p.Term > r.term || p.Term == r.term && p.Vote != 0 && p.Vote != r.vote ||
 		p.Log.Term > r.log.acceptTerm ||
@@ -456,7 +448,7 @@ func (r *Raft) handlePersisted(p Persisted, out *Ready) {
 	if p.Log.Term == r.log.acceptTerm && p.Log.Index > r.log.persistedIndex {
 		r.diskMoved()
 		r.log.persistedIndex = p.Log.Index
-		r.lookForMissing(out)
+		r.maybeClearMissing(out)
 		if r.role == RoleLeader {
 			r.leaderPersisted(out)
 		}
@@ -477,7 +469,7 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 		r.advanceChange(out)
 	}
 	for i := range out.Refusals {
-		// The message that has ended a leadership may say who leads now.
+		// The message that deposed this leader may have named the new one.
 		if f := &out.Refusals[i]; f.Reason != RefusedTransferring {
 			f.Leader = r.leader
 		}
@@ -486,14 +478,14 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 		out.Entries, _ = r.log.page(r.appendedFrom, r.log.lastIndex(), ^uint64(0))
 	}
 	if r.term != r.writtenTerm || r.vote != r.writtenVote || r.missing != r.writtenMissing ||
-		len(out.Entries) > 0 || out.Truncate != 0 || out.Reset || out.Compact != 0 || r.owesOwnRemoval() {
+		len(out.Entries) > 0 || out.Truncate != 0 || out.Reset || out.Compact != 0 || r.removalUnwritten() {
 		out.WriteSet = true
 		out.HardState = HardState{r.term, r.vote, min(r.log.commitIndex, r.log.persistedIndex), r.missing}
 		out.LogMark = r.log.mark()
 		r.writtenTerm, r.writtenVote, r.writtenCommit, r.writtenMissing = r.term, r.vote, out.HardState.Commit, r.missing
 	}
-	if r.restoreOwed {
-		r.restoreOwed = false
+	if r.restorePending {
+		r.restorePending = false
 		out.RestoreSet, out.Restore = true, r.snapshot
 	}
 	if l := &r.log; l.applyingIndex == l.appliedIndex && l.commitIndex > l.applyingIndex {
@@ -509,10 +501,9 @@ func (r *Raft) finish(before *SoftState, out *Ready) {
 	out.WantJitter, r.jitterWanted = r.jitterUsed, r.jitterUsed
 }
 
-// owesOwnRemoval reports whether this replica knows that it is no longer a member, but would
-// forget it in a restart: the commit index on its disk lies before that configuration, and
-// may now be written up to it.
-func (r *Raft) owesOwnRemoval() bool {
+// removalUnwritten reports whether this replica knows that it has been removed but would forget it in a restart: the
+// stored commit index precedes that configuration, and can now be advanced to it.
+func (r *Raft) removalUnwritten() bool {
 	c := r.latestConfiguration()
 	return max(r.writtenCommit, r.snapshot.Index) < c.Index && c.Index <= min(r.log.commitIndex, r.log.persistedIndex) &&
 		!c.Has(r.cfg.ID)
@@ -526,8 +517,7 @@ func (r *Raft) appendEntries(entries []Entry) {
 	}
 }
 
-// noteAppended notes that e is new in the log. A configuration takes effect with that
-// (dissertation §4.1).
+// noteAppended records that e was appended. A configuration takes effect at that point (dissertation §4.1).
 func (r *Raft) noteAppended(e *Entry) {
 	if e.Kind == EntryConfiguration {
 		r.configurations = append(r.configurations, mustDecode(e))
@@ -537,8 +527,8 @@ func (r *Raft) noteAppended(e *Entry) {
 	}
 }
 
-// message adds a message to the Ready and fills in its envelope. If the message promises
-// something, or mentions a term that is not durable yet, it waits for the disk.
+// message adds a message to the Ready and fills in its envelope. The message is held until the disk has synced if it
+// acknowledges something (promises) or mentions a term that is not durable yet.
 func (r *Raft) message(out *Ready, kind MessageKind, to ReplicaID, promises bool) *Message {
 	list := &out.Messages
 	if promises || r.durableTerm < r.term {
@@ -596,7 +586,7 @@ func (r *Raft) latestConfiguration() *Configuration {
 // voters returns the voters of the latest configuration.
 func (r *Raft) voters() quorum.Joint { return r.latestConfiguration().Joint() }
 
-// HaltReason says why a replica halted.
+// HaltReason is the reason why a replica halted.
 type HaltReason uint8
 
 const (
@@ -606,19 +596,18 @@ const (
 	HaltUnknownInput
 	// HaltPersisted: the host acknowledged a write that was never requested.
 	HaltPersisted
-	// HaltApplied: the host reported entries as applied that it was never handed.
+	// HaltApplied: the host reported entries as applied that were never in Ready.Committed.
 	HaltApplied
-	// HaltSnapshotIndex to HaltSnapshotConfiguration: the host reported an impossible
-	// snapshot of its own. The reason names the first field that differs from what this
-	// replica knows: the index is not applied, or term, digest, log time or configuration are
-	// not those at that index.
+	// HaltSnapshotIndex to HaltSnapshotConfiguration: the host reported an impossible local snapshot. The reason names
+	// the first inconsistent field: the index is not applied yet, or the term, digest, log time or configuration
+	// differs from the log at that index.
 	HaltSnapshotIndex
 	HaltSnapshotTerm
 	HaltSnapshotDigest
 	HaltSnapshotTime
 	HaltSnapshotConfiguration
-	// HaltSnapshotUnknown: the host reported that a snapshot from a leader was installed, or
-	// failed, but it is not the one that it was handed.
+	// HaltSnapshotUnknown: the host reported InputSnapshotInstalled or InputSnapshotFailed for a snapshot other than
+	// the one that was being installed.
 	HaltSnapshotUnknown
 )
 
@@ -670,7 +659,7 @@ func checkConfig(cfg *Config) error {
 }
 
 func checkState(st *State) error {
-	// A replica that is to be added knows no members until a leader tells it.
+	// A joining replica has no configuration until a leader sends one.
 	if c := &st.Snapshot.Configuration; st.Snapshot.Index > 0 || len(c.Voters) > 0 {
 		if err := c.Check(); err != nil {
 			return fmt.Errorf("%w: %w", ErrState, err)

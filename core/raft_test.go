@@ -14,7 +14,7 @@ func TestThreeReplicasElectReplicateAndApply(t *testing.T) {
 		c.propose(l, tag)
 	}
 	c.deliver()
-	c.run(3) // a heartbeat tells the commit index
+	c.run(3) // a heartbeat carries the commit index
 	c.sameLogs(1, 2, 3)
 	if got := len(c.replicas[l].accepted); got != 10 {
 		t.Fatalf("%d proposals accepted, want 10", got)
@@ -118,8 +118,8 @@ func TestNoMessageSpeaksOfATermThatIsNotDurable(t *testing.T) {
 	c.elect()
 }
 
-// Votes that are there before the own one is durable elect nobody until it is:
-// a leader that lost power could vote for another one in its own term.
+// A candidate does not become leader until its own vote is durable, even with enough other votes. Otherwise it could
+// lose power and vote for another replica in the same term.
 func TestVotesOfOthersWaitForTheOwnOne(t *testing.T) {
 	c := newTestCluster(t, 3)
 	r := c.replicas[1]
@@ -314,8 +314,7 @@ func TestReadsThatAreTooManyAreRefused(t *testing.T) {
 	}
 	c.wantRefused(l, 3, RefusedReadsFull)
 	c.wantRefused(f, 3, RefusedReadsFull)
-	// The follower's request, which has its first read in it, finds the leader
-	// full; the next one finds room.
+	// The follower's first request finds the leader's queue full; the next one is accepted.
 	c.deliver()
 	c.run(5)
 	if n := len(c.replicas[l].reads); n != 3 {
@@ -327,8 +326,8 @@ func TestReadsThatAreTooManyAreRefused(t *testing.T) {
 	}
 }
 
-// An append of an older term is answered with the newer term and nothing else: what
-// was acknowledged in the newer term would count for who leads it.
+// The response to an append from an older term carries only the newer term. Anything that it acknowledged would be
+// counted by the leader of the newer term.
 func TestAppendOfAnOlderTermIsNotAcknowledged(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

@@ -2,24 +2,21 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
-// Reads by read index (dissertation §6.4). The leader notes its commit index, confirms by a
-// round of contact with a quorum that it still led after the read came in, and only then
-// says up to which index the state machine must have applied. Reads that come in during a
-// round share the next one.
+// Linearizable reads with ReadIndex (dissertation §6.4). The leader records its commit index and confirms with a round
+// of heartbeats that it was still the leader after the read arrived. The read may then be answered once the state
+// machine has applied that index. Reads that arrive during a round share the next one.
 //
-// A round is named by the leader's term and a counter that starts at zero with the term. A
-// term has one leader, and a replica leads a term at most once, so an answer cannot be
-// taken for one to another round.
+// A round is identified by the term and a counter that restarts with each term. A term has one leader, and a replica
+// leads a term at most once, so responses to different rounds cannot be confused.
 //
-// A lease saves the round (§6.4.1). Followers that hear a leader vote for no other replica
-// for an election timeout; so while a quorum has heard this leader within less than that,
-// no other leader can have committed anything. A transfer breaks that promise, because the
-// target asks for votes regardless: a leader that has asked a target to campaign holds no
-// lease for the rest of its term. A replica that has restarted keeps its promise as if it
-// had just heard a leader.
+// A lease avoids the round (§6.4.1). A follower that receives a message from the leader promises not to vote for
+// another replica for an election timeout. While a quorum is bound by that promise, no other leader can have committed
+// anything. A transfer overrides the promise, because the target requests votes regardless, so a leader that has sent
+// TimeoutNow holds no lease for the rest of its term. A restarted replica keeps its promise by treating startup as
+// contact with a leader.
 
-// confirmedReads is the leader's part. A new round takes over all waiting reads as a whole,
-// so that none is handled singly before it is confirmed.
+// confirmedReads holds the leader's pending reads: out is the round in flight, and next waits for the following round.
+// A new round takes over all waiting reads at once, so there is no per-read work before confirmation.
 type confirmedReads struct {
 	round uint64 // the latest round begun
 	index Index  // the commit index at its beginning
@@ -30,8 +27,8 @@ type confirmedReads struct {
 // sharedReads are the reads that share a round.
 type sharedReads struct {
 	tags []uint64 // of reads by this replica's own clients
-	// requests are from followers: at most one of each, because a follower waits only for
-	// the answer to its latest.
+	// requests are from followers. There is at most one per follower, because a follower waits only for the response to
+	// its latest.
 	requests []ReadID
 }
 
@@ -55,12 +52,12 @@ func (s *sharedReads) of(id ReplicaID) *ReadID {
 
 func (c *confirmedReads) len() int { return c.out.len() + c.next.len() }
 
-// forwardedReads is the follower's part. One request to the leader is out at a time, for
-// all reads that were waiting when it was first sent.
+// forwardedReads holds a follower's pending reads. One ReadIndex request is in flight at a time, and covers all reads
+// that were waiting when it was first sent.
 type forwardedReads struct {
 	sent         []uint64 // tags of the reads that the request is for
 	next         []uint64 // tags of the reads that came after it
-	counter      uint64   // of the request that is out; zero: none
+	counter      uint64   // of the request in flight; zero: none
 	elapsedTicks uint32   // since it was last sent
 	ageTicks     uint32   // since it was first sent
 }
@@ -90,13 +87,13 @@ func (r *Raft) handleRead(in *Input, out *Ready) {
 	}
 }
 
-// Leased reports whether this replica leads and would answer a read by its lease at once (Input.Lease).
+// Leased reports whether this replica is the leader and holds a lease, so that it would confirm a read with Input.Lease
+// immediately. driftPPM is as in Input.LeaseDriftPPM.
 func (r *Raft) Leased(driftPPM uint32) bool { return r.role == RoleLeader && r.leaseHolds(driftPPM) }
 
-// leaseHolds reports whether no other replica can have been elected. A quorum has heard
-// recent messages of this leader, and has thereby promised to vote for no other replica for
-// at least leaseTicks of its own clocks. driftPPM bounds how much faster one clock may go
-// than another. Clocks are read in whole ticks, so each side may be off by one.
+// leaseHolds reports whether no other replica can have been elected. A quorum has received recent messages from this
+// leader, and has thereby promised not to vote for another replica for at least leaseTicks on its own clocks. driftPPM
+// bounds the drift between clocks. Clocks are read in whole ticks, so each side may be off by one.
 func (r *Raft) leaseHolds(driftPPM uint32) bool {
 	if r.lead.leaseVoid || r.log.commitIndex < r.lead.termStart {
 		return false
@@ -117,8 +114,8 @@ func (r *Raft) leaseOf(id ReplicaID) uint64 {
 	return r.peer(id).LeaseFrom
 }
 
-// startRound begins a round for the waiting reads, unless one is out or the leader does not
-// know yet what is committed.
+// startRound starts a round for the waiting reads, unless one is in flight or the leader does not know the commit index
+// yet.
 func (r *Raft) startRound(out *Ready) {
 	reads := &r.lead.reads
 	if reads.next.len() == 0 || reads.out.len() > 0 || r.log.commitIndex < r.lead.termStart {
@@ -176,9 +173,8 @@ func (r *Raft) refuseReads(out *Ready) {
 	}
 }
 
-// handleReadIndex accepts a follower's request. The same request may come again, because
-// its answer may have been lost; one that is no later than what already waits adds nothing,
-// and is not refused either when there is no more room.
+// handleReadIndex accepts a follower's request. Followers retransmit, because the response may be lost. A request that
+// is no newer than a pending one is ignored, even if the queue is full.
 func (r *Raft) handleReadIndex(m *Message, out *Ready) {
 	id, reads := m.ReadIndex.ID, &r.lead.reads
 	if r.role != RoleLeader {
@@ -208,7 +204,7 @@ func (r *Raft) refuseRequest(out *Ready, id ReadID, reason RefusalReason) {
 	resp.ID, resp.Refused = id, reason
 }
 
-// forwardReads sends one request for all waiting reads, unless one is out.
+// forwardReads sends one request for all waiting reads, unless one is in flight.
 func (r *Raft) forwardReads(out *Ready) {
 	f := &r.follower.reads
 	if f.counter != 0 || len(f.next) == 0 {
@@ -227,8 +223,8 @@ func (r *Raft) sendForwarded(out *Ready) {
 		ReadID{Replica: r.cfg.ID, Boot: r.cfg.Boot, Counter: r.follower.reads.counter}
 }
 
-// tickForwarded repeats the request, and gives up after twice ElectionTicks: the leader may
-// be one that receives nothing.
+// tickForwarded retransmits the request, and gives up after twice ElectionTicks: the leader may be able to send but not
+// to receive.
 func (r *Raft) tickForwarded(n uint32, out *Ready) {
 	f := &r.follower.reads
 	if f.counter == 0 {
@@ -244,8 +240,8 @@ func (r *Raft) tickForwarded(n uint32, out *Ready) {
 	}
 }
 
-// handleReadIndexResponse releases or refuses the reads of the request that is out. An
-// answer to any other request is too late, and ignored.
+// handleReadIndexResponse confirms or refuses the reads of the request in flight. It ignores late responses to other
+// requests.
 func (r *Raft) handleReadIndexResponse(m *Message, out *Ready) {
 	a, f := &m.ReadIndexResponse, &r.follower.reads
 	if f.counter == 0 || a.ID.Counter != f.counter || a.ID.Boot != r.cfg.Boot || a.ID.Replica != r.cfg.ID || m.Term < r.term {

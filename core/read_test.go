@@ -40,9 +40,8 @@ func (c *testCluster) others(l ReplicaID) {
 	}
 }
 
-// A lease read is never stale: not when a transfer is or was under way,
-// not when followers are started again, not after a pause, not across changes
-// of the members, not when a follower is told to stand.
+// A lease read is never stale: not during or after a transfer, after follower restarts, after a pause, across
+// membership changes, or when a follower is asked to campaign.
 func TestLeaseReadsAreNeverStale(t *testing.T) {
 	start := func(t *testing.T, n int) (*testCluster, ReplicaID) {
 		c := newTestCluster(t, n)
@@ -111,7 +110,7 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 		if c.leader() != l || c.leaseRead(l, 0) {
 			t.Error("a target was asked in this term, and the lease lasts")
 		}
-		// The request arrives now, and the leader hears nothing of it.
+		// The request arrives now, without the leader's knowledge.
 		c.isolate(l)
 		c.step(x, Input{Kind: InputMessage, Message: &late[0]})
 		for range 5 {
@@ -132,8 +131,8 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 	})
 	t.Run("followers are started again", func(t *testing.T) {
 		c, l := start(t, 5)
-		// One hears no leader any more, and is about to ask for votes. The others hear it
-		// to the last, and start again then: they must keep what they have promised.
+		// One follower has lost contact with the leader and is about to request votes. The others stay in contact to
+		// the end and then restart; they must keep their promises.
 		x := l%5 + 1
 		c.cut = func(m *Message) bool { return m.From == l && m.To == x || m.From == x && m.To == l }
 		c.runWhile(func() bool { return c.replicas[x].electionElapsed+1 < c.replicas[x].electionTimeout })
@@ -169,7 +168,7 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 				c.deliver()
 			}
 		}
-		c.tick(l, 40) // what its clock owes comes first
+		c.tick(l, 40) // its elapsed ticks come first
 		if c.leaseRead(l, 0) || c.replicas[l].role == RoleLeader {
 			t.Error("it slept through its lease and leads on")
 		}
@@ -178,7 +177,7 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 		c, l := start(t, 3)
 		x, y := l%3+1, (l+1)%3+1
 		c.cut = func(m *Message) bool { return m.From == y && m.To == l || m.From == l && m.To == y }
-		c.run(10) // y hears nobody, x is all the leader has
+		c.run(10) // y is isolated, and the leader reaches only x
 		if c.leader() != l {
 			t.Fatal("the leader is meant to lead on")
 		}

@@ -1,103 +1,96 @@
 package core
 
-// Ready is what the host must do after a step, from top to bottom. The caller owns it and
-// passes it to every Step, which empties it first; slices in it are valid until the next
-// Step, except for Committed. A host may overlap duties, as long as those that wait for the
-// disk do wait. A field that is not set asks for nothing: an empty Ready is common.
+// Ready lists the actions that the host must perform after a step, in the order of its fields. The host may overlap
+// them, provided that Held messages wait for the disk. A zero field requires no action, and an empty Ready is common.
+//
+// The caller owns the Ready and passes it to every Step, which resets it first. Its slices are valid until the next
+// Step, except for Committed.
 type Ready struct {
-	// 1. The disk. Each step asks for at most one write, and writes reach the disk in the
-	// order of their steps. WriteSet says that the fields from HardState to Compact are to be
-	// written; Chunk and Released may come without them. Of a write that was not synced, a
-	// crash may leave only the hard state, or only the first of the changes to the log.
+	// (1) Storage. WriteSet reports that the fields from HardState to Compact must be written. Chunk and Released may
+	// be set without it. A step requests at most one write, and writes must reach the disk in the order of their steps.
+	// If a crash interrupts a write before fsync, it is safe for only the hard state to survive, or only a prefix of
+	// the changes to the log.
 	WriteSet bool
-	// HardState is complete whenever WriteSet, changed or not: it replaces the previous one.
+	// HardState replaces the stored hard state. It is complete whenever WriteSet is true, even if unchanged.
 	HardState HardState
-	// Reset, when set, empties the log: every entry goes before Entries are appended, and the
-	// log then begins at the position of the snapshot just installed, which is Restore of
-	// this same Ready. A crash may come between that snapshot and this write: see
-	// State.Entries.
+	// Reset means that all stored entries must be deleted before Entries are appended. The log then starts at the
+	// snapshot that was just installed, which is Restore in this Ready. For a crash between the installation and this
+	// write, see State.Entries.
 	Reset bool
-	// Truncate, unless zero, is the first index to delete, with all that follow, before
-	// Entries are appended.
+	// Truncate, if not zero, means that the entries from this index on must be deleted before Entries are appended.
 	Truncate Index
 	Entries  []Entry
-	// LogMark identifies the log after this write, for Persisted.
+	// LogMark identifies the log after this write. Return it in Input.Persisted once the write is durable.
 	LogMark LogMark
-	// Compact, unless zero, is the last index that the log no longer needs to keep. The
-	// snapshot that covers it is durable.
+	// Compact, if not zero, means that the entries up to and including this index may be deleted. A durable snapshot
+	// covers them.
 	Compact Index
-	// Chunk, when ChunkSet, is a piece of a snapshot that is being received. Pieces come in
-	// order and without a gap; Offset zero begins anew. The piece with Last completes the
-	// stream: storage verifies and syncs it, makes it the latest snapshot unless there is a
-	// later one, and answers with InputSnapshotInstalled or InputSnapshotFailed. Pieces of a
-	// stream that a crash interrupts are useless.
+	// Chunk, if ChunkSet is true, is the next part of a snapshot that is being received. Chunks arrive in order and
+	// without gaps, and Offset zero starts a new snapshot. After the chunk with Last, storage must verify and fsync the
+	// snapshot, make it the latest one unless it has a newer one, and report InputSnapshotInstalled or
+	// InputSnapshotFailed. Discard a partial snapshot after a crash.
 	ChunkSet bool
 	Chunk    SnapshotChunk
-	// Released are snapshots that the core will not ask for again; the latest one is never
-	// among them. Until a snapshot is released, an InstallSnapshot may need its bytes. A host
-	// keeps a released one as long as its state machine is still being restored from it.
+	// Released lists snapshots that the core no longer needs; it never includes the latest one. Until a snapshot is
+	// released, an InstallSnapshot message may need its data. The host must keep a released snapshot while the state
+	// machine is still being restored from it.
 	Released []Snapshot
 
-	// 2. Messages that may leave now. For those with an InstallSnapshot the host fills in
-	// Data: Length bytes of that snapshot, from Offset on.
+	// (2) Messages may be sent immediately. Before it sends an InstallSnapshot, the host must fill in Data with Length
+	// bytes of that snapshot, starting at Offset.
 	Messages []Message
 
-	// 3. Messages that wait until this write and every earlier one is durable, because they
-	// promise what those hold. Without WriteSet they wait for the earlier writes alone.
-	// Losing one is allowed, sending one early is not.
+	// (3) Held messages must not be sent until this write, if there is one, and all earlier writes are durable, because
+	// they acknowledge what those writes contain. Dropping a held message is safe; sending it early is not.
 	Held []Message
 
-	// 4. The state machine. Restore, when RestoreSet, is a durable snapshot that replaces its
-	// state before Committed is applied: one just installed or, after a start, the latest, if
-	// State.Applied lies before it or is not in the log. With index zero it has no bytes, and
-	// the state is to be that of a new state machine; that happens only after a start with
-	// State.Applied.
+	// (4) The state machine. Restore, if RestoreSet is true, is a durable snapshot that must replace the state before
+	// Committed is applied. It is either a snapshot that was just installed or, at startup, the latest snapshot, if
+	// State.Applied precedes it or is not in the log. A Restore with index zero has no data and means that the state
+	// machine must be reset to its initial state. That happens only after starting with a non-zero State.Applied.
 	//
-	// Committed are entries to apply, in order. Skip those that are not an EntryCommand: they
-	// are the core's. They need not be durable here, and may even be in Entries of this same
-	// Ready, because other replicas have committed them. At most one such page is out at a
-	// time: the next comes after InputApplied, and until then this one stays valid, even
-	// after the next Step.
+	// Committed lists the entries to apply, in order. Skip every entry that is not an EntryCommand. The entries need
+	// not be durable locally, and may even be in Entries of the same Ready, because a quorum of other replicas can
+	// commit them. Only one batch is outstanding at a time: the next follows InputApplied, and until then this slice
+	// stays valid, even across calls to Step.
 	RestoreSet bool
 	Restore    Snapshot
 	Committed  []Entry
 
-	// 5. Reads that may be answered once the state machine has applied Index, which may be
-	// later than this Ready.
+	// (5) Reads lists confirmed reads. Each may be answered once the state machine has applied its Index, which may
+	// require entries from a later Ready.
 	Reads []ReadReady
 
-	// 6. The outcome of inputs that carried a tag. An entry that Accepted names is in Entries
-	// of this same Ready, and in Committed of a later one at the earliest, so there is time
-	// to note which client waits for it.
+	// (6) The outcomes of tagged requests. An accepted entry is in Entries of the same Ready and appears in Committed
+	// only in a later one, so the host has time to record which client is waiting for it.
 	Accepted []Accepted
 	Done     []Done
 	Refusals []Refusal
 
-	// 7. LeaderChanged says that role, leader or term has changed.
+	// (7) LeaderChanged reports that the role, the leader or the term has changed.
 	LeaderChanged bool
 	Leader        ReplicaID // zero: unknown
 	Term          Term
-	// LostLeadership says that this replica led before the step and no longer does: clients
-	// that wait for its accepted proposals cannot know their outcome.
+	// LostLeadership reports that this replica was the leader before the step and no longer is. The outcome of its
+	// pending proposals is unknown: they may still be committed.
 	LostLeadership bool
 
-	// 8. Configuration, when ConfigurationSet, is now the latest in the log, committed or
-	// not: these are the replicas to talk to. At a start it is Raft.Configuration. A replica
-	// that joins gets its first messages before it knows the sender's address, so the host
-	// sends the answer back the way they came.
+	// (8) Configuration, if ConfigurationSet is true, is the new latest configuration in the log, whether committed or
+	// not. It lists the replicas that the host must be able to reach. At startup, get it from Raft.Configuration. A
+	// joining replica receives its first messages before it knows the sender's address, so the host must reply over the
+	// incoming connection.
 	ConfigurationSet bool
 	Configuration    Configuration
 
-	// 9. Events are for people: logs and alerts.
+	// (9) Events are for logging and alerting. They require no action.
 	Events []Event
 
-	// 10. WantJitter asks for Input.Jitter with the next tick. It is set in every Ready until
-	// a tick has brought one.
+	// (10) WantJitter asks the host to set Input.Jitter with the next tick. It stays set until the host does so.
 	WantJitter bool
 }
 
-// SnapshotChunk is a piece of the bytes of Snapshot. Data is that of the message that brought
-// it: keep those bytes until the chunk is written.
+// SnapshotChunk is a part of a snapshot's data. Data aliases the message that carried it, so the host must keep that
+// buffer intact until the chunk is written.
 type SnapshotChunk struct {
 	Snapshot Snapshot
 	Offset   uint64
@@ -105,65 +98,62 @@ type SnapshotChunk struct {
 	Last     bool
 }
 
-// ReadReady releases the read with this Tag: it is linearizable if answered from a state that
-// has applied Index.
+// ReadReady confirms the read identified by Tag. The read is linearizable if it is answered after the state machine has
+// applied Index.
 type ReadReady struct {
 	Tag   uint64
 	Index Index
 	Lease bool // confirmed by a lease, so it relies on Input.LeaseDriftPPM
 }
 
-// Accepted says that the proposal or change with this Tag is in this leader's log as ID.
-// Whether it will be committed is not known yet.
+// Accepted reports that the leader has appended the proposal or change identified by Tag as entry ID. The entry may or
+// may not be committed later.
 type Accepted struct {
 	Tag uint64
 	ID  EntryID
 }
 
-// Done says that the request with this Tag has succeeded: after InputTransfer Leader leads,
-// after InputResign this replica does not, and after InputCampaign it leads already or has
-// begun to campaign.
+// Done reports that the request identified by Tag has succeeded. After InputTransfer, Leader is the new leader. After
+// InputResign, this replica is not the leader. After InputCampaign, it is the leader already or has started to
+// campaign.
 type Done struct {
 	Tag    uint64
 	Leader ReplicaID // zero: unknown yet
 }
 
-// EventKind says what happened.
+// EventKind is the type of an Event.
 type EventKind uint8
 
 const (
-	// EventPromoted: the configuration that made the learner Replica a voter is
-	// committed.
+	// EventPromoted reports that the promotion of Replica from learner to voter is committed.
 	EventPromoted EventKind = iota + 1
-	// EventRemoved: the configuration that no longer includes Replica is committed.
+	// EventRemoved reports that the removal of Replica is committed.
 	EventRemoved
-	// EventTransfer: this leader transfers leadership to Replica on its own initiative.
+	// EventTransfer reports that this leader has started to transfer leadership to Replica without being asked to.
 	EventTransfer
-	// EventTransferAborted: a transfer to Replica, requested or not, was given up, because it
-	// took an election timeout or because Replica cannot take over.
+	// EventTransferAborted reports that a transfer to Replica, requested or not, was aborted because it took an
+	// election timeout or because Replica cannot take over.
 	EventTransferAborted
-	// EventDiskStalled: nothing has become durable here for much longer than writes usually take,
-	// though one is waiting: for an election timeout at least, and ten at most.
+	// EventDiskStalled reports that a local write is pending and nothing has become durable for much longer than usual.
+	// The threshold is between one and ten election timeouts.
 	EventDiskStalled
-	// EventJitterMissing: the host was asked for a random number (WantJitter) and has
-	// delivered ticks for an election timeout without one. Elections continue with worse
-	// random numbers. Reported once.
+	// EventJitterMissing reports, once, that the host has ignored Ready.WantJitter for an election timeout. Elections
+	// continue with weaker randomization.
 	EventJitterMissing
-	// EventDiskLost: Replica's disk has lost what it had acknowledged. The leader that
-	// reports this ignores Replica for the rest of its term; Replica itself takes part in
-	// nothing until it is started again. Remove it, and add a new replica under a new ID.
+	// EventDiskLost reports that Replica has lost data that it had acknowledged, as if its disk had been wiped or
+	// rolled back. The leader ignores Replica for the rest of its term, and Replica stops participating until it is
+	// restarted. Remove it, and add a replacement with a new ID.
 	EventDiskLost
-	// EventMembersUnknown: this replica has heard no leader for an election timeout and knows
-	// no members. If it is joining, it waits for a leader to add it. If it was meant to found
-	// a cluster, it was started without the founding configuration and waits forever
-	// (State.Snapshot). Reported once.
+	// EventMembersUnknown reports, once, that this replica has no configuration and has had no contact with a leader
+	// for an election timeout. That is normal for a joining replica that has not been added yet. If it was meant to
+	// bootstrap a cluster, it was started without the initial configuration (State.Snapshot) and will wait forever.
 	EventMembersUnknown
-	// EventEntriesMissing: Replica has told this leader that its disk has lost entries that it
-	// had acknowledged. It gets them again; see HardState.Missing. Its disk may be failing. If it
-	// is this replica itself, it has heard no leader for an election timeout, and as far as it
-	// knows it is the only voter: then nobody can send the entries again, and Rescue gives them up.
+	// EventEntriesMissing reports that Replica has lost acknowledged entries to corruption, so its disk may be failing.
+	// The leader sends the entries again; see HardState.Missing. If Replica is the local replica, it is the only voter
+	// it knows of and has had no contact with a leader for an election timeout. No peer can resend the entries then;
+	// use Rescue to continue without them.
 	EventEntriesMissing
-	// EventEntriesFound: nothing is missing on this replica's disk any more.
+	// EventEntriesFound reports that this replica has recovered all its missing entries.
 	EventEntriesFound
 )
 
@@ -177,65 +167,63 @@ func (k EventKind) String() string {
 	return "unknown"
 }
 
-// Event is something that happened at this replica; it concerns Replica.
+// Event is a notification for logs and alerts. Replica is the replica that it concerns.
 type Event struct {
 	Kind    EventKind
 	Replica ReplicaID
 }
 
-// Refusal says that the request with this Tag had no effect and never will.
+// Refusal reports that the request identified by Tag had no effect and never will.
 type Refusal struct {
 	Tag    uint64
 	Reason RefusalReason
-	Leader ReplicaID // the leader, or the target of a transfer under way; zero: unknown
+	Leader ReplicaID // the leader, or the target of a transfer in progress; zero: unknown
 }
 
-// RefusalReason says why a request was refused.
+// RefusalReason is the reason why a request was refused.
 type RefusalReason uint8
 
 const (
 	RefusedNone RefusalReason = iota
 	// RefusedNotLeader: only the leader can do this.
 	RefusedNotLeader
-	// RefusedNoLeader: a follower can forward a read only to a known leader.
+	// RefusedNoLeader: the follower knows no leader to forward the read to.
 	RefusedNoLeader
 	// RefusedLeadershipLost: the leader changed before the read was confirmed, or a replica
 	// other than the transfer's target was elected.
 	RefusedLeadershipLost
-	// RefusedTooLarge: the proposal exceeds Limits.EntryBytes.
+	// RefusedTooLarge: the proposal is larger than Limits.EntryBytes.
 	RefusedTooLarge
-	// RefusedUnappliedFull: Limits.UnappliedBytes are already waiting to be committed and
-	// applied.
+	// RefusedUnappliedFull: the entries waiting to be committed and applied would exceed Limits.UnappliedBytes.
 	RefusedUnappliedFull
-	// RefusedReadsFull: Limits.Reads reads are already waiting.
+	// RefusedReadsFull: the number of pending reads has reached Limits.Reads.
 	RefusedReadsFull
-	// RefusedTimeout: the leader did not answer within twice ElectionTicks, or, in package
-	// replica, this replica's own state machine was not ready for the read by then.
+	// RefusedTimeout: the leader did not confirm the read within twice ElectionTicks or, in package replica, the local
+	// state machine did not catch up in that time.
 	RefusedTimeout
 	// RefusedHalted: the replica has halted; see Raft.Halted.
 	RefusedHalted
 	// RefusedTransferring: the leader is transferring leadership; Refusal.Leader is the
 	// target.
 	RefusedTransferring
-	// RefusedTransferAborted: the target did not take over within an election timeout, or
-	// cannot. This replica continues to lead, if it still leads.
+	// RefusedTransferAborted: the target cannot take over, or did not within an election timeout. If this replica is
+	// still the leader, it remains so.
 	RefusedTransferAborted
-	// RefusedNoTarget: no other voter, or not the one that was named, is in touch and able to
-	// take over.
+	// RefusedNoTarget: the requested target, or every other voter if there was none, is unreachable or unable to take
+	// over.
 	RefusedNoTarget
-	// RefusedNotVoter: this replica may not campaign: it is no voter, has resigned, is
-	// installing a snapshot, or its disk has stalled or lost data.
+	// RefusedNotVoter: this replica may not campaign, because it is not a voter, has resigned, is installing a
+	// snapshot, or has a disk that has stalled or lost data.
 	RefusedNotVoter
-	// RefusedLeaderHeard: a leader was heard within an election timeout, or may have been
-	// before this replica was started, and relies on this replica not to elect another.
+	// RefusedLeaderHeard: this replica was in contact with a leader within the last election timeout, or may have been
+	// before it restarted. That leader relies on it not to elect another.
 	RefusedLeaderHeard
-	// RefusedTermNotOpen: the leader has not committed an entry of its own term yet, and may
-	// not change members before it has.
+	// RefusedTermNotOpen: the leader may not change the membership until it has committed an entry of its own term.
 	RefusedTermNotOpen
 	// RefusedChangePending: the previous change is not committed, or its joint configuration
 	// has not been left.
 	RefusedChangePending
-	// RefusedConfigurationMoved: Change.If is no longer in effect.
+	// RefusedConfigurationMoved: the configuration named by Change.If is no longer in effect.
 	RefusedConfigurationMoved
 	// RefusedNoChange, RefusedUsedID, RefusedNoMember, RefusedTwice, RefusedNoVoters,
 	// RefusedTooManyMembers: the change is invalid; see the errors of package confchange.
@@ -245,15 +233,14 @@ const (
 	RefusedTwice
 	RefusedNoVoters
 	RefusedTooManyMembers
-	// RefusedQuorumSilent: too many voters of the new configuration miss entries, or have not been
-	// heard for an election timeout. The cluster would stand still until they came back.
+	// RefusedQuorumSilent: the new configuration would have no working quorum, because too many of its voters are
+	// missing entries or have not responded for an election timeout. The cluster would stall until they recovered.
 	RefusedQuorumSilent
-	// RefusedFarID: the ID of a new member is too far above all that were used; see
-	// confchange.IDLeapMax.
+	// RefusedFarID: the ID of a new member is too far above the highest ID used so far; see confchange.IDLeapMax.
 	RefusedFarID
-	// RefusedDiskStalled: nothing has become durable at this leader for long, the last entries are
-	// not committed, and no other replica could take over: all disks may be full, or stalled.
-	// Reads go on, and so do proposals as soon as disks do.
+	// RefusedDiskStalled: the leader's disk has stalled, its last entries are not committed, and no other replica could
+	// take over. All disks may be full or stalled. Reads continue to work, and proposals are accepted again as soon as
+	// the disks recover.
 	RefusedDiskStalled
 	refusedEnd
 )
@@ -275,10 +262,9 @@ func (r RefusalReason) String() string {
 	return "unknown"
 }
 
-// reset empties the Ready for the next step and keeps its memory, but no pointers to anything
-// else: Entries, Committed and the entries of messages point into the log, and would keep
-// alive what is compacted. It runs at every step, so large fields are emptied only if they
-// were used.
+// reset empties the Ready for the next step. It reuses the Ready's own memory but drops all other pointers: Entries,
+// Committed and the entries in messages point into the log and would keep compacted entries alive. It runs on every
+// step, so it clears large fields only if they were used.
 func (rd *Ready) reset() {
 	if rd.ChunkSet {
 		rd.ChunkSet, rd.Chunk = false, SnapshotChunk{}
@@ -286,14 +272,14 @@ func (rd *Ready) reset() {
 	if rd.RestoreSet {
 		rd.RestoreSet, rd.Restore = false, Snapshot{}
 	}
-	rd.HardState = HardState{} // in a list of several, it would be made elsewhere, and copied
+	rd.HardState = HardState{} // in a tuple assignment it would be built in a temporary and copied
 	rd.LogMark = LogMark{}
 	rd.WriteSet, rd.Reset, rd.Truncate, rd.Compact = false, false, 0, 0
 	rd.Entries, rd.Committed = nil, nil
 	clear(rd.Released)
 	rd.Released = rd.Released[:0]
-	letGo(rd.Messages)
-	letGo(rd.Held)
+	clearReferences(rd.Messages)
+	clearReferences(rd.Held)
 	rd.Messages, rd.Held = rd.Messages[:0], rd.Held[:0]
 	rd.Reads, rd.Accepted, rd.Refusals = rd.Reads[:0], rd.Accepted[:0], rd.Refusals[:0]
 	rd.Done, rd.Events = rd.Done[:0], rd.Events[:0]
@@ -304,9 +290,8 @@ func (rd *Ready) reset() {
 	rd.Leader, rd.Term, rd.WantJitter = 0, 0, false
 }
 
-// letGo drops what the messages point to. Their other fields are overwritten when their slots
-// are reused.
-func letGo(messages []Message) {
+// clearReferences drops the pointers in messages. The other fields are overwritten when a slot is reused.
+func clearReferences(messages []Message) {
 	for i := range messages {
 		m := &messages[i]
 		m.AppendEntries.Entries = nil

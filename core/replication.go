@@ -39,7 +39,7 @@ func (r *Raft) sendEntries(p *progress.Progress, out *Ready) {
 		if p.State == progress.Replicate {
 			room := p.Window.Room()
 			if p.Window.Len() > 0 && room < min(bytesMax, r.cfg.Limits.InflightBytes/2) && r.log.bytesAfter(p.Next-1) > room {
-				return // a small message would make room for another small one, and so on: the silly window of RFC 813
+				return // avoid silly window syndrome (RFC 813): each small message would free space only for another small one
 			}
 			bytesMax = min(bytesMax, room)
 		}
@@ -61,13 +61,12 @@ func (r *Raft) sendAppend(p *progress.Progress, entries []Entry, out *Ready) {
 	a := &r.message(out, KindAppendEntries, p.ID, false).AppendEntries
 	a.Prev, a.PrevDigest = EntryID{Term: term, Index: prev}, chain
 	a.Commit, a.Round, a.Sent = r.log.commitIndex, r.lead.reads.round, r.lead.ticks
-	a.Entries, a.Found = entries, r.vouch(p)
+	a.Entries, a.Found = entries, r.recoveredBoot(p)
 	p.ToldCommit = a.Commit
 }
 
-// sendHeartbeats tells every peer who leads, how far the log is committed, and the current
-// round of contact. A heartbeat follows everything sent before it, so a rejected one shows
-// that something was lost.
+// sendHeartbeats sends every peer the commit index and the current ReadIndex round. A heartbeat follows everything sent
+// before it, so its rejection shows that an append was lost.
 func (r *Raft) sendHeartbeats(out *Ready) {
 	r.lead.heartbeatElapsed = 0
 	for i := range r.lead.peers {
@@ -75,7 +74,7 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 		switch {
 		case p.ID == r.cfg.ID:
 		case p.Lost:
-			r.tellLoss(p, out)
+			r.sendDiskLost(p, out)
 		case p.State == progress.Snapshot, p.Next <= r.log.base.Index && r.quiet(p):
 			// Only the start of the log is known to match. A quiet peer gets no bytes of a
 			// snapshot until it has answered this.
@@ -84,7 +83,7 @@ func (r *Raft) sendHeartbeats(out *Ready) {
 		case p.Next <= r.log.base.Index:
 			r.startStream(p, out)
 		case p.Busy:
-			// The answer to entries waits for the follower's disk, the one to a heartbeat does not.
+			// The response to entries waits for the follower's disk, but the response to a heartbeat does not.
 			r.sendAppend(p, nil, out)
 			p.ProbeSent = false
 			r.sendEntries(p, out)
@@ -102,7 +101,7 @@ func (r *Raft) quiet(p *progress.Progress) bool { return p.QuietTicks >= r.cfg.E
 
 // handleAppendEntriesResponse learns how far a follower's log matches.
 func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
-	if r.noteMissing(m, out) || r.countsForNothing(m, out) {
+	if r.noteMissing(m, out) || r.detectDiskLoss(m, out) {
 		return
 	}
 	p := r.noteContact(m)
@@ -111,7 +110,7 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 	}
 	a := &m.AppendEntriesResponse
 	r.noteMatch(p, a, out)
-	// This may send heartbeats, which begin to send a snapshot to a peer that needs one as far as is known.
+	// This may send heartbeats, which start a snapshot transfer to any peer that is known to need one.
 	r.noteAnswer(p, a.Round, a.Sent, out)
 	if p.Unfit = a.Unfit; p.Unfit && p.ID == r.transfer.target {
 		if r.targetUnfit(out); r.role != RoleLeader {
@@ -126,8 +125,8 @@ func (r *Raft) handleAppendEntriesResponse(m *Message, out *Ready) {
 // noteMatch learns how far p's log matches, and sends it what comes next.
 func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Ready) {
 	if a.Reject {
-		// Send even if the rejection is stale: it may be the first message since the peer
-		// restarted, and then nothing is on its way to it.
+		// Send even if the rejection is stale: it may be the peer's first message since a restart, and then nothing is
+		// in flight to it.
 		p.Refused(a.Prev, r.nextAfter(a.Hint))
 		r.sendEntries(p, out)
 		return

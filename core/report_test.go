@@ -111,9 +111,8 @@ func TestSnapshotInstalledIsTheOneHandedOut(t *testing.T) {
 	}
 }
 
-// Whatever is sent while storage makes a snapshot durable, the disk holds one
-// history: what would make another one of it is refused, and nobody stands for
-// election before that is over.
+// Whatever arrives while storage makes a snapshot durable, the disk holds one history. Messages that would create a
+// second one are rejected, and the replica does not campaign until the installation is finished.
 func TestNothingContradictsASnapshotThatIsComplete(t *testing.T) {
 	c, x, s := installing(t)
 	f := c.replicas[x]
@@ -340,7 +339,7 @@ func TestReadsThatWaitComeBackWhenTheReplicaHalts(t *testing.T) {
 	}
 }
 
-// A host is told that a random number is missing only after it was asked for one.
+// EventJitterMissing is reported only after the host was asked for a random number.
 func TestFirstTicksMayComeWithoutJitter(t *testing.T) {
 	r, err := New(Config{ID: 1, Cluster: 7, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 2, Jitter: 4, Limits: testLimits()}, State{})
 	if err != nil {
@@ -355,8 +354,7 @@ func TestFirstTicksMayComeWithoutJitter(t *testing.T) {
 	}
 }
 
-// Who knows no members says so once, as it may be a founder without its founding
-// configuration.
+// A replica without a configuration reports that once, because it may have been meant to bootstrap the cluster.
 func TestWhoKnowsNoMembersSaysSo(t *testing.T) {
 	c := newTestCluster(t, 1)
 	c.join(4)
@@ -369,7 +367,7 @@ func TestWhoKnowsNoMembersSaysSo(t *testing.T) {
 	}
 }
 
-// A host that never brings a random number is told, and gets a leader.
+// A host that never supplies a random number gets an event, and a leader is still elected.
 func TestHostWithoutJitter(t *testing.T) {
 	c := newTestCluster(t, 4)
 	for _, id := range c.ids {

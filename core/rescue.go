@@ -6,21 +6,20 @@ import (
 )
 
 // rescueTerms is how many terms a rescue skips: the lost replicas may have led terms that the
-// rescued replica never heard of, and written entries in them.
+// rescued replica never saw, and written entries in them.
 const rescueTerms = 1 << 16
 
-// Rescue is the way out when a majority of the voters is lost for good: it returns the entry,
-// and the hard state to write with it, that make voters the only voters from now on. Apply it
-// to one replica, the survivor with the most up-to-date log, while none of the survivors
-// runs; as leader it brings the others to its log.
+// Rescue recovers from the permanent loss of a quorum. It returns a configuration entry that makes voters the only
+// voters, and the hard state to write with it. Stop all surviving replicas, and write both to the survivor with the
+// most up-to-date log. Once elected, that replica replicates its log to the others.
 //
-// Rescue is unsafe by nature. What a majority without the survivors has acknowledged may be
-// lost, and if any of the lost replicas comes back, there will be two clusters.
+// Rescue is inherently unsafe. Writes that were committed without the survivors may be lost, and if any of the lost
+// replicas returns, there will be two clusters (split brain).
 func Rescue(st *State, voters []ReplicaID) (Entry, HardState, error) {
 	if err := checkState(st); err != nil {
 		return Entry{}, HardState{}, err
 	}
-	if st.HardState.Missing != (EntryID{}) { // what is missing on this disk is lost too
+	if st.HardState.Missing != (EntryID{}) { // the missing entries are given up too
 		found := *st
 		found.HardState.Missing = EntryID{}
 		found.HardState.Commit = min(st.HardState.Commit, max(st.Snapshot.Index, st.Base.Index+Index(len(st.Entries))))
@@ -49,7 +48,7 @@ func Rescue(st *State, voters []ReplicaID) (Entry, HardState, error) {
 		}
 	}
 	if r.term > termMax-rescueTerms {
-		return Entry{}, HardState{}, fmt.Errorf("%w: term %d leaves no room for a rescue", ErrState, r.term)
+		return Entry{}, HardState{}, fmt.Errorf("%w: term %d is too high for a rescue", ErrState, r.term)
 	}
 	if err := c.Check(); err != nil {
 		return Entry{}, HardState{}, fmt.Errorf("%w: %w", ErrState, err)

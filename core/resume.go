@@ -2,27 +2,23 @@ package core
 
 import "fmt"
 
-// Where the state machine continues after a start (State.Applied).
+// Resuming the state machine at startup (State.Applied).
 //
-// A state machine in memory is empty, and gets the snapshot. One that keeps its state on
-// disk may be ahead of the snapshot, and even of the log: an entry is applied once it is
-// committed, and the other replicas may have committed it before it was durable here. So
-// the host names the last applied entry, by term and index, and the log is searched for it:
+// An in-memory state machine is empty and is restored from the snapshot. A persistent one may be ahead of the snapshot,
+// and even of the log: an entry is applied once it is committed, and other replicas may have committed it before it was
+// durable here. The host therefore passes the term and index of the last applied entry, and there are four cases:
 //
-//   - The log holds it. Then the log is right up to there (Log Matching, dissertation
-//     figure 3.2). It is also committed up to there, whatever the hard state says: only
-//     committed entries are applied, and the commit index on disk is that of the previous
-//     write.
-//   - The log ends before it, or has a different entry there that is not known to be
-//     committed. Then a power loss has taken writes that were never synced, so nobody was
-//     promised anything. The missing entries are not known here: the state machine goes
-//     back to the snapshot, and receives them again. An index without a term would not do,
-//     because the different entry would pass for committed.
-//   - The log has committed a different entry there. Then the log and the state machine are
-//     not of the same cluster: ErrState.
-//   - The log does not hold it, and this replica is the only voter. Then no other replica
-//     has committed it, so it was durable here: ErrLostLog, unless the disk knows what it has
-//     lost (HardState.Missing).
+//   - The log contains the entry. The log is then correct up to it (Log Matching, dissertation figure 3.2). It is also
+//     committed up to it, whatever the hard state says: only committed entries are applied, and the stored commit index
+//     lags by one write.
+//   - The log ends before the entry, or has a different entry there that is not known to be committed. A power loss has
+//     then discarded writes that were never synced or acknowledged. The state machine is rolled back to the snapshot
+//     and receives the entries again. An index without a term would not suffice, because the different entry would be
+//     mistaken for committed.
+//   - The log has committed a different entry there. The log and the state machine then belong to different clusters:
+//     ErrState.
+//   - The log lacks the entry, and this replica is the only voter. No other replica can have committed it, so it was
+//     durable here: ErrLostLog, unless storage has reported the loss (HardState.Missing).
 
 // resume decides where the state machine continues; applied is the last entry that it has
 // applied.
@@ -30,7 +26,7 @@ func (r *Raft) resume(applied EntryID) error {
 	l := &r.log
 	l.appliedIndex, l.applyingIndex = r.snapshot.Index, r.snapshot.Index
 	if applied.Index < r.snapshot.Index || applied == (EntryID{}) {
-		r.restoreOwed = !r.snapshot.IsZero()
+		r.restorePending = !r.snapshot.IsZero()
 		return nil
 	}
 	at := EntryID{Index: min(applied.Index, l.lastIndex())}
@@ -44,7 +40,7 @@ func (r *Raft) resume(applied EntryID) error {
 	case r.missing == (EntryID{}) && r.decidesAlone():
 		return fmt.Errorf("%w: the state machine has applied entry %v, but the log of this replica, the only voter, has %v instead", ErrLostLog, applied, at)
 	default:
-		r.restoreOwed = true
+		r.restorePending = true
 	}
 	return nil
 }

@@ -21,8 +21,7 @@ func foundDisk(voters ...ReplicaID) State {
 	return st
 }
 
-// Where a state machine stands at a start decides whether it gets the snapshot, and
-// which entry is the next.
+// State.Applied determines whether the state machine is restored from the snapshot, and which entry it gets next.
 func TestStateMachineIsTakenUpWhereItStands(t *testing.T) {
 	for _, tt := range []struct {
 		name    string

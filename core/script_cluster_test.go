@@ -76,8 +76,7 @@ type scriptSnapshot struct {
 	data []byte
 }
 
-// scriptWrite is one write on its way to the disk, and the messages that wait
-// for it.
+// scriptWrite is a write in flight, and the messages that wait for it.
 type scriptWrite struct {
 	ready core.Ready // its first part
 	taken *scriptSnapshot
@@ -221,7 +220,7 @@ func (c *scriptCluster) do(id core.ReplicaID, in core.Input, header string) {
 	c.settle(h)
 }
 
-// step is one input and the duties that follow, but for those that take time.
+// step delivers one input and performs the resulting actions, except those that take time.
 func (c *scriptCluster) step(h *scriptReplica, in core.Input) {
 	if in.Kind == core.InputTick && h.wants {
 		in.Jitter, in.JitterSet = h.jitter, true
@@ -261,8 +260,7 @@ func (c *scriptCluster) step(h *scriptReplica, in core.Input) {
 	c.answerReads(h)
 }
 
-// settle has the disk and the state machine do what they are asked, and ends
-// what goes on under one header.
+// settle completes the pending disk and state machine work, and closes the current output header.
 func (c *scriptCluster) settle(h *scriptReplica) {
 	defer func() { c.header = "" }()
 	for h.raft != nil {
@@ -340,7 +338,7 @@ func (c *scriptCluster) deliverAll() {
 	}
 }
 
-// cut loses what the filter chooses, from now on and what is on its way.
+// cut drops the messages that match the filter, both those in flight and future ones.
 func (c *scriptCluster) cut(f filter) {
 	c.cuts = append(c.cuts, f)
 	_, c.flight = f.take(c.flight)
@@ -413,8 +411,7 @@ func newWrite(out *core.Ready, held []core.Message) scriptWrite {
 	return w
 }
 
-// persist makes the oldest write durable, lets go of what waited for it and
-// tells the core.
+// persist makes the oldest write durable, sends the messages that waited for it, and reports it to the core.
 func (c *scriptCluster) persist(h *scriptReplica) {
 	if len(h.writes) == 0 {
 		return
@@ -513,8 +510,7 @@ func (c *scriptCluster) answerReads(h *scriptReplica) {
 	})
 }
 
-// checkRead: who reads sees everything that was committed anywhere before the
-// read began.
+// checkRead checks that a read sees everything that was committed anywhere before the read started.
 func (c *scriptCluster) checkRead(r core.ReadReady) {
 	for _, asked := range c.reads {
 		if asked.tag == r.Tag && r.Index < asked.least && !asked.maybeStale {
@@ -565,7 +561,7 @@ func (c *scriptCluster) checkSafety(h *scriptReplica) {
 		for i := range c.committed {
 			seen := &c.committed[i]
 			if _, chain, ok := h.raft.Position(seen.Index); seen.Index > st.Last.Index || ok && chain != seen.Digest {
-				// Nobody is harmed yet: what comes of it is worth seeing.
+				// Nothing unsafe has happened yet, so continue to see what follows.
 				c.complaints = append(c.complaints,
 					fmt.Sprintf("replica %d leads term %d, and lacks the committed entry %v", h.id, st.Term, seen.EntryID))
 				break

@@ -13,7 +13,7 @@ import (
 // This file is how a scriptCluster looks from outside: what a step has done and
 // the state of a replica, each in a line. Messages show themselves.
 
-// check shows how far everyone is; that nobody contradicts is checked always.
+// check shows each replica's progress. Consistency is checked after every step anyway.
 func (c *scriptCluster) check() {
 	var texts []string
 	ids := map[string]string{}
@@ -55,7 +55,7 @@ func (c *scriptCluster) showMessage(format string, args ...any) {
 	}
 }
 
-// showBelow prints below the header of what is going on.
+// showBelow prints below the current header.
 func (c *scriptCluster) showBelow(text string) {
 	if c.header != "" {
 		c.print("%s", c.header)

@@ -50,9 +50,8 @@ func TestScriptsKeepTheirForm(t *testing.T) {
 	}
 }
 
-// runScript goes through the blocks of a script. Of those whose output is not
-// the recorded one it shows the first, and goes on all the same: what is unsafe
-// may show only later.
+// runScript runs the blocks of a script. It reports the first block whose output differs from the recording, but
+// continues, because a safety violation may show only later.
 func runScript(t *testing.T, name string) {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -452,7 +451,7 @@ var commands = map[string]func(c *scriptCluster, a *arguments){
 	},
 	"cut": func(c *scriptCluster, a *arguments) { c.cut(a.filter()) },
 	"partition": func(c *scriptCluster, a *arguments) {
-		// Each word is one side; who is in none is with all others that are in none.
+		// Each argument is one side. Replicas that are not listed form another side.
 		c.cuts = nil
 		for len(a.words) > 0 {
 			side := idList(a.word("side"))

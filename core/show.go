@@ -2,8 +2,7 @@ package core
 
 import "fmt"
 
-// This file turns messages into text for people: for the scripts in testdata, the traces of
-// the simulator, and the logs of hosts.
+// This file formats messages for the scripts in testdata, the simulator's traces and the hosts' logs.
 
 var messageNames = [kindEnd]string{
 	KindRequestVote:             "RequestVote",
@@ -36,14 +35,13 @@ func (m *Message) Name() string {
 	return m.Kind.String()
 }
 
-// String returns the line that Append writes.
+// String formats the message as Append does.
 func (m *Message) String() string { return string(m.Append(nil)) }
 
-// Append appends the message to b in one line and returns the result: its name, the sender's
-// term, and what the body says. An EntryID is written as index@term. Entries are shown by the
-// first and the last, a snapshot by its position, and the data of neither. Sender, receiver,
-// cluster and boot are left out: show them with the envelope. The line is for people, and its
-// form may change.
+// Append formats the message as one line, appends it to b and returns the result. The line has the message's name, the
+// sender's term and the body. An EntryID appears as index@term, a run of entries as its first and last ID, and a
+// snapshot as its position; data is omitted. The sender, receiver, cluster and boot number are also omitted. The format
+// is for humans and may change.
 func (m *Message) Append(b []byte) []byte {
 	b = fmt.Appendf(b, "%s term=%d", m.Name(), m.Term)
 	round := uint64(0)

@@ -6,8 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// TestMessageShowsItsBody: who reads a message in a trace sees what it asks for
-// and what it answers, whatever its kind.
+// A formatted message of any kind shows what it requests or answers.
 func TestMessageShowsItsBody(t *testing.T) {
 	id := func(index core.Index, term core.Term) core.EntryID { return core.EntryID{Term: term, Index: index} }
 	entries := []core.Entry{{EntryID: id(5, 3)}, {EntryID: id(6, 3)}, {EntryID: id(7, 4)}}

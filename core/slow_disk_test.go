@@ -5,15 +5,15 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
-// slowDisks makes every write of every replica take as many ticks as delay says,
-// with any number of them on their way at once.
+// slowDisks makes each write of each replica take delay ticks, with any number of writes in flight.
 type slowDisks struct {
 	*testCluster
 	delay  func(id ReplicaID) int
 	now    int
-	begun  map[ReplicaID][]int // when each write that is on its way began
+	begun  map[ReplicaID][]int // when each write in flight started
 	absent int                 // ticks without a leader
 	terms  map[Term]bool       // terms that had a leader
 }
@@ -215,7 +215,7 @@ func TestProbeDoesNotWaitForTheDisk(t *testing.T) {
 // A voter whose disk is too slow to take over in time is not asked to, however much
 // it is preferred: it would come later, and depose a leader that works.
 func TestPreferredVoterWithASlowDiskIsLeftAlone(t *testing.T) {
-	const ticks = 6000
+	ticks := testsize.Pick(1500, 6000)
 	for _, delay := range []int{14, 30, 60} {
 		for _, every := range []int{1, 50} {
 			d := newSlowDisks(t, 3, func(id ReplicaID) int { return delay * int(id/3) })
@@ -251,8 +251,8 @@ func TestPreferredVoterWithASlowDiskIsLeftAlone(t *testing.T) {
 	}
 }
 
-// Links may be lost for good, so that one replica alone can win, and not without the
-// vote of a slow disk. It waits for that vote, although those with longer logs refuse.
+// Links may fail permanently, so that only one replica can win, and only with the vote of a replica with a slow disk.
+// It waits for that vote, although replicas with longer logs reject it.
 func TestCandidateWaitsForASlowVoteThoughOthersRefuse(t *testing.T) {
 	d := newSlowDisks(t, 5, func(id ReplicaID) int { return 70 * int(id/5) })
 	d.begin()
@@ -273,8 +273,8 @@ func TestCandidateWaitsForASlowVoteThoughOthersRefuse(t *testing.T) {
 	}
 }
 
-// All disks stand still, as when all are full: proposals are refused and not left hanging, reads go on, and when the disks
-// go on, everything else does too.
+// All disks stall, as when all are full. Proposals are refused instead of left hanging, reads still work, and
+// everything resumes when the disks do.
 func TestDisksThatStandStillEverywhere(t *testing.T) {
 	still := false
 	d := newSlowDisks(t, 3, func(ReplicaID) int {

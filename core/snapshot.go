@@ -2,18 +2,17 @@ package core
 
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
-// Snapshots (dissertation §5). A replica's own snapshots are taken by its host and reported
-// here. A follower that lags too far behind gets the leader's latest snapshot, chunk by
-// chunk: one chunk is out until it is answered, each answer says how much the follower
-// holds without a gap, and a lost chunk is sent again. This package never reads the bytes:
-// the hosts add them to the messages and store them.
+// Snapshots (dissertation §5). The host takes local snapshots and reports them to the core. A follower that lags too
+// far behind receives the leader's latest snapshot with one chunk in flight at a time. Each response reports how many
+// contiguous bytes the follower has, and a lost chunk is retransmitted. The core never reads snapshot data: the host
+// adds it to messages and stores it.
 
 // incomingSnapshot is the snapshot that a follower is receiving.
 type incomingSnapshot struct {
 	snapshot Snapshot // zero: none
 	term     Term     // of the leader that began it
 	received uint64   // bytes without a gap
-	// installing: all bytes have arrived, and storage is making them durable.
+	// installing is set once all bytes have arrived, while storage makes them durable.
 	installing bool
 }
 
@@ -108,9 +107,9 @@ func (r *Raft) releaseSending(out *Ready) {
 	}
 }
 
-// compact drops the log that the latest snapshot covers, except for TrailingBytes, and for
-// what follows a snapshot that a peer is receiving: without that the peer would need the
-// next snapshot as soon as it has this one. UnappliedBytes bounds this second exception.
+// compact drops the entries that the latest snapshot covers, with two exceptions. It keeps TrailingBytes for slow
+// followers. It also keeps up to UnappliedBytes of entries after a snapshot that a peer is receiving; otherwise the
+// peer would need the next snapshot as soon as it had installed this one.
 func (r *Raft) compact(out *Ready) {
 	end, limits := max(min(r.snapshot.Index, r.log.appliedIndex), r.log.base.Index), &r.cfg.Limits
 	wanted := end
@@ -175,7 +174,7 @@ func (r *Raft) handleInstallSnapshotResponse(m *Message, out *Ready) {
 	}
 	a := &m.InstallSnapshotResponse
 	r.continueStream(p, a, out)
-	// This may send heartbeats, which begin to send a snapshot where one is needed and none is on its way.
+	// This may send heartbeats, which start a snapshot transfer to any peer that needs one and has none in progress.
 	r.noteAnswer(p, a.Round, a.Sent, out)
 }
 
@@ -203,10 +202,9 @@ func (r *Raft) continueStream(p *progress.Progress, a *InstallSnapshotResponse, 
 	case a.Snapshot != p.Stream.ID || a.Checksum != p.Stream.Checksum:
 		r.repeatChunk(p, out)
 	case a.Received > p.Stream.Offset, a.Received < p.Stream.Offset && (a.Received == 0 || p.Stream.Repeats > 0):
-		// The follower holds more, or less: it lost what it held, and a late first chunk
-		// may have begun the stream again since. An answer that is merely late must not
-		// move the offset back, so unless the follower holds nothing, the chunk must have
-		// been overdue.
+		// The follower has more data than expected, or less: it lost its partial snapshot, and a late first chunk may
+		// have restarted the transfer since. A response that is merely late must not move the offset back, so that
+		// happens only if the follower has nothing or the chunk was overdue.
 		p.Stream.Offset = min(a.Received, p.Stream.Size)
 		if p.Stream.Offset < p.Stream.Size {
 			r.sendChunk(p, out)
@@ -224,7 +222,7 @@ func (r *Raft) handleInstallSnapshot(m *Message, out *Ready) {
 		r.answerInstall(m.From, &InstallSnapshot{}, 0, 0, out) // only the term matters
 		return
 	}
-	r.hearFrom(m.From, out)
+	r.followLeader(m.From, out)
 	if c.Snapshot.Index <= r.log.commitIndex {
 		// Everything committed here matches the leader's log.
 		r.answerInstall(m.From, c, 0, r.log.commitIndex, out)
@@ -262,8 +260,8 @@ func (r *Raft) supersedes(in *incomingSnapshot, m *Message) bool {
 	}
 }
 
-// answerInstall answers how much of c's stream has arrived. An answer to no chunk in
-// particular names no round and no time.
+// answerInstall reports how much of c's snapshot has arrived. If the response does not answer a particular chunk, its
+// Round and Sent are zero.
 func (r *Raft) answerInstall(to ReplicaID, c *InstallSnapshot, received uint64, match Index, out *Ready) {
 	a := &r.message(out, KindInstallSnapshotResponse, to, match > 0 || received > 0).InstallSnapshotResponse
 	a.Snapshot, a.Checksum = c.Snapshot.EntryID, c.Snapshot.Checksum
@@ -271,10 +269,9 @@ func (r *Raft) answerInstall(to ReplicaID, c *InstallSnapshot, received uint64, 
 	a.Round, a.Sent = c.Round, c.Sent
 }
 
-// giveUpPassed abandons an incoming snapshot that has become useless: the log is committed
-// up to its position, or holds a different entry there, of the same or a later term.
-// Storage drops the bytes when the next stream begins.
-func (r *Raft) giveUpPassed() {
+// dropObsoleteIncoming abandons an incoming snapshot that is no longer useful: the log is committed up to its index, or
+// has a different entry there with the same or a later term. Storage drops the data when the next transfer starts.
+func (r *Raft) dropObsoleteIncoming() {
 	in := &r.follower.incoming
 	if in.snapshot.IsZero() || in.installing {
 		return
@@ -286,11 +283,9 @@ func (r *Raft) giveUpPassed() {
 	}
 }
 
-// handleSnapshotInstalled puts a durable snapshot from the leader into effect. If the log
-// holds the snapshot's own position, the log is kept and is committed up to there, and the
-// state machine continues with the log and does not need the snapshot. Otherwise the whole
-// log is dropped: what it holds after that position was never committed (dissertation
-// §5.3).
+// handleSnapshotInstalled puts a durable snapshot from the leader into effect. If the log contains the snapshot's last
+// entry, the log is kept and committed up to there, and the state machine continues from the log without a restore.
+// Otherwise the whole log is dropped; its entries after that index were never committed (dissertation §5.3).
 func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 	in := &r.follower.incoming
 	if s.equal(&r.snapshot) {
@@ -302,7 +297,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 	}
 	own := in.snapshot // s is borrowed from the host
 	s, *in = &own, incomingSnapshot{}
-	r.stalledTicks = 0 // the disk has moved, and no usual write tells how fast
+	r.stalledTicks = 0 // the disk is making progress, but this says nothing about its write latency
 	if r.releaseIfObsolete(s, out) {
 		return
 	}
@@ -311,7 +306,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.adoptSnapshot(s, out)
 	} else {
 		if len(r.latestConfiguration().Voters) == 0 {
-			// finish compares EntryIDs, and the founders have the same one as no members at all.
+			// finish compares EntryIDs, and the initial configuration has the same zero ID as no configuration.
 			out.ConfigurationSet, out.Configuration = true, s.Configuration
 		}
 		if r.configurationAt(r.log.commitIndex).Has(r.cfg.ID) {
@@ -332,7 +327,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 		r.log.applyingIndex = s.Index
 		out.RestoreSet, out.Restore = true, *s
 	}
-	r.lookForMissing(out)
+	r.maybeClearMissing(out)
 	if r.leader != 0 {
 		r.answerInstall(r.leader, &InstallSnapshot{Snapshot: *s}, s.Size, s.Index, out)
 	}

@@ -19,7 +19,7 @@ func TestTransferIsNotAsOldAsTheStepItBeginsIn(t *testing.T) {
 	}
 }
 
-// A disk on which a snapshot has become durable does not stand still.
+// A disk that has just made a snapshot durable is not stalled.
 func TestDiskMovesWithASnapshot(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()

@@ -7,15 +7,15 @@ import "github.com/seaworthy-raft/seaworthy/core/progress"
 // only in the leader's term, and is repeated because messages get lost. A transfer that has
 // not succeeded within ElectionTicks is aborted.
 
-// transfer is the transfer under way. It outlives the role of leader, because its outcome
-// is known only when the next leader is heard.
+// transfer is the leadership transfer in progress. It outlives the leader role, because its outcome is known only when
+// a message from the next leader arrives.
 type transfer struct {
 	cause  transferCause
 	tagged bool
 	tag    uint64
 	target ReplicaID
-	// elapsedTicks have passed since it began, and askedTicks since the target was last
-	// asked to campaign; asked: it was, at least once.
+	// elapsedTicks is the time since the transfer started, and askedTicks is the time since the last TimeoutNow. asked
+	// is set once a TimeoutNow has been sent.
 	elapsedTicks uint32
 	askedTicks   uint32
 	asked        bool
@@ -43,13 +43,12 @@ const (
 	preferredDoublings = 6
 )
 
-// preference is what a replica remembers of its own transfers to a preferred voter, even
-// when it no longer leads. Nobody asked for these transfers, so when they fail or do not
-// last, they are tried less and less often.
+// preference records this replica's transfers to a higher-priority voter, even after it has stopped leading. These
+// transfers are automatic, so they back off exponentially if they fail or do not last.
 type preference struct {
-	target ReplicaID
-	vain   uint32 // transfers to it that have not yet proved to last
-	// ledTicks is how long the target has been heard as the leader, without a break.
+	target   ReplicaID
+	attempts uint32 // transfers to it that have not yet proved to last
+	// ledTicks is how long the target has been the leader without interruption.
 	ledTicks uint32
 }
 
@@ -58,7 +57,7 @@ type preference struct {
 func (r *Raft) tickPreference(n uint32) {
 	p := &r.preference
 	switch {
-	case p.vain == 0:
+	case p.attempts == 0:
 	case r.leader != p.target:
 		p.ledTicks = 0
 	default:
@@ -68,8 +67,8 @@ func (r *Raft) tickPreference(n uint32) {
 	}
 }
 
-// handleTransfer begins a transfer that the host asks for. It takes precedence over one to
-// a preferred voter, which nobody asked for.
+// handleTransfer starts a transfer that the host requested. It takes precedence over an automatic transfer to a
+// higher-priority voter.
 func (r *Raft) handleTransfer(tag uint64, target ReplicaID, out *Ready) {
 	switch {
 	case r.role != RoleLeader:
@@ -79,7 +78,7 @@ func (r *Raft) handleTransfer(tag uint64, target ReplicaID, out *Ready) {
 	case target == r.cfg.ID:
 		out.Done = append(out.Done, Done{tag, target})
 	case r.transfer.active() && (target == 0 || target == r.transfer.target):
-		r.transfer.cause = transferAsked // already under way
+		r.transfer.cause = transferAsked // already in progress
 		r.transfer.tagged, r.transfer.tag = true, tag
 	case !r.beginTransfer(transferAsked, target, out):
 		r.refuse(out, tag, RefusedNoTarget)
@@ -88,17 +87,17 @@ func (r *Raft) handleTransfer(tag uint64, target ReplicaID, out *Ready) {
 	}
 }
 
-// handleCampaign campaigns now, unless a leader was heard within the minimum election
-// timeout: that leader can be asked for a transfer.
+// handleCampaign campaigns now, unless this replica was in contact with a leader within the minimum election timeout.
+// In that case the host can ask that leader for a transfer.
 func (r *Raft) handleCampaign(tag uint64, out *Ready) {
 	switch {
 	case r.role == RoleLeader:
 		out.Done = append(out.Done, Done{tag, r.cfg.ID})
 	case !r.mayCampaign():
 		r.refuse(out, tag, RefusedNotVoter)
-	case r.hearsLeader() && !r.needsNobody():
-		// The leader's lease may rest on this very replica. The other voters would not
-		// protect it if they hear no leader.
+	case r.hasRecentLeader() && !r.canElectItself():
+		// The leader's lease may rest on this replica's promise. Voters that have lost contact with the leader would
+		// not protect it.
 		r.refuse(out, tag, RefusedLeaderHeard)
 	default:
 		out.Done = append(out.Done, Done{tag, 0})
@@ -146,9 +145,9 @@ func (r *Raft) beginTransfer(cause transferCause, target ReplicaID, out *Ready) 
 	return true
 }
 
-// bestVoter returns the voter to transfer leadership to, or nil if there is none. It is in
-// touch and fit to campaign, and has the longest log and, among equals, the highest
-// priority. If only is not zero, no other voter is considered.
+// bestVoter returns the voter to transfer leadership to, or nil if there is none. Among the voters that are responding
+// and able to campaign, it picks the longest log and then the highest priority. If only is not zero, no other voter is
+// considered.
 func (r *Raft) bestVoter(only ReplicaID) *progress.Progress {
 	var best *progress.Progress
 	for _, id := range r.latestConfiguration().Voters {
@@ -171,8 +170,8 @@ func (r *Raft) sendTimeoutNow(out *Ready) {
 		return
 	}
 	h.asked, h.askedTicks = true, 0
-	// The message may arrive at any time from here on, and the target may then win an
-	// election even though the followers hear this leader.
+	// The message may arrive at any time from now on, and the target may then win an election even though the followers
+	// are in contact with this leader.
 	r.lead.leaseVoid = true
 	r.message(out, KindTimeoutNow, h.target, false).TimeoutNow.Last = r.log.last()
 }
@@ -197,10 +196,9 @@ func (r *Raft) tickTransfer(n uint32, out *Ready) {
 	}
 }
 
-// abortTransfer gives up the transfer. A leader goes on leading, unless the transfer began
-// because it must not: it has resigned, was removed, or its disk has stalled. An event reports
-// the end. A replica that no longer leads cannot tell whether the target has won, so it reports
-// that only if the host had asked for the transfer.
+// abortTransfer aborts the transfer. The leader remains leader unless it has resigned or was removed. It reports
+// EventTransferAborted. A replica that is no longer the leader cannot know whether the target won, so it reports the
+// event only if the host requested the transfer.
 func (r *Raft) abortTransfer(out *Ready) {
 	h := r.transfer
 	r.transfer = transfer{}
@@ -241,7 +239,7 @@ func (r *Raft) handleTimeoutNow(m *Message, out *Ready) {
 	if m.Term < r.term {
 		return // the transfer is over; its leader knows of the newer term, or will
 	}
-	r.hearFrom(m.From, out)
+	r.followLeader(m.From, out)
 	switch {
 	case !r.mayTakeOver():
 		r.message(out, KindAppendEntriesResponse, m.From, false).AppendEntriesResponse.Unfit = true
@@ -277,9 +275,8 @@ func (h *transfer) stepsDown() bool {
 	return h.cause == transferResigned || h.cause == transferRemoved
 }
 
-// tickDisk notices a stalled disk. A leader then transfers leadership: its own log helps
-// nobody, and every write it is asked for is late. If no other voter can take over, it goes
-// on leading: it can still answer reads.
+// tickDisk detects a stalled disk. A leader then transfers leadership, because it cannot make its own log durable. If
+// no other voter can take over, it remains leader, since it can still serve reads.
 func (r *Raft) tickDisk(n uint32, out *Ready) {
 	if !r.diskBehind() {
 		r.stalledTicks = 0
@@ -295,9 +292,9 @@ func (r *Raft) tickDisk(n uint32, out *Ready) {
 	}
 }
 
-// diskMoved records that something has become durable, and how long that took. Earlier
-// measurements fade by a quarter each time. A stall counts as an election timeout, however long
-// it was: enough not to take over for a while, and not so much that the next stall is noticed late.
+// diskMoved records that a write became durable and how long it took. Earlier measurements decay by a quarter each
+// time. A stall counts as one election timeout, however long it was: enough to keep this replica from taking over for a
+// while, but not enough to delay the detection of the next stall.
 func (r *Raft) diskMoved() {
 	before, took := r.diskPace(), r.stalledTicks
 	if r.diskStalled() {
@@ -329,11 +326,10 @@ func (r *Raft) diskBehind() bool {
 	return r.durableTerm != r.term || r.durableVote != r.vote || r.log.persistedIndex != r.log.lastIndex()
 }
 
-// A disk counts as stalled when nothing has become durable for far longer than its writes usually
-// take: for stallFactor times as long, but at least stallTicksMin and an election timeout, and at
-// most stallTimeouts of them. A disk that is slow but makes progress is no reason to give up
-// leadership, or not to seek it: the other disks commit what this one is late with. How long
-// writes take is known after stallWrites of them.
+// A disk counts as stalled when nothing has become durable for stallFactor times its usual write latency. The threshold
+// is at least stallTicksMin and one election timeout, and at most stallTimeouts election timeouts. The usual latency is
+// known after stallWrites writes. A disk that is slow but makes progress is no reason to give up or avoid leadership,
+// because the other replicas can commit without it.
 const (
 	stallFactor   = 8
 	stallTicksMin = 30
@@ -344,18 +340,18 @@ const (
 // stallTicks returns after how many ticks without progress this replica's disk is stalled.
 func (r *Raft) stallTicks() uint32 {
 	if r.diskWrites < stallWrites {
-		return r.patienceTicks()
+		return r.stallTicksMax()
 	}
-	return min(max(stallFactor*(r.diskPace()+1), stallTicksMin, r.cfg.ElectionTicks), r.patienceTicks())
+	return min(max(stallFactor*(r.diskPace()+1), stallTicksMin, r.cfg.ElectionTicks), r.stallTicksMax())
 }
 
-// patienceTicks returns how long it may take at most until a disk counts as stalled, whatever it is like.
-func (r *Raft) patienceTicks() uint32 { return stallTimeouts * r.cfg.ElectionTicks }
+// stallTicksMax returns the upper bound on stallTicks.
+func (r *Raft) stallTicksMax() uint32 { return stallTimeouts * r.cfg.ElectionTicks }
 
 func (r *Raft) diskStalled() bool { return r.stalledTicks >= r.stallTicks() }
 
 func (r *Raft) preferredAfter() uint32 {
-	return preferredTimeouts * 2 * r.cfg.ElectionTicks << min(r.preference.vain, preferredDoublings)
+	return preferredTimeouts * 2 * r.cfg.ElectionTicks << min(r.preference.attempts, preferredDoublings)
 }
 
 // tickPreferred transfers leadership to a voter of higher priority that has everything
@@ -367,7 +363,7 @@ func (r *Raft) tickPreferred(out *Ready) {
 		if best != r.preference.target {
 			r.preference = preference{target: best}
 		}
-		r.preference.vain++
+		r.preference.attempts++
 		r.beginTransfer(transferPreferred, best, out)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // transfer asks l to hand over; the answer comes later.
@@ -104,7 +105,7 @@ func TestTransferTargetThatCanNotTakeOver(t *testing.T) {
 	c.cut = func(m *Message) bool { return m.From == x }
 	c.run(12)
 	c.transfer(l, 3, x)
-	c.wantRefused(l, 3, RefusedNoTarget) // not heard for an election timeout
+	c.wantRefused(l, 3, RefusedNoTarget) // no response for an election timeout
 	c.transfer(l, 4, y)
 	c.transfer(l, 5, 0)
 	c.wantRefused(l, 5, RefusedTransferring)
@@ -137,8 +138,8 @@ func TestTransferToAVoterWithAStalledDisk(t *testing.T) {
 	}
 }
 
-// Nobody but the one that was asked, by the leader of this very term and with
-// its whole log, campaigns.
+// Only the target campaigns, and only if the request is from the leader of the current term and the target has the
+// whole log.
 func TestTimeoutNowCountsInItsTermOnly(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -172,8 +173,7 @@ func TestTimeoutNowCountsInItsTermOnly(t *testing.T) {
 	}
 }
 
-// The votes of a transfer are given at once, though all have just heard the
-// leader; without its wish they are not.
+// Voters that are in contact with the leader grant their votes immediately for a transfer, but not otherwise.
 func TestVotersStickToTheirLeaderUnlessItWishesOtherwise(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -219,7 +219,7 @@ func TestResignedLeaderHandsOverAndNeverStandsAgain(t *testing.T) {
 	other := c.leader()
 	c.transfer(other, 4, l)
 	c.wantRefused(other, 4, RefusedNoTarget)
-	// After a start it is as good as any.
+	// After a restart it is like any other voter.
 	c.restart(l)
 	c.run(20)
 	c.transfer(c.leader(), 5, l)
@@ -238,7 +238,7 @@ func TestResignationWithNobodyToTakeOver(t *testing.T) {
 	if c.leader() != 0 {
 		t.Error("it leads again")
 	}
-	// And one that nobody answers steps down in the end.
+	// A leader that gets no responses eventually steps down.
 	c = newTestCluster(t, 3)
 	l = c.elect()
 	c.isolate(l)
@@ -330,7 +330,7 @@ func TestCampaign(t *testing.T) {
 	if c.leader() != 2 {
 		t.Error("a leader that works was disturbed")
 	}
-	// A second word changes nothing for one that stands already.
+	// A second request changes nothing for a replica that is already campaigning.
 	c.isolate(1)
 	c.run(40)
 	if c.replicas[1].role == RoleFollower {
@@ -375,8 +375,7 @@ func TestPreferredVoterTakesOver(t *testing.T) {
 	}
 }
 
-// An attempt that fails is made again, each time after twice as long: there are
-// no writes while it lasts.
+// A failed attempt is retried with exponential backoff, because each attempt blocks writes.
 func TestPreferredVoterIsNotAskedTooOften(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -443,8 +442,7 @@ func TestTransferThatSomeoneElseWins(t *testing.T) {
 	c.wantRefused(l, 1, RefusedLeadershipLost)
 }
 
-// Who asked for a transfer is answered even if the same replica leads again
-// before the time is up.
+// The caller of a transfer gets an answer even if the same replica is leader again before the timeout.
 func TestTransferThatTheOldLeaderWins(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -469,8 +467,7 @@ func TestTransferThatTheOldLeaderWins(t *testing.T) {
 	}
 }
 
-// A voter that may not lead, or not for long, is no reason to give up writes for
-// ever, however much it is preferred.
+// A voter that cannot lead, or not for long, must not block writes indefinitely, whatever its priority.
 func TestPreferenceForOneThatCanNotLeadCostsLittle(t *testing.T) {
 	const ticks = 6000
 	for name, unwell := range map[string]func(c *testCluster, x ReplicaID){
@@ -515,7 +512,8 @@ func TestPreferenceForOneThatCanNotLeadCostsLittle(t *testing.T) {
 // link, and a leader that transfers to it loses its leadership for nothing.
 func TestPreferenceBehindACutLinkCostsLittle(t *testing.T) {
 	const ticks = 6000
-	for _, size := range []struct{ voters, running ReplicaID }{{3, 3}, {4, 3}, {5, 3}} {
+	sizes := []struct{ voters, running ReplicaID }{{3, 3}, {4, 3}, {5, 3}}
+	for _, size := range testsize.Pick(sizes[:1], sizes) {
 		for a := ReplicaID(1); a <= size.running; a++ {
 			for b := ReplicaID(1); b <= size.running; b++ {
 				for _, both := range []bool{false, true} {
@@ -578,7 +576,7 @@ func TestTransferAskedForGoesBeforeAPreference(t *testing.T) {
 	c.run(3)
 	c.wantDone(l, 1, y)
 
-	// One to the same voter, or to any, is the one under way, and takes no longer.
+	// A request for the same voter, or for any voter, joins the transfer in progress and does not extend it.
 	c, l, x, _ := preferring()
 	c.run(6)
 	c.transfer(l, 1, 0)
@@ -596,12 +594,13 @@ func TestTransferAskedForGoesBeforeAPreference(t *testing.T) {
 	}
 }
 
-// Transfers to a preferred voter that did not last are forgotten once it has led for as long as the next one would have had to wait.
+// Transfers to a preferred voter that did not last are forgotten once it has led for as long as the next one would have
+// had to wait.
 func TestPreferenceIsForgottenInTime(t *testing.T) {
 	r := newTestCluster(t, 3).replicas[1]
-	r.leader, r.preference = 2, preference{target: 2, vain: 2}
+	r.leader, r.preference = 2, preference{target: 2, attempts: 2}
 	r.tickPreference(r.preferredAfter() - 1)
-	if r.preference.vain != 2 {
+	if r.preference.attempts != 2 {
 		t.Error("forgotten too early")
 	}
 	if r.tickPreference(1); r.preference != (preference{}) {

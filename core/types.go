@@ -6,67 +6,65 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/ids"
 )
 
-// The types of package ids, under the names that a user of the core sees.
+// Aliases for the types of package ids, so that users need to import only core.
 type (
-	// Term counts elections, from 1; each term has at most one leader.
+	// Term is an election term. Terms start at 1, and each has at most one leader.
 	Term = ids.Term
-	// Index is a position in the log, from 1.
+	// Index is a position in the log. The first entry has index 1.
 	Index = ids.Index
-	// ReplicaID names a replica. It is never zero, and never used again.
+	// ReplicaID identifies a replica. It is never zero and never reused.
 	ReplicaID = ids.ReplicaID
-	// ClusterID keeps the messages of different clusters apart. It is never zero.
+	// ClusterID identifies a cluster, so that messages from other clusters are rejected. It is never zero.
 	ClusterID = ids.ClusterID
-	// Boot counts the starts of one replica, from 1.
+	// Boot counts how often a replica has been started. The first boot is 1.
 	Boot = ids.Boot
-	// EntryID is a term and an index: it names one entry in the history of a cluster.
+	// EntryID is a term and an index. It identifies one entry in the whole history of a cluster.
 	EntryID = ids.EntryID
-	// ReadID names a request of a follower for a read index.
+	// ReadID identifies a follower's ReadIndex request.
 	ReadID = ids.ReadID
 )
 
-// The types of package confchange, likewise.
+// Aliases for the types of package confchange.
 type (
 	Configuration = confchange.Configuration
 	Member        = confchange.Member
 	Operation     = confchange.Operation
 )
 
-// EntryKind says who reads an entry's data.
+// EntryKind is the type of a log entry.
 type EntryKind uint8
 
 const (
-	// EntryCommand belongs to the state machine; its data is opaque here.
+	// EntryCommand holds a command for the state machine. The core does not interpret its data.
 	EntryCommand EntryKind = iota + 1
-	// EntryNoop opens a leader's term (dissertation §6.4). It has no data.
+	// EntryNoop is the first entry of a leader's term (dissertation §6.4). It has no data.
 	EntryNoop
-	// EntryConfiguration changes the members (dissertation §4): its data is the
-	// encoding of a Configuration whose Index is the entry's.
+	// EntryConfiguration changes the membership (dissertation §4). Its data is an encoded Configuration with the same
+	// EntryID as the entry.
 	EntryConfiguration
 )
 
-// Entry is one position of the log. Its data is never copied or changed by
-// the core, and must not be changed by anyone once proposed.
+// Entry is a log entry. The core never copies or modifies Data, and the caller must not modify it once it has been
+// proposed.
 type Entry struct {
 	EntryID
 	Kind EntryKind
-	// Time is the log time in ticks: the proposing leader's clock, never earlier than the
-	// previous entry's. It is the only time that a state machine may see (dissertation §6.3).
+	// Time is the entry's timestamp ("log time"), in ticks. The leader takes it from its clock, and it never decreases
+	// along the log. It is the only clock that a state machine may use (dissertation §6.3).
 	Time uint64
 	Data []byte
-	// Digest covers this entry and every entry before it: two logs with the same digest at an
-	// index hold the same entries up to there. The leader that appends the entry computes it,
-	// once.
+	// Digest is a hash chain over this entry and all earlier ones: two logs with the same digest at an index are
+	// identical up to that index. The leader computes it when it appends the entry.
 	Digest uint64
 }
 
-// entryOverheadBytes is what an entry costs besides its data, in every bound that counts
-// bytes.
+// entryOverheadBytes is added to the length of an entry's data in every byte limit.
 const entryOverheadBytes = 80
 
-// Bytes is the size of the entry as every bound on bytes counts it.
+// Bytes returns the size that counts towards byte limits: the length of Data plus a fixed overhead.
 func (e *Entry) Bytes() uint64 { return uint64(len(e.Data)) + entryOverheadBytes }
 
-// Chain is the digest of e when it follows an entry whose digest is prev.
+// Chain computes the digest of e, given the digest prev of the preceding entry.
 func (e *Entry) Chain(prev uint64) uint64 {
 	h := digest.Word(prev, uint64(e.Term))
 	h = digest.Word(h, uint64(e.Index))
@@ -74,34 +72,32 @@ func (e *Entry) Chain(prev uint64) uint64 {
 	return digest.Bytes(h, e.Data)
 }
 
-// HardState is what a replica must find again after a crash, besides its log and its snapshot
-// (dissertation figure 3.1). Term and vote are durable before any message mentions them.
-// Commit is written along with them and with entries, never synced for its own sake, and
-// never lies beyond what was durable when it was written: a commit index beyond the end of
-// the log shows that the disk has lost something.
+// HardState is the state that a replica must recover after a crash, in addition to its log and snapshot (dissertation
+// figure 3.1). Term and Vote are durable before any message mentions them.
+//
+// Commit is written along with other changes and never causes an fsync of its own. It never exceeds what was already
+// durable when it was written, so a commit index beyond the end of the log proves that the disk has lost data.
 type HardState struct {
 	Term   Term
 	Vote   ReplicaID // zero: no vote in this term
 	Commit Index
-	// Missing is the last entry that this replica had acknowledged and that its disk has lost;
-	// zero: nothing is missing. A storage sets it when it finds at a start that something durable
-	// cannot be read any more, and passes the log up to there, with a commit index of that time; the
-	// core clears it when everything is there again. With TermUnknown not even the names of the
-	// missing entries are known. docs/missing-entries.md says why that is safe.
+	// Missing is the last entry that this replica acknowledged and then lost to disk corruption, or zero if nothing is
+	// missing. Storage sets it at startup if durable entries are unreadable, and returns the log up to the corruption,
+	// with the commit index as of that point. The core clears it once the entries have been replicated again. A term of
+	// TermUnknown means that even the IDs of the missing entries are lost. docs/design.md explains why this is safe.
 	Missing EntryID
 }
 
-// Snapshot describes a saved state of the state machine and its position in the log. The core
-// never sees the bytes: they stay with storage. For a replica's own snapshot, Raft.SnapshotAt
-// fills in everything except Size and Checksum.
+// Snapshot is the metadata of a state machine snapshot. The core never sees the snapshot's data, which stays in
+// storage. For a local snapshot, Raft.SnapshotAt fills in every field except Size and Checksum.
 type Snapshot struct {
-	EntryID        // the last entry it includes
+	EntryID        // the last included entry
 	Digest  uint64 // chain digest of that entry
-	Time    uint64 // log time of that entry, ticks
-	Size    uint64 // bytes of the stream
-	// Checksum is a digest of the stream, so that chunks of two snapshots never mix and
-	// damage is found. The core only compares it: any function of the bytes alone will do,
-	// even one that may return zero, as long as all replicas of a cluster use the same.
+	Time    uint64 // log time of that entry, in ticks
+	Size    uint64 // size of the data, in bytes
+	// Checksum is a checksum of the data. It detects corruption and keeps the chunks of different snapshots apart. The
+	// core only compares it, so any function of the data will do, even one that can return zero, as long as all
+	// replicas of a cluster use the same function.
 	Checksum      uint64
 	Configuration Configuration
 }
@@ -121,7 +117,7 @@ func (s *Snapshot) clone() Snapshot {
 	return c
 }
 
-// Same reports whether s and o have the same stream of bytes.
+// Same reports whether s and o describe the same data: they have equal EntryID, Size and Checksum.
 func (s *Snapshot) Same(o *Snapshot) bool {
 	return s.EntryID == o.EntryID && s.Size == o.Size && s.Checksum == o.Checksum
 }

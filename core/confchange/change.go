@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
 )
 
-// OperationKind is what an operation does to a replica.
+// OperationKind is the type of an Operation.
 type OperationKind uint8
 
 const (
@@ -19,12 +19,12 @@ const (
 	AddVoter
 	// Promote makes a learner a voter when it has caught up.
 	Promote
-	// Demote makes a voter a learner, or lets a learner stay one that was to be promoted.
+	// Demote makes a voter a learner, or cancels the pending promotion of a learner.
 	Demote
-	// Remove removes a member forever: its id is never used again.
+	// Remove removes a member permanently. Its ID is never reused.
 	Remove
-	// Update replaces both the address and the priority of a member, and nothing else: a
-	// field that is left out is cleared. Configuration.Member has the present ones.
+	// Update replaces both the address and the priority of a member, so a field that is left zero is cleared.
+	// Configuration.Member returns the current values.
 	Update
 )
 
@@ -46,7 +46,7 @@ type Operation struct {
 	Address  string
 }
 
-// The reasons why a change is refused.
+// Errors returned by Configuration.Begin.
 var (
 	// ErrNothing: the change has no operations, or changes nothing.
 	ErrNothing = errors.New("confchange: nothing changes")
@@ -66,11 +66,11 @@ var (
 	ErrTooMany = errors.New("confchange: too many members, or too long an address")
 )
 
-// Begin returns the first configuration of the change that the operations ask for; c must
-// not be joint. If they promote any replica, new members join as learners now, and what
-// happens to voters is planned for when the learners have caught up; otherwise everything
-// takes effect in that configuration. Earlier plans stay, except for replicas that the
-// operations promote, demote or remove.
+// Begin returns the first configuration of the change described by operations. c must not be joint.
+//
+// If the operations promote a replica, new members join as learners now, and all changes to voters are deferred
+// (Planned) until the learners have caught up. Otherwise everything takes effect in the returned configuration.
+// Previously planned operations remain, except for replicas that these operations promote, demote or remove.
 func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
 	if len(operations) == 0 {
 		return Configuration{}, ErrNothing
@@ -110,12 +110,12 @@ func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
 			next.setMember(op)
 		case op.Kind == Promote, promotes && slices.Contains(c.Voters, op.ID):
 			next.plan(Planned{op.Kind, op.ID})
-		case op.Kind == Demote && !slices.Contains(c.Voters, op.ID): // that it is promoted is planned no more
+		case op.Kind == Demote && !slices.Contains(c.Voters, op.ID): // this only cancels its planned promotion
 		default:
 			effective = append(effective, Planned{op.Kind, op.ID})
 		}
 	}
-	next.dropVainPlans()
+	next.dropObsoletePlan()
 	next = next.enter(effective)
 	// The configuration that the plan leads to must be within the bounds too.
 	end := next.Enter()
@@ -157,8 +157,8 @@ func (c *Configuration) checkOperation(op *Operation) error {
 	return nil
 }
 
-// Enter returns the configuration in which what was planned takes effect. It is joint if
-// more than one voter is added or removed, and has nothing planned.
+// Enter returns the configuration in which the planned operations have taken effect. It is joint if more than one voter
+// is added or removed, and its Planned is empty.
 func (c *Configuration) Enter() Configuration {
 	next := c.enter(c.Planned)
 	next.Planned = nil
@@ -213,8 +213,8 @@ func (c *Configuration) plan(op Planned) {
 	c.Planned = slices.Insert(c.Planned, i, op)
 }
 
-// dropVainPlans drops the plan if it no longer promotes a learner.
-func (c *Configuration) dropVainPlans() {
+// dropObsoletePlan drops the plan if it no longer promotes a learner.
+func (c *Configuration) dropObsoletePlan() {
 	for _, op := range c.Planned {
 		if op.Kind == Promote {
 			return

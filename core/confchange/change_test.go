@@ -192,7 +192,7 @@ func TestWhatIsNoConfiguration(t *testing.T) {
 		"plan to add":                   {Voters: set{1}, Learners: set{2}, Planned: []Planned{{AddVoter, 2}}},
 		"two plans for one, not sorted": {Voters: set{1, 3}, Learners: set{2}, Planned: []Planned{{Promote, 2}, {Remove, 1}}},
 	} {
-		if err := c.Check(); !errors.Is(err, ErrForm) || strings.HasPrefix(name, "too many") && !errors.Is(err, ErrTooMany) {
+		if err := c.Check(); !errors.Is(err, ErrInvalid) || strings.HasPrefix(name, "too many") && !errors.Is(err, ErrTooMany) {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}
@@ -232,8 +232,7 @@ func won(c *Configuration, yes uint64) bool {
 	}) == quorum.Won
 }
 
-// mustMeet fails if a quorum of a and one of b have nobody in common: then
-// there is a set that decides in a, while the rest decides in b.
+// mustMeet fails if a quorum of a and a quorum of b can be disjoint.
 func mustMeet(t *rapid.T, a, b *Configuration) {
 	var all uint64
 	for _, c := range []*Configuration{a, b} {
@@ -268,9 +267,8 @@ func founded(t *rapid.T) Configuration {
 	return Configuration{Voters: upTo(rapid.IntRange(1, 5).Draw(t, "voters"))}
 }
 
-// Whatever is asked for, and in whatever order the learners catch up: each
-// configuration on the way is one, quorums of neighbours meet, no id comes
-// back, and the bytes of each are its own alone.
+// For any changes, and any order in which learners catch up, every intermediate configuration is valid, quorums of
+// consecutive configurations intersect, no ID is reused, and each configuration has a unique encoding.
 func TestAnySequenceOfChangesKeepsQuorumsMeeting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := founded(t)
@@ -332,7 +330,7 @@ func mustEncode(t *rapid.T, c *Configuration) {
 		t.Fatalf("%+v\ncomes back as\n%+v", c, back)
 	}
 	for n := range b {
-		if _, err := Decode(b[:n]); !errors.Is(err, ErrForm) {
+		if _, err := Decode(b[:n]); !errors.Is(err, ErrInvalid) {
 			t.Fatalf("%d bytes of %d: error %v", n, len(b), err)
 		}
 	}
@@ -380,8 +378,7 @@ func TestJointLeadsWhereSingleStepsLead(t *testing.T) {
 		if len(ops) > 1 {
 			many++
 		}
-		// Who comes, comes first and in order of id, so that there are voters, and
-		// new ids, all the time.
+		// Additions come first and in ID order, so that there are always voters and unused IDs.
 		slices.SortStableFunc(ops, func(a, b Operation) int {
 			rank := func(op Operation) int {
 				if op.Kind == Demote || op.Kind == Remove {
@@ -463,7 +460,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := Decode(b)
 		if err != nil {
-			if !errors.Is(err, ErrForm) || !reflect.DeepEqual(c, Configuration{}) {
+			if !errors.Is(err, ErrInvalid) || !reflect.DeepEqual(c, Configuration{}) {
 				t.Fatalf("%+v, %v", c, err)
 			}
 			return

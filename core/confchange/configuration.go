@@ -1,12 +1,11 @@
-// Package confchange computes changes of membership: what a configuration is,
-// which changes it allows, and through which configurations each change goes
-// (dissertation §4). When to take each step is decided in package core.
+// Package confchange defines cluster configurations and computes the sequence of configurations that a membership
+// change passes through (dissertation §4). Package core decides when to take each step.
 //
-//	                        ┌── one voter more or less ──────────────┐
-//	          promotions    │                                        ▼
-//	change ──► of learners ─┤                                  new configuration
-//	           wait for     │                                        ▲
-//	           catching up  └── any other ──► joint configuration ───┘
+//	                        ┌── one voter added or removed ──────────┐
+//	          promoted      │                                        ▼
+//	change ──► learners ────┤                                  new configuration
+//	           catch up     │                                        ▲
+//	                        └── any other ──► joint configuration ───┘
 package confchange
 
 import (
@@ -26,43 +25,40 @@ const (
 	PlannedMax      = 96
 )
 
-// An id is never used again, and a new id must be above all used ones. So a single member
-// with the greatest possible id would prevent all later additions. Therefore a new id is at
-// most IDLeapMax above the highest one so far, and never above IDMax.
+// IDs are never reused, and a new ID must exceed all earlier ones, so a single member with the largest possible ID
+// would prevent all later additions. A new ID may therefore be at most IDLeapMax above the highest one so far, and
+// never above IDMax.
 const (
 	IDLeapMax = 1 << 32
 	IDMax     = 1 << 62
 )
 
-// Configuration is a set of members. A majority of Voters decides. If Outgoing is not
-// empty, the configuration is joint, and a majority of Outgoing must agree as well
-// (dissertation §4.3). Learners follow the log and do not vote, except that a learner that
-// is also in Outgoing votes until the joint configuration is left. The slices are sorted,
-// without duplicates, and never changed once shared.
+// Configuration is the membership of a cluster. A quorum is a majority of Voters. If Outgoing is not empty, the
+// configuration is joint and a quorum also needs a majority of Outgoing (dissertation §4.3). Learners replicate the log
+// but do not vote, except that a learner that is also in Outgoing votes until the joint configuration is left. The
+// slices are sorted, have no duplicates, and must not be modified once shared.
 type Configuration struct {
-	// EntryID is the entry that holds this configuration, and serves as its name: an index
-	// alone would not do, because another leader may append a different configuration
-	// there. Zero: the cluster was founded with it.
+	// EntryID identifies the configuration by the entry that holds it. An index alone would be ambiguous, because
+	// another leader may append a different configuration there. It is zero for the initial configuration.
 	ids.EntryID
 	Voters   []ids.ReplicaID
 	Outgoing []ids.ReplicaID
 	Learners []ids.ReplicaID
-	// Planned takes effect all at once, when every learner that it promotes has caught up.
-	// It is empty unless it promotes one.
+	// Planned lists operations that take effect together once every learner that they promote has caught up. It is
+	// empty unless it contains a promotion.
 	Planned []Planned
 	// Members lists the members that have an address or a priority, in order of id.
 	Members []Member
-	// Highest is the highest id that was ever used; it may be less if a present member has
-	// that id (see HighestID). A new id must be above both, so that no id is ever used
-	// again.
+	// Highest records the highest ID ever used. It may be lower if a current member has that ID; use HighestID. A new
+	// ID must be higher, so that IDs are never reused.
 	Highest ids.ReplicaID
 }
 
-// Member is what is known about a member besides whether it votes.
+// Member holds a member's optional attributes.
 type Member struct {
 	ID ids.ReplicaID
-	// Priority: a leader transfers leadership to a voter of higher priority that has caught
-	// up.
+	// Priority is the member's preference for leadership. A leader transfers leadership to a voter with a higher
+	// priority once that voter has caught up.
 	Priority uint8
 	// Address is where the member's host can be reached: at most AddressBytesMax bytes,
 	// which this package does not interpret.
@@ -80,7 +76,7 @@ func (c *Configuration) Joint() quorum.Joint {
 	return quorum.Joint{Incoming: c.Voters, Outgoing: c.Outgoing}
 }
 
-// IsJoint reports whether two majorities decide.
+// IsJoint reports whether c is a joint configuration.
 func (c *Configuration) IsJoint() bool { return len(c.Outgoing) > 0 }
 
 // Has reports whether id is a member.
@@ -121,8 +117,7 @@ func (c *Configuration) Each(f func(id ids.ReplicaID)) {
 	}
 }
 
-// Member returns what is known about id. If nothing is, everything except for the id is
-// zero.
+// Member returns the attributes of id. If it has none, only the ID field is set.
 func (c *Configuration) Member(id ids.ReplicaID) Member {
 	for i := range c.Members {
 		if c.Members[i].ID == id {
@@ -158,36 +153,41 @@ func (c *Configuration) Clone() Configuration {
 	return n
 }
 
-// ErrForm: no sequence of changes leads to such a configuration.
-var ErrForm = errors.New("confchange: invalid configuration")
+// ErrInvalid is returned for a configuration that is invalid or cannot be decoded.
+var ErrInvalid = errors.New("confchange: invalid configuration")
+
+// ErrForm is the former name of ErrInvalid.
+//
+// Deprecated: Use ErrInvalid.
+var ErrForm = ErrInvalid
 
 // Check returns an error unless c is valid: it has voters, its sets are sorted, no voter is
 // also a learner, and it is within the bounds.
 func (c *Configuration) Check() error {
 	if err := c.checkBounds(); err != nil {
-		return fmt.Errorf("%w: %w: %d voters, %d outgoing, at most %d; %d learners, at most %d; %d planned, at most %d", ErrForm, err,
+		return fmt.Errorf("%w: %w: %d voters, %d outgoing, at most %d; %d learners, at most %d; %d planned, at most %d", ErrInvalid, err,
 			len(c.Voters), len(c.Outgoing), quorum.VotersMax, len(c.Learners), LearnersMax, len(c.Planned), PlannedMax)
 	}
 	if c.Highest > IDMax {
-		return fmt.Errorf("%w: the highest id is %d, but may be at most %d", ErrForm, c.Highest, uint64(IDMax))
+		return fmt.Errorf("%w: the highest id is %d, but may be at most %d", ErrInvalid, c.Highest, uint64(IDMax))
 	}
 	for _, set := range [...][]ids.ReplicaID{c.Voters, c.Outgoing, c.Learners} {
 		for i, id := range set {
 			if id == 0 || id > IDMax || i > 0 && id <= set[i-1] {
-				return fmt.Errorf("%w: the ids %v must be sorted, without duplicates, and from 1 to %d", ErrForm, set, uint64(IDMax))
+				return fmt.Errorf("%w: the ids %v must be sorted, without duplicates, and from 1 to %d", ErrInvalid, set, uint64(IDMax))
 			}
 		}
 	}
 	for _, id := range c.Learners {
 		if slices.Contains(c.Voters, id) {
-			return fmt.Errorf("%w: replica %d is both a voter and a learner", ErrForm, id)
+			return fmt.Errorf("%w: replica %d is both a voter and a learner", ErrInvalid, id)
 		}
 	}
 	for i := range c.Members {
 		m := &c.Members[i]
 		if !c.Has(m.ID) || i > 0 && m.ID <= c.Members[i-1].ID || m.Address == "" && m.Priority == 0 ||
 			len(m.Address) > AddressBytesMax {
-			return fmt.Errorf("%w: %+v is not a member, is out of order, has neither address nor priority, or has too long an address", ErrForm, *m)
+			return fmt.Errorf("%w: %+v is not a member, is out of order, has neither address nor priority, or has too long an address", ErrInvalid, *m)
 		}
 	}
 	return c.checkPlanned()
@@ -219,18 +219,18 @@ func (c *Configuration) checkPlanned() error {
 			ok = slices.Contains(c.Voters, op.ID)
 		}
 		if !ok || i > 0 && op.ID <= c.Planned[i-1].ID {
-			return fmt.Errorf("%w: the planned %v of replica %d is impossible or out of order", ErrForm, op.Kind, op.ID)
+			return fmt.Errorf("%w: the planned %v of replica %d is impossible or out of order", ErrInvalid, op.Kind, op.ID)
 		}
 	}
 	if len(c.Planned) == 0 {
 		return nil
 	}
 	if !promotes {
-		return fmt.Errorf("%w: %d operations are planned, but none promotes a learner", ErrForm, len(c.Planned))
+		return fmt.Errorf("%w: %d operations are planned, but none promotes a learner", ErrInvalid, len(c.Planned))
 	}
 	end := c.Enter()
 	if err := end.checkBounds(); err != nil {
-		return fmt.Errorf("%w: %w: the plan leads to %d voters and %d learners", ErrForm, err, len(end.Voters), len(end.Learners))
+		return fmt.Errorf("%w: %w: the plan leads to %d voters and %d learners", ErrInvalid, err, len(end.Voters), len(end.Learners))
 	}
 	return nil
 }

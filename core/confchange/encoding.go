@@ -56,8 +56,8 @@ func (c *Configuration) Encodes(b []byte) bool {
 	return bytes.Equal(c.Append(own[:0]), b)
 }
 
-// Decode returns the configuration that b encodes; b must hold nothing else. Whether the
-// configuration is valid is for Check to say. Its slices are fresh.
+// Decode decodes a configuration, which must fill all of b. It does not validate the result; call Check for that. The
+// result shares no memory with b.
 func Decode(b []byte) (Configuration, error) {
 	d := decoder{b: b}
 	version := d.u8()
@@ -81,7 +81,7 @@ func Decode(b []byte) (Configuration, error) {
 		c.Members = append(c.Members, m)
 	}
 	if d.short || len(d.b) > 0 || version != encodingVersion {
-		return Configuration{}, fmt.Errorf("%w: cannot decode %d bytes of version %d", ErrForm, len(b), version)
+		return Configuration{}, fmt.Errorf("%w: cannot decode %d bytes of version %d", ErrInvalid, len(b), version)
 	}
 	return c, nil
 }

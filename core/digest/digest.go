@@ -1,10 +1,7 @@
-// Package digest folds words and bytes into one 64-bit word. The result
-// depends on nothing but the input: not on the machine, the process or the
-// version of the program, so digests may be stored, sent and compared across
-// replicas.
+// Package digest implements a fast, non-cryptographic 64-bit hash. The result depends only on the input, not on the
+// machine, the process or the program version, so digests can be stored, sent and compared across replicas.
 //
-// It detects accidental differences, not attacks: anyone who knows the function
-// can make two inputs collide.
+// It detects accidental differences, not attacks: collisions are easy to construct.
 package digest
 
 import (
@@ -20,7 +17,7 @@ const (
 // Word folds w into h. The order of words matters.
 func Word(h, w uint64) uint64 {
 	hi, lo := bits.Mul64(h^mixA, w^mixB)
-	return bits.RotateLeft64(h, 29) ^ w ^ lo ^ hi // in the order in which a processor has them
+	return bits.RotateLeft64(h, 29) ^ w ^ lo ^ hi // in the order in which the operands become available
 }
 
 // Bytes folds b and its length into h, so that moving bytes from one field to the next
@@ -44,8 +41,8 @@ func Bytes(h uint64, b []byte) uint64 {
 	return h
 }
 
-// short returns one to seven bytes as a word, the first one lowest. It reads some of them twice,
-// which takes less time than one after another.
+// short returns one to seven bytes as a little-endian word. Its loads overlap, which is faster than reading byte by
+// byte.
 func short(b []byte) uint64 {
 	n := len(b)
 	if n >= 4 {
@@ -72,7 +69,7 @@ func String(h uint64, s string) uint64 {
 	return h
 }
 
-// Finish spreads the last words over all bits. Fold first, finish once.
+// Finish mixes the most recent words into all bits of the result. Call it once, after folding in all input.
 func Finish(h uint64) uint64 {
 	h ^= h >> 32
 	h *= mixB

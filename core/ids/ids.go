@@ -1,5 +1,5 @@
-// Package ids defines what names things in a cluster: terms, indexes, entries, replicas and
-// others. Each has its own type, so that a term cannot be passed as an index.
+// Package ids defines the identifiers used in a cluster: terms, indexes, and the IDs of entries, replicas and reads.
+// Each has its own type, so that a term cannot be passed as an index.
 package ids
 
 import "fmt"
@@ -12,20 +12,20 @@ type Term uint64
 // position before it.
 type Index uint64
 
-// ReplicaID names one replica forever. It is never zero, and never used again after its
-// replica was removed or has lost its disk.
+// ReplicaID identifies a replica permanently. It is never zero, and must not be reused after the replica has been
+// removed or has lost its disk.
 type ReplicaID uint64
 
-// ClusterID names a cluster. Its founder chooses a number, never zero, that no other
-// cluster has whose messages could arrive here: messages of another cluster are rejected.
+// ClusterID identifies a cluster. Replicas reject messages from other clusters. Choose a non-zero value that differs
+// from that of every cluster whose messages could reach these replicas.
 type ClusterID uint64
 
-// Boot counts the starts of one replica, from 1 on. Storage increments and syncs it before
-// the replica sends its first message, so two incarnations of a replica never share one.
+// Boot counts how often a replica has been started; the first boot is 1. Storage increments and syncs it before the
+// replica sends its first message, so two incarnations of a replica never share a number.
 type Boot uint64
 
-// EntryID names an entry. At most one entry in the history of a cluster has it, because a
-// term has one leader and a leader only ever appends (dissertation §3.5).
+// EntryID identifies an entry in the whole history of a cluster. It is unique because a term has at most one leader,
+// and a leader only appends (dissertation §3.5). It prints as index@term.
 type EntryID struct {
 	Term  Term
 	Index Index
@@ -42,9 +42,8 @@ func (id EntryID) UpToDate(other EntryID) bool {
 
 func (id EntryID) String() string { return fmt.Sprintf("%d@%d", id.Index, id.Term) }
 
-// ReadID names a read index request. The counter starts again with each boot, so the boot
-// is part of the name: an answer to an earlier incarnation can never be taken for an answer
-// to this one.
+// ReadID identifies a ReadIndex request. The counter restarts with each boot, so the ID includes the boot number: a
+// response to an earlier incarnation cannot be mistaken for a response to this one.
 type ReadID struct {
 	Replica ReplicaID
 	Boot    Boot

@@ -1,15 +1,12 @@
-// Package progress tracks what a leader knows of one follower, and bounds what
-// it may send to it.
+// Package progress tracks a follower's replication progress on the leader and implements flow control.
 //
-//	          accepted append                  needs what is compacted
+//	          accepted append                  needs compacted entries
 //	Probe ───────────────────────► Replicate    Probe ──────────────► Snapshot
 //	  ▲                                │          ▲                       │
 //	  └── rejected append, restart ────┘          └─ installed, or quiet ─┘
 //
-// In Probe one append is out until it is answered, because the leader does not
-// know where the logs diverge. In Replicate appends stream, bounded by a
-// window. In Snapshot the follower receives the bytes of a snapshot, and
-// entries wait.
+// In Probe the leader does not know where the logs diverge, so it has one append in flight at a time. In Replicate it
+// pipelines appends, bounded by a Window. In Snapshot it sends snapshot chunks and no entries.
 package progress
 
 import "github.com/seaworthy-raft/seaworthy/core/ids"
@@ -34,44 +31,42 @@ func (s State) String() string {
 	}
 }
 
-// Progress is what a leader knows of one follower. Match < Next always holds. Entries up to
-// Match are durable at the follower; entries from Match+1 to Next-1 may be on their way.
+// Progress is the leader's view of one follower. Match < Next always holds. Entries up to Match are durable on the
+// follower, and entries from Match+1 to Next-1 may be in flight.
 type Progress struct {
 	ID    ids.ReplicaID
 	State State
 	Match ids.Index
 	Next  ids.Index
 
-	// Boot is the follower's latest boot that was heard of. A follower that has restarted
-	// has forgotten what was on its way to it.
+	// Boot is the highest boot number seen from the follower. When it increases, everything in flight to the follower
+	// is considered lost.
 	Boot ids.Boot
 	// BootSince and MatchSince are when the leader learnt Boot and Match, in ticks since it
 	// became leader.
 	BootSince, MatchSince uint64
-	// BootLast is where the leader's log ended when it heard that the follower had
-	// restarted; zero: it has not. The follower has written anything after that since its
-	// restart.
+	// BootLast is the leader's last index when it learned that the follower had restarted, or zero if it has not
+	// restarted. The follower must have written any later entry since its restart.
 	BootLast ids.Index
-	// Lost: the follower's disk has lost what it had acknowledged. It is part of no quorum,
-	// and gets no entries.
+	// Lost means that the follower's disk was wiped or rolled back. It counts towards no quorum and receives no
+	// entries.
 	Lost bool
-	// Missing: the follower's disk has lost entries that it had acknowledged, and the follower
-	// knows it. It gets them again, and counts for no commit until then. MissingBoot is the boot
-	// that said so, and MissingAfter where the leader's log ended when it did.
+	// Missing means that the follower has reported losing acknowledged entries to corruption. It counts towards no
+	// commit until it has received them again. MissingBoot is the boot that reported the loss, and MissingAfter is the
+	// leader's last index at that time.
 	Missing      bool
 	MissingBoot  ids.Boot
 	MissingAfter ids.Index
-	// QuietTicks have passed since the follower was last heard in this term.
+	// QuietTicks is the time since the follower's last message in this term.
 	QuietTicks uint32
-	// Round is the latest round of contact that the follower has answered.
+	// Round is the latest ReadIndex round that the follower has answered.
 	Round uint64
 
-	// ProbeSent: in Probe, an append is out and not yet answered. ProbeLast is the index
-	// where it ends.
+	// ProbeSent means that a probe is in flight. ProbeLast is the probe's last index.
 	ProbeSent bool
 	ProbeLast ids.Index
-	// Busy: in Probe, the follower took only a part of the probe, because its state machine
-	// lags. Until that changes it gets one append with each heartbeat.
+	// Busy means that the follower accepted only part of a probe because its state machine is lagging. Until that
+	// changes, it receives one append per heartbeat.
 	Busy   bool
 	Window Window // in Replicate
 	Stream Stream // in Snapshot
@@ -80,10 +75,10 @@ type Progress struct {
 	// in ticks since it became leader; zero: none yet.
 	LeaseFrom uint64
 	CatchUp   CatchUp
-	// Unfit: the follower has said that it cannot take over at present.
+	// Unfit means that the follower has reported that it cannot take over leadership at present.
 	Unfit bool
-	// Leaving: the follower is no longer a member, and has yet to learn that. ToldCommit is
-	// the highest commit index that was sent to it.
+	// Leaving means that the follower has been removed but does not know it yet. ToldCommit is the highest commit index
+	// sent to the follower.
 	Leaving    bool
 	ToldCommit ids.Index
 }
@@ -92,25 +87,24 @@ type Progress struct {
 // gets what the leader's log held when the round began (dissertation §4.2.1).
 type CatchUp struct {
 	Target ids.Index // of the current round; zero: none
-	Ticks  uint32    // that the round has taken
+	Ticks  uint32    // duration of the current round
 	Done   bool      // a round was short enough
 }
 
-// Stream is a snapshot on its way to a follower, one chunk at a time.
+// Stream tracks a snapshot that is being sent to a follower, one chunk at a time.
 type Stream struct {
 	ID       ids.EntryID
 	Size     uint64
 	Checksum uint64
 	// Offset is how many bytes the follower is known to hold. The next chunk starts there.
 	Offset uint64
-	// AgeTicks have passed since the last chunk was sent.
+	// AgeTicks is the time since the last chunk was sent.
 	AgeTicks uint32
 	// Repeats is how many times the chunk at Offset was overdue and sent again.
 	Repeats uint32
 }
 
-// BecomeProbe forgets what is on its way, and probes at next, or just after Match if that
-// is later.
+// BecomeProbe forgets everything in flight and probes at next, or at Match+1 if that is later.
 func (p *Progress) BecomeProbe(next ids.Index) {
 	p.State = Probe
 	p.Next = max(next, p.Match+1)
@@ -126,9 +120,8 @@ func (p *Progress) BecomeLost() {
 	p.Match, p.Round, p.LeaseFrom, p.CatchUp = 0, 0, 0, CatchUp{}
 }
 
-// BecomeMissing forgets everything the follower has acknowledged, because its disk has lost some
-// of that, and probes at next. A snapshot that is on its way goes on: it brings what is missing.
-// The leader's log ends at last.
+// BecomeMissing forgets the acknowledgements of a follower that has lost entries, and probes at next. A snapshot
+// transfer in progress continues, because it replaces the missing entries. last is the leader's last index.
 func (p *Progress) BecomeMissing(next, last ids.Index) {
 	p.Missing, p.MissingBoot, p.MissingAfter = true, p.Boot, last
 	p.Match, p.CatchUp = 0, CatchUp{}
@@ -150,8 +143,8 @@ func (p *Progress) BecomeSnapshot(s Stream) {
 	p.Stream = s
 }
 
-// Probed handles the answer to a probe, and reports whether entries may stream now. A probe
-// that was taken only in part shows that the follower cannot keep up.
+// Probed handles the response to a probe and reports whether pipelining may start. news is the result of Accepted. A
+// probe that was accepted only in part shows that the follower cannot keep up.
 func (p *Progress) Probed(match ids.Index, news bool) bool {
 	if p.ProbeSent && match < p.ProbeLast && match >= p.Next-1 {
 		p.Next, p.Busy = match+1, true
@@ -160,23 +153,22 @@ func (p *Progress) Probed(match ids.Index, news bool) bool {
 	return news || match == p.Next-1
 }
 
-// Agreed reports whether an answer shows that the logs match where the leader probes. What
-// lies between Match and there need not be durable yet, so a slow disk delays neither the
-// comparison of the logs nor the stream of entries.
+// Agreed reports whether a response shows that the logs match at the probed index. The entries between Match and that
+// index need not be durable yet, so a slow disk delays neither probing nor replication.
 func (p *Progress) Agreed(prev ids.Index) bool {
 	return !p.Busy && prev == p.Next-1 && prev > p.Match
 }
 
-// StreamOn streams from where the leader probes, and skips what the follower has but has
-// not made durable yet.
+// StreamOn starts pipelining from the probed index. It skips the entries that the follower has but has not yet made
+// durable.
 func (p *Progress) StreamOn() {
 	next := p.Next
 	p.BecomeReplicate()
 	p.Next = next
 }
 
-// Accepted records that the follower's durable log matches up to match, learnt at time now
-// (ticks since the leader became leader), and reports whether that is news.
+// Accepted records that the follower's durable log matches up to match, and reports whether Match advanced. now is the
+// time in ticks since this replica became leader.
 func (p *Progress) Accepted(match ids.Index, now uint64) bool {
 	if match <= p.Match {
 		return false
@@ -187,10 +179,9 @@ func (p *Progress) Accepted(match ids.Index, now uint64) bool {
 	return true
 }
 
-// Refused handles a rejection of the append after prev, and reports whether the leader now
-// probes at an earlier index. A rejection is stale, and changes nothing, unless the append
-// may still be unanswered: in Replicate any after Match, in Probe exactly the probe. The
-// new probe is at next, but never at or below what is known to match.
+// Refused handles the rejection of an append that followed index prev, and reports whether the leader now probes at an
+// earlier index. It ignores stale rejections: in Replicate those at or before Match, and in Probe all except that of
+// the current probe. The new probe is at next, but never at or before Match.
 func (p *Progress) Refused(prev, next ids.Index) bool {
 	switch p.State {
 	case Replicate:
@@ -208,8 +199,8 @@ func (p *Progress) Refused(prev, next ids.Index) bool {
 	return true
 }
 
-// Window bounds the appends on their way to one follower, in messages and in bytes. It is a
-// ring with the last index and the size of each.
+// Window bounds the appends in flight to one follower, by count and by bytes. It is a ring buffer that holds the last
+// index and the size of each append.
 type Window struct {
 	messagesMax uint32
 	bytesMax    uint64
@@ -223,14 +214,13 @@ type flight struct {
 	bytes uint64
 }
 
-// NewWindow returns a window for at most that many messages and bytes. A single append may
-// exceed the bytes.
+// NewWindow returns a window with the given limits. A single append may exceed the byte limit.
 func NewWindow(messages uint32, bytes uint64) Window {
 	return Window{messagesMax: messages, bytesMax: bytes}
 }
 
-// Resize changes the bounds. What is already on its way beyond them stays, and the window
-// is full until enough of it is answered.
+// Resize changes the limits. Appends already in flight remain, and the window is full until enough of them have been
+// acknowledged.
 func (w *Window) Resize(messages uint32, bytes uint64) {
 	if w.ring != nil {
 		ring := make([]flight, 0, max(messages, w.size))
@@ -245,8 +235,7 @@ func (w *Window) Full() bool {
 	return w.size >= w.messagesMax || w.size > 0 && w.bytes >= w.bytesMax
 }
 
-// Room returns how many bytes the next append may have. At least one entry always fits into
-// an empty window.
+// Room returns the remaining capacity in bytes. A single entry always fits into an empty window.
 func (w *Window) Room() uint64 {
 	if w.bytes >= w.bytesMax {
 		return 0
@@ -254,10 +243,10 @@ func (w *Window) Room() uint64 {
 	return w.bytesMax - w.bytes
 }
 
-// Len returns how many appends are on their way.
+// Len returns the number of appends in flight.
 func (w *Window) Len() int { return int(w.size) }
 
-// Bytes returns how many bytes are on their way.
+// Bytes returns the number of bytes in flight.
 func (w *Window) Bytes() uint64 { return w.bytes }
 
 // Add records an append that ends at last. The window must not be full.
@@ -295,7 +284,7 @@ func (w *Window) Clone() Window {
 	return c
 }
 
-// Each calls f for the appends on their way, oldest first.
+// Each calls f for each append in flight, oldest first.
 func (w *Window) Each(f func(last ids.Index, bytes uint64)) {
 	for i := uint32(0); i < w.size; i++ {
 		fl := w.ring[(w.first+i)%uint32(len(w.ring))]

@@ -1,10 +1,8 @@
-// Package quorum computes what enough voters agree on: with one majority, or with two when
-// a configuration is joint (dissertation §4.3).
+// Package quorum counts votes and computes commit indexes, for simple and joint configurations (dissertation §4.3).
 //
-// An empty set of voters agrees to everything. So a configuration that is not joint needs
-// no special case: its outgoing half is empty. With both halves empty nobody would decide:
-// package core rejects such a configuration, and a replica that knows no voters yet does
-// not campaign.
+// An empty set of voters agrees to everything, so a simple configuration needs no special case: its outgoing half is
+// empty. A configuration with two empty halves is meaningless. Package core rejects it, and a replica that knows no
+// voters yet does not campaign.
 package quorum
 
 import (

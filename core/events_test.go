@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// A replica that has its own removal in its log, and learns from a snapshot that this is committed, tells it.
+// A replica that has its own removal in its log, and learns from a snapshot that it is committed, reports the removal.
 func TestRemovalThatASnapshotCommitsIsTold(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
@@ -36,7 +36,7 @@ func TestRemovalThatASnapshotCommitsIsTold(t *testing.T) {
 	}
 }
 
-// When the target of a transfer cannot take over and the leader turns to another voter, it tells both.
+// If the target of a transfer cannot take over and the leader picks another voter, it reports both events.
 func TestNextTargetOfATransferIsTold(t *testing.T) {
 	c := newTestCluster(t, 3)
 	l := c.elect()
