@@ -42,7 +42,7 @@ func TestUnreadableSnapshotStillAnswersTheReadOfItsStep(t *testing.T) {
 	n.replica.storage = f
 	// let 3 begin to receive, and be the one that confirms the read
 	c.cut = func(m *core.Message) bool { return m.To == 2 || m.From == 2 }
-	// stream is under way when leader has a InstallSnapshotResponse in flight
+	// the transfer is in progress once an InstallSnapshotResponse is in flight
 	var resp *core.Message
 	for i := 0; i < 50 && resp == nil; i++ {
 		n.tick()
@@ -83,44 +83,35 @@ func TestUnreadableSnapshotStillAnswersTheReadOfItsStep(t *testing.T) {
 	}
 }
 
-// A proposal is accepted in the step whose first chunk cannot be read.
+// The step that accepts a proposal also starts a snapshot transfer, and the first chunk is unreadable. The replica
+// halts, but must still answer the proposal.
 func TestUnreadableSnapshotStillAnswersTheProposalOfItsStep(t *testing.T) {
-	_, n := laggingCluster(t)
-	f := &flaky{Memory: n.disk}
-	n.replica.storage = f
-	for i := 0; i < 60; i++ {
-		n.tick()
-		n.settle()
-		for _, m := range n.take() {
-			if m.To == 2 && m.Kind == core.KindAppendEntries {
-				n.receive(core.Message{Kind: core.KindAppendEntriesResponse, From: 2, Term: m.Term,
-					AppendEntriesResponse: core.AppendEntriesResponse{
-						Match: m.AppendEntries.Prev.Index + core.Index(len(m.AppendEntries.Entries)), Round: m.AppendEntries.Round}})
-			}
-		}
-		n.settle()
-		n.take()
-		if n.replica.core.Status().Role != core.RoleLeader {
-			t.Fatal("lost")
-		}
-		if i < 40 {
-			continue
-		}
-		f.fail = true
-		n.replica.Propose(uint64(7000+i), []byte("x"))
-		if n.replica.Halted() != nil {
-			t.Log(n.replica.Halted())
-			if _, ok := n.answers[uint64(7000+i)]; !ok {
-				t.Fatalf("proposal never answered; pending %d", n.replica.pending.queue.len())
-			}
-			return
-		}
-		f.fail = false
+	c, n := laggingCluster(t)
+	c.ticks(30) // the leader abandons the transfer to the unreachable replica 3
+
+	// Replica 3 must get back in contact without triggering a heartbeat, which would start the transfer before the
+	// proposal does. A ReadIndex request does that if a round is already in flight.
+	n.replica.Read(1000, nil)
+	n.receive(core.Message{Kind: core.KindReadIndex, From: 3, Term: n.replica.Core().Status().Term,
+		ReadIndex: core.ReadIndex{ID: core.ReadID{Replica: 3, Boot: 1, Counter: 1}}})
+
+	n.replica.storage = &flaky{Memory: n.disk, fail: true}
+	last := n.replica.Core().Status().Last.Index
+	const tag = 7000
+	n.replica.Propose(tag, []byte("x"))
+
+	if got := n.replica.Core().Status().Last.Index; got != last+1 {
+		t.Fatalf("the log ends at %d, want the proposal at %d", got, last+1)
 	}
-	t.Skip("no chunk in such a step")
+	if h := n.replica.Halted(); h == nil || h.Reason != HaltRead {
+		t.Fatalf("Halted() = %v, want %v", h, HaltRead)
+	}
+	if a, ok := n.answers[tag]; !ok || a.Kind != AnswerUnknown {
+		t.Fatalf("the proposal's answer is %+v (answered: %t), want %v", a, ok, AnswerUnknown)
+	}
 }
 
-// A disk that stands still stops a snapshot from coming in.
+// A stalled disk stops an incoming snapshot.
 func TestStalledDiskStopsASnapshot(t *testing.T) {
 	n := newHost(t, 3, 3, Options{})
 	term := core.Term(1)
@@ -149,15 +140,14 @@ func TestStalledDiskStopsASnapshot(t *testing.T) {
 	}
 }
 
-// Heartbeats go on while a disk stands still, and their answers must not pile
-// up after it.
+// Heartbeats continue while a disk is stalled, and their responses must not pile up behind it.
 func TestHeldAnswersAreBounded(t *testing.T) {
 	n := newHost(t, 3, 3, Options{})
 	n.receive(core.Message{Kind: core.KindAppendEntries, From: 1, Term: 1})
 	n.sync(len(n.writes))
 	n.take()
 	n.receive(appendTo(1, 1, nil, "one entry"))
-	// the disk stands still from here on
+	// the disk is stalled from here on
 	for i := 0; i < 100000; i++ {
 		n.receive(core.Message{Kind: core.KindAppendEntries, From: 1, Term: 1, AppendEntries: core.AppendEntries{Round: uint64(i)}})
 	}
@@ -178,7 +168,7 @@ func TestStalledStateMachineRefusesProposals(t *testing.T) {
 		if n.answers[i].Kind == AnswerRefused {
 			refused++
 		}
-		n.sync(len(n.writes)) // disk works, state machine stands still
+		n.sync(len(n.writes)) // the disk works, and the state machine is stalled
 	}
 	if k := n.replica.pending.queue.len(); uint64(k)<<20 > lim {
 		t.Fatalf("%d proposals of 1 MiB wait, limit %d MiB, refused %d", k, lim>>20, refused)

@@ -124,8 +124,8 @@ func TestLargeRepliesToReads(t *testing.T) {
 	}
 }
 
-// A host that changes what it was given to write, and says that this is durable, is found out. What waited for later writes goes on
-// no more.
+// A host that modifies a write and reports it as durable is detected. Work that waited for later writes does not
+// proceed.
 func TestWriteThatTheHostHasChanged(t *testing.T) {
 	n := newCluster(t, 1, Options{}).elect(1)
 	n.replica.Propose(1, []byte("one"))

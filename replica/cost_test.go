@@ -28,13 +28,13 @@ func TestConfirmedReadsAreAnsweredInTheirOrder(t *testing.T) {
 	rs.ticks = 3
 	confirm(4, 100) // from a leader that follows no protocol
 	confirm(5, 8)
-	if rs.ripe(4) || len(rs.takeRipe(4, nil)) != 0 {
+	if rs.answerable(4) || len(rs.takeAnswerable(4, nil)) != 0 {
 		t.Fatal("a read is answered before its index is applied")
 	}
-	if got := tags(rs.takeRipe(6, nil)); !slices.Equal(got, []uint64{1, 2}) {
+	if got := tags(rs.takeAnswerable(6, nil)); !slices.Equal(got, []uint64{1, 2}) {
 		t.Fatalf("at 6: reads %v", got)
 	}
-	if got := tags(rs.takeRipe(9, nil)); !slices.Equal(got, []uint64{3}) {
+	if got := tags(rs.takeAnswerable(9, nil)); !slices.Equal(got, []uint64{3}) {
 		t.Fatalf("at 9: reads %v", got)
 	}
 	rs.ticks = 5
@@ -49,7 +49,7 @@ func TestConfirmedReadsAreAnsweredInTheirOrder(t *testing.T) {
 	if tag, ok := rs.overdue(20); !ok || tag != 4 {
 		t.Fatalf("tag %d is overdue", tag)
 	}
-	if got := tags(rs.takeRipe(9, nil)); !slices.Equal(got, []uint64{5, 6}) || rs.len() != 0 {
+	if got := tags(rs.takeAnswerable(9, nil)); !slices.Equal(got, []uint64{5, 6}) || rs.len() != 0 {
 		t.Fatalf("after that: reads %v, %d wait", got, rs.len())
 	}
 }
@@ -80,7 +80,7 @@ func TestOverdueReadsLeaveTheOthersAlone(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(100, func() {
 		rs.confirm(rs.add(1, nil, true), 5)
-		rs.takeRipe(4, nil)
+		rs.takeAnswerable(4, nil)
 	}); n > 1 {
 		t.Errorf("%v allocations for a read", n)
 	}

@@ -1,48 +1,57 @@
-// Package replica runs one copy of a replicated state machine: it joins the core, a storage
-// and a state machine. It persists, then sends, then applies, and is the only package of
-// this module that does.
+// Package replica runs one replica of a replicated state machine. It connects the Raft core (package core) to a
+// [Storage] and a [StateMachine], and enforces the order that safety requires: persist, then acknowledge, and apply
+// only what is committed. It also matches replies to proposals, serves linearizable reads, and takes and restores
+// snapshots.
 //
-// A Replica has no goroutine, clock, file or connection of its own. A Host drives it with
-// one call at a time:
+// A [Replica] has no goroutines, clock, files or connections. A [Host] supplies them: package server is the host for
+// production, and package sim is the host for deterministic simulation. Most applications implement only StateMachine
+// and use those two packages. To write your own host, start with the example and docs/embedding.md.
+//
+// # Driving a replica
+//
+// A Replica is not safe for concurrent use. The host calls its methods one at a time:
 //
 //	Tick        time has passed
-//	Receive     a message from a peer has arrived
-//	Propose     a client wants a command in the log
-//	Read        a client has a query
-//	Completed   writes are durable
+//	Receive     a message has arrived from a peer
+//	Propose     a client has submitted a command
+//	Read        a client has submitted a query
+//	Completed   writes have become durable
 //	Applied     a task has run on the state machine
 //
-// During these calls, and never before New has returned, the Replica tells its Host what to
-// do: Send, Submit, Apply, Answer. The example contains a complete host, and
-// docs/embedding.md explains it. The simulator is one host, and a server will be another;
-// this package does not know which one it has.
+// During these calls, and never before [New] has returned, the Replica calls back into its Host:
 //
-// Where to look:
+//	Send        send a message to a peer
+//	Submit      queue a write for the storage
+//	Apply       queue a task for the state machine
+//	Answer      deliver the outcome of a proposal or read
 //
-//	replica.go       the Replica and its methods
-//	perform.go       carrying out what the core asks for, and in which order
-//	pending.go       proposals that wait for their entries
-//	reads.go         reads that wait for their answers
-//	time.go          entries that a leader proposes because something is due
-//	snapshot.go      taking, keeping and restoring snapshots, and retries
-//	host.go task.go  what a Host has to do
-//	storage.go       what a disk has to promise, and recovery at a start
-//	statemachine.go  what is replicated
-//	memory.go        a Storage for simulations, which can lose power
+// # Resource limits
 //
-// # What is bounded
+// Pending proposals are entries in the core's log, so core.Limits.UnappliedBytes bounds their size and, because each
+// entry has a fixed overhead, their number. At most core.Limits.Reads reads are pending, and their queries total at
+// most core.Limits.UnappliedBytes. The host holds at most one batch of entries, one batch of queries and one local
+// snapshot at a time. Queued writes have no limit of their own: a follower with a stalled disk stops acknowledging, and
+// the leader's flow control then stops sending.
 //
-// Waiting proposals are uncommitted entries of the core's log, so
-// core.Limits.UnappliedBytes bounds their bytes and, since every entry has an overhead,
-// their number. At most core.Limits.Reads reads wait, with at most
-// core.Limits.UnappliedBytes of queries. The host holds at most one page of entries, one
-// page of queries and one snapshot taken by this replica at a time. Writes held by the host
-// are not bounded here: a stalled disk stops a follower from acknowledging, and then the
-// leader's window stops the flow.
+// Snapshots bound the log. In memory and on disk, it holds the entries since the latest snapshot and
+// core.Limits.TrailingBytes of earlier ones. While a snapshot is being saved, or saves are failing, the log grows with
+// each commit, but nothing else does. Host.SaveFailed reports each failure, and the state machine's snapshot is
+// released immediately.
 //
-// The log is bounded by snapshots: in memory and on disk it holds the entries since the
-// latest one, and core.Limits.TrailingBytes before it. While a snapshot is being saved, or
-// none can be saved, the log grows by what is committed, and nothing else grows;
-// Host.SaveFailed reports failures. The clone of a state that could not be saved is
-// released at once.
+// # Source files
+//
+//	replica.go                  the Replica and its methods
+//	host.go task.go             the Host interface, and tasks for the state machine
+//	statemachine.go version.go  the StateMachine interface and its optional extensions
+//	storage.go                  the Storage interface, and recovery at startup
+//	order.go sum.go             helpers for Storage implementations
+//	perform.go                  handling a core.Ready in the right order
+//	pending.go                  pending proposals
+//	reads.go                    pending reads
+//	time.go                     entries that a leader proposes to advance log time
+//	snapshot.go                 taking, retrying, restoring and releasing snapshots
+//	rescue.go                   recovering from permanent loss of quorum
+//	memory.go memory_clone.go   an in-memory Storage that simulates power loss
+//	invariants.go               consistency checks for tests
+//	ring.go                     a queue that reuses its memory
 package replica

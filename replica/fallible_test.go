@@ -73,8 +73,8 @@ func (s *brittleSnapshot) Close() error {
 	return nil
 }
 
-// A state machine fails at each of its calls in turn. The replica answers everybody, and nothing from then on; it halts, says why, and
-// closes what snapshots are there. After a restart everything that was acknowledged is there.
+// A state machine fails at each of its calls in turn. The replica answers all pending requests, halts with the cause,
+// and closes its open snapshots. After a restart, everything that was acknowledged is present.
 func TestStateMachineFails(t *testing.T) {
 	o := Options{SnapshotBytes: 100}
 	kinds := map[TaskKind]bool{}
@@ -148,7 +148,7 @@ func TestStateMachineFails(t *testing.T) {
 	}
 }
 
-// A disk without room for a snapshot is no failure of the state machine.
+// A full disk during a snapshot is not a failure of the state machine.
 func TestFullDiskIsNoFailureOfTheStateMachine(t *testing.T) {
 	n := newCluster(t, 1, Options{}).elect(1)
 	n.replica.storage = &full{Memory: n.disk, is: true}
@@ -167,7 +167,8 @@ func TestFullDiskIsNoFailureOfTheStateMachine(t *testing.T) {
 	}
 }
 
-// A snapshot that the state machine cannot write, although there is room, halts the replica: there would never be another one.
+// A snapshot that the state machine cannot write, although the disk has space, halts the replica: it could never take
+// another one.
 func TestSnapshotFails(t *testing.T) {
 	n := newCluster(t, 1, Options{}).elect(1)
 	n.replica.Propose(1, []byte("command"))
@@ -186,7 +187,7 @@ func TestSnapshotFails(t *testing.T) {
 	}
 }
 
-// A snapshot that nobody saves any more is closed.
+// A snapshot that will no longer be saved is closed.
 func TestSnapshotOfAHaltedReplicaIsClosed(t *testing.T) {
 	n := newCluster(t, 1, Options{}).elect(1)
 	n.replica.Propose(1, []byte("command"))

@@ -125,7 +125,7 @@ type host struct {
 	answers map[uint64]outcome // proposals by tag, reads by ^tag
 	members core.Configuration
 	events  []core.Event
-	// What SaveFailed was told.
+	// The arguments of SaveFailed.
 	saveErrs []error
 	retries  []uint64
 	// onSend, when set, gets messages instead of sent.

@@ -2,71 +2,65 @@ package replica
 
 import "github.com/seaworthy-raft/seaworthy/core"
 
-// Host drives a Replica: the simulator's world, or a server. It delivers everything from
-// outside (ticks, messages, proposals, completions) by calling the Replica's methods, and
-// the Replica calls the Host for whatever it wants done.
+// Host connects a Replica to the network, the disk, the state machine and the clients. The host delivers ticks,
+// messages, requests and completions by calling the Replica's methods, and the Replica requests work by calling the
+// Host's.
 //
-// The Replica calls its Host from inside those methods, and the Host must not call the
-// Replica back from there. A Host that can complete something at once puts it on a list,
-// and reports it after the Replica's method has returned.
+// The Replica calls the Host from inside its own methods and is not reentrant. A Host that can finish some work
+// immediately must queue the result and report it after the Replica's method has returned.
 type Host interface {
-	// Send sends m to the replica m.To. m is borrowed for the call: encode it at once. A
-	// snapshot chunk already contains its bytes. Messages may be lost, as on any network.
+	// Send sends m to replica m.To. m is valid only during the call, so encode it before returning. A snapshot chunk
+	// already contains its data. Delivery is best effort: the host may drop messages.
 	Send(m *core.Message)
 
-	// Submit queues a write for Storage.Append and, later, Storage.Sync. It must not block.
-	// Writes are appended in the order in which they were submitted. Any number may be
-	// outstanding, and one Sync may make many of them durable: report that with
-	// Replica.Completed. The write belongs to the host until a completion covers its Seq.
+	// Submit queues a write for Storage.Append and a later Storage.Sync. It must not block. The host must append writes
+	// in the order of submission. Any number may be outstanding, and one Sync may cover many of them (group commit);
+	// report it with Replica.Completed. The host owns w until a completion covers its Seq.
 	Submit(w *Write)
 
-	// Apply queues work for the state machine. The host runs tasks whenever it likes, one
-	// at a time and in the order in which it got them: for each it calls Task.Run with its
-	// state machine and then Replica.Applied, both exactly once. Only a TaskSave is outside
-	// this order: it does not touch the state machine, may take long, and may run alongside
-	// the other tasks and be reported at any time. The task belongs to the host until
-	// Applied.
+	// Apply queues a task for the state machine. The host may run tasks at any time, but must run them one at a time
+	// and in order. For each task it calls Task.Run with its state machine and then Replica.Applied, each exactly once.
+	// The host owns t until it calls Applied.
+	//
+	// A TaskSave is exempt from the order. It does not touch the state machine and may take a long time, so it may run
+	// concurrently with other tasks and be reported at any point.
 	Apply(t *Task)
 
-	// Answer reports the outcome of the proposal, read or request named by a.Tag. Each tag
-	// is answered exactly once, unless the process ends first. a and its Reply are borrowed
-	// for the call.
+	// Answer delivers the outcome of the proposal, read or other request identified by a.Tag. Each request is answered
+	// exactly once, unless the process exits first. a and a.Reply are valid only during the call.
 	Answer(a *Answer)
 
-	// Members says which replicas to talk to from now on, and their addresses: c is the
-	// latest configuration in the log, committed or not. It stays as it is, and must not be
-	// changed. Members is called only for changes; the configuration at the start is that
-	// of Replica.Core. A replica that joins gets its first messages before it knows their
-	// sender's address: its answers go back over the connection on which the messages came. So
-	// do those to a peer that cannot be reached at its address any more. It may have moved, and a
-	// replica that lags hears where to only if it can answer.
+	// Members reports a new set of peers and their addresses. c is the latest configuration in the log, whether
+	// committed or not. The host may retain c but must not modify it. Members is called only for changes; get the
+	// configuration at startup from Replica.Core.
+	//
+	// A joining replica receives its first messages before it knows the sender's address, so the host must reply over
+	// the incoming connection. It must do the same for a peer that is no longer reachable at its address: the peer may
+	// have moved, and a lagging replica learns the new address only if it can reply.
 	Members(c *core.Configuration)
 
-	// Event reports something that an operator would like to know.
+	// Event reports an event that should be logged for the operator.
 	Event(e core.Event)
 
-	// SaveFailed reports that a snapshot taken by this replica could not be saved. The
-	// replica goes on, and keeps its log in memory and on disk. It tries again after
-	// retryTicks, which double with each failure, up to 64 times the minimum election
-	// timeout. Until a save succeeds, the log grows by what is committed: the operator has
-	// to provide the room. A host that has made room may call Replica.TakeSnapshot after
-	// SaveFailed and the Replica's method that called it have returned.
+	// SaveFailed reports that a local snapshot could not be saved. The replica keeps running, and tries again after
+	// retryTicks. The delay doubles with each failure, up to 64 minimum election timeouts. Until a save succeeds, the
+	// log grows in memory and on disk, so the operator needs to free disk space. To retry sooner, the host may call
+	// Replica.TakeSnapshot once the current call into the Replica has returned.
 	SaveFailed(err error, retryTicks uint64)
 }
 
-// AnswerKind says how much is known about the outcome of a proposal or a read.
+// AnswerKind classifies the outcome of a request.
 type AnswerKind uint8
 
 const (
-	// AnswerApplied: it was carried out, and Reply is the result.
+	// AnswerApplied means that the request succeeded. Reply holds the result.
 	AnswerApplied AnswerKind = iota + 1
-	// AnswerRefused: it had no effect and never will have. Reason says why. After
-	// RefusedNotLeader, RefusedNoLeader and RefusedLeadershipLost another replica may carry
-	// it out: Leader, if it is known.
+	// AnswerRefused means that the request had no effect and never will, so it is safe to retry. Reason gives the
+	// cause. After RefusedNotLeader, RefusedNoLeader or RefusedLeadershipLost, retry on another replica: Leader, if it
+	// is known.
 	AnswerRefused
-	// AnswerUnknown: the proposal is in the log, but this replica no longer leads and
-	// cannot tell whether it will be applied. It may be, at most once. Reads never end like
-	// this.
+	// AnswerUnknown means that the proposal was appended to the log, but this replica lost leadership or halted before
+	// it learned the outcome. The proposal may still be applied, at most once. Reads never have this outcome.
 	AnswerUnknown
 )
 
@@ -79,19 +73,18 @@ func (k AnswerKind) String() string {
 	return "invalid"
 }
 
-// Answer is the outcome of a proposal, a read, or a request about members or leadership.
+// Answer is the outcome of a proposal, a read, a membership change or a leadership request.
 type Answer struct {
 	Tag  uint64
 	Kind AnswerKind
-	// Read says that Tag names a read or a barrier.
+	// Read reports that Tag identifies a read or a barrier.
 	Read bool
-	// Index is set when Kind is AnswerApplied, except for requests about leadership: for a
-	// proposal or a change of members, the index of its entry; for a read, the last index
-	// applied to the state that answered it.
+	// Index is set if Kind is AnswerApplied, except for leadership requests. For a proposal or a membership change, it
+	// is the index of the entry. For a read, it is the last index that the state machine had applied.
 	Index core.Index
 	Reply []byte
-	// Reason is set for a refusal. Leader is set for a refusal, an unknown outcome and a
-	// request about leadership; zero: no leader is known.
+	// Reason is set for a refusal. Leader is set for a refusal, an unknown outcome and a leadership request, and is
+	// zero if no leader is known.
 	Reason core.RefusalReason
 	Leader core.ReplicaID
 }

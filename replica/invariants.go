@@ -7,8 +7,8 @@ import (
 
 var errInvariant = errors.New("replica: invariant broken")
 
-// CheckInvariants returns an error if the replica counts what waits and finds something else than it thinks, or if its core does
-// (core.Raft.CheckInvariants). It takes time with each read that waits.
+// CheckInvariants returns an error if the replica's bookkeeping is inconsistent or core.Raft.CheckInvariants fails. Its
+// cost is linear in the number of pending reads.
 func (r *Replica) CheckInvariants() error {
 	waiting, size := 0, uint64(0)
 	for i := range r.reads.slots {

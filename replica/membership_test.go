@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// join adds a host that knows nobody.
+// join adds a host without a configuration.
 func (c *cluster) join() *host {
 	n := &host{t: c.t, id: core.ReplicaID(len(c.hosts) + 1), disk: NewMemory(core.Configuration{}), answers: map[uint64]outcome{}}
 	n.sm = &ledger{}

@@ -9,19 +9,19 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Memory is a Storage for simulations: a disk in memory that knows what was synced and can lose
-// power.
+// Memory is an in-memory Storage for tests and simulations. It tracks which writes have been synced, and can simulate a
+// power loss.
 //
 //	 durable image      writes appended and not synced
 //	┌─────────────┐    ┌────┬────┬────┬────┬────┬────┐
 //	│ hard state  │    │ L  │ LH │ H  │ L  │ H  │ L  │   L changes the log,
 //	│ base, log   │ <- └────┴────┴────┴────┴────┴────┘   H contains a hard state
-//	│ snapshots   │      PowerLoss(2, 3): the first two L's survive,
-//	└─────────────┘      and of the H's the third
+//	│ snapshots   │      PowerLoss(2, 3): the first two L's
+//	└─────────────┘      and the third H survive
 //
-// Its fault model: a write survives whole or not at all. What was synced stays as it is. Sync
-// makes durable exactly the writes it names. A crash of the process alone loses nothing that was
-// appended, except for snapshots that are being received, or saved and not published.
+// In its fault model, writes are atomic and synced data is never corrupted. Sync makes exactly the requested writes
+// durable. A process crash without a power loss keeps everything that was appended, except for partially received
+// snapshots and snapshots that were saved but not published.
 type Memory struct {
 	boot    core.Boot
 	durable image
@@ -32,10 +32,10 @@ type Memory struct {
 
 	order Order
 
-	incoming *memorySnapshot // the chunks received so far
-	saved    *memorySnapshot // waits for Publish
-	room     []byte          // where snapshots being saved are gathered
-	opened   bool
+	incoming   *memorySnapshot // the chunks received so far
+	saved      *memorySnapshot // waits for Publish
+	saveBuffer []byte          // reused by SaveSnapshot
+	opened     bool
 }
 
 // image is what a disk holds.
@@ -84,8 +84,8 @@ type memoryWrite struct {
 	released []core.Snapshot
 }
 
-// NewMemory returns an empty disk, for a replica of a cluster that is founded with the given
-// members or, if there are none, for a replica that joins a cluster later.
+// NewMemory returns an empty storage. founding is the initial configuration for a replica that bootstraps a cluster,
+// and the zero Configuration for one that joins later.
 func NewMemory(founding core.Configuration) *Memory {
 	m := &Memory{}
 	founding = cloneConfiguration(founding)
@@ -292,11 +292,11 @@ func (p *pieces) Write(b []byte) (int, error) {
 // SaveSnapshot implements Storage.
 func (m *Memory) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	m.saved = nil
-	p := pieces{data: m.room[:0]}
+	p := pieces{data: m.saveBuffer[:0]}
 	if _, err := src.WriteTo(&p); err != nil {
 		return err
 	}
-	m.room = p.data
+	m.saveBuffer = p.data
 	s.Size, s.Checksum = p.sum.Size(), p.sum.Sum64()
 	m.saved = newMemorySnapshot(s)
 	m.saved.data = bytes.Clone(p.data)
@@ -334,8 +334,8 @@ func (d *image) find(s *core.Snapshot) *memorySnapshot {
 // states were appended since the last sync.
 func (m *Memory) Unsynced() (logs, hards int) { return m.logs, m.hards }
 
-// Snapshots returns how many snapshots it has bytes of: those that were not released, one that waits for its publication, and one
-// that is being received.
+// Snapshots returns the number of snapshots whose data m holds. That includes unreleased snapshots, one that is saved
+// but not published, and one that is being received.
 func (m *Memory) Snapshots() (n int) {
 	for _, s := range m.durable.snapshots {
 		if s.Index > 0 {
@@ -351,9 +351,9 @@ func (m *Memory) Snapshots() (n int) {
 	return n
 }
 
-// PowerLoss removes what was not synced, except for the first keepLogs log writes and the
-// keepHard-th hard state, counted from 1; with keepHard zero no unsynced hard state survives.
-// Unsynced returns the upper bounds of both. The next call must be Open.
+// PowerLoss simulates a power loss. It discards the unsynced writes, except for the first keepLogs log writes and the
+// keepHard-th hard state, counting from 1. If keepHard is zero, no unsynced hard state survives. PowerLoss panics if an
+// argument exceeds the count returned by Unsynced. The next call must be Open.
 func (m *Memory) PowerLoss(keepLogs, keepHard int) {
 	if keepLogs < 0 || keepLogs > m.logs || keepHard < 0 || keepHard > m.hards {
 		panic(fmt.Sprintf("replica: power loss keeps %d of %d log writes and hard state %d of %d",
@@ -381,9 +381,9 @@ func (m *Memory) PowerLoss(keepLogs, keepHard int) {
 	m.opened = false
 }
 
-// Replace puts in place of everything on the disk what another Storage has found at a start, and the
-// bytes of the latest snapshot: for simulators, which may have a Memory beside another storage to know
-// what that has to hold. The next call must be Open, which returns the same.
+// Replace overwrites m with the state that another Storage recovered at startup and with the data of its latest
+// snapshot. A simulator uses it to keep a Memory as a reference model for that storage. The next call must be Open,
+// which returns the same state.
 func (m *Memory) Replace(found *Opened, snapshot []byte) {
 	*m = *NewMemory(found.State.Snapshot.Configuration)
 	st := &found.State
@@ -395,7 +395,7 @@ func (m *Memory) Replace(found *Opened, snapshot []byte) {
 	m.durable.latest().data = snapshot
 }
 
-// Durable is what a start would find if power were lost now and only synced data survived.
+// Durable describes what recovery would find if all unsynced writes were lost.
 type Durable struct {
 	HardState core.HardState
 	// Last is the last entry of the log, or the position of the latest snapshot if that
@@ -405,7 +405,7 @@ type Durable struct {
 	Snapshot core.Snapshot
 }
 
-// Durable returns what is durable.
+// Durable returns the state that has been synced.
 func (m *Memory) Durable() Durable {
 	d := &m.durable
 	s := &d.latest().Snapshot
@@ -416,9 +416,8 @@ func (m *Memory) Durable() Durable {
 	return r
 }
 
-// DurableEntry returns the EntryID and the chain digest of the durable entry at i. It knows the
-// latest snapshot's position and, unless the snapshot replaces the log, those in the log; for
-// any other index ok is false.
+// DurableEntry returns the ID and chain digest of the durable entry at index i. ok is true for the index of the latest
+// snapshot and, unless that snapshot supersedes the log, for the indexes in the log.
 func (m *Memory) DurableEntry(i core.Index) (id core.EntryID, digest uint64, ok bool) {
 	d := &m.durable
 	s := &d.latest().Snapshot

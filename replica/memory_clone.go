@@ -2,11 +2,10 @@ package replica
 
 import "slices"
 
-// Clone returns a disk in the same state as m. The two share nothing that either of them can
-// change.
+// Clone returns a copy of m that shares no mutable state with it.
 func (m *Memory) Clone() *Memory {
 	c := *m
-	c.room = nil
+	c.saveBuffer = nil
 	c.durable.log = slices.Clone(m.durable.log)
 	c.durable.snapshots = slices.Clone(m.durable.snapshots) // their contents no longer change
 	c.unsynced = ring[memoryWrite]{}

@@ -105,8 +105,8 @@ func TestSuiteFindsLiars(t *testing.T) {
 	}
 }
 
-// TestRecover: which part of a log a start takes, for every relation between
-// log and snapshot, and what it refuses.
+// TestRecover checks which part of the log recovery keeps, for every relation between log and snapshot, and what it
+// rejects.
 func TestRecover(t *testing.T) {
 	// Two histories that part after entry 5.
 	history := func(term core.Term) []core.Entry {

@@ -6,15 +6,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Order checks that the writes to a Storage follow one another, as Append demands.
+// Order validates the sequence of writes for a Storage implementation, as Storage.Append requires.
 type Order struct {
-	// Where the log will begin and end, and the index of the latest snapshot, once everything
-	// appended is durable; and the Seq of the last write.
+	// base and tail delimit the log, and latest is the index of the latest snapshot, as of the last write, whether
+	// durable or not. seq is that write's Seq.
 	base, tail, latest core.Index
 	seq                uint64
 }
 
-// NewOrder returns the order after a start that has found this.
+// NewOrder returns an Order for the writes that follow the recovered state o.
 func NewOrder(o *Opened) Order {
 	st := &o.State
 	return Order{base: st.Base.Index, tail: st.Base.Index + core.Index(len(st.Entries)), latest: st.Snapshot.Index}
@@ -23,10 +23,10 @@ func NewOrder(o *Opened) Order {
 // Latest returns the index of the latest snapshot.
 func (o *Order) Latest() core.Index { return o.latest }
 
-// TakeSnapshot notes that the next write makes the snapshot at index i the latest.
+// TakeSnapshot records that the next write makes the snapshot at index i the latest.
 func (o *Order) TakeSnapshot(i core.Index) { o.latest = i }
 
-// Take checks the next write, or returns ErrWriteOrder and changes nothing.
+// Take validates and records the next write. If w is out of order, Take returns ErrWriteOrder and changes nothing.
 func (o *Order) Take(w *Write) error {
 	if w.Seq <= o.seq {
 		return fmt.Errorf("%w: write %d after write %d", ErrWriteOrder, w.Seq, o.seq)

@@ -2,15 +2,15 @@ package replica
 
 import "github.com/seaworthy-raft/seaworthy/core"
 
-// pending holds the proposals that wait for their entries: those that this replica put into its
-// log while leading, and whose entries have not been handed to the state machine yet.
+// pending holds the proposals that this replica appended as leader and whose entries have not been passed to the state
+// machine yet.
 //
 //	index    7       8        9       12
-//	        tag a   tag b    tag c   tag d      (10 and 11: nobody waits)
+//	        tag a   tag b    tag c   tag d      (10 and 11 have no waiter)
 //	         ^ the next one to be committed
 //
-// All of them were accepted in one term, because a replica that loses leadership gives up all
-// of them, and they are in the order of their indexes.
+// They are in index order. All were accepted in the same term, because a replica abandons them when it loses
+// leadership.
 type pending struct {
 	queue ring[proposal]
 }

@@ -6,29 +6,27 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// This file is the only place that carries out a core.Ready. It follows the order of the
-// fields, except that proposals are registered as waiting before entries are handed to the
-// state machine. Everything else relies on three rules:
+// This file is the only place that handles a core.Ready. It follows the order of the fields, except that proposals are
+// registered before entries are passed to the state machine. Everything else relies on three rules:
 //
-//   - A message that promises something is sent only when what it promises is durable: the write
-//     of its own step and every write before it.
-//   - An entry is applied only when the core says that it is committed, and in log order.
-//   - A read is answered only from a state that has applied the index at which the read was
-//     confirmed.
+//   - A message that acknowledges something is sent only after the write of its own step, and every earlier write, is
+//     durable.
+//   - Entries are applied in log order, and only after the core has reported them as committed.
+//   - A read is answered only from a state that has applied the index at which the read was confirmed.
 
-// perform carries out what the core wants after a step.
+// perform performs the actions of one step. The numbers are those in the documentation of core.Ready.
 func (r *Replica) perform(rd *core.Ready) {
-	// 1. The disk.
+	// (1) Storage.
 	if rd.WriteSet || rd.ChunkSet || len(rd.Released) > 0 {
 		r.submitStep(rd)
 	}
 
-	// 2. Messages that promise nothing: they need not wait for the disk.
+	// (2) Messages that need not wait for the disk.
 	for i := range rd.Messages {
 		r.send(&rd.Messages[i])
 	}
 
-	// 3. Messages that promise something durable: they wait for the writes submitted so far.
+	// (3) Held messages wait for all writes submitted so far.
 	for i := range rd.Held {
 		if r.completed == r.submitted {
 			r.send(&rd.Held[i])
@@ -41,17 +39,17 @@ func (r *Replica) perform(rd *core.Ready) {
 	// this step cannot miss its entry. This order is not visible from outside.
 	for _, a := range rd.Accepted {
 		if a.Tag == timeTag {
-			r.passing.entry = a.ID.Index
+			r.dueTimer.entry = a.ID.Index
 			continue
 		}
 		r.pending.add(a.ID, a.Tag)
-		r.requestEnds(a.Tag)
+		r.forgetRequest(a.Tag)
 	}
 	if rd.LeaderChanged {
 		r.leader = rd.Leader
 	}
 
-	// 4. The state machine.
+	// (4) The state machine.
 	if rd.RestoreSet {
 		r.handRestore(&rd.Restore)
 	}
@@ -59,34 +57,34 @@ func (r *Replica) perform(rd *core.Ready) {
 		r.handPage(rd.Committed)
 	}
 	if rd.LostLeadership {
-		r.giveUpProposals()
-		r.passing.entry = 0
+		r.abandonProposals()
+		r.dueTimer.entry = 0
 	}
 
-	// 5. Reads.
+	// (5) Reads.
 	for _, c := range rd.Reads {
 		r.reads.confirm(c.Tag, c.Index)
 	}
 	r.handQueries()
 
-	// 6. Outcomes of requests about leadership, and refusals.
+	// (6) Outcomes of leadership requests, and refusals.
 	for _, d := range rd.Done {
-		r.requestEnds(d.Tag)
+		r.forgetRequest(d.Tag)
 		r.answer = Answer{Tag: d.Tag, Kind: AnswerApplied, Leader: d.Leader}
 		r.host.Answer(&r.answer)
 	}
 	r.performRefusals(rd)
 
-	// 8. and 9. Members and events.
+	// (8) and (9) Membership and events.
 	if rd.ConfigurationSet {
-		c := rd.Configuration // stays as it is
+		c := rd.Configuration // a copy, because the host may retain it
 		r.host.Members(&c)
 	}
 	for _, e := range rd.Events {
 		r.host.Event(e)
 	}
 
-	// 10. A random number, with the next tick.
+	// (10) A random number, with the next tick.
 	r.wantJitter = r.wantJitter || rd.WantJitter
 
 	// Halt only now: halt answers everything pending, so it must know what was accepted,
@@ -99,11 +97,11 @@ func (r *Replica) perform(rd *core.Ready) {
 func (r *Replica) performRefusals(rd *core.Ready) {
 	for _, f := range rd.Refusals {
 		if f.Tag == timeTag {
-			r.passing.pause = uint64(r.core.Settings().HeartbeatTicks)
+			r.dueTimer.pause = uint64(r.core.Settings().HeartbeatTicks)
 		} else if f.Tag&readTag != 0 {
 			r.refuse(r.reads.remove(f.Tag), true, f.Reason, f.Leader)
 		} else {
-			r.requestEnds(f.Tag)
+			r.forgetRequest(f.Tag)
 			r.refuse(f.Tag, false, f.Reason, f.Leader)
 		}
 	}
@@ -137,7 +135,7 @@ func (r *Replica) submitStep(rd *core.Ready) {
 		}
 	}
 	if !rd.WriteSet && !rd.ChunkSet && len(w.Released) == 0 {
-		r.putWrite(w) // all that was released has to wait
+		r.putWrite(w) // every release was deferred
 		return
 	}
 	r.submit(w)
@@ -156,22 +154,22 @@ func (r *Replica) performCompleted(seq uint64) {
 	for r.held.len() > 0 && r.held.front().seq <= seq {
 		r.send(&r.held.pop().message)
 	}
-	// The steps below may submit further writes, beyond seq. Telling the core about the last of
-	// several writes covers the earlier ones, unless there is news of a snapshot in between.
+	// The steps below may submit further writes, beyond seq. Reporting the last of several writes to the core covers
+	// the earlier ones, unless a snapshot must be reported in between.
 	persisted := core.Persisted{}
-	news := false // a write of the core is durable, and the core has not been told
+	unreported := false // a durable write has not been reported to the core yet
 	for r.halted == nil && r.writes.len() > 0 && (*r.writes.front()).Seq <= seq {
 		w := *r.writes.pop()
 		if w.core {
 			persisted = core.Persisted{Log: w.Mark, Term: w.HardState.Term, Vote: w.HardState.Vote}
-			news = true
+			unreported = true
 		}
-		kind, snapshot := r.snapshotNews(w)
+		kind, snapshot := r.snapshotInput(w)
 		r.putWrite(w)
-		if news && (kind != 0 || r.writes.len() == 0 || (*r.writes.front()).Seq > seq) {
+		if unreported && (kind != 0 || r.writes.len() == 0 || (*r.writes.front()).Seq > seq) {
 			r.in.Kind, r.in.Persisted = core.InputPersisted, persisted
 			_ = r.step()
-			news = false
+			unreported = false
 		}
 		if kind != 0 {
 			r.in.Kind, r.in.Snapshot = kind, snapshot
@@ -186,7 +184,7 @@ func (r *Replica) performApplied(t *Task) {
 	switch kind {
 	case TaskApply, TaskQuery:
 		if t.err != nil {
-			r.giveUpTask(t)
+			r.failTask(t)
 			break
 		}
 		answered := len(t.waiters)
@@ -224,15 +222,15 @@ func (r *Replica) performApplied(t *Task) {
 	case TaskApply, TaskRestore:
 		r.in.Kind, r.in.Applied = core.InputApplied, index
 		_ = r.step()
-		r.passTime()
+		r.maybeProposeDue()
 	case TaskQuery:
 		r.handQueries()
 	}
 }
 
-// giveUpTask answers the proposals and reads of a task with which the state machine failed, or
-// that did not run because of an earlier failure, and halts the replica, if it has not halted before.
-func (r *Replica) giveUpTask(t *Task) {
+// failTask answers the proposals and reads of a task that failed, or that was skipped because of an earlier failure,
+// and halts the replica.
+func (r *Replica) failTask(t *Task) {
 	for i := range t.waiters {
 		if t.Kind == TaskQuery {
 			r.refuse(t.waiters[i].tag, true, core.RefusedHalted, 0)
@@ -268,20 +266,19 @@ func (r *Replica) handPage(entries []core.Entry) {
 	r.maybeTakeSnapshot()
 }
 
-// handQueries hands over the reads whose index has already been handed over: tasks run in
-// order, so it will have been applied. Only one such task is out at a time, so further reads
-// gather for the next.
+// handQueries hands over the reads whose index has already been handed over. Tasks run in order, so that index will
+// have been applied by then. Only one TaskQuery is outstanding at a time; later reads are batched into the next.
 func (r *Replica) handQueries() {
-	if r.queryOut || !r.reads.ripe(r.handed) {
+	if r.queryOut || !r.reads.answerable(r.handed) {
 		return
 	}
 	t := r.takeTask(TaskQuery)
-	t.waiters = r.reads.takeRipe(r.handed, t.waiters)
+	t.waiters = r.reads.takeAnswerable(r.handed, t.waiters)
 	r.queryOut = true
 	r.hand(t)
 }
 
-// handRest hands over the reads that a TaskQuery has left, as another one. It reports false if there are none.
+// handRest hands over the reads that a TaskQuery left unanswered, as a new task. It returns false if there are none.
 func (r *Replica) handRest(t *Task) bool {
 	rest := t.waiters[t.asked:]
 	if r.halted != nil {
@@ -313,9 +310,9 @@ func (r *Replica) hand(t *Task) {
 	r.host.Apply(t)
 }
 
-// giveUpProposals answers the waiting proposals as unknown: other replicas decide about their
-// entries.
-func (r *Replica) giveUpProposals() {
+// abandonProposals answers the pending proposals with AnswerUnknown, because the next leader decides whether they
+// commit.
+func (r *Replica) abandonProposals() {
 	for r.pending.queue.len() > 0 {
 		r.answer = Answer{Tag: r.pending.queue.pop().tag, Kind: AnswerUnknown, Leader: r.leader}
 		r.host.Answer(&r.answer)
@@ -347,9 +344,8 @@ func (r *Replica) send(m *core.Message) {
 	r.host.Send(m)
 }
 
-// heldMax bounds the messages that wait for the disk; more are dropped. The leader's window
-// does not bound them: heartbeats and rounds go on while a disk is stalled, and each is
-// answered.
+// heldMax bounds the number of held messages; any more are dropped. The leader's window does not bound them, because
+// heartbeats continue while a disk is stalled and each one gets a response.
 const heldMax = 1024
 
 // heldMessage is a message that waits for the writes up to seq.
@@ -383,7 +379,7 @@ func (r *Replica) putWrite(w *Write) {
 	clear(w.Entries)
 	clear(w.Released)
 	entries, released, chunkData := w.Entries[:0], w.Released[:0], keepArena(w.chunkData)
-	*w = Write{} // a literal with fields would be made elsewhere, and copied
+	*w = Write{} // a composite literal with fields would be built in a temporary and copied
 	w.Entries, w.Released, w.chunkData = entries, released, chunkData
 	r.freeWrites = append(r.freeWrites, w)
 }
@@ -397,7 +393,7 @@ func (r *Replica) takeTask(kind TaskKind) *Task {
 		t = &Task{}
 	}
 	t.Kind = kind
-	t.storage, t.spoilt = r.storage, &r.spoilt
+	t.storage, t.fatalErr = r.storage, &r.fatalErr
 	return t
 }
 

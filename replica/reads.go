@@ -6,15 +6,14 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // told apart from others. The other bits are the index of a slot.
 const readTag = 1 << 63
 
-// reads holds the reads that wait for an answer.
+// reads holds the pending reads.
 //
 //	Read -> waiting -> Ready.Reads -> confirmed -> a TaskQuery -> answered
 //	           \-> Ready.Refusals -> answered
 //
-// A confirmed read has the index that the state machine must have applied before its query may
-// run. These indexes only grow from one confirmation to the next, so reads are answered in the
-// order of their confirmation, and only the first is ever checked. If a faulty leader names an
-// index that is too high, the reads after that one wait until it is overdue.
+// A confirmed read has the index that the state machine must apply before the query may run. These indexes never
+// decrease, so reads are answered in order of confirmation and only the first needs to be checked. If a faulty leader
+// returns an index that is too high, later reads wait until that one times out.
 type reads struct {
 	slots     []read
 	free      []uint32
@@ -88,15 +87,14 @@ func (rs *reads) release(s uint32) uint64 {
 	return tag
 }
 
-// ripe reports whether the first confirmed read can be answered from a state that has applied
-// everything up to index.
-func (rs *reads) ripe(index core.Index) bool {
+// answerable reports whether the first confirmed read can be answered from a state that has applied index.
+func (rs *reads) answerable(index core.Index) bool {
 	return rs.confirmed.len() > 0 && rs.slots[*rs.confirmed.front()].index <= index
 }
 
-// takeRipe moves all reads that are ripe to the waiters of a task.
-func (rs *reads) takeRipe(index core.Index, to []waiter) []waiter {
-	for rs.ripe(index) {
+// takeAnswerable moves all answerable reads to the waiters of a task.
+func (rs *reads) takeAnswerable(index core.Index, to []waiter) []waiter {
+	for rs.answerable(index) {
 		s := *rs.confirmed.pop()
 		w := waiter{query: rs.slots[s].query, barrier: rs.slots[s].barrier}
 		w.tag = rs.release(s)

@@ -8,29 +8,28 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Options configure a replica beyond what core.Config says.
+// Options holds the settings of a replica that are not in core.Config.
 type Options struct {
-	// SnapshotBytes is how many bytes of entries are applied before the replica takes its
-	// next snapshot; 64 MiB is a good start. Zero: it takes none by itself, and the log grows
-	// without bound unless the host calls TakeSnapshot.
+	// SnapshotBytes is the size of the entries that are applied between automatic snapshots; 64 MiB is a good start.
+	// Zero disables automatic snapshots, and the log then grows without bound unless the host calls TakeSnapshot.
 	SnapshotBytes uint64
-	// Applied is for a state machine that keeps its state on a disk of its own: the last
-	// entry that it has applied; see StateMachine. Zero: the state machine is empty.
+	// Applied is the last entry that a persistent state machine has applied; see StateMachine. Zero means that the
+	// state machine is empty.
 	Applied core.EntryID
-	// Recorder, unless it is nil, hears all that the core is told.
+	// Recorder, if not nil, receives every input to the core.
 	Recorder Recorder
 }
 
-// Recorder can write down what a core is made of, and each of its inputs before it gets them: that is all that decides what it
-// does. What is passed is borrowed for the call. See package recording.
+// Recorder receives the core's initial configuration and state, and then each input before the core handles it. These
+// fully determine the core's behaviour, so they suffice to replay it; see package recording. The arguments are valid
+// only during the call.
 type Recorder interface {
 	Start(config *core.Config, state *core.State)
 	Input(in *core.Input)
 }
 
-// Replica is one running copy of the replicated state machine. Its Host calls its methods,
-// one at a time, and carries out what the Replica asks of it in return; see Host and the
-// package documentation.
+// Replica is one running copy of the replicated state machine. It is not safe for concurrent use: its Host calls one
+// method at a time. See the package documentation.
 type Replica struct {
 	core    *core.Raft
 	storage Storage
@@ -40,8 +39,8 @@ type Replica struct {
 	// electionTicks is the minimum election timeout.
 	electionTicks uint32
 
-	// One step of the core. What in holds beyond the fields of its Kind is left over from
-	// earlier steps, except for reports, which the core reads with every kind.
+	// Buffers for one step of the core. Fields of in that do not belong to its Kind hold stale values, except for
+	// Persisted and Applied, which the core reads with every kind.
 	in  core.Input
 	out core.Ready
 	one [1]core.Proposal
@@ -58,15 +57,15 @@ type Replica struct {
 	hardState core.HardState // the last one submitted
 	chunk     []byte         // memory for InstallSnapshot.Data
 
-	// The state machine: the tasks that the host has, in order, and the index of the last
-	// entry handed over: once those tasks have run, it has been applied.
+	// The state machine: the outstanding tasks, in order, and the index of the last entry handed over. That entry has
+	// been applied once those tasks have run.
 	tasks     ring[*Task]
 	handed    core.Index
 	queryOut  bool  // a TaskQuery is among the tasks
-	spoilt    error // see Task; only Task.Run may use it
+	fatalErr  error // see Task; only Task.Run may use it
 	snapshots snapshots
 	pending   pending
-	passing   passing
+	dueTimer  dueTimer
 	reads     reads
 	// requests are the tags of requests that the core has not answered. The core answers
 	// each in the step that brings it, except for one transfer or resignation: there are
@@ -84,15 +83,13 @@ type Replica struct {
 
 	answer Answer
 	halted *HaltError
-	// unreadable: the snapshot chunk for a message of this step could not be read from the
-	// disk.
+	// unreadable is set if the snapshot chunk for a message of this step could not be read from the disk.
 	unreadable error
 }
 
-// New opens the storage and starts a replica from what it finds there. cfg.Boot need not be
-// set: it comes from the storage. The state machine must be empty, unless options.Applied
-// says otherwise. If there is a snapshot, the first task restores it; the host gets that
-// task, as it gets everything, during its first call of the Replica.
+// New opens the storage and starts a replica from the recovered state. It ignores cfg.Boot, which comes from the
+// storage. The state machine must be empty unless options.Applied is set. If there is a snapshot, the first task
+// restores it. New does not call the host; that task arrives during the host's first call to the Replica.
 func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica, error) {
 	opened, err := storage.Open()
 	if err != nil {
@@ -128,9 +125,9 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 	return r, nil
 }
 
-// Tick reports that n ticks have passed. With hasJitter, jitter is a random number: any
-// uint32, each equally likely (see core.Input.Jitter and WantJitter). A host delivers the
-// ticks that its clock owes before anything else.
+// Tick reports that n ticks have elapsed. Before it calls any other method, the host must deliver the ticks that have
+// elapsed on its clock. If hasJitter is true, jitter must be a uniformly random uint32; see WantJitter and
+// core.Input.Jitter.
 func (r *Replica) Tick(n, jitter uint32, hasJitter bool) {
 	r.in.Kind, r.in.Ticks, r.in.Jitter, r.in.JitterSet = core.InputTick, n, jitter, hasJitter
 	if hasJitter {
@@ -139,12 +136,12 @@ func (r *Replica) Tick(n, jitter uint32, hasJitter bool) {
 	_ = r.step()
 	r.refuseOverdue(n)
 	r.tickSnapshots(n)
-	r.passing.pause -= min(r.passing.pause, uint64(n))
-	r.passTime()
+	r.dueTimer.pause -= min(r.dueTimer.pause, uint64(n))
+	r.maybeProposeDue()
 }
 
-// refuseOverdue refuses reads that were confirmed one maximum election timeout ago and
-// still wait for entries: this replica may be cut off, and another one can answer.
+// refuseOverdue refuses reads that were confirmed a maximum election timeout ago and are still waiting for entries.
+// This replica may be partitioned, and the client can try another.
 func (r *Replica) refuseOverdue(n uint32) {
 	r.reads.ticks += uint64(n)
 	for {
@@ -159,26 +156,26 @@ func (r *Replica) refuseOverdue(n uint32) {
 	}
 }
 
-// WantJitter reports whether the next Tick should bring a random number.
+// WantJitter reports whether the next Tick should supply a random number.
 func (r *Replica) WantJitter() bool { return r.wantJitter }
 
-// Receive handles a message from a peer. m is borrowed for the call, except for the data of
-// entries, which is kept. The error is core.ErrBadMessage if no correct replica can have
-// sent m, which then changes nothing, or the HaltError.
+// Receive handles a message from a peer. It retains the data of the message's entries, but nothing else in m. It
+// returns core.ErrBadMessage, and changes nothing, if no correct replica could have sent m. It returns a *HaltError if
+// the replica has halted.
 func (r *Replica) Receive(m *core.Message) error {
 	r.in.Kind, r.in.Message = core.InputMessage, m
 	return r.step()
 }
 
-// NextDeadline returns the number of ticks after which the replica may next act by itself.
-// A host may sleep that long and deliver the ticks at once, provided that it delivers the
-// ticks it owes before any other event.
+// NextDeadline returns the number of ticks until the replica's next timer may fire. An idle host may sleep for that
+// long and then deliver the ticks in one call. If another event arrives sooner, the host must deliver the elapsed ticks
+// first.
 func (r *Replica) NextDeadline() uint32 {
 	next := uint64(r.core.NextDeadline())
 	if deadline, waits := r.reads.deadline(2 * uint64(r.electionTicks)); waits {
 		next = min(next, deadline)
 	}
-	if ticks, waits := r.leadsFor(); waits {
+	if ticks, waits := r.ticksUntilDue(); waits {
 		next = min(next, max(ticks, 1))
 	}
 	if r.snapshots.failed() {
@@ -187,18 +184,19 @@ func (r *Replica) NextDeadline() uint32 {
 	return uint32(next)
 }
 
-// Propose asks for a command to be applied; Host.Answer reports the outcome under tag. The
-// caller chooses the tags. Those of reads and barriers are a name space of their own (see
-// Answer.Read); all others must be below 1<<63, or the call panics. The command is kept and must
-// never be changed again.
+// Propose submits a command to be replicated and applied. Host.Answer reports the outcome with the same tag. The
+// replica retains command, so the caller must never modify it afterwards.
+//
+// The caller chooses the tags. Reads and barriers have a separate namespace (see Answer.Read). All other tags must be
+// below 1<<63, or the call panics.
 func (r *Replica) Propose(tag uint64, command []byte) {
 	r.one[0] = core.Proposal{Tag: tag, Data: command}
 	r.ProposeBatch(r.one[:])
 	r.one[0] = core.Proposal{}
 }
 
-// ProposeBatch proposes several commands. Those that are not refused enter the log in this
-// order. The slice is borrowed for the call.
+// ProposeBatch is like Propose for several commands. Those that are accepted enter the log in order. The replica
+// retains the commands but not the slice.
 func (r *Replica) ProposeBatch(proposals []core.Proposal) {
 	for i := range proposals {
 		mustTag(proposals[i].Tag)
@@ -219,22 +217,20 @@ func mustTag(tag uint64) {
 	}
 }
 
-// Change asks for a change of the cluster's members. It is answered as applied when the
-// first of the configurations that it needs is committed; Host.Members and Host.Event
-// report the rest. change.Operations is borrowed for the call.
+// Change requests a membership change. It is answered with AnswerApplied when its first configuration is committed;
+// Host.Members and Host.Event report the later steps. The replica does not retain change.Operations.
 func (r *Replica) Change(tag uint64, change core.Change) {
 	r.request(core.Input{Kind: core.InputChange, Tag: tag, Change: change})
 }
 
-// Transfer asks this leader to transfer its leadership to target or, if target is zero, to
-// the best of the other voters. It is answered as applied when the target leads.
+// Transfer asks this leader to transfer leadership to target or, if target is zero, to the most suitable other voter.
+// It is answered with AnswerApplied once the target is the leader.
 func (r *Replica) Transfer(tag uint64, target core.ReplicaID) {
 	r.request(core.Input{Kind: core.InputTransfer, Tag: tag, Target: target})
 }
 
-// Campaign asks this replica to campaign now. It is refused while the replica hears a
-// leader, or if it must not campaign. Otherwise it is answered at once, before the outcome
-// is known; Leader tells whether it has won.
+// Campaign asks this replica to campaign now. It is refused if the replica is in contact with a leader or may not
+// campaign. Otherwise it is answered immediately, before the outcome is known; call Leader later to learn who won.
 func (r *Replica) Campaign(tag uint64) {
 	r.request(core.Input{Kind: core.InputCampaign, Tag: tag})
 }
@@ -245,12 +241,11 @@ func (r *Replica) Resign(tag uint64) {
 	r.request(core.Input{Kind: core.InputResign, Tag: tag})
 }
 
-// Settings returns the current settings, ready to be changed for Configure.
+// Settings returns the current settings. The caller can modify them and pass them to Configure.
 func (r *Replica) Settings() core.Settings { return r.core.Settings() }
 
-// Configure changes limits and timeouts from now on; see core.Settings for how to change a
-// timeout across a cluster. The error is core.ErrConfig, and then nothing has changed, or
-// the HaltError.
+// Configure changes limits and timeouts at run time. See core.Settings for how to change a timeout across a cluster. It
+// returns core.ErrConfig, and changes nothing, if s is invalid. It returns a *HaltError if the replica has halted.
 func (r *Replica) Configure(s core.Settings) error {
 	r.in = core.Input{Kind: core.InputConfigure, Settings: s}
 	if err := r.step(); err != nil {
@@ -272,32 +267,31 @@ func (r *Replica) request(in core.Input) {
 	_ = r.step()
 }
 
-// requestEnds forgets a request that has been answered or now waits for an entry.
-func (r *Replica) requestEnds(tag uint64) {
+// forgetRequest forgets a request that has been answered or is now waiting for an entry.
+func (r *Replica) forgetRequest(tag uint64) {
 	if i := slices.Index(r.requests, tag); i >= 0 {
 		r.requests = slices.Delete(r.requests, i, i+1)
 	}
 }
 
-// Read asks for a linearizable read: the query is answered from a state that has applied
-// everything acknowledged to any client before this call. The query is borrowed until the
-// answer.
+// Read requests a linearizable read, using the ReadIndex protocol. The query runs on a state that includes every write
+// acknowledged to any client before this call. The caller must not modify query until the read is answered.
 func (r *Replica) Read(tag uint64, query []byte) {
 	r.read(tag, query, false, core.Input{Kind: core.InputRead})
 }
 
-// ReadLease is Read, except that a leader with a lease need not ask its peers first. This
-// is safe as long as no replica's clock runs faster than another's by more than driftPPM
-// parts per million. The clocks must go on while a machine is suspended, as CLOCK_BOOTTIME does
-// on Linux; the monotonic clock of package time does not. A leader that has asked a voter to
-// take over, of its own accord too, has no lease for the rest of its term; it then asks its
-// peers, as a follower always asks the leader.
+// ReadLease is like Read, except that a leader that holds a lease answers without contacting its peers. This is safe as
+// long as the clock drift between any two replicas is at most driftPPM parts per million. The clocks must keep running
+// while a machine is suspended. CLOCK_BOOTTIME on Linux does; the monotonic clock of package time does not.
+//
+// A leader that has asked another voter to take over, even in an automatic transfer, holds no lease for the rest of its
+// term. On such a leader, and on a follower, ReadLease behaves like Read.
 func (r *Replica) ReadLease(tag uint64, query []byte, driftPPM uint32) {
 	r.read(tag, query, false, core.Input{Kind: core.InputRead, Lease: true, LeaseDriftPPM: driftPPM})
 }
 
-// Barrier asks to be told when this replica's state machine has applied everything
-// acknowledged to any client before this call. It is answered like a read, without a reply.
+// Barrier requests an answer once the local state machine has applied every write acknowledged to any client before
+// this call. It is answered like a read, but without a reply.
 func (r *Replica) Barrier(tag uint64) {
 	r.read(tag, nil, true, core.Input{Kind: core.InputRead})
 }
@@ -320,9 +314,9 @@ func (r *Replica) read(tag uint64, query []byte, barrier bool, in core.Input) {
 	_ = r.step()
 }
 
-// Completed reports that all writes with a Seq up to seq are durable; they belong to the
-// replica again. Late and repeated completions are harmless. With an error it reports that
-// nothing after the last completion can be relied on, and the replica halts.
+// Completed reports that all writes with a Seq up to seq are durable, and returns their ownership to the replica. Late
+// and repeated completions are harmless. A non-nil err reports that a write or sync failed: the replica halts, because
+// it cannot rely on anything after the last successful completion.
 func (r *Replica) Completed(seq uint64, err error) {
 	if r.halted != nil {
 		return
@@ -340,9 +334,9 @@ func (r *Replica) Completed(seq uint64, err error) {
 	}
 }
 
-// Applied reports that the task has run; it belongs to the replica again. The replica halts
-// if the task has not run, was already reported, or is reported out of turn: no client may
-// get an answer that the state machine has not given.
+// Applied reports that the task has run, and returns its ownership to the replica. The replica halts if the task has
+// not run, was already reported, or is reported out of order, because a client could otherwise receive a reply that the
+// state machine never produced.
 func (r *Replica) Applied(t *Task) {
 	if wrong := r.checkReport(t); wrong != "" {
 		what := "task"
@@ -377,16 +371,16 @@ func (r *Replica) checkReport(t *Task) string {
 	return ""
 }
 
-// Core gives read access to the core, for inspection. Do not call its Step.
+// Core returns the Raft core, for inspection only. The caller must not call its Step method.
 func (r *Replica) Core() *core.Raft { return r.core }
 
-// Leader returns the replica that this one believes to lead; zero if it knows of none.
+// Leader returns the current leader as known to this replica, or zero if it knows none.
 func (r *Replica) Leader() core.ReplicaID { return r.leader }
 
-// Recovery returns Opened.Dropped and Opened.DroppedEntries of the start.
+// Recovery returns the Opened.Dropped and Opened.DroppedEntries that the storage reported at startup.
 func (r *Replica) Recovery() (DropReason, int) { return r.dropped, r.droppedEntries }
 
-// HaltReason says which promise was broken when a replica halted.
+// HaltReason is the reason why a replica halted.
 type HaltReason uint8
 
 const (
@@ -398,10 +392,10 @@ const (
 	HaltRestore
 	// HaltCore: the core has halted.
 	HaltCore
-	// HaltHost: the host reported a write or task that it was not given, had not run, or
-	// reported out of turn.
+	// HaltHost: the host reported a write or task that it was never given, or a task that it had not run or that was
+	// out of order.
 	HaltHost
-	// HaltStateMachine: the state machine, which is Fallible, has failed.
+	// HaltStateMachine: a Fallible state machine has failed.
 	HaltStateMachine
 )
 
@@ -415,8 +409,8 @@ func (h HaltReason) String() string {
 	return "invalid"
 }
 
-// HaltError says why a replica has halted. Until it is restarted, a halted replica sends
-// nothing to its peers and applies nothing more.
+// HaltError describes why a replica has halted. A halted replica sends no messages and applies no more entries until it
+// is restarted.
 type HaltError struct {
 	Reason HaltReason
 	Err    error
@@ -426,12 +420,11 @@ func (e *HaltError) Error() string { return fmt.Sprintf("replica: halted: %v: %v
 
 func (e *HaltError) Unwrap() error { return e.Err }
 
-// Halted returns why the replica has halted, or nil while it runs. The Host is not told by
-// itself: check it after each call. A process whose replica has halted should end, and start
-// again from its disk.
+// Halted returns the reason why the replica has halted, or nil if it is running. There is no callback, so the host
+// should check it after each call. A process whose replica has halted should exit and restart from its disk.
 func (r *Replica) Halted() *HaltError { return r.halted }
 
-// step gives r.in to the core and does what the core wants.
+// step passes r.in to the core and performs the resulting actions.
 func (r *Replica) step() error {
 	if r.halted != nil {
 		return r.halted
@@ -455,16 +448,15 @@ func (r *Replica) step() error {
 	return err
 }
 
-// halt stops the replica and answers everything that is pending: a proposal in the log as
-// unknown, because the other replicas may still commit it, and reads and other requests as
-// refused. The exception are committed entries that the host already has to apply: they are
-// answered when it reports them done.
+// halt stops the replica and answers all pending requests. Proposals in the log get AnswerUnknown, because the other
+// replicas may still commit them. Reads and other requests are refused. Committed entries that the host is already
+// applying are the exception: they are answered when the host reports the task.
 func (r *Replica) halt(reason HaltReason, err error) {
 	if r.halted != nil {
 		return
 	}
 	r.halted = &HaltError{Reason: reason, Err: err}
-	r.giveUpProposals()
+	r.abandonProposals()
 	for _, tag := range r.requests {
 		r.refuse(tag, false, core.RefusedHalted, 0)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // TestWalk drives clusters by chance and checks what every user relies on:
@@ -17,7 +18,7 @@ import (
 // was acknowledged stays, and reads see it.
 func TestWalk(t *testing.T) {
 	counts := map[string]int{}
-	for seed := range uint64(60) {
+	for seed := range testsize.Pick[uint64](30, 60) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWalk(t, seed, []int{3, 1, 5, 2, 3, 4}[seed%6])
 			for range 8000 {
@@ -94,8 +95,8 @@ func TestCompletions(t *testing.T) {
 	}
 }
 
-// TestDiskError: after a failed write the replica says nothing to its peers,
-// and everyone who waits is told what can be known.
+// After a failed write, the replica sends nothing to its peers, and every pending request gets the most precise answer
+// possible.
 func TestDiskError(t *testing.T) {
 	c := newCluster(t, 1, Options{})
 	n := c.elect(1)
@@ -157,8 +158,8 @@ func TestProposals(t *testing.T) {
 		t.Errorf("proposal at a follower: %+v", o)
 	}
 
-	// The third proposal is committed and with the state machine, the fourth
-	// is nowhere but here, when a leader of a later term speaks.
+	// When a message from the leader of a later term arrives, the third proposal is committed and with the state
+	// machine, and the fourth exists only here.
 	n.replica.Propose(4, []byte("d"))
 	for n.sync(len(n.writes)); len(n.tasks) == 0; n.sync(len(n.writes)) {
 		for _, m := range n.take() {
@@ -275,9 +276,8 @@ func TestOwnSnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotFromLeader: a replica that has been away gets the leader's
-// snapshot in pieces, restores it, and goes on from there, also when power
-// fails at any point.
+// A lagging replica receives the leader's snapshot in chunks, restores it and continues from there, even if power fails
+// at any point.
 func TestSnapshotFromLeader(t *testing.T) {
 	for at := range 12 {
 		o := Options{SnapshotBytes: 500}

@@ -8,9 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// TestTaskReportedTwice: a host that reports a task again, when the replica has
-// perhaps given it other work, is found out. Nobody gets an answer that the
-// state machine did not give.
+// A host that reports a task twice is detected, even if the replica has reused the task. No client gets a reply that
+// the state machine did not produce.
 func TestTaskReportedTwice(t *testing.T) {
 	n := newCluster(t, 1, Options{}).elect(1)
 	n.replica.Propose(1, []byte("first"))
@@ -84,7 +83,7 @@ func TestWrongReportsOfTasks(t *testing.T) {
 		{"run twice", "run twice", func(t *testing.T) *host {
 			n, task := applying(t)
 			task.Run(n.sm)
-			task.Run(n.sm) // the ledger panics if it is told an entry twice
+			task.Run(n.sm) // the ledger panics if an entry is applied twice
 			n.replica.Applied(task)
 			return n
 		}},
@@ -130,8 +129,7 @@ func TestWrongReportsOfTasks(t *testing.T) {
 	}
 }
 
-// TestReadsThatWaitInTheCoreComeBackWhenItHalts: nobody who asked is left
-// without an answer, wherever the read is.
+// When the replica halts, every pending read is answered, whatever stage it is in.
 func TestReadsThatWaitInTheCoreComeBackWhenItHalts(t *testing.T) {
 	for name, at := range map[string]int{"at the leader": 0, "on its way to the leader": 1} {
 		t.Run(name, func(t *testing.T) {

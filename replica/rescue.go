@@ -6,11 +6,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Rescue makes voters the only voters of the cluster, when the other replicas are lost for
-// good. Run it on exactly one survivor, the one whose log is most up to date
-// (core.EntryID.UpToDate), while all replicas are stopped, and start the others unchanged: two
-// rescued replicas would have different histories. See core.Rescue for what it may cost. The
-// storage must not be in use, and has to be opened again afterwards.
+// Rescue recovers from the permanent loss of a quorum by making voters the only voters of the cluster. It can lose
+// committed writes; see core.Rescue.
+//
+// Stop all replicas, run Rescue on the one survivor whose log is most up to date (core.EntryID.UpToDate), and restart
+// the others unchanged. Rescuing two replicas creates two diverging histories. The storage must not be in use, and must
+// be opened again afterwards.
 func Rescue(storage Storage, voters []core.ReplicaID) error {
 	opened, err := storage.Open()
 	if err != nil {

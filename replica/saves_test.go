@@ -34,9 +34,8 @@ func (halfway) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), errFull
 }
 
-// TestFailedSaveKeepsTheLog: a snapshot that cannot be saved costs nothing but
-// the room for the log. The replica tells, tries again after a time that doubles
-// up to a bound, and compacts its log once a save succeeds.
+// A snapshot that cannot be saved costs only the space for the log. The replica reports the failure, retries with
+// bounded exponential backoff, and compacts its log once a save succeeds.
 func TestFailedSaveKeepsTheLog(t *testing.T) {
 	o := Options{SnapshotBytes: 500}
 	c := newCluster(t, 1, o)
@@ -97,8 +96,7 @@ func TestFailedSaveKeepsTheLog(t *testing.T) {
 	}
 }
 
-// TestSavesThatFailEverywhere: with no room for snapshots anywhere, the cluster
-// goes on, and comes back after each restart.
+// If no replica has space for snapshots, the cluster stays available and recovers from each restart.
 func TestSavesThatFailEverywhere(t *testing.T) {
 	o := Options{SnapshotBytes: 300}
 	c := newCluster(t, 3, o)
@@ -180,9 +178,7 @@ func TestFailedRestoreSaysWhy(t *testing.T) {
 	}
 }
 
-// TestNothingIsAnsweredAfterAFailedRestore: what stands after a restore that
-// fails is not done on what is left of the state, and nobody gets an answer from
-// it.
+// Tasks that follow a failed restore do not run on the remains of the state, and produce no replies.
 func TestNothingIsAnsweredAfterAFailedRestore(t *testing.T) {
 	o := Options{SnapshotBytes: 300}
 	n := newCluster(t, 1, o).elect(1)

@@ -28,7 +28,7 @@ type snapshots struct {
 	// is taken.
 	failures   uint32
 	retryTicks uint64
-	// later are snapshots that the core released while a task to restore them was still out.
+	// later holds snapshots that the core released while a task to restore them was still outstanding.
 	later []core.Snapshot
 }
 
@@ -75,10 +75,9 @@ func (r *Replica) tickSnapshots(n uint32) {
 	}
 }
 
-// TakeSnapshot begins a snapshot of the state as of the last entry handed over, without waiting
-// for Options.SnapshotBytes or the retry after a failed save. It reports false if there is
-// nothing new to take, a snapshot is already under way, the replica has halted, or it is new
-// and does not know the members of its cluster yet.
+// TakeSnapshot starts a snapshot as of the last entry passed to the state machine, without waiting for
+// Options.SnapshotBytes or for the retry after a failed save. It returns false if nothing has changed since the latest
+// snapshot, a snapshot is already in progress, the replica has halted, or it is joining and has no configuration yet.
 func (r *Replica) TakeSnapshot() bool {
 	s := &r.snapshots
 	// The last entry handed over is still in the core's log: only a snapshot at or beyond it
@@ -109,7 +108,7 @@ func (r *Replica) handRestore(s *core.Snapshot) {
 // that is finished, or nil if the task was handed over again for the next stage.
 func (r *Replica) snapshotStage(t *Task) *Task {
 	if r.halted != nil {
-		_ = t.closeSource() // there is nobody left to tell
+		_ = t.closeSource() // the replica has halted already
 		return t
 	}
 	switch t.Kind {
@@ -145,9 +144,9 @@ func (r *Replica) snapshotStage(t *Task) *Task {
 	return t
 }
 
-// snapshotNews returns what a durable write means for the snapshots, as an input for the core;
-// a zero kind means nothing.
-func (r *Replica) snapshotNews(w *Write) (core.InputKind, core.Snapshot) {
+// snapshotInput returns the core input that reports a durable write's effect on the snapshots. The kind is zero if
+// there is none.
+func (r *Replica) snapshotInput(w *Write) (core.InputKind, core.Snapshot) {
 	s := &r.snapshots
 	switch {
 	case w.ChunkSet && w.Chunk.Last && w.SnapshotFailed:

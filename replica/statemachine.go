@@ -2,84 +2,81 @@ package replica
 
 import "io"
 
-// StateMachine is what a cluster replicates. The host owns it. It is used only inside
-// Task.Run, one task at a time and in order; the replica itself never touches it.
+// StateMachine is the application state that a cluster replicates, like hashicorp/raft's FSM. The host owns it. The
+// replica calls it only from Task.Run, one task at a time and in order. The interface uses no types from this module,
+// so an implementation need not import it.
 //
-// The interface names no type of this module, so a state machine can implement it without
-// importing the module.
+// A state machine must be deterministic: its behaviour may depend only on its state and its arguments. It must not use
+// a clock, random numbers, map iteration order, or anything else that can differ between replicas.
 //
-// A state machine must be deterministic: what it does must follow from its state and its
-// arguments alone. It must not use a clock, a random number, the order of a map, or
-// anything else that may differ between replicas.
+// By default, the state machine is empty at startup, and the first task restores it from the latest snapshot.
 //
-// At a start the state machine is new and empty, and the first task restores it from the
-// latest snapshot. One that keeps its state on a disk of its own may continue with that
-// state instead: Options.Applied names the last entry that it has applied. The code that
-// runs the tasks must then make durable, at once or later but always together, the changes
-// of Task.Run and the EntryID of the last entry applied: that of the last of Task.Entries
-// for a TaskApply, that of Task.Snapshot for a TaskRestore. Such a state machine is
-// nevertheless restored from the latest snapshot if it lags behind it, or if it has applied
-// entries that a power loss removed from the log. It then applies some entries again, and
-// repeats any effects they have outside its state.
+// A persistent state machine can resume from its own state instead, by passing its last applied entry in
+// Options.Applied. The code that runs the tasks must then store that EntryID atomically with the changes made by
+// Task.Run, though it need not sync them immediately. The EntryID is that of the last of Task.Entries after a
+// TaskApply, and that of Task.Snapshot after a TaskRestore. Such a state machine is still restored from the latest
+// snapshot if it is behind that snapshot, or if it has applied entries that a power loss removed from the log. It then
+// applies some entries again, and repeats any external side effects.
 type StateMachine interface {
-	// Apply runs the command of the entry at index. time is the log time in ticks: it never
-	// goes back, and it is the only clock there is. Indexes grow but may have gaps, because
-	// some entries are not commands.
+	// Apply executes the command in the entry at index. Indexes increase but may have gaps, because not every entry is
+	// a command. time is the entry's timestamp (log time) in ticks. It never decreases, and it is the only clock that
+	// the state machine may use.
 	//
-	// Apply appends its reply to reply and returns the result, as append does. It must not
-	// keep reply or write to command. The bytes of command never change and may be kept.
+	// Apply appends its result to reply and returns the extended slice. It must not retain reply or modify command. It
+	// may retain command, which is immutable.
 	Apply(index, time uint64, command, reply []byte) []byte
 
-	// Query answers a question without changing the state, and appends its reply as Apply
-	// does. It must not keep query.
+	// Query answers a read-only query and appends the result to reply, as Apply does. It must not change the state or
+	// retain query.
 	Query(query, reply []byte) []byte
 
-	// Snapshot returns the current state. Commands wait for it, so it should be cheap, such
-	// as a copy-on-write clone. The work is in WriteTo, which may run later and in another
-	// goroutine while further commands are applied, and which must write the same bytes
-	// each time. If it is an io.Closer too, it is closed, in any goroutine, when it is written or
-	// not needed any more; but not if the host ends first.
+	// Snapshot returns a point-in-time view of the state. It blocks Apply, so it should be cheap, for example a
+	// copy-on-write clone. The expensive work belongs in WriteTo, which may run later, in another goroutine and
+	// concurrently with Apply, and must write the same bytes on every call. If the result also implements io.Closer, it
+	// is closed, from any goroutine, once it has been written or is no longer needed, unless the host stops first.
 	Snapshot() io.WriterTo
 
-	// Restore replaces the state with one that a Snapshot wrote. r delivers exactly the
-	// bytes of one snapshot. If it delivers none, the state becomes that of a new state
-	// machine; this happens only to a state machine that keeps its state on a disk of its
-	// own. After an error the state is unusable, and the replica halts.
+	// Restore replaces the state with a snapshot. r yields exactly the bytes that the snapshot's WriteTo wrote. If r is
+	// empty, Restore must reset the state machine to its initial state; that happens only to a persistent state
+	// machine. After an error the state is considered unusable, and the replica halts.
 	Restore(r io.Reader) error
 
-	// Digest returns a number that covers the whole state: the same on two replicas whose
-	// states are the same, and another one if they differ in anything. Only the simulator
-	// calls it, after every command.
+	// Digest returns a hash of the whole state. It must be equal on replicas whose states are equal, and should differ
+	// if they differ in any way. Only the simulator calls it, after every command.
 	Digest() uint64
 }
 
-// Timed is a StateMachine that changes as log time goes on, such as a store whose keys expire. Log time comes
-// only with commands, so while nobody proposes any, nothing would ever be due. A leader whose state machine is
-// Timed then proposes one itself.
+// Timed is a StateMachine whose state changes as time passes, such as a store whose keys expire. A state machine sees
+// log time advance only through commands, so nothing would expire in an idle cluster. The leader of a Timed state
+// machine therefore proposes a command itself when something is due.
 type Timed interface {
 	StateMachine
 
-	// Due returns the log time at which the state next changes although no command says so, and a command
-	// for Apply that brings this about, if none with that log time or a later one has come before; nil:
-	// nothing is due. The reply is dropped. The command must never be changed, and after it something else
-	// must be due, or nothing: as long as the time returned has passed, there is one such entry after
-	// another. Due is called after each task that changes the state.
+	// Due returns the log time of the next time-driven change, and a command that triggers it. The command is nil if
+	// nothing is scheduled. The leader proposes the command at that time, unless another command with the same or a
+	// later timestamp has been applied first, and discards its reply.
+	//
+	// The command must never be modified. Applying it must advance the next due time or leave nothing scheduled,
+	// because the leader keeps proposing while the returned time is in the past. Due is called after each task that
+	// changes the state.
 	Due() (time uint64, command []byte)
 }
 
-// Fallible is a StateMachine that can fail, such as one that keeps its state on a disk. The replica then halts, before anybody
-// has an answer from it, and says why. A restart makes a new one from the latest snapshot and the log. A snapshot of it that cannot
-// be written, although the storage takes everything, is such a failure too.
+// Fallible is a StateMachine that can fail, such as one that keeps its state on disk. On a failure the replica halts
+// with HaltStateMachine before any client receives a reply from the failed task. A restart rebuilds the state from the
+// latest snapshot and the log. It also counts as a failure if a snapshot's WriteTo returns an error that the storage
+// did not cause.
 type Fallible interface {
 	StateMachine
 
-	// Err returns why the state cannot be used any more, or nil. It is called after each task, and what the task has returned
-	// counts only if it is nil. Until then the other methods may be called, whatever they return.
+	// Err returns the error that made the state unusable, or nil. It is called after each task, and the task's results
+	// are discarded unless it returns nil. The other methods may still be called between a failure and that check;
+	// their results do not matter.
 	Err() error
 }
 
-// Failure returns the error of a state machine that is Fallible, and nil for others. Hosts that ask the state machine something
-// by themselves call it after that.
+// Failure returns sm.Err() if sm is Fallible, and nil otherwise. A host that queries the state machine directly should
+// call it afterwards.
 func Failure(sm StateMachine) error {
 	if f, ok := sm.(Fallible); ok {
 		return f.Err()

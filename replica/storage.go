@@ -8,86 +8,74 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Storage persists what a replica needs after a restart: its hard state, its log, its latest
-// snapshot, and how often it was started.
+// Storage persists a replica's hard state, log, latest snapshot and boot number. It combines the roles of
+// hashicorp/raft's LogStore, StableStore and SnapshotStore. Package wal implements it on disk.
 //
-// It has a single owner, who calls Open, Append and Sync one at a time. Appending and making
-// durable are separate: only what was synced is sure to survive the end of the process, whether
-// that crashes or loses power. Of the rest, there remains
+// A single owner calls Open, Append and Sync, one at a time. Only synced writes are guaranteed to survive a crash or a
+// power loss. Of the writes appended since the last Sync, the following may survive:
 //
-//   - any prefix of the log writes appended since the last sync, in the order of Append, each
-//     write whole or not at all; a snapshot survives if the write that completes or publishes
-//     it does;
-//   - independently of that, any one of the hard states appended since the last sync, or none of
-//     them: then the last synced one remains.
+//   - Any prefix of the log writes, in the order of Append. Each write survives entirely or not at all. A snapshot
+//     survives if the write that completes or publishes it does.
+//   - Independently, any one of the hard states. If none does, the last synced hard state remains.
 //
-// If one write contains both a log change and a hard state, either may survive without the
-// other. Package storagetest has tests for all of this, which every Storage must pass.
+// If a write contains both a log change and a hard state, either may survive without the other. Every implementation
+// must pass the tests in package storagetest, which check all of this.
 //
-// The snapshot methods, SaveSnapshot, ReadSnapshot and OpenSnapshot, may be called while the
-// owner is inside Append or Sync: a durable snapshot never changes, and a saved one is not
-// visible before it is published.
+// SaveSnapshot, ReadSnapshot and OpenSnapshot may be called concurrently with Append and Sync. A durable snapshot is
+// immutable, and a saved one is invisible until it is published.
 type Storage interface {
-	// Open recovers what has survived. It is the first call, made once per start. What it
-	// returns is durable, including the boot number, which it increments, starting from 1. On a
-	// new disk it returns the State of a replica that founds a cluster or of one that joins;
-	// see core.State. If something durable cannot be read any more, it returns what can be, and
-	// says so in HardState.Missing, or refuses with ErrCorrupt.
+	// Open recovers the stored state. It is the first call after each start. It increments the boot number, which
+	// starts at 1. Everything that it returns must be durable, including the boot number. On a new disk it returns the
+	// State for bootstrapping or joining a cluster; see core.State. If durable data is unreadable, Open either returns
+	// what it can read and sets HardState.Missing, or fails with ErrCorrupt.
 	Open() (Opened, error)
 
-	// Append adds a write, which is not durable yet. Storage copies what it keeps, except for
-	// the data of entries, which never changes. When the write completes a received snapshot,
-	// Append verifies the snapshot's bytes; if they are wrong it drops them and sets
-	// w.SnapshotFailed. After an error, except for ErrFull, nothing more may be written.
+	// Append adds a write without making it durable. The storage must copy whatever it retains, except for entry data,
+	// which is immutable. If the write completes a received snapshot, Append verifies the snapshot's size and checksum;
+	// on a mismatch it discards the snapshot and sets w.SnapshotFailed. After any error other than ErrFull, the caller
+	// must not write again.
 	//
-	// Append rejects a write that cannot follow the previous ones with ErrWriteOrder: a Seq
-	// that is not above the last one, entries that leave a gap or overlap others, a truncation
-	// beyond the end or into the compacted part, a compaction or reset that no snapshot covers,
-	// or a chunk that is not the next one. It rejects the publication of a snapshot that was
-	// not saved with ErrNoSnapshot.
+	// Append returns ErrWriteOrder for a write that cannot follow the previous ones: a Seq that does not increase,
+	// entries that leave a gap or overlap, a truncation beyond the end of the log or into its compacted part, a
+	// compaction or reset that no snapshot covers, or a chunk out of sequence. It returns ErrNoSnapshot for the
+	// publication of a snapshot that was not saved.
 	Append(w *Write) error
 
-	// Sync makes every write with a Seq up to upto durable. After an error it is unknown what
-	// is durable, and nothing more may be written: a second Sync could succeed without the data
-	// of the first.
+	// Sync makes every write with a Seq up to upto durable (fsync). After an error it is unknown what is durable, and
+	// the caller must not write again: a retried Sync could succeed although the data is lost.
 	Sync(upto uint64) error
 
-	// SaveSnapshot streams src, which this replica's own state machine made at the position in
-	// s, in pieces of bounded size. It sets s.Size and s.Checksum and makes the bytes durable.
-	// A write with Publish then makes it the latest snapshot; until then it is invisible, and
-	// it is lost after a crash or with the next SaveSnapshot. An error, from src or from the
-	// disk, means that this snapshot was not saved. Everything else is as it was, and the next
-	// SaveSnapshot may succeed.
+	// SaveSnapshot durably stores src, a snapshot of the local state machine at the position in s, using bounded
+	// memory. It sets s.Size and s.Checksum. The snapshot stays invisible until a write with Publish makes it the
+	// latest; before that, a crash or the next SaveSnapshot discards it. An error, whether from src or from the disk,
+	// means only that this snapshot was not saved. The storage remains usable, and a later call may succeed.
 	SaveSnapshot(s *core.Snapshot, src io.WriterTo) error
 
-	// ReadSnapshot fills p with the bytes of a durable snapshot from offset on and returns how
-	// many it has read: fewer than len(p) only at the end of the snapshot, with a nil error.
-	// The Replica calls it from within its own methods, for one chunk at a time: a slow read
-	// holds up heartbeats.
+	// ReadSnapshot reads from a durable snapshot at offset into p and returns the number of bytes read. It reads fewer
+	// than len(p) bytes only at the end of the snapshot, and the error is then nil. The Replica calls it synchronously,
+	// one chunk at a time, so a slow read delays heartbeats.
 	ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error)
 
-	// OpenSnapshot opens a durable snapshot for reading from its beginning. An error while
-	// reading means that the disk has broken a promise.
+	// OpenSnapshot opens a durable snapshot for sequential reading. A read error means that the disk has lost or
+	// corrupted durable data.
 	OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error)
 }
 
-// Opened is what Storage recovers at a start.
+// Opened is the state that a Storage recovers at startup.
 type Opened struct {
 	Boot core.Boot
-	// State is the input of core.New: the latest snapshot, and entries that follow it without a
-	// gap.
+	// State is the input for core.New: the hard state, the latest snapshot, and the entries that connect to it.
 	State core.State
-	// Dropped says why recovery dropped the log, and DroppedEntries how many entries it had.
-	// This is harmless: the snapshot replaces them, and only the write that would have removed
-	// them was lost.
+	// Dropped is the reason why recovery discarded the log, and DroppedEntries is the number of entries discarded. This
+	// is harmless: the snapshot supersedes them, and only the write that would have deleted them was lost.
 	Dropped        DropReason
 	DroppedEntries int
-	// Repairs are what the storage has found damaged, and what it did about it. With
-	// State.HardState.Missing set, entries are missing, and the replica gets them again.
+	// Repairs lists the corruption that the storage found and how it was handled. If State.HardState.Missing is set,
+	// entries were lost, and the leader will send them again.
 	Repairs []Repair
 }
 
-// Repair is something that a Storage has found damaged at a start.
+// Repair describes corruption, or a torn write, that a Storage found at startup.
 type Repair struct {
 	Kind   RepairKind
 	File   string
@@ -99,23 +87,23 @@ func (r Repair) String() string {
 	return fmt.Sprintf("%v: %s at %d: %s", r.Kind, r.File, r.Offset, r.What)
 }
 
-// RepairKind says what a repair means for the replica.
+// RepairKind classifies a Repair.
 type RepairKind uint8
 
 const (
-	// RepairTorn: a write that was never durable was cut short. It is left out.
+	// RepairTorn: an unsynced write was incomplete and has been discarded.
 	RepairTorn RepairKind = iota + 1
-	// RepairSector: a part was damaged, and could be rebuilt.
+	// RepairSector: corrupt data was reconstructed.
 	RepairSector
-	// RepairMissing: durable entries cannot be read, and the last of them is known by name.
+	// RepairMissing: durable entries are unreadable, but the ID of the last one is known.
 	RepairMissing
-	// RepairTail: durable entries cannot be read, and their names are lost too.
+	// RepairTail: durable entries are unreadable, and their IDs are lost too.
 	RepairTail
-	// RepairSnapshot: the latest snapshot cannot be read.
+	// RepairSnapshot: the latest snapshot is unreadable.
 	RepairSnapshot
-	// RepairCopy: one of several copies was damaged. It is written again from another.
+	// RepairCopy: one of several redundant copies was corrupt and has been rewritten from another.
 	RepairCopy
-	// RepairFounding: the founding members cannot be read. A leader tells who the members are.
+	// RepairFounding: the initial configuration is unreadable. The replica learns the membership from a leader.
 	RepairFounding
 )
 
@@ -128,13 +116,13 @@ func (k RepairKind) String() string {
 	return "invalid"
 }
 
-// DropReason says why recovery dropped the log.
+// DropReason is the reason why recovery discarded the log.
 type DropReason uint8
 
 const (
 	DropNone DropReason = iota
-	// DropBehind: the log ends before the snapshot. The snapshot came from a leader, or it
-	// covers entries that were applied here before they were durable here.
+	// DropBehind: the log ends before the snapshot. Either the snapshot came from a leader, or it covers entries that
+	// were applied before they were durable locally.
 	DropBehind
 	// DropConflict: the log has a different entry at the snapshot's index, so that entry and
 	// all after it were never committed.
@@ -150,27 +138,26 @@ func (d DropReason) String() string {
 	return "invalid"
 }
 
-// The errors of a Storage. Errors of a real disk are wrapped.
+// Errors returned by a Storage. I/O errors from the disk are returned wrapped.
 var (
 	// ErrGap: entries are missing between the snapshot and the log. The disk has lost something
 	// that was durable.
 	ErrGap = errors.New("replica: gap between snapshot and log")
-	// ErrCorrupt: bytes on disk are not those that were written.
+	// ErrCorrupt: the data on disk differs from what was written.
 	ErrCorrupt = errors.New("replica: corrupt storage")
 	// ErrNoSnapshot: there is no such snapshot, or it has been released.
 	ErrNoSnapshot = errors.New("replica: no such snapshot")
 	// ErrWriteOrder: a write does not continue the previous writes.
 	ErrWriteOrder = errors.New("replica: write out of order")
-	// ErrFull: the disk has no room. Append has changed nothing, and the same write may be appended
-	// later, when there is room again.
+	// ErrFull: the disk is full. Append has changed nothing, and the caller may retry the same write once space is
+	// available.
 	ErrFull = errors.New("replica: the disk is full")
 )
 
-// Write is one write to the disk: what one step of the core wants there, or the publication of
-// a snapshot taken by this replica. The replica sets all fields except for SnapshotFailed; the
-// host and the storage only read them.
+// Write is one write to the storage: either the output of one core step or the publication of a local snapshot. The
+// replica sets every field except SnapshotFailed. The host and the storage must not modify them.
 type Write struct {
-	// Seq numbers the writes since the start from 1, without gaps, in the order of submission.
+	// Seq numbers the writes consecutively in order of submission. It restarts at 1 after each Open.
 	Seq uint64
 
 	HardStateSet bool
@@ -184,17 +171,16 @@ type Write struct {
 	Truncate core.Index
 	Entries  []core.Entry
 	Compact  core.Index
-	// Mark names the log after this write.
+	// Mark identifies the log after this write.
 	Mark core.LogMark
 
-	// Chunk, when ChunkSet, is the next part of a snapshot that is being received. Chunks come
-	// in order and without a gap; one with offset zero starts a new snapshot and drops an
-	// unfinished one. With the last chunk the snapshot becomes the latest, or is dropped if a
-	// snapshot at the same or a later index is already there.
+	// Chunk, if ChunkSet is true, is the next part of a snapshot that is being received. Chunks arrive in order and
+	// without gaps. A chunk at offset zero starts a new snapshot and discards an unfinished one. With the last chunk
+	// the snapshot becomes the latest, unless one with the same or a later index exists, in which case it is discarded.
 	ChunkSet bool
 	Chunk    core.SnapshotChunk
-	// Publish, when PublishSet, becomes the latest snapshot, or is dropped if one at the same
-	// or a later index is already there. SaveSnapshot has saved its bytes.
+	// Publish, if PublishSet is true, is a snapshot that SaveSnapshot has stored. It becomes the latest, unless one
+	// with the same or a later index exists, in which case it is discarded.
 	PublishSet bool
 	Publish    core.Snapshot
 	// Released are snapshots whose bytes may be deleted once this write is durable. The latest
@@ -205,14 +191,14 @@ type Write struct {
 	// match the snapshot's size and checksum.
 	SnapshotFailed bool
 
-	// core: the write came from a step of the core, which must be told when it is durable.
+	// core is set if the write came from a core step, so that its completion must be reported to the core.
 	core bool
 	// chunkData is the memory of Chunk.Data, reused from write to write.
 	chunkData []byte
 }
 
-// ChangesLog reports whether w is a log write, one of those that survive a power loss in order.
-// Other writes contain only a hard state.
+// ChangesLog reports whether w is a log write, that is, whether it changes entries or snapshots. Log writes survive a
+// power loss in order; see Storage. Other writes contain only a hard state.
 func (w *Write) ChangesLog() bool {
 	return w.Reset || w.Truncate != 0 || len(w.Entries) > 0 || w.Compact != 0 ||
 		w.ChunkSet || w.PublishSet || len(w.Released) > 0
@@ -227,11 +213,12 @@ func (w *Write) Bytes() uint64 {
 	return n
 }
 
-// Recover turns what a disk holds into the input of core.New. found is the hard state, the
-// latest durable snapshot, and the log with the position before it; the log may end before the
-// snapshot or contradict it, and is then dropped. A log that is kept is kept whole, including
-// entries before the snapshot. A log that begins after a gap is ErrGap; entries that do not
-// continue one another by index, term and chain digest are ErrCorrupt.
+// Recover turns the contents of a disk into the input for core.New; Storage implementations call it from Open. found
+// holds the hard state, the latest durable snapshot, and the log with its base. If the log ends before the snapshot or
+// conflicts with it, the log is dropped. Otherwise it is kept entirely, including entries before the snapshot.
+//
+// Recover returns ErrGap if there is a gap between the snapshot and the log. It returns ErrCorrupt if the entries'
+// indexes, terms or chain digests are inconsistent.
 func Recover(boot core.Boot, found core.State) (Opened, error) {
 	at, digest := found.Base, found.BaseDigest
 	snap := &found.Snapshot

@@ -7,11 +7,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// TaskKind says what a task does.
+// TaskKind is the type of a Task.
 type TaskKind uint8
 
 const (
-	// TaskApply applies a page of committed entries.
+	// TaskApply applies a batch of committed entries.
 	TaskApply TaskKind = iota + 1
 	// TaskRestore replaces the state with that of a durable snapshot.
 	TaskRestore
@@ -33,11 +33,11 @@ func (k TaskKind) String() string {
 	return "invalid"
 }
 
-// Task is a piece of work for the state machine. Hosts may read its fields and call Run, but
-// must not change anything in it.
+// Task is a unit of work for the state machine. A host may read its fields and call its methods, but must not modify
+// it.
 type Task struct {
 	Kind TaskKind
-	// Entries are the entries of a TaskApply. It skips those that are not commands.
+	// Entries holds the entries of a TaskApply. Run skips those that are not commands.
 	Entries []core.Entry
 	// Snapshot is the snapshot to restore, or the position of the one to take.
 	Snapshot core.Snapshot
@@ -46,18 +46,18 @@ type Task struct {
 	Index core.Index
 
 	storage Storage
-	// spoilt is the error of a failed restore, or of a Fallible state machine, shared by all tasks
-	// of a replica: after it, nobody may use the state machine.
-	spoilt  *error
-	waiters []waiter    // TaskApply: proposals that wait, in the order of the entries; TaskQuery: the reads
-	asked   int         // TaskQuery: how many of the waiters have been asked for
-	replies []byte      // arena of the waiters' replies
-	scratch []byte      // memory for replies that nobody waits for
-	source  io.WriterTo // from TaskSnapshot to TaskSave
-	// fallible: source is that of a Fallible state machine. broken: it could not be written, although
-	// the storage took everything.
+	// fatalErr is shared by all tasks of a replica. It holds the error of a failed restore or of a Fallible state
+	// machine; once it is set, no task may use the state machine.
+	fatalErr *error
+	waiters  []waiter    // TaskApply: proposals that wait, in the order of the entries; TaskQuery: the reads
+	asked    int         // TaskQuery: how many of the waiters' queries have run
+	replies  []byte      // arena of the waiters' replies
+	scratch  []byte      // buffer for replies that have no waiter
+	source   io.WriterTo // from TaskSnapshot to TaskSave
+	// fallible is set if source belongs to a Fallible state machine. broken is set if its WriteTo then failed without
+	// an error from the storage.
 	fallible, broken bool
-	// What a Timed state machine says after a TaskApply or a TaskRestore.
+	// The result of Timed.Due after a TaskApply or a TaskRestore.
 	due        uint64
 	dueCommand []byte
 	err        error
@@ -88,8 +88,8 @@ type waiter struct {
 	end     int // where its reply ends in the arena; it begins where the previous one ends
 }
 
-// Bytes returns roughly how much work the task is: the bytes of its entries or queries, or the
-// size of the snapshot where it is known.
+// Bytes estimates the amount of work in the task: the size of its commands or queries, or of its snapshot if that is
+// known.
 func (t *Task) Bytes() uint64 {
 	switch t.Kind {
 	case TaskApply:
@@ -118,22 +118,21 @@ func (t *Task) Queries() int {
 	return len(t.waiters)
 }
 
-// Err returns what went wrong when the task ran. A TaskRestore or a TaskSave can fail, and each
-// task of a Fallible state machine; all tasks after a failed restore or such a failure fail with
-// its error. The replica deals with the error when the task is reported.
+// Err returns the task's error after Run. A TaskRestore or TaskSave can fail, and so can any task of a Fallible state
+// machine. After a failed restore or a state machine failure, later tasks on the state machine fail with the same
+// error. The host need not act on it: the replica handles the error when the task is reported.
 func (t *Task) Err() error { return t.err }
 
-// Run does the work, on sm or, for a TaskSave, on the storage. Only the host calls it, once,
-// with its state machine. A second call does nothing, and halts the replica when the task is
-// reported.
+// Run performs the task on sm or, for a TaskSave, on the storage. The host must call it exactly once. A second call
+// does nothing, and halts the replica when the task is reported.
 func (t *Task) Run(sm StateMachine) {
 	if t.stage != taskHanded {
 		t.misrun = true
 		return
 	}
 	t.stage = taskRan
-	if t.Kind != TaskSave && *t.spoilt != nil {
-		t.err = *t.spoilt
+	if t.Kind != TaskSave && *t.fatalErr != nil {
+		t.err = *t.fatalErr
 		return
 	}
 	switch t.Kind {
@@ -179,7 +178,7 @@ func (t *Task) Run(sm StateMachine) {
 	if t.err == nil {
 		t.err = Failure(sm)
 	}
-	if *t.spoilt = t.err; t.err != nil {
+	if *t.fatalErr = t.err; t.err != nil {
 		return
 	}
 	if timed, ok := sm.(Timed); ok && (t.Kind == TaskApply || t.Kind == TaskRestore) {
@@ -187,7 +186,7 @@ func (t *Task) Run(sm StateMachine) {
 	}
 }
 
-// watchedSource notes whether it fails by itself, rather than because of who it writes to.
+// watchedSource records whether WriteTo failed on its own, rather than because of its destination.
 type watchedSource struct {
 	io.WriterTo
 	failed bool
@@ -238,7 +237,7 @@ func (t *Task) restore(sm StateMachine) error {
 	return err
 }
 
-// repliesBytes: once the replies of a TaskQuery take so much memory, the reads that are left get theirs from another one.
+// repliesBytes bounds the replies of a TaskQuery. Once they reach this size, the remaining reads move to a new task.
 const repliesBytes = 16 << 10
 
 // arenaKeepBytes is the largest arena that a task or write keeps for its next use: one large

@@ -2,29 +2,28 @@ package replica
 
 import "github.com/seaworthy-raft/seaworthy/core"
 
-// passing is what a leader does for a state machine that is Timed: if nobody else proposes anything, it
-// proposes an entry of its own, so that log time goes on.
+// dueTimer drives a Timed state machine. When something is due and no client proposes anything, the leader proposes an
+// entry itself to advance log time.
 //
-//	Task.Run asks Due -> due, command -> proposed when the clock is there -> applied, which asks again
+//	Task.Run calls Due -> due, command -> proposed when the clock reaches due -> applied, which calls Due again
 //
-// At most one such entry is under way, and none while nothing is due. Followers do nothing: their state
-// machines are due too, but they apply the leader's entry.
-type passing struct {
+// At most one such entry is in flight, and none while nothing is due. Followers only apply the leader's entry.
+type dueTimer struct {
 	due     uint64 // log time
 	command []byte // nil: nothing is due
-	// entry is under way; zero: none.
+	// entry is the index of the entry in flight, or zero.
 	entry core.Index
-	// pause ticks have to pass first: the last attempt was refused.
+	// pause is the number of ticks to wait after a refused attempt.
 	pause uint64
 }
 
-// timeTag marks the proposals that the replica makes itself. No host hears of them.
+// timeTag marks the proposals that the replica makes itself. They are never reported to the host.
 const timeTag = readTag | 1<<62
 
-// leadsFor returns how many ticks it is until this replica has to propose an entry for its state machine;
-// waits is false if it does not have to.
-func (r *Replica) leadsFor() (ticks uint64, waits bool) {
-	p := &r.passing
+// ticksUntilDue returns the number of ticks until this replica must propose an entry for its state machine. waits is
+// false if it has nothing to propose.
+func (r *Replica) ticksUntilDue() (ticks uint64, waits bool) {
+	p := &r.dueTimer
 	if p.command == nil || p.entry != 0 || r.halted != nil {
 		return 0, false
 	}
@@ -35,12 +34,12 @@ func (r *Replica) leadsFor() (ticks uint64, waits bool) {
 	return max(p.due, s.Clock) - s.Clock + p.pause, true
 }
 
-// passTime proposes an entry if something is due.
-func (r *Replica) passTime() {
-	if ticks, waits := r.leadsFor(); !waits || ticks > 0 {
+// maybeProposeDue proposes an entry if something is due.
+func (r *Replica) maybeProposeDue() {
+	if ticks, waits := r.ticksUntilDue(); !waits || ticks > 0 {
 		return
 	}
-	r.one[0] = core.Proposal{Tag: timeTag, Data: r.passing.command}
+	r.one[0] = core.Proposal{Tag: timeTag, Data: r.dueTimer.command}
 	r.in.Kind, r.in.Proposals = core.InputPropose, r.one[:]
 	_ = r.step()
 	r.one[0] = core.Proposal{}
@@ -48,7 +47,7 @@ func (r *Replica) passTime() {
 
 // timeApplied notes what is due after a task.
 func (r *Replica) timeApplied(t *Task) {
-	p := &r.passing
+	p := &r.dueTimer
 	p.due, p.command = t.due, t.dueCommand
 	if p.entry <= t.Index {
 		p.entry = 0

@@ -17,7 +17,7 @@ func times(h *host) (all []uint64) {
 	return all
 }
 
-// In an idle cluster log time goes on when something is due, with one entry, and no sooner.
+// In an idle cluster, one entry advances log time when something is due, and no sooner.
 func TestLeaderProposesWhenSomethingIsDue(t *testing.T) {
 	c := newCluster(t, 3, Options{})
 	l := c.elect(1)
@@ -50,7 +50,8 @@ func TestLeaderProposesWhenSomethingIsDue(t *testing.T) {
 	}
 }
 
-// While its entry is under way a leader proposes no other, however long that takes, and a host that sleeps until the deadline wakes for it.
+// While its entry is in flight, a leader proposes no other, however long that takes. A host that sleeps until
+// NextDeadline wakes up in time.
 func TestOneTimeEntryIsUnderWay(t *testing.T) {
 	n := newHost(t, 1, 1, Options{})
 	for n.replica.Core().Status().Role != core.RoleLeader {
@@ -102,7 +103,7 @@ func TestTimeEntryThatIsRefused(t *testing.T) {
 	if got := times(n); len(got) != 0 {
 		t.Fatalf("entries at %v, although there is no room", got)
 	}
-	if d, _ := n.replica.leadsFor(); d != uint64(s.HeartbeatTicks) {
+	if d, _ := n.replica.ticksUntilDue(); d != uint64(s.HeartbeatTicks) {
 		t.Errorf("after a refusal it tries again in %d ticks, want %d", d, s.HeartbeatTicks)
 	}
 	n.settle()

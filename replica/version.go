@@ -11,7 +11,7 @@ package replica
 type Versioned interface {
 	StateMachine
 
-	// Versions returns the version in effect, and the highest one that this build supports.
+	// Versions returns the version in effect and the highest one that this build supports.
 	Versions() (current, supported uint32)
 
 	// UpgradeCommand returns a command that raises the version, and does nothing if it is that high already. history
@@ -21,8 +21,8 @@ type Versioned interface {
 	// UpgradeVersion returns the version of a command from UpgradeCommand, and zero for any other command.
 	UpgradeVersion(command []byte) uint32
 
-	// History returns the id that tells this cluster from others with the same ClusterID, and the index passed to
-	// the latest Forker.Fork. Each is zero if unknown.
+	// History returns the history ID, which distinguishes this cluster from others with the same ClusterID, and the
+	// epoch, which is the index passed to the latest Forker.Fork. Each is zero if unknown.
 	History() (id, epoch uint64)
 }
 
@@ -34,7 +34,7 @@ type Versioned interface {
 type Forker interface {
 	StateMachine
 
-	// Fork makes the state that of a new history whose last entry has the given index. history is a new id for
-	// Versioned.History after a restore, and zero after a recovery, which keeps the id.
+	// Fork starts a new history whose last entry has the given index. After a restore, history is the new ID for
+	// Versioned.History. After a recovery it is zero, and the ID stays the same.
 	Fork(index, history uint64)
 }

@@ -72,8 +72,8 @@ func (m *model) take(s core.Snapshot) {
 	}
 }
 
-// recover does what a start does: it keeps the latest snapshot only, and the log if it contains
-// the snapshot's position.
+// recover models recovery: it keeps only the latest snapshot, and keeps the log if it contains that snapshot's
+// position.
 func (m *model) recover() {
 	m.snapshots = []core.Snapshot{*m.latest()}
 	s := m.latest()
@@ -82,8 +82,7 @@ func (m *model) recover() {
 	}
 }
 
-// matches reports whether a start on this disk may find st. The log may go further back than it
-// has to.
+// matches reports whether recovery from this disk may return st. The log may start earlier than necessary.
 func (m *model) matches(st *core.State) bool {
 	r := m.clone()
 	r.recover()

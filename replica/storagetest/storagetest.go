@@ -1,12 +1,12 @@
-// Package storagetest tests implementations of replica.Storage. Every Storage has to pass.
+// Package storagetest is a conformance test suite for implementations of replica.Storage.
 //
-// It writes what a core could write, lets the power fail at any moment, and then names each
-// state that the disk may be in:
+// It issues the writes that a core could issue, simulates a power loss at arbitrary points, and enumerates the states
+// that may result:
 //
 //	log writes up to the k-th, hard state of the j-th
 //
-// for every k from the last synced write on, and for every j that is the last synced hard state
-// or a later one. A storage that opens in any other state fails.
+// where k and j each range from the last synced write to the last appended one. The test fails if the storage recovers
+// any other state.
 package storagetest
 
 import (
@@ -23,21 +23,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// Disk is what a storage writes to. It outlives the process, and decides what a power loss
-// leaves.
+// Disk is the simulated device under a storage. It outlives process crashes and decides what survives a power loss.
 type Disk interface {
-	// Start returns the storage for a new process, not opened yet. The previous one is not used
-	// again: its process has crashed.
+	// Start returns an unopened storage for a new process. The previous storage is never used again, as if its process
+	// had crashed.
 	Start() replica.Storage
-	// PowerLoss removes some of what was not synced. Where there is a choice, choose(n) makes
-	// it, with a result from 0 to n-1. The next call is Start.
+	// PowerLoss discards some of the unsynced data. It must make each choice by calling choose(n), which returns a
+	// value from 0 to n-1. The next call is Start.
 	PowerLoss(choose func(n int) int)
 }
 
-// Founding is the founding configuration of every new disk.
+// Founding is the initial configuration of every new disk.
 var Founding = core.Configuration{Voters: []core.ReplicaID{1, 2, 3}}
 
-// Run tests a storage on the disks that newDisk makes, each empty and founded with Founding.
+// Run runs the test suite. newDisk must return an empty disk with the initial configuration Founding.
 func Run(t *testing.T, newDisk func(t testing.TB) Disk) {
 	t.Run("new disk", func(t *testing.T) { testNew(t, newDisk(t)) })
 	t.Run("boot numbers never repeat", func(t *testing.T) { testBoot(t, newDisk(t)) })
@@ -241,8 +240,8 @@ func testReceivedSnapshot(t *testing.T, d Disk) {
 	s.checkSnapshots()
 }
 
-// testRecovery starts a storage after the last chunk of a snapshot, or its publication, but
-// before the write that makes the log follow it, for each way in which the two can relate.
+// testRecovery restarts a storage after a snapshot has been received or published, but before the write that resets the
+// log. It covers each way in which the log and the snapshot can relate.
 func testRecovery(t *testing.T, newDisk func(t testing.TB) Disk) {
 	for _, c := range []struct {
 		name    string
@@ -288,7 +287,7 @@ func testRecovery(t *testing.T, newDisk func(t testing.TB) Disk) {
 			if len(o.State.Entries) != c.left || !o.State.Snapshot.Same(&a) {
 				t.Errorf("found %d entries and snapshot %v; want %d, %v", len(o.State.Entries), o.State.Snapshot.EntryID, c.left, a.EntryID)
 			}
-			// What was dropped stays dropped, and the log goes on.
+			// The dropped entries stay dropped, and the log accepts new ones.
 			s.appendEntries(2)
 			s.sync(s.seq)
 			if o := s.restart(func(int) int { return 0 }); o.Dropped != replica.DropNone {
@@ -298,8 +297,8 @@ func testRecovery(t *testing.T, newDisk func(t testing.TB) Disk) {
 	}
 }
 
-// States writes a fixed script, lets the power fail in every way that the disk can, and checks
-// each outcome. It returns the names of the states that were reached and of all allowed states.
+// States runs a fixed sequence of writes against every power loss that the disk can produce, and checks each outcome.
+// It returns the names of the states that were reached and of all allowed states.
 func States(t testing.TB, newDisk func(t testing.TB) Disk) (reached, allowed []string) {
 	const runsMax = 5000
 	seen := map[string]bool{}
@@ -425,14 +424,14 @@ type script struct {
 
 	seq    uint64
 	synced uint64
-	writes []replica.Write // since the start
-	opened model           // what the start found
+	writes []replica.Write // since the last Open
+	opened model           // what the last Open recovered
 	// appended is the model after all writes.
 	appended  model
 	committed core.Index // nothing up to here is truncated
 	term      core.Term
 	contents  map[uint64][]byte // of snapshots, by checksum
-	found     []string          // names of the states that match what the last start found
+	found     []string          // names of the states that match what the last Open recovered
 	boot      core.Boot
 }
 
@@ -527,7 +526,7 @@ func (s *script) entries(after core.EntryID, chain uint64, n int) []core.Entry {
 	return list
 }
 
-// durable returns up to where the log is surely on the disk, and stays.
+// durable returns the index up to which the log is certain to be on disk and will not be truncated.
 func (s *script) durable() core.Index {
 	least := s.candidates()[0]
 	return min(least.model.last(), s.committed)
@@ -627,7 +626,7 @@ func (c *candidate) name() string {
 	return fmt.Sprintf("log writes up to %d, hard state of %d", c.logs, c.hards)
 }
 
-// candidates returns the states that the end of the process may leave now.
+// candidates returns the states that a crash could leave now.
 func (s *script) candidates() []candidate {
 	logs := []candidate{{model: s.opened.clone()}}
 	hards := []candidate{{model: s.opened}}
@@ -669,8 +668,8 @@ func (s *script) names() []string {
 	return names
 }
 
-// restart lets the process crash and, if choose is not nil, the power fail. It checks what the
-// next start finds, and continues with that as the model.
+// restart simulates a process crash and, if choose is not nil, a power loss. It checks the recovered state and
+// continues with it as the model.
 func (s *script) restart(choose func(n int) int) replica.Opened {
 	s.t.Helper()
 	all := s.candidates()
