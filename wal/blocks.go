@@ -15,38 +15,38 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// A snapshot file holds a stream in blocks, a table of them, a description of the snapshot, and an end
-// that says where to find the rest:
+// A snapshot file contains the data in blocks, a block table, the snapshot's metadata, and a footer that locates the
+// table:
 //
-//	block ...                    256 KiB of the stream each, and less in the last one
-//	offset:u64 digest:u64 ...    of each block
-//	description                  see wire/entry.go
+//	block ...                    256 KiB of data each; the last may be shorter
+//	offset:u64 digest:u64 ...    one pair per block
+//	metadata                     see wire/entry.go
 //	magic:u64 life file:u64 table:u64 blocks:u64 check:u64
 //
-// A block is compressed (zstd) if that saves an eighth; then the lowest bit of its offset, shifted
-// left by one, is set. check is the digest of everything from the table on.
+// A block is compressed with zstd if that saves at least an eighth. The stored offset is shifted left by one, and its
+// lowest bit marks a compressed block. check is the checksum of everything from the table on.
 const (
 	blockBytes        = 256 << 10
-	compressMin       = 16 << 10 // a shorter block stays as it is
+	compressMin       = 16 << 10 // shorter blocks are not compressed
 	snapshotMagic     = 0x31656c6966736e73
 	snapshotTailBytes = 8 + 16 + 4*8
-	// expansionMax is far above how much any block grows when it is decompressed.
+	// expansionMax is a generous upper bound on the compression ratio of a block.
 	expansionMax = 1 << 20
 )
 
-// block is where a block ends up in its file.
+// block is an entry of the block table.
 type block struct {
 	offset     int64
 	compressed bool
 	digest     uint64
 }
 
-// codec compresses and decompresses blocks. Its parts are made when they are needed.
+// codec compresses and decompresses blocks. Its encoder and decoder are created on first use.
 type codec struct {
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
 	packed  []byte
-	gather  []byte // memory for a block that is being gathered
+	gather  []byte // reusable buffer for the block being filled
 }
 
 func (c *codec) compress(b []byte) ([]byte, error) {
@@ -81,7 +81,7 @@ type writer struct {
 	life   Life
 	number uint64
 	sum    replica.Checksum
-	block  []byte // gathered
+	block  []byte // the block being filled
 	blocks []block
 	at     int64
 }
@@ -103,7 +103,7 @@ func (w *writer) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// flush writes the block that has been gathered.
+// flush writes the buffered block.
 func (w *writer) flush() error {
 	b, k := w.block, block{offset: w.at}
 	if len(b) >= compressMin {
@@ -125,12 +125,12 @@ func (w *writer) flush() error {
 	return nil
 }
 
-// blockSeed makes the digest of a block that of its place.
+// blockSeed binds a block's checksum to its location, so that a misplaced block is detected.
 func blockSeed(life Life, file uint64, i int) uint64 {
 	return digest.Word(digest.Word(digest.Bytes(0, life[:]), file), uint64(i))
 }
 
-// finish writes what is left, the table and the description, and makes the file durable.
+// finish writes the last block, the table, the metadata and the footer, and syncs and closes the file.
 func (w *writer) finish(s *core.Snapshot) error {
 	if len(w.block) > 0 {
 		if err := w.flush(); err != nil {
@@ -170,19 +170,19 @@ type source struct {
 	life   Life
 	number uint64
 	core.Snapshot
-	blocks []block // and the end of the last one
+	blocks []block // plus a sentinel that marks the end of the last block
 	held   int     // the block in data; -1: none
 	data   []byte
 	offset uint64 // of Read
 }
 
-// errBlock: a snapshot file is not as it was written.
-var errBlock = fmt.Errorf("%w: a snapshot has another digest", replica.ErrCorrupt)
+// errBlock reports a corrupt snapshot file.
+var errBlock = fmt.Errorf("%w: snapshot checksum mismatch", replica.ErrCorrupt)
 
-// unreadable is the error of bytes that the disk does not give back.
+// unreadable wraps a read error as corruption.
 func unreadable(err error) error { return fmt.Errorf("%w: %w", replica.ErrCorrupt, err) }
 
-// openSource reads the table and the description of a snapshot file.
+// openSource reads the table and the metadata of a snapshot file.
 func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error) {
 	size, err := f.Size()
 	if err != nil {
@@ -221,7 +221,7 @@ func openSource(f vfs.File, c *codec, life Life, number uint64) (*source, error)
 	return s, nil
 }
 
-// load reads block i, and compares it with its digest.
+// load reads block i and verifies its checksum.
 func (s *source) load(i int) error {
 	if s.held == i {
 		return nil
@@ -256,7 +256,7 @@ func (s *source) load(i int) error {
 	return nil
 }
 
-// readAt fills p with the stream from an offset on, and returns how much there was.
+// readAt reads the snapshot's data at offset into p and returns the number of bytes read.
 func (s *source) readAt(p []byte, offset uint64) (n int, err error) {
 	for n < len(p) && offset < s.Size {
 		if err := s.load(int(offset / blockBytes)); err != nil {

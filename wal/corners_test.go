@@ -27,7 +27,7 @@ func all(t *testing.T, steps ...func() error) {
 	}
 }
 
-// open starts a process, and goes on after the last entry that it finds.
+// open starts a process, which continues after the last entry that it recovers.
 func (w *workload) open(t *testing.T) replica.Opened {
 	t.Helper()
 	w.files.Restart()
@@ -58,8 +58,8 @@ func (w *workload) publish(at core.Entry, compact core.Index) func() error {
 	}
 }
 
-// The first segment that is left may cut the log before its own beginning, and nothing that is left says what was there. What it has after
-// the snapshot counts all the same, also if the next segment is lost.
+// The first segment that is left may cut the log before its own beginning, and nothing that is left says what was
+// there. What it has after the snapshot counts all the same, also if the next segment is lost.
 func TestSegmentThatCutsTheLogBeforeItself(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin)
@@ -96,8 +96,8 @@ func TestSegmentThatCutsTheLogBeforeItself(t *testing.T) {
 	}
 }
 
-// So it does if the snapshot is where the log ends: then the log may look as if it went on from there. What comes after that start has to
-// be there at the next one.
+// The same holds if the snapshot is at the end of the log, where the log may appear to continue from it. Entries
+// written after that recovery must survive the next one.
 func TestLogWithoutABeginningBeginsAnew(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(3000), w.sync)
@@ -127,8 +127,8 @@ func TestLogWithoutABeginningBeginsAnew(t *testing.T) {
 	}
 }
 
-// After a clean end a start knows the last entry that was acknowledged, whatever else is gone. If that start comes to nothing, at
-// whatever moment, the next one still knows.
+// After a clean shutdown, recovery knows the last acknowledged entry, whatever else is lost. If that recovery is
+// interrupted at any point, the next one still knows it.
 func TestNextStartKnowsWhatIsMissing(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(3000), w.sync)
@@ -157,7 +157,7 @@ func TestNextStartKnowsWhatIsMissing(t *testing.T) {
 	}
 }
 
-// A process may end at any moment while the log goes on in the next segment. The next process writes on, and nothing is lost.
+// A process may crash at any point during segment rotation. The next process continues to write, and nothing is lost.
 func TestLogGoesOnAfterAnyCrashBetweenSegments(t *testing.T) {
 	for point := 0; ; point++ {
 		w := newWorkload()
@@ -186,8 +186,8 @@ func TestLogGoesOnAfterAnyCrashBetweenSegments(t *testing.T) {
 	}
 }
 
-// If all of the log is destroyed from some place on, no more than a MiB and the last write are lost without a word, however long
-// the segments are. Large writes go through as small ones do, and their memory is let go.
+// If the whole tail of the log is destroyed, at most one MiB and the last write are lost undetected, however large the
+// segments are. Large writes work like small ones, and their memory is released.
 func TestLittleIsLostWithoutAWord(t *testing.T) {
 	w := newWorkload()
 	w.options.SegmentBytes = 32 << 20
@@ -276,8 +276,8 @@ func TestNothingIsWrittenAfterAnError(t *testing.T) {
 	}
 }
 
-// A snapshot that is saved and not published goes when the next is saved, or its file would stay. Only the one that was saved
-// last can be published.
+// A snapshot that is saved and not published goes when the next is saved, or its file would stay. Only the one that was
+// saved last can be published.
 func TestSavedSnapshotGivesWayToTheNext(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(10), w.grow(10), w.sync)
@@ -306,7 +306,7 @@ func TestSavedSnapshotGivesWayToTheNext(t *testing.T) {
 		t.Errorf("the first is published: %v", err)
 	}
 
-	// A disk without room for a file costs a snapshot, and nothing else.
+	// A disk without space for a new file fails the snapshot and nothing else.
 	w.files.Fault = func(o vfs.Op) vfs.Fault {
 		if o.Kind == vfs.OpCreate {
 			return vfs.FaultFull
@@ -452,7 +452,7 @@ func TestAbsurdSizes(t *testing.T) {
 	}
 }
 
-// A segment of which only the first bytes are left is damage as any other, to a start and to who looks at the files.
+// A segment that is truncated to its first bytes is ordinary corruption, both for recovery and for inspection.
 func TestSegmentCutToItsFirstBytes(t *testing.T) {
 	for _, size := range []int{50, 200, 600} {
 		w := newWorkload()
@@ -469,7 +469,8 @@ func TestSegmentCutToItsFirstBytes(t *testing.T) {
 	}
 }
 
-// A snapshot file whose digests are right, and whose sizes contradict each other, is refused before anything is restored from it.
+// A snapshot file whose digests are right, and whose sizes contradict each other, is refused before anything is
+// restored from it.
 func TestSnapshotSizesThatContradict(t *testing.T) {
 	for name, spoil := range map[string]func(w *writer, s *core.Snapshot){
 		"too few blocks":      func(_ *writer, s *core.Snapshot) { s.Size += blockBytes },
@@ -494,8 +495,8 @@ func TestSnapshotSizesThatContradict(t *testing.T) {
 	}
 }
 
-// What was cut off needs no segments: once a snapshot has the entries that took its place, they become the next ones, however far the log
-// had gone before.
+// What was cut off needs no segments: once a snapshot has the entries that took its place, they become the next ones,
+// however far the log had gone before.
 func TestSegmentsOfACutLogAreUsedAgain(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(100), w.sync)
@@ -514,8 +515,8 @@ func TestSegmentsOfACutLogAreUsedAgain(t *testing.T) {
 	}
 }
 
-// What could be rebuilt of a segment is on the disk after a start, even if the log after it has to begin anew: with a second bad sector next to the
-// first, entries would be lost that were acknowledged.
+// Recovery writes rebuilt blocks back to the disk, even if the log after them must be reset. Otherwise a second bad
+// sector next to the first would lose acknowledged entries.
 func TestRebuiltSectorStaysSo(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(3000), w.sync, w.grow(3000), w.sync, w.grow(3000), w.sync, func() error { return w.log.Close() })
@@ -532,8 +533,8 @@ func TestRebuiltSectorStaysSo(t *testing.T) {
 	}
 }
 
-// A commit index beyond what can be read of the log shows that the last frame was no write that was cut short. Without that, the core would refuse
-// the disk at every start.
+// A commit index beyond what can be read of the log shows that the last frame was no write that was cut short. Without
+// that, the core would refuse the disk at every start.
 func TestCommittedLastFrame(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(3000), w.sync, w.grow(3000), w.sync)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -124,7 +125,7 @@ func (w *workload) steps() []func() error {
 	}
 }
 
-// restart ends the process, without a power loss or a word to the storage, and starts the next.
+// restart simulates a process crash, without a power loss or a Close, and starts the next process.
 func (w *workload) restart() error {
 	if err := w.sync(); err != nil {
 		return err
@@ -176,7 +177,7 @@ func (w *workload) allowed() map[string]bool {
 	return lines
 }
 
-// line tells states apart.
+// line returns a string that identifies a state.
 func line(st *core.State) string {
 	last, chain := st.Base, st.BaseDigest
 	if n := len(st.Entries); n > 0 {
@@ -198,9 +199,9 @@ func fromEnvironment(t *testing.T, name string, usual int) int {
 	return n
 }
 
-// The power fails before each operation on the disk, and leaves each state that it may. A start finds
-// what was synced, and nothing that was not written. With SEAWORTHY_STATES there are other workloads, until so many
-// different states have been tried.
+// The power fails before each disk operation, with every possible outcome. Recovery must find everything that was
+// synced and nothing that was not written. SEAWORTHY_STATES adds workloads until that many distinct states have been
+// tried.
 func TestEveryCrashPoint(t *testing.T) {
 	want := fromEnvironment(t, "SEAWORTHY_STATES", 1000)
 	var mu sync.Mutex
@@ -332,8 +333,8 @@ func end(t *testing.T, closed bool, seed uint64) (w *workload, want, before *cor
 	return w, found(w.files), before
 }
 
-// Whatever is damaged of a log that was closed: a start finds all, or says what is missing, or refuses. Of a
-// log that was in use, only the last sync may be lost, if several of its sectors are damaged.
+// Whatever is corrupted in a cleanly closed log, recovery finds everything, reports what is missing, or refuses to
+// start. In a log that was in use, only the last sync may be lost, and only if several of its sectors are corrupt.
 func TestEveryDamage(t *testing.T) {
 	t.Run("closed", func(t *testing.T) {
 		w, want, _ := end(t, true, 0)
@@ -351,7 +352,7 @@ func TestEveryDamage(t *testing.T) {
 	}
 }
 
-// outcome is what a start on damaged files comes to.
+// outcome is the result of recovery from corrupt files.
 type outcome int
 
 const (
@@ -359,10 +360,10 @@ const (
 	outcomeWhole           // everything is there
 	outcomeMissing         // something is missing, and the replica will know
 	outcomeRefused
-	outcomeLost // the last sync is lost without a word
+	outcomeLost // the last sync is lost undetected
 )
 
-// judge tells what has become of a log that held want, and before before the last sync.
+// judge classifies the recovery of a log that held want, and that held before prior to the last sync.
 func (w *workload) judge(files *vfs.Mem, want, before *core.State) (outcome, string) {
 	o, err := New(files, Options{Life: testOptions.Life, SegmentBytes: testOptions.SegmentBytes}).Open()
 	if err != nil {
@@ -432,7 +433,7 @@ func damage(t *testing.T, w *workload, want, before *core.State) int {
 		}()
 	}
 	try := func(what string, do func(*vfs.Mem)) { trials <- trial{what, false, do} }
-	stride := fromEnvironment(t, "SEAWORTHY_STRIDE", 37) // of bits; 1 for all of them
+	stride := fromEnvironment(t, "SEAWORTHY_STRIDE", testsize.Pick(307, 37)) // of bits; 1 for all of them
 	if testing.Short() {
 		stride = 1009
 	}
@@ -487,15 +488,15 @@ func damage(t *testing.T, w *workload, want, before *core.State) int {
 	return count[outcomeLost]
 }
 
-// The power fails at any moment while a start deals with damage, and the disk may be full: the next start comes to
-// the same end. Nothing is forgotten, least of all what is missing.
+// The power fails at any point while recovery repairs corruption, and the disk may be full. The next recovery reaches
+// the same result, and in particular still knows what is missing.
 func TestCrashWhileRepairing(t *testing.T) {
 	w, want, before := end(t, false, 0)
 	names, _ := w.files.Names()
 	points, count := 0, map[outcome]int{}
 	for _, name := range names {
 		data, _ := w.files.Read(name)
-		for _, at := range []int{0, len(data) / 3, len(data) / 2} {
+		for _, at := range testsize.Pick([]int{0, len(data) / 2}, []int{0, len(data) / 3, len(data) / 2}) {
 			at = at / vfs.SectorBytes * vfs.SectorBytes
 			damaged := w.files.Crash(func(int) int { return 0 })
 			spoilt := slices.Clone(data)

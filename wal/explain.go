@@ -10,36 +10,38 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// Frame is a frame of the log, and the changes that it makes.
+// Frame describes one frame of the log and the changes that it contains.
 type Frame struct {
 	File    string     `json:"file"`
 	Offset  int64      `json:"offset"`
 	Bytes   int64      `json:"bytes"`
-	Number  uint64     `json:"number"` // zero: there should be a frame, and none can be read
+	Number  uint64     `json:"number"` // zero: a frame is expected here, but its header is unreadable
 	Boot    core.Boot  `json:"boot"`
 	Durable uint64     `json:"durable"` // the last frame that was durable when this one was written
 	Commit  core.Index `json:"commit"`
-	Last    string     `json:"last"` // the entry with which the log ends after it
+	Last    string     `json:"last"` // the last entry of the log after this frame
 	Changes []string   `json:"changes"`
-	// Damage says what is wrong with it.
+	// Damage describes the frame's corruption. It is empty if the frame is intact.
 	Damage string `json:"damage,omitempty"`
 
-	first, last core.Index // the changes are about entries in between
+	first, last core.Index // the range of indexes that the changes affect
 }
 
 // The values of Frame.Damage.
 const (
-	DamageRebuilt = "a part is damaged, and was rebuilt" // here, not on the disk
+	DamageRebuilt = "a part is damaged, and was rebuilt" // in memory only; the disk is unchanged
 	DamageLost    = "it cannot be read"
 )
 
-// Concerns reports whether the frame appends, truncates or replaces an entry from first to last, or may have done so.
+// Concerns reports whether the frame appends, truncates or replaces an entry in the range from first to last. An
+// unreadable frame concerns every range.
 func (f *Frame) Concerns(first, last core.Index) bool {
 	return f.Damage == DamageLost || f.first <= last && f.last >= first
 }
 
-// ExplainLog tells of each frame of the log, in order, and then of those in segments that were put aside because they
-// are damaged. Whether a frame counts is for Verify to say. It changes nothing.
+// ExplainLog calls each for every frame of the log in order, and then for the frames in quarantined segments. It stops
+// at the first error. It lists frames whether or not recovery would use them; see Verify for that. It does not modify
+// dir.
 func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	names, err := dir.Names()
 	if err != nil {
@@ -67,8 +69,8 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	return nil
 }
 
-// explainSegment tells of the frames in a segment. Without a state, the first frame that can be read says which
-// directory it is from.
+// explainSegment calls each for the frames in a segment. If s is zero, the first readable frame supplies the directory
+// ID and the block size.
 func explainSegment(s state, name string, n uint64, data []byte, each func(*Frame) error) error {
 	for at := 0; at < len(data) && s.number == 0; at += vfs.SectorBytes {
 		life := lifeOf(data[at:])
@@ -106,7 +108,7 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 				break
 			}
 			if next >= len(data) {
-				return nil // after the last frame there may be anything
+				return nil // the bytes after the last frame are arbitrary
 			}
 			x.Damage = DamageLost
 		}
@@ -122,12 +124,12 @@ func explainSegment(s state, name string, n uint64, data []byte, each func(*Fram
 	return nil
 }
 
-// changesMax bounds the changes that are told of one frame.
+// changesMax bounds the changes that are listed for one frame.
 const changesMax = 1000
 
-// explain says what the records of a frame do.
+// explain fills in f.Changes from the records in b.
 func (f *Frame) explain(b []byte) {
-	var first, last core.Entry // entries of several records that follow one another
+	var first, last core.Entry // a run of entries, which may span records
 	count := 0
 	add := func(format string, args ...any) {
 		if n := len(f.Changes); n < changesMax {
@@ -239,19 +241,20 @@ func (s *stored) text() string {
 	return fmt.Sprintf("snapshot %v in %s", s.EntryID, snapshotName(s.file))
 }
 
-// SnapshotFile is what a file with a snapshot holds.
+// SnapshotFile describes a snapshot file.
 type SnapshotFile struct {
 	File       string `json:"file"`
 	Bytes      int64  `json:"bytes"`
-	Entry      string `json:"entry,omitempty"` // the last one that it includes
-	StateBytes uint64 `json:"state_bytes"`     // of the state machine, not compressed
+	Entry      string `json:"entry,omitempty"` // the last included entry
+	StateBytes uint64 `json:"state_bytes"`     // uncompressed size of the state
 	Blocks     int    `json:"blocks"`
-	Compressed int    `json:"compressed"` // of the blocks
+	Compressed int    `json:"compressed"` // number of compressed blocks
 	Voters     int    `json:"voters"`
 	Unreadable string `json:"unreadable,omitempty"` // why it cannot be read
 }
 
-// ExplainSnapshots tells of each file with a snapshot, after reading all of it. It changes nothing.
+// ExplainSnapshots reads and verifies every snapshot file, and calls each with its description. It stops at the first
+// error. It does not modify dir.
 func ExplainSnapshots(dir vfs.Dir, each func(*SnapshotFile) error) error {
 	names, err := dir.Names()
 	if err != nil {
@@ -311,7 +314,7 @@ func explainSnapshot(l *Log, n uint64) (SnapshotFile, error) {
 	return f, nil
 }
 
-// lifeOfSnapshot returns the life that the end of a snapshot file names.
+// lifeOfSnapshot returns the directory ID in the footer of a snapshot file.
 func lifeOfSnapshot(dir vfs.Dir, name string) (life Life, err error) {
 	f, err := dir.Open(name)
 	if err != nil {
@@ -322,6 +325,6 @@ func lifeOfSnapshot(dir vfs.Dir, name string) (life Life, err error) {
 	if err != nil || size < snapshotTailBytes {
 		return life, err
 	}
-	_, _ = f.ReadAt(life[:], size-snapshotTailBytes+8) // what cannot be read fits no snapshot
+	_, _ = f.ReadAt(life[:], size-snapshotTailBytes+8) // if this fails, the snapshot is reported as unreadable later
 	return life, nil
 }

@@ -10,29 +10,29 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// A segment is a row of frames, one for each sync. Each begins with a block of its own, so no write touches a
-// block with an earlier frame. A block is what the disk may spoil at once: see Options.BlockBytes. What is behind
-// the last frame is zero, or from a time when the file was another segment.
+// A segment is a sequence of frames, normally one per sync. Each frame starts in a new block, so no write touches a
+// block that holds an earlier frame. A block is the unit that the disk may corrupt at once; see Options.BlockBytes. The
+// bytes after the last frame are zeros or, in a recycled file, remains of an older segment.
 //
 //	 0       4        8      24        32       40       48     56       64        72       80       88     104     112       120     128
 //	┌───────┬────────┬──────┬─────────┬────────┬────────┬──────┬────────┬─────────┬────────┬────────┬──────┬───────┬─────────┬───────┬─────────┬──────┬────────┐
 //	│ magic │ length │ life │ segment │ offset │ number │ boot │ before │ durable │ ballot │ commit │ last │ block │ content │ check │ content │ zero │ parity │
 //	└───────┴────────┴──────┴─────────┴────────┴────────┴──────┴────────┴─────────┴────────┴────────┴──────┴───────┴─────────┴───────┴─────────┴──────┴────────┘
 //
-//	life      the directory that it was written in, so that it counts in no other
-//	segment, offset   where it was written, so that it counts nowhere else
-//	number    counts all frames of the log from 1
-//	before    the check of the frame before, so that frames of two histories do not mix
+//	life      the directory ID, so that the frame is invalid in any other directory
+//	segment, offset   the frame's location, so that it is invalid anywhere else
+//	number    the frame's sequence number in the whole log, starting at 1
+//	before    the check of the previous frame, so that frames of two histories cannot mix
 //	durable   the number of the last frame that was durable when this one was written
-//	ballot    names the term and vote that held then, which are in the state
-//	commit    of the latest hard state
-//	last      term and index of the end of the log after this frame
-//	block     the length of a block
-//	content   the digest of what follows
-//	check     the digest of the header up to here
-//	parity    a block: all blocks of the frame added by exclusive or. It gives back any one of them.
+//	ballot    identifies the term and vote at that time, which are stored in the state files
+//	commit    the commit index of the latest hard state
+//	last      the term and index of the last entry after this frame
+//	block     the block size
+//	content   the checksum of the content
+//	check     the checksum of the preceding header fields
+//	parity    the XOR of all other blocks of the frame, from which any one of them can be rebuilt
 //
-// What a frame holds are the changes of some writes, in the order in which they are made; see record.
+// The content is a sequence of records, which hold the changes of one or more writes in order; see record.go.
 const (
 	frameMagic       = 0x32666c77 // "wlf2"
 	frameHeaderBytes = 128
@@ -53,8 +53,8 @@ type frame struct {
 	content, check  uint64
 }
 
-// Life names a data directory. It is random, and drawn when the directory is made: what was written
-// elsewhere does not count here.
+// Life is the ID of a data directory, chosen at random when the directory is initialized. It is stored in the
+// directory's log, state and snapshot files, so that data written in another directory is rejected.
 type Life [16]byte
 
 // appendFrame appends f with its content and its parity. It sets length, content and check.
@@ -79,7 +79,7 @@ func appendFrame(dst []byte, f *frame, content []byte) []byte {
 	return appendParity(dst, dst[start:], int(f.block))
 }
 
-// appendParity appends the sum of all blocks of b.
+// appendParity appends the XOR of all blocks of b.
 func appendParity(dst, b []byte, block int) []byte {
 	dst = append(dst, b[:block]...)
 	sum := dst[len(dst)-block:]
@@ -89,14 +89,14 @@ func appendParity(dst, b []byte, block int) []byte {
 	return dst
 }
 
-// frameBytes is the length of a frame with that much content, in whole blocks, its parity included.
+// frameBytes returns the length of a frame with the given content length, rounded up to whole blocks and including the
+// parity block.
 func frameBytes(content, block int) int {
 	n := frameHeaderBytes + content
 	return (n+block-1)/block*block + block
 }
 
-// readFrame reads the header at the beginning of b, and reports whether it is one that was written
-// there.
+// readFrame decodes the header at the start of b, and reports whether it is intact and was written at this location.
 func readFrame(b []byte, life Life, segment, offset uint64) (f frame, ok bool) {
 	le := binary.LittleEndian
 	if len(b) < frameHeaderBytes || le.Uint32(b) != frameMagic || le.Uint64(b[24:]) != segment || le.Uint64(b[32:]) != offset {
@@ -111,25 +111,25 @@ func readFrame(b []byte, life Life, segment, offset uint64) (f frame, ok bool) {
 	return f, f.life == life && f.check == digest.Finish(digest.Bytes(frameMagic, b[:frameHeaderBytes-8]))
 }
 
-// frameContent returns the length and the digest of the content of the frame at the beginning of b.
+// frameContent returns the length and checksum of the content of the frame at the start of b.
 func frameContent(b []byte) (length int, content uint64) {
 	return int(binary.LittleEndian.Uint32(b[4:])), binary.LittleEndian.Uint64(b[112:])
 }
 
-// The state fills one sector. It stands in two files, and twice in each, in different blocks. The files are written one after the
-// other, with a sync in between: so a power loss spoils at most one, and of the other one a damaged sector does no
-// harm. The copy with the highest number counts.
+// The state occupies one sector. It is stored in two files, and twice in each file, in different blocks. The files are
+// written one after the other with a sync in between, so a power loss corrupts at most one of them, and the other
+// survives even a bad sector. The copy with the highest number is current.
 //
 //	magic life number boot ballot term vote commit missing durable last phase first last block check
 //
-//	ballot         names this term, vote and missing, and no others
-//	commit         of the hard state with this term and vote; a frame of the same ballot has a later one
+//	ballot         uniquely identifies this combination of term, vote and missing
+//	commit         the commit index as of this term and vote; a frame with the same ballot has a later one
 //	missing        core.HardState.Missing, as term and index
 //	durable        the number of a frame that is known to be durable
-//	last           term and index of the end of the log after that frame
-//	phase          1: no frame was written after that one; 2: the log was cut off there, and has not gone on yet
-//	first, last    the segments that there must be
-//	block          the length of a block
+//	last           the term and index of the last entry after that frame
+//	phase          1: no frame was written after that one; 2: the log was truncated there and has not resumed yet
+//	first, last    the range of segments that must exist
+//	block          the block size
 const stateMagic = 0x32657461747377 // "wstate2"
 
 type state struct {
@@ -145,16 +145,16 @@ type state struct {
 	block                  uint64
 }
 
-// phase says what the log does after the frame that the state names.
+// phase describes the log after the frame that the state records as durable.
 type phase uint64
 
 const (
-	phaseOpen phase = iota // it goes on
+	phaseOpen phase = iota // more frames may follow
 	phaseClosed
 	phaseCut
 )
 
-// encode returns the contents of a file of the state, in the memory of b if that is enough.
+// encode returns the contents of a state file. It reuses b if that is large enough.
 func (s *state) encode(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint64(slices.Grow(b[:0], int(s.block)+vfs.SectorBytes), stateMagic)
@@ -169,8 +169,8 @@ func (s *state) encode(b []byte) []byte {
 	return append(b[:s.block], b[:vfs.SectorBytes]...)
 }
 
-// latestState returns the copy of the state in a file that counts, unless latest has a higher number, and how many copies
-// can be read.
+// latestState returns the newest of latest and the copies of the state in data, and the number of readable copies in
+// data.
 func latestState(data []byte, latest state) (_ state, good int) {
 	for ; len(data) > 0; data = data[min(vfs.SectorBytes, len(data)):] {
 		if s, ok := decodeState(data); ok {
@@ -183,10 +183,10 @@ func latestState(data []byte, latest state) (_ state, good int) {
 	return latest, good
 }
 
-// blockBytesMax is far above the physical sectors of any disk.
+// blockBytesMax is far above the physical sector size of any disk.
 const blockBytesMax = 1 << 20
 
-// isBlock reports whether a block may have that length.
+// isBlock reports whether bytes is a valid block size.
 func isBlock(bytes uint64) bool {
 	return bytes >= vfs.SectorBytes && bytes <= blockBytesMax && bytes%vfs.SectorBytes == 0
 }

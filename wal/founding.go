@@ -11,11 +11,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// The founding members stand in a file of their own, twice, each time from the beginning of a block on:
+// The initial configuration is stored in its own file, twice, with each copy aligned to a block:
 //
 //	length:u32 configuration digest:u64
 //
-// A replica that has lost all its snapshots needs to know them, because no entry says who they were.
+// A replica that has lost all its snapshots needs it, because no log entry contains the initial configuration.
 const foundingName = "founding"
 
 func encodeFounding(c *core.Configuration, block int) []byte {
@@ -40,8 +40,8 @@ func decodeFounding(b []byte) (core.Configuration, bool) {
 	return c, err == nil
 }
 
-// readFounding reads the founding members, and writes them again if one copy is damaged. If both are, a leader
-// will tell who the members are, sooner or later.
+// readFounding reads the initial configuration, and rewrites the file if one copy is corrupt. If both are, the replica
+// eventually learns the membership from a leader.
 func (l *Log) readFounding() error {
 	data, err := readAll(l.dir, foundingName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -56,12 +56,12 @@ func (l *Log) readFounding() error {
 	case ok && too:
 		return nil
 	case !ok && !too:
-		l.mended(replica.RepairFounding, foundingName, 0, "the founding members cannot be read")
+		l.noteRepair(replica.RepairFounding, foundingName, 0, "the founding members cannot be read")
 		return nil
 	case !ok:
-		l.mended(replica.RepairCopy, foundingName, 0, "a copy of the founding members cannot be read")
+		l.noteRepair(replica.RepairCopy, foundingName, 0, "a copy of the founding members cannot be read")
 	default:
-		l.mended(replica.RepairCopy, foundingName, len(data)/2, "a copy of the founding members cannot be read")
+		l.noteRepair(replica.RepairCopy, foundingName, len(data)/2, "a copy of the founding members cannot be read")
 	}
 	if err := l.write(newName, encodeFounding(&l.founding, l.block)); err != nil {
 		return err

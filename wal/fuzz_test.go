@@ -55,7 +55,7 @@ func FuzzSegment(f *testing.F) {
 		if _, what := l.readSegment(1, data); what == "" && l.offset > int64(len(data)) {
 			t.Fatalf("the log ends at %d of %d bytes", l.offset, len(data))
 		}
-		_, _ = l.promised(1, data, 0, nil)
+		_, _ = l.lastAcknowledged(1, data, 0, nil)
 	})
 }
 

@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "write testdata/v1 anew; never after a r
 // golden is a data directory as a log of the first format writes it. It has every kind of record.
 const golden = "testdata/v1"
 
-// goldenDisk makes that directory, and returns it with what a start finds.
+// goldenDisk creates that directory, and returns it with its recovered state.
 func goldenDisk(t *testing.T) (*vfs.Mem, replica.Opened, []byte) {
 	t.Helper()
 	founding := core.Configuration{Voters: []core.ReplicaID{1, 2, 3}, Members: []core.Member{{ID: 2, Priority: 7, Address: "two.example:7000"}}}

@@ -6,10 +6,12 @@ import (
 	"iter"
 )
 
-// Behind damage any block may have been a header, and to try to rebuild each would take the square of the time. But it is known which
-// address a header there had. So one running sum of that part of all blocks shows where a row of them adds up to one.
+// After corruption, any block may have been a header, and trying to rebuild each one would take quadratic time. But the
+// address fields of a header at a given offset are known. A running XOR of those fields over all blocks therefore
+// shows, in one pass, where a run of blocks would rebuild a header.
 
-// headersFrom yields the headers in segment n from an offset on that can be read or rebuilt, whatever lies between them.
+// headersFrom yields the readable or rebuildable headers in segment n from offset from on, skipping any corruption
+// between them.
 func (l *Log) headersFrom(n uint64, data []byte, from int) iter.Seq[frame] {
 	return func(yield func(frame) bool) {
 		if from >= len(data) || isZero(data[from:]) {
@@ -49,7 +51,8 @@ func (l *Log) headerBefore(n uint64, data []byte, from, parity int) (frame, bool
 	return frame{}, false
 }
 
-// address folds what says where a frame was written into one word. That of a sum of blocks is the sum of theirs.
+// address folds a frame's location into one word. It is linear: the address of an XOR of blocks is the XOR of their
+// addresses.
 func address(life Life, segment, offset uint64) uint64 {
 	return binary.LittleEndian.Uint64(life[:]) ^ segment<<32 ^ offset
 }

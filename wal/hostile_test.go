@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -94,7 +95,7 @@ func hostile(name string, data []byte, life Life, draw func(n int) int) []byte {
 func TestHostileFiles(t *testing.T) {
 	w := compacted(t)
 	names, _ := w.files.Names()
-	refused, runs, most := 0, 1000, uint64(0)
+	refused, runs, most := 0, testsize.Pick(300, 1000), uint64(0)
 	if testing.Short() {
 		runs = 200
 	}

@@ -13,7 +13,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
-// While the log goes on, another thread saves snapshots, and a third one reads the latest while the one before is released. The race detector watches.
+// While the log is being written, a second goroutine saves snapshots, and a third reads the latest while the previous
+// one is released. Run this with the race detector.
 func TestSnapshotsOnOtherThreads(t *testing.T) {
 	dir, err := osfs.Open(filepath.Join(t.TempDir(), "data"))
 	if err != nil {

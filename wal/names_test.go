@@ -38,7 +38,7 @@ func snapshotAfter(t *testing.T, n int) *workload {
 	return w
 }
 
-// A copy that somebody has made of a file is not taken for the file, and stays.
+// An operator's copy of a file is neither mistaken for the file nor removed.
 func TestCopiesAreLeftAlone(t *testing.T) {
 	w := compacted(t)
 	copies := []string{"log-0000000000000001.bak", "log-ffff.bak", "log-1", "snapshot-1.bak", "snapshot-01", "damaged-log-0000000000000001.bak"}
@@ -79,8 +79,8 @@ func TestOldSegmentsAreNotDamage(t *testing.T) {
 	}
 }
 
-// A snapshot that cannot be read is told of once, and put aside: for a lone voter it may be all there is. It goes when a
-// leader sends another.
+// An unreadable snapshot is reported once and quarantined, because for a single voter it may be all that is left. It is
+// removed when a leader sends another.
 func TestDamagedSnapshotIsPutAside(t *testing.T) {
 	w := compacted(t)
 	const name, aside = "snapshot-1", damagedPrefix + "snapshot-1"
@@ -105,7 +105,7 @@ func TestDamagedSnapshotIsPutAside(t *testing.T) {
 	}
 }
 
-// Of damage to one of several copies an operator hears too: the disk may be about to fail.
+// Corruption of one of several copies is reported too, because the disk may be about to fail.
 func TestDamagedCopiesAreToldOf(t *testing.T) {
 	for _, name := range []string{stateNames[0], stateNames[1], foundingName} {
 		w := compacted(t)
@@ -126,8 +126,8 @@ func TestDamagedCopiesAreToldOf(t *testing.T) {
 	}
 }
 
-// Damage to the log may bring back the mention of an earlier snapshot, whose number another one has since. What was lost is told
-// of once: when it is there again, the next start finds nothing missing.
+// Corruption of the log may expose the record of an earlier snapshot whose file number has since been reused. The loss
+// is reported once: after the entries are recovered, the next recovery finds nothing missing.
 func TestNumberOfAnEarlierSnapshot(t *testing.T) {
 	w, later := compacted(t), snapshotAfter(t, 10)
 	data, _ := later.files.Read("snapshot-1")

@@ -11,20 +11,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// lostPart says from where on a log cannot be read, although it was durable.
+// lostPart is the point from which durable parts of the log are unreadable.
 type lostPart struct {
 	segment uint64
 	at      int      // zero: nothing of the segment is left
 	later   []uint64 // the segments after it
 }
 
-// rewrite is a segment in which something was rebuilt, and its contents now.
+// rewrite is a segment with rebuilt blocks, and its repaired contents.
 type rewrite struct {
 	segment uint64
 	data    []byte
 }
 
-// readLog reads the segments up to the first damage.
+// readLog reads the segments up to the first corruption that cannot be repaired.
 func (l *Log) readLog(names []string) (*lostPart, error) {
 	for n := l.state.firstSegment; n <= l.state.segments; n++ {
 		data, err := readAll(l.dir, segmentName(n))
@@ -43,7 +43,7 @@ func (l *Log) readLog(names []string) (*lostPart, error) {
 		}
 		at := int(l.offset)
 		later := l.segmentsAfter(n, names)
-		missing, err := l.promised(n, data, at, later)
+		missing, err := l.lastAcknowledged(n, data, at, later)
 		if err != nil {
 			return nil, err
 		}
@@ -51,16 +51,16 @@ func (l *Log) readLog(names []string) (*lostPart, error) {
 		if missing.Term == core.TermUnknown {
 			kind = replica.RepairTail
 		}
-		l.miss(missing, replica.Repair{Kind: kind, File: segmentName(n), Offset: int64(at), What: what})
-		// What was committed later may have taken the place of what the log ends with now.
+		l.markMissing(missing, replica.Repair{Kind: kind, File: segmentName(n), Offset: int64(at), What: what})
+		// Entries that were committed later may have replaced the current end of the log.
 		l.state.hard.Commit = min(l.state.hard.Commit, l.next.commit)
 		return &lostPart{n, at, later}, nil
 	}
 	return nil, nil
 }
 
-// readSegment reads the frames of a segment up to the first that cannot be read, or rebuilt. It returns the contents with
-// what was rebuilt, and what is wrong with that frame if it was durable, or "".
+// readSegment reads the frames of a segment up to the first one that can be neither read nor rebuilt. It returns the
+// repaired contents and, if that frame was durable, a description of the problem.
 func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 	at, rebuilt := 0, false
 	for !l.image.ended || at == 0 {
@@ -69,7 +69,7 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 			break
 		}
 		if content == nil || changed {
-			// What was read belongs to the file, and to the entries before.
+			// Copy before repairing: data aliases the file and the entries read so far.
 			if !rebuilt {
 				data = bytes.Clone(data)
 			}
@@ -79,7 +79,7 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		}
 		if changed {
 			rebuilt = true
-			l.mended(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
+			l.noteRepair(replica.RepairSector, segmentName(n), at, "a block was rebuilt")
 		}
 		f, _ := readFrame(data[at:], l.state.life, n, uint64(at))
 		if what := l.image.replay(content, at == 0); what != "" {
@@ -106,7 +106,7 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 	}
 	switch {
 	case at == 0:
-		return data, "the segment does not begin"
+		return data, "the first frame of the segment cannot be read"
 	case l.image.ended:
 		return data, ""
 	case n < l.state.segments:
@@ -122,21 +122,21 @@ func (l *Log) readSegment(n uint64, data []byte) ([]byte, string) {
 		}
 		l.leftOver = true
 	}
-	// What is left of another segment in the same file is no write that was cut short.
+	// The remains of an older segment in a recycled file are not a torn write.
 	if f, _ := readFrame(data[at:], l.state.life, n, uint64(at)); f.segment == n && f.life == l.state.life {
-		l.mended(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
+		l.noteRepair(replica.RepairTorn, segmentName(n), at, "the last write was cut short")
 	}
 	return data, ""
 }
 
-// nothingAt reports whether there is surely no frame at an offset: one damaged block would leave its header or its parity. All
-// between these may be zeros.
+// nothingAt reports whether there is certainly no frame at an offset. A single corrupt block would leave either the
+// header or the parity block, but everything between them may be zeros.
 func (l *Log) nothingAt(data []byte, at int) bool {
 	return at+2*l.block > len(data) || isZero(data[at:])
 }
 
-// frameAt returns the content of the next frame, and whether its parity is damaged. It returns nil if there is
-// no such frame, or if it cannot be read as it is.
+// frameAt returns the content of the next frame, and whether its parity block is corrupt. It returns nil if there is no
+// such frame or it cannot be read without repair.
 func (l *Log) frameAt(n uint64, data []byte, at int) (content []byte, damaged bool) {
 	if _, ok := l.headerAt(n, data, at); !ok {
 		return nil, false
@@ -156,7 +156,7 @@ func (l *Log) frameAt(n uint64, data []byte, at int) (content []byte, damaged bo
 	return content, !bytes.Equal(sum, data[at+whole-l.block:at+whole])
 }
 
-// rebuildFrame does what frameAt does, and rebuilds the frame in data if one of its blocks is damaged.
+// rebuildFrame is like frameAt, but repairs the frame in data if one of its blocks is corrupt.
 func (l *Log) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebuilt bool) {
 	content, damaged := l.frameAt(n, data, at)
 	switch {
@@ -170,11 +170,12 @@ func (l *Log) rebuildFrame(n uint64, data []byte, at int) (content []byte, rebui
 	return content, content != nil
 }
 
-// promised names the last entry that was acknowledged, as far as that can be told, if the frame at an offset
-// of segment n was durable and cannot be read. Zero: nothing that was durable is missing.
-func (l *Log) promised(n uint64, data []byte, at int, later []uint64) (core.EntryID, error) {
+// lastAcknowledged returns the last entry that may have been acknowledged, given that the frame at an offset of segment
+// n is unreadable. The term is core.TermUnknown if the entry cannot be determined. The result is zero if nothing
+// durable is missing.
+func (l *Log) lastAcknowledged(n uint64, data []byte, at int, later []uint64) (core.EntryID, error) {
 	s := &l.state
-	latest, seen := frame{}, false // seen: the last segment is there up to its end
+	latest, seen := frame{}, false // seen: the last segment exists and has its full size
 	look := func(k uint64, data []byte, at int) {
 		seen = k == s.segments && hasItsSize(data, s.life, k)
 		for f := range l.headersFrom(k, data, at) {
@@ -202,13 +203,13 @@ func (l *Log) promised(n uint64, data []byte, at int, later []uint64) (core.Entr
 	return latest.last, nil
 }
 
-// lacksCommitted reports whether neither the log, as far as it was read, nor the latest snapshot reaches the commit index. That one never lies
-// beyond what is durable (core.HardState).
+// lacksCommitted reports whether neither the log read so far nor the latest snapshot reaches the commit index. The
+// stored commit index never exceeds what is durable; see core.HardState.
 func (l *Log) lacksCommitted() bool {
 	return l.state.hard.Commit > max(l.image.last().Index, l.image.latest.Index)
 }
 
-// segmentsAfter returns the segments after n that there are, of those that there must be.
+// segmentsAfter returns the segments after n that both exist and belong to the log.
 func (l *Log) segmentsAfter(n uint64, names []string) (list []uint64) {
 	for _, name := range names {
 		if k, ok := segmentNumber(name); ok && k > n && k <= l.state.segments {
@@ -218,13 +219,13 @@ func (l *Log) segmentsAfter(n uint64, names []string) (list []uint64) {
 	return list
 }
 
-// hasItsSize reports whether segment n is as long as its first record says.
+// hasItsSize reports whether segment n has the size stored in its first record.
 func hasItsSize(data []byte, life Life, n uint64) bool {
 	_, ok := readFrame(data, life, n, 0)
 	return ok && len(data) >= vfs.SectorBytes && sizeIn(data[frameHeaderBytes:]) == int64(len(data))
 }
 
-// readAll returns the contents of a file, for reading only.
+// readAll returns the contents of a file. The caller must not modify them.
 func readAll(dir vfs.Dir, name string) ([]byte, error) {
 	f, err := dir.Open(name)
 	if err != nil {
@@ -240,7 +241,7 @@ const fileBytesMax = 5 << 30
 
 func contents(f vfs.File, name string) ([]byte, error) {
 	if size, err := f.Size(); err == nil && size > fileBytesMax {
-		return nil, &DamageError{name, 0, fmt.Sprintf("it has %d bytes, as no file of a log", size), "move it out of the directory; then it counts as missing"}
+		return nil, &DamageError{name, 0, fmt.Sprintf("it has %d bytes, more than any file of a log", size), "move it out of the directory; then it counts as missing"}
 	}
 	return vfs.Contents(f)
 }

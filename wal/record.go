@@ -9,21 +9,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// record is the kind of a change, and stands before it in a frame.
+// record is the type byte that precedes each change in a frame.
 type record byte
 
 const (
-	// recordBegin is the first record of a segment: the position where the log ends, and the latest
-	// snapshot with the number of its file, and before both the size of the segment. Without the
-	// segments before, the log begins here.
+	// recordBegin is the first record of a segment. It holds the segment's size, the position at which the log ends,
+	// and the latest snapshot with its file number. If the earlier segments are gone, the log starts here.
 	recordBegin record = iota + 1
-	// recordEnd is the last record of a segment that others follow.
+	// recordEnd is the last record of a completed segment.
 	recordEnd
-	recordSnapshot // number of its file, description: it is the latest now
-	recordReset    // description of the snapshot where the log begins again
-	recordTruncate // the first index that goes
-	recordEntries  // number, entries
-	recordCompact  // the last index that is not needed any more
+	recordSnapshot // file number and metadata of the new latest snapshot
+	recordReset    // metadata of the snapshot at which the log restarts
+	recordTruncate // the first index to delete
+	recordEntries  // count, entries
+	recordCompact  // the last index that is no longer needed
 )
 
 // position is a place between two entries of the log.
@@ -50,7 +49,7 @@ func appendBegin(dst []byte, size int64, at position, s *stored) []byte {
 	return appendStored(dst, s)
 }
 
-// positionIn, indexIn and countIn return what stands at the beginning of b.
+// positionIn, indexIn and countIn decode a value at the start of b.
 func positionIn(b []byte) position {
 	le := binary.LittleEndian
 	return position{core.EntryID{Term: core.Term(le.Uint64(b)), Index: core.Index(le.Uint64(b[8:]))}, le.Uint64(b[16:]), le.Uint64(b[24:])}
@@ -67,12 +66,12 @@ func appendStored(dst []byte, s *stored) []byte {
 	return wire.AppendSnapshot(binary.LittleEndian.AppendUint64(dst, s.file), &s.Snapshot)
 }
 
-// appendLatest appends that s is the latest snapshot now.
+// appendLatest appends a record that makes s the latest snapshot.
 func appendLatest(dst []byte, s *stored) []byte {
 	return appendStored(append(dst, byte(recordSnapshot)), s)
 }
 
-// latestBytes returns how long that is for the snapshot that w may make the latest.
+// latestBytes returns the length of that record for the snapshot that w may make the latest.
 func latestBytes(w *replica.Write) int {
 	switch {
 	case w.PublishSet:
@@ -104,19 +103,19 @@ func appendWrite(dst []byte, w *replica.Write) []byte {
 	return dst
 }
 
-// image is the log as far as it has been read, or written.
+// image is the in-memory view of the log as read or written so far.
 type image struct {
 	base  position
 	trail trail
-	// entries are there only while the log is read.
+	// entries is populated only during recovery.
 	entries []core.Entry
 	latest  stored
 	size    int64 // of the segment
 	begun   bool
-	// hole: of the base only the index is known. A segment may cut the log before its own beginning,
-	// and the segments with what was there are gone. What was compacted since lies behind it.
+	// hole means that only the index of the base is known. That happens if a segment truncates the log to a point
+	// before its own start, and the earlier segments are gone. A later compaction moves the base past the hole.
 	hole  bool
-	ended bool // the segment has its last record
+	ended bool // the segment has its recordEnd
 }
 
 // last is where the log ends.
@@ -127,7 +126,7 @@ func (m *image) last() position {
 	return m.base
 }
 
-// end names the last entry that is here, in the log or in the latest snapshot.
+// end returns the last entry that the log or the latest snapshot contains.
 func (m *image) end() core.EntryID {
 	if last := m.last().EntryID; last.UpToDate(m.latest.EntryID) {
 		return last
@@ -135,7 +134,7 @@ func (m *image) end() core.EntryID {
 	return m.latest.EntryID
 }
 
-// replay makes the changes of a frame, and says what is wrong with them, or "".
+// replay applies the records of a frame. It returns a description of the first invalid record, or "".
 func (m *image) replay(b []byte, first bool) string {
 	le := binary.LittleEndian
 	need := func(n int) bool { return len(b) >= n }
@@ -222,13 +221,13 @@ func (m *image) replay(b []byte, first bool) string {
 	return ""
 }
 
-// beginAt empties the log, and has it begin there.
+// beginAt empties the log and sets its base.
 func (m *image) beginAt(base position, hole bool) {
 	m.base, m.hole, m.entries = base, hole, nil
 	m.trail.keep(0)
 }
 
-// apply makes the changes of a write that has been checked, like replay, when the entries are not needed any more.
+// apply applies a validated write. Unlike replay, it keeps only the positions of entries.
 func (m *image) apply(w *replica.Write, latest *stored) {
 	if latest != nil {
 		m.latest = *latest
@@ -245,7 +244,7 @@ func (m *image) apply(w *replica.Write, latest *stored) {
 	m.compact(w.Compact)
 }
 
-// snapshot reads the latest snapshot, and returns the rest, or nil.
+// snapshot decodes the latest snapshot from b and returns the rest of b, or nil on an error.
 func (m *image) snapshot(b []byte) []byte {
 	if len(b) < 8 {
 		return nil

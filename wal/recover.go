@@ -12,40 +12,39 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// What a start believes.
+// The rules of recovery.
 //
-// The state. Of two copies the one with the higher number: it is the latest that was spoken of, or a
-// later one that nobody has heard of, and both are right. Two bad copies are damage, since a power
-// loss spoils only one: then the replica does not start, because it could vote twice.
+// The state. The copy with the highest number wins. It is either the latest one that any message mentioned or a later
+// one that none did, and both are safe. A power loss corrupts at most one file, so two unreadable files mean
+// corruption. The replica then refuses to start, because it could vote twice.
 //
-// The log. Any one damaged sector of a frame is rebuilt. The question is what a frame means of which more
-// is gone. If it was durable, something was promised because of it, and to leave it out would be a
-// lie. It was durable
+// The log. A single corrupt block in a frame is rebuilt. If more is lost, what matters is whether the frame was
+// durable: a durable frame may have been acknowledged, and must not be dropped silently. A frame was durable if
 //
-//   - in a segment that others follow;
-//   - if the state says so;
-//   - if a later frame says so: a frame names the last one that was durable when it was written. Its header is
-//     enough, and is rebuilt if need be.
+//   - later segments follow its segment;
+//   - the state records it as durable; or
+//   - a later frame does. Each frame records the last one that was durable when it was written. The later frame's
+//     header suffices, and is rebuilt if necessary.
 //
-// Then the log ends before it, and what is missing is named, or is known to have lost its name: see
-// core.HardState.Missing. The damaged files are kept as they are until nothing is missing.
+// The log then ends before that frame, and core.HardState.Missing identifies the lost entries or records that their IDs
+// are unknown. The corrupt files are quarantined until the entries have been recovered.
 //
-// Otherwise the power failed while the frame was being written, and the log ends before it. One case
-// cannot be told from that: damage to several sectors of a frame of which nothing that can be read says
-// more, because it was the last, or because all that followed is destroyed too. The state says what is
-// durable at least every MiB (markEvery), and when the log is closed: that window is no larger.
+// Otherwise the frame is a torn write from a power loss, and the log ends before it. One case is indistinguishable from
+// that: corruption of several blocks of a frame that nothing readable records as durable, because it was the last frame
+// or everything after it is destroyed too. The state records what is durable after every MiB (markEvery) and when the
+// log is closed, which bounds that window.
 //
-// The latest snapshot. If it cannot be read, another one will do, or none: what it held is missing.
+// The latest snapshot. If it is unreadable, recovery uses another snapshot or none, and reports its entries as missing.
 //
-// A file that is there and cannot be opened is not damaged: the start fails, and the next one may succeed.
+// A file that exists but cannot be opened does not count as corrupt: Open fails, and a later attempt may succeed.
 
-// DamageError is the error of Open if nothing safe can be done with what the disk holds. Nothing has
-// been changed.
+// DamageError is returned by Open if the directory is too corrupt to recover safely. Open has not modified the
+// directory.
 type DamageError struct {
 	File   string
 	Offset int64
 	What   string
-	Next   string // what to do about it
+	Next   string // advice for the operator
 }
 
 func (e *DamageError) Error() string {
@@ -55,17 +54,19 @@ func (e *DamageError) Error() string {
 // Unwrap returns replica.ErrCorrupt.
 func (e *DamageError) Unwrap() error { return replica.ErrCorrupt }
 
-// ErrEmpty is the error of Open for an empty directory without Options.New.
+// ErrEmpty is returned by Open if the directory is empty and Options.New is not set.
 var ErrEmpty = errors.New("wal: the directory is empty, and this replica is not new")
 
-// errNoVote: a replica that has forgotten its vote could give it twice.
+// errNoVote is fatal because a replica that has forgotten its vote could vote twice.
 var errNoVote = &DamageError{stateNames[0], 0, "term and vote are missing", nextReplace}
 
 const nextReplace = "remove this replica from its cluster, and add it again under a new id, with an empty directory"
 
 var stateNames = [2]string{"vote-0", "vote-1"}
 
-// Open implements replica.Storage.
+// Open implements replica.Storage. It recovers and repairs the directory as described in the package documentation. It
+// returns ErrEmpty for an unexpectedly empty directory, a *DamageError if recovery is unsafe, and an error that wraps
+// replica.ErrFull if the disk is full.
 func (l *Log) Open() (replica.Opened, error) {
 	o, err := l.open()
 	if err != nil {
@@ -98,7 +99,7 @@ func (l *Log) open() (replica.Opened, error) {
 		if !l.options.New {
 			return replica.Opened{}, ErrEmpty
 		}
-		err = l.found()
+		err = l.initialize()
 		l.here = l.image
 	} else {
 		err = l.read(names)
@@ -109,7 +110,7 @@ func (l *Log) open() (replica.Opened, error) {
 	return l.recover()
 }
 
-// read finds out what the log and the snapshots hold.
+// read loads the log and the snapshots.
 func (l *Log) read(names []string) error {
 	lost, err := l.readLog(names)
 	if err != nil {
@@ -125,10 +126,10 @@ func (l *Log) read(names []string) error {
 	if !l.image.begun {
 		l.image = l.here
 	}
-	return l.goOn(lost)
+	return l.resume(lost)
 }
 
-// recover makes the state that was found that of this start.
+// recover turns what was read into the state of this boot, and makes that durable.
 func (l *Log) recover() (replica.Opened, error) {
 	m := &l.here
 	o, err := replica.Recover(l.state.boot+1, core.State{
@@ -141,7 +142,7 @@ func (l *Log) recover() (replica.Opened, error) {
 	}
 	l.next.boot = uint64(o.Boot)
 	if l.missed && l.state.phase != phaseCut {
-		// No crash may make anybody forget what is missing.
+		// The record of what is missing must survive any crash from here on.
 		l.state.phase = phaseCut
 		if err := l.writeState(); err != nil {
 			return replica.Opened{}, err
@@ -165,23 +166,23 @@ func (l *Log) recover() (replica.Opened, error) {
 	return o, nil
 }
 
-// beginAfter has the log name the latest snapshot that is here, if that is another than it says, and begin there if
-// nothing else is left.
+// beginAfter records the snapshot that recovery chose, if the log names a different one, and resets the log to it if no
+// entries are left.
 func (l *Log) beginAfter(o *replica.Opened) error {
 	m := &l.here
 	w, content := replica.Write{}, []byte(nil)
-	// The number of a file may have been that of another snapshot before.
+	// A different snapshot may have had the same file number before.
 	if m.latest.file != l.image.latest.file || !m.latest.Same(&l.image.latest.Snapshot) {
 		content = appendLatest(nil, &m.latest)
 	}
-	// The end of a log whose beginning nobody knows may be right, and the log is of no use all the same.
+	// A log with an unknown base is useless, even if its end is correct.
 	if len(o.State.Entries) == 0 && (l.image.hole || l.image.last() != atSnapshot(&m.latest.Snapshot)) {
 		w.Reset, w.ResetTo = true, m.latest.Snapshot
 	}
 	if content = appendWrite(content, &w); len(content) == 0 {
 		return nil
 	}
-	if err := l.room(len(content)); err != nil {
+	if err := l.reserve(len(content)); err != nil {
 		return err
 	}
 	l.image.apply(&w, &m.latest)
@@ -192,8 +193,7 @@ func (l *Log) beginAfter(o *replica.Opened) error {
 	return l.syncLog()
 }
 
-// readState finds the copy of the state that counts. Number zero means that there is none, and that
-// none is missing.
+// readState finds the current copy of the state. It leaves the state's number zero if the directory is new.
 func (l *Log) readState(names []string) error {
 	there, good := 0, 0
 	var files [len(stateNames)][]byte
@@ -227,7 +227,7 @@ func (l *Log) readState(names []string) error {
 			l.noteCopies(stateNames[i], data)
 		}
 	}
-	// The second file is written when the first is durable. If that has begun, it may not have ended.
+	// The second file is written only after the first is durable. That write may have been interrupted.
 	first, _ := latestState(files[0], state{})
 	if second, _ := latestState(files[1], state{}); second.number == 0 || second.number == first.number {
 		l.second = first.encode(nil)
@@ -235,8 +235,8 @@ func (l *Log) readState(names []string) error {
 	return nil
 }
 
-// secureSecond makes the second file of the state durable, if only the first is sure to be. That one is written next, and a power loss
-// then would leave neither.
+// secureSecond makes the second state file durable if only the first is known to be. The first is overwritten next, and
+// a power loss at that point would otherwise leave neither.
 func (l *Log) secureSecond() error {
 	if l.second == nil {
 		return nil
@@ -248,20 +248,20 @@ func (l *Log) secureSecond() error {
 	return l.copies[1].Sync()
 }
 
-// noteCopies notes which copies of the state are damaged in a file: it has one in each of its first two blocks.
+// noteCopies records the corrupt copies of the state in a file, which has one in each of its first two blocks.
 func (l *Log) noteCopies(name string, data []byte) {
 	if data == nil {
-		l.mended(replica.RepairCopy, name, 0, "the file is missing")
+		l.noteRepair(replica.RepairCopy, name, 0, "the file is missing")
 		return
 	}
 	for _, at := range []int{0, l.block} {
 		if s, ok := decodeState(data[min(at, len(data)):]); !ok || s.life != l.state.life {
-			l.mended(replica.RepairCopy, name, at, "a copy of term and vote cannot be read")
+			l.noteRepair(replica.RepairCopy, name, at, "a copy of term and vote cannot be read")
 		}
 	}
 }
 
-func (l *Log) mended(kind replica.RepairKind, file string, at int, what string) {
+func (l *Log) noteRepair(kind replica.RepairKind, file string, at int, what string) {
 	l.repairs = append(l.repairs, replica.Repair{Kind: kind, File: file, Offset: int64(at), What: what})
 }
 
@@ -274,7 +274,7 @@ func (l *Log) mustBeNew(names []string) error {
 			}
 			continue
 		}
-		// A first segment that was never used is left by a start that was cut short.
+		// An interrupted initialization leaves an unused first segment.
 		data, err := readAll(l.dir, name)
 		if err != nil {
 			return err
@@ -292,7 +292,7 @@ func (l *Log) mustBeNew(names []string) error {
 	return nil
 }
 
-// lifeOf returns the life in the header with which data begins.
+// lifeOf returns the directory ID in the header at the start of data.
 func lifeOf(data []byte) (life Life) {
 	if len(data) >= frameHeaderBytes {
 		copy(life[:], data[8:])
@@ -300,9 +300,9 @@ func lifeOf(data []byte) (life Life) {
 	return life
 }
 
-// found makes an empty directory that of a new replica.
-func (l *Log) found() error {
-	if err := l.closeFiles(); err != nil { // of a first start that was cut short
+// initialize sets up an empty directory for a new replica.
+func (l *Log) initialize() error {
+	if err := l.closeFiles(); err != nil { // from an interrupted initialization
 		return err
 	}
 	names, err := l.dir.Names()
@@ -345,7 +345,7 @@ func (l *Log) found() error {
 	return l.dir.Sync()
 }
 
-// beginAnew makes segment n, where there is none.
+// beginAnew creates segment n, which must not exist.
 func (l *Log) beginAnew(n uint64) error {
 	size := l.segmentBytes(4 * frameBytes(len(appendBegin(nil, 0, l.image.last(), &l.image.latest)), l.block))
 	f, name, err := l.prepare(size)
@@ -355,8 +355,8 @@ func (l *Log) beginAnew(n uint64) error {
 	return l.begin(f, name, size, n)
 }
 
-// findSnapshot checks the latest snapshot. If it cannot be read, or if what is missing of the log may
-// tell of a later one, it takes the latest of those that are there.
+// findSnapshot verifies the latest snapshot. If it is unreadable, or the lost part of the log may have recorded a later
+// one, findSnapshot picks the latest readable snapshot file.
 func (l *Log) findSnapshot(names []string, lost bool) error {
 	m := &l.here
 	if m.latest.file != 0 {
@@ -370,14 +370,15 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 			case l.state.phase == phaseClosed && l.state.durable >= l.next.number-1:
 				missing = l.state.last
 			case l.state.phase == phaseCut && l.state.hard.Missing != (core.EntryID{}):
-				// A start that came to nothing has named it. It may have known more, and nothing was acknowledged since.
+				// An interrupted recovery already recorded it. That recovery may have known more, and nothing has been
+				// acknowledged since.
 			case errors.Is(err, fs.ErrNotExist):
-				// It was removed when a later one was durable, and of that the log says nothing any more.
+				// It was removed after a later snapshot became durable, and the log's record of that one is lost.
 				missing = core.EntryID{Term: core.TermUnknown}
 			}
-			l.miss(missing, replica.Repair{Kind: replica.RepairSnapshot, File: snapshotName(m.latest.file),
+			l.markMissing(missing, replica.Repair{Kind: replica.RepairSnapshot, File: snapshotName(m.latest.file),
 				What: fmt.Sprintf("the snapshot at %v cannot be read", m.latest.EntryID)})
-			l.spoilt = m.latest.file
+			l.corruptSnapshot = m.latest.file
 			m.latest, lost = stored{Snapshot: core.Snapshot{Configuration: l.founding}}, true
 		}
 	}
@@ -401,30 +402,30 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 		m.latest = stored{Snapshot: core.Snapshot{Configuration: l.founding}}
 	}
 	if !m.begun || m.hole || m.base.Index > m.latest.Index {
-		m.trail, m.begun = trail{}, true // the other image goes on with its own
+		m.trail, m.begun = trail{}, true // l.image keeps the old trail
 		m.beginAt(atSnapshot(&m.latest.Snapshot), false)
 		l.state.hard.Commit = min(l.state.hard.Commit, m.base.Index)
 	}
 	return nil
 }
 
-// inaccessible reports whether err says nothing about what a file holds: there is no permission, say, or too many are open. To take that
-// for damage would give up what is still there.
+// inaccessible reports whether err says nothing about a file's contents, such as a permission error or too many open
+// files. Treating that as corruption would discard intact data.
 func inaccessible(err error) bool {
 	return err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, replica.ErrCorrupt)
 }
 
-// miss notes that what was acknowledged up to id is not all there any more.
-func (l *Log) miss(id core.EntryID, r replica.Repair) {
+// markMissing records that some of the acknowledged entries up to id are lost.
+func (l *Log) markMissing(id core.EntryID, r replica.Repair) {
 	if h := &l.state.hard; id.UpToDate(h.Missing) {
 		h.Missing = id
 	}
 	l.repairs, l.missed = append(l.repairs, r), true
 }
 
-// damagedPrefix begins the names of segments and snapshots that were damaged. They are kept until nothing is
-// missing any more, or a leader sends a snapshot, which replaces them and may need their room: somebody may want to
-// read what is left in them.
+// damagedPrefix starts the names of quarantined segments and snapshots, which an operator may want to examine. They are
+// kept until nothing is missing, or until a leader sends a snapshot, which supersedes them and may need their disk
+// space.
 const damagedPrefix = "damaged-"
 
 func isDamaged(name string) bool {
@@ -434,8 +435,8 @@ func isDamaged(name string) bool {
 	return ok && (segment || snapshot)
 }
 
-// goOn makes the log that was found ready for more. lost is what could not be read of it, or nil.
-func (l *Log) goOn(lost *lostPart) error {
+// resume prepares the recovered log for new writes. lost is its unreadable part, or nil.
+func (l *Log) resume(lost *lostPart) error {
 	for i, name := range stateNames {
 		if l.copies[i] == nil { // it was lost
 			f, err := l.dir.Create(name)
@@ -445,7 +446,8 @@ func (l *Log) goOn(lost *lostPart) error {
 			l.copies[i] = f
 		}
 	}
-	// The process before may have ended between a change of names and its sync. What is written to such a file would go with its name.
+	// The previous process may have crashed between renaming a file and syncing the directory. Data written to such a
+	// file would be lost with its name.
 	if err := l.dir.Sync(); err != nil {
 		return err
 	}
@@ -459,7 +461,7 @@ func (l *Log) goOn(lost *lostPart) error {
 	l.synced = l.next.number - 1
 	if lost != nil {
 		clean = false
-		if err := l.putAside(lost); err != nil {
+		if err := l.quarantine(lost); err != nil {
 			return err
 		}
 	}
@@ -478,9 +480,9 @@ func (l *Log) goOn(lost *lostPart) error {
 	}
 	name := segmentName(last)
 	if !clean {
-		// The process before may have ended without a power loss, so what can be read need not be on the
-		// disk; and if a sync had failed, another sync of the same file would say that it is. To write it
-		// again in place would put at risk what is there.
+		// The previous process may have crashed without a power loss, so readable data may be only in the page cache.
+		// And if an fsync failed, a second fsync of the same file would falsely succeed. Rewriting the segment in place
+		// would endanger its durable part, so write a new file.
 		data := make([]byte, len(l.lastData))
 		copy(data, l.lastData[:l.offset])
 		if err := l.replace(last, data); err != nil {
@@ -493,9 +495,9 @@ func (l *Log) goOn(lost *lostPart) error {
 	return err
 }
 
-// putAside keeps the damaged segment, and those after it, under other names. Before that the state says
-// what is missing, so that no crash can make anybody forget it.
-func (l *Log) putAside(lost *lostPart) error {
+// quarantine keeps the corrupt segment and all later ones under other names. It first records in the state what is
+// missing, so that a crash cannot lose that knowledge.
+func (l *Log) quarantine(lost *lostPart) error {
 	if lost.at > 0 {
 		if err := l.write(damagedPrefix+segmentName(lost.segment), l.lastData); err != nil {
 			return err
@@ -518,7 +520,7 @@ func (l *Log) putAside(lost *lostPart) error {
 	return l.dir.Sync()
 }
 
-// write makes a file with these contents, durable but for its name.
+// write creates and syncs a file with these contents. It does not sync the directory.
 func (l *Log) write(name string, data []byte) error {
 	if err := l.dir.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -533,7 +535,7 @@ func (l *Log) write(name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// replace puts data in place of segment n, which stays as it is until that is durable.
+// replace atomically replaces segment n with data.
 func (l *Log) replace(n uint64, data []byte) error {
 	if err := l.write(newName, data); err != nil {
 		return err
@@ -560,8 +562,7 @@ func (l *Log) removeDamaged() error {
 	return nil
 }
 
-// removeOthers removes the files that belong to nothing: what a crash has left of a segment or a
-// snapshot that was being made, or removed.
+// removeOthers removes orphaned files: segments and snapshots whose creation or removal a crash interrupted.
 func (l *Log) removeOthers() error {
 	keep := []string{stateNames[0], stateNames[1], foundingName, snapshotName(l.image.latest.file)}
 	names, err := l.dir.Names()
@@ -577,15 +578,15 @@ func (l *Log) removeOthers() error {
 			continue
 		}
 		k, snapshot := snapshotNumber(name)
-		if snapshot && k != l.spoilt {
+		if snapshot && k != l.corruptSnapshot {
 			if _, err := l.verify(k); errors.Is(err, replica.ErrCorrupt) {
-				l.mended(replica.RepairTorn, name, 0, "a snapshot was cut short")
+				l.noteRepair(replica.RepairTorn, name, 0, "a snapshot was cut short")
 			}
 		}
 		switch {
 		case segment && n < l.state.firstSegment:
 			err = l.setFree(n)
-		case snapshot && k == l.spoilt:
+		case snapshot && k == l.corruptSnapshot:
 			l.damaged = true
 			err = l.dir.Rename(name, damagedPrefix+name)
 		default:
@@ -598,7 +599,7 @@ func (l *Log) removeOthers() error {
 	return nil
 }
 
-// isOurs reports whether a log makes files with such a name. Others are left alone.
+// isOurs reports whether a Log creates files with such a name. Other files are left alone.
 func isOurs(name string) bool {
 	_, segment := segmentNumber(name)
 	_, snapshot := snapshotNumber(name)

@@ -7,14 +7,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
-// Any one block of a frame can be rebuilt from the others and the parity. Which one it is, the
-// digests tell: only with the right one they are right.
+// Any single block of a frame can be rebuilt from the other blocks and the parity. The checksums identify the corrupt
+// block: they match only when the right one has been rebuilt.
 
-// repairBlocksMax bounds the frames that are repaired: the time grows with the square of the length.
+// repairBlocksMax bounds the size of the frames that are repaired, because the time is quadratic in it.
 const repairBlocksMax = 4096
 
-// repair rebuilds the damaged block of the frame that should be at an offset of a segment, in data. It
-// reports false if there is no such frame, or more of it is damaged.
+// repair rebuilds, in data, the corrupt block of the frame expected at an offset of segment n. It returns false if
+// there is no such frame or more than one block is corrupt.
 func (l *Log) repair(n uint64, data []byte, at int) bool {
 	f, ok := l.headerAt(n, data, at)
 	if !ok {
@@ -34,7 +34,7 @@ func (l *Log) repair(n uint64, data []byte, at int) bool {
 	if whole > len(data)-at || whole > repairBlocksMax*l.block {
 		return false
 	}
-	// The sum of all blocks and their parity is zero, or else what the damage has changed.
+	// The XOR of all blocks, including the parity, is zero for an intact frame and otherwise the bits that changed.
 	change := appendParity(nil, data[at:at+whole], l.block)
 	if isZero(change) {
 		return false
@@ -50,7 +50,7 @@ func (l *Log) repair(n uint64, data []byte, at int) bool {
 	return false
 }
 
-// rebuildHeader returns the first block of a frame, as the sum of the others; nil: there is no frame.
+// rebuildHeader returns the first block of a frame as the XOR of its other blocks, or nil if there is no frame.
 func (l *Log) rebuildHeader(n uint64, data []byte, at int) []byte {
 	sum := make([]byte, l.block)
 	for k := 1; k <= repairBlocksMax && at+(k+1)*l.block <= len(data); k++ {
@@ -79,7 +79,8 @@ func (l *Log) follows(f *frame) bool {
 	return l.next.number == 0 || f.number == l.next.number && f.before == l.next.before
 }
 
-// contentAt returns the content of the frame whose header is at an offset, or nil if it is not whole.
+// contentAt returns the content of the frame whose header is at an offset, or nil if the content is incomplete or
+// corrupt.
 func (l *Log) contentAt(data []byte, at int) []byte {
 	length, content := frameContent(data[at:])
 	if length > len(data)-at-frameHeaderBytes {

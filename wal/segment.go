@@ -13,14 +13,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// start is where the log ends as a segment begins.
+// start records where the log ended when a segment was started.
 type start struct {
 	segment uint64
 	last    position
 }
 
-// noteStart notes that segment n begins. If the log has become shorter since an earlier one began, that one is needed for no longer than this
-// one: what came after is cut off.
+// noteStart records the start of segment n. If the log has been truncated since an earlier segment started, that
+// segment's position is lowered too, because the entries after it are gone.
 func (l *Log) noteStart(n uint64) {
 	last := l.image.last()
 	for i := len(l.starts) - 1; i >= 0 && l.starts[i].last.Index > last.Index; i-- {
@@ -43,18 +43,18 @@ func segmentNumber(name string) (uint64, bool) {
 	return n, err == nil && segmentName(n) == name
 }
 
-// newName is a file that is to become a segment.
+// newName is the temporary name of a file that is being prepared.
 const newName = "log-new"
 
-// fits reports whether there is room in the segment for a frame with that much content, and for the last frame.
+// fits reports whether the segment has space for a frame with that much content and for its closing frame.
 func (l *Log) fits(content int) bool {
 	return !l.image.ended && l.offset+int64(frameBytes(content, l.block)+frameBytes(1, l.block)) <= l.size
 }
 
-// room makes sure that a frame with that much content, with what is gathered already, fits into the segment, together
-// with the last frame of the segment. If that takes another segment and the disk is full, it returns replica.ErrFull, and
-// nothing has changed.
-func (l *Log) room(content int) error {
+// reserve ensures that the segment has space for a frame with that much content and for its closing frame, and rotates
+// to a new segment if necessary. content includes what is already buffered. If the disk is full, reserve returns
+// replica.ErrFull and changes nothing.
+func (l *Log) reserve(content int) error {
 	if l.fits(content) {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (l *Log) room(content int) error {
 	size := l.segmentBytes(need)
 	f, name, err := l.prepare(size)
 	if errors.Is(err, vfs.ErrFull) {
-		return fmt.Errorf("%w: no room for another segment of the log: %w", replica.ErrFull, err)
+		return fmt.Errorf("%w: no space for another segment of the log: %w", replica.ErrFull, err)
 	}
 	if err == nil {
 		err = l.flush()
@@ -76,14 +76,14 @@ func (l *Log) room(content int) error {
 	return l.fail(err)
 }
 
-// segmentBytes returns the size of a segment with room for need bytes, in whole blocks.
+// segmentBytes returns the size of a segment that can hold need bytes, in whole blocks.
 func (l *Log) segmentBytes(need int) int64 {
 	block := int64(l.block)
 	return (max(l.options.SegmentBytes, int64(need)) + block - 1) / block * block
 }
 
-// prepare returns a file for a new segment, and its name so far. All its blocks are written already, so that
-// a sync has less to do, and finds room.
+// prepare returns a recycled or new file for the next segment, and its current name. The file is preallocated, so later
+// syncs are cheaper and cannot run out of space.
 func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
 	for len(l.free) > 0 {
 		name, l.free = segmentName(l.free[0]), l.free[1:]
@@ -112,7 +112,7 @@ func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
 	return f, newName, nil
 }
 
-// roll ends the segment, and begins the next in a prepared file.
+// roll closes the current segment and starts the next one in a prepared file.
 func (l *Log) roll(f vfs.File, name string, size int64) error {
 	if !l.image.ended {
 		if err := l.writeFrame([]byte{byte(recordEnd)}); err != nil {
@@ -146,8 +146,8 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 	return nil
 }
 
-// setFree keeps a segment that is not needed any more, to become one of the next: its blocks are written, and
-// what it holds names another segment. There is at most one more of them than there were in use at once.
+// setFree keeps an obsolete segment for recycling. Its blocks are already allocated, and its old frames are harmless
+// because they carry another segment number. The free list holds at most one more file than the peak number in use.
 func (l *Log) setFree(n uint64) error {
 	if len(l.free) > l.peak {
 		return l.dir.Remove(segmentName(n))
@@ -156,7 +156,7 @@ func (l *Log) setFree(n uint64) error {
 	return nil
 }
 
-// begin makes a prepared file, which has another name so far, segment number n.
+// begin writes the first frame of a prepared file and renames it to segment n.
 func (l *Log) begin(f vfs.File, name string, size int64, n uint64) error {
 	l.segment, l.size, l.offset, l.next.segment, l.image.ended = f, size, 0, n, false
 	l.noteStart(n)

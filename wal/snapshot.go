@@ -16,8 +16,7 @@ import (
 type incoming struct {
 	stored
 	to writer
-	// failed: its bytes could not be written. The rest of it is left out, and in the end it is said to
-	// have failed.
+	// failed is set after a write error. The remaining chunks are ignored, and the last one reports SnapshotFailed.
 	failed bool
 }
 
@@ -33,13 +32,13 @@ func snapshotNumber(name string) (uint64, bool) {
 	return n, err == nil && snapshotName(n) == name
 }
 
-// Locker is what a Log needs of a sync.Mutex.
+// Locker is a mutex, such as a *sync.Mutex. It is equivalent to sync.Locker.
 type Locker interface {
 	Lock()
 	Unlock()
 }
 
-// guard takes the lock for what the snapshot methods share with the others, and returns how to release it.
+// guard locks the fields that the snapshot methods share with the other methods, and returns the unlock function.
 func (l *Log) guard() func() {
 	if l.options.Lock == nil {
 		return func() {}
@@ -61,7 +60,7 @@ func (l *Log) create(s *core.Snapshot, c *codec) (stored, writer, error) {
 	return k, writer{codec: c, file: f, life: l.state.life, number: k.file, block: block}, err
 }
 
-// drop removes a snapshot file that is not complete. If that fails, the next start does it.
+// drop removes an incomplete snapshot file. If that fails, the next recovery removes it.
 func (l *Log) drop(w *writer) {
 	if w.file != nil {
 		_ = w.file.Close()
@@ -70,7 +69,7 @@ func (l *Log) drop(w *writer) {
 	w.codec.gather = w.block
 }
 
-// finish makes the bytes of a snapshot durable, under their name.
+// finish makes a snapshot file and its directory entry durable.
 func (l *Log) finish(w *writer, s *core.Snapshot) error {
 	if err := w.finish(s); err != nil {
 		return err
@@ -111,8 +110,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	return nil
 }
 
-// appendSnapshot does what a write says about snapshots, and returns the one that it makes the
-// latest, or nil.
+// appendSnapshot handles the snapshot part of a write, and returns the snapshot that becomes the latest, or nil.
 func (l *Log) appendSnapshot(w *replica.Write) (*stored, error) {
 	var s *stored
 	if w.PublishSet {
@@ -140,8 +138,7 @@ func (l *Log) appendSnapshot(w *replica.Write) (*stored, error) {
 	return s, nil
 }
 
-// receive takes a chunk, and returns the snapshot if it is complete. A snapshot for which there is no room
-// is not received, and is no reason to stop.
+// receive stores a chunk, and returns the snapshot if it is complete. A full disk fails the snapshot but not the log.
 func (l *Log) receive(w *replica.Write) (*stored, error) {
 	c := &w.Chunk
 	if c.Offset == 0 {
@@ -177,7 +174,7 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 	return &in.stored, nil
 }
 
-// release forgets a snapshot, whose file goes with the next sync.
+// release forgets a snapshot. The next sync removes its file.
 func (l *Log) release(s *core.Snapshot) {
 	defer l.guard()()
 	for i := range l.snapshots[:len(l.snapshots)-1] {
@@ -194,7 +191,7 @@ func (l *Log) removeReleased() error {
 		if n == 0 {
 			continue // the founding snapshot
 		}
-		l.keepSending(l.takeSending()) // an open file would keep its room
+		l.keepSending(l.takeSending()) // an open file would keep its disk space
 		if err := l.dir.Remove(snapshotName(n)); err != nil {
 			return err
 		}
@@ -253,14 +250,15 @@ func (l *Log) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, erro
 	return from.readAt(p, offset)
 }
 
-// takeSending returns the snapshot that was read last, or nil. It is the caller's now.
+// takeSending returns the most recently read snapshot, or nil, and passes its ownership to the caller.
 func (l *Log) takeSending() (s *source) {
 	defer l.guard()()
 	s, l.sending = l.sending, nil
 	return s
 }
 
-// keepSending keeps s open for the next ReadSnapshot, unless it has been released or another one is kept. It may be nil.
+// keepSending keeps s open for the next ReadSnapshot, unless it has been released or another one is kept. It may be
+// nil.
 func (l *Log) keepSending(s *source) {
 	if s == nil {
 		return
@@ -278,7 +276,7 @@ func (l *Log) keepSending(s *source) {
 // OpenSnapshot implements replica.Storage.
 func (l *Log) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) { return l.source(s) }
 
-// verify reads a whole snapshot, and returns its description.
+// verify reads a whole snapshot and returns its metadata.
 func (l *Log) verify(n uint64) (core.Snapshot, error) {
 	s, err := l.openSnapshot(n)
 	if err != nil {

@@ -24,8 +24,8 @@ func endAtSync(files *vfs.Mem, n int) {
 	}
 }
 
-// A process ends while it writes a vote, with a power loss or without, and power is lost while the next one starts. Each may spoil one
-// file of the state, but not one each.
+// A process crashes while it writes a vote, with or without a power loss, and the power fails during the next recovery.
+// Each may corrupt one state file, but they must not corrupt both.
 func TestVoteSurvivesTwoPowerLosses(t *testing.T) {
 	for first := 1; first <= 2; first++ {
 		w := newWorkload()
@@ -100,7 +100,8 @@ func TestCloseLeavesNoFileOpen(t *testing.T) {
 	}
 }
 
-// A start puts a mended segment in the place of a damaged one, and ends before that name is durable. The next one finds nothing to mend.
+// Recovery replaces a corrupt segment with a repaired one, and crashes before the rename is durable. The next recovery
+// finds nothing to repair.
 func TestStartMakesNamesDurable(t *testing.T) {
 	w := newWorkload()
 	all(t, w.begin, w.grow(10), w.sync)
@@ -155,7 +156,8 @@ func TestFrameOfZerosIsRebuilt(t *testing.T) {
 	}
 }
 
-// The last frame says that the one before was durable, and names what is missing, also if its own header has to be rebuilt.
+// The last frame says that the one before was durable, and names what is missing, also if its own header has to be
+// rebuilt.
 func TestRebuiltHeaderIsEvidence(t *testing.T) {
 	for _, lastBytes := range []int{10, 700} {
 		for _, kept := range []int{0, 1} { // blocks of the lost frame: its header, or none
@@ -201,7 +203,8 @@ func TestHeaderIsRebuiltWhateverTheContent(t *testing.T) {
 	}
 }
 
-// A power loss leaves the fourth of four frames. Its number is higher than those of the next process, and says nothing about them.
+// A power loss leaves the fourth of four frames. Its number is higher than those of the next process, and says nothing
+// about them.
 func TestFrameOfAnEarlierProcessNamesNothing(t *testing.T) {
 	w := newWorkload()
 	w.options.SegmentBytes = 8 << 20

@@ -1,10 +1,10 @@
 package wal
 
-// trail has the positions of the entries in the log, in pages: it grows without being copied, and what is compacted
-// leaves memory. A log that is written needs no more of its entries than that.
+// trail holds the positions of the log's entries, which is all that the log needs of them after recovery. It is paged,
+// so it grows without copying and compaction frees memory.
 type trail struct {
-	pages [][]position // all have trailPage, except for the last one, which may have less
-	gone  int          // how many of the first page are compacted
+	pages [][]position // each has trailPage positions; the last may have fewer
+	gone  int          // number of compacted positions in the first page
 	count int
 	spare []position
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 // A trail is a slice that never moves.
@@ -12,7 +13,7 @@ func TestTrail(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var have trail
 	var want []position
-	for range 20_000 {
+	for range testsize.Pick(4_000, 20_000) {
 		switch n := r.IntN(2 * trailPage); r.IntN(4) {
 		case 0:
 			n = min(n, len(want))

@@ -9,10 +9,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// Verdict is what a start would find in a data directory, and what it would do about it.
+// Verdict describes what recovery would find in a data directory and what it would do.
 type Verdict struct {
 	Start  Start          `json:"start"`
-	Next   string         `json:"next,omitempty"` // what to do if a start refuses
+	Next   string         `json:"next,omitempty"` // advice for the operator if recovery would fail
 	Term   core.Term      `json:"term"`
 	Vote   core.ReplicaID `json:"vote"` // zero: none in this term
 	Commit core.Index     `json:"commit"`
@@ -22,30 +22,30 @@ type Verdict struct {
 	LogBytes   int64      `json:"log_bytes"`
 	FirstIndex core.Index `json:"first_index"` // of the entries in the log; zero: there are none
 	LastIndex  core.Index `json:"last_index"`
-	// Dropped counts entries that a start drops, because the latest snapshot replaces them.
+	// Dropped is the number of entries that recovery would drop because the latest snapshot supersedes them.
 	Dropped  int           `json:"dropped_entries,omitempty"`
 	Snapshot *SnapshotFile `json:"snapshot,omitempty"` // the latest
 
-	// Missing names the last entry that was acknowledged, if some up to there cannot be read. It is UnknownEntry if
-	// its name is lost too.
+	// Missing is the last acknowledged entry, if any entry up to it is unreadable. It is UnknownEntry if its ID is lost
+	// too.
 	Missing string   `json:"missing,omitempty"`
-	Kept    []string `json:"kept,omitempty"` // damaged files that an earlier start has put aside
+	Kept    []string `json:"kept,omitempty"` // corrupt files that an earlier recovery quarantined
 	Damage  []Damage `json:"damage,omitempty"`
 }
 
-// Start says how a start would go.
+// Start is the predicted outcome of starting a replica.
 type Start string
 
 const (
-	StartFine    Start = "fine"    // nothing is wrong
-	StartMends   Start = "mends"   // something is wrong, and a start deals with it
-	StartRefuses Start = "refuses" // it would not be safe
+	StartFine    Start = "fine"    // the directory is intact
+	StartMends   Start = "mends"   // there is corruption, and recovery handles it
+	StartRefuses Start = "refuses" // starting would be unsafe
 )
 
-// UnknownEntry is a Verdict.Missing without a name.
+// UnknownEntry is the value of Verdict.Missing if the ID of the last missing entry is unknown.
 const UnknownEntry = "unknown"
 
-// Damage is something that is not as it was written, and what a start does about it.
+// Damage describes one corruption and how recovery handles it.
 type Damage struct {
 	File   string `json:"file"`
 	Offset int64  `json:"offset"`
@@ -53,7 +53,7 @@ type Damage struct {
 	Remedy string `json:"remedy"`
 }
 
-// What a start does about damage.
+// The values of Damage.Remedy.
 const (
 	remedyCopy     = "a start writes it again, from another copy"
 	remedySector   = "a start rebuilds it from the rest of the frame"
@@ -66,8 +66,8 @@ const (
 	nextNew = "if this replica is new, start it as a new one; if it has run before, " + nextReplace
 )
 
-// Verify tries a start out on the files in a directory, which stay as they are. Its error says that they could not be
-// read.
+// Verify runs recovery on an in-memory overlay of dir, without modifying dir, and reports the outcome. Corruption is
+// reported in the Verdict; an error means that the files could not be accessed.
 func Verify(dir vfs.Dir) (*Verdict, error) {
 	over, err := vfs.NewOverlay(dir)
 	if err != nil {
@@ -90,7 +90,7 @@ func Verify(dir vfs.Dir) (*Verdict, error) {
 	return v, v.found(l, &o)
 }
 
-// state reads what the state says.
+// state reads the state files and copies their fields to v.
 func (v *Verdict) state(dir vfs.Dir) (state, error) {
 	s, err := readStates(dir)
 	if err != nil || s.number <= 1 { // no replica has started here
@@ -100,7 +100,7 @@ func (v *Verdict) state(dir vfs.Dir) (state, error) {
 	return s, nil
 }
 
-// readStates returns the copy of the state that counts; its number is zero if there is none.
+// readStates returns the current copy of the state. Its number is zero if there is none.
 func readStates(dir vfs.Dir) (latest state, err error) {
 	for _, name := range stateNames {
 		data, err := readAll(dir, name)
@@ -112,7 +112,7 @@ func readStates(dir vfs.Dir) (latest state, err error) {
 	return latest, nil
 }
 
-// files counts the bytes of the log, and notes which segments have been put aside.
+// files adds up the size of the log and lists the quarantined files.
 func (v *Verdict) files(dir vfs.Dir, s *state) error {
 	names, err := dir.Names()
 	if err != nil {
@@ -149,7 +149,7 @@ func (v *Verdict) damage(file string, offset int64, what, remedy string) {
 	}
 }
 
-// refuse notes why a start refuses, or returns err if that is not about the files.
+// refuse records why recovery would fail. It returns err if the error is not about the files' contents.
 func (v *Verdict) refuse(err error) error {
 	v.Start, v.Next = StartRefuses, nextReplace
 	var d *DamageError
@@ -167,7 +167,7 @@ func (v *Verdict) refuse(err error) error {
 	return nil
 }
 
-// found notes what a start has found.
+// found records the result of a successful recovery.
 func (v *Verdict) found(l *Log, o *replica.Opened) error {
 	for _, r := range o.Repairs {
 		what, remedy := r.What, remedyMissing

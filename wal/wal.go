@@ -9,81 +9,83 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// Options say how a Log is made. Only New matters once the directory is in use.
+// Options configures a Log. Life, Founding and BlockBytes are used only to initialize a new directory.
 type Options struct {
-	// New allows Open to make an empty directory the disk of a new replica. Never set it for a
-	// replica that has run before: with an empty disk it has forgotten its votes.
+	// New allows Open to initialize an empty directory for a new replica. Never set it for a replica that has run
+	// before: with an empty disk it has forgotten its votes and could vote twice.
 	New bool
-	// Life is a random name for the data of a new replica.
+	// Life is the ID for a new directory. Choose it at random.
 	Life Life
-	// Founding has the founding members; without any, the replica joins a cluster later.
+	// Founding is the cluster's initial configuration. Leave it zero for a replica that joins an existing cluster.
 	Founding core.Configuration
-	// SegmentBytes is the size of a segment, up to 4 GiB; zero: 16 MiB. A longer write gets a longer one.
+	// SegmentBytes is the size of a segment, at most 4 GiB. Zero means 16 MiB. A larger write gets a larger segment.
 	SegmentBytes int64
-	// BlockBytes is what the disk may spoil at once, if the power fails while it writes or if a part of it goes bad;
-	// zero: 4 KiB, the physical sector of most disks today. It is a multiple of vfs.SectorBytes, up to 1 MiB, and stays
-	// what it was when the directory was made.
+	// BlockBytes is the unit that the disk may corrupt at once, through a torn write or a media error. Zero means 4
+	// KiB, the physical sector size of most disks. It must be a multiple of vfs.SectorBytes and at most 1 MiB, and is
+	// fixed when the directory is initialized.
 	BlockBytes int
-	// Lock, for example a sync.Mutex, lets other threads call SaveSnapshot, ReadSnapshot and OpenSnapshot while the owner is
-	// in another method. It is held for moments only.
+	// Lock, if set (for example to a *sync.Mutex), allows other goroutines to call SaveSnapshot, ReadSnapshot and
+	// OpenSnapshot concurrently with the owner's calls. It is held only briefly.
 	Lock Locker
 }
 
-// Log is a replica.Storage in a directory. It has one owner, who calls one method at a time. With Options.Lock, other
-// threads may save, read and open snapshots meanwhile.
+// Log is a write-ahead log in a directory. It implements replica.Storage. A single owner must call its methods one at a
+// time; with Options.Lock, other goroutines may save, read and open snapshots concurrently.
 type Log struct {
 	dir     vfs.Dir
 	options Options
 	opened  bool
-	failed  error // after it, nothing more is written
+	failed  error // once set, nothing more is written
 	order   replica.Order
 
 	state  state // as last written
 	copies [2]vfs.File
-	voted  bool // copy 0 is written, and not synced; copy 1 has the state before
+	voted  bool // copy 0 is written but not synced; copy 1 has the previous state
 
-	segment vfs.File
-	offset  int64 // of the next frame
-	written int64 // in this process, bytes
-	size    int64 // of the segment
-	next    frame // the header of the next frame
-	synced  uint64
-	starts  []start  // of the segments, from state.firstSegment on
-	free    []uint64 // segments that are not needed any more, and may become the next
-	peak    int      // how many segments were in use at once, in this process
-	image   image
-	block   int    // of the disk, bytes
-	content []byte // of the next frame: what was appended since the last one
-	news    bool   // the next frame has a later commit index
-	marked  int64  // where the log was when the state last said what is durable
-	encoded []byte
-	bytes   []byte
+	segment       vfs.File
+	offset        int64 // of the next frame
+	written       int64 // in this process, bytes
+	size          int64 // of the segment
+	next          frame // the header of the next frame
+	synced        uint64
+	starts        []start  // of the segments, from state.firstSegment on
+	free          []uint64 // obsolete segments that can be recycled
+	peak          int      // the most segments in use at once in this process
+	image         image
+	block         int    // of the disk, bytes
+	content       []byte // of the next frame: the records appended since the last one
+	commitChanged bool   // the commit index has changed since the last frame
+	marked        int64  // the offset at which the state last recorded what is durable
+	encoded       []byte
+	bytes         []byte
 
-	repairs  []replica.Repair // of this start
-	rewrite  []rewrite        // segments in which a sector was rebuilt
-	damaged  bool             // there are damaged files that were put aside
-	spoilt   uint64           // the snapshot file that this start has found damaged
-	missed   bool             // this start has found that something is missing
-	second   []byte           // what this start writes to the second file of the state before all else; nil: nothing
-	founding core.Configuration
-	// here is what is left of the log and the snapshots; image is what the files say, also of what cannot be
-	// read any more.
+	repairs         []replica.Repair // made by this recovery
+	rewrite         []rewrite        // segments in which a sector was rebuilt
+	damaged         bool             // the directory has quarantined files
+	corruptSnapshot uint64           // the snapshot file that this recovery found corrupt
+	missed          bool             // this recovery found that entries are missing
+	second          []byte           // what recovery must write to the second state file before anything else, or nil
+	founding        core.Configuration
+	// here is the part of the log and snapshots that survived. image is what the files record, including references to
+	// data that is now unreadable.
 	here image
-	// lastData are the contents of the last segment that was read, while a start goes on.
+	// lastData holds the last segment that was read. It is used only during recovery.
 	lastData []byte
-	// leftOver: behind the end of the log are frames that were never durable. If they stayed, they could be taken for later ones.
+	// leftOver is set if frames that were never durable follow the end of the log. They must be erased, or they could
+	// be mistaken for later frames.
 	leftOver bool
 
-	snapshots         []stored // that can be read; the last one is the latest
+	snapshots         []stored // the readable snapshots; the last one is the latest
 	files             uint64   // the number of the last snapshot file
 	saved             *stored  // waits for its publication
 	incoming          *incoming
-	released          []uint64 // files that may go with the next sync
+	released          []uint64 // snapshot files that the next sync removes
 	sending           *source  // the one that ReadSnapshot reads from
 	saving, receiving codec
 }
 
-// New returns the storage in dir, which is not opened yet.
+// New returns a Log for dir. It does no I/O: call Open first, or pass the Log to replica.New, which does. New panics if
+// o.BlockBytes is invalid.
 func New(dir vfs.Dir, o Options) *Log {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = 16 << 20
@@ -107,7 +109,7 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
-// Append implements replica.Storage.
+// Append implements replica.Storage. It buffers the write; see Sync.
 func (l *Log) Append(w *replica.Write) error {
 	if !l.opened {
 		return fmt.Errorf("%w: the storage has not been opened", replica.ErrWriteOrder)
@@ -117,7 +119,7 @@ func (l *Log) Append(w *replica.Write) error {
 	}
 	l.encoded = appendWrite(l.encoded[:0], w)
 	if n := len(l.encoded) + latestBytes(w); n > 0 {
-		if err := l.room(len(l.content) + n); err != nil {
+		if err := l.reserve(len(l.content) + n); err != nil {
 			return err
 		}
 	}
@@ -135,21 +137,22 @@ func (l *Log) Append(w *replica.Write) error {
 	return l.fail(l.append(w, latest))
 }
 
-// gatherMax is how much content is gathered for one frame, bytes. A single write may be longer.
+// gatherMax is the number of buffered bytes at which a frame is written without waiting for Sync. A single write may be
+// larger.
 const gatherMax = 1 << 20
 
 func (l *Log) append(w *replica.Write, latest *stored) error {
 	if h := &w.HardState; w.HardStateSet {
-		news := h.Commit != l.next.commit
-		// Without a frame, and without room for one, the state has the commit index too.
-		full := news && len(l.content) == 0 && !l.fits(0)
+		commitChanged := h.Commit != l.next.commit
+		// If there is no frame to carry the new commit index, and no space for one, store it in the state.
+		full := commitChanged && len(l.content) == 0 && !l.fits(0)
 		if old := &l.state.hard; full || h.Term != old.Term || h.Vote != old.Vote || h.Missing != old.Missing {
 			if err := l.vote(h); err != nil {
 				return err
 			}
-			news = false
+			commitChanged = false
 		}
-		l.news = l.news || news
+		l.commitChanged = l.commitChanged || commitChanged
 		l.next.commit = h.Commit
 	}
 	l.image.apply(w, latest)
@@ -164,11 +167,11 @@ func (l *Log) append(w *replica.Write, latest *stored) error {
 	return nil
 }
 
-// vote writes a new term, vote or missing entry to the first copy of the state. The second one follows with
-// the next sync, so that one of them is always whole.
+// vote writes a new term, vote or missing entry to the first state file. The next sync writes the second, so one of
+// them is always intact.
 func (l *Log) vote(h *core.HardState) error {
 	l.state.number++
-	// The boot makes it a new number, also if a power loss has taken the latest one.
+	// Including the boot number keeps the ballot unique even if a power loss discarded the latest one.
 	l.state.ballot = max(l.state.ballot, uint64(l.state.boot)<<32) + 1
 	l.state.hard, l.next.ballot = *h, l.state.ballot
 	l.voted = true
@@ -182,7 +185,7 @@ func (l *Log) writeCopy(i int) error {
 	return err
 }
 
-// writeState makes the state durable, in both copies, with what is durable of the log.
+// writeState records how much of the log is durable, and syncs both state files.
 func (l *Log) writeState() error {
 	l.state.number++
 	l.state.durable, l.state.last, l.marked = l.synced, l.image.end(), l.offset
@@ -204,13 +207,13 @@ func (l *Log) syncState() error {
 	return l.copies[1].Sync()
 }
 
-// flush writes what was gathered as one frame.
+// flush writes the buffered records as one frame.
 func (l *Log) flush() error {
-	if len(l.content) == 0 && !l.news {
+	if len(l.content) == 0 && !l.commitChanged {
 		return nil
 	}
 	err := l.writeFrame(l.content)
-	l.content, l.news = keepSmall(l.content), false
+	l.content, l.commitChanged = keepSmall(l.content), false
 	return err
 }
 
@@ -222,7 +225,7 @@ func keepSmall(b []byte) []byte {
 	return b[:0]
 }
 
-// writeFrame appends a frame, for which there is room. The image has the changes already.
+// writeFrame appends a frame. The caller has reserved the space and applied the changes to the image.
 func (l *Log) writeFrame(content []byte) error {
 	f := &l.next
 	f.offset, f.durable, f.last = uint64(l.offset), l.synced, l.image.end()
@@ -249,7 +252,7 @@ func (l *Log) syncLog() error {
 	return nil
 }
 
-// Sync implements replica.Storage. It makes everything durable.
+// Sync implements replica.Storage. It ignores its argument and makes all appended writes durable.
 func (l *Log) Sync(uint64) error {
 	if l.failed != nil {
 		return l.failed
@@ -257,8 +260,8 @@ func (l *Log) Sync(uint64) error {
 	return l.fail(l.sync())
 }
 
-// markEvery is after how many bytes of the log the state says again what is durable. If all of the log from some place
-// on is destroyed, nothing else tells how far it went: so no more than this can be lost without a word.
+// markEvery is the number of log bytes after which the state again records what is durable. If the whole tail of the
+// log is destroyed, nothing else shows how far it went, so this bounds how much can be lost undetected.
 const markEvery = 1 << 20
 
 func (l *Log) sync() error {
@@ -286,8 +289,8 @@ func (l *Log) sync() error {
 	return l.removeReleased()
 }
 
-// Close ends the use of the storage. It notes what is durable, so that the next start can tell all
-// damage from a write that was cut short.
+// Close syncs the log and closes its files, but not the directory. It records a clean shutdown, so that the next
+// recovery cannot mistake corruption for a torn write.
 func (l *Log) Close() error {
 	if !l.opened {
 		return nil
@@ -303,7 +306,7 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.closeFiles())
 }
 
-// closeFiles closes all that are open.
+// closeFiles closes all open files.
 func (l *Log) closeFiles() (err error) {
 	files := []vfs.File{l.segment, l.copies[0], l.copies[1]}
 	if s := l.takeSending(); s != nil {
@@ -321,13 +324,13 @@ func (l *Log) closeFiles() (err error) {
 	return err
 }
 
-// Written returns how many bytes were in the log when it was opened, and have been written to it since. Each sync writes whole
-// blocks: for small writes, one after the other, that is many times what the entries have.
+// Written returns the size of the log at Open plus the bytes written to it since. Each sync writes whole blocks, so
+// with small, unbatched writes this is many times the size of the entries.
 func (l *Log) Written() int64 { return l.written }
 
-// Founding returns the founding members, once the log has been opened; none if this replica joined later, or if it is not known any
-// more. Its slices must not be changed.
+// Founding returns the cluster's initial configuration. It is valid after Open, and is zero if the replica joined later
+// or the stored copies are corrupt. The caller must not modify its slices.
 func (l *Log) Founding() core.Configuration { return l.founding }
 
-// Identity returns the name of the data, and the boot number of this start. They are known once the log has been opened.
+// Identity returns the directory's ID and the current boot number. It is valid after Open.
 func (l *Log) Identity() (Life, core.Boot) { return l.state.life, l.state.boot }

@@ -2,8 +2,10 @@ package wal
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -50,7 +52,14 @@ func TestStorageOnRealFiles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("thousands of files")
 	}
+	walks := 0
 	storagetest.Run(t, func(t testing.TB) storagetest.Disk {
+		// Each random walk takes a new disk and hundreds of system calls. TestStorage runs all of them in memory.
+		if strings.HasSuffix(t.Name(), "/walks") {
+			if walks++; walks > 10 && !testsize.Full() {
+				t.Skip("stopping after 10 walks; SEAWORTHY_FULL=1 runs the rest")
+			}
+		}
 		d := &realDisk{t: t, path: filepath.Join(t.TempDir(), "data")}
 		t.Cleanup(func() { _ = d.dir.Close() })
 		return d

@@ -28,7 +28,7 @@ func (p *program) verify(path string) error {
 	})
 }
 
-// verdict writes a verdict for people.
+// verdict prints a verdict as text.
 func (p *program) verdict(path string, v *wal.Verdict) {
 	say := func(format string, args ...any) { fmt.Fprintf(p.out, format+"\n", args...) }
 	switch {
@@ -89,7 +89,7 @@ func entries(v *wal.Verdict) string {
 	return fmt.Sprintf("entries %d to %d", v.FirstIndex, v.LastIndex)
 }
 
-// count says how many there are of a thing.
+// count formats a number with a singular or plural noun.
 func count(n uint64, thing string) string {
 	if n == 1 {
 		return "1 " + thing
@@ -118,7 +118,7 @@ func snapshot(f *wal.SnapshotFile) string {
 	return text
 }
 
-// frames lists the frames that are wanted.
+// frames lists the frames for which wanted returns true.
 func (p *program) frames(path string, wanted func(*wal.Frame) bool) error {
 	return p.read(path, func(dir vfs.Dir) error {
 		found, damaged := 0, 0
