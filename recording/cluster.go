@@ -7,8 +7,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// Cluster holds the recordings of several replicas of one cluster against each other, in any order: in each term one of them led
-// at most, and all have committed the same log. The zero Cluster is ready for use. It keeps some 50 bytes for each entry and each read.
+// Cluster cross-checks the recordings of several replicas of one cluster: each term has at most one leader, and all
+// replicas commit the same log. The recordings may be replayed in any order. The zero Cluster is ready for use. It uses
+// about 50 bytes of memory per entry and per read.
 type Cluster struct {
 	leaders   map[core.Term]core.ReplicaID
 	committed map[core.Index]committed
@@ -22,7 +23,7 @@ type committed struct {
 	digest  uint64
 }
 
-// ConflictError says what two replicas have done that cannot both be right.
+// ConflictError reports that two replicas led the same term or committed different entries.
 type ConflictError struct {
 	Replica, Other core.ReplicaID
 	Term           core.Term
@@ -36,8 +37,8 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("recording: replicas %d and %d have committed different logs up to entry %d: a committed entry was lost or changed", e.Other, e.Replica, e.Index)
 }
 
-// Replay is as the function Replay, and stops with a *ConflictError if a replica that was replayed before has done what cannot be
-// right together with this.
+// Replay is like the function Replay, but also stops with a *ConflictError if the recording contradicts one that c
+// replayed earlier.
 func (c *Cluster) Replay(r io.Reader, each func(*Step) error) (Result, error) {
 	seen := core.Index(0)
 	if c.machines == nil {
@@ -57,7 +58,8 @@ func (c *Cluster) Replay(r io.Reader, each func(*Step) error) (Result, error) {
 	}, func(machine string, nanos uint64) { clock.set(machine, nanos, seen) })
 }
 
-// look compares what a replica does, and has committed after the entry seen.
+// look checks the replica's leadership, and the entries that it committed after index seen, against the other
+// recordings.
 func (c *Cluster) look(r *core.Raft, seen core.Index) error {
 	if c.leaders == nil {
 		c.leaders, c.committed = map[core.Term]core.ReplicaID{}, map[core.Index]committed{}

@@ -8,20 +8,21 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// read is one that a core has answered from all entries up to index. It was asked since a time, or later.
+// read is a read that a core confirmed at index. It was requested at time since or later.
 type read struct {
 	replica core.ReplicaID
 	index   core.Index
 	since   uint64
 }
 
-// moments are those of one machine between two boots: others are not comparable.
+// moments holds the timestamps from one boot of one machine. Timestamps from different boots or machines are not
+// comparable.
 type moments struct {
-	committed map[core.Index]uint64 // when an entry was committed at the latest
+	committed map[core.Index]uint64 // an upper bound on the time at which each entry was committed
 	reads     []read
 }
 
-// clock is what a replay knows of the time: that of the last frame that says it. What comes after happened later.
+// clock tracks time during a replay. It holds the last recorded timestamp; all later inputs happened after it.
 type clock struct {
 	cluster *Cluster
 	moments *moments // nil: no time is known yet
@@ -30,7 +31,7 @@ type clock struct {
 	asked   map[uint64]uint64 // reads, by their tags
 }
 
-// set notes that the entries up to index were committed at that time at the latest.
+// set records that the entries up to index were committed no later than nanos.
 func (c *clock) set(machine string, nanos uint64, index core.Index) {
 	if machine == "" {
 		return
@@ -47,9 +48,9 @@ func (c *clock) set(machine string, nanos uint64, index core.Index) {
 	c.now, c.timed = nanos, max(c.timed, index)
 }
 
-// read notes when the core is asked for the index that a read needs, and what it answers.
+// read records when a read is requested and the index at which it is confirmed.
 func (c *clock) read(s *Step) {
-	if first := s.Raft.Status().First; first > 1 { // what the log began after was committed before
+	if first := s.Raft.Status().First; first > 1 { // compacted entries were committed earlier
 		c.timed = max(c.timed, first-1)
 	}
 	if c.moments == nil {
@@ -66,9 +67,10 @@ func (c *clock) read(s *Step) {
 	}
 }
 
-// StaleReadError says that a read was answered without an entry that was committed before it was asked for.
+// StaleReadError reports a read that missed the entry at Index, although that entry was committed at least LateNanos
+// before the read was requested.
 type StaleReadError struct {
-	Replica   core.ReplicaID // that has answered
+	Replica   core.ReplicaID // the replica that served the read
 	Index     core.Index
 	LateNanos uint64
 }
@@ -78,8 +80,8 @@ func (e *StaleReadError) Error() string {
 		e.Replica, e.Index, e.LateNanos/1e6)
 }
 
-// StaleReads returns a *StaleReadError if there was a stale read, and nil if none is known. It can tell for replicas that ran on one machine, after all of
-// them were replayed.
+// StaleReads returns a *StaleReadError if the replayed recordings prove a stale read, and nil otherwise. Call it after
+// replaying all of them. It can compare only replicas that ran on the same machine.
 func (c *Cluster) StaleReads() error {
 	for _, name := range slices.Sorted(maps.Keys(c.machines)) {
 		m := c.machines[name]

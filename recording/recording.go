@@ -1,10 +1,10 @@
-// Package recording keeps what a replica's core was told while it ran, and does it again: a core is a function of its inputs, so
-// a replica that ran on sockets and disks can be looked at step by step afterwards.
+// Package recording records the inputs of a replica's Raft core and replays them. The core is a deterministic function
+// of its inputs, so a replica that ran on real sockets and disks can be examined step by step afterwards.
 //
-//	recording.go  what is recorded, and its form
-//	replay.go     doing it again
-//	cluster.go    whether what several replicas did can be right together
-//	reads.go      and what they answered
+//	recording.go  the format, and encoding
+//	replay.go     replaying one recording
+//	cluster.go    cross-checking the recordings of several replicas
+//	reads.go      detecting stale reads
 package recording
 
 import (
@@ -17,14 +17,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// A recording is a row of frames (wire/frame.go). The first byte of each says what it holds:
+// A recording is a sequence of frames (wire/frame.go). The first byte of each gives its type:
 //
-//	start    what core.New was given, as JSON
+//	start    the arguments of core.New, as JSON
 //	input    flags kind [persisted] [applied] fields of the kind
-//	check    how many inputs there were, and core.Raft.Hash after them
-//	time     nanoseconds since the machine was booted, when all before was over
+//	check    the number of inputs so far, and core.Raft.Hash after them
+//	time     nanoseconds since the machine booted, taken after all earlier inputs were handled
 //
-// A recording that ends within a frame was cut short with its process; what is before that is good.
+// A recording that ends inside a frame was truncated by a crash. The earlier frames are valid.
 const (
 	frameStart = iota + 1
 	frameInput
@@ -40,7 +40,7 @@ const (
 	flagIf
 )
 
-// start is what core.New was given.
+// start holds the arguments of core.New.
 type start struct {
 	Version int         `json:"version"`
 	Machine string      `json:"machine,omitempty"`
@@ -51,7 +51,8 @@ type start struct {
 // Version 1 had no times.
 const version = 2
 
-// AppendStart appends what a core was made of, and on which machine it runs: times are only compared with those of the same one since it was booted.
+// AppendStart appends the first frame of a recording, which holds the arguments of core.New. machine identifies the
+// current boot of the machine; timestamps are compared only between recordings with the same value.
 func AppendStart(dst []byte, machine string, config *core.Config, state *core.State) ([]byte, error) {
 	text, err := json.Marshal(start{version, machine, *config, *state})
 	if err != nil {
@@ -61,20 +62,20 @@ func AppendStart(dst []byte, machine string, config *core.Config, state *core.St
 	return wire.EndFrame(append(append(wire.BeginFrame(dst), frameStart), text...), begin), nil
 }
 
-// AppendCheck appends how the core must be after n inputs.
+// AppendCheck appends a checkpoint: the value of core.Raft.Hash after n inputs.
 func AppendCheck(dst []byte, n, hash uint64) []byte {
 	begin := len(dst)
 	b := append(wire.BeginFrame(dst), frameCheck)
 	return wire.EndFrame(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, n), hash), begin)
 }
 
-// AppendTime appends the time since the machine was booted.
+// AppendTime appends a timestamp, in nanoseconds since the machine booted.
 func AppendTime(dst []byte, nanos uint64) []byte {
 	begin := len(dst)
 	return wire.EndFrame(binary.LittleEndian.AppendUint64(append(wire.BeginFrame(dst), frameTime), nanos), begin)
 }
 
-// AppendInput appends an input: the fields that a core reads of it.
+// AppendInput appends an input. It records only the fields that the core reads for the input's kind.
 func AppendInput(dst []byte, in *core.Input) []byte {
 	begin := len(dst)
 	b := wire.BeginFrame(dst)
@@ -137,17 +138,22 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 	case core.InputConfigure:
 		text, err := json.Marshal(&in.Settings)
 		if err != nil {
-			panic("recording: " + err.Error()) // numbers only
+			panic("recording: " + err.Error()) // Settings has only numbers and a bool
 		}
 		b = append(b, text...)
 	}
 	return wire.EndFrame(b, begin)
 }
 
-// ErrForm: the bytes are no recording, or one of another version.
-var ErrForm = errors.New("recording: not a recording of this version")
+// ErrMalformed is returned for data that is not a recording, or is a recording of an unsupported version.
+var ErrMalformed = errors.New("recording: not a recording of this version")
 
-// reader takes an input apart.
+// ErrForm is the former name of ErrMalformed.
+//
+// Deprecated: Use ErrMalformed.
+var ErrForm = ErrMalformed
+
+// reader decodes the fields of an input.
 type reader struct {
 	b   []byte
 	bad bool
@@ -174,10 +180,10 @@ func (r *reader) bytes() []byte {
 	return b
 }
 
-// decodeInput reads the content of an input's frame, of which it keeps parts.
+// decodeInput decodes the content of an input frame. The result aliases b.
 func decodeInput(b []byte) (in core.Input, err error) {
 	if len(b) < 2 {
-		return in, ErrForm
+		return in, ErrMalformed
 	}
 	flags := b[0]
 	in.Kind = core.InputKind(b[1])
@@ -219,7 +225,7 @@ func decodeInput(b []byte) (in core.Input, err error) {
 		r.b = nil
 	}
 	if err == nil && (r.bad || len(r.b) > 0) {
-		err = ErrForm
+		err = ErrMalformed
 	}
 	return in, err
 }

@@ -85,7 +85,7 @@ func TestReplay(t *testing.T) {
 	if _, err := Replay(bytes.NewReader(b), nil); !errors.As(err, &differs) {
 		t.Errorf("another state: %v", err)
 	}
-	if _, err := Replay(bytes.NewReader([]byte("{}")), nil); !errors.Is(err, ErrForm) {
+	if _, err := Replay(bytes.NewReader([]byte("{}")), nil); !errors.Is(err, ErrMalformed) {
 		t.Errorf("something else: %v", err)
 	}
 }

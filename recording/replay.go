@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// Step is one input of a replay, and what came of it.
+// Step describes one replayed input and its result.
 type Step struct {
 	Number uint64 // from 1
 	Input  *core.Input
@@ -20,42 +20,42 @@ type Step struct {
 	Err    error // of core.Raft.Step
 }
 
-// Result is what a replay has come to.
+// Result summarizes a replay.
 type Result struct {
 	Inputs uint64
-	// Checks is how often the state was compared with that of the replica, and Checked after how many inputs last. Hash is that
-	// of the end.
+	// Checks is the number of checkpoints that were verified, and Checked is the number of inputs before the last one.
+	// Hash is the hash of the final state.
 	Checks, Checked, Hash uint64
 	Status                core.Status
-	// Cut: the recording ends within a frame.
+	// Cut reports that the recording is truncated in the middle of a frame.
 	Cut bool
 }
 
-// DifferenceError says that the replay has come to another state than the replica that was recorded: the code is not the
-// same, or the recording is damaged.
+// DifferenceError reports that the replay diverged from the recorded replica. Either the code has changed or the
+// recording is corrupt.
 type DifferenceError struct{ Inputs, Got, Want uint64 }
 
 func (e *DifferenceError) Error() string {
 	return fmt.Sprintf("recording: after %d inputs the state has hash %016x, and that of the replica had %016x: the code has changed, or the recording is damaged", e.Inputs, e.Got, e.Want)
 }
 
-// Replay gives a core what is in a recording, and calls each, if it is not nil, after each input; all that Step points to is
-// borrowed for the call. It stops at the first state that contradicts itself (core.Raft.CheckInvariants) or that of the
-// recording, and when each returns an error.
+// Replay runs a recording through a new core. If each is not nil, Replay calls it after every input; the Step and
+// everything it points to are valid only during the call. Replay stops with an error if an invariant fails
+// (core.Raft.CheckInvariants), if the state differs from a checkpoint (*DifferenceError), or if each returns an error.
 func Replay(r io.Reader, each func(*Step) error) (result Result, err error) {
 	return replay(r, each, nil)
 }
 
-// replay also tells what time it was, and where, when all inputs until then were dealt with.
+// replay is like Replay, and also calls timed, if it is not nil, for each timestamp.
 func replay(r io.Reader, each func(*Step) error, timed func(machine string, nanos uint64)) (result Result, err error) {
 	frames := wire.NewFrameReader(r, wire.MessageBytesMax)
 	b, err := frames.Next()
 	if err != nil || len(b) == 0 || b[0] != frameStart {
-		return result, ErrForm
+		return result, ErrMalformed
 	}
 	var s start
 	if err := json.Unmarshal(b[1:], &s); err != nil || s.Version < 1 || s.Version > version {
-		return result, ErrForm
+		return result, ErrMalformed
 	}
 	raft, err := core.New(s.Config, s.State)
 	if err != nil {
@@ -84,7 +84,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 			}
 			continue
 		case len(b) == 0 || b[0] != frameInput:
-			return result, ErrForm
+			return result, ErrMalformed
 		}
 		in, err := decodeInput(append([]byte(nil), b[1:]...)) // the core keeps proposals and entries
 		if err != nil {
@@ -104,7 +104,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 	}
 }
 
-// Is reports whether r begins as a recording does.
+// Is reports whether r starts with the header of a recording. It consumes data from r.
 func Is(r io.Reader) bool {
 	b, err := wire.NewFrameReader(r, wire.MessageBytesMax).Next()
 	return err == nil && len(b) > 1 && b[0] == frameStart && b[1] == '{'

@@ -7,24 +7,21 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
-// What a power loss may leave.
+// The fault model for a power loss.
 //
-//   - What was synced stays as it is: no write spoils the sectors beside its own. A disk with larger physical sectors
-//     does that, however: with Mem.BlockBytes a block in which anything was written since the last sync may be zeros or
+//   - Synced data is unchanged, and a write does not affect neighbouring sectors. Disks with larger physical sectors
+//     are the exception: with Mem.BlockBytes, any block that was written since the last sync may become zeros or
 //     garbage as a whole.
-//   - Each sector that was written since the last sync of its file holds what it held at that sync,
-//     or anything that was written to it since, or zeros, or garbage. Sectors are independent of
-//     each other, whatever the order of the writes.
-//   - The file has the size that it had at the last sync, or one that it has had since, whether its
-//     contents are there or not.
-//   - Changes to names are undone from the latest on, as many as the disk has not got to. Names that
-//     have had nothing to do with each other are independent: the later change may be there, and the
-//     earlier one not.
+//   - Each sector written since its file's last sync holds its contents at that sync, any contents written since,
+//     zeros, or garbage. Sectors are independent, regardless of the order of the writes.
+//   - A file has its size at the last sync or any size that it has had since, whether or not the contents survived.
+//   - Any suffix of the unsynced directory operations on related names is undone. Unrelated names are independent: a
+//     later operation may survive although an earlier one does not.
 //
-// A process that ends, without a power loss, leaves everything as it was.
+// A process crash without a power loss changes nothing.
 
-// Crash returns what a power loss leaves. Where there is a choice, choose(n) makes it, from 0 to
-// n-1; with 0 nothing is lost.
+// Crash simulates a power loss and returns the resulting directory. It makes each choice by calling choose(n), which
+// must return a value from 0 to n-1. If choose always returns 0, nothing is lost.
 func (m *Mem) Crash(choose func(n int) int) *Mem {
 	names := maps.Clone(m.disk)
 	for _, group := range related(m.moved) {
@@ -45,7 +42,7 @@ func (m *Mem) Crash(choose func(n int) int) *Mem {
 	return c
 }
 
-// Durable returns a directory with what is on the disk for certain, and nothing else.
+// Durable returns a directory that contains only the synced data.
 func (m *Mem) Durable() *Mem {
 	c := NewMem()
 	c.BlockBytes = m.BlockBytes
@@ -56,8 +53,8 @@ func (m *Mem) Durable() *Mem {
 	return c
 }
 
-// related splits changes of names into groups that have no name in common. A group has the
-// positions of its changes, in order.
+// related partitions directory operations into groups that have no name in common. Each group lists the positions of
+// its operations, in order.
 func related(moved []move) (groups [][]int) {
 	share := func(a, b move) bool {
 		return a.from != "" && (a.from == b.from || a.from == b.to) || a.to != "" && (a.to == b.from || a.to == b.to)
@@ -112,7 +109,7 @@ func (n *inode) crash(choose func(n int) int, block int) *inode {
 	return &inode{data: data, size: len(data)}
 }
 
-// crashBlocks spoils whole blocks in which something was written.
+// crashBlocks corrupts whole blocks that contain unsynced writes.
 func (n *inode) crashBlocks(data []byte, choose func(n int) int, block int) {
 	last := -1
 	for _, s := range n.unsynced.sectors {
@@ -131,7 +128,7 @@ func (n *inode) crashBlocks(data []byte, choose func(n int) int, block int) {
 	}
 }
 
-// garbage fills b with something that depends on nothing but i.
+// garbage fills b with pseudo-random bytes that depend only on i.
 func garbage(b []byte, i int) {
 	for k := range b {
 		b[k] = byte(digest.Finish(digest.Word(uint64(i), uint64(k))))
@@ -149,9 +146,9 @@ func (n *inode) possibleSizes() []int {
 	return sizes
 }
 
-// Enumerate calls try once for each way in which its choices can be made, in order, and returns
-// how many there were. It stops after most calls, and then reports false. try must ask the same as
-// before until an answer differs.
+// Enumerate calls try once for every possible sequence of choices, in order. It returns the number of calls and whether
+// that covered all sequences; it stops early after most calls. try must be deterministic: given the same earlier
+// choices, it must ask for the same next one.
 func Enumerate(most int, try func(choose func(n int) int)) (calls int, all bool) {
 	type choice struct{ made, of int }
 	var path []choice

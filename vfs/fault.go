@@ -1,6 +1,6 @@
 package vfs
 
-// OpKind is what a process does to a disk.
+// OpKind is the type of a disk operation.
 type OpKind uint8
 
 const (
@@ -26,22 +26,22 @@ type Op struct {
 	Bytes  int
 }
 
-// Fault says how an operation goes. A fault that an operation cannot have is an error.
+// Fault is a fault to inject into an operation. A fault that does not apply to the operation acts like FaultError.
 type Fault uint8
 
 const (
-	// FaultNone: it does what it should.
+	// FaultNone: the operation runs normally.
 	FaultNone Fault = iota
-	// FaultError: it does nothing, and says so. A sync that fails so may have written all, some
-	// or nothing.
+	// FaultError: the operation fails and has no effect. After a failed sync, all, some or none of the data may be
+	// durable.
 	FaultError
-	// FaultFull: there is no room.
+	// FaultFull: the operation fails with ErrFull.
 	FaultFull
-	// FaultShort: a write writes its first half, and fails.
+	// FaultShort: a write stores the first half of its data and fails.
 	FaultShort
-	// FaultLost: a write does nothing, and succeeds.
+	// FaultLost: a write reports success but stores nothing.
 	FaultLost
-	// FaultMisplaced: a write goes to the next sector, and succeeds.
+	// FaultMisplaced: a write reports success but lands one sector further on.
 	FaultMisplaced
 )
 

@@ -9,31 +9,30 @@ import (
 	"slices"
 )
 
-// Mem is a Dir in memory. The zero Mem is not usable; see NewMem.
+// Mem is an in-memory Dir with fault injection. The zero Mem is not usable; call NewMem.
 //
-// For each file it has what a process reads, and apart from that what is on the disk for certain.
-// Between the two lie the sectors, sizes and names that changed since the last sync; Crash decides
-// about them.
+// For each file it tracks both what a process reads and what has been synced. Crash decides the fate of the sectors,
+// sizes and names that differ between the two.
 type Mem struct {
 	names map[string]*inode // as a process sees them
 	disk  map[string]*inode // as of the last Sync
 	moved []move            // since then
-	// Room is how many bytes all files together may have; zero: no limit.
+	// Room is the capacity in bytes for all files together. Zero means unlimited.
 	Room int64
-	// BlockBytes is what the disk spoils at once when power is lost while it writes: sectors beside the ones written too,
-	// even if they were durable; zero: SectorBytes.
+	// BlockBytes is the unit that a torn write can corrupt, including durable sectors next to the written ones. Zero
+	// means SectorBytes.
 	BlockBytes int
-	// Fault, if not nil, is asked before each operation that reaches the disk.
+	// Fault, if not nil, is called before each disk operation and returns the fault to inject.
 	Fault func(Op) Fault
 	// Work counts the writes and syncs of files, and the syncs of the directory.
 	Work uint64
-	// InUse is how many files the process has open.
+	// InUse is the number of open files.
 	InUse   int
 	process int   // counts Restart: files of earlier processes are closed
 	failed  error // of Dir.Sync, in this process
 }
 
-// move is a change of names: the file gets the name to, and loses the name from. Either may be "".
+// move is a directory operation: the file gets the name to and loses the name from. Either may be "".
 type move struct {
 	from, to string
 	inode    *inode
@@ -42,10 +41,10 @@ type move struct {
 // inode is a file, whatever its name.
 type inode struct {
 	data []byte // as a process reads them
-	// shared: a copy of the inode has the same data, which has to be copied before it is changed.
+	// shared is set if a copy of the inode has the same data, which must be copied before it is changed.
 	shared bool
-	blank  int // so many bytes at the end were never written since the file grew, and are zeros
-	// size is that of the last sync, and sizes those that the file had since, without the present one.
+	blank  int // the number of trailing zero bytes that have not been written since the file grew
+	// size is the size at the last sync, and sizes lists the later sizes, except for the current one.
 	size     int
 	sizes    []int
 	unsynced unsynced
@@ -55,7 +54,7 @@ type inode struct {
 // NewMem returns an empty directory.
 func NewMem() *Mem { return &Mem{names: map[string]*inode{}, disk: map[string]*inode{}} }
 
-// Clone returns a directory in the same state. The two share nothing.
+// Clone returns an independent copy of m.
 func (m *Mem) Clone() *Mem {
 	seen := make(map[*inode]*inode, len(m.names))
 	copied := func(n *inode) *inode {
@@ -107,8 +106,8 @@ func (m *Mem) Open(name string) (File, error) {
 	return &memFile{m: m, inode: n, name: name, process: m.process}, nil
 }
 
-// Restart ends the process and leaves the power on: files are closed, errors of a sync are
-// forgotten, and nothing is lost yet.
+// Restart simulates a process restart without a power loss. It closes all files and clears sync errors, and loses no
+// data.
 func (m *Mem) Restart() {
 	m.process++
 	m.InUse = 0
@@ -201,7 +200,7 @@ type memFile struct {
 	m       *Mem
 	inode   *inode
 	name    string
-	process int // that has opened it; -1: closed
+	process int // the process that opened it; -1: closed
 }
 
 // open returns an error if the file is closed.
@@ -244,7 +243,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// lend returns the contents, which stay as they are: who writes next gets a copy.
+// lend returns the contents without copying them. They stay unchanged, because the next write copies them first.
 func (f *memFile) lend() ([]byte, bool) {
 	if f.open("read") != nil || f.m.Fault != nil {
 		return nil, false
@@ -392,7 +391,7 @@ func (n *inode) write(p []byte, off int) {
 	if end > old {
 		n.resize(end)
 	}
-	if off < old { // what is behind the old end has been noted already
+	if off < old { // the part after the old end has been noted already
 		n.unsynced.note(n.written(), off, min(end, old), end)
 	}
 	n.own()
@@ -449,14 +448,13 @@ func (m *Mem) Read(name string) ([]byte, error) {
 	return slices.Clone(n.data), nil
 }
 
-// Put makes a file with these contents, or replaces one, and makes everything durable: for tests
-// that damage files.
+// Put creates or replaces a file with these contents, durably. Tests use it to corrupt files.
 func (m *Mem) Put(name string, data []byte) {
 	n := &inode{data: slices.Clone(data), size: len(data)}
 	m.names[name], m.disk[name] = n, n
 }
 
-// errFault is the error of an operation that a Fault lets fail.
+// errFault is the error of an injected fault.
 var errFault = errors.New("vfs: input/output error")
 
 func (m *Mem) ask(kind OpKind, name string) Fault { return m.askAt(kind, name, 0, 0) }

@@ -186,7 +186,7 @@ func TestFailedSync(t *testing.T) {
 	}
 }
 
-// A full disk takes what fits, and says so. Room that was given back can be used.
+// A full disk stores what fits and returns an error. Freed space can be reused.
 func TestFullDisk(t *testing.T) {
 	m := NewMem()
 	m.Room = 1000

@@ -7,27 +7,26 @@ import (
 	"slices"
 )
 
-// Overlay is a Dir that reads from another one and keeps all changes in memory, so that the other one stays as it
-// is, whatever is done here. It is for looking at a disk: a recovery can be tried out on it. It takes as much
-// memory as is written, however much is read.
+// Overlay is a copy-on-write Dir: it reads from another Dir and keeps all changes in memory. It allows a dry run of
+// recovery without modifying the disk. Its memory use depends only on how much is written.
 type Overlay struct {
 	below Dir
 	names map[string]*layer
 }
 
-// pageBytes is how much of a file is kept at once.
+// pageBytes is the granularity of copy-on-write.
 const pageBytes = 4 << 10
 
-// layer is a file: that below, and what was written over it.
+// layer is a file: the underlying file plus the pages written over it.
 type layer struct {
 	below string // its name there; "": there is none
 	sized bool   // size and seen are known
 	size  int64
-	seen  int64            // how much of the file below has not been cut off
+	seen  int64            // how much of the underlying file has not been truncated away
 	pages map[int64][]byte // by their numbers; nil: all zero
 }
 
-// NewOverlay returns a directory with the files of below, which nobody else may change meanwhile.
+// NewOverlay returns an overlay on below, which must not change while the overlay is in use.
 func NewOverlay(below Dir) (*Overlay, error) {
 	names, err := below.Names()
 	if err != nil {
@@ -108,7 +107,7 @@ type layerFile struct {
 	closed bool
 }
 
-// check returns an error if the file is closed, or if there is no such place in it.
+// check returns an error if the file is closed or off is negative.
 func (f *layerFile) check(op string, off int64) error {
 	switch {
 	case f.closed:
@@ -134,7 +133,7 @@ func (f *layerFile) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// read fills p. What is behind the end is zero.
+// read fills p. Bytes past the end of the file are zero.
 func (f *layerFile) read(p []byte, off int64) (n int, err error) {
 	for n < len(p) {
 		at, rest := off+int64(n), p[n:]
@@ -148,7 +147,7 @@ func (f *layerFile) read(p []byte, off int64) (n int, err error) {
 			n += len(rest)
 			continue
 		}
-		for k < len(rest) { // and of those that are not written either
+		for k < len(rest) { // extend over the following unwritten pages
 			if _, ok := f.pages[(at+int64(k))/pageBytes]; ok {
 				break
 			}

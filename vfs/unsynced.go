@@ -5,40 +5,40 @@ import (
 	"slices"
 )
 
-// unsynced is what has happened to the contents of a file since its last sync. A write notes only the bytes that it
-// replaces. Which sectors they are in, and what those held, is worked out by settle when somebody wants to know: at a
-// power loss, which comes once in thousands of writes.
+// unsynced tracks the changes to a file's contents since its last sync. A write records only the bytes that it
+// replaces. settle derives the history of each sector from that on demand, because power losses are thousands of times
+// rarer than writes.
 type unsynced struct {
 	changes  []change
 	replaced []byte   // of all changes, in order
-	sectors  []sector // by index, as of the changes before these
+	sectors  []sector // sorted by index; does not include changes yet
 }
 
-// change says that the bytes from lo to hi are about to be written. The first kept of them are in unsynced.replaced, and the
-// others, up to end, were zeros; end may lie behind hi if an earlier change has noted that part.
+// change records that the bytes from lo to hi are about to be written. The first kept of the old bytes are in
+// unsynced.replaced, and the others, up to end, were zeros. end may exceed hi if an earlier change recorded that part.
 type change struct{ lo, hi, kept, end int }
 
 // sector is one that was written since the last sync.
 type sector struct {
 	index int
-	// forgotten: a sync of it has failed. The system takes it for written since, so the next sync
-	// leaves it out, while a process reads the new contents.
+	// forgotten is set after a failed sync. The kernel then considers the sector clean, so the next sync skips it,
+	// although reads return the new contents.
 	forgotten bool
-	// disk are its contents at the last sync, and before those between then and now, except for the
-	// present ones. nil: all zeros.
+	// disk holds the contents at the last sync, and before holds the later contents, except for the current ones. A nil
+	// slice means all zeros.
 	disk   []byte
 	before [][]byte
 }
 
-// note is called before the bytes of a file from lo to hi change, and those up to end. The data are the file's, and may leave
-// out zeros at their end; behind hi there is nothing else.
+// note must be called before the bytes from lo to hi change; see change for end. data is the file's contents, possibly
+// without trailing zeros.
 func (u *unsynced) note(data []byte, lo, hi, end int) {
 	old := data[min(lo, len(data)):min(hi, len(data))]
 	u.replaced = append(u.replaced, old...)
 	u.changes = append(u.changes, change{lo, hi, len(old), end})
 }
 
-// synced puts everything but the forgotten sectors on the disk. The data are the file's.
+// synced marks everything except the forgotten sectors as durable. data is the file's contents.
 func (u *unsynced) synced(data []byte) {
 	if len(u.sectors) > 0 {
 		u.settle(data)
@@ -50,7 +50,7 @@ func (u *unsynced) synced(data []byte) {
 	}
 }
 
-// forget is what a failed sync does.
+// forget models a failed sync.
 func (u *unsynced) forget(data []byte) {
 	u.settle(data)
 	for i := range u.sectors {
@@ -58,7 +58,7 @@ func (u *unsynced) forget(data []byte) {
 	}
 }
 
-// settle returns the sectors that may differ on the disk. The data are the file's.
+// settle returns the sectors that may differ on the disk. data is the file's contents.
 func (u *unsynced) settle(data []byte) []sector {
 	if len(u.changes) == 0 {
 		return u.sectors
@@ -70,7 +70,7 @@ func (u *unsynced) settle(data []byte) []sector {
 	base -= base % SectorBytes
 	end += SectorBytes - 1
 	end -= end % SectorBytes
-	held := make([]byte, end-base) // by the file at this time, going back
+	held := make([]byte, end-base) // the file's contents, rewound one change at a time
 	if base < len(data) {
 		copy(held, data[base:])
 	}
@@ -101,7 +101,7 @@ func (u *unsynced) settle(data []byte) []sector {
 
 var zeros [SectorBytes]byte
 
-// add notes that the sector has held this.
+// add records earlier contents of a sector.
 func (u *unsynced) add(index int, held []byte) {
 	at, found := slices.BinarySearchFunc(u.sectors, index, func(s sector, i int) int { return s.index - i })
 	if !found { // until now it held what is on the disk

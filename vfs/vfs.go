@@ -1,6 +1,6 @@
-// Package vfs is what the log needs of files: one directory, and a handful of verbs. Package osfs
-// has the real ones. Mem keeps them in memory, knows what has reached the disk, and can be asked
-// for any state that a power loss may leave.
+// Package vfs is the minimal file system interface that the write-ahead log needs: one flat directory of files. Package
+// osfs implements it on real files. [Mem] implements it in memory, injects faults, and can produce every state that a
+// power loss may leave.
 package vfs
 
 import (
@@ -8,53 +8,51 @@ import (
 	"io"
 )
 
-// SectorBytes is what a disk writes at once. A power loss may spoil any sector that was written
-// since the last sync, and no other.
+// SectorBytes is the size of a disk sector. A power loss may corrupt any sector that was written since the last sync,
+// but no other.
 const SectorBytes = 512
 
-// Dir is a directory with one owner. There are no directories below it: a name has no slash.
+// Dir is a flat directory with a single owner. Names contain no slashes.
 //
-// Which names there are, and to which files they belong, is not durable before Dir.Sync, whatever
-// File.Sync has made durable. Until then a power loss may undo the latest changes to a name. A
-// rename is whole or not at all.
+// Creating, renaming and removing files is not durable until Dir.Sync, even if File.Sync has been called. Until then a
+// power loss may undo the latest operations on a name. A rename is atomic.
 type Dir interface {
-	// Create makes an empty file and opens it; fs.ErrExist if the name is taken.
+	// Create creates and opens an empty file. It returns fs.ErrExist if the name is taken.
 	Create(name string) (File, error)
-	// Open opens a file; fs.ErrNotExist if there is none.
+	// Open opens an existing file. It returns fs.ErrNotExist if there is none.
 	Open(name string) (File, error)
-	// Rename gives the file from the name to, and removes the file that had it.
+	// Rename renames a file, replacing any existing file named to.
 	Rename(from, to string) error
-	// Remove takes away a name. The file is gone when nobody has it open.
+	// Remove removes a name. The file's data is freed once it is no longer open.
 	Remove(name string) error
-	// Names returns all names, in order.
+	// Names returns the names of all files, sorted.
 	Names() ([]string, error)
-	// Sync makes the names durable.
+	// Sync makes the directory's entries durable.
 	Sync() error
 }
 
-// File is an open file, for reading and writing at any place. Contents and size are not durable
-// before Sync: until then a power loss may leave any mixture of old and new sectors, and others
-// that hold neither, and the size may be durable before the contents are.
+// File is an open file with random access. Its contents and size are not durable until Sync. Before that, a power loss
+// may leave any mixture of old, new and corrupt sectors, and the size may become durable before the contents.
 //
-// After a Sync that failed nothing is known about what was written since the last one that did not,
-// and the file returns that error for every later write and sync: the next sync could succeed
-// without having written anything.
+// After a failed Sync, the state of everything written since the last successful one is unknown. The file then returns
+// the same error for every later write and sync, because a retried fsync could succeed without writing anything.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	// Size returns the size in bytes.
 	Size() (int64, error)
-	// Truncate makes the file that long; what is new is zero.
+	// Truncate sets the file's size. Any added bytes are zero.
 	Truncate(size int64) error
-	// Fill makes an empty file that long, with zeros for which the disk has room: later writes find it, and a sync of
-	// them has less to do.
+	// Fill preallocates an empty file by filling it with size zero bytes. Later writes within that size cannot run out
+	// of space, and are cheaper to sync.
 	Fill(size int64) error
 	// Sync makes contents and size durable.
 	Sync() error
 	Close() error
 }
 
-// Contents returns the whole of a file, for reading only. What the disk cannot read is zero, in pieces of 4 KiB.
+// Contents returns the whole contents of f, which the caller must not modify. Each 4 KiB block that cannot be read is
+// returned as zeros.
 func Contents(f File) ([]byte, error) {
 	if m, ok := f.(*memFile); ok {
 		if data, ok := m.lend(); ok {
@@ -78,5 +76,5 @@ func Contents(f File) ([]byte, error) {
 	return data, nil
 }
 
-// ErrFull is the error of a write for which the disk has no room. It may have written a part.
+// ErrFull is returned when the disk is out of space. A write that returns it may have stored part of its data.
 var ErrFull = errors.New("vfs: no space left on the disk")

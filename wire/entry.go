@@ -55,15 +55,15 @@ func DecodeEntry(b []byte, e *core.Entry) (rest []byte, err error) {
 	return b[n:], nil
 }
 
-// The encoding of a snapshot's description, without its bytes:
+// The encoding of a snapshot's metadata:
 //
 //	 0      8       16       24     32     40    48           52
 //	┌──────┬───────┬────────┬──────┬──────┬─────┬────────────┬───────────────┐
 //	│ term │ index │ digest │ time │ size │ sum │ length:u32 │ configuration │
 //	└──────┴───────┴────────┴──────┴──────┴─────┴────────────┴───────────────┘
 //
-// sum is the snapshot's Checksum. length is that of the configuration, which package confchange
-// encodes. The core checks whether the configuration is a valid one.
+// sum is the snapshot's Checksum. length is the length of the configuration, which package confchange encodes and the
+// core validates.
 const snapshotHeadBytes = 52
 
 // AppendSnapshot appends the encoding of s to dst. Its configuration must be within the bounds
@@ -97,7 +97,7 @@ func DecodeSnapshot(b []byte, s *core.Snapshot) (rest []byte, err error) {
 	c := s.Configuration
 	if !c.Encodes(rest[:n]) {
 		if c, err = confchange.Decode(rest[:n]); err != nil {
-			return nil, ErrForm
+			return nil, ErrMalformed
 		}
 	}
 	*s = core.Snapshot{

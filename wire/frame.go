@@ -19,16 +19,16 @@ import (
 // wrong length would make the reader wait for bytes that may never come.
 const frameHeadBytes = 8
 
-// ErrFrame: the bytes are not the head of a frame.
+// ErrFrame is returned for a frame header whose checksum does not match.
 var ErrFrame = errors.New("wire: not a frame")
 
-// BeginFrame appends room for the head of a frame. Append the payload next, then call EndFrame.
+// BeginFrame appends a placeholder for a frame header. Append the payload next, then call EndFrame.
 func BeginFrame(dst []byte) []byte {
 	return append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 }
 
-// EndFrame fills in the head of the frame that begins at b[begin] and ends where b ends; begin
-// is the length of dst before BeginFrame. The payload must be shorter than 4 GiB.
+// EndFrame fills in the header of the frame that starts at b[begin] and extends to the end of b. begin is the length of
+// dst before BeginFrame. The payload must be shorter than 4 GiB.
 func EndFrame(b []byte, begin int) []byte {
 	head := b[begin : begin+frameHeadBytes]
 	binary.LittleEndian.PutUint32(head, uint32(len(b)-begin-frameHeadBytes))
@@ -47,7 +47,7 @@ type FrameReader struct {
 	r        io.Reader
 	bytesMax int // of one payload
 	buf      []byte
-	begin    int // buf[begin:end] was read and not handed out
+	begin    int // buf[begin:end] has been read but not returned yet
 	end      int
 	err      error
 }
@@ -96,7 +96,7 @@ func (f *FrameReader) fail(err error) error {
 // fill reads until n bytes are there. It gives up after 100 consecutive reads without a byte.
 func (f *FrameReader) fill(n int) error {
 	for idle := 0; f.end-f.begin < n; {
-		f.makeRoom(n)
+		f.makeSpace(n)
 		k, err := f.r.Read(f.buf[f.end:])
 		if k < 0 || k > len(f.buf)-f.end {
 			panic("wire: io.Reader returned an invalid count")
@@ -121,8 +121,8 @@ func (f *FrameReader) fill(n int) error {
 	return nil
 }
 
-// makeRoom makes room after end, so that n bytes from begin on can be read eventually.
-func (f *FrameReader) makeRoom(n int) {
+// makeSpace frees or allocates space after end, so that n bytes from begin on can eventually be read.
+func (f *FrameReader) makeSpace(n int) {
 	if f.begin > 0 {
 		// This moves at most part of one frame, once for each frame that is not complete yet.
 		f.end = copy(f.buf, f.buf[f.begin:f.end])

@@ -1,9 +1,8 @@
-// Package wire encodes and decodes messages and log entries.
+// Package wire encodes and decodes Raft messages, log entries and snapshot metadata, and frames them in streams.
 //
-// Bytes come from networks and disks, so they are checked here, once, and trusted afterwards.
-// Decoding never panics, never trusts a length, and never uses more memory than a small
-// multiple of its input. Each message has exactly one encoding: whatever decodes is encoded to
-// the same bytes again.
+// Input from networks and disks is validated here, once, and trusted afterwards. Decoding never panics, never trusts a
+// length, and never uses more memory than a small multiple of its input. The encoding is canonical: anything that
+// decodes is encoded to the same bytes again.
 package wire
 
 import (
@@ -52,8 +51,7 @@ const (
 // core.LimitBytesMax keeps every message that core.Limits allow below it.
 const MessageBytesMax = 256 << 20
 
-// Decoding errors. The first one found is returned as it is, never wrapped, so that rejecting
-// bytes costs no allocation.
+// Decoding errors. They are never wrapped, so rejecting input does not allocate.
 var (
 	ErrTruncated = errors.New("wire: truncated")
 	ErrTrailing  = errors.New("wire: trailing bytes")
@@ -61,9 +59,14 @@ var (
 	ErrChecksum  = errors.New("wire: checksum mismatch")
 	ErrVersion   = errors.New("wire: unknown version")
 	ErrKind      = errors.New("wire: unknown kind")
-	// ErrForm: the bytes are not the one canonical encoding of their content.
-	ErrForm = errors.New("wire: not in canonical form")
+	// ErrMalformed means that a field is invalid or not in its canonical encoding.
+	ErrMalformed = errors.New("wire: not in canonical form")
 )
+
+// ErrForm is the former name of ErrMalformed.
+//
+// Deprecated: Use ErrMalformed.
+var ErrForm = ErrMalformed
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -182,7 +185,7 @@ type Decoder struct{ free []byte }
 // than a quarter of that, it gets memory of its own.
 const blockBytes = 64 << 10
 
-// take returns room for n bytes.
+// take returns an empty slice with capacity n.
 func (d *Decoder) take(n int) []byte {
 	if d == nil || n > blockBytes/4 {
 		return make([]byte, 0, n)
@@ -190,9 +193,9 @@ func (d *Decoder) take(n int) []byte {
 	if n > len(d.free) {
 		d.free = make([]byte, blockBytes)
 	}
-	room := d.free[:0:n]
+	buf := d.free[:0:n]
 	d.free = d.free[n:]
-	return room
+	return buf
 }
 
 // DecodeMessage decodes a single message, as Decoder.Decode does.
@@ -239,7 +242,7 @@ func (d *Decoder) decode(b []byte, m *core.Message, entries []core.Entry) error 
 			return err
 		}
 		if b[0]&^(flagPre|flagTransfer) != 0 {
-			return ErrForm
+			return ErrMalformed
 		}
 		m.RequestVote = core.RequestVote{
 			Pre:      b[0]&flagPre != 0,
@@ -253,7 +256,7 @@ func (d *Decoder) decode(b []byte, m *core.Message, entries []core.Entry) error 
 			return err
 		}
 		if b[0]&^(flagPre|flagGranted) != 0 {
-			return ErrForm
+			return ErrMalformed
 		}
 		m.RequestVoteResponse = core.RequestVoteResponse{
 			Pre:     b[0]&flagPre != 0,
@@ -268,7 +271,7 @@ func (d *Decoder) decode(b []byte, m *core.Message, entries []core.Entry) error 
 			return err
 		}
 		if b[0]&^(flagReject|flagUnfit|flagLost|flagMissing) != 0 {
-			return ErrForm
+			return ErrMalformed
 		}
 		m.AppendEntriesResponse = core.AppendEntriesResponse{
 			Reject:  b[0]&flagReject != 0,
@@ -326,14 +329,14 @@ func (d *Decoder) appendEntries(b []byte, a *core.AppendEntries, entries []core.
 		return ErrTruncated
 	}
 	if b[0]&^(flagLost|flagFound) != 0 {
-		return ErrForm
+		return ErrMalformed
 	}
 	a.Lost = b[0]&flagLost != 0
 	found := b[0]&flagFound != 0
 	b = b[1:]
 	if found {
 		if a.Found = core.Boot(u64(b)); a.Found == 0 {
-			return ErrForm
+			return ErrMalformed
 		}
 		if b = b[8:]; len(b) < 52 {
 			return ErrTruncated

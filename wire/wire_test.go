@@ -354,7 +354,7 @@ func TestCanonical(t *testing.T) {
 	m := sample(core.KindRequestVote)
 	b := AppendMessage(nil, &m)
 	b[envelopeBytes] = 4
-	if err := DecodeMessage(reseal(b), &m); !errors.Is(err, ErrForm) {
+	if err := DecodeMessage(reseal(b), &m); !errors.Is(err, ErrMalformed) {
 		t.Errorf("unknown flag: %v", err)
 	}
 	b[0] = 2

@@ -1,4 +1,4 @@
-// Package osfs has the files of the operating system, as package vfs wants them.
+// Package osfs implements vfs.Dir on the operating system's file system.
 package osfs
 
 import (
@@ -14,23 +14,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// lockName is the file that shows who owns the directory. Names does not list it.
+// lockName is the lock file that guards the directory. Names does not list it.
 const lockName = "LOCK"
 
-// ErrLocked is the error of Open if another process, or another Dir of this one, has the directory.
+// ErrLocked is returned if another process, or another Dir in this process, holds the directory's lock.
 var ErrLocked = errors.New("osfs: another process uses this directory; stop it first")
 
-// Dir is a directory on disk. Only its owner can read it, and its files.
+// Dir is a directory on disk. The directories and files that it creates are accessible only to the current user.
 type Dir struct {
 	path     string
-	self     *os.File // to sync the names
-	lock     *os.File // nil: there is none, and nothing is written
+	self     *os.File // for syncing the directory
+	lock     *os.File // nil if a read-only directory has no lock file
 	readOnly bool
-	syncing  sync.Mutex // snapshots are saved on a thread of their own
+	syncing  sync.Mutex // snapshots are saved on another goroutine
 	failed   error      // of Sync
 }
 
-// Open takes the directory for this process until Close, and makes it if there is none.
+// Open opens the directory, creating it if necessary, and locks it exclusively until Close. It returns ErrLocked if the
+// directory is in use.
 func Open(path string) (*Dir, error) {
 	switch err := os.Mkdir(path, 0o700); {
 	case err == nil:
@@ -56,8 +57,8 @@ func Open(path string) (*Dir, error) {
 	return &Dir{path: path, self: self, lock: lock}, nil
 }
 
-// OpenReadOnly opens a directory of which nothing can be changed through it; even the lock is not made if there is none,
-// as in a copy on a disk that cannot be written. Until Close, others can read the directory too, and nobody can own it.
+// OpenReadOnly opens a directory for reading. It does not even create the lock file, so it works on read-only media. If
+// the lock file exists, it holds a shared lock until Close: other readers are allowed, but Open fails.
 func OpenReadOnly(path string) (*Dir, error) {
 	self, err := os.Open(path)
 	if err != nil {
@@ -79,7 +80,7 @@ func OpenReadOnly(path string) (*Dir, error) {
 	return d, nil
 }
 
-// openToRead opens a regular file. Anything else could keep the caller waiting forever, or never end.
+// openToRead opens a regular file. Other kinds of file could block forever or never reach EOF.
 func openToRead(path string) (*os.File, error) {
 	switch s, err := os.Stat(path); {
 	case err != nil:
@@ -99,7 +100,7 @@ func syncDir(path string) error {
 	return d.Sync()
 }
 
-// Close gives the directory back. Its files stay open.
+// Close releases the directory and its lock. It does not close the files that were opened in it.
 func (d *Dir) Close() error {
 	if d.lock == nil {
 		return d.self.Close()
@@ -107,8 +108,7 @@ func (d *Dir) Close() error {
 	return errors.Join(d.self.Close(), d.lock.Close())
 }
 
-// name returns the path of a file, or an error if name is not one in this directory, or the operation is none for a
-// directory that is only read.
+// name returns the path of a file. It returns an error if name is invalid, or if op would modify a read-only directory.
 func (d *Dir) name(op, name string) (string, error) {
 	if d.readOnly && op != "open" {
 		return "", &fs.PathError{Op: op, Path: name, Err: fs.ErrPermission}
@@ -197,7 +197,7 @@ func (d *Dir) Sync() error {
 	return d.failed
 }
 
-// file is an open file. What it does not have itself is that of os.File.
+// file adapts an os.File to vfs.File.
 type file struct {
 	*os.File
 	failed error // of Sync
@@ -259,7 +259,7 @@ func (f *file) Sync() error {
 	return err
 }
 
-// full adds vfs.ErrFull to an error that says that there is no room.
+// full wraps an out-of-space error with vfs.ErrFull.
 func full(err error) error {
 	if err != nil && isFull(err) {
 		return fmt.Errorf("%w: %w", vfs.ErrFull, err)

@@ -211,7 +211,7 @@ func TestNamesStayInTheDirectory(t *testing.T) {
 	}
 }
 
-// Somebody may have moved a file to another disk and left a link: it is listed, as it can be opened.
+// An operator may have moved a file to another disk and left a symbolic link. It is listed, because it can be opened.
 func TestLinksAreFiles(t *testing.T) {
 	path := t.TempDir()
 	elsewhere := filepath.Join(t.TempDir(), "b")
@@ -228,7 +228,7 @@ func TestLinksAreFiles(t *testing.T) {
 	}
 }
 
-// A full disk is told as such. /dev/full is one, where there is one.
+// A full disk is reported as such. The test uses /dev/full where it exists.
 func TestFull(t *testing.T) {
 	f, err := os.OpenFile("/dev/full", os.O_RDWR, 0)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// syncData makes contents and size durable, but not the time of the last change: that would cost a
-// second flush of the disk each time the clock has moved on.
+// syncData calls fdatasync, which makes the contents and size durable but not the modification time. Syncing that would
+// cost a second disk flush whenever the clock has advanced.
 func syncData(f *os.File) error {
 	c, err := f.SyscallConn()
 	if err != nil {

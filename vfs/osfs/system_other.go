@@ -4,7 +4,7 @@ package osfs
 
 import "os"
 
-// takeLock does nothing: see that only one process uses the directory.
+// takeLock does nothing on this platform. The operator must ensure that only one process uses the directory.
 func takeLock(*os.File) error { return nil }
 
 func shareLock(*os.File) error { return nil }

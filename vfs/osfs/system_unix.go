@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// takeLock locks the file until it is closed, or the process ends.
+// takeLock takes an exclusive lock, which lasts until the file is closed or the process exits.
 func takeLock(f *os.File) error { return flock(f, syscall.LOCK_EX) }
 
-// shareLock does the same, but others who share it may have it too.
+// shareLock is like takeLock, but takes a shared lock.
 func shareLock(f *os.File) error { return flock(f, syscall.LOCK_SH) }
 
 func flock(f *os.File, how int) error {
