@@ -6,67 +6,68 @@ import (
 	"sort"
 )
 
-// EntryChange is what the entry at Index has done to a key.
+// EntryChange is a change to one key, made by the entry at Index.
 type EntryChange struct {
 	Index uint64 `json:"index"`
 	Change
 }
 
-// KeyRange are the keys from Start, inclusive, to End, exclusive; an empty End is no bound.
+// KeyRange is the range of keys from Start, inclusive, to End, exclusive. An empty End means no upper bound.
 type KeyRange struct{ Start, End []byte }
 
-// Has reports whether key is one of them.
+// Has reports whether key is in the range.
 func (r *KeyRange) Has(key []byte) bool {
 	return bytes.Compare(key, r.Start) >= 0 && (len(r.End) == 0 || bytes.Compare(key, r.End) < 0)
 }
 
-// Changes are the latest changes of a Machine, for those who watch it: the Observer that keeps them. They are in memory only, and at most
-// so many bytes: older ones go, and who wants those is told that he has to read the keys again.
+// Changes is an Observer that buffers a Machine's recent changes for watchers. The buffer is in memory and bounded in
+// bytes. Older changes are dropped; a watcher that still needs them gets a *CompactedError and must read the keys
+// again.
 //
-//	begin                                      end    places of the changes, counted from the start of the process
-//	  | 7 ship | 7 crew | 9 ship | 12 ship |          which entry has changed what
-//	first                          last               entry 8 is here too: it has changed nothing
+//	begin                                      end    positions of the changes, counted from process start
+//	  | 7 ship | 7 crew | 9 ship | 12 ship |          entry index and changed key
+//	first                          last               entry 8 is covered too: it changed nothing
 //
-// Changed may run while other methods do, but for Applied and Restored; all others need the Changes for themselves.
+// Changed may run concurrently with any method except Applied and Restored. All other calls must be serialized.
 type Changes struct {
-	most int // bytes that list may have
+	most int // capacity of list, in bytes
 
 	open      []EntryChange // of the entry that is being applied
 	openBytes int
 
 	list  changeList
 	bytes int    // of list
-	first uint64 // of all entries from this index on, the changes are here
+	first uint64 // the changes of all entries from this index on are in list
 	last  uint64 // the latest entry that has changed something
 }
 
-// NewChanges returns an Observer with room for so many bytes.
+// NewChanges returns an empty Changes with a capacity of bytes.
 func NewChanges(bytes int) *Changes { return &Changes{most: bytes} }
 
-// ChangeBytes is what a change takes besides its key and value, in bytes.
+// ChangeBytes is the overhead in bytes that each change counts for, in addition to its key and value.
 const ChangeBytes = 192
 
 func (c *Change) bytes() int { return len(c.Key) + len(c.Value) + ChangeBytes }
 
-// Last returns the index of the latest entry that has changed something.
+// Last returns the index of the latest entry that changed a key.
 func (c *Changes) Last() uint64 { return c.last }
 
 // Changed implements Observer.
-func (c *Changes) Changed(told Change) {
-	if c.openBytes += told.bytes(); c.openBytes > c.most {
+func (c *Changes) Changed(change Change) {
+	if c.openBytes += change.bytes(); c.openBytes > c.most {
 		clear(c.open)
-		c.open = nil // Applied forgets all that was before, too
+		c.open = nil // Applied will drop all earlier changes too
 		return
 	}
-	own := append(append(make([]byte, 0, len(told.Key)+len(told.Value)), told.Key...), told.Value...)
-	told.Key = own[:len(told.Key):len(told.Key)]
-	if told.Gone == "" {
-		told.Value = own[len(told.Key):]
+	own := append(append(make([]byte, 0, len(change.Key)+len(change.Value)), change.Key...), change.Value...)
+	change.Key = own[:len(change.Key):len(change.Key)]
+	if change.Gone == "" {
+		change.Value = own[len(change.Key):]
 	}
-	c.open = append(c.open, EntryChange{Change: told})
+	c.open = append(c.open, EntryChange{Change: change})
 }
 
-// openKeep is how many changes of an entry there is room for that is not let go after it.
+// openKeep is the largest capacity of open that is kept for the next entry.
 const openKeep = 256
 
 // Applied implements Observer.
@@ -98,7 +99,7 @@ func (c *Changes) forget(index uint64) {
 	c.bytes, c.first, c.last = 0, index+1, index
 }
 
-// trim drops the oldest entries, each as a whole, until there is room.
+// trim drops the changes of the oldest entries, whole entries at a time, until the rest fit.
 func (c *Changes) trim() {
 	for c.bytes > c.most || c.list.begin < c.list.end && c.list.at(c.list.begin).Index < c.first {
 		oldest := c.list.at(c.list.begin)
@@ -108,17 +109,18 @@ func (c *Changes) trim() {
 	}
 }
 
-// ChangeReader is how far somebody has read the Changes of one machine. At another machine he goes on with a new one that has the same From.
+// ChangeReader is a watcher's cursor into one Changes. Within selects the keys. To resume on another replica, create a
+// new ChangeReader with the same From.
 type ChangeReader struct {
 	Within KeyRange
-	// From is the index of the first entry that he has not read as a whole.
+	// From is the index of the first entry whose changes have not all been read.
 	From  uint64
-	place uint64 // of the next change to look at
+	place uint64 // position of the next change to examine
 }
 
-// CompactedError says that changes are gone that somebody has not read.
+// CompactedError reports that changes were dropped before a reader had read them.
 type CompactedError struct {
-	// Oldest is the first entry of which and after which nothing is gone.
+	// Oldest is the first index from which all changes are still available.
 	Oldest uint64
 }
 
@@ -127,10 +129,11 @@ func (e *CompactedError) Error() string {
 	return fmt.Sprintf("kv: the changes of the entries before %d are gone", e.Oldest)
 }
 
-// Next returns the next change that r is about, after looking at no more than so many. If it has found none, its Index is zero, and more says
-// whether there are others to look at. Nobody changes the bytes of what it returns. An error is a *CompactedError.
+// Next returns the next change in r's key range and advances r. It examines at most look changes. If it finds none,
+// found.Index is zero and more reports whether unexamined changes remain. The returned key and value are immutable. The
+// only error is a *CompactedError.
 func (c *Changes) Next(r *ChangeReader, look int) (found EntryChange, more bool, err error) {
-	if r.place < c.list.begin { // he has just begun; or a replica that lags may have got a snapshot, up to where he was already
+	if r.place < c.list.begin { // a new reader, or a lagging replica restored a snapshot, possibly one that the reader is past
 		if r.From < c.first {
 			return found, false, &CompactedError{c.first}
 		}
@@ -152,11 +155,11 @@ func (c *Changes) Next(r *ChangeReader, look int) (found EntryChange, more bool,
 	return found, false, nil
 }
 
-// More reports whether there are changes that r has not looked at.
+// More reports whether there are changes that r has not examined.
 func (c *Changes) More(r *ChangeReader) bool { return r.place < c.list.end }
 
-// changeList has the changes at the places from begin to end. It lies in pages, because a large list that is copied when it grows would
-// hold up the state machine.
+// changeList holds the changes at the positions from begin to end. It is paged, because copying a large list to grow it
+// would stall the state machine.
 type changeList struct {
 	begin, end uint64
 	pages      []*[pageChanges]EntryChange
@@ -185,7 +188,7 @@ func (l *changeList) drop() {
 	}
 }
 
-// clear drops all of them, and passes over at least one place, so that nobody goes on as if nothing had happened.
+// clear drops all changes and skips at least one position, so that every reader notices the gap.
 func (l *changeList) clear() {
 	l.begin = (l.end/pageChanges + 1) * pageChanges
 	l.end, l.pages = l.begin, nil

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// told returns changes that a test makes itself, after entry 10, with room for so many bytes.
+// told returns a Changes that starts after entry 10, with a capacity of most bytes.
 func told(most int) *Changes {
 	c := NewChanges(most)
 	c.Restored(10)
@@ -22,7 +22,7 @@ func (c *Changes) apply(index uint64, keys ...string) {
 	c.Applied(index)
 }
 
-// rest returns what a reader finds: "INDEX KEY ..." and the index from which it goes on, or why not.
+// rest returns what a reader finds, as "INDEX KEY ...", followed by the index at which it would resume or by the error.
 func rest(c *Changes, r *ChangeReader) string {
 	var out strings.Builder
 	for more := true; more; {
@@ -59,11 +59,11 @@ func TestChanges(t *testing.T) {
 	want(t, "from an entry without changes", readFrom(c, "", 12), "14 b 14 c then 15")
 	want(t, "from before the start", readFrom(c, "", 10), "oldest 11")
 
-	// A replica that lags tells nothing that is older than what was asked for.
+	// A lagging replica reports nothing older than what was requested.
 	ahead := &ChangeReader{From: 17}
 	c.apply(16, "old")
 	want(t, "before its time", rest(c, ahead), "then 17")
-	c.Restored(16) // and if it gets a snapshot, it goes on
+	c.Restored(16) // and the reader continues after a snapshot
 	c.apply(17, "new")
 	want(t, "after a snapshot that is old enough", rest(c, ahead), "17 new then 18")
 	c.Restored(30)
@@ -71,7 +71,7 @@ func TestChanges(t *testing.T) {
 	want(t, "from there on", readFrom(c, "", 31), "then 31")
 }
 
-// Old entries go as a whole when there are too many bytes, and their readers are told.
+// The oldest entries are dropped whole when the capacity is exceeded, and their readers get an error.
 func TestChangesAreBounded(t *testing.T) {
 	const room = 10 * (ChangeBytes + 3)
 	c := told(room)
@@ -89,7 +89,7 @@ func TestChangesAreBounded(t *testing.T) {
 	want(t, "what is left", readFrom(c, "", 18), "18 k 19 k then 20")
 	want(t, "a reader in the middle of what has gone", rest(c, slow), "oldest 12")
 
-	// An entry that has changed more than there is room for is not kept, nor is what was before.
+	// An entry whose changes exceed the capacity is dropped, along with all earlier ones.
 	reader := &ChangeReader{From: 20}
 	c.apply(20, strings.Split("abcdefghijk", "")...)
 	want(t, "a reader across a large entry", rest(c, reader), "oldest 21")

@@ -1,13 +1,12 @@
 package kv
 
-// The parts that the encodings of commands and replies share. u is an unsigned varint as in
-// encoding/binary, at most 10 bytes; z is a signed number, zigzag-encoded as u; bytes are
-// u(length) followed by that many bytes. The rest is described in command.go and reply.go.
+// Primitives shared by the encodings of commands and replies. u is an unsigned varint as in encoding/binary, at most 10
+// bytes. z is a signed number, zigzag-encoded as u. bytes is u(length) followed by that many bytes. command.go and
+// reply.go describe the rest.
 //
-// The encoding is canonical: whatever decodes is encoded to the same bytes again. So a number
-// in more bytes than it needs, a field marked present that is zero, an unknown flag and a
-// trailing byte are all errors. There is no checksum: the log, message or file that contains
-// these bytes has one.
+// The encoding is canonical: anything that decodes is encoded to the same bytes again. An overlong varint, a field that
+// is marked present but is zero, an unknown flag and a trailing byte are therefore all errors. There is no checksum,
+// because the enclosing log, message or file has one.
 
 import "encoding/binary"
 
@@ -16,7 +15,7 @@ const codecVersion = 1
 // decoder takes fields from the front of b. After a failure it returns zeros.
 type decoder struct {
 	b        []byte
-	failed   bool // not the encoding of anything
+	failed   bool // the input is malformed
 	tooLarge bool // well formed so far, but a bound is exceeded
 }
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// Bounds, the same on every replica. A command beyond them changes nothing, and its reply says
-// so. All are in bytes unless they say otherwise.
+// Fixed limits, the same on every replica. A command that exceeds one changes nothing, and its reply says so. Sizes are
+// in bytes.
 const (
 	// KeyBytesMax bounds a key. The empty key is valid.
 	KeyBytesMax = 1 << 10
@@ -24,95 +24,85 @@ const (
 	TxnReadsMax      = 128
 	TxnConditionsMax = 128
 	TxnWritesMax     = 128
-	// TTLTicksMax is the longest time to live, in ticks: 89,000 years of ticks of ten milliseconds.
+	// TTLTicksMax is the longest time to live, in ticks. With 10 ms ticks it is 89,000 years.
 	TTLTicksMax = 1<<48 - 1
 )
 
-// KeepTTL is the TTL of a put that leaves the key's deadline as it is.
+// KeepTTL, as the TTL of a put, leaves the key's deadline unchanged.
 const KeepTTL = TTLTicksMax + 1
 
 var (
-	// ErrBadCommand: the bytes are not a command, or the command has a part that its kind does
-	// not allow.
+	// ErrBadCommand means that a command is malformed, or has a field that its Op does not allow.
 	ErrBadCommand = errors.New("kv: bad command")
-	// ErrTooLarge: the command is well formed but exceeds a bound.
+	// ErrTooLarge means that a command is well formed but exceeds a limit.
 	ErrTooLarge = errors.New("kv: command too large")
 )
 
-// Op is the kind of a command. The comment of each Op says which fields of Command it reads,
-// and which fields of Reply it fills when the status is StatusOK. All others are ignored and
-// left zero.
+// Op is the type of a command. The comment on each Op lists the fields of Command that it reads, and the fields of
+// Reply that it sets on success. Other fields are ignored or left zero.
 type Op uint8
 
 const (
-	// OpGet reads Key. Reply: Value, Version, Deadline; or StatusNotFound.
+	// OpGet reads Key. The reply has Value, Version and Deadline, or StatusNotFound.
 	OpGet Op = iota + 1
-	// OpPut sets Key to Value, with TTL. Reply: Version, the new one.
+	// OpPut sets Key to Value, with TTL. The reply has the new Version.
 	OpPut
-	// OpDelete removes Key. Reply: Version, the revision of the deletion; or
-	// StatusNotFound, which changes nothing.
+	// OpDelete removes Key. The reply has the revision of the deletion in Version, or StatusNotFound, in which case
+	// nothing changes.
 	OpDelete
-	// OpAppend adds Value to the end of Key's value. A key that does not exist is created, even
-	// if Value is empty. A deadline stays. Reply: Version; or StatusTooLarge if the result would be
-	// too large.
+	// OpAppend appends Value to Key's value and keeps its deadline. It creates a missing key, even if Value is empty.
+	// The reply has the new Version, or StatusTooLarge if the result would exceed ValueBytesMax.
 	OpAppend
-	// OpIncrement adds Delta, which may be negative or zero, to the number in Key's value; a
-	// key that does not exist counts as 0. A number is what strconv.ParseInt accepts in base 10
-	// within 64 bits, in at most 20 bytes; the result is written as strconv.FormatInt does. A
-	// deadline stays.
-	// Reply: Number, the sum, and Version; or StatusNotNumber, StatusOverflow.
+	// OpIncrement adds Delta, which may be negative or zero, to Key's value and keeps its deadline. A missing key
+	// counts as 0. The value must be a base-10, 64-bit integer of at most 20 bytes, as accepted by strconv.ParseInt,
+	// and the result is formatted by strconv.FormatInt. The reply has the sum in Number and the new Version, or
+	// StatusNotNumber or StatusOverflow.
 	OpIncrement
-	// OpCompareAndSet sets Key to Value, with TTL, if its version is Version; Version 0 requires
-	// that Key does not exist. (To compare values, use a transaction.) Reply: Version, the new
-	// one; or StatusConflict with the Version, Value and Deadline found.
+	// OpCompareAndSet sets Key to Value, with TTL, if the key's version is Version. Version 0 requires that the key
+	// does not exist. To compare values, use a transaction. The reply has the new Version, or StatusConflict with the
+	// current Version, Value and Deadline.
 	OpCompareAndSet
-	// OpPutIfAbsent sets Key to Value, with TTL, if Key does not exist. Reply: as for
-	// OpCompareAndSet.
+	// OpPutIfAbsent sets Key to Value, with TTL, if Key does not exist. The reply is as for OpCompareAndSet.
 	OpPutIfAbsent
-	// OpScan reads the keys from Key, inclusive, to End, exclusive, in ascending order, or in
-	// descending order if Reverse. An empty End is no bound. It returns at most Limit items,
-	// where 0 or more than ScanItemsMax means ScanItemsMax, and no more than fit into
-	// ReplyBytesMax. Reply: Items, and More if the range has keys beyond the last item, in the
-	// direction of the scan.
+	// OpScan reads the keys from Key, inclusive, to End, exclusive, in ascending order or, if Reverse is set, in
+	// descending order. An empty End means no upper bound. It returns at most Limit items, and no more than fit in
+	// ReplyBytesMax. A Limit of 0 or above ScanItemsMax means ScanItemsMax. The reply has Items, and More if the range
+	// has further keys in the direction of the scan.
 	OpScan
 	// OpScanPrefix is OpScan over all keys that begin with Key.
 	OpScanPrefix
-	// OpDeleteRange removes the keys from Key, inclusive, to End, exclusive; an empty End is no
-	// bound. Reply: Count, and Version, the revision of the deletion, or 0 if Count is 0.
+	// OpDeleteRange removes the keys from Key, inclusive, to End, exclusive. An empty End means no upper bound. The
+	// reply has Count, and the revision of the deletion in Version, which is 0 if Count is 0.
 	OpDeleteRange
-	// OpTxn carries out Reads, Conditions and Writes atomically; see the comment at those
-	// fields of Command.
+	// OpTxn executes Conditions, Reads and Writes atomically; see those fields of Command.
 	OpTxn
-	// OpRegister opens a session. The command itself has no session. Reply: Session. A retry
-	// opens another session; the first then expires.
+	// OpRegister opens a session, and must not have a session itself. The reply has Session. A retry opens a second
+	// session, and the first one eventually expires.
 	OpRegister
-	// OpCloseSession closes Session. It has no serial. Reply: no fields; or
-	// StatusSessionUnknown, which is also what a retry gets.
+	// OpCloseSession closes Session, and must not have a Serial. The reply has no fields. It is StatusSessionUnknown if
+	// the session does not exist, as after a retry.
 	OpCloseSession
-	// OpExpire gives Key, if it exists, the deadline that TTL says, or none if TTL is 0, provided
-	// that When holds. Reply: Version, the new one; or StatusNotFound; or StatusConflict with the
-	// Version and Deadline found.
+	// OpExpire sets the deadline of an existing Key from TTL, or removes it if TTL is 0, provided that When holds. The
+	// reply has the new Version, or StatusNotFound, or StatusConflict with the current Version and Deadline.
 	OpExpire
-	// OpPassTime does nothing, like any command at its log time: keys whose deadline is reached are
-	// removed. It has no session. A leader proposes it when nobody else proposes anything; see
-	// Machine.Due. Reply: no fields.
+	// OpPassTime only advances log time, which removes expired keys as any command does. It must not have a session. An
+	// idle leader proposes it; see Machine.Due. The reply has no fields.
 	OpPassTime
 
 	opEnd
 )
 
-// Command is one request of a client. The same type serves as a query: see Command.ReadOnly and
-// Machine.Query.
+// Command is a client request. The same type is used for queries; see Command.ReadOnly and Machine.Query.
 //
-// After DecodeCommand, the byte slices alias the bytes decoded.
+// After DecodeCommand, its byte slices alias the input.
 type Command struct {
 	Op Op
 
-	// Session and Serial make retries safe: the machine applies each serial of a session at
-	// most once, and answers a retry of the last one with the original reply. A session has one
-	// command under way at a time: an earlier serial that arrives after a later one is never
-	// applied. Serials start at 1 and grow; a client that gives up on a command leaves a gap. Session 0 means no session:
-	// Serial is then 0 too, and every copy of the command that gets into the log is applied.
+	// Session and Serial make retries safe. The machine applies each serial of a session at most once, and answers a
+	// retry of the latest one with the original reply. A session may have one command in flight at a time: a serial
+	// that arrives after a higher one is never applied. Serials start at 1 and increase; a client that abandons a
+	// command leaves a gap. Session 0 means no session. Serial must then be 0 too, and every copy of the command that
+	// reaches the log is applied.
 	Session uint64
 	Serial  uint64
 
@@ -124,29 +114,30 @@ type Command struct {
 	Limit   uint32
 	Reverse bool
 
-	// TTL is for how many ticks of log time the value lives, counted from this command; 0: until it
-	// is removed. The key's deadline is the log time of the command plus TTL: from the first
-	// command with that log time or a later one, the key does not exist. At most TTLTicksMax, or,
-	// where a value is set, KeepTTL.
+	// TTL is the value's time to live, in ticks of log time. Zero means that it never expires. The key's deadline is
+	// the command's log time plus TTL, and the key does not exist for any command at or after that time. TTL must be at
+	// most TTLTicksMax, except that a command that sets a value may use KeepTTL.
 	TTL  uint64
 	When ExpireWhen
 
-	// A transaction first checks its conditions in order, on the state before the command. If
-	// one fails, the reply is StatusConflict: Failed is its position, and Version and Value are
-	// those of its key. Otherwise the reads are answered, also from the state before the
-	// command. Then the writes are done in order, each seeing the previous ones. If one fails
-	// (StatusNotNumber, StatusOverflow, StatusTooLarge; Failed is its position), none of them
-	// takes effect. Otherwise the reply has Items, one per read in the order of Reads (Version
-	// 0 and no Value if the key does not exist), and Version, the revision of the writes, or 0
-	// if none changed anything. Every write changes something, except for deleting a key that
-	// does not exist, and for an OpExpire that would not be answered StatusOK.
+	// Reads, Conditions and Writes form a transaction (OpTxn), which runs in three phases:
+	//
+	//  1. The conditions are checked in order. If one fails, the reply is StatusConflict, with its position in Failed
+	//     and its key's Version and Value.
+	//  2. The reads are answered from the state before the command.
+	//  3. The writes are applied in order, each seeing the previous ones. If one fails with StatusNotNumber,
+	//     StatusOverflow or StatusTooLarge, Failed is its position and none of them takes effect.
+	//
+	// On success the reply has one item per read in Items, in the order of Reads; a missing key has Version 0 and no
+	// Value. The reply's Version is the revision of the writes, or 0 if they changed nothing. Every write counts as a
+	// change, except for deleting a missing key and an OpExpire that would not return StatusOK on its own.
 	Reads      [][]byte
 	Conditions []Condition
 	Writes     []TxnWrite
 
-	// Fingerprint identifies the request behind a command with a session; 0: none. If a serial
-	// arrives again with another fingerprint, the reply is StatusSerialReused instead of the first
-	// command's reply. It needs cluster version 2.
+	// Fingerprint optionally identifies the request behind a command with a session; zero means none. If a serial
+	// arrives again with a different fingerprint, the reply is StatusSerialReused instead of the first command's reply.
+	// It requires cluster version 2.
 	Fingerprint uint64
 	// Revision makes a successful transaction reply with the store's revision as Version, even if
 	// it changed nothing. It needs cluster version 2, except in a query.
@@ -180,16 +171,16 @@ func (c *Command) ReadOnly() bool {
 	return false
 }
 
-// ExpireWhen says when OpExpire changes a deadline. A key without a deadline counts as one that
-// lives longer than any other.
+// ExpireWhen is the condition under which OpExpire changes a deadline. In comparisons, no deadline counts as later than
+// any deadline.
 type ExpireWhen uint8
 
 const (
 	ExpireAlways   ExpireWhen = iota
 	ExpireIfNone              // only if the key has no deadline
 	ExpireIfAny               // only if it has one
-	ExpireIfLater             // only if it then lives longer
-	ExpireIfSooner            // only if it then lives less long
+	ExpireIfLater             // only if the new deadline is later
+	ExpireIfSooner            // only if the new deadline is earlier
 	expireEnd
 )
 
@@ -222,9 +213,9 @@ type Condition struct {
 	Value   []byte // ConditionValue
 }
 
-// TxnWrite is one write of a transaction. Op is OpPut, OpDelete, OpAppend, OpIncrement or OpExpire,
-// each with the same effect as the command, except that it is not a failure to delete a key that
-// does not exist, or not to change a deadline.
+// TxnWrite is one write of a transaction. Op is OpPut, OpDelete, OpAppend, OpIncrement or OpExpire, and has the same
+// effect as the command. However, deleting a missing key, or an OpExpire that changes nothing, does not fail the
+// transaction.
 type TxnWrite struct {
 	Op    Op
 	Key   []byte
@@ -487,15 +478,14 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	return dst
 }
 
-// DecodeCommand decodes b, all of it, into c. It reuses c's slices of reads, conditions and
-// writes; keys and values alias b. After an error (ErrBadCommand, ErrTooLarge) the content of c
-// is undefined.
+// DecodeCommand decodes b, which must contain exactly one command, into c. It reuses c's Reads, Conditions and Writes
+// slices. Keys and values alias b. After an error (ErrBadCommand or ErrTooLarge), the contents of c are undefined.
 func DecodeCommand(b []byte, c *Command) error { return decodeCommand(b, c, versionLatest) }
 
-// decodeCommand decodes b as a build does that supports no cluster version above latest.
+// decodeCommand decodes b like a build that supports no cluster version above latest.
 func decodeCommand(b []byte, c *Command, latest uint32) error {
 	reads, conditions, writes := c.Reads[:0], c.Conditions[:0], c.Writes[:0]
-	*c = Command{} // a literal with fields would be made elsewhere, and copied
+	*c = Command{} // a composite literal with fields would be built in a temporary and copied
 	c.Reads, c.Conditions, c.Writes = reads, conditions, writes
 	if len(b) > CommandBytesMax {
 		return ErrTooLarge

@@ -5,18 +5,16 @@ import (
 	"fmt"
 )
 
-// A key whose deadline is reached does not exist any more, for every command and every query from
-// that log time on. Its record stays until a later command removes it: each removes a few, those with
-// the earliest deadlines first, so no command costs more because a million keys expired at once.
-// Until then
+// Key expiry. Once its deadline is reached, a key no longer exists for any command or query. Its record is removed
+// lazily: each command removes a few, earliest deadline first, so no command becomes slow because a million keys
+// expired at once. Until the record is removed:
 //
-//   - find, scans and ranges pass over it, and Len does not count it. A range with a million of them takes
-//     some 60 ms for that, until they are removed;
-//   - a command that writes the key removes it first, and is answered as if it had not been there;
-//   - it is part of the digest and of snapshots, because it decides which records go next.
+//   - find, scans and ranges skip it, and Len does not count it. Skipping a million such records takes about 60 ms.
+//   - A command that writes the key removes the record first, and replies as if the key had not existed.
+//   - It is part of the digest and of snapshots, because it determines which records are removed next.
 //
-// The revision does not grow when a key expires: it counts commands. The key has version 0 from then
-// on, and a later version than before if it is written again.
+// Expiry does not advance the revision, which counts commands. An expired key has version 0, and gets a higher version
+// than before if it is written again.
 
 // sweepKeys is how many expired keys a command removes at most.
 const sweepKeys = 64
@@ -31,7 +29,7 @@ func expiryLess(a, b expiry) bool {
 	return a.deadline < b.deadline || a.deadline == b.deadline && bytes.Compare(a.key, b.key) < 0
 }
 
-// expired reports whether the key of r does not exist any more.
+// expired reports whether r's deadline has been reached.
 func (m *Machine) expired(r *record) bool { return r.deadline != 0 && r.deadline <= m.time }
 
 // deadline returns the deadline of a key that is given a time to live now.
@@ -79,7 +77,7 @@ func (m *Machine) sweep() {
 		m.keySum -= old.digest
 		m.noteRemoved(old)
 		m.events |= EventKeyExpired
-		m.tell(old, GoneExpired)
+		m.notify(old, GoneExpired)
 	}
 }
 
@@ -95,8 +93,7 @@ func (m *Machine) expire(c *Command) {
 	}
 }
 
-// setExpiry gives the key of r, which is nil if it does not exist, another time to live, and reports
-// whether it did.
+// setExpiry changes the time to live of r, which is nil for a missing key, and reports whether it did.
 func (m *Machine) setExpiry(r *record, when ExpireWhen, ttl uint64) bool {
 	if r == nil || !when.holds(r.deadline, m.deadline(ttl)) {
 		return false
@@ -118,7 +115,7 @@ func (w ExpireWhen) holds(before, after uint64) bool {
 		return before == 0
 	case ExpireIfAny:
 		return before != 0
-	case ExpireIfLater: // no deadline, less one, is the latest of all
+	case ExpireIfLater: // subtracting 1 wraps "no deadline" (0) to the maximum
 		return after-1 > before-1
 	case ExpireIfSooner:
 		return after-1 < before-1
@@ -126,8 +123,7 @@ func (w ExpireWhen) holds(before, after uint64) bool {
 	return true
 }
 
-// Len returns how many keys exist. It takes longer while many that have expired are still to be
-// removed.
+// Len returns the number of keys. Its cost is linear in the number of expired keys that have not been removed yet.
 func (m *Machine) Len() int {
 	n := m.records.len()
 	m.expiring.Ascend(func(e expiry) bool {
@@ -142,8 +138,9 @@ func (m *Machine) Len() int {
 
 var passTime = AppendCommand(nil, &Command{Op: OpPassTime})
 
-// Due returns the log time at which the next key expires, and a command that removes it if no other
-// does; nil: no key has a deadline. While expired keys are still to be removed, that time has passed.
+// Due implements replica.Timed. It returns the log time at which the next key expires, and a command that removes
+// expired keys. The command is nil if no key has a deadline. The time is in the past while expired keys are waiting to
+// be removed.
 func (m *Machine) Due() (time uint64, command []byte) {
 	next, ok := m.expiring.Min()
 	if !ok {

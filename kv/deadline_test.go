@@ -68,7 +68,7 @@ func TestWritesAndDeadlines(t *testing.T) {
 	equal(t, "its deadline", s.query(Command{Op: OpGet, Key: key}).Deadline, TTLTicksMax)
 }
 
-// Far more keys expire at once than one command removes. Nobody sees those that are still there.
+// Far more keys expire at once than one command removes. Those that are not removed yet are invisible.
 func TestKeysThatExpireTogether(t *testing.T) {
 	const keys = 5*sweepKeys + 3
 	s := newStore(t, DefaultLimits())

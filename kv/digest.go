@@ -17,7 +17,7 @@ const (
 	digestState    = 0x6b765f31
 )
 
-// recordDigest is, for a key without a deadline, the same as before there were any.
+// recordDigest hashes a record. For a key without a deadline, it matches the digests in format 1 snapshots.
 func recordDigest(r *record) uint64 {
 	h := digest.Word(digestRecord, r.version)
 	if r.deadline != 0 {
@@ -58,14 +58,14 @@ func (m *Machine) versionDigest() uint64 {
 	return digest.Finish(digest.Word(h, m.removals.sum))
 }
 
-// Digest returns one number for the whole state, updated with each command: replicas that
-// applied the same entries have the same.
+// Digest returns a hash of the whole state. It is maintained incrementally, and is equal on replicas that have applied
+// the same entries.
 func (m *Machine) Digest() uint64 {
 	return stateDigest(m.limits, m.time, m.revision, m.keySum, m.table.sum+m.versionDigest())
 }
 
-// DigestFull computes Digest again from every key and session. If the two differ, a change was
-// not added to the sums, or memory was corrupted.
+// DigestFull recomputes Digest from every key and session. A difference between the two means a bug in the incremental
+// update or corrupt memory.
 func (m *Machine) DigestFull() uint64 {
 	var keySum, sessionSum uint64
 	m.records.ascend(nil, nil, func(r *record) bool {

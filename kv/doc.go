@@ -1,44 +1,54 @@
-// Package kv is the replicated state machine that comes with the project: an ordered map from
-// keys to values, with versions, transactions and client sessions.
+// Package kv implements a key-value store as a replicated state machine: an ordered map with versioned keys,
+// transactions, expiring keys and client sessions. A [Machine] implements replica.StateMachine. Clients encode a
+// [Command] with [AppendCommand] and decode the [Reply] with [DecodeReply]. Package kvserver serves the store over HTTP
+// and the Redis protocol.
 //
-//	command.go      the commands of clients, their bounds and their encoding
-//	reply.go        the replies and their encoding
-//	text.go         keys and values in JSON; transactionjson.go has whole transactions
-//	codec.go        the parts that both encodings share
-//	machine.go      Machine: Apply, one function per kind of command
-//	records.go      the keys in order, in a btree or in an engine
-//	engine.go       Engine: another place for the keys than memory; kvtest checks one, bolt is one
-//	transaction.go  conditions, reads and writes, all or nothing
-//	query.go        reads, through the log and without it
-//	deadline.go     keys that expire
-//	observe.go      what each command changes, for those who want to hear of it
-//	changes.go      the latest of these changes, kept in memory
-//	bucket.go       keys that come and go together
-//	session.go      answering retries instead of applying them again; expiry and eviction
-//	removals.go     recently removed keys, for conditions on absent keys
-//	version.go      cluster versions; a new history after a restore or a recovery
-//	digest.go       one number for the whole state
-//	snapshot.go     the state as a stream of bytes, and back
+// The machine is a pure function of the log. Its only clock is log time, the timestamp in ticks that the leader puts on
+// each entry, and it uses no random numbers. Replicas that have applied the same entries produce the same replies,
+// digest and snapshot bytes, whether they started empty or from a snapshot.
 //
-// The machine is a pure function of the log. It knows no time but the log time that comes with
-// each entry, draws no random numbers, and gives the same replies, digest and snapshot bytes on
-// every replica that applied the same entries, whether it started empty or from a snapshot.
+// # Revisions and versions
 //
-// # Revision and version
+// The store has a revision, which starts at 0 and increases by one with each command that changes at least one key. A
+// key's version is the revision of its last change, like etcd's ModRevision, so all keys changed by one command have
+// the same version. Version 0 means that the key does not exist. A key never has the same non-zero version twice, even
+// if it is deleted and created again.
 //
-// The store has a revision, which starts at 0 and grows by one with each command that changes
-// at least one key. A key's version is the revision of its last change; all keys changed by one
-// command get the same version. Version 0 means that the key does not exist. So two different
-// states of a key never have the same version, even if the key was deleted in between.
+// # Expiry
 //
-// # Deadlines
-//
-// A key may have a deadline, in log time. When that is reached the key does not exist any more: a
-// command with that log time, or a query after it, finds version 0. Time alone makes no revision.
+// A key may have a deadline in log time. From then on the key does not exist: a command at or after that time, and any
+// query after such a command, finds version 0. Expiry does not advance the revision.
 //
 // # Sessions
 //
-// A client that wants to retry safely registers a session, and gives each command the session
-// and a serial number that grows. For each session the machine keeps the last serial and its
-// reply (dissertation §6.3).
+// To retry safely, a client registers a session and sends each command with the session and an increasing serial
+// number. The machine keeps the last serial and its reply for each session, so a retry is applied at most once
+// (Ongaro's dissertation, §6.3).
+//
+// # Storage engines
+//
+// By default the keys are in memory. [NewOn] keeps them in an [Engine] instead, such as the one in package bolt.
+// docs/embedding.md explains how to write one.
+//
+// # Source files
+//
+//	command.go          commands, their limits and their encoding
+//	reply.go            replies and their encoding
+//	codec.go            primitives shared by both encodings
+//	text.go             keys and values in JSON
+//	transactionjson.go  transactions in JSON
+//	machine.go          Machine: Apply, and one function per operation
+//	records.go          the ordered map, in a B-tree or an engine
+//	engine.go           the Engine interface
+//	transaction.go      executing transactions atomically
+//	query.go            gets and scans
+//	deadline.go         key expiry
+//	observe.go          the Observer interface, for change notifications
+//	changes.go          a buffer of recent changes, for watches
+//	bucket.go           groups of keys with a common prefix
+//	session.go          deduplicating retries; session expiry and eviction
+//	removals.go         tombstones, for conditions on absent keys
+//	version.go          cluster versions; starting a new history after a restore or recovery
+//	digest.go           the hash of the whole state
+//	snapshot.go         writing and restoring snapshots
 package kv

@@ -7,44 +7,46 @@ import (
 	"fmt"
 )
 
-// Engine is an ordered map that a Machine can keep its keys in, instead of its own memory: see NewOn. Package kvtest checks one.
+// Engine is an ordered map in which a Machine can store its keys instead of in memory; see NewOn. Package kvtest is its
+// conformance test suite.
 //
-// What is in it need not outlive the process. The log and the snapshots of a replica are what is durable: at a start the machine clears
-// the engine, and fills it from the latest snapshot. So nothing has to be synced, and nobody has to trust a file that was half written.
+// An engine need not be durable or crash-safe, and never has to sync. The replica's log and snapshots are the durable
+// state: at startup the machine clears the engine and fills it from the latest snapshot.
 //
-// Keys have 1 to EngineKeyBytesMax bytes, and are in the order of bytes.Compare. Values have 1 to EngineValueBytesMax. The bytes that an
-// engine is given are lent for the call only. An error may come from any method, and ends the use of the engine: after it,
-// only Clear may be called, and the one who has opened the engine closes it.
+// Keys have 1 to EngineKeyBytesMax bytes and are ordered by bytes.Compare. Values have 1 to EngineValueBytesMax bytes.
+// An engine must not retain the slices passed to it. After any method returns an error, the machine calls no method
+// except Clear. The code that opened the engine is responsible for closing it.
 //
-// One goroutine at a time uses an engine, but others read and close its views meanwhile.
+// Only one goroutine uses an engine at a time, but other goroutines read and close its views concurrently.
 type Engine interface {
-	// Get returns the value of key, or nil if there is none. The caller keeps it, and never changes it: it is a copy, or memory that the
-	// engine does not change either.
+	// Get returns the value of key, or nil if there is none. The caller retains the result and does not modify it, so
+	// it must be a copy or memory that the engine never changes.
 	Get(key []byte) ([]byte, error)
 	Put(key, value []byte) error
-	// Delete removes key, which need not be there.
+	// Delete removes key. A missing key is not an error.
 	Delete(key []byte) error
-	// Clear removes all keys. Views stay as they are.
+	// Clear removes all keys. It does not affect existing views.
 	Clear() error
-	// View returns what the map holds now, and will go on to do so. Commands wait for it, so it should not copy everything.
+	// View returns a point-in-time view of the map. It blocks commands, so it should not copy all the data.
 	View() (View, error)
 
 	Ranger
-	// Descend is Ascend from the last key to the first.
+	// Descend is like Ascend, but visits the same range in descending order.
 	Descend(from, end []byte, visit func(key, value []byte) bool) error
 }
 
-// View is an Engine as it was. Nothing that happens to the engine waits until it is read, or closed.
+// View is a read-only, point-in-time view of an Engine. An open view must not block operations on the engine.
 type View interface {
 	Ranger
-	// Close lets go of it. It is called once, whether the view was read or not, or never if the process ends first.
+	// Close releases the view. It is called once, whether or not the view was read, unless the process exits first.
 	Close() error
 }
 
-// Ranger visits keys in their order.
+// Ranger iterates over a range of keys.
 type Ranger interface {
-	// Ascend visits the keys from from on, and before end, until visit returns false. from comes before end; either may be a byte longer
-	// than a key. visit does not use the engine, and key and value are lent to it for the call.
+	// Ascend calls visit for each key in [from, end) in ascending order, until visit returns false. from is less than
+	// end, and either may be one byte longer than EngineKeyBytesMax. visit does not call the engine, and does not
+	// retain key or value.
 	Ascend(from, end []byte, visit func(key, value []byte) bool) error
 }
 
@@ -54,30 +56,31 @@ const (
 	EngineValueBytesMax = 8 + 2*binary.MaxVarintLen64 + ValueBytesMax
 )
 
-// ErrDamaged: an engine has returned something else than what was put there.
-var ErrDamaged = errors.New("kv: the engine has lost or changed what was put there")
+// ErrDamaged means that an engine has lost data or returned corrupt data.
+var ErrDamaged = errors.New("kv: the engine has lost or changed stored data")
 
-// NewOn is New, but for a store that keeps its keys and values in e, which it clears. Nobody else may use e. Replies, digests and snapshots
-// are the same. Deadlines and sessions stay in memory.
+// NewOn is like New, but returns a store that keeps its keys and values in e. It clears e, and nothing else may use e
+// afterwards. Deadlines and sessions stay in memory. Replies, digests and snapshots are the same as without an engine.
 //
-// An engine can fail, and the machine then with it: see Err.
+// If the engine fails, so does the machine; see Err.
 func NewOn(limits Limits, e Engine) *Machine {
 	m := New(limits)
 	m.records = records{engine: newEngineRecords(e)}
 	return m
 }
 
-// Err returns why the machine cannot be used any more, or nil: its engine has failed, or a Restore of a machine on an engine. What Apply
-// and Query have returned since the last Err that was nil counts for nothing. A Restore that succeeds makes the machine usable again. A
-// machine without an engine never fails.
+// Err implements replica.Fallible. It returns a non-nil error if the machine is unusable because its engine failed or a
+// Restore into the engine failed. The caller must then discard every result of Apply and Query since Err last returned
+// nil. A successful Restore makes the machine usable again. A machine without an engine never fails.
 func (m *Machine) Err() error { return m.records.failure() }
 
-// engineRecords are records in an Engine, each under a byte and its key, so that no key is empty and each range has an end:
+// engineRecords stores records in an Engine. Each key has a one-byte prefix, so that no key is empty and every range
+// has an end:
 //
 //	'k' key  ->  u64(digest)  u(version)  u(deadline)  value
 //
-// A record that is read is a copy without an owner, so it is never changed in place. Its digest is checked, so damage does not get out. After
-// an error, everything is empty.
+// A record that is read is a copy without an owner, so it is never changed in place. Its digest is verified, so
+// corruption never reaches a client. After an error, the map appears empty.
 type engineRecords struct {
 	engine Engine
 	err    error
@@ -100,7 +103,7 @@ func (s *engineRecords) note(err error) {
 	}
 }
 
-// name returns the key of a record as the engine has it, until the next call.
+// name returns the engine's key for a record. The result is valid until the next call.
 func (s *engineRecords) name(key []byte) []byte {
 	s.key = append(append(s.key[:0], engineKey), key...)
 	return s.key
@@ -137,7 +140,7 @@ func decodeRecord(key, b []byte) (*record, error) {
 	return r, nil
 }
 
-// put puts r there as it is.
+// put stores r.
 func (s *engineRecords) put(r *record) {
 	if s.err != nil {
 		return
@@ -157,7 +160,8 @@ func (s *engineRecords) remove(key []byte) *record {
 	return old
 }
 
-// A range is read in pages, at first of a few records, so that a visit may do what it likes. A page ends after so many, or so many bytes.
+// A range is read in pages, which start small, so that a visitor may use the engine. These constants bound a page in
+// records and in bytes.
 const (
 	pageRecordsMin = 16
 	pageRecordsMax = 1024
@@ -181,7 +185,7 @@ func (s *engineRecords) ascend(from, end []byte, visit func(*record) bool) {
 	}
 }
 
-// descend visits them the other way.
+// descend is like ascend, in descending order.
 func (s *engineRecords) descend(from, end []byte, visit func(*record) bool) {
 	lower, upper := engineRange(from, end)
 	for most, more := pageRecordsMin, true; more; most = min(4*most, pageRecordsMax) {
@@ -198,7 +202,7 @@ func (s *engineRecords) descend(from, end []byte, visit func(*record) bool) {
 	}
 }
 
-// engineRange returns the bounds of a range as the engine has them.
+// engineRange returns the bounds of a range as engine keys.
 func engineRange(from, end []byte) (lower, upper []byte) {
 	lower = append([]byte{engineKey}, from...)
 	if len(end) == 0 {
@@ -207,7 +211,7 @@ func engineRange(from, end []byte) (lower, upper []byte) {
 	return lower, append([]byte{engineKey}, end...)
 }
 
-// page returns the first records of a range, at most so many, and whether there may be more.
+// page returns up to most records from the start of a range, and whether there may be more.
 func (s *engineRecords) page(visit func(from, end []byte, visit func(key, value []byte) bool) error, lower, upper []byte, most int) (page []*record, more bool) {
 	if s.err != nil || bytes.Compare(lower, upper) >= 0 {
 		return nil, false

@@ -42,8 +42,7 @@ func Example() {
 	// voyages = 1 at version 2
 }
 
-// A client that did not hear the reply asks again with the same serial, and
-// gets the reply of the first time.
+// A client that did not receive the reply retries with the same serial, and gets the original reply.
 func Example_session() {
 	l := log{machine: kv.New(kv.DefaultLimits())}
 	session := l.apply(kv.Command{Op: kv.OpRegister}).Session

@@ -9,9 +9,9 @@ import (
 	"github.com/google/btree"
 )
 
-// Limits bound the table of sessions. They are part of the state: replicas with different
-// limits give different answers sooner or later, so snapshots and the digest include them, and
-// Restore refuses a snapshot with other limits.
+// Limits bounds the session table. The limits are part of the replicated state, because replicas with different limits
+// would eventually diverge. Snapshots and the digest include them, and Restore rejects a snapshot with different
+// limits.
 type Limits struct {
 	// SessionsMax is the largest number of sessions, at least 1. Beyond it, a new session
 	// evicts the least recently active one.
@@ -24,14 +24,14 @@ type Limits struct {
 	SessionTicks uint64
 }
 
-// DefaultLimits suit a server with ticks of ten milliseconds: a session expires after an hour
-// without a command.
+// DefaultLimits returns limits suitable for a server with 10 ms ticks: a session expires after an hour without a
+// command.
 func DefaultLimits() Limits {
 	return Limits{SessionsMax: 16384, SessionBytesMax: 64 << 20, SessionTicks: 360_000}
 }
 
-// Event is a set of things that happened during one Apply or Query besides the reply. Events
-// are not part of the state; tests and simulations use them to check that each has occurred.
+// Event is a bit set that records what happened during one Apply or Query. Events are not part of the state; tests and
+// simulations use them to measure coverage.
 type Event uint32
 
 const (
@@ -44,7 +44,7 @@ const (
 	// EventTxnUndone: a write of a transaction failed, and at least one previous write was
 	// undone.
 	EventTxnUndone
-	// EventScanCut: a scan ended before its range did.
+	// EventScanCut: a scan stopped before the end of its range.
 	EventScanCut
 	// EventRetryAnswered: a retry was answered with the reply kept in its session.
 	EventRetryAnswered
@@ -62,17 +62,17 @@ const (
 	// EventSessionEvicted: at least one session was evicted because of SessionsMax or
 	// SessionBytesMax.
 	EventSessionEvicted
-	// EventKeyExpired: at least one key was removed whose deadline had been reached.
+	// EventKeyExpired: at least one expired key was removed.
 	EventKeyExpired
 	// EventDeadlineChanged: an expire, or one in a transaction, has changed the deadline of a key.
 	EventDeadlineChanged
-	// EventBadCommand, EventTooLarge: the bytes were refused.
+	// EventBadCommand, EventTooLarge: the command was rejected as malformed or too large.
 	EventBadCommand
 	EventTooLarge
 )
 
-// Machine is the state of the store. Its methods, including Query, must not be called
-// concurrently. What Snapshot returns may be used independently.
+// Machine is the store's state machine. It implements replica.StateMachine. Its methods, including Query, must not be
+// called concurrently, but the result of Snapshot may be used from another goroutine.
 type Machine struct {
 	limits Limits
 
@@ -81,7 +81,7 @@ type Machine struct {
 	index    uint64 // of the last entry applied
 	time     uint64 // log time of the last valid command, ticks
 	revision uint64
-	records  records               // with some that have expired; see deadline.go
+	records  records               // includes expired records that are not removed yet; see deadline.go
 	expiring *btree.BTreeG[expiry] // the deadlines of all records that have one
 	keySum   uint64                // sum of the records' digests
 	table    sessionTable
@@ -98,7 +98,7 @@ type Machine struct {
 	undo    []undo
 
 	observer Observer // nil: there is none
-	told     bool     // it has heard of a change by the current command
+	notified bool     // the observer has been notified of a change by the current command
 
 	// Memory that is reused.
 	command Command
@@ -106,7 +106,7 @@ type Machine struct {
 	bound   []byte
 	doomed  []*record
 
-	sweepMax int // expired keys that one command removes: sweepKeys, but for tests
+	sweepMax int // expired keys that one command removes: sweepKeys, except in tests
 }
 
 // owner identifies, by its address, the machine that may change a record or a session in place.
@@ -135,8 +135,7 @@ type undo struct {
 // keys need only three levels.
 const treeDegree = 16
 
-// recordLess is the order of keys. Most are told apart by their heads, without a look at the
-// memory that holds them.
+// recordLess orders records by key. Most comparisons are decided by the heads, without loading the keys.
 func recordLess(a, b *record) bool {
 	return a.head < b.head || a.head == b.head && bytes.Compare(a.key, b.key) < 0
 }
@@ -159,7 +158,7 @@ func (r *record) seek(key []byte) *record {
 	return r
 }
 
-// New returns an empty store at revision 0.
+// New returns an empty in-memory store at revision 0. It panics if limits.SessionsMax is 0.
 func New(limits Limits) *Machine {
 	if limits.SessionsMax == 0 {
 		panic("kv: Limits.SessionsMax is 0")
@@ -193,12 +192,11 @@ func (m *Machine) Sessions() int { return m.table.byID.Len() }
 // Events returns what happened during the last Apply or Query.
 func (m *Machine) Events() Event { return m.events }
 
-// Apply applies the command of the entry at index, and appends its encoded reply to reply. Both
-// slices belong to the caller; the machine copies what it keeps of the command. index must grow
-// from call to call, and time, the log time in ticks, must never go back. Otherwise an entry
-// was applied twice or out of order, and Apply panics.
+// Apply executes the encoded command of the entry at index, appends the encoded reply to reply, and returns the result.
+// It retains neither slice. index must increase from call to call, and time, the log time in ticks, must never
+// decrease. Apply panics otherwise, because an entry has been applied twice or out of order.
 //
-// Bytes that are not a valid command change nothing but Index.
+// An invalid command changes nothing except Index.
 func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 	if index <= m.index || time < m.time {
 		m.panicOrder(index, time)
@@ -217,8 +215,8 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 	m.sweep()
 	m.expireSessions()
 	reply = m.run(c, reply)
-	if m.told && m.records.failure() == nil {
-		m.told = false
+	if m.notified && m.records.failure() == nil {
+		m.notified = false
 		m.observer.Applied(index)
 	}
 	return reply
@@ -349,7 +347,7 @@ func (m *Machine) writable(r *record, key []byte) *record {
 	if r == nil && old != nil { // it has expired
 		m.keySum -= old.digest
 		m.unlist(old)
-		m.tell(old, GoneExpired)
+		m.notify(old, GoneExpired)
 	}
 	if m.inTxn {
 		m.undo = append(m.undo, undo{key: key, old: old})
@@ -364,7 +362,7 @@ func (m *Machine) seal(w *record) {
 	m.records.put(w)
 	m.keySum += w.digest
 	m.changed = true
-	m.tell(w, "")
+	m.notify(w, "")
 }
 
 // refill returns a copy of src, in the memory of b unless that is too small, or so large that
@@ -389,11 +387,11 @@ func (m *Machine) remove(key []byte) bool {
 	}
 	m.noteRemoved(old)
 	if m.expired(old) {
-		m.tell(old, GoneExpired)
+		m.notify(old, GoneExpired)
 		return false
 	}
 	m.changed = true
-	m.tell(old, GoneDeleted)
+	m.notify(old, GoneDeleted)
 	return true
 }
 
@@ -467,11 +465,11 @@ func (m *Machine) conflict(r *record) {
 	}
 }
 
-// removeRange removes keys in groups, of so many bytes with their last record. So one large range neither leaves its room behind nor has to
-// fit into memory. A group is small, because then every range of some length has several, not just one in a thousand.
+// removeRange collects and removes keys in batches of about doomedBytes, so that a large range need not fit into memory
+// and leaves no large buffer behind. Batches are small so that ordinary ranges exercise the multi-batch path too.
 const (
-	doomedBytes = 1 << 10
-	doomedRoom  = 64 // of a record without its value, at least
+	doomedBytes    = 1 << 10
+	doomedOverhead = 64 // a lower bound on the size of a record without its value
 )
 
 // removeRange deletes a range and returns how many keys it removed.
@@ -482,7 +480,7 @@ func (m *Machine) removeRange(from, end []byte) (n uint64) {
 		m.records.ascend(from, end, func(r *record) bool {
 			if !m.expired(r) {
 				m.doomed = append(m.doomed, r)
-				size += doomedRoom + len(r.value)
+				size += doomedOverhead + len(r.value)
 				more = size >= doomedBytes
 			}
 			return !more
@@ -498,9 +496,8 @@ func (m *Machine) removeRange(from, end []byte) (n uint64) {
 	return n
 }
 
-// Clone returns a machine with the same state, independent of m. It takes about as long as
-// Snapshot. That of a machine on an engine has its keys in memory, and takes longer; it is
-// worth nothing if m fails with it.
+// Clone returns an independent machine with the same state. It is about as cheap as Snapshot, unless m uses an engine:
+// then it copies all keys into memory, and the clone is valid only if m.Err is nil afterwards.
 func (m *Machine) Clone() *Machine {
 	m.owner = new(owner)
 	return &Machine{

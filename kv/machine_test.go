@@ -386,8 +386,7 @@ func TestEntryAppliedTwicePanics(t *testing.T) {
 	}
 }
 
-// Many keys, so that the trees have several levels, and snapshots and clones
-// that are held while the machine goes on.
+// Many keys, so that the trees have several levels, with snapshots and clones that are held while the machine changes.
 func TestSnapshotsStandStillWhileManyKeysChange(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := newStore(t, DefaultLimits())
@@ -450,8 +449,7 @@ func TestSnapshotsStandStillWhileManyKeysChange(t *testing.T) {
 	}
 }
 
-// A snapshot may be written elsewhere while the machine goes on: the race
-// detector looks on.
+// A snapshot may be written from another goroutine while the machine changes. Run this with the race detector.
 func TestSnapshotIsWrittenWhileTheMachineGoesOn(t *testing.T) {
 	m := New(Limits{SessionsMax: 8, SessionBytesMax: 1 << 20, SessionTicks: 100})
 	var index uint64
@@ -525,7 +523,7 @@ func TestApplyDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// One large range is removed in groups, and does not leave their room behind for as many keys.
+// A large range is removed in batches, and leaves no buffer of its own size behind.
 func TestRoomOfALargeRangeIsLetGo(t *testing.T) {
 	m := New(DefaultLimits())
 	index := uint64(0)
@@ -541,12 +539,12 @@ func TestRoomOfALargeRangeIsLetGo(t *testing.T) {
 		t.Error("the room of a small range is let go")
 	}
 	apply(&Command{Op: OpDeleteRange})
-	if m.Len() != 0 || cap(m.doomed) > 2*doomedBytes/doomedRoom {
+	if m.Len() != 0 || cap(m.doomed) > 2*doomedBytes/doomedOverhead {
 		t.Errorf("%d keys left, room for %d", m.Len(), cap(m.doomed))
 	}
 }
 
-// Who asks is told that a condition did not hold, and so is the one who counts events.
+// A failed condition shows both in the reply and in the events.
 func TestConflictIsAnEvent(t *testing.T) {
 	s := newStore(t, DefaultLimits())
 	r := s.do(Command{Op: OpTxn, Conditions: []Condition{{Kind: ConditionExists, Key: []byte("k")}}, Writes: []TxnWrite{{Op: OpPut, Key: []byte("k")}}})

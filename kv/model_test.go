@@ -444,9 +444,8 @@ func checkAgainst(t fataler, m *Machine, want *model) {
 	}
 }
 
-// TestMachineIsTheModel runs programs against the model. On the way the
-// machine is replaced by one restored from its snapshot, while another goes on
-// uninterrupted, and snapshots and clones taken earlier must not move.
+// TestMachineIsTheModel runs programs against the model. Along the way the machine is replaced by one restored from its
+// snapshot, while another runs uninterrupted. Earlier snapshots and clones must not change.
 func TestMachineIsTheModel(t *testing.T) {
 	var seen Event
 	rapid.Check(t, func(t *rapid.T) {

@@ -5,49 +5,52 @@ import (
 	"slices"
 )
 
-// Change is what a command has done to a key.
+// Change describes a command's effect on one key.
 type Change struct {
 	Key Text `json:"key"`
-	// Value is the one that the key has now, unless it is Gone. If it is the same as before, the key has got another deadline.
+	// Value is the key's new value, unless Gone is set. It is unchanged if the command only changed the deadline.
 	Value Text `json:"value,omitzero"`
-	// Version is the revision of the store with this change: that of the key, if it is there. A change whose version is lower than
-	// that of the key as somebody has read it is older than what was read.
+	// Version is the store's revision after this change, and also the key's version if the key still exists. A change
+	// with a lower version than the one a client has read is older than that read.
 	Version uint64 `json:"version"`
-	// Deadline is that of the key, as in Reply. It is a log time, which means nothing outside of the cluster.
+	// Deadline is the key's deadline, as in Reply. It is a log time, which has no meaning outside the cluster.
 	Deadline uint64 `json:"-"`
 	Gone     Gone   `json:"gone,omitempty"`
 }
 
-// Gone says why a key does not exist any more; "": it does.
+// Gone is the reason why a key no longer exists. It is empty if the key exists.
 type Gone string
 
 const (
 	GoneDeleted Gone = "deleted"
-	// GoneExpired: the key had a deadline. It is told when the key is removed, which may be a few commands after the deadline.
+	// GoneExpired means that the key's deadline was reached. It is reported when the key is removed, which may be a few
+	// commands after the deadline.
 	GoneExpired Gone = "expired"
 )
 
-// Observer hears of everything that a Machine changes, in order, on the goroutine that uses the machine: it must be quick.
+// Observer is notified of every change to a Machine, in order. Its methods run on the goroutine that uses the machine,
+// so they must be fast.
 type Observer interface {
-	// Changed tells of a key, and lends its bytes for the call. One command changes a key once, whatever it does to it on the way; but
-	// one that writes a key just after its deadline may also tell, first, that it has expired.
+	// Changed reports a change to a key. The key and value are valid only during the call. A command reports only its
+	// net effect on each key, except that writing a key just after its deadline may first report the expiry.
 	Changed(Change)
-	// Applied says that the entry at index has made the changes that were told since the last one, and no others. Entries without
-	// changes are not told.
+	// Applied reports that the changes since the previous call are the complete effect of the entry at index. It is not
+	// called for entries that change nothing.
 	Applied(index uint64)
-	// Restored says that the state is now that of the entry at index, and that nobody tells what has changed until there.
+	// Restored reports that the state has been replaced by the state as of the entry at index. The changes up to that
+	// entry are not reported.
 	Restored(index uint64)
 }
 
-// Observe has o hear of all changes from now on, after a first Restored. An observer is no part of the state: snapshots and clones have
-// none, and Restore keeps it.
+// Observe registers o for all future changes, and immediately calls o.Restored. The observer is not part of the state:
+// snapshots and clones do not include it, and Restore keeps it.
 func (m *Machine) Observe(o Observer) {
 	m.observer = o
 	o.Restored(m.index)
 }
 
-// tell tells the observer of a record that has changed, or is gone. A transaction tells everything at its end.
-func (m *Machine) tell(r *record, gone Gone) {
+// notify reports a changed or removed record to the observer. A transaction defers its notifications to its end.
+func (m *Machine) notify(r *record, gone Gone) {
 	if m.observer == nil || m.inTxn {
 		return
 	}
@@ -59,28 +62,28 @@ func (m *Machine) tell(r *record, gone Gone) {
 		c.Version++
 	}
 	m.observer.Changed(c)
-	m.told = true
+	m.notified = true
 }
 
-// tellTransaction tells of what a transaction has changed in the end.
-func (m *Machine) tellTransaction() {
+// notifyTransaction reports the net changes of a transaction.
+func (m *Machine) notifyTransaction() {
 	if m.observer == nil {
 		return
 	}
 	slices.SortStableFunc(m.undo, func(a, b undo) int { return bytes.Compare(a.key, b.key) })
 	for i, u := range m.undo {
 		if i > 0 && bytes.Equal(u.key, m.undo[i-1].key) {
-			continue // the first has what was there before the transaction
+			continue // the first undo record has the state before the transaction
 		}
 		existed := u.old != nil
 		if existed && m.expired(u.old) {
-			m.tell(u.old, GoneExpired)
+			m.notify(u.old, GoneExpired)
 			existed = false
 		}
 		if r := m.find(u.key); r != nil {
-			m.tell(r, "")
+			m.notify(r, "")
 		} else if existed {
-			m.tell(u.old, GoneDeleted)
+			m.notify(u.old, GoneDeleted)
 		}
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// listener knows the store from what an observer hears.
+// listener reconstructs the store from an observer's notifications.
 type listener struct {
 	keys  map[string]string // to "VALUE@VERSION"
 	index uint64            // up to which it knows everything
-	open  []string          // what it has heard since
+	open  []string          // the notifications since then
 	log   []string
 }
 
@@ -54,7 +54,7 @@ func recordsOf(m *Machine) map[string]string {
 	return all
 }
 
-// check demands that it has heard of everything.
+// check verifies that the listener was notified of every change.
 func (l *listener) check(t fataler, m *Machine) {
 	if want := recordsOf(m); !maps.Equal(l.keys, want) {
 		t.Fatalf("an observer knows %v, and there is %v", l.keys, want)
@@ -64,7 +64,7 @@ func (l *listener) check(t fataler, m *Machine) {
 	}
 }
 
-// What an observer hears of each kind of command, and what it does not.
+// Which notifications each kind of command causes, and which it does not.
 func TestObserver(t *testing.T) {
 	s := newStore(t, DefaultLimits())
 	s.put("before", "x")

@@ -1,9 +1,9 @@
 package kv
 
-// Query answers a command that is ReadOnly and has no session from the current state, and
-// appends the encoded reply to reply. It changes nothing. The caller must have made sure that
-// the state is recent enough for a linearizable answer. The reply is the same that Apply would
-// give now.
+// Query answers an encoded command from the current state, appends the encoded reply to reply, and returns the result.
+// The command must be ReadOnly and have no session; otherwise the reply is StatusNotRead. The reply is the one that
+// Apply would give now, but Query changes nothing. For a linearizable read, the caller must first ensure that the state
+// is recent enough.
 func (m *Machine) Query(query, reply []byte) []byte {
 	m.begin()
 	c := &m.command
@@ -74,7 +74,8 @@ func prefixEnd(dst, prefix []byte) []byte {
 	return dst
 }
 
-// NextKey returns the first key after this one, to go on from there; nil: there is none.
+// NextKey returns the smallest valid key that is greater than key, for resuming a scan. It returns nil if there is
+// none.
 func NextKey(key []byte) []byte {
 	if len(key) < KeyBytesMax {
 		return append(append(make([]byte, 0, len(key)+1), key...), 0)

@@ -6,13 +6,15 @@ import (
 	"github.com/google/btree"
 )
 
-// records are the keys of a machine, in order: in a tree in memory, whose records their owner changes in place, or in an Engine.
+// records holds a machine's keys in order, either in an in-memory tree or in an Engine. In the tree, a record's owner
+// changes it in place.
 //
-// A change has two parts: replace, or nothing for a record that may be changed in place, and put, once the record is complete.
+// A change has two steps: replace, which is skipped for a record that may be changed in place, and then put, once the
+// record is complete.
 type records struct {
 	tree         *btree.BTreeG[*record]
 	lower, upper record         // search keys for the tree
-	engine       *engineRecords // nil: the tree has them
+	engine       *engineRecords // nil: the records are in tree
 }
 
 func newRecords() records { return records{tree: btree.NewG(treeDegree, recordLess)} }
@@ -43,7 +45,8 @@ func (s *records) add(r *record) {
 	s.engine.put(r)
 }
 
-// replace has w take the place of the record with its key, and returns that, or nil. known is that record, if the caller has it.
+// replace puts w in place of the record with the same key, and returns the old record or nil. known is the old record,
+// if the caller has it.
 func (s *records) replace(w, known *record) *record {
 	if s.engine == nil {
 		old, _ := s.tree.ReplaceOrInsert(w)
@@ -116,14 +119,15 @@ func (s *records) failure() error {
 	return s.engine.err
 }
 
-// fail notes that the records cannot be used any more. Those in a tree always can.
+// fail marks the records as unusable. It has no effect on an in-memory tree.
 func (s *records) fail(err error) {
 	if s.engine != nil {
 		s.engine.note(err)
 	}
 }
 
-// clone returns them in a tree, which shares them: the caller must make sure that no machine owns them any more.
+// clone returns the records in a new tree. The records themselves are shared, so the caller must ensure that no machine
+// owns them any more.
 func (s *records) clone() records {
 	if s.engine == nil {
 		return records{tree: s.tree.Clone()}
@@ -136,15 +140,15 @@ func (s *records) clone() records {
 	return c
 }
 
-// recordsView are records as they were.
+// recordsView is a point-in-time view of records.
 type recordsView struct {
 	tree *btree.BTreeG[*record]
-	view View // nil: the tree has them
+	view View // nil: the records are in tree
 	n    int
 	err  error
 }
 
-// view returns the records as they are now. As for clone, nobody may own them any more.
+// view returns a view of the current records. As with clone, no machine may own them any more.
 func (s *records) view() (v recordsView) {
 	if s.engine == nil {
 		return recordsView{tree: s.tree.Clone(), n: s.tree.Len()}
@@ -157,7 +161,7 @@ func (s *records) view() (v recordsView) {
 	return v
 }
 
-// ascend visits all records, and lends them for the call.
+// ascend visits all records. Each is valid only during its call to visit.
 func (v *recordsView) ascend(visit btree.ItemIteratorG[*record]) error {
 	if v.err != nil {
 		return v.err

@@ -5,14 +5,14 @@ import (
 	"errors"
 )
 
-// ErrBadReply: the bytes are not a reply.
+// ErrBadReply means that a reply is malformed.
 var ErrBadReply = errors.New("kv: bad reply")
 
-// Status is how a command ended.
+// Status is the outcome of a command.
 type Status uint8
 
 const (
-	// StatusOK: done.
+	// StatusOK: the command succeeded.
 	StatusOK Status = iota + 1
 	// StatusNotFound: the key does not exist.
 	StatusNotFound
@@ -32,7 +32,7 @@ const (
 	// StatusReplyTooLarge: the reads of a transaction exceed ReplyBytesMax; nothing was
 	// changed.
 	StatusReplyTooLarge
-	// StatusBadCommand: the bytes are not a command; nothing was changed.
+	// StatusBadCommand: the command is malformed; nothing was changed.
 	StatusBadCommand
 	// StatusNotRead: the query is not read-only, or has a session.
 	StatusNotRead
@@ -40,8 +40,8 @@ const (
 	// or never existed. This copy of the command was not applied and never will be; an earlier
 	// copy may have been.
 	StatusSessionUnknown
-	// StatusSerialOld: the session has gone on to a later serial. This copy of the command was
-	// not applied and never will be; an earlier copy may have been.
+	// StatusSerialOld: the session has already applied a higher serial. This copy of the command was not applied and
+	// never will be; an earlier copy may have been.
 	StatusSerialOld
 	// StatusSerialReused: the session has used this serial for a command with another
 	// Fingerprint. This command was not applied.
@@ -50,14 +50,14 @@ const (
 	statusEnd
 )
 
-// Unknown reports whether an earlier copy of the command may have been applied whose reply is
-// no longer kept.
+// Unknown reports whether the outcome is unknown: an earlier copy of the command may have been applied, but its reply
+// is no longer cached.
 func (s Status) Unknown() bool { return s == StatusSessionUnknown || s == StatusSerialOld }
 
-// Reply is the answer to one command or query. The comments of each Op and Status say which
-// fields are set; all others are zero.
+// Reply is the result of one command or query. The comments on each Op and Status list the fields that are set; all
+// others are zero.
 //
-// After DecodeReply, the byte slices alias the bytes decoded.
+// After DecodeReply, its byte slices alias the input.
 type Reply struct {
 	Status  Status
 	Version uint64
@@ -66,7 +66,7 @@ type Reply struct {
 	Session uint64
 	Count   uint64
 	Failed  uint32 // position, from 0, of the condition or write that failed
-	// Deadline is the log time from which on the key does not exist any more; 0: none.
+	// Deadline is the log time at which the key expires, or 0 if it never does.
 	Deadline uint64
 	More     bool
 	Items    []Item
@@ -185,7 +185,7 @@ const (
 
 func (it *Item) bytes() int { return len(it.Key) + len(it.Value) + itemBytes }
 
-// ReplyDeadline returns the Deadline of an encoded reply, and does not look at the rest of it.
+// ReplyDeadline returns the Deadline of an encoded reply without decoding or validating the rest.
 func ReplyDeadline(b []byte) uint64 {
 	d := decoder{b: b}
 	if d.byte() != codecVersionDeadline {
@@ -195,8 +195,8 @@ func ReplyDeadline(b []byte) uint64 {
 	return d.uvarint()
 }
 
-// DecodeReply decodes b, all of it, into r. It reuses r's slice of items; keys and values alias
-// b. After an error (ErrBadReply) the content of r is undefined.
+// DecodeReply decodes b, which must contain exactly one reply, into r. It reuses r.Items. Keys and values alias b.
+// After an error (ErrBadReply), the contents of r are undefined.
 func DecodeReply(b []byte, r *Reply) error {
 	*r = Reply{Items: r.Items[:0]}
 	if len(b) > ReplyBytesMax {

@@ -214,7 +214,7 @@ func (m *Machine) evictForBytes(keep *session) {
 	t.byActive.ReplaceOrInsert(listing{keep.active, keep.id})
 }
 
-// CheckInvariants returns an error if the machine counts the replies that its sessions keep and finds something else than it thinks.
+// CheckInvariants returns an error if the recorded size of the sessions' cached replies differs from their actual size.
 func (m *Machine) CheckInvariants() error {
 	size := uint64(0)
 	m.table.byID.Ascend(func(s *session) bool {

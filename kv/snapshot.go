@@ -56,17 +56,16 @@ const (
 )
 
 var (
-	// ErrBadSnapshot: the bytes are not a snapshot, are incomplete, or are not those that were
-	// written.
+	// ErrBadSnapshot means that a snapshot is malformed, truncated or corrupt.
 	ErrBadSnapshot = errors.New("kv: bad snapshot")
-	// ErrOtherLimits: the snapshot was made by a machine with different Limits.
+	// ErrOtherLimits means that a snapshot was taken by a machine with different Limits.
 	ErrOtherLimits = errors.New("kv: snapshot of a machine with other limits")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot is an unchanging copy of a Machine's state. It may be written while the machine goes
-// on, even from another goroutine.
+// Snapshot is an immutable copy of a Machine's state. It may be written from another goroutine while the machine
+// applies further commands.
 type Snapshot struct {
 	limits   Limits
 	index    uint64
@@ -84,8 +83,8 @@ type Snapshot struct {
 	versionDigest  uint64
 }
 
-// Snapshot returns the current state as a *Snapshot. It takes no longer for a large state than
-// for a small one; the cost comes later, when each key is copied before its first change.
+// Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each key is copied before
+// its next change (copy-on-write).
 func (m *Machine) Snapshot() io.WriterTo {
 	m.owner = new(owner)
 	format := uint32(snapshotFormat)
@@ -119,13 +118,12 @@ func (s *Snapshot) Index() uint64 { return s.index }
 // Digest returns the digest of the state.
 func (s *Snapshot) Digest() uint64 { return s.digest }
 
-// Close lets go of what a machine on an engine keeps for the snapshot; without an engine, that is
-// nothing. Call it once, when nobody writes the snapshot any more.
+// Close releases the engine view behind the snapshot, if there is one. Call it once, after the last WriteTo.
 func (s *Snapshot) Close() error { return s.records.close() }
 
-// WriteTo writes the encoded snapshot. It also computes the digest of the state again, and
-// panics if that differs from the one updated with the writes: such a state must not reach
-// another replica. With an engine, that is the error ErrDamaged.
+// WriteTo writes the encoded snapshot. It also recomputes the digest of the state and compares it with the incremental
+// one, so that a corrupt state never reaches another replica. On a mismatch it returns ErrDamaged if the machine uses
+// an engine, and panics otherwise.
 func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 	w := newBlockWriter(dst, s.format)
 	for _, v := range [...]uint64{
@@ -181,9 +179,9 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 	return w.n, w.err
 }
 
-// Restore replaces the state with the snapshot that r delivers; r must end where the snapshot
-// does. On an error the machine is as it was, but one on an engine cannot be used any more. The
-// error is ErrBadSnapshot or ErrOtherLimits, with the reason, r's own error or that of the engine.
+// Restore replaces the state with the snapshot read from r, which must contain nothing else. The error wraps
+// ErrBadSnapshot, ErrOtherLimits, or an error from r or the engine. After an error, an in-memory machine is unchanged,
+// but a machine on an engine is unusable.
 func (m *Machine) Restore(r io.Reader) error {
 	fresh, err := m.restored(newBlockReader(r))
 	if err != nil {
@@ -415,7 +413,7 @@ type blockReader struct {
 	err   error
 	last  bool   // block is the last one
 	block []byte // the unread rest of the current block
-	room  []byte // memory for blocks
+	buf   []byte // memory for blocks
 	word  [4]byte
 }
 
@@ -478,10 +476,10 @@ func (r *blockReader) next() bool {
 		r.fail("invalid block size %d", size)
 		return false
 	}
-	if uint32(cap(r.room)) < size {
-		r.room = make([]byte, size)
+	if uint32(cap(r.buf)) < size {
+		r.buf = make([]byte, size)
 	}
-	block := r.room[:size]
+	block := r.buf[:size]
 	if !r.read(block) {
 		return false
 	}

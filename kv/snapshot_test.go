@@ -296,7 +296,7 @@ func FuzzRestore(f *testing.F) {
 		if !bytes.Equal(stream(t, m.Snapshot()), b) {
 			t.Fatal("restored, but makes other bytes")
 		}
-		// What was restored must be able to go on.
+		// The restored machine must be able to apply further commands.
 		for i, c := range sampleCommands() {
 			if m.Index() < 1<<63 && m.Time() < 1<<63 {
 				m.Apply(m.Index()+uint64(i)+1, m.Time()+1, AppendCommand(nil, &c), nil)

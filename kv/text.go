@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Text is a key or a value in JSON: a string as it is, or, where the bytes are no UTF-8, "base64:" and the bytes in base64.
+// Text is the JSON form of a key or value. Valid UTF-8 is a plain string. Other bytes, and text that itself starts with
+// "base64:", are encoded as "base64:" followed by base64.
 type Text []byte
 
 var base64Prefix = []byte("base64:")

@@ -92,7 +92,7 @@ func (m *Machine) writeAll(writes []TxnWrite) {
 	m.inTxn = false
 	if m.reply.Status == StatusOK {
 		m.removals.trim()
-		m.tellTransaction()
+		m.notifyTransaction()
 	} else {
 		m.removals = removed
 	}

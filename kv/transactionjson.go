@@ -27,18 +27,18 @@ type txn struct {
 
 var errNoKey = errors.New("a condition or a write has no key")
 
-// ParseTransaction reads a transaction from JSON, as people write it:
+// ParseTransaction parses a transaction from JSON:
 //
 //	{"if": [{"key": "a", "version": 3}], "read": ["b"], "write": [{"key": "a", "put": "x"}]}
 //
-// Each condition has one of version, value and exists, and each write one of put, append, increment and delete. Whether it is
-// within bounds is for Command.Check to say.
+// Each condition has exactly one of version, value and exists. Each write has exactly one of put, append, increment and
+// delete, or only a ttl. ParseTransaction does not check limits; call Command.Check.
 //
-// A write may also have a ttl, as text, which ttlOf makes ticks of: with a put it is that of the value, and alone it changes the
-// deadline of the key; "never" removes that.
+// A ttl is a string, which ttlOf converts to ticks. With a put, it sets the value's time to live. On its own, it
+// changes the key's deadline; "never" removes the deadline.
 func ParseTransaction(b []byte, ttlOf func(text string) (ticks uint64, err error)) (*Command, error) {
 	var t txn
-	if err := strictjson.Unmarshal(b, &t); err != nil { // a condition with a typing error would be none
+	if err := strictjson.Unmarshal(b, &t); err != nil { // a misspelled condition must not be ignored
 		return nil, err
 	}
 	c := &Command{Op: OpTxn}

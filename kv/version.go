@@ -57,9 +57,9 @@ func (m *Machine) maybeUpgrade(command []byte) bool {
 	return true
 }
 
-// Fork starts a new history at index, after a restore or a recovery; it implements replica.Forker. The revision jumps
-// to index, so no version is issued twice, and all sessions end. Keys keep their values, versions and deadlines. A
-// history other than zero replaces the history id.
+// Fork implements replica.Forker. It starts a new history at index, after a restore or a recovery. The revision jumps
+// to index, so no version is issued twice, and all sessions are closed. Keys keep their values, versions and deadlines.
+// A non-zero history replaces the history ID.
 func (m *Machine) Fork(index, history uint64) {
 	m.index, m.revision = index, max(m.revision, index)
 	m.table = newSessionTable()

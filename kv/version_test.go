@@ -96,7 +96,7 @@ func TestAbsentSince(t *testing.T) {
 		for _, sweep := range []int{0, sweepKeys} {
 			s := upgradedStore(t)
 			s.sweepMax = sweep
-			s.do(Command{Op: OpPut, Key: key, TTL: 1}) // an earlier life of the key is no conflict
+			s.do(Command{Op: OpPut, Key: key, TTL: 1}) // an earlier incarnation of the key is not a conflict
 			s.tick++
 			s.do(Command{Op: OpPassTime})
 			since := s.currentRevision()

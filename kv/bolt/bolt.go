@@ -1,8 +1,8 @@
-// Package bolt is a kv.Engine in a file: bbolt, a B+ tree of pages that are never overwritten while somebody reads them. It is for stores that
-// are larger than memory.
+// Package bolt implements kv.Engine on bbolt, a copy-on-write B+ tree in a file. Use it for stores that are larger than
+// memory.
 //
-// The file is made anew by Open and is gone after Close. It is never synced, and after a crash worth nothing: the machine fills it again from
-// the latest snapshot.
+// The file is scratch space: Open creates it and Close removes it. It is never synced and is not used after a crash,
+// because the machine is rebuilt from the latest snapshot and the log.
 package bolt
 
 import (
@@ -26,21 +26,22 @@ type Engine struct {
 	file string
 	db   *bbolt.DB
 
-	// The transaction that changes are in. It is committed now and then, so that they need not fit into memory, and before a view.
+	// The current write transaction. It is committed periodically, to bound its memory, and before each view.
 	tx      *bbolt.Tx // nil: none is open
 	keys    *bbolt.Bucket
-	changes int  // in it
-	bytes   int  // in it
-	deleted bool // it has deleted something
+	changes int  // number of changes in tx
+	bytes   int  // size of the changes in tx
+	deleted bool // tx has deleted a key
 
-	// stuck: bbolt is about to begin or end a transaction, or has panicked while it was, and holds its locks forever.
+	// stuck is set while bbolt begins or ends a transaction. If it panics there, it holds its locks forever.
 	stuck bool
 
 	mu    sync.Mutex
-	views map[*view]bool // those that are open
+	views map[*view]bool // the open views
 }
 
-// A transaction is committed after so many changes, or bytes: commands wait for that, and each change may cost a page of memory until then.
+// A transaction is committed after this many changes or bytes. Commands wait for the commit, and until then each change
+// may cost a page of memory.
 const (
 	changesMax = 512
 	bytesMax   = 1 << 20
@@ -48,7 +49,8 @@ const (
 
 var bucket = []byte("keys")
 
-// Open makes a new file, in place of one that is there, and that another process may still use without harm.
+// Open creates an empty engine in file. It unlinks any existing file first, so a process that still has the old one
+// open is unaffected.
 func Open(file string) (*Engine, error) {
 	if err := remove(file); err != nil {
 		return nil, err
@@ -66,10 +68,10 @@ func Open(file string) (*Engine, error) {
 	}
 }
 
-// mapBytes returns how much of the file is mapped from the start, whatever its size. When a file outgrows its map, bbolt makes another one,
-// and for that waits until nobody reads: a snapshot that is being written would hold up all commands. A map takes room for addresses, but no
-// memory. If there is not that much room, Open tries with less. Windows makes the file as large as its map, and 32 bits have no room: there,
-// and beyond the map, commands may wait for snapshots.
+// mapBytes returns the initial size of the memory map. When a file outgrows its map, bbolt remaps it and must first
+// wait for all readers, so a snapshot that is being written would block all commands. A large map costs address space
+// but no memory; if it fails, Open tries a smaller one. Windows grows the file to the size of the map, and 32-bit
+// systems lack the address space. On those, and once the file outgrows the map, commands may wait for snapshots.
 func mapBytes() int {
 	if runtime.GOOS == "windows" || bits.UintSize == 32 {
 		return 0
@@ -92,7 +94,7 @@ func (e *Engine) Close() error {
 	if e.tx != nil {
 		err = errors.Join(err, e.rollback())
 	}
-	if !e.stuck { // or the file stays open until the process ends
+	if !e.stuck { // otherwise the file stays open until the process exits
 		err = errors.Join(err, e.db.Close())
 	}
 	return errors.Join(err, remove(e.file))
@@ -116,8 +118,9 @@ func (e *Engine) rollback() (err error) {
 	return err
 }
 
-// guard is deferred by everything that reads the file, with what debug.SetPanicOnFault(true) has returned. bbolt reads a file as if it was
-// memory, so damage, or a disk that cannot read, is a panic. It makes that an error; but what a visitor panics with is passed on.
+// guard turns a panic into an error. Every function that reads the file defers it, with the result of
+// debug.SetPanicOnFault(true). bbolt reads through a memory map, so corruption and I/O errors surface as panics. A
+// panic from a visitor is passed on.
 func (e *Engine) guard(before bool, visiting *bool, err *error) {
 	debug.SetPanicOnFault(before)
 	what := recover()
@@ -240,7 +243,7 @@ func ascend(keys *bbolt.Bucket, from, end []byte, visit func(key, value []byte) 
 func (e *Engine) Descend(from, end []byte, visit func(key, value []byte) bool) (err error) {
 	visiting := false
 	defer e.guard(debug.SetPanicOnFault(true), &visiting, &err)
-	if e.deleted { // until a commit there may be pages without keys, and a cursor that goes back takes one for the end
+	if e.deleted { // until a commit there may be empty pages, which a reverse cursor mistakes for the end
 		if err := e.commit(); err != nil {
 			return err
 		}
@@ -266,7 +269,7 @@ func (e *Engine) Descend(from, end []byte, visit func(key, value []byte) bool) (
 	return nil
 }
 
-// view is what was committed when it was made.
+// view is a read-only transaction.
 type view struct {
 	engine *Engine
 	tx     *bbolt.Tx

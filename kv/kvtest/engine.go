@@ -13,7 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// TestEngine runs all checks. open returns a new engine, and closes it with t.Cleanup.
+// TestEngine runs the test suite. open must return a new engine and arrange to close it with t.Cleanup.
 func TestEngine(t *testing.T, open func(t *testing.T) kv.Engine) {
 	for _, one := range []struct {
 		name string
@@ -30,7 +30,7 @@ func TestEngine(t *testing.T, open func(t *testing.T) kv.Engine) {
 	t.Run("the store on it is the same", func(t *testing.T) { testStore(t, open(t)) })
 }
 
-// testing.T and rapid.T.
+// fataler is implemented by testing.T and rapid.T.
 type fataler interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -43,19 +43,19 @@ func must(t fataler, err error) {
 	}
 }
 
-// longest is a key, and a value, of the most bytes.
+// A key and a value of the maximum length.
 var (
 	longestKey   = bytes.Repeat([]byte{0xff}, kv.EngineKeyBytesMax)
 	longestValue = bytes.Repeat([]byte("value"), kv.EngineValueBytesMax/5+1)[:kv.EngineValueBytesMax]
 )
 
-// oddKeys are in order, and have everything that an order of keys can get wrong.
+// oddKeys is a sorted list of the edge cases of key ordering.
 var oddKeys = [][]byte{
 	{0}, {0, 0}, {0, 0, 1}, {0, 1}, {0, 0xff}, {1}, []byte("a"), []byte("a\x00"), []byte("a\x00b"), []byte("aa"), []byte("ab"), []byte("b"),
 	{0x7f}, {0x80}, {0x80, 0}, {0xff}, {0xff, 0}, {0xff, 0xff}, longestKey[:len(longestKey)-1], longestKey,
 }
 
-// content is what a map holds, by hand.
+// content is the reference model of an engine.
 type content map[string]string
 
 // between returns the keys of a range, each with its value.
@@ -75,7 +75,7 @@ func show(key, value []byte) string {
 	return fmt.Sprintf("%.20q(%d)=%q", key, len(key), value)
 }
 
-// visited returns the first most that a range visits.
+// visited returns up to most of the items that a range visits.
 func visited(t fataler, visit func(from, end []byte, visit func(key, value []byte) bool) error, from, end []byte, most int) (all []string) {
 	t.Helper()
 	must(t, visit(from, end, func(key, value []byte) bool {
@@ -85,7 +85,7 @@ func visited(t fataler, visit func(from, end []byte, visit func(key, value []byt
 	return all
 }
 
-// check compares a range, both ways and cut short.
+// check compares a range with the model, in both directions and with early termination.
 func (c content) check(t fataler, e kv.Engine, from, end []byte) {
 	t.Helper()
 	want := c.between(from, end)
@@ -105,7 +105,7 @@ func (c content) check(t fataler, e kv.Engine, from, end []byte) {
 	}
 }
 
-// after is the first key after all others.
+// after is greater than every valid key.
 var after = append(bytes.Clone(longestKey), 0xff)
 
 func testOrder(t *testing.T, e kv.Engine) {
@@ -129,7 +129,7 @@ func testOrder(t *testing.T, e kv.Engine) {
 	}
 }
 
-// settle takes a view that nobody needs: engines that gather changes make them then.
+// settle opens and closes a view, which makes an engine that buffers changes apply them.
 func settle(t fataler, e kv.Engine) {
 	t.Helper()
 	v, err := e.View()
@@ -137,7 +137,7 @@ func settle(t fataler, e kv.Engine) {
 	must(t, v.Close())
 }
 
-// testGaps deletes most keys, in long rows. Trees may have empty branches there for a while.
+// testGaps deletes long runs of keys, which may temporarily leave empty branches in a tree.
 func testGaps(t *testing.T, e kv.Engine) {
 	for _, gaps := range [][2]int{{1, 999}, {200, 800}, {0, 999}, {1, 1000}, {0, 500}, {500, 1000}, {0, 1000}} {
 		must(t, e.Clear())
@@ -160,7 +160,7 @@ func testGaps(t *testing.T, e kv.Engine) {
 	}
 }
 
-// heldView is a view, and what it has to hold.
+// heldView is an open view and its expected contents.
 type heldView struct {
 	kv.View
 	want []string
@@ -173,7 +173,8 @@ func (v heldView) check(t fataler) {
 	}
 }
 
-// testHistory does what comes to mind, and compares everything with a map. Many keys at once go and come too, so that trees grow and shrink.
+// testHistory runs random operations and compares the results with a map. It includes bulk puts and deletes, so that
+// trees grow and shrink.
 func testHistory(t *testing.T, e kv.Engine) {
 	rapid.Check(t, func(t *rapid.T) {
 		must(t, e.Clear())
@@ -285,7 +286,7 @@ func testLent(t *testing.T, e kv.Engine) {
 	}
 }
 
-// testViews has several goroutines read views while the engine changes a lot, and closes some that nobody has read.
+// testViews reads views from several goroutines while the engine changes, and closes some views unread.
 func testViews(t *testing.T, e kv.Engine) {
 	c := content{}
 	var readers sync.WaitGroup
@@ -319,7 +320,7 @@ func testViews(t *testing.T, e kv.Engine) {
 	}
 }
 
-// failing is a testing.T for other goroutines than that of the test.
+// failing adapts a testing.T for use outside the test's goroutine.
 type failing struct{ *testing.T }
 
 func (f failing) Fatalf(format string, args ...any) { f.Errorf(format, args...) }

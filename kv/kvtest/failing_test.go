@@ -54,7 +54,7 @@ func (f *failing) View() (kv.View, error) {
 	return f.sorted.View()
 }
 
-// heard is what an observer was told.
+// heard records an observer's notifications.
 type heard struct {
 	bytes.Buffer
 	open string
@@ -66,8 +66,9 @@ func (h *heard) Changed(c kv.Change) {
 func (h *heard) Applied(i uint64)  { fmt.Fprintf(h, "%d:%s\n", i, h.open); h.open = "" }
 func (h *heard) Restored(i uint64) { fmt.Fprintf(h, "restored %d\n", i); h.open = "" }
 
-// An engine fails at each of its calls in turn, whatever the store is doing. Until then the answers are right, and then Err says why. Nobody
-// who watches hears of anything that has not happened. With a disk that works again, a snapshot puts everything right.
+// An engine fails at each of its calls in turn, whatever the store is doing. Replies are correct until then, and
+// afterwards Err returns the cause. Observers are never notified of changes that did not happen. Once the disk works
+// again, restoring a snapshot recovers the store.
 func TestEngineFails(t *testing.T) {
 	key := func(k string) []byte { return []byte(k) }
 	script := []*kv.Command{

@@ -11,13 +11,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// storeKeys are few, so that commands meet.
+// storeKeys is a small set, so that commands often use the same key.
 var storeKeys = [][]byte{
 	{}, {0}, []byte("a"), []byte("a\x00"), []byte("ab"), []byte("b"), {0xff}, {0xff, 0xff}, bytes.Repeat([]byte{0xff}, kv.KeyBytesMax),
 }
 
-// testStore gives the same commands to a store on the engine and to one in memory. They answer the same, and write the same snapshots, which
-// both can read.
+// testStore applies the same commands to a store on the engine and to one in memory. They must return the same replies
+// and write the same snapshots, and each must be able to restore the other's.
 func testStore(t *testing.T, e kv.Engine) {
 	limits := kv.Limits{SessionsMax: 3, SessionBytesMax: 1 << 10, SessionTicks: 50}
 	rapid.Check(t, func(t *rapid.T) {
@@ -48,14 +48,14 @@ func testStore(t *testing.T, e kv.Engine) {
 				t.Fatalf("%v: digest %#x, %d keys, events %b; want %#x, %d, %b", c.Op, got.Digest(), got.Len(), got.Events(), want.Digest(), want.Len(), want.Events())
 			}
 			switch rapid.IntRange(0, 20).Draw(t, "then") {
-			case 20: // a snapshot that is held while the store goes on
+			case 20: // hold a snapshot while the store changes
 				if held == nil {
 					held, heldBytes = got.Snapshot(), written(t, want.Snapshot())
 				}
-			case 19: // each goes on with the other's
+			case 19: // each restores the other's snapshot
 				a, b := snapshot(t, got), snapshot(t, want)
 				if !bytes.Equal(a, b) {
-					t.Fatalf("other snapshots")
+					t.Fatalf("the snapshots differ")
 				}
 				must(t, got.Restore(bytes.NewReader(b)))
 				must(t, want.Restore(bytes.NewReader(a)))
@@ -65,7 +65,7 @@ func testStore(t *testing.T, e kv.Engine) {
 			t.Fatalf("digest computed again %#x, want %#x", got.DigestFull(), want.Digest())
 		}
 		if !bytes.Equal(snapshot(t, got), snapshot(t, want)) {
-			t.Fatalf("other snapshots at the end")
+			t.Fatalf("the final snapshots differ")
 		}
 		if held != nil && !bytes.Equal(written(t, held), heldBytes) {
 			t.Fatalf("a snapshot has changed since it was taken")
@@ -133,7 +133,7 @@ func drawCommand(t *rapid.T, m *kv.Machine, index uint64) *kv.Command {
 	return c
 }
 
-// snapshot returns the bytes of one that is taken now.
+// snapshot takes a snapshot and returns its bytes.
 func snapshot(t fataler, m *kv.Machine) []byte {
 	t.Helper()
 	s := m.Snapshot()
