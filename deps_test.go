@@ -60,6 +60,8 @@ internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 internal/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output < campaign
+internal/humanize < campaign/report
+internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
 server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun

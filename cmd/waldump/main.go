@@ -1,5 +1,5 @@
-// Command waldump reads the data directory of a replica that is not running, and says whether a start would be fine. It
-// changes nothing. See waldump --help.
+// Command waldump inspects the write-ahead log and snapshots in the data directory of a stopped replica, and reports
+// whether the replica could start. It never modifies the directory. See waldump --help.
 package main
 
 import (
@@ -16,13 +16,14 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 const (
-	exitDamage  = 1 // a start mends it, or says what is missing
+	exitDamage  = 1 // startup repairs the damage, or reports what is missing
 	exitUsage   = 2 // or the directory cannot be read
 	exitRefused = 3
 )
@@ -38,11 +39,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteC()
 	err = errors.Join(err, p.out.Flush())
-	var usage usageError
 	switch {
 	case err == nil:
 		return p.code
-	case errors.As(err, &usage):
+	case cli.IsUsage(err):
 		fmt.Fprintf(stderr, "waldump: %v\nrun '%s --help' for usage\n", err, cmd.CommandPath())
 	default:
 		fmt.Fprintf(stderr, "waldump: %v\n", err)
@@ -50,26 +50,26 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return exitUsage
 }
 
-// program is what the commands share.
+// program holds the state that the subcommands share.
 type program struct {
 	out  *bufio.Writer
 	json bool
 	code int // exit code, unless the command returns an error
 }
 
-// usageError is an error that the help explains.
-type usageError struct{ error }
-
 func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "waldump DIR",
-		Short: "Look at the data directory of a replica",
-		Long: `waldump reads the data directory of a replica that is not running, and changes
-nothing in it. Without a command it verifies: it tries out a start in memory, and
-says what the replica would find, what is damaged, and what a start would do
-about it. While it reads, no replica can start there.`,
-		Example: `  waldump /var/lib/replica                    would a start be fine?
-  waldump log /var/lib/replica                what each write has changed
+		Short: "Inspect the data directory of a replica",
+		Long: `waldump inspects the write-ahead log and snapshots in the data directory of a
+stopped replica. It never modifies the directory, and no replica can start there
+while it reads.
+
+Without a command, waldump verifies the directory: it runs startup recovery in
+memory, and reports the state that the replica would find, any damage, and how
+startup would handle that damage.`,
+		Example: `  waldump /var/lib/replica                    could the replica start?
+  waldump log /var/lib/replica                list what each write changed
   waldump log /var/lib/replica --from 100 --to 120
   waldump snapshots /var/lib/replica
   waldump --json /var/lib/replica | jq .damage`,
@@ -81,16 +81,16 @@ about it. While it reads, no replica can start there.`,
 	}
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usage(err) })
 	root.AddCommand(&cobra.Command{
 		Use:     "verify DIR",
-		Short:   "Say whether a start would be fine, as waldump DIR does",
+		Short:   "Report whether the replica could start (the default command)",
 		Example: "  waldump verify /var/lib/replica",
 		Args:    oneDirectory,
 		RunE:    func(_ *cobra.Command, args []string) error { return p.verify(args[0]) },
 	}, p.log(), &cobra.Command{
 		Use:     "snapshots DIR",
-		Short:   "Read all snapshots, and say what they hold",
+		Short:   "Verify all snapshots and list their contents",
 		Example: "  waldump snapshots /var/lib/replica",
 		Args:    oneDirectory,
 		RunE:    func(_ *cobra.Command, args []string) error { return p.snapshots(args[0]) },
@@ -102,14 +102,16 @@ about it. While it reads, no replica can start there.`,
 const helpTemplate = `{{with or .Long .Short}}{{. | trimTrailingWhitespaces}}
 
 {{end}}{{.UsageString}}
-Exit codes: 0 nothing is wrong, 1 something is damaged, and a start mends it or
-gets what is missing from a leader, 2 wrong usage, or the directory cannot be
-read or is in use, 3 a start would refuse.
+Exit codes:
+  0  nothing is wrong
+  1  there is damage, which startup repairs or fetches again from a leader
+  2  usage error, or the directory is unreadable or in use
+  3  the replica would refuse to start
 `
 
 func oneDirectory(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return usageError{fmt.Errorf("%s needs one directory, and got %d", cmd.CommandPath(), len(args))}
+		return cli.Usagef("%s needs one directory, and got %d", cmd.CommandPath(), len(args))
 	}
 	return nil
 }
@@ -118,13 +120,13 @@ func (p *program) log() *cobra.Command {
 	var from, to uint64
 	cmd := &cobra.Command{
 		Use:   "log DIR",
-		Short: "List the writes to the log, and what each has changed",
-		Long: `log lists the frames of the log, one a line: a frame is what was written and made
-durable at once. Entries are named index@term. Segments that a start has put
-aside because they are damaged come last.
+		Short: "List the writes to the log and what each one changed",
+		Long: `log lists the frames of the log, one per line. A frame is the data that was written
+and synced together. Entries are shown as index@term. Segments that startup has
+quarantined as damaged come last.
 
-With --from or --to, only frames are listed that append, truncate or replace
-entries in this range, or that cannot be read.`,
+With --from or --to, log lists only the frames that append, truncate or replace
+entries in that range, and the frames that cannot be read.`,
 		Example: `  waldump log /var/lib/replica | less -S
   waldump log /var/lib/replica --from 100 --to 120
   waldump log /var/lib/replica --json | jq -r 'select(.damage) | .file'`,
@@ -135,7 +137,7 @@ entries in this range, or that cannot be read.`,
 				to = 1<<64 - 1
 			}
 			if from > to {
-				return usageError{fmt.Errorf("--from %d --to %d: no entry is in this range", from, to)}
+				return cli.Usagef("--from %d --to %d: no entry is in this range", from, to)
 			}
 			return p.frames(args[0], func(f *wal.Frame) bool {
 				return !ranged || f.Concerns(core.Index(from), core.Index(to))
@@ -143,22 +145,22 @@ entries in this range, or that cannot be read.`,
 		},
 	}
 	cmd.Flags().SortFlags = false
-	cmd.Flags().Uint64Var(&from, "from", 0, "the first `index`")
-	cmd.Flags().Uint64Var(&to, "to", 0, "the last `index`")
+	cmd.Flags().Uint64Var(&from, "from", 0, "the first `index` to list")
+	cmd.Flags().Uint64Var(&to, "to", 0, "the last `index` to list")
 	return cmd
 }
 
-// read has look read a directory, in which nothing can be changed.
+// read opens the directory at path read-only and passes it to look.
 func (p *program) read(path string, look func(vfs.Dir) error) error {
 	if log := filepath.Join(path, "log"); isDir(log) {
-		path = log // the data directory of a kvd has other files beside it
+		path = log // kvd keeps the log in a subdirectory of its data directory.
 	}
 	dir, err := osfs.OpenReadOnly(path)
 	switch {
 	case errors.Is(err, osfs.ErrLocked):
 		return fmt.Errorf("%s is in use: a replica is running there. Stop it first, or look at a snapshot of its disk", path)
 	case errors.Is(err, fs.ErrNotExist):
-		return usageError{fmt.Errorf("%s is neither a directory nor a command", path)}
+		return cli.Usagef("%s is neither a directory nor a command", path)
 	case err != nil:
 		return err
 	}
@@ -168,7 +170,7 @@ func (p *program) read(path string, look func(vfs.Dir) error) error {
 // line writes one line of --json.
 func (p *program) line(v any) error { return json.NewEncoder(p.out).Encode(v) }
 
-// end writes the last line of --json, after some others.
+// end sets the exit code of a listing, and writes its summary line if --json is set.
 func (p *program) end(found, damaged int) error {
 	if damaged > 0 {
 		p.code = exitDamage

@@ -195,7 +195,7 @@ func TestVerdicts(t *testing.T) {
 		{"a wrong flag", "log DIR --form 5", false, nothing, exitUsage, []string{"unknown flag: --form", "waldump log --help"}},
 		{"too much", "DIR DIR", false, nothing, exitUsage, []string{"needs one directory, and got 2"}},
 		{"too little", "", false, nothing, exitUsage, []string{"needs one directory, and got 0"}},
-		{"help", "--help", false, nothing, 0, []string{"waldump log /var/lib/replica --from 100 --to 120", "Exit codes: 0 nothing is wrong"}},
+		{"help", "--help", false, nothing, 0, []string{"waldump log /var/lib/replica --from 100 --to 120", "0  nothing is wrong"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := newDisk(t, !c.open)

@@ -1,0 +1,30 @@
+// Package cli holds the error handling that this module's commands share.
+package cli
+
+import (
+	"errors"
+	"fmt"
+)
+
+// usageError marks an error in the command line.
+type usageError struct{ error }
+
+func (e usageError) Unwrap() error { return e.error }
+
+// Usage marks err as a usage error: a mistake in the command line, after which a command should point to its --help.
+// The message does not change. Usage returns nil if err is nil.
+func Usage(err error) error {
+	if err == nil {
+		return nil
+	}
+	return usageError{err}
+}
+
+// Usagef returns a usage error, formatted as by fmt.Errorf.
+func Usagef(format string, args ...any) error { return Usage(fmt.Errorf(format, args...)) }
+
+// IsUsage reports whether err is or wraps a usage error.
+func IsUsage(err error) bool {
+	_, ok := errors.AsType[usageError](err)
+	return ok
+}
