@@ -222,7 +222,7 @@ var badHistories = []struct {
 	}},
 }
 
-// Every kind of wrong history is Illegal by each way of judging.
+// Every kind of wrong history is Illegal by each check.
 func TestBadHistoriesAreIllegal(t *testing.T) {
 	for _, bad := range badHistories {
 		t.Run(bad.name, func(t *testing.T) {

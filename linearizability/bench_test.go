@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// Judging 5,000 operations by their points, as at the end of each simulated
-// run.
+// Check 5,000 operations by their points, as at the end of each simulated run.
 func BenchmarkPoints(b *testing.B) {
 	for _, keys := range []int{10, 100, 500} {
 		b.Run(fmt.Sprintf("keys=%d", keys), func(b *testing.B) {
@@ -24,7 +23,7 @@ func BenchmarkPoints(b *testing.B) {
 	}
 }
 
-// Judging the largest small run without points.
+// Check the largest small run without points.
 func BenchmarkWhole(b *testing.B) {
 	h := generate(options{ops: 300, clients: 4, keys: 6, lossy: 15, refused: 2, sessions: true}, seeded(7))
 	c := NewChecker(KV{})

@@ -12,7 +12,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// ViolationKind says how a history is wrong.
+// ViolationKind classifies what is wrong with a history.
 type ViolationKind uint8
 
 const (
@@ -20,14 +20,14 @@ const (
 	ViolationNone ViolationKind = iota
 	// ViolationLost: First was answered, but is not in the log.
 	ViolationLost
-	// ViolationRefusedApplied: First was refused for good, but took effect.
+	// ViolationRefusedApplied: First was definitely refused, but took effect.
 	ViolationRefusedApplied
 	// ViolationAppliedTwice: First took effect at two indexes.
 	ViolationAppliedTwice
-	// ViolationSharedIndex: First and Second are both the entry at one index.
+	// ViolationSharedIndex: First and Second took effect at the same log index.
 	ViolationSharedIndex
-	// ViolationOrder: First returned before Second was called, but the log has Second
-	// before First. Stale reads are of this kind, and reads from the future.
+	// ViolationOrder: First returned before Second was called, but the log has Second before First. Stale reads and
+	// reads from the future are of this kind.
 	ViolationOrder
 	// ViolationAnswer: First got an answer that the state machine does not give after the
 	// preceding entries of the log.
@@ -54,12 +54,12 @@ type Violation struct {
 	Kind   ViolationKind
 	First  OpID   // -1 if none
 	Second OpID   // -1 if none
-	Text   string // one or more lines for people
-	// Until is, for a ViolationAnswer, the index of the write up to which the answer was
-	// right; 0 if it never was.
+	Text   string // a human-readable description, one or more lines
+	// Until is set for a ViolationAnswer: the answer would have been correct until the write at this index. It is 0 if
+	// no earlier state gives that answer.
 	Until uint64
-	// Expected is, for a ViolationAnswer, the right answer in the words of the model; empty
-	// if it cannot tell, as only KV can.
+	// Expected is set for a ViolationAnswer: the model's description of the correct answer. Only the KV model provides
+	// it.
 	Expected string
 }
 
@@ -68,7 +68,7 @@ type Violation struct {
 type Result struct {
 	Verdict   Verdict
 	Violation Violation
-	Steps     uint64 // of the model
+	Steps     uint64 // number of model steps taken
 }
 
 // Checker checks histories against one model. It reuses its memory from check to check,
@@ -89,18 +89,18 @@ type pointed struct {
 	id  OpID
 }
 
-// Points gives porcupine rowOps operations in a row as one, and at most chunkRows such rows at
-// a time. Porcupine's cost per row has a part that grows with their number (a bit set copied at
-// each step) and a part per run; in between it is flat.
+// Points passes rowOps consecutive operations to porcupine as one operation, and at most chunkRows of those per call.
+// Porcupine has a fixed cost per call, and a cost per operation that grows with their number (it copies a bit set at
+// each step). These sizes lie in the flat region between the two.
 const (
 	rowOps    = 64
 	chunkRows = 128
 )
 
-// Points checks a history by the points of its operations. Ok means that it is
-// linearizable. Illegal means that it is not linearizable in the order of its log, which
-// for a replicated log is a bug even if another order would do. The verdict is never
-// Unknown. The cost is linear: one step of the model per operation.
+// Points checks a history using the log positions (points) at which its operations took effect. Ok means that the
+// history is linearizable. Illegal means that it is not linearizable in log order, which for a replicated log is a bug
+// even if another order would explain it. The verdict is never Unknown. The cost is linear: one model step per
+// operation.
 //
 // Take the operations that took effect. These are the operations with a known outcome,
 // each of which must have a point or was acknowledged and lost, and those of unknown
@@ -195,8 +195,8 @@ func (c *Checker) describeState(state any) string {
 	return text[:min(len(text), 300)]
 }
 
-// lastRight finds the write up to which the answer at point i was right: the operation did
-// not see that write, or that write damaged the state.
+// lastRight finds the write until which the answer at point i would have been correct. Either the operation missed that
+// write, or that write corrupted the state.
 func (c *Checker) lastRight(h *History, i int) (text string, until uint64) {
 	run := &stepper{model: c.model, budget: math.MaxUint64, comparisonsMax: math.MaxUint64}
 	state := c.model.Init()
@@ -228,7 +228,7 @@ func (c *Checker) lastRight(h *History, i int) (text string, until uint64) {
 	return text, until
 }
 
-// writesShown is how many writes are listed to show how a state came about.
+// writesShown is how many preceding writes a violation lists.
 const writesShown = 8
 
 // writesBefore returns the last writes before point i that have a key in common with it, latest first, each on its own line.
@@ -244,7 +244,7 @@ func (c *Checker) writesBefore(h *History, i int) string {
 	return text
 }
 
-// meet reports whether two operations have a key in common. If the model does not know, they have.
+// meet reports whether two operations share a key. It returns true if the model has no notion of keys.
 func (c *Checker) meet(a, b *Operation) bool {
 	m, ok := c.model.(Grouper)
 	if !ok {
@@ -461,9 +461,9 @@ type stepper struct {
 	err         error
 }
 
-// step does one step of the model. After an error or the last step of the budget it rejects
-// everything. porcupine then has nothing left to try and returns soon: it takes back one
-// operation after another, and for each looks only at those called before the next return.
+// step takes one model step. After an error, or once the budget is used up, it rejects everything. porcupine then has
+// nothing left to try and returns soon: it backtracks one operation at a time, and for each considers only those called
+// before the next return.
 func (r *stepper) step(state any, op *Operation) (next any, ok bool) {
 	if r.err != nil || r.exhausted {
 		return state, false
@@ -487,9 +487,8 @@ func (r *stepper) step(state any, op *Operation) (next any, ok bool) {
 	return next, ok
 }
 
-// equal compares two states. After an error or the last comparison of the budget it always
-// returns true, so that porcupine does not go on comparing with the other states it has
-// kept. The result of such a search is not a verdict.
+// equal compares two states. After an error, or once the budget is used up, it always returns true, so that porcupine
+// stops comparing with its other cached states. The result of such a search is not a verdict.
 func (r *stepper) equal(a, b any) bool {
 	if r.err != nil || r.exhausted {
 		return true

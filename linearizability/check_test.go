@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -92,10 +93,10 @@ func TestLongHonestHistoriesAreOk(t *testing.T) {
 	}
 }
 
-// The largest histories that are judged without points.
+// The largest histories that are checked without points stay within the budget.
 func TestWholeStaysWithinBudget(t *testing.T) {
 	var most uint64
-	for seed := range uint64(150) {
+	for seed := range testsize.Pick[uint64](30, 150) {
 		o := options{ops: 300, clients: 4, keys: 1 + int(seed%8), lossy: int(seed % 26), refused: 3, sessions: seed%2 == 0}
 		h := generate(o, seeded(seed))
 		r := whole(t, KV{}, h)
@@ -384,7 +385,7 @@ func TestCounter(t *testing.T) {
 	}
 }
 
-// faulty is a model that cannot judge.
+// faulty is a model that returns an error.
 type faulty struct {
 	counter
 	step func() error
@@ -506,8 +507,7 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-// An operation may be judged by its place in the order of events when clocks
-// stand still.
+// The order of events decides when timestamps are equal.
 func TestEqualTimes(t *testing.T) {
 	for _, sequential := range []bool{false, true} {
 		var s script
@@ -541,7 +541,7 @@ func (h *History) reset() {
 	h.events, h.nanos, h.points = 0, 0, false
 }
 
-// Recording costs no allocation while a history has room.
+// Recording does not allocate while the history has capacity.
 func TestRecordingAllocatesNothing(t *testing.T) {
 	var h History
 	record := func() {
@@ -579,7 +579,7 @@ func TestRecordingMistakesPanic(t *testing.T) {
 	}
 }
 
-// A state of KV stays good while the search goes on from it in several ways.
+// A KV state stays valid while the search continues from it in several directions.
 func TestKVStatesStayGood(t *testing.T) {
 	step := func(state any, c kv.Command, want string) any {
 		t.Helper()

@@ -97,8 +97,7 @@ func TestCallsThatNeverReturn(t *testing.T) {
 	}
 }
 
-// TestManyOfOneClient: operations are told apart by their place, so one client
-// may have several under way, and all with the same input.
+// Operations are identified by position, so one client may have several in flight, even with the same input.
 func TestManyOfOneClient(t *testing.T) {
 	var h History
 	a, b := h.Call(7, 1, []byte{1}), h.Call(7, 1, []byte{1})

@@ -2,21 +2,21 @@ package linearizability
 
 import "slices"
 
-// Contradiction is the smallest part of a history that was found of which no order explains all answers.
+// Contradiction is a small subset of a history's answers that no order of the operations explains.
 type Contradiction struct {
-	// Last is the operation with whose answer it becomes one: all that was answered before it can be explained.
+	// Last is the operation whose answer completes the contradiction. All earlier answers can be explained.
 	Last OpID
-	// Ops are the operations whose answers contradict each other, Last among them, by call. Whatever else was called until Last was answered
-	// may have taken effect or not, with any answer.
+	// Ops lists, in call order, the operations whose answers contradict each other, including Last. The contradiction
+	// holds whatever the other operations called before Last's answer did or returned.
 	Ops []OpID
-	// Sure reports whether each of Ops is needed. If not, the budget did not suffice to find that out.
+	// Sure reports whether Ops is minimal. It is false if the budget ran out before that was established.
 	Sure bool
 }
 
-// Contradiction looks for one in a history that Whole has found Illegal, in at most so many steps of the model.
+// Contradiction minimizes a history that Whole found Illegal, using at most stepsMax model steps.
 //
-// An answer that is not looked at makes a history easier to explain, never harder. So answers that are not needed for the contradiction can be
-// forgotten, and what is left is one all the same.
+// Ignoring an answer makes a history easier to explain, never harder. If the history is still Illegal after some
+// answers are ignored, the remaining answers therefore contradict each other.
 func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, error) {
 	s := smaller{checker: c, history: h, left: stepsMax, counts: make([]bool, len(h.ops)), sure: true}
 	var returns []OpID // of known operations, in this order
@@ -28,7 +28,7 @@ func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, err
 	}
 	slices.SortFunc(returns, func(a, b OpID) int { return int(h.ops[a].Return.Event) - int(h.ops[b].Return.Event) })
 
-	// The first answers can be explained, up to one.
+	// Find the first answer that cannot be explained, by binary search.
 	lo, hi := 0, len(returns)-1
 	for lo < hi && s.err == nil {
 		middle := (lo + hi) / 2
@@ -42,7 +42,7 @@ func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, err
 	found := Contradiction{Last: returns[hi]}
 	s.end = h.ops[found.Last].Return.Event
 
-	// Then forget as many of the others as possible: in large pieces first, from the beginning on.
+	// Then ignore as many earlier answers as possible, trying large pieces first.
 	rest := returns[:hi]
 	for size := max(1, len(rest)/2); ; size /= 2 {
 		for from := 0; from < len(rest); {
@@ -65,7 +65,7 @@ func (c *Checker) Contradiction(h *History, stepsMax uint64) (Contradiction, err
 	return found, s.err
 }
 
-// smaller is a history of which only some answers count.
+// smaller is a history in which only some answers count.
 type smaller struct {
 	checker *Checker
 	history *History
@@ -82,7 +82,7 @@ func (s *smaller) count(ids []OpID, counts bool) {
 	}
 }
 
-// partOfSteps is which part of the steps that are left one attempt may take.
+// One attempt may use 1/partOfSteps of the remaining steps.
 const partOfSteps = 16
 
 // illegal reports whether no order explains the answers that count.
@@ -105,7 +105,7 @@ func (s *smaller) illegal() bool {
 	return r.Verdict == Illegal
 }
 
-// Until returns the history as it was when that operation, which has a known outcome, was answered.
+// Until returns the history as it was when the operation id was answered. That operation must have a known outcome.
 func (h *History) Until(id OpID) *History { return h.until(h.ops[id].Return.Event) }
 
 func (h *History) until(event uint64) *History {
@@ -123,7 +123,7 @@ func (h *History) until(event uint64) *History {
 	return part
 }
 
-// forget makes it an operation of which nobody knows how it ended, if it was answered.
+// forget turns a known outcome into an unknown one.
 func (op *Operation) forget() {
 	if op.Outcome == OutcomeKnown {
 		op.Outcome, op.Output = OutcomeUnknown, nil

@@ -1,29 +1,17 @@
-// Package linearizability checks whether the answers that clients got could have come
-// from a single copy of the state machine that executes one command at a time, each at
-// some instant between its call and its return (Herlihy and Wing, 1990).
+// Package linearizability checks whether a history of client operations is linearizable: whether a single copy of the
+// state machine could have given the same answers by executing one operation at a time, each at some instant between
+// its call and its return (Herlihy and Wing, 1990).
 //
-//	history.go   History: which client called what, when, and what came back
-//	model.go     Model: the state machine, written independently
-//	kv.go        KV: the model of package kv, and what each command does
-//	kv_input.go  which inputs the store has to refuse
-//	sessions.go  Sessions: which commands of sessions are carried out, and which are repeats
-//	kv_store.go  the cells and sessions of KV, in every version at once
-//	kv_text.go   commands, replies and states of KV as text
-//	pruner.go    what the replies of KV rule out before any search
-//	check.go     Checker: Points checks by log index, Whole without it
-//	excerpt.go   Excerpt: the few operations that explain a violation
-//	picture.go   Picture: a failed history as a page to look at
+// Record the operations in a [History], and check it against a [Model] with a [Checker]. [KV] is the model of package
+// kv, and [Register] models a single key of any store. There are two checks:
 //
-// The checking is done by porcupine, which only this package imports. There is no
-// wall-clock timeout anywhere: the cost of a verdict is bounded in steps of the model,
-// so the verdict is the same on every machine.
+//   - [Checker.Points] is for histories of any size in which the log index of each operation is known, as it is in the
+//     simulator. The indexes give one order of all operations, and Points checks that this order agrees with real time
+//     and with the model. It takes linear time, and Ok is a proof.
+//   - [Checker.Whole] is for small histories. It ignores the indexes and searches all orders.
 //
-// There are two checks:
+// [Checker.Excerpt], [Checker.Contradiction] and [Checker.Picture] explain a violation.
 //
-//   - Points, for every run. The simulator knows for each operation the log
-//     index at which it took effect. That gives one order of all operations;
-//     the check is that this order agrees with real time and with the model.
-//     It is linear in the length of the history, and Ok is a proof.
-//   - Whole, for small runs. It does not trust the simulator's indexes, and
-//     searches all orders.
+// The search is done by porcupine, which only this package imports. There is no wall-clock timeout: the cost of a check
+// is bounded in model steps, so the verdict is the same on every machine.
 package linearizability

@@ -6,34 +6,34 @@ import (
 	"slices"
 )
 
-// Excerpt is a part of a history in the order of its log, short enough to be read: the operations around a violation that are related to
-// it, or the last ones before a moment.
+// Excerpt is a short part of a history, in log order: the operations related to a violation, or the last ones before a
+// given time.
 type Excerpt struct {
-	// Before is the state before the first operation, described; "" if the model describes nothing.
+	// Before describes the state before the first operation; "" if the model describes nothing.
 	Before     string
 	Operations []Explained
 }
 
-// Explained is one operation of an Excerpt, with what the model says about it.
+// Explained is one operation of an Excerpt, with the model's description of it.
 type Explained struct {
 	ID   OpID
-	Text string // what was asked, and what was answered
+	Text string // the request and the answer
 	// State is the state after it, or "" if it did not change.
 	State string
-	// Wrong reports whether the violation is about this operation.
+	// Wrong reports whether the operation is part of the violation.
 	Wrong bool
-	// Note says what the operation has to do with the violation, if it is known.
+	// Note explains the operation's role in the violation, if it is known.
 	Note string
-	// LeftOut is how many operations are left out between the previous one and this.
+	// LeftOut is the number of operations omitted between the previous one and this one.
 	LeftOut int
 }
 
-// excerptBefore is how many operations are shown before each one that the violation is about. None after the last of them is: the model cannot
-// tell the state there.
+// excerptBefore is how many operations are shown before each operation of the violation. None are shown after the last
+// one, because the model cannot determine the state there.
 const excerptBefore = 14
 
-// Excerpt returns what to read about a violation that a check found. If v is about no operation, these are the last ones that were called by
-// the time nanos. If the model is a Grouper, operations on other keys than those of the violation are left out.
+// Excerpt returns the operations that explain the violation v. If v names no operation, it returns the last operations
+// called up to the time nanos. If the model is a Grouper, operations on keys unrelated to the violation are omitted.
 func (c *Checker) Excerpt(h *History, v Violation, nanos uint64) (*Excerpt, error) {
 	model, order := c.model, c.approximateOrder(h)
 	about := []OpID{}
@@ -91,7 +91,7 @@ func (c *Checker) Excerpt(h *History, v Violation, nanos uint64) (*Excerpt, erro
 	return x, nil
 }
 
-// explain goes through the operations with the model, and describes those that are shown.
+// explain runs the operations through the model, and describes those that are shown.
 func explain(model Model, h *History, order []OpID, shown []bool) (*Excerpt, error) {
 	describer, _ := model.(Describer)
 	describe := func(state any) string {
@@ -117,7 +117,7 @@ func explain(model Model, h *History, order []OpID, shown []bool) (*Excerpt, err
 		op := &h.ops[id]
 		next, ok := run.step(state, op)
 		if !ok && op.Outcome != OutcomeRefused {
-			asked := *op // what it did is unknown, but not what it was to do
+			asked := *op // Its answer is wrong, so step by its input alone.
 			asked.Output = nil
 			if n, can := run.step(state, &asked); can {
 				next = n

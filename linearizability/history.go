@@ -20,8 +20,7 @@ const (
 	// OutcomeKnown: Output is the answer. The operation took effect between call
 	// and return.
 	OutcomeKnown
-	// OutcomeRefused: the client was told that the operation did not take effect
-	// and never will.
+	// OutcomeRefused: the client received an answer saying that the operation did not take effect and never will.
 	OutcomeRefused
 
 	outcomeEnd
@@ -36,9 +35,8 @@ func (o Outcome) String() string {
 	return fmt.Sprintf("Outcome(%d)", uint8(o))
 }
 
-// Moment is when something happened. Event decides what came before what: it is the
-// position among all calls and returns of a history, counted from 1 and unique. Nanos is
-// for people; several moments may share it. The zero Moment means never.
+// Moment is the time of a call or a return. Event defines the order: it is the unique position, from 1, among all calls
+// and returns of a history. Nanos is only for display, and several moments may share it. The zero Moment means never.
 type Moment struct {
 	Nanos uint64 // virtual time
 	Event uint64
@@ -48,7 +46,7 @@ type Moment struct {
 type PointKind uint8
 
 const (
-	// PointNone: the operation never took effect, as far as anybody knows.
+	// PointNone: the operation is not known to have taken effect.
 	PointNone PointKind = iota
 	// PointWrite: the operation is the entry at Index.
 	PointWrite
@@ -62,7 +60,7 @@ const (
 type Point struct {
 	Kind  PointKind
 	Index uint64
-	// Time is the log time of the state there, in ticks; 0: nobody has told (History.Passed).
+	// Time is the log time of the state at Index, in ticks. It is 0 unless History.Passed recorded one.
 	Time uint64
 }
 
@@ -90,10 +88,9 @@ type OpID int
 // History records operations in the order of their calls. It only grows, and keeps its own
 // copies of inputs and outputs. The zero History is empty and ready to use.
 //
-// Its methods may be called from many goroutines at once. The order of the method calls is
-// the order of events: if a client calls Call before it sends anything, and Return after
-// the answer has come, no operation looks shorter than it was. Times are for people. A time
-// before the latest one so far, as can happen when two goroutines read one clock, is
+// Its methods are safe for concurrent use. The order of the method calls defines the order of events. If a client calls
+// Call before it sends anything, and Return after the answer has arrived, no operation looks shorter than it was. Times
+// are only for display. A time earlier than the latest so far, as can happen when two goroutines read one clock, is
 // replaced by the latest.
 //
 // Op, Operations, the checks and the pictures read the operations in place: use them only
@@ -108,10 +105,10 @@ type History struct {
 	passed []passed
 }
 
-// passed is the log time that the entry at index brought.
+// passed records that the entry at index advanced the log time to time.
 type passed struct{ index, time uint64 }
 
-// Grow makes room for n more operations.
+// Grow preallocates capacity for n more operations.
 func (h *History) Grow(n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -137,8 +134,7 @@ func (h *History) Return(id OpID, nanos uint64, output []byte) {
 	op.Output = h.keep(output)
 }
 
-// Refuse records that the client was told that the operation will never take
-// effect.
+// Refuse records a definite refusal: the operation did not take effect and never will.
 func (h *History) Refuse(id OpID, nanos uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -162,9 +158,9 @@ func (h *History) Wrote(id OpID, index uint64) { h.point(id, Point{Kind: PointWr
 // at index, without an entry of its own.
 func (h *History) Read(id OpID, index uint64) { h.point(id, Point{Kind: PointRead, Index: index}) }
 
-// Passed records that the state machine has this log time since the entry at index, also if no client asked
-// for that entry. Indexes and times grow. A point that is recorded later, at this index or after it, has
-// that time: a Timed model needs it.
+// Passed records that the entry at index advanced the state machine's log time to time, whether or not a client
+// proposed that entry. Indexes and times must increase from call to call. Points recorded later at or after this index
+// carry that time, which a Timed model needs.
 func (h *History) Passed(index, time uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -186,7 +182,7 @@ func (h *History) timeAt(index uint64) uint64 {
 	return 0
 }
 
-// HasPoints reports whether any operation has a point, so that Points can judge the history.
+// HasPoints reports whether any operation has a point, so that Points can check the history.
 func (h *History) HasPoints() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -249,8 +245,8 @@ func (h *History) keep(b []byte) []byte {
 	return h.bytes[n:len(h.bytes):len(h.bytes)]
 }
 
-// The file format: one operation per line, so that it can be searched with
-// line tools. "text" is for people and ignored when read.
+// The file has one operation per line, so that tools such as grep can search it. "text" is only for display, and is
+// ignored when the file is read.
 //
 //	{"version":1,"operations":[
 //	{"client":0,"call":[1000,1],"return":[2000,2],"outcome":"known","write":7,"input":"…","output":"…","text":"…"},
@@ -277,9 +273,8 @@ type jsonOperation struct {
 	Text    string     `json:"text,omitempty"`
 }
 
-// Write writes the history as JSON. Every check gives the history that ReadHistory
-// reads back the same verdict. If m is a Describer, each operation is also described in
-// words; m may be nil.
+// Write writes the history as JSON. ReadHistory reads it back, and every check gives the same verdict for the copy. If
+// m is a Describer, each operation also gets a description. m may be nil.
 func (h *History) Write(w io.Writer, m Model) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -326,8 +321,8 @@ func (h *History) jsonOperation(op *Operation, describer Describer) *jsonOperati
 	return j
 }
 
-// ReadHistory reads what Write wrote. It trusts nothing: if the events in the file are not
-// in a valid order, it returns an error.
+// ReadHistory reads what Write wrote. It validates its input, and returns an error if the events are not in a valid
+// order.
 func ReadHistory(r io.Reader) (*History, error) {
 	var file jsonHistory
 	if err := json.NewDecoder(r).Decode(&file); err != nil {

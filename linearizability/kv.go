@@ -14,13 +14,12 @@ import (
 // a list of cells, a map that finds them by key, and a sorted list of the keys. Inputs are
 // encoded commands, also for queries; outputs are encoded replies.
 //
-// Of sessions it knows what a client can see: a session is used only after it was
-// registered and until it is closed, ids and serials grow, and no serial takes effect
-// twice. So registrations must be in the history. The model always allows a session to
-// expire; a reply that says so (kv.Status.Unknown) leaves the outcome open, and must be
-// recorded with History.GiveUp.
+// The model knows only what a client can observe about sessions: a session is used only after it was registered and
+// until it is closed, IDs and serials increase, and no serial takes effect twice. The history must therefore include
+// the registrations. The model allows a session to expire at any time. A reply that reports this (kv.Status.Unknown)
+// leaves the outcome open, and must be recorded with History.GiveUp.
 //
-// Keys expire by the log times of the operations. Without them (History.Passed) no key ever does.
+// Keys expire according to the log times of the operations. Without log times (see History.Passed), no key expires.
 //
 // A state is a version of one shared store. It knows its parent and what has changed since,
 // and the store moves between versions by undoing and redoing changes. So a state costs
@@ -311,7 +310,7 @@ func prefixEnd(prefix []byte) []byte {
 func (s *kvStore) write(w *kv.TxnWrite) (kv.Status, int64) {
 	slot := s.slot(w.Key)
 	x := s.cell(slot)
-	value, delta, deadline := w.Value, w.Delta, x.deadline // which stays, but for a put
+	value, delta, deadline := w.Value, w.Delta, x.deadline // Only a put or an expire changes the deadline.
 	switch w.Op {
 	case kv.OpPut:
 		if w.TTL != kv.KeepTTL {
@@ -374,11 +373,11 @@ func (s *kvStore) conflict(slot int32, x cell, failed int) {
 	s.about = slot
 }
 
-// versionIs reports whether a cell has that version. If the version of the cell is unseen,
-// told says whether the reply implies it.
-func (s *kvStore) versionIs(x cell, version uint64, told bool) bool {
+// versionIs reports whether a cell has that version. If the cell's version is unseen, implied says whether the reply
+// implies a match.
+func (s *kvStore) versionIs(x cell, version uint64, implied bool) bool {
 	if x.version == unseen {
-		return told && version > x.floor
+		return implied && version > x.floor
 	}
 	return x.version == version
 }
@@ -418,7 +417,7 @@ func (s *kvStore) matches(got *kv.Reply) bool {
 	return true
 }
 
-// sees reports whether a reader of x may be told version.
+// sees reports whether a read of x may return version.
 func (s *kvStore) sees(slot int32, x cell, version uint64) bool {
 	if x.version != unseen {
 		return version == x.version
@@ -478,8 +477,7 @@ func (m KV) Spans(dst []Span, input []byte) ([]Span, error) {
 	return dst, nil
 }
 
-// Group implements Grouper. The model of a group is the same, except that revisions also go
-// to other groups: all it knows about a new revision is that it is greater than the
-// previous ones. If the success of a command with an unknown outcome depends on a version
-// that no client has been told yet, the command is assumed to fail.
+// Group implements Grouper. A group's model differs in one way: other groups also consume revisions, so it knows only
+// that a new revision is greater than the previous ones. If the success of a command with an unknown outcome depends on
+// a version that no client has seen yet, the command is assumed to fail.
 func (m KV) Group() Model { return KV{group: true} }

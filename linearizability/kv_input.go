@@ -6,13 +6,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// What the machine has to refuse, read from the comment on the encoding in kv/command.go and
-// not from its decoder: a decoder that took too much or too little would otherwise agree with
-// itself.
+// This file determines which inputs the state machine must refuse. It follows the comment on the encoding in
+// kv/command.go, not the decoder: otherwise a decoder that accepts too much or too little would agree with itself.
 
-// The fields of commands, conditions and writes, a letter for each: k is a key, v a value, u a
-// number, l a limit, w when to change a deadline, t a time to live, and T that of a value, which is never 0; - is none.
-// A kind that is not listed does not exist.
+// The fields of commands, conditions and writes, one letter each: k is a key, v a value, u a number, l a limit, w the
+// condition for changing a deadline, t a TTL, and T the TTL of a value, which is never 0. A "-" means no fields. A kind
+// that is not listed does not exist.
 var (
 	commandFields = [256]string{
 		kv.OpGet: "k", kv.OpDelete: "k", kv.OpPut: "kv", kv.OpAppend: "kv", kv.OpPutIfAbsent: "kv",
@@ -71,7 +70,7 @@ func refusal(input []byte) kv.Status {
 	return in.status
 }
 
-// inputReader takes fields from the front of rest. The first thing that is wrong decides.
+// inputReader consumes fields from rest. The first error determines the status.
 type inputReader struct {
 	rest   []byte
 	status kv.Status
@@ -85,7 +84,7 @@ func (in *inputReader) refuse(s kv.Status) {
 
 func (in *inputReader) number() uint64 {
 	v, n := binary.Uvarint(in.rest)
-	if n <= 0 || n > 1 && in.rest[n-1] == 0 { // longer than it need be
+	if n <= 0 || n > 1 && in.rest[n-1] == 0 { // not the shortest encoding
 		in.refuse(kv.StatusBadCommand)
 		in.rest = nil
 		return 0

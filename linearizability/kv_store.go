@@ -8,9 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// unseen stands for the version of a cell whose writer has not been told it. It occurs only
-// in the model of a group: revisions also go to other groups, so a version becomes known
-// only when somebody reads it.
+// unseen stands for a version that the writer never learned. It occurs only in a group's model: other groups also
+// consume revisions, so a version becomes known only when a client reads it.
 const unseen = math.MaxUint64
 
 // sessionClosed is stored as the last serial of a closed session.
@@ -21,7 +20,7 @@ type cell struct {
 	value   []byte
 	version uint64 // 0: there is no such key
 	floor   uint64 // if the version is unseen, it is greater than this
-	// deadline is the log time from which on there is no such key; 0: none.
+	// deadline is the log time at which the key expires; 0 means never.
 	deadline uint64
 }
 

@@ -123,7 +123,7 @@ func ttlText(b *strings.Builder, ttl uint64) {
 	switch ttl {
 	case 0:
 	case kv.KeepTTL:
-		b.WriteString(" as long as before")
+		b.WriteString(" keeping its TTL")
 	default:
 		fmt.Fprintf(b, " for %d ticks", ttl)
 	}
@@ -172,11 +172,13 @@ func describeTransaction(b *strings.Builder, c *kv.Command) {
 
 func describeReply(b *strings.Builder, r *kv.Reply) {
 	const itemsMax = 8
-	b.WriteString(r.Status.String())
-	if r.Failed != 0 && r.Status == kv.StatusConflict {
-		fmt.Fprintf(b, " at condition %d", r.Failed+1)
-	} else if r.Failed != 0 {
-		fmt.Fprintf(b, " at write %d", r.Failed+1)
+	switch {
+	case r.Failed != 0 && r.Status == kv.StatusConflict:
+		fmt.Fprintf(b, "%s at condition %d", r.Status, r.Failed+1)
+	case r.Failed != 0:
+		fmt.Fprintf(b, "transaction aborted at write %d: %s", r.Failed+1, statusText(r.Status))
+	default:
+		b.WriteString(statusText(r.Status))
 	}
 	if len(r.Value) > 0 {
 		fmt.Fprintf(b, " %s", short(string(r.Value)))
@@ -208,6 +210,14 @@ func describeReply(b *strings.Builder, r *kv.Reply) {
 		b.WriteString(", version " + version[1:])
 	}
 	deadlineText(b, r.Deadline)
+}
+
+// statusText describes a status. The name of StatusNotNumber alone would not say what is not a number.
+func statusText(s kv.Status) string {
+	if s == kv.StatusNotNumber {
+		return "the value to increment is not a number"
+	}
+	return s.String()
 }
 
 // versionText returns "@12", or "@?" for a version that is unseen.

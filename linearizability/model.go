@@ -1,7 +1,7 @@
 package linearizability
 
-// Model is the state machine as clients may rely on it, written to be obviously correct
-// rather than fast. The smallest model is:
+// Model specifies the state machine's behavior as clients may rely on it. It should be obviously correct rather than
+// fast. A minimal model is:
 //
 //	type counter struct{}
 //
@@ -27,28 +27,27 @@ type Model interface {
 	// arguments. States that were passed in or returned before must stay valid, since the
 	// checker goes back to them. Step may keep input and output until the check is over.
 	//
-	// An error is for what the model cannot judge, such as an input of an unknown kind; it
-	// ends the check without a verdict. An output that the machine would never give is not
-	// an error, but ok == false.
+	// Step returns an error for something that the model cannot check, such as an input of an unknown kind. That ends
+	// the check without a verdict. An output that the machine would never give is not an error: Step returns ok ==
+	// false for it.
 	Step(state any, input, output []byte) (next any, ok bool, err error)
 }
 
-// Timed is a Model of a machine that also changes as log time goes on.
+// Timed is a Model whose state also depends on log time.
 type Timed interface {
-	// Passes reports whether input, as a command, brings its log time to the machine. An input that the
-	// machine refuses as a whole may not.
+	// Passes reports whether the command input advances the machine to its entry's log time. An input that the machine
+	// refuses outright may not.
 	Passes(input []byte) bool
-	// StepAt is Step at that log time, in ticks. Step is for operations without one, which never took
-	// effect; it may allow too much.
+	// StepAt is like Step, at the given log time in ticks. Step is then used only for operations without a log time,
+	// which never took effect, so it may be too permissive.
 	StepAt(state any, time uint64, input, output []byte) (next any, ok bool, err error)
 }
 
 // Equaler is a Model that compares its own states. Otherwise they are compared by == or, if
 // they hold slices or maps, by reflect.DeepEqual, which is slower.
 type Equaler interface {
-	// Equal reports whether two states behave alike from here on. If it returns false for
-	// states that do, the check only takes longer; if it returns true for states that do
-	// not, the verdict may be a wrong Illegal, but never a wrong Ok.
+	// Equal reports whether two states behave identically from now on. A false negative only slows the check down. A
+	// false positive may cause a wrong Illegal, but never a wrong Ok.
 	Equal(a, b any) bool
 }
 

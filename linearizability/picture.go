@@ -63,7 +63,7 @@ func (c *Checker) Picture(w io.Writer, h *History, violation Violation, stepsMax
 	}
 	for _, g := range groups {
 		p := &picture{checker: c, model: c.model.(Grouper).Group(), history: h, violation: violation}
-		if err := p.judge(p.window(order, g), stepsMax); err != nil {
+		if err := p.check(p.window(order, g), stepsMax); err != nil {
 			return Unknown, err
 		}
 		if p.verdict != Ok {
@@ -77,7 +77,7 @@ func (c *Checker) Picture(w io.Writer, h *History, violation Violation, stepsMax
 		all[i] = true
 	}
 	p := &picture{checker: c, model: c.model, history: h, violation: violation}
-	if err := p.judge(p.window(order, all), stepsMax); err != nil {
+	if err := p.check(p.window(order, all), stepsMax); err != nil {
 		return Unknown, err
 	}
 	return p.verdict, p.draw(w)
@@ -244,8 +244,8 @@ func (p *picture) window(order []OpID, group []bool) []OpID {
 	return mine[from:min(end, len(mine))]
 }
 
-// judge lets porcupine search for an order of the operations.
-func (p *picture) judge(ops []OpID, stepsMax uint64) error {
+// check runs porcupine's search for an order of the operations.
+func (p *picture) check(ops []OpID, stepsMax uint64) error {
 	p.ops = slices.Clone(ops)
 	slices.Sort(p.ops)
 	p.run = stepper{model: p.model, budget: stepsMax}
@@ -336,10 +336,9 @@ func (p *picture) operations() []porcupine.Operation {
 	return list
 }
 
-// rows assigns each operation to a row. A client has one row, or more if it had several
-// operations in progress. An operation that never returns has its own row, since its
-// client goes on. The rows have the numbers of the clients, if these allow it. rows[-1]
-// is the row of before.
+// rows assigns each operation to a row. A client has one row, or more if it had several operations in flight. An
+// operation that never returns gets its own row, because its client moves on. Rows are numbered like the clients if
+// possible. rows[-1] is the row of before.
 func (p *picture) rows() map[OpID]int {
 	rows := make(map[OpID]int)
 	free := make(map[int]uint64) // by row: the event from which it is free
@@ -439,7 +438,7 @@ func (p *picture) porcupine(run *stepper) porcupine.Model {
 			}
 			return clip(fmt.Sprintf("%q -> %q", op.Input, op.Output), pictureTextMax)
 		},
-		// The page takes these two for HTML.
+		// The page inserts the results of these two as HTML.
 		DescribeState: func(state any) string {
 			if describer != nil {
 				return html.EscapeString(clip(describer.DescribeState(state), pictureStateMax))

@@ -13,10 +13,9 @@ import (
 // of its operations. It keeps Whole from trying orders that they rule out, and changes no
 // verdict: what it rules out could not be part of an order that explains all replies.
 //
-// Every known command that changed something was told its revision, so no other command can
-// have made that revision. Each revision without such a command, up to the last that any
-// reply shows, is a hole: it was made by an operation of unknown outcome. Candidates for a
-// hole are only operations that
+// Every known command that changed something received its revision in the reply, so no other command can have made that
+// revision. Each revision without such a command, up to the last that any reply shows, is a hole: it was made by an
+// operation of unknown outcome. The candidates for a hole are the operations that
 //
 //   - were called before any reply showed that revision or a later one;
 //   - can have written what was seen, if a reply shows a key with this version;
@@ -36,7 +35,7 @@ type pruner struct {
 // revision is one state of the store, and the change that led to it.
 type revision struct {
 	taken      bool   // a known command made it
-	told       uint64 // the first event by which a reply had shown it or a later one
+	shown      uint64 // the first event by which a reply had shown it or a later one
 	seen       []observation
 	unchanged  []string // keys seen with an earlier version at this revision or later
 	candidates []OpID   // if not taken: the operations that can have made it
@@ -106,9 +105,9 @@ func versions(id OpID, c *kv.Command, r *kv.Reply, use func(s observation, versi
 // collect gathers what the replies say about revisions.
 func (f *pruner) collect() {
 	honest := func(version uint64) bool { return version <= uint64(len(f.ops)) }
-	told := make([]uint64, 2*len(f.ops)+1) // by event: the greatest revision told so far
+	shown := make([]uint64, 2*len(f.ops)+1) // by event: the greatest revision that a reply has shown so far
 	f.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
-		at := &told[f.ops[id].Return.Event]
+		at := &shown[f.ops[id].Return.Event]
 		versions(id, c, r, func(_ observation, version uint64) {
 			if honest(version) {
 				*at = max(*at, version)
@@ -121,19 +120,19 @@ func (f *pruner) collect() {
 	})
 	f.revisions = make([]revision, f.last+1)
 	for i := range f.revisions {
-		f.revisions[i].told = math.MaxUint64
+		f.revisions[i].shown = math.MaxUint64
 	}
-	for event := 1; event < len(told); event++ {
-		if v := told[event]; v > told[event-1] {
-			for ; v > 0 && f.revisions[v].told == math.MaxUint64; v-- {
-				f.revisions[v].told = uint64(event)
+	for event := 1; event < len(shown); event++ {
+		if v := shown[event]; v > shown[event-1] {
+			for ; v > 0 && f.revisions[v].shown == math.MaxUint64; v-- {
+				f.revisions[v].shown = uint64(event)
 			}
 		} else {
-			told[event] = told[event-1]
+			shown[event] = shown[event-1]
 		}
 	}
 	f.eachKnown(func(id OpID, c *kv.Command, r *kv.Reply) {
-		known := told[f.ops[id].Call.Event] // of the state that it saw, at least
+		known := shown[f.ops[id].Call.Event] // a lower bound on the revision that it saw
 		if changed(c, r) && honest(r.Version) {
 			f.revisions[r.Version].taken = true
 			known = r.Version - 1
@@ -170,7 +169,7 @@ func (f *pruner) fill() {
 			continue
 		}
 		for _, h := range holes {
-			if op.Call.Event < h.told && h.fits(&c) {
+			if op.Call.Event < h.shown && h.fits(&c) {
 				h.candidates = append(h.candidates, OpID(i))
 			}
 		}
@@ -220,7 +219,7 @@ func mayLeave(c *kv.Command, s observation) bool {
 			_, err := strconv.ParseInt(s.value, 10, 64)
 			return !s.hasValue || err == nil
 		case kv.OpExpire:
-			return true // the value that there was
+			return true // It keeps the existing value.
 		}
 		return false
 	}

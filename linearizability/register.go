@@ -8,23 +8,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
-// Register is the model of a single key of any store: there is no value at first, and then the one that was written last. It knows nothing of
-// versions, sessions or deadlines. Inputs are encoded by RegisterCall, outputs by Found and Done.
+// Register models a single key of any store. The key starts without a value, and then holds the last value written. The
+// model has no versions, sessions or deadlines. RegisterCall encodes its inputs, and Found and Done encode its outputs.
 type Register struct{}
 
 // RegisterOp is a kind of operation.
 type RegisterOp uint8
 
 const (
-	// RegisterRead is answered Found. If there is no value, an empty one is right, too.
+	// RegisterRead returns Found. If the key has no value, an empty value is accepted too.
 	RegisterRead RegisterOp = iota + 1
-	// RegisterWrite sets A, RegisterAppend appends it, and RegisterDelete takes the value away. They are answered Done(true).
+	// RegisterWrite sets the value to A, RegisterAppend appends A, and RegisterDelete removes the value. They return
+	// Done(true).
 	RegisterWrite
 	RegisterAppend
 	RegisterDelete
-	// RegisterCompareAndSet sets B if the value is A, and is answered Done: whether it was.
+	// RegisterCompareAndSet sets the value to B if it is A. It returns Done(true) if it did, and Done(false) otherwise.
 	RegisterCompareAndSet
-	// RegisterCreate sets A if there is no value, and is answered Done: whether there was none.
+	// RegisterCreate sets the value to A if there is none. It returns Done(true) if it did, and Done(false) otherwise.
 	RegisterCreate
 )
 
@@ -50,7 +51,7 @@ func registerCall(input []byte) RegisterCall {
 	return RegisterCall{RegisterOp(input[0]), rest[:n], rest[n:]}
 }
 
-// Found returns the output of a read that has found this value, or nothing.
+// Found returns the output of a read that found value or, if there is false, found nothing.
 func Found(value string, there bool) []byte {
 	if !there {
 		return []byte{}
@@ -58,7 +59,7 @@ func Found(value string, there bool) []byte {
 	return append([]byte{1}, value...)
 }
 
-// Done returns the output of anything else.
+// Done returns the output of an operation other than a read.
 func Done(ok bool) []byte {
 	if !ok {
 		return []byte{}
@@ -66,8 +67,8 @@ func Done(ok bool) []byte {
 	return []byte{1}
 }
 
-// content is a value: another one, and what was appended to it. A long one that grows is not copied, so each state costs the same. nil: no
-// value.
+// content is a value, stored as an earlier value plus an appended tail. Appending never copies, so every state has the
+// same cost. A nil *content means no value.
 type content struct {
 	before *content
 	tail   string
@@ -120,7 +121,7 @@ func (Register) Step(state any, input, output []byte) (any, bool, error) {
 		case output == nil:
 			return now, true, nil
 		case now == nil:
-			return now, len(output) <= 1, nil // some stores answer an empty text where there is nothing
+			return now, len(output) <= 1, nil // Some stores return an empty string for a missing key.
 		}
 		return now, len(output) > 0 && now.is(string(output[1:])), nil
 	case RegisterWrite:
@@ -147,7 +148,7 @@ func (Register) Step(state any, input, output []byte) (any, bool, error) {
 		}
 		return now, true, nil
 	}
-	return nil, false, fmt.Errorf("no operation of a register: %d", c.Op)
+	return nil, false, fmt.Errorf("not a register operation: %d", c.Op)
 }
 
 // Equal implements Equaler. It compares 64-bit digests, as that of KV does.
@@ -182,12 +183,12 @@ func (Register) Describe(input, output []byte) string {
 	case c.Op == RegisterRead:
 		return text + " -> nothing"
 	case len(output) == 0:
-		return text + " -> it is something else"
+		return text + " -> comparison failed"
 	}
 	return text
 }
 
-// valueText returns a value, or its two ends if it is long: one to which much was appended has the latest at its end.
+// valueText quotes a value. Of a long value it keeps both ends, because the latest appends are at the end.
 func valueText(s string) string {
 	const end = 40
 	if len(s) > 2*end+3 {

@@ -7,22 +7,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Sessions says which commands of a log a store carries out. KV cannot: it sees neither repeats nor
-// the log time, and so allows any session to expire at any time. Like KV it is written only from
-// comments, here also those on kv.Limits, which the fields are named after.
+// Sessions models the session table, to determine which commands in a log the store executes. The KV model cannot do
+// that: it sees neither retries nor log time, and so allows any session to expire at any time. Like KV, Sessions is
+// written only from the comments in package kv. Its fields correspond to those of kv.Limits.
 type Sessions struct {
 	Max, BytesMax, Ticks uint64
 
 	open  []openSession // by id
-	bytes uint64        // of the replies of all of them, some of which may have expired
+	bytes uint64        // total size of the cached replies, including those of expired sessions
 }
 
 type openSession struct {
 	id, serial, active, bytes uint64
 }
 
-// Repeats takes the next command of the log, and the size of the reply to it. It reports whether
-// the command had no effect because its session does not exist or has seen the serial before.
+// Repeats processes the next command in the log, whose reply has replyBytes bytes. It reports whether the command had
+// no effect because its session does not exist or has already seen its serial.
 func (s *Sessions) Repeats(index, time uint64, command []byte, replyBytes int) bool {
 	if len(command) < 3 {
 		return false
@@ -74,7 +74,7 @@ func (s *Sessions) Repeats(index, time uint64, command []byte, replyBytes int) b
 	return false
 }
 
-// Open returns how many sessions there are at that log time, and whether one of them ends with the next tick.
+// Open returns the number of open sessions at that log time, and whether any of them expires at the next tick.
 func (s *Sessions) Open(time uint64) (n int, last bool) {
 	for i := range s.open {
 		if age := time - s.open[i].active; age <= s.Ticks {
@@ -90,7 +90,7 @@ func (s *Sessions) remove(i int) {
 	s.open = slices.Delete(s.open, i, i+1)
 }
 
-// expire removes the sessions that had no command for too long.
+// expire removes the sessions that have been idle for too long.
 func (s *Sessions) expire(time uint64) {
 	for i := len(s.open) - 1; i >= 0; i-- {
 		if time-s.open[i].active > s.Ticks {
@@ -99,8 +99,7 @@ func (s *Sessions) expire(time uint64) {
 	}
 }
 
-// evict removes the session that was active least recently, of several the one with the least id,
-// but never keep.
+// evict removes the least recently active session other than keep. The lowest ID loses a tie.
 func (s *Sessions) evict(keep uint64) {
 	oldest := -1
 	for i := range s.open {

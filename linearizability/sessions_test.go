@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Sessions end when the comments on kv.Limits say so, and not a tick or a byte before.
+// Sessions expire exactly when the comments on kv.Limits say, not a tick or a byte earlier.
 func TestSessions(t *testing.T) {
 	s := Sessions{Max: 2, BytesMax: 10, Ticks: 5}
 	for i, x := range []struct {

@@ -193,7 +193,7 @@ type options struct {
 	longTail bool // few keys get most of the traffic
 }
 
-// request is one operation under way in generate.
+// request is one operation in flight in generate.
 type request struct {
 	id      OpID
 	client  int

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// edn reads values in the notation of Clojure, as far as histories need it. Numbers, true and symbols are atoms, and keywords keep their colon.
+// edn parses the subset of Clojure's EDN that histories use. Numbers, booleans and symbols are atoms, and keywords keep
+// their colon.
 type edn struct{ rest string }
 
 type (
@@ -17,14 +18,14 @@ type (
 	table  map[string]any // by the text of its keys
 )
 
-var errEDN = errors.New("this is no EDN")
+var errEDN = errors.New("invalid EDN")
 
-// ednDepthMax is how deep values may lie in each other.
+// ednDepthMax is the maximum nesting depth of values.
 const ednDepthMax = 32
 
 const ednSpace = " \t\r\n,"
 
-// skip goes on to what is no space and no comment, which ends with its line.
+// skip consumes whitespace and comments.
 func (e *edn) skip() {
 	for {
 		e.rest = strings.TrimLeft(e.rest, ednSpace)
@@ -74,7 +75,7 @@ func (e *edn) value(depth int) (any, error) {
 	return atom(word), nil
 }
 
-// text reads a string, which may go over several lines.
+// text reads a string, which may span several lines.
 func (e *edn) text() (any, error) {
 	end := 1
 	for ; end < len(e.rest) && e.rest[end] != '"'; end++ {
@@ -93,7 +94,7 @@ func (e *edn) text() (any, error) {
 	return text, nil
 }
 
-// word takes what goes up to the next bracket or space.
+// word consumes the text up to the next bracket or whitespace.
 func (e *edn) word() string {
 	end := strings.IndexAny(e.rest, ednSpace+"()[]{}\"")
 	if end < 0 {
@@ -104,7 +105,7 @@ func (e *edn) word() string {
 	return word
 }
 
-// vector reads values up to that bracket.
+// vector reads values up to the closing bracket end.
 func (e *edn) vector(end string, depth int) (all vector, err error) {
 	e.rest = e.rest[1:]
 	for {
@@ -133,7 +134,7 @@ func (e *edn) table(depth int) (table, error) {
 	return t, nil
 }
 
-// ednText returns a value as text: a string as it is, anything else as it is written.
+// ednText returns a string unquoted, and any other value in EDN.
 func ednText(value any) string {
 	if text, ok := value.(string); ok {
 		return text
@@ -141,7 +142,7 @@ func ednText(value any) string {
 	return written(value)
 }
 
-// written returns a value as it is written, with the keys of a map in order.
+// written formats a value as EDN, with map keys sorted.
 func written(value any) string {
 	var parts []string
 	switch v := value.(type) {

@@ -9,18 +9,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// Jepsen writes an event at a time. :ok and :fail end an operation, and :fail means that it has not happened; after :info nobody knows. A
-// process has one operation under way, and what the nemesis does is no operation.
+// Jepsen writes one event at a time. :ok and :fail complete an operation, and :fail means that it did not happen. After
+// :info the outcome is unknown. A process has at most one operation in flight. The nemesis's events are not operations.
 
-// note is an event of Jepsen's.
+// note is one Jepsen event.
 type note struct {
 	line             int
 	process, kind, f string
 	key, value       any // key is nil if there is none besides the value
 }
 
-// edn reads maps such as {:process 0, :type :invoke, :f :write, :value 3}, with a :key, or a value that is a pair of key and value. All may
-// lie in a vector, and a map may take several lines.
+// edn reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value is a
+// pair of key and value. The maps may be enclosed in a vector, and a map may span several lines.
 func (r *reader) edn() error {
 	e := edn{r.text}
 	for {
@@ -38,13 +38,14 @@ func (r *reader) edn() error {
 		}
 		t, ok := value.(table)
 		if !ok {
-			return errors.New("it is no operation, which is a map")
+			return errors.New("not an operation: expected a map")
 		}
 		r.notes = append(r.notes, note{r.number, ednText(t[":process"]), ednText(t[":type"]), ednText(t[":f"]), t[":key"], t[":value"]})
 	}
 }
 
-// log reads lines with a process, a type, a function and a value, in the log after "jepsen.util". Other lines are not about operations.
+// log reads lines that consist of a process, a type, a function and a value. In Jepsen's log these follow
+// "jepsen.util". Other lines are ignored.
 func (r *reader) log() error {
 	for at := 0; at < len(r.text); {
 		r.goTo(at)
@@ -70,7 +71,7 @@ func (r *reader) log() error {
 	return r.jepsen()
 }
 
-// jepsen makes operations of the notes.
+// jepsen converts the notes into operations.
 func (r *reader) jepsen() error {
 	pairs := true // all values are pairs of key and value
 	for i := range r.notes {
@@ -99,7 +100,7 @@ func (r *reader) jepsen() error {
 		switch n.kind {
 		case ":invoke":
 			if o != nil {
-				return fmt.Errorf("process %s has an operation under way already", n.process)
+				return fmt.Errorf("process %s already has an operation in flight", n.process)
 			}
 			if o, err = n.invoked(); err != nil {
 				return err
@@ -118,7 +119,7 @@ func (r *reader) jepsen() error {
 			return fmt.Errorf("unknown type %s", n.kind)
 		}
 		if o == nil {
-			return fmt.Errorf("process %s has no operation under way", n.process)
+			return fmt.Errorf("process %s has no operation in flight", n.process)
 		}
 		delete(open, n.process)
 		if e.kind == eventReturn {
@@ -131,7 +132,7 @@ func (r *reader) jepsen() error {
 	return nil
 }
 
-// pair reports whether the value may be a key and a value, of which a cas has two.
+// pair reports whether the value could be a key followed by a value, or by two values for a cas.
 func (n *note) pair() bool {
 	v, ok := n.value.(vector)
 	if !ok || n.key != nil {
@@ -159,7 +160,7 @@ func (n *note) invoked() (*operation, error) {
 	switch op {
 	case linearizability.RegisterRead:
 		if _, ok := n.value.(vector); ok {
-			return nil, errors.New("this :read is a transaction; only operations on one key are known here")
+			return nil, errors.New("this :read is a transaction; only operations on one key are supported")
 		}
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
 		if n.value == nil {
@@ -179,14 +180,14 @@ func (n *note) invoked() (*operation, error) {
 	return o, nil
 }
 
-// answered notes the answer.
+// answered records the answer to o.
 func (n *note) answered(o *operation) error {
 	o.output = linearizability.Done(true)
 	switch o.call.Op {
 	case linearizability.RegisterRead:
 		o.output = linearizability.Found(ednText(n.value), n.value != nil)
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
-		// Some tests add the version that it got, and reads have it too.
+		// Some Jepsen tests add the new version to the value, which reads then return too. That is not supported.
 		if n.value != nil && ednText(n.value) != o.call.A {
 			return fmt.Errorf("the %s of %s was answered with another value, %s", n.f, o.call.A, ednText(n.value))
 		}

@@ -4,22 +4,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// StepsMax is a budget for Judge with which it takes less than a gibibyte of memory, and usually less than half a minute.
+// StepsMax is a budget for Judge that needs less than 1 GiB of memory, and usually less than half a minute.
 const StepsMax = 3_000_000
 
-// Judgement is what is known of a history.
+// Judgement is the result of checking a history.
 type Judgement struct {
 	// Verdict is Ok only if every part is linearizable, and Illegal if one is not.
 	Verdict linearizability.Verdict
-	// Part is the first part that is not. Violation says why, and Contradiction which of its answers are to blame; it has none if
-	// they are only wrong in the order of the log.
+	// Part is the first part that is not linearizable, and Violation explains why. Contradiction lists the conflicting
+	// answers; it is empty if the part is wrong only in log order.
 	Part          *Part
 	Violation     linearizability.Violation
 	Contradiction linearizability.Contradiction
 }
 
-// Judge judges all parts, each with at most so many steps of the model. Many steps are spent on one part only after all others had as many: if one
-// is easily shown to be wrong, that is found soon.
+// Judge checks all parts for linearizability, with at most stepsMax model steps per attempt. It raises the budget for
+// all parts together, so that an easy violation in one part is found before much time is spent on another.
 func Judge(parts []Part, stepsMax uint64) (j Judgement, err error) {
 	left := make([]*Part, len(parts))
 	for i := range parts {
@@ -52,7 +52,7 @@ func Judge(parts []Part, stepsMax uint64) (j Judgement, err error) {
 	}
 }
 
-// check judges a part by its points, if they are enough for a verdict, or else by trying all orders.
+// check uses a part's points if they suffice for a verdict, and otherwise searches all orders.
 func (p *Part) check(c *linearizability.Checker, steps uint64) (linearizability.Result, error) {
 	if p.History.HasPoints() {
 		if r, err := c.Points(p.History); err != nil || r.Verdict == linearizability.Ok || p.Placed {

@@ -11,22 +11,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// line is an operation as JSON, usually on a line of its own. Times are in any unit, as long as it is the same for all.
+// line is one operation in JSON, usually on its own line. Times may be in any unit, as long as all use the same.
 type line struct {
 	Client int     `json:"client"`
 	Call   *uint64 `json:"call"`
-	Return *uint64 `json:"return"` // nil: nobody knows whether it took effect
+	Return *uint64 `json:"return"` // nil if the outcome is unknown
 	Op     string  `json:"op"`
 	Key    text    `json:"key"`
-	// Value is what was written, appended or read; none: there was nothing to read.
+	// Value is the value written, appended or read. It is nil if a read found nothing.
 	Value *text `json:"value"`
-	// From is for cas, with To; null: if there is no value.
+	// From and To are the arguments of a cas. A null From requires that the key has no value.
 	From json.RawMessage `json:"from"`
 	To   *text           `json:"to"`
 	// OK is false if a cas found another value.
 	OK      *bool `json:"ok"`
 	Refused bool  `json:"refused"` // it never took effect
-	// Write is the position in the log of the entry that it became; or Read that of the last entry before the state that it was answered from.
+	// Write is the log index of the operation's entry. Read is the index of the last entry applied to the state that a
+	// read saw.
 	Write *uint64 `json:"write"`
 	Read  *uint64 `json:"read"`
 }
@@ -65,14 +66,14 @@ func (r *reader) json() error {
 			var l line
 			err := in.Decode(&l)
 			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-				kind := "a whole number, and no time is below 0"
+				kind := "a whole number (times cannot be negative)"
 				switch wrong.Type.Kind() {
 				case reflect.Bool:
 					kind = "true or false"
 				case reflect.String:
 					kind = "text"
 				}
-				err = fmt.Errorf("%s is %s; here is a %s", wrong.Field, kind, wrong.Value)
+				err = fmt.Errorf("%s must be %s, but is a %s", wrong.Field, kind, wrong.Value)
 			}
 			if err == nil {
 				err = r.add(&l)
@@ -90,7 +91,7 @@ func (r *reader) json() error {
 	}
 }
 
-// add notes the call and the end of an operation.
+// add records the call of an operation and its completion.
 func (r *reader) add(l *line) error {
 	o := &operation{key: string(l.Key), client: l.Client, call: linearizability.RegisterCall{Op: registerOps[l.Op]}, output: linearizability.Done(true)}
 	switch o.call.Op {
@@ -125,7 +126,7 @@ func (r *reader) add(l *line) error {
 	case l.OK != nil && !*l.OK && l.Op != "cas":
 		return fmt.Errorf(`only a cas can have "ok":false; a %s that surely took no effect has "refused":true, and one that perhaps did has no return`, l.Op)
 	case l.Write != nil && l.Read != nil:
-		return errors.New("it is either a write or a read")
+		return errors.New("an operation cannot have both write and read")
 	case l.Write != nil:
 		o.point = linearizability.Point{Kind: linearizability.PointWrite, Index: *l.Write}
 	case l.Read != nil:

@@ -143,7 +143,7 @@ func lines(ops []tried, positions func(o *tried) bool) string {
 	return b.String()
 }
 
-// Verdicts are those of a search over all orders. What contradicts each other does so with all other answers forgotten, and each is needed.
+// The verdicts match an exhaustive search. Each contradiction holds with all other answers ignored, and is minimal.
 func TestAllOrders(t *testing.T) {
 	verdicts := map[linearizability.Verdict]int{}
 	for seed := range uint64(3000) {

@@ -1,7 +1,7 @@
-// Package recorded reads and judges histories that others have recorded, of any store that has keys and values. There are four formats, told
-// apart by how they begin: operations as JSON (lines.go), what Jepsen writes (jepsen.go), as EDN (edn.go) or as its log, and what
-// linearizability.History writes. In the first three, operations on different keys have nothing to do with each other, so there is a history
-// for each key.
+// Package recorded reads histories that other tools have recorded from any key-value store, and checks them for
+// linearizability. It detects four formats from the start of the file: operations in JSON, Jepsen's EDN, Jepsen's log,
+// and the output of linearizability.History.Write. In the first three, operations on different keys are independent, so
+// each key gets its own history.
 package recorded
 
 import (
@@ -15,24 +15,25 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// Part is what was recorded about one key.
+// Part is the history of one key. A file in the format of linearizability.History has a single Part for all keys.
 type Part struct {
 	Key     string
 	Model   linearizability.Model
 	History *linearizability.History
-	// Lines are the numbers of the lines at which each operation was called and returned, by OpID; 0: it did not return.
+	// Lines holds, by OpID, the line numbers of each operation's call and return. The second is 0 if it did not return.
 	Lines [][2]int
-	// Placed reports whether all operations that took effect have a point. Otherwise one without a point may have taken effect, too.
+	// Placed reports whether every operation that took effect has a point. If not, an operation without a point may
+	// have taken effect too.
 	Placed bool
 }
 
-// Read reads a whole file. An error names the line that is wrong.
+// Read parses a whole file. Syntax errors include the line number.
 func Read(in io.Reader) ([]Part, error) {
 	var all strings.Builder
 	if _, err := io.Copy(&all, in); err != nil {
 		return nil, err
 	}
-	text := strings.TrimPrefix(all.String(), "\ufeff") // some editors begin with that
+	text := strings.TrimPrefix(all.String(), "\ufeff") // Some editors write a byte order mark.
 	if strings.HasPrefix(text, ownHistory) {
 		return readOwn(text)
 	}
@@ -41,12 +42,13 @@ func Read(in io.Reader) ([]Part, error) {
 		return nil, fmt.Errorf("line %d: %w", r.number, err)
 	}
 	if len(r.events) == 0 {
-		return nil, errors.New("it has no operations in any format that is known here")
+		return nil, errors.New("it has no operations in any supported format")
 	}
 	return r.parts()
 }
 
-// ownHistory is how a file begins that linearizability.History has written. It has one line for each operation, after the first.
+// ownHistory is the start of a file written by linearizability.History. After its first line, such a file has one line
+// per operation.
 const ownHistory = `{"version":`
 
 func readOwn(text string) ([]Part, error) {
@@ -73,7 +75,7 @@ func formatOf(text string) func(*reader) error {
 	return (*reader).edn
 }
 
-// event is a call, or how it ended.
+// event is the call or the completion of an operation.
 type event struct {
 	nanos  uint64
 	line   int
@@ -90,7 +92,7 @@ const (
 	eventRefused
 )
 
-// operation is one that is being put together.
+// operation is an operation under construction.
 type operation struct {
 	key    string
 	client int
@@ -104,20 +106,20 @@ type operation struct {
 // reader gathers the events of a file.
 type reader struct {
 	text   string
-	at     int // where the line is counted
-	number int // of the line there
+	at     int // offset up to which lines have been counted
+	number int // line number at that offset
 	events []event
-	notes  []note // of Jepsen's
+	notes  []note // Jepsen's events
 }
 
-// goTo counts the lines up to there.
+// goTo advances the line count to the offset at.
 func (r *reader) goTo(at int) {
 	r.number += strings.Count(r.text[r.at:at], "\n")
 	r.at = at
 }
 
-// parts makes a history for each key, in the order in which they were used first. Events of one moment are concurrent: the calls among them
-// come first.
+// parts builds a history for each key, in order of first use. Events with the same time are concurrent, so the calls
+// among them come first.
 func (r *reader) parts() ([]Part, error) {
 	slices.SortStableFunc(r.events, func(a, b event) int {
 		return cmp.Or(cmp.Compare(a.nanos, b.nanos), cmp.Compare(min(a.kind, eventReturn), min(b.kind, eventReturn)))

@@ -3,13 +3,16 @@ package recorded
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -100,20 +103,20 @@ func TestFormats(t *testing.T) {
 		"EDN, with versions": {`{:process 0, :type :invoke, :f :write, :value [0 [nil 3]]}
 			{:process 0, :type :ok, :f :write, :value [0 [1 3]]}`, "line 2: the :write of [nil 3] was answered with another value, [1 3]"},
 		"EDN, a transaction": {`{:process 0, :type :invoke, :f :read, :value [[:r 9 nil]]}`,
-			"line 1: this :read is a transaction; only operations on one key are known here"},
+			"line 1: this :read is a transaction; only operations on one key are supported"},
 		"a write that is not ok": {`{"call":1,"return":2,"op":"write","key":"a","value":1,"ok":false}`,
 			`line 1: only a cas can have "ok":false; a write that surely took no effect has "refused":true, and one that perhaps did has no return`},
-		"a time with a point": {`{"call":1.5,"return":2,"op":"read","key":"a"}`, "line 1: call is a whole number, and no time is below 0; here is a number 1.5"},
-		"a name of a client":  {`{"client":"w","call":1,"return":2,"op":"read","key":"a"}`, "line 1: client is a whole number, and no time is below 0; here is a string"},
+		"a time with a point": {`{"call":1.5,"return":2,"op":"read","key":"a"}`, "line 1: call must be a whole number (times cannot be negative), but is a number 1.5"},
+		"a name of a client":  {`{"client":"w","call":1,"return":2,"op":"read","key":"a"}`, "line 1: client must be a whole number (times cannot be negative), but is a string"},
 		"half a line":         {"{\"call\":1,\"return\":2,\"op\":\"read\",\"key\":\"a\"}\n{\"call\":", "line 2: unexpected EOF"},
 		"no time":             {`{"op":"read","key":"a"}`, "line 1: it has no call, the time at which the client asked"},
 		"an unknown field":    {`{"call":1,"return":2,"op":"read","key":"a","val":1}`, `line 1: json: unknown field "val"`},
 		"an unknown op":       {`{"call":1,"return":2,"op":"reed","key":"a"}`, `line 1: unknown op "reed"; there are read, write, append, delete and cas`},
 		"a return too soon":   {`{"call":3,"return":2,"op":"read","key":"a"}`, "line 1: it returns before it is called"},
-		"two at once":         {"{:process 0, :type :invoke, :f :read}\n{:process 0, :type :invoke, :f :read}", "line 2: process 0 has an operation under way already"},
-		"an answer to nobody": {"{:process 0, :type :ok, :f :read}", "line 1: process 0 has no operation under way"},
-		"something else":      {"once upon a time", "it has no operations in any format that is known here"},
-		"nothing":             {"", "it has no operations in any format that is known here"},
+		"two at once":         {"{:process 0, :type :invoke, :f :read}\n{:process 0, :type :invoke, :f :read}", "line 2: process 0 already has an operation in flight"},
+		"an answer to nobody": {"{:process 0, :type :ok, :f :read}", "line 1: process 0 has no operation in flight"},
+		"something else":      {"once upon a time", "it has no operations in any supported format"},
+		"nothing":             {"", "it has no operations in any supported format"},
 	} {
 		if got := judge(t, tt.text); got != tt.want {
 			t.Errorf("%s: %s\nwant %s", name, got, tt.want)
@@ -121,7 +124,7 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// What History writes can be judged too, with the model of the store.
+// A file written by History can be checked too, with the KV model.
 func TestOwnHistory(t *testing.T) {
 	var h linearizability.History
 	h.GiveUp(h.Call(1, 5, []byte("no command")), 6)
@@ -134,7 +137,7 @@ func TestOwnHistory(t *testing.T) {
 	}
 }
 
-// The histories that porcupine is tested with, some of them made by Jepsen, get the verdicts that are known of them.
+// porcupine's test histories, some of them recorded by Jepsen, get their known verdicts.
 func TestPublicHistories(t *testing.T) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/anishathalye/porcupine").Output()
 	if err != nil {
@@ -155,7 +158,11 @@ func TestPublicHistories(t *testing.T) {
 	if len(known) < 100 {
 		t.Errorf("only %d verdicts are known", len(known))
 	}
-	for name, ok := range known {
+	for i, name := range slices.Sorted(maps.Keys(known)) {
+		if i%testsize.Pick(10, 1) != 0 {
+			continue
+		}
+		ok := known[name]
 		text, err := os.ReadFile(filepath.Join(dir, "test_data", filepath.FromSlash(name)))
 		if err != nil {
 			t.Fatal(err)
