@@ -1,4 +1,4 @@
-# make check never writes, make fix does; .ci/run runs what stands here.
+# make check never modifies files; make fix does. .ci/run runs the targets in this file.
 
 GO ?= go
 # Pinned, so that a new release does not turn an old commit red.
@@ -30,12 +30,11 @@ fix:
 test:
 	$(GO) test ./...
 
-# The race detector finds nothing in one thread; it is for campaign and what is
-# around it.
+# The simulator is single-threaded, so the race detector matters only for campaign and the code around it.
 race:
 	$(GO) test -race -short -timeout 40m ./...
 
-# Each target for FUZZTIME.
+# Run each fuzz target for FUZZTIME.
 fuzz:
 	@set -e; for pkg in $$($(GO) list ./...); do \
 		for target in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
@@ -44,11 +43,11 @@ fuzz:
 		done; \
 	done
 
-# Real processes through an hour of faults.
+# Inject faults into real processes for an hour.
 nemesis:
 	$(GO) run ./cmd/nemesis --for 1h --rate 600
 
-# Real processes, killed again and again, and one that lags far behind.
+# Kill real processes repeatedly, and let one replica lag far behind.
 kills:
 	$(GO) test ./nemesis -v -count 1 -timeout 5h -run 'Killed|FarBehind' -kills 500 -behind 1024
 
@@ -56,8 +55,8 @@ kills:
 hunt:
 	$(GO) run ./cmd/simrun hunt --seeds $(SEEDS) --base $(BASE)
 
-# The same seeds make the same runs with one worker, as a 32-bit program, and on
-# another kind of processor where an emulator for it is installed.
+# Check that the same seeds give the same runs with one worker, as a 32-bit program, and on arm64 if an emulator is
+# installed.
 arch:
 	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	hash() { "$$@" hunt --seeds 20 --out "$$dir" --json | tail -n 1 | grep -o '"trace_hash":"[0-9a-f]*"'; }; \
@@ -72,56 +71,57 @@ arch:
 	if command -v qemu-aarch64-static > /dev/null; then same "arm64      " qemu-aarch64-static $$dir/arm64; \
 	else echo "arm64       skipped: no qemu-aarch64-static (package qemu-user-static)"; fi
 
-# A hunt under a real Slurm, with tasks that are preempted, and the manifests for Kubernetes by its own code, in a module of its own.
-# Needs the packages slurmctld, slurmd, slurm-client and munge, and root. make scale HUNT='--seeds 20000'
+# Run a hunt under a real Slurm, with preempted tasks, and validate the Kubernetes manifests with Kubernetes' own code
+# (in a separate module). Needs root and the packages slurmctld, slurmd, slurm-client and munge.
+# Example: make scale HUNT='--seeds 20000'
 HUNT ?= --seeds 480
 scale:
 	$(GO) test ./deploy -run Slurm -slurm='$(HUNT)' -v -count 1 -timeout 3h
 	cd deploy/kubernetes && $(GO) test -count 1 .
 
-# The log after a power loss at every moment, in a million different states, and with every bit of it damaged.
+# Recover the write-ahead log after a power loss at every point, from a million disk states, and with every bit flipped.
 states:
 	SEAWORTHY_STATES=1000000 SEAWORTHY_STRIDE=1 $(GO) test -run 'Every' -v -timeout 30m ./wal
 
-# The 114 bugs that the README counts: all but the controls and the small mistakes from P6 on.
+# The 114 bugs in docs/results/bugs.md: all but the controls and the small mistakes from P6 on.
 ROWS ?= $(basename $(notdir $(wildcard testdata/bugs/[BS]*.patch testdata/bugs/P[1-5].patch)))
-# After so much CPU time a hunt from one base gives up.
+# A hunt from one first seed gives up after this much CPU time.
 CPU ?= 20s
-# With the profile, building a row takes longer than hunting it.
+# With profile-guided optimization, building a bug takes longer than finding it.
 BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
 
-# Each of them from twenty bases, with a focus on what it needs and without, with a table. It took 113 minutes on two cores.
+# Hunt each bug from twenty first seeds, with and without a focus, and write the table. Takes 113 minutes on two cores.
 bugs:
 	@mkdir -p .cache
 	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs.jsonl
 	$(BUGBANK) shrink $(ROWS) --cpu 10m --json > .cache/small.jsonl
-	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/bugs.md
+	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/results/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
 
-# Which of them a hunt misses when one kind of fault is left out. 49 minutes of CPU.
+# Show which bugs a hunt misses without each kind of fault. Takes 49 minutes of CPU time.
 ablation:
-	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/ablation.md
+	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/results/ablation.md
 
-# What longer and longer hunts have seen; the end of docs/stopping.md.
+# Show how coverage grows with the length of a hunt. Rewrites the code block in docs/results/stopping.md.
 STOPS ?= 1 10 100 700
 stopping:
 	@mkdir -p .cache
 	$(GO) build -o .cache ./cmd/simrun
-	@set -e; { sed '/^```/q' docs/stopping.md; for seeds in $(STOPS); do \
-		.cache/simrun hunt --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (marks|seen|known bugs) )' .cache/hunt.txt; \
+	@set -e; { sed '/^```/q' docs/results/stopping.md; for seeds in $(STOPS); do \
+		.cache/simrun hunt --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (coverage|mark pairs|known bugs) )' .cache/hunt.txt; \
 	done; echo '```'; } > .cache/stopping.md
-	mv .cache/stopping.md docs
+	mv .cache/stopping.md docs/results
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-# What the compiler reads to make simrun faster, by a twentieth to a tenth: where a simulation spends its time. An old
-# profile does no harm, so make this one again when much has changed.
+# Regenerate the profile for profile-guided optimization, which makes simrun 5 to 10 % faster. A stale profile does no
+# harm, so this is needed only after large changes.
 profile:
 	cd sim && GOGC=400 $(GO) test -run '^$$' -bench 'Simulation$$|Seeds$$' -cpu 1 -benchtime 150x -cpuprofile ../cmd/simrun/default.pgo -o /dev/null .
 
-# Simulated seconds per second of CPU time, as simrun has them, in turn with those of a bare loop of etcd's raft. On a shared machine
-# both change by half from one minute to the next, and their ratio much less.
+# Measure simulated seconds per CPU second, built as in simrun, alternating with a bare loop of etcd's raft. On a shared
+# machine both figures vary by half from minute to minute, but their ratio varies much less.
 speed:
 	@mkdir -p .cache
 	$(GO) test -c -pgo cmd/simrun/default.pgo -o .cache/sim.test ./sim
@@ -130,30 +130,29 @@ speed:
 		{ .cache/sim.test -test.run '^$$' -test.bench 'Simulation$$' -test.benchtime 12x; .cache/bare -rounds 9; } | grep -o '[0-9.]* sim-s/cpu-s' | paste -s -; \
 	done | awk '{ printf "%.2f  %4.0f sim-s/cpu-s, the bare loop %4.0f\n", $$1 / $$3, $$1, $$3 }' | sort -n
 
-# The core beside those of others, each measured in turn. They are in modules of
-# their own, so that nobody else needs them.
+# Benchmark the core against other Raft libraries. The benchmarks are separate modules, to keep their dependencies out
+# of this one.
 peers:
 	cd bench && $(GO) run .
 
-# Whole clusters, ours and those of others, with sockets and disks; the page is docs/clusters-compared.md.
+# Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
-	cd bench/clusters && $(GO) run . -out ../../docs/clusters-compared.md
+	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md
 
-# What clients of Redis that others wrote, redis-cli, redis-benchmark and curl tell while replicas are killed; the tables in docs/redis.md.
+# Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.
 clients:
-	cd bench/clients && $(GO) run . -out ../../docs/redis.md
+	cd bench/clients && $(GO) run . -out ../../docs/results/redis-clients.md
 
-# How many writes a second go through one replica, for clients of Redis and over HTTP; the last table in docs/redis.md. On a quiet machine.
+# Measure throughput through one replica, for Redis clients and over HTTP. Run it on a quiet machine.
 clients-speed:
-	cd bench/clients && $(GO) run . -speed -out ../../docs/redis.md
+	cd bench/clients && $(GO) run . -speed -out ../../docs/results/redis-clients.md
 
-# What the logs of others, and ours, make of damaged files; damage-page writes
-# docs/logs-compared.md too.
+# Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
 damage:
 	cd bench/logs && $(GO) run .
 damage-page:
-	cd bench/logs && $(GO) run . -out ../../docs/logs-compared.md
+	cd bench/logs && $(GO) run . -out ../../docs/results/logs-compared.md
 
-# What a durable entry costs in each of them, on the disk for temporary files.
+# Measure the cost of a durable entry in each of those logs, on the disk that holds temporary files.
 syncs:
 	cd bench/logs && $(GO) run . -syncs

@@ -11,13 +11,14 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 const (
-	// openEndedSeeds is how many seeds must exist from the first one on if a campaign has
-	// no number of seeds: more than anyone has time for.
+	// openEndedSeeds is how many seeds must remain after the first one if Options.Seeds is 0. No campaign can use up
+	// that many.
 	openEndedSeeds = 1 << 40
 
 	// FailuresMax is the number of failing seeds after which a campaign stops by default.
@@ -30,12 +31,12 @@ const (
 // Options configures a campaign. With neither Seeds nor For it runs until it is interrupted
 // or enough seeds have failed.
 type Options struct {
-	// Base is the first seed; the others follow in order.
+	// Base is the first seed. The campaign runs consecutive seeds from there.
 	Base uint64
 	// Seeds is the number of seeds to run; 0 means no limit.
 	Seeds uint64
-	// Shard is the part of these seeds to run; the zero Shard is all of them. A shard keeps its result
-	// in Dir, and goes on from there when it is run again: see Checkpoint.
+	// Shard selects a part of these seeds; the zero Shard selects all. A shard saves a Checkpoint under Dir and resumes
+	// from it when it is run again.
 	Shard Shard
 	// For is how long new seeds are started; 0 means no limit.
 	For time.Duration
@@ -44,8 +45,7 @@ type Options struct {
 	// FailuresMax is the number of failing seeds after which to stop; 0 means the
 	// constant FailuresMax.
 	FailuresMax int
-	// Focus names features that every scenario must have (see sim.ParseFocus); with ""
-	// the seed decides.
+	// Focus names features that every scenario must have (see sim.ParseFocus). If it is empty, each seed picks its own.
 	Focus string
 	// Scenario, if not nil, is run with every seed, in place of one drawn from the seed.
 	Scenario *sim.Scenario
@@ -53,31 +53,28 @@ type Options struct {
 	Workload func() sim.Workload
 	// Disk makes the replicas' disks (see sim.Options); nil means the simulator's.
 	Disk func(core.Configuration) sim.Disk
-	// Host puts a layer in front of the simulator's Host (see sim.Options); nil means none.
+	// Host wraps the simulator's Host (see sim.Options); nil means no wrapper.
 	Host func(core.ReplicaID, replica.Host) replica.Host
-	// Dir is the folder in which each failing seed leaves a folder of its own; with ""
-	// none is written.
+	// Dir is the directory under which each failing seed gets its own directory. If it is empty, nothing is written.
 	Dir string
 
-	// Command returns the command that repeats a seed, if simrun cannot: in a test, or for
-	// another state machine. It may be nil.
+	// Command, if not nil, returns the command that repeats a seed. Set it when simrun cannot repeat the run, as in a
+	// test or with another state machine.
 	Command func(seed uint64) string
 
-	// Each, if not nil, is called with every outcome, in the order of the seeds, on the
-	// goroutine of Run.
+	// Each, if not nil, is called with every outcome, in seed order, on the goroutine that called Run.
 	Each func(*Outcome)
-	// GoesOn, if not nil, is called before the first seed of a shard that was run before, with
-	// what it has done so far.
+	// GoesOn, if not nil, is called when a shard resumes from a checkpoint, with the results so far.
 	GoesOn func(*Summary)
 	// Progress, if not nil, is called a few times a second on the same goroutine.
 	Progress func(*Summary)
 
-	// simulate replaces sim.Run in the tests of this package, and create a real disk.
+	// Tests replace simulate, which defaults to sim.Run, and create, which defaults to os.Create.
 	simulate func(*sim.Options) *sim.Result
 	create   func(name string) (io.WriteCloser, error)
 }
 
-// Default returns the options of simrun without a command: the campaign ends within half a
+// Default returns the options that simrun uses when it is given no command. That campaign finishes within half a
 // minute, even if seeds fail.
 func Default(dir string) Options {
 	return Options{Base: 1, For: 25 * time.Second, Dir: dir}
@@ -90,7 +87,7 @@ func (o *Options) String() string {
 	what := "seeds"
 	switch {
 	case d.Shard.Of > 0:
-		what = fmt.Sprintf("%s of %s", grouped(d.Shard.seeds(d.Seeds)), counted(d.Seeds, "seed"))
+		what = fmt.Sprintf("%s of %s", humanize.Comma(d.Shard.seeds(d.Seeds)), counted(d.Seeds, "seed"))
 	case d.Seeds > 0:
 		what = counted(d.Seeds, "seed")
 	}
@@ -101,10 +98,10 @@ func (o *Options) String() string {
 	if d.Focus != "" {
 		text += ", focus " + d.Focus
 	}
-	return text + "; Ctrl-C ends with a summary"
+	return text + "; Ctrl-C stops and prints a summary"
 }
 
-// Check returns an error that tells the user what is wrong with the options.
+// Check returns an error if the options are invalid.
 func (o *Options) Check() error {
 	switch {
 	case o.For < 0:
@@ -148,11 +145,12 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Run runs the campaign and returns its summary. Cancelling the context ends it early and
-// marks the summary as interrupted. An error means that no seed was run: either the options
-// are wrong, and the summary is nil, or the folders of failing seeds could not be written
-// (CheckDir). If a folder cannot be written later, the campaign goes on, and the outcome of
-// that seed says so.
+// Run runs the campaign and returns its summary. Canceling ctx stops the campaign early and marks the summary as
+// interrupted.
+//
+// An error means that no seed was run: the options are invalid, in which case the summary is nil, or Dir is not
+// writable (see CheckDir), or a shard cannot use its checkpoint. If a failing seed's files cannot be written later, the
+// campaign continues, and Outcome.NotWritten lists them.
 func Run(ctx context.Context, o Options) (*Summary, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
@@ -189,7 +187,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	run := func(n uint64) *Outcome { return o.runSeed(o.Shard.seed(o.Base, done+n)) }
 	s.Interrupted = pool.Run(ctx, p, run, func(_ uint64, out *Outcome) (more bool) {
 		if out.Failed() && !out.misused() && o.Dir != "" {
-			o.leaveFolder(out) // the workers keep running meanwhile
+			o.leaveFolder(out) // The workers keep running meanwhile.
 		}
 		s.add(out)
 		if kept != nil && !out.misused() {
@@ -198,7 +196,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 		if o.Each != nil {
 			o.Each(out)
 		}
-		// So the summary ends with the same seed on any machine.
+		// Deciding here, in seed order, makes the summary end with the same seed on every machine.
 		return s.Failures < o.FailuresMax && !s.misused()
 	})
 	if kept != nil && !s.misused() {
@@ -207,7 +205,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	return s, nil
 }
 
-// RunSeed runs one seed as a campaign would, and writes its folder if it fails.
+// RunSeed runs one seed as a campaign would, and writes its directory if it fails.
 func (o Options) RunSeed(seed uint64) *Outcome {
 	o.setDefaults()
 	out := o.runSeed(seed)
@@ -216,12 +214,12 @@ func (o Options) RunSeed(seed uint64) *Outcome {
 	case o.Dir != "":
 		o.leaveFolder(out)
 	default:
-		o.tell(out, o.simOptions(seed))
+		o.addTimeline(out, o.simOptions(seed))
 	}
 	return out
 }
 
-// runSeed runs one seed; one seed in twenty is run twice, to compare.
+// runSeed runs one seed. It runs one seed in twenty a second time, to detect nondeterminism.
 func (o *Options) runSeed(seed uint64) *Outcome {
 	first := OutcomeOf(o.simulate(o.simOptions(seed)), o.Focus)
 	if o.Command != nil {

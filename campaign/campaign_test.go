@@ -23,8 +23,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// toy stands in for the simulator: what a seed comes to is up to the test. It
-// takes a few decisions, so that there is a tape.
+// toy is a stub for the simulator, whose verdicts the test chooses. It draws a few decisions, so that there is a tape.
 func toy(verdict func(seed uint64) sim.Verdict) func(*sim.Options) *sim.Result {
 	return func(o *sim.Options) *sim.Result {
 		src := o.Source
@@ -68,8 +67,7 @@ func mustRun(t *testing.T, o Options) *Summary {
 	return s
 }
 
-// TestOrderDoesNotDependOnWorkers: one worker and many say the same, even when
-// late seeds are quick and early ones slow.
+// One worker and many give the same result, even when later seeds finish first.
 func TestOrderDoesNotDependOnWorkers(t *testing.T) {
 	campaign := func(jobs int) (lines string, s *Summary) {
 		synctest.Test(t, func(t *testing.T) {
@@ -100,8 +98,7 @@ func TestOrderDoesNotDependOnWorkers(t *testing.T) {
 	}
 }
 
-// TestHashSeesOrderAndSeeds: the hash of a campaign is none that another one
-// could have by chance.
+// A campaign's hash depends on its seeds and their order.
 func TestHashSeesOrderAndSeeds(t *testing.T) {
 	hash := func(base, seeds uint64) uint64 {
 		return mustRun(t, Options{Base: base, Seeds: seeds, simulate: toy(allPass)}).TraceHash()
@@ -172,8 +169,7 @@ func TestPanicFailsItsSeedOnly(t *testing.T) {
 	}
 }
 
-// TestNondeterminismIsSeen: a seed that comes out otherwise the second time is
-// a failure of its own kind, also if it failed.
+// A seed that gives a different run the second time gets the verdict nondeterminism, even if it had failed.
 func TestNondeterminismIsSeen(t *testing.T) {
 	var runs atomic.Uint64
 	simulate := toy(allPass)
@@ -204,8 +200,7 @@ func TestRecordingThatDiffersIsNondeterminism(t *testing.T) {
 	}
 }
 
-// TestTimeBudget: seeds that were begun are finished and counted, and they are
-// the first ones.
+// When time runs out, the started seeds are finished and counted, without gaps.
 func TestTimeBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		simulate := toy(allPass)
@@ -248,8 +243,7 @@ func TestInterrupted(t *testing.T) {
 	})
 }
 
-// TestFolder: what a failing seed leaves is enough to do it again, and says
-// how.
+// A failing seed's directory is enough to replay it, and includes the command.
 func TestFolder(t *testing.T) {
 	dir := t.TempDir()
 	simulate := toy(failing(3))
@@ -286,8 +280,7 @@ func TestFolder(t *testing.T) {
 	}
 }
 
-// TestFolderThatCanNotBeWritten is noticed before anything is run, by whatever
-// runs seeds.
+// An unwritable directory is reported before any seed runs.
 func TestFolderThatCanNotBeWritten(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
@@ -308,8 +301,7 @@ func TestFolderThatCanNotBeWritten(t *testing.T) {
 	}
 }
 
-// TestCheckDirLeavesNothing: that a folder can be written is tried without a
-// trace, and without a seed that fails there is none.
+// CheckDir leaves nothing behind, and a campaign without failures creates no directory.
 func TestCheckDirLeavesNothing(t *testing.T) {
 	top := t.TempDir()
 	for _, dir := range []string{"", top, filepath.Join(top, "a"), filepath.Join(top, "b", "c", "d")} {
@@ -323,8 +315,8 @@ func TestCheckDirLeavesNothing(t *testing.T) {
 	}
 }
 
-// smallDisk takes so many bytes in all, and gives those of a file back when it
-// is closed without them all. It is for files made one after another.
+// smallDisk accepts a limited number of bytes, and frees those of a file that is closed incomplete. Files must be
+// written one at a time.
 type smallDisk struct {
 	free  int
 	names []string // in the order in which they were made
@@ -373,9 +365,8 @@ func chatty(o *sim.Options) *sim.Result {
 	return r
 }
 
-// TestFullDisk: what is needed most is written first, so that the disk may be
-// full at any byte of the rest. What could not be written is said, nothing of it
-// stays, the hunt goes on, and its exit code is that of the violation.
+// The most important files are written first, so the disk may fill up at any later byte. Incomplete files are removed
+// and reported, the hunt continues, and the exit code is that of the violation.
 func TestFullDisk(t *testing.T) {
 	d := &smallDisk{free: 1 << 30}
 	s := mustRun(t, Options{Base: 3, Seeds: 1, Dir: t.TempDir(), simulate: chatty, create: d.create})
@@ -435,7 +426,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// TestPageInTheFolder: the folder has a page that says what went wrong, and how to go on from there.
+// The directory has a report that describes the failure and the next steps.
 func TestPageInTheFolder(t *testing.T) {
 	s := mustRun(t, Options{Base: 3, Seeds: 1, Dir: t.TempDir(), simulate: chatty})
 	o := s.Failed[0]
@@ -450,8 +441,7 @@ func TestPageInTheFolder(t *testing.T) {
 	}
 }
 
-// TestModelThatPanicsInTheFolder: whatever happens while a folder is written, the
-// violation is told, and what can be written is.
+// If the model panics while the directory is written, the violation is still reported, and the other files are written.
 func TestModelThatPanicsInTheFolder(t *testing.T) {
 	s := mustRun(t, Options{Base: 3, Seeds: 1, Dir: t.TempDir(), simulate: func(o *sim.Options) *sim.Result {
 		r := chatty(o)
@@ -485,8 +475,7 @@ func TestReadReproRefuses(t *testing.T) {
 	}
 }
 
-// TestReadReproChecksTheScenario: a file that was edited is refused by the name
-// of the field; nothing is run, and nothing panics.
+// An invalid edit to repro.json gives an error that names the field. Nothing runs and nothing panics.
 func TestReadReproChecksTheScenario(t *testing.T) {
 	src := choice.NewRecording(1)
 	r := &Repro{Version: reproVersion, Seed: 1, Scenario: *LeaseScenario(100_000, 100_000, true), Tape: src.Tape()}
@@ -554,8 +543,7 @@ func TestSummaryLine(t *testing.T) {
 	}
 }
 
-// TestSummaryText: what a campaign ends with fits a screen of 24 lines, however
-// much has failed.
+// The summary fits a screen of 24 lines, however many seeds failed.
 func TestSummaryText(t *testing.T) {
 	for _, seeds := range [][]uint64{{3}, {1, 2, 3, 4, 5, 6, 7, 8}} {
 		s := mustRun(t, Options{Base: 1, Seeds: 9, simulate: toy(failing(seeds...))})
@@ -567,7 +555,7 @@ func TestSummaryText(t *testing.T) {
 		passed := fmt.Sprintf("passed %d, safety %d", 9-len(seeds), len(seeds))
 		first := fmt.Sprintf("go run ./cmd/simrun run --seed %d\n", seeds[0])
 		for _, want := range []string{
-			"9 seeds from 1", fmt.Sprintf("%d failed", len(seeds)), passed, "safety Election Safety", "never " + check.MarkNames[1], first,
+			"9 seeds from 1", fmt.Sprintf("%d failed", len(seeds)), passed, "safety Election Safety", "missing " + check.MarkNames[1], first,
 		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("summary does not say %q:\n%s", want, text)
@@ -649,8 +637,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// TestMisuseEndsACampaign: what one seed cannot run no other can, and it leaves
-// nothing behind that could be replayed.
+// Invalid options stop a campaign at its first seed, and leave nothing to replay.
 func TestMisuseEndsACampaign(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Run(t.Context(), Options{Base: 1, Seeds: 100, Jobs: 1, Dir: dir, Workload: func() sim.Workload { return nil }})
@@ -665,7 +652,7 @@ func TestMisuseEndsACampaign(t *testing.T) {
 	}
 }
 
-// TestOptionsAreChecked: what would hang, wrap or run nothing is refused.
+// Options that would hang, overflow or run nothing are refused.
 func TestOptionsAreChecked(t *testing.T) {
 	plain := sim.Plain()
 	for says, o := range map[string]Options{

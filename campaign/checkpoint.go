@@ -22,33 +22,33 @@ import (
 const (
 	checkpointName    = "shard.json"
 	checkpointVersion = 2
-	// checkpointBytesMax bounds a checkpoint: the trace hashes of all its seeds take two thirds of that.
+	// checkpointBytesMax bounds the size of a checkpoint. The trace hashes of the largest shard take two thirds of it.
 	checkpointBytesMax = 16 * shardSeedsMax
 
-	// checkpointEvery is how much work a shard may lose that ends without notice.
+	// checkpointEvery bounds the work that a shard loses if it is killed.
 	checkpointEvery = 30 * time.Second
 )
 
-// Checkpoint is the content of shard.json: what a shard has come to so far. Merge makes one
-// summary of those of all shards, and a shard that is started again goes on from its own.
+// Checkpoint is the content of shard.json: the results of a shard so far. A restarted shard resumes from its
+// checkpoint, and Merge combines the checkpoints of all shards into one summary.
 type Checkpoint struct {
 	Version int    `json:"version"`
 	Shard   uint64 `json:"shard"` // from 1 to Shards
 	Shards  uint64 `json:"shards"`
 
-	// What the whole campaign is: all its shards have this in common.
+	// These fields identify the campaign. They are the same in all its shards.
 	Base     uint64        `json:"base"`
-	Wanted   uint64        `json:"wanted"` // seeds of all shards
+	Wanted   uint64        `json:"wanted"` // number of seeds in all shards together
 	Focus    string        `json:"focus,omitempty"`
 	Scenario *sim.Scenario `json:"scenario,omitempty"`
 	Code
-	// Program is the digest of the program's file. Two programs certainly make the same runs if it is the
-	// same, or if both were built from one commit without changes.
+	// Program is the digest of the executable. Two programs are known to produce the same runs if their digests match,
+	// or if both were built from the same unmodified commit.
 	Program string `json:"program"`
 
-	Seeds       uint64            `json:"seeds"` // finished: the first ones of the shard
+	Seeds       uint64            `json:"seeds"` // number of finished seeds, from the shard's first
 	FailuresMax int               `json:"failures_max"`
-	Runs        []SeedLine        `json:"runs"` // that failed
+	Runs        []SeedLine        `json:"runs"` // the failed runs
 	Verdicts    map[string]uint64 `json:"verdicts"`
 	Totals
 	SimulatedNanos uint64            `json:"simulated_nanos"`
@@ -58,42 +58,42 @@ type Checkpoint struct {
 	MarkSeeds      map[string]uint64 `json:"mark_seeds"`
 	Faults         map[string]uint64 `json:"faults"`
 	FaultSeeds     map[string]uint64 `json:"fault_seeds"`
-	// MarkPairs has a byte for each pair of marks: in how many runs both were reached, up to two.
+	// MarkPairs has one byte per pair of coverage marks: the number of runs that reached both, capped at two.
 	MarkPairs []byte         `json:"mark_pairs"`
 	Recovery  RecoveryCounts `json:"recovery_ticks"`
-	// TraceHashes has eight bytes for each seed, the lowest first. The hash of a campaign is of
-	// all of them in the order of the seeds, so the hashes of its shards would not do.
+	// TraceHashes has eight little-endian bytes per seed. The campaign's hash folds all of them in seed order, so it
+	// cannot be computed from one hash per shard.
 	TraceHashes []byte `json:"trace_hashes"`
-	// Digest is that of the file up to here. One wrong letter could make failures vanish.
+	// Digest is the checksum of the file up to this field. Without it, one corrupt byte could hide failures.
 	Digest string `json:"digest,omitempty"`
 }
 
 // digestField begins the last field of the file.
 const digestField = `,"digest":"`
 
-// sealed returns the file of a checkpoint, given its JSON up to the last field before the digest.
+// sealed appends the digest field and the closing brace to the other JSON fields of a checkpoint.
 func sealed(fields []byte) []byte {
 	return fmt.Appendf(slices.Clip(fields), "%s%s\"}\n", digestField, hashText(digest.Finish(digest.Bytes(0, fields))))
 }
 
-// RecoveryCounts says how many healed clusters took how many ticks to recover.
+// RecoveryCounts is a histogram of recovery times in ticks. RecoveryLine explains the Nearest fields.
 type RecoveryCounts struct {
-	Counts       map[uint64]uint32 `json:"counts"` // by ticks; rounded up a little if there are many
+	Counts       map[uint64]uint32 `json:"counts"` // by ticks; large values are rounded up slightly
 	Max          uint64            `json:"max"`
 	Nearest      uint64            `json:"nearest"`
 	NearestBound uint64            `json:"nearest_bound"`
 	NearestSeed  uint64            `json:"nearest_seed"`
 }
 
-// keeper keeps the checkpoint of a shard that runs.
+// keeper maintains the checkpoint of a running shard.
 type keeper struct {
 	dir   string
 	now   Checkpoint // its counts are those of the last save
 	saved time.Time
 }
 
-// keep returns the keeper of the shard that o describes, and adds to s what earlier starts have
-// done. It refuses to go on with the work of another program, or of another campaign.
+// keep returns the keeper for the shard that o describes, and adds the results of an earlier checkpoint to s. It
+// refuses a checkpoint from another program or another campaign.
 func (o *Options) keep(s *Summary) (*keeper, error) {
 	k := &keeper{dir: o.Shard.folder(o.Dir), now: Checkpoint{
 		Version: checkpointVersion, Shard: o.Shard.Number, Shards: o.Shard.Of,
@@ -117,9 +117,9 @@ func (o *Options) keep(s *Summary) (*keeper, error) {
 		}
 		k.now.TraceHashes = earlier.TraceHashes
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w; to begin this shard anew, remove %s", err, k.dir)
+		return nil, fmt.Errorf("%w; to restart this shard from the beginning, remove %s", err, k.dir)
 	default:
-		// The others would not fit later, when all have run.
+		// Compare with a sibling shard now. Otherwise a mismatch would show only at the merge, after all the work.
 		if others, err := checkpointsIn(o.Dir); err == nil && len(others) > 0 {
 			if other, err := readCheckpoint(others[0]); err == nil {
 				if err := k.now.mustContinue(other, filepath.Dir(others[0])); err != nil {
@@ -131,28 +131,29 @@ func (o *Options) keep(s *Summary) (*keeper, error) {
 	return k, k.save(s)
 }
 
-// programDigest returns the digest of the file of this program.
+// programDigest returns the digest of the running executable.
 func programDigest() (string, error) {
 	name, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("finding out which program this is: %w", err)
+		return "", fmt.Errorf("identifying this executable: %w", err)
 	}
 	text, err := os.ReadFile(name)
 	if err != nil {
-		return "", fmt.Errorf("finding out which program this is: %w", err)
+		return "", fmt.Errorf("identifying this executable: %w", err)
 	}
 	return hashText(digest.Finish(digest.Bytes(0, text))), nil
 }
 
-// mustContinue returns an error unless c is of the same campaign as what is in a folder.
+// mustContinue returns an error unless c belongs to the same campaign as the checkpoint there, found in dir.
 func (c *Checkpoint) mustContinue(there *Checkpoint, dir string) error {
 	if then, now := there.differs(c); then != "" {
-		return fmt.Errorf("%s has results of %s, and this is %s; go on as it was begun, or name another folder with --out", dir, then, now)
+		return fmt.Errorf("%s has results of %s, and this is %s; resume with the original options and program, or choose another directory with --out", dir, then, now)
 	}
 	return nil
 }
 
-// differs says in what the campaigns of two shards differ, for each of them, or returns "".
+// differs describes the first difference between the campaigns of c and d, once for each side. It returns empty strings
+// if both belong to the same campaign.
 func (c *Checkpoint) differs(d *Checkpoint) (ofC, ofD string) {
 	for _, f := range [...]struct {
 		format string
@@ -178,13 +179,13 @@ func (c *Checkpoint) differs(d *Checkpoint) (ofC, ofD string) {
 func (c *Checkpoint) program() string {
 	text := "the program with digest " + c.Program + ", commit " + c.Commit + overlayText(c.Code)
 	if c.Commit == unknownCommit {
-		text += " (go run records none, and makes another file than go build)"
+		text += " (go run records no commit, and its executable differs from that of go build)"
 	}
 	return text
 }
 
-// add notes an outcome that was added to s, and saves the checkpoint from time to time. If that
-// fails, it is tried again later.
+// add records an outcome that was just added to s, and saves the checkpoint periodically. A failed save is retried at
+// the next interval.
 func (k *keeper) add(o *Outcome, s *Summary) {
 	k.now.TraceHashes = binary.LittleEndian.AppendUint64(k.now.TraceHashes, o.TraceHash)
 	if time.Since(k.saved) >= checkpointEvery {
@@ -192,7 +193,7 @@ func (k *keeper) add(o *Outcome, s *Summary) {
 	}
 }
 
-// save writes the checkpoint. Until it is whole, and on the disk, the one before is there.
+// save replaces the checkpoint atomically and durably.
 func (k *keeper) save(s *Summary) error {
 	k.saved = time.Now()
 	k.now.take(s)
@@ -209,8 +210,8 @@ func (k *keeper) save(s *Summary) error {
 	return nil
 }
 
-// replaceFile writes a file that is always whole, whenever the process or the machine ends, and
-// also if another process writes it at the same time.
+// replaceFile writes a file atomically. The file stays complete after a crash or a power loss, and also if another
+// process writes it at the same time.
 func replaceFile(dir, name string, text []byte) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -226,7 +227,7 @@ func replaceFile(dir, name string, text []byte) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	if runtime.GOOS == "windows" { // it has no sync of folders
+	if runtime.GOOS == "windows" { // Windows cannot fsync a directory.
 		return nil
 	}
 	d, err := os.Open(dir)
@@ -236,7 +237,7 @@ func replaceFile(dir, name string, text []byte) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// take takes the counts of s.
+// take copies the counts from s.
 func (c *Checkpoint) take(s *Summary) {
 	s.measure()
 	c.Seeds, c.Verdicts, c.Totals = s.Seeds, s.Verdicts, s.Totals
@@ -272,7 +273,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 			return err
 		}
 		o.Focus = c.Focus
-		if o.Folder != "" && c.Overlay != Overlay() { // it fails only with what was built in there
+		if o.Folder != "" && c.Overlay != Overlay() { // The run fails only with that planted bug.
 			o.Command = replayCommand(c.Overlay, o.Folder)
 		}
 		s.Failed = append(s.Failed, o)
@@ -292,7 +293,7 @@ func (c *Checkpoint) addTo(s *Summary) error {
 		for name, n := range counts.from {
 			i := slices.Index(counts.names, name)
 			if i < 0 {
-				return fmt.Errorf("this program does not know %q: use the one that made the file, %s", name, c.program())
+				return fmt.Errorf("this program does not know %q: use the program that wrote the file, %s", name, c.program())
 			}
 			counts.to[i] += n
 		}
@@ -325,7 +326,7 @@ func byName(names []string, counts []uint64) map[string]uint64 {
 	return m
 }
 
-// checkpointsIn returns the checkpoints in a folder of a campaign, or the one in the folder of a shard.
+// checkpointsIn returns the names of the checkpoints in dir, which belongs to a campaign or to a single shard.
 func checkpointsIn(dir string) ([]string, error) {
 	if name := filepath.Join(dir, checkpointName); exists(name) {
 		return []string{name}, nil
@@ -345,12 +346,12 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// readCheckpoint reads a checkpoint. Whatever is in the file, what it returns can be used.
+// readCheckpoint reads and validates a checkpoint. The result is safe to use whatever the file contained.
 func readCheckpoint(name string) (*Checkpoint, error) {
 	if info, err := os.Stat(name); err != nil {
 		return nil, err
 	} else if info.Size() > checkpointBytesMax {
-		return nil, fmt.Errorf("%s: %d bytes are more than a shard can have", name, info.Size())
+		return nil, fmt.Errorf("%s: %d bytes is too large for a shard's checkpoint", name, info.Size())
 	}
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -364,7 +365,7 @@ func readCheckpoint(name string) (*Checkpoint, error) {
 		return nil, fmt.Errorf("%s: version %d, but this program reads version %d; use %s", name, c.Version, checkpointVersion, c.program())
 	}
 	if at := bytes.LastIndex(text, []byte(digestField)); at < 0 || !bytes.Equal(sealed(text[:at]), text) {
-		return nil, fmt.Errorf("%s: it is damaged, or was edited: its digest does not fit", name)
+		return nil, fmt.Errorf("%s: it is damaged, or was edited: its digest does not match", name)
 	}
 	cut := Options{Base: c.Base, Seeds: c.Wanted, Shard: Shard{c.Shard, c.Shards}, Dir: filepath.Dir(name)}
 	switch err := cut.Check(); {
@@ -372,9 +373,9 @@ func readCheckpoint(name string) (*Checkpoint, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	case c.Shards == 0 || c.Seeds > cut.Shard.seeds(c.Wanted) || uint64(len(c.TraceHashes)) != 8*c.Seeds || uint64(len(c.Runs)) > c.Seeds ||
 		len(c.MarkPairs) != len(pairs{}):
-		return nil, fmt.Errorf("%s: it is damaged: its counts do not fit each other", name)
+		return nil, fmt.Errorf("%s: it is damaged: its counts are inconsistent", name)
 	}
-	for i := range c.Runs { // the folder may have been brought here from elsewhere
+	for i := range c.Runs { // The directory may have been copied from another machine.
 		if here := filepath.Join(filepath.Dir(name), filepath.Base(c.Runs[i].Folder)); c.Runs[i].Folder != "" && exists(here) {
 			c.Runs[i].Folder = here
 		}

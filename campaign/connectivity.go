@@ -10,12 +10,13 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// ConnectivityOptions selects runs of partial connectivity. The zero values of Size, Case
-// and Graph select all of them.
+// ConnectivityOptions selects runs with partial connectivity. The zero values of Size, Case and Graph select all graphs
+// and cases.
 type ConnectivityOptions struct {
 	// Size is 3 or 5: it selects the graphs of that many replicas, and no named case.
 	Size int
@@ -23,8 +24,8 @@ type ConnectivityOptions struct {
 	Case string
 	// Graph, if not nil, selects one graph of Size replicas by its number.
 	Graph *int
-	// Seeds is the number of seeds for each graph and case, from 1 on; 0 means
-	// ConnectivitySeeds. Seed, unless 0, is the only seed to run.
+	// Seeds is the number of seeds for each graph and case, starting at seed 1; 0 means ConnectivitySeeds. Seed, unless
+	// it is 0, is the only seed to run.
 	Seeds, Seed uint64
 	// Every selects every nth graph only; 0 means 1.
 	Every int
@@ -38,8 +39,7 @@ type ConnectivityOptions struct {
 // ConnectivitySeeds is the default number of seeds for each graph and case.
 const ConnectivitySeeds = 20
 
-// connectivityRunsMax bounds the number of runs, because a few words about each are kept
-// until all are done.
+// connectivityRunsMax bounds the number of runs, because each one occupies a few words of memory until all are done.
 const connectivityRunsMax = 100_000_000
 
 // ConnectivitySummary is the result of RunConnectivity.
@@ -50,8 +50,7 @@ type ConnectivitySummary struct {
 	Failures    uint64                 `json:"failures"`
 	Failed      []*ConnectivityFailure `json:"failed"` // the first few
 	Interrupted bool                   `json:"interrupted"`
-	// UpperTicks is the upper election timeout, AllowedTicks is how long a
-	// command may wait.
+	// UpperTicks is the upper election timeout. AllowedTicks is how long a command may wait.
 	UpperTicks   uint64  `json:"upper_ticks"`
 	AllowedTicks uint64  `json:"allowed_ticks"`
 	RealSeconds  float64 `json:"real_seconds"`
@@ -62,9 +61,8 @@ type ConnectivitySummary struct {
 	hash uint64
 }
 
-// ConnectivityRow sums up one named case, or the graphs of one size and class. Its ticks
-// are how long the first command after the change of links took to be committed, over the
-// runs in which it was committed.
+// ConnectivityRow summarizes one named case, or the graphs of one size and class. Its median, 99th percentile and
+// maximum measure the time to commit the first command after the links were cut, over the runs that committed it.
 type ConnectivityRow struct {
 	Name     string `json:"name"`
 	Replicas int    `json:"replicas"`
@@ -115,11 +113,10 @@ type connectivityDone struct {
 	failures         uint64
 	hash             uint64
 	failed           []*ConnectivityFailure
-	cut              bool // ended early by the context
+	cut              bool // stopped early by the context
 }
 
-// Check returns an error that tells the user what is wrong with the options.
-// RunConnectivity checks whether the case and the graph exist.
+// Check returns an error if the options are invalid. RunConnectivity also checks that the case and the graph exist.
 func (o *ConnectivityOptions) Check() error {
 	switch {
 	case badJobs(o.Jobs) != nil:
@@ -132,8 +129,8 @@ func (o *ConnectivityOptions) Check() error {
 	return nil
 }
 
-// RunConnectivity does the selected runs. Cancelling the context ends it early and marks
-// the summary as interrupted. An error always concerns the options.
+// RunConnectivity executes the selected runs. Canceling ctx stops it early and marks the summary as interrupted. It
+// returns an error only for invalid options.
 func RunConnectivity(ctx context.Context, o ConnectivityOptions) (*ConnectivitySummary, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
@@ -237,8 +234,8 @@ func connectivityNames() (names string) {
 	return names
 }
 
-// Watch does the single run that the options select, and shows it: begin receives its
-// scenario, and trace every event. An error always concerns the options.
+// Watch executes the single run that the options select. It passes the scenario to begin and every event to trace. It
+// returns an error only for invalid options.
 func (o *ConnectivityOptions) Watch(begin func(*sim.Scenario), trace func(*sim.TraceEvent)) (*SingleOutcome, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
@@ -268,7 +265,7 @@ func (u *connectivityUnit) connectivity(seed uint64) sim.Connectivity {
 	return sim.DrawConnectivity(u.graph, seed)
 }
 
-// run runs all seeds of a unit, or as many as it can before ctx ends.
+// run runs the seeds of a unit until all have finished or ctx is done.
 func (u *connectivityUnit) run(ctx context.Context, o *ConnectivityOptions) *connectivityDone {
 	d := &connectivityDone{first: 1}
 	last := o.Seeds
@@ -373,22 +370,22 @@ func (s *ConnectivitySummary) WriteText(w io.Writer, st Style) error {
 	fmt.Fprintf(&b, "%-28s %8s %6s %8s %8s %9s   %6s %6s %6s %6s %6s %9s\n",
 		"", "replicas", "graphs", "runs", "live", "committed", "median", "p99", "max", "k", "later", "elections")
 	for _, r := range s.Rows {
-		fmt.Fprintf(&b, "%-28s %8d %6s %8s %8s %9s   ", r.Name, r.Replicas, grouped(r.Graphs), grouped(r.Runs), grouped(r.Live), grouped(r.Committed))
+		fmt.Fprintf(&b, "%-28s %8d %6s %8s %8s %9s   ", r.Name, r.Replicas, humanize.Comma(r.Graphs), humanize.Comma(r.Runs), humanize.Comma(r.Live), humanize.Comma(r.Committed))
 		if r.Committed > 0 {
 			fmt.Fprintf(&b, "%6d %6d %6d %6.2f %6d %9s", r.MedianTicks, r.P99Ticks, r.MaxTicks,
-				float64(r.MaxTicks)/float64(s.UpperTicks), r.WaitTicks, grouped(r.LaterElections))
+				float64(r.MaxTicks)/float64(s.UpperTicks), r.WaitTicks, humanize.Comma(r.LaterElections))
 		} else {
 			fmt.Fprintf(&b, "%6s %6s %6s %6s %6s %9s", "-", "-", "-", "-", "-", "-")
 		}
 		if r.Failures > 0 {
-			b.WriteString("  " + st.bad(grouped(r.Failures)+" failed"))
+			b.WriteString("  " + st.bad(humanize.Comma(r.Failures)+" failed"))
 		}
 		b.WriteByte('\n')
 	}
 	fmt.Fprintf(&b, "\n%s, %.1f s, %.1f s of CPU, trace hash %s: ", counted(s.Runs, "run"), s.RealSeconds, s.CPUSeconds, s.TraceHash)
 	switch {
 	case s.Failures > 0:
-		b.WriteString(st.bad(grouped(s.Failures) + " failed"))
+		b.WriteString(st.bad(humanize.Comma(s.Failures) + " failed"))
 	case s.Interrupted:
 		b.WriteString(st.warn("interrupted"))
 	default:

@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// What is said does not depend on the number of workers.
+// The result does not depend on the number of workers.
 func TestConnectivityWorkers(t *testing.T) {
 	var hashes []string
 	for _, jobs := range []int{1, 3} {
@@ -55,8 +55,8 @@ func TestConnectivityFailure(t *testing.T) {
 	}
 }
 
-// Whatever is under way ends soon, also if it is one graph with very many
-// seeds, and the summary says so and has what was done.
+// An interruption takes effect promptly, even within one graph with very many seeds. The summary reports it and
+// includes the finished runs.
 func TestConnectivityInterrupted(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
@@ -69,7 +69,7 @@ func TestConnectivityInterrupted(t *testing.T) {
 	}
 }
 
-// Behind the largest seed comes none.
+// The seed counter does not overflow after the largest seed.
 func TestConnectivityLargestSeed(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -91,8 +91,7 @@ func TestConnectivityCheck(t *testing.T) {
 	}
 }
 
-// A run that is watched says what was wrong with it, as text and as a line, also
-// if it panics.
+// A watched run reports its failure as text and as JSON, even if it panics.
 func TestConnectivityWatched(t *testing.T) {
 	o := ConnectivityOptions{Case: "switch", Seed: 2}
 	begun, events := 0, 0

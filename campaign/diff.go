@@ -10,15 +10,17 @@ import (
 	"strings"
 )
 
-// Parting is where two runs part: after so many events that were the same.
+// Parting describes where two runs diverge.
 type Parting struct {
+	// Same is the number of events that the runs share.
 	Same uint64
-	// Before are the last lines that both have, and After the next ones of each, as in trace.jsonl. One that has ended has none.
+	// Before holds the last shared events and After the next events of each run, as lines of trace.jsonl. A run that
+	// has ended has no lines in After.
 	Before []string
 	After  [2][]string
 }
 
-// partingLines is how many lines a Parting has of each kind.
+// partingLines is the maximum number of lines in Before and in each element of After.
 const partingLines = 6
 
 // Diff compares the events of two runs, as JSON lines. It returns nil if they are the same.
@@ -65,8 +67,8 @@ func Diff(a, b io.Reader) (*Parting, error) {
 	}
 }
 
-// Events runs s, and returns its events as JSON lines, as they come. An error of the run is one of the reader. Who
-// wants no more closes it.
+// Events starts the run and streams its events as JSON lines. The reader returns any error from the run. The caller
+// must close it.
 func (s *Single) Events() io.ReadCloser {
 	out, in := io.Pipe()
 	go func() {
@@ -74,12 +76,12 @@ func (s *Single) Events() io.ReadCloser {
 		again := *s
 		again.Trace = lines.add
 		_, err := again.Run()
-		_ = in.CloseWithError(errors.Join(err, lines.flush())) // nil is the end of the file
+		_ = in.CloseWithError(errors.Join(err, lines.flush())) // A nil error gives the reader io.EOF.
 	}()
 	return out
 }
 
-// EventText returns a line of JSON as NAME=VALUE, in their order, for people. A line that is no JSON object stays as it is.
+// EventText formats a JSON object as NAME=VALUE pairs, in their original order. Any other line is returned unchanged.
 func EventText(line string) string {
 	in := json.NewDecoder(bytes.NewReader([]byte(line)))
 	in.UseNumber()

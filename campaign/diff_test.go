@@ -1,8 +1,11 @@
 package campaign
 
 import (
+	"io"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 func TestDiff(t *testing.T) {
@@ -27,7 +30,7 @@ func TestDiff(t *testing.T) {
 	}
 }
 
-// A trace that ends within a line is not another run.
+// A trace that is truncated within a line is reported as damaged, not as a different run.
 func TestDiffOfADamagedTrace(t *testing.T) {
 	if _, err := Diff(strings.NewReader("1\n{\"step\":"), strings.NewReader("1\n2\n")); err == nil || !strings.Contains(err.Error(), "line 2 ") {
 		t.Error(err)
@@ -39,11 +42,16 @@ func TestDiffOfADamagedTrace(t *testing.T) {
 
 // A run has the same events each time, and another seed does something else.
 func TestEventsOfRuns(t *testing.T) {
-	same, err := Diff((&Single{Seed: 7}).Events(), (&Single{Seed: 7}).Events())
+	events := func(seed uint64) io.Reader {
+		r := (&Single{Seed: seed, Until: testsize.Pick[uint64](2000, 0)}).Events()
+		t.Cleanup(func() { r.Close() })
+		return r
+	}
+	same, err := Diff(events(7), events(7))
 	if same != nil || err != nil {
 		t.Errorf("%+v, %v", same, err)
 	}
-	other, err := Diff((&Single{Seed: 7}).Events(), (&Single{Seed: 8}).Events())
+	other, err := Diff(events(7), events(8))
 	if other == nil || err != nil {
 		t.Error("two seeds are the same run: ", err)
 	}

@@ -1,31 +1,18 @@
-// Package campaign runs many seeds of the simulator on many cores and reports the
-// results. It is the only part of the simulator with goroutines, clocks and files:
-// each run inside is single-threaded and independent of the others.
+// Package campaign runs many simulator seeds on many cores and reports the results. A campaign is what simrun calls a
+// hunt. This package holds the simulator's goroutines, clocks and files; each run is single-threaded and independent of
+// the others.
 //
-// The result of a campaign does not depend on the number of workers. Outcomes are
-// put back into the order of their seeds before anything is counted, printed or
-// folded into the campaign's hash. A campaign that ends early (time is up, ten seeds
-// have failed, someone pressed Ctrl-C) counts consecutive seeds from the first on.
+// The result of a campaign does not depend on the number of workers. Outcomes are put back into seed order before they
+// are counted, printed or folded into the campaign's trace hash. A campaign that stops early (its time is up, ten seeds
+// have failed, or the user pressed Ctrl-C) counts only consecutive seeds from the first.
 //
-//	campaign.go  Run: the options, and how a seed is run
-//	pool         jobs on several goroutines, results in their order
-//	outcome.go   what is kept of a run; verdicts and exit codes
-//	summary.go   what is kept of a campaign, in bounded memory; the JSON lines
-//	shard.go     a part of a campaign, for a process of its own
-//	checkpoint.go  what a shard has come to, as a file that it goes on from
-//	merge.go     one summary of all shards
-//	groups.go    failures grouped by what they violate
-//	single.go    one run: a seed, or the replay of a recorded run
-//	repro.go     repro.json: seed, code, scenario and tape
-//	folder.go    the folder of a failing seed
-//	small.go     the folder of a run that was made smaller, and where it comes from
-//	explain.go   what package report needs to explain a run on a page
-//	text.go      outcomes and summaries as text
-//	marks.go     what marks mean
-//	unseen.go    how much a campaign has seen, and how soon it would see something new
-//	known.go     how many bugs of the bank a hunt of this length finds
-//	diff.go      where two runs part
-//	view.go      a run in dense lines, one column per replica
-//	connectivity.go  links removed for good, in every possible way
-//	leases.go    how far clocks can drift before reads by lease break
+// The main entry points are:
+//
+//   - [Run] runs a campaign and returns its [Summary]. Each failing seed gets a directory with a [Repro], a text
+//     summary, the client history, an HTML report and the trace.
+//   - [Single] runs one seed or replays a Repro. [Viewer] prints its events, and [Diff] compares two runs.
+//   - [Shard], [Checkpoint] and [Merge] split a campaign across processes, resume it, and combine the results.
+//   - [RunConnectivity] and [Leases] are experiments on partial connectivity and on clock drift.
+//
+// To test your own state machine from go test, use package simtest, which is built on this one.
 package campaign

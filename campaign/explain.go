@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Explain does the run once more, after Run has returned out, and writes the page that explains it.
+// Explain repeats the run for which Run returned out, and writes its HTML report to w.
 func (s *Single) Explain(w io.Writer, out *SingleOutcome) error {
 	o := Options{Focus: s.Focus, Scenario: s.Scenario, Workload: s.Workload, Disk: s.Disk, Host: s.Host}
 	o.setDefaults()
@@ -32,28 +32,29 @@ func (s *Single) Explain(w io.Writer, out *SingleOutcome) error {
 	return explain(w, &named, o.simulate(so), events, ThisCode(), out.Fate)
 }
 
-// tell takes the story that events tells in sentences.
-func (o *Outcome) tell(events *report.Recorder) {
+// setTimeline replaces Story with the timeline that events has recorded, unless that is empty.
+func (o *Outcome) setTimeline(events *report.Recorder) {
 	if story := events.Story(); len(story) > 0 {
 		o.Story = story
 	}
 }
 
-// Tell does the run that out is of once more, as so describes it, with a fresh source, and tells its story.
+// Tell repeats the run that produced out and stores its timeline in out.Story. so must describe that run and have an
+// unused Source.
 func Tell(out *Outcome, so *sim.Options) {
 	var o Options
 	o.setDefaults()
-	o.tell(out, so)
+	o.addTimeline(out, so)
 }
 
-func (o *Options) tell(out *Outcome, so *sim.Options) {
+func (o *Options) addTimeline(out *Outcome, so *sim.Options) {
 	events := report.NewRecorder(out.Failure)
 	so.Trace = events.Add
 	o.simulate(so)
-	out.tell(events)
+	out.setTimeline(events)
 }
 
-// explain writes the page about a run with the outcome o and the result r, of which events has heard everything.
+// explain writes the report for a run with outcome o and result r. events must have recorded the whole run.
 func explain(w io.Writer, o *Outcome, r *sim.Result, events *report.Recorder, code Code, fate *report.Fate) error {
 	return report.Write(w, &report.Run{
 		Result: r, Verdict: o.Verdict, Failure: o.Failure, Recorder: events, Commands: o.commands(), Fate: fate,
@@ -61,7 +62,7 @@ func explain(w io.Writer, o *Outcome, r *sim.Result, events *report.Recorder, co
 	})
 }
 
-// commands returns what to do next with a run.
+// commands returns the commands that the report suggests as next steps.
 func (o *Outcome) commands() []report.Command {
 	all := []report.Command{{What: "Repeat it", Text: o.Repeat()}}
 	if watch := o.repeat("--trace"); watch != o.Repeat() {
@@ -69,13 +70,14 @@ func (o *Outcome) commands() []report.Command {
 	}
 	if o.Failed() && o.Folder != "" && o.Command == "" {
 		simrun := SimrunCommand()
-		all = append(all, report.Command{What: "Make it small", Text: simrun + "shrink " + ShellQuote(o.Folder)},
-			report.Command{What: "Find when it became inevitable", Text: simrun + "fate " + ShellQuote(o.Folder)})
+		all = append(all, report.Command{What: "Shrink it", Text: simrun + "shrink " + ShellQuote(o.Folder)},
+			report.Command{What: "Find the critical decision", Text: simrun + "fate " + ShellQuote(o.Folder)})
 	}
 	return all
 }
 
-// ReportName returns the file of the page for the run: in its own folder, or that of a seed in dir.
+// ReportName returns the default file name for the run's report: report.html in the directory of a recorded run, or
+// seed-N.html in dir.
 func (s *Single) ReportName(dir string) string {
 	if s.Repro == nil {
 		return filepath.Join(dir, SeedFolder(s.Seed)+".html")

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 )
 
-// FailureGroup holds the failures of a campaign that have one fingerprint: most likely one bug.
+// FailureGroup holds the failures that share a fingerprint, and so probably one bug.
 type FailureGroup struct {
 	Verdict  string   `json:"verdict"`
 	Property string   `json:"property"`
@@ -20,8 +20,7 @@ type FailureGroup struct {
 // groupSeedsShown is how many seeds of a group are shown as text.
 const groupSeedsShown = 10
 
-// Groups returns the failures grouped by fingerprint, the largest group first; of
-// equally large groups, the one that occurred first.
+// Groups groups failures by fingerprint. The largest group comes first, and ties keep their order of occurrence.
 func Groups(failed []*Outcome) []FailureGroup {
 	groups := []FailureGroup{}
 	var fingerprints []string

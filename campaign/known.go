@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// knownText has a line for each bug of the bank: its row, how many hunts without a focus have found it, and how many seeds all of them took.
-// bugbank table --known makes it.
+// knownText has one line per bug in the bank: its ID, the number of unfocused hunts that found it, and the total number
+// of seeds that all its hunts ran. bugbank table --known generates it.
 //
 //go:embed known.txt
 var knownText string
 
-// knownFound returns how many bugs the bank has, and how many of them a hunt of so many seeds would find on average: each seed finds a bug as
-// likely as those that were hunted.
+// knownFound returns how many of the bank's bugs a hunt of that many seeds finds on average, and the number of bugs in
+// the bank. It assumes that each seed finds a bug at the rate recorded in known.txt.
 func knownFound(seeds uint64) (found float64, all int) {
 	for line := range strings.Lines(knownText) {
 		var row string
@@ -30,5 +30,5 @@ func knownFound(seeds uint64) (found float64, all int) {
 
 func (s *Summary) knownText() string {
 	found, all := knownFound(s.Seeds)
-	return fmt.Sprintf("so many seeds find about %.0f of the %d bugs of the bank", found, all)
+	return fmt.Sprintf("a hunt of this length finds about %.0f of the %d bugs in the bug bank", found, all)
 }

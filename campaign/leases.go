@@ -11,15 +11,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// Leases is an experiment that shows when reads by lease break. In each run one replica,
-// which the others prefer as their leader, has a clock that runs true, and the clocks of
-// the others run faster by a given drift. Leaders are cut off again and again, with
-// clients on both sides. Reads are answered by lease under a stated bound, and, for
-// comparison, by read index.
+// Leases is an experiment that measures at what clock drift lease reads fail. In each run the preferred leader has an
+// accurate clock, and the clocks of the other replicas run faster by a given drift. The leader is isolated repeatedly,
+// with clients on both sides of the partition. Reads use leases with a stated drift bound and, for comparison,
+// ReadIndex.
 type Leases struct {
-	// BoundPPM is the stated bound: the drift that reads by lease allow for, in millionths.
+	// BoundPPM is the stated bound: the drift that lease reads allow for, in parts per million.
 	BoundPPM uint32
-	// Drifts lists by how much the others' clocks run faster, in millionths.
+	// Drifts lists how much faster the other replicas' clocks run, in parts per million.
 	Drifts []uint64
 	// Seeds is the number of runs for each drift and each kind of read.
 	Seeds int
@@ -32,7 +31,7 @@ type Leases struct {
 	simulate func(*sim.Options) *sim.Result
 }
 
-// DefaultLeases returns the experiment in docs/leases.md.
+// DefaultLeases returns the experiment that simrun leases runs by default. docs/design.md discusses its result.
 func DefaultLeases() Leases {
 	return Leases{
 		BoundPPM: 100_000,
@@ -45,7 +44,7 @@ func DefaultLeases() Leases {
 // leaseSeedsMax bounds the number of results that are kept for one drift.
 const leaseSeedsMax = 100_000
 
-// Check returns an error that tells the user what is wrong with the options.
+// Check returns an error if the options are invalid.
 func (x *Leases) Check() error {
 	switch {
 	case x.Seeds < 1:
@@ -62,7 +61,7 @@ type LeaseSummary struct {
 	BoundPPM uint32 `json:"bound_ppm"`
 	// Lines has one line for each drift that is finished.
 	Lines []LeaseLine `json:"-"`
-	// Drifts is the number of Lines, Wanted the number of drifts that were to be run.
+	// Drifts is the number of Lines, and Wanted the number of drifts requested.
 	Drifts int `json:"drifts"`
 	Wanted int `json:"wanted"`
 	// Wrong counts the lines with an error (see LeaseLine.Wrong).
@@ -82,25 +81,22 @@ type LeaseLine struct {
 	// Within reports whether the drift is within the stated bound.
 	Within bool `json:"within"`
 	Runs   int  `json:"runs"` // of each kind
-	// LeaseReads counts the reads that were answered by lease.
+	// LeaseReads counts the reads that were served under a lease.
 	LeaseReads uint64 `json:"lease_reads"`
-	// Broken counts the runs in which a read was answered by a lease that no longer held:
-	// another replica had led since. Stale counts the runs in which a client could tell,
-	// because what it read was not linearizable.
+	// Broken counts the runs in which a read was served under a lease that no longer held, because another replica had
+	// become leader. Stale counts the runs in which a client observed this as a non-linearizable read.
 	Broken int `json:"broken"`
 	Stale  int `json:"stale"`
-	// ReadIndex counts the runs without leases in which anything was wrong.
+	// ReadIndex counts the failed runs among those that used ReadIndex instead of leases.
 	ReadIndex int `json:"read_index"`
 	// FirstSeed is the first seed that Broken counts; 0 if there is none.
 	FirstSeed uint64 `json:"first_seed,omitempty"`
 }
 
-// Wrong reports whether the line shows an error: a lease that broke within the stated
-// bound, or anything wrong without leases.
+// Wrong reports whether the line shows a bug: a lease failed within the stated bound, or a run with ReadIndex failed.
 func (l *LeaseLine) Wrong() bool { return l.ReadIndex > 0 || l.Within && l.Broken+l.Stale > 0 }
 
-// LeaseScenario returns the scenario of the runs for one drift, with reads by lease or
-// by read index.
+// LeaseScenario returns the scenario for one drift. Its reads use leases if lease is true, and ReadIndex otherwise.
 func LeaseScenario(boundPPM uint32, driftPPM uint64, lease bool) *sim.Scenario {
 	s := sim.Bench()
 	s.Name = "leases"
@@ -128,8 +124,8 @@ func LeaseScenario(boundPPM uint32, driftPPM uint64, lease bool) *sim.Scenario {
 	return &s
 }
 
-// Run runs the experiment. Cancelling the context ends it after the last complete line and
-// marks the summary as interrupted. An error always concerns the options.
+// Run runs the experiment. Canceling ctx stops it, keeps the complete lines, and marks the summary as interrupted. It
+// returns an error only for invalid options.
 func (x *Leases) Run(ctx context.Context) (*LeaseSummary, error) {
 	if err := x.Check(); err != nil {
 		return nil, err
@@ -158,7 +154,7 @@ func (x *Leases) Run(ctx context.Context) (*LeaseSummary, error) {
 	return s, nil
 }
 
-// line does the runs for one drift. If ok is false, s says why.
+// line executes the runs for one drift. If ok is false, s holds the reason.
 func (x *Leases) line(ctx context.Context, s *LeaseSummary, drift uint64) (line LeaseLine, ok bool) {
 	line = LeaseLine{Type: "drift", DriftPPM: drift, Within: drift <= uint64(x.BoundPPM), Runs: x.Seeds}
 	for _, kind := range [...]struct {
@@ -190,8 +186,7 @@ func (x *Leases) line(ctx context.Context, s *LeaseSummary, drift uint64) (line 
 	return line, true
 }
 
-// runs returns the results of the seeds from 1 on, in order; ok is false if ctx ended
-// before all had run.
+// runs returns the results of seeds 1 to x.Seeds, in order. ok is false if ctx was done before all had run.
 func (x *Leases) runs(ctx context.Context, o sim.Options) (results []*sim.Result, ok bool) {
 	simulate := x.simulate
 	if simulate == nil {
@@ -222,7 +217,7 @@ func (s *LeaseSummary) WriteText(w io.Writer, st Style) error {
 
 // WriteLeases writes the table as Markdown.
 func WriteLeases(w io.Writer, boundPPM uint32, lines []LeaseLine) error {
-	if _, err := fmt.Fprintf(w, "| clocks faster by | stated bound of %s | reads by lease | runs | with a lease that no longer held | with a stale read | by read index |\n|---|---|---|---|---|---|---|\n",
+	if _, err := fmt.Fprintf(w, "| clocks faster by | stated bound of %s | lease reads | runs | runs with an invalid lease | runs with a stale read | failed runs with ReadIndex |\n|---|---|---|---|---|---|---|\n",
 		percent(uint64(boundPPM))); err != nil {
 		return err
 	}

@@ -9,13 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Leases hold within their bound, break far beyond it, and read index does
-// neither.
+// Leases hold within their bound and fail far beyond it. ReadIndex never fails.
 func TestLeasesBreakBeyondTheirBound(t *testing.T) {
-	x := Leases{BoundPPM: 100_000, Drifts: []uint64{100_000, 2_000_000}, Seeds: 6}
+	x := Leases{BoundPPM: 100_000, Drifts: []uint64{100_000, 2_000_000}, Seeds: testsize.Pick(2, 6)}
 	s, err := x.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func TestLeasesBreakBeyondTheirBound(t *testing.T) {
 	}
 }
 
-// Options of which nothing can come are refused, not waited for.
+// Options that cannot produce a result are refused.
 func TestLeasesCheck(t *testing.T) {
 	for want, x := range map[string]Leases{
 		"-1 workers": {Seeds: 1, Jobs: -1},
@@ -55,7 +55,7 @@ func TestLeasesCheck(t *testing.T) {
 	}
 }
 
-// TestLeasesInterrupted: the lines that are whole are kept.
+// An interruption keeps the complete lines.
 func TestLeasesInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -71,8 +71,8 @@ func TestLeasesInterrupted(t *testing.T) {
 	})
 }
 
-// A run that says nothing about leases ends the experiment with its own exit
-// code, and with the lines that there are; of two failures the first counts.
+// A failure unrelated to leases stops the experiment with its own exit code and keeps the finished lines. Of two
+// failures, the first counts.
 func TestLeasesUnexpectedVerdict(t *testing.T) {
 	for _, c := range []struct {
 		verdict sim.Verdict

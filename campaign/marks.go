@@ -9,15 +9,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// MarkLine is a line of simrun marks. It explains a mark: a situation that a campaign
-// must have reached.
+// MarkLine is one line of output from simrun marks. It explains a coverage mark: a situation that testing should reach.
 type MarkLine struct {
 	Type  string `json:"type"` // "mark"
 	Name  string `json:"name"`
 	About string `json:"about"`
 }
 
-// Marks returns the marks with these names; without names, all marks.
+// Marks returns the coverage marks with the given names, or all marks if there are no names.
 func Marks(names ...string) ([]MarkLine, error) {
 	if len(names) == 0 {
 		names = check.MarkNames[:]
@@ -56,8 +55,7 @@ func markText(lines []MarkLine) string {
 // rareMarksMax is how many marks summary.txt lists.
 const rareMarksMax = 12
 
-// rareMarks returns the marks that a run reached least often: what sets it apart
-// from other runs.
+// rareMarks returns the marks that a run reached least often, which best distinguish it from other runs.
 func rareMarks(reached *check.Marks) []MarkLine {
 	var marks []check.Mark
 	for m := range check.MarkCount {

@@ -12,15 +12,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// ErrDifferentRuns is the error of Merge if one seed has made two different runs.
+// ErrDifferentRuns is returned by Merge if two copies of a shard have different trace hashes for the same seed.
 var ErrDifferentRuns = errors.New("the same seed made two different runs")
 
-// Merge returns the summary of the shards in some folders, each that of a campaign or of one shard.
-// If all shards are there and finished, its counts and its trace hash are those of one process that
-// has run all the seeds. Otherwise it is interrupted, and names the shards that are not.
+// Merge combines the shards in dirs into one summary. Each directory belongs to a campaign or to a single shard. If all
+// shards are present and finished, the counts and the trace hash equal those of one process that ran all the seeds.
+// Otherwise the summary is marked as interrupted, and lists the missing and unfinished shards.
 //
-// A shard that is there more than once counts once, as far as it got. Shards of different
-// campaigns, or of programs that may make different runs, are an error.
+// If a shard is present more than once, the copy that got furthest counts. Merge returns an error for shards from
+// different campaigns, or from programs that may produce different runs.
 func Merge(dirs ...string) (*Summary, error) {
 	var names []string
 	for _, dir := range dirs {
@@ -29,7 +29,7 @@ func Merge(dirs ...string) (*Summary, error) {
 			return nil, err
 		}
 		if len(found) == 0 {
-			return nil, fmt.Errorf("%s has no shards: name the folder that hunt --shard has written to", dir)
+			return nil, fmt.Errorf("%s has no shards: name the directory that hunt --shard has written to", dir)
 		}
 		names = append(names, found...)
 	}
@@ -54,17 +54,17 @@ func Merge(dirs ...string) (*Summary, error) {
 type merger struct {
 	*Summary
 	shards []*Checkpoint // by number, from 0; nil if missing
-	dirs   []string      // of each
+	dirs   []string      // parallel to shards
 }
 
-// take takes a shard if it is none that is there already.
+// take adds a shard, unless a copy that got at least as far is already present.
 func (m *merger) take(c *Checkpoint, dir string) error {
 	if m.shards == nil {
 		m.Base, m.Wanted, m.Focus, m.Shard.Of = c.Base, c.Wanted, c.Focus, c.Shards
 		m.plain = c.Focus == "" && c.Scenario == nil
 		m.shards, m.dirs = make([]*Checkpoint, c.Shards), make([]string, c.Shards)
 	}
-	for i, other := range m.shards { // the first that is there speaks for all
+	for i, other := range m.shards { // All earlier shards agree, so one comparison is enough.
 		if other == nil {
 			continue
 		}
@@ -90,7 +90,7 @@ func (m *merger) take(c *Checkpoint, dir string) error {
 	return nil
 }
 
-// sum makes the summary of all shards.
+// sum computes the summary from all shards.
 func (m *merger) sum() error {
 	for i, c := range m.shards {
 		if c == nil {
@@ -110,7 +110,7 @@ func (m *merger) sum() error {
 	m.Repeated = slices.Compact(slices.Sorted(slices.Values(m.Repeated)))
 
 	m.hash = 0
-	ran := uint64(0) // no shard has run a seed from there on
+	ran := uint64(0) // No shard has run a seed at or beyond this offset.
 	for _, c := range m.shards {
 		if c != nil {
 			ran = max(ran, c.Seeds*m.Shard.Of)
@@ -125,7 +125,7 @@ func (m *merger) sum() error {
 	return nil
 }
 
-// outcome returns the outcome that the line was made from, as far as the line tells.
+// outcome reconstructs the outcome from the line, as far as the line's fields allow.
 func (l *SeedLine) outcome() (*Outcome, error) {
 	hash, err := strconv.ParseUint(l.TraceHash, 16, 64)
 	if err != nil || l.ExitCode <= ExitPassed || l.ExitCode > 255 {

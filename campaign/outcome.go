@@ -5,45 +5,43 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// nondeterminism is the verdict that a single run cannot give: the same seed gave two
-// different runs.
+// nondeterminism is the verdict when one seed produces two different runs. Package sim sees only one run at a time, so
+// it has no such verdict.
 const nondeterminism = "nondeterminism"
 
-// Exit codes of a command that ran seeds. Package sim has the exit codes of the
-// verdicts of a run.
+// Exit codes of commands that run seeds. Package sim defines the exit codes for the verdicts of a single run.
 const (
 	ExitPassed         = 0
 	ExitUsage          = 2
 	ExitInternal       = 4
 	ExitNondeterminism = 5
-	ExitDrift          = 7 // a replay left its tape, and did not reach the recorded failure
+	ExitDrift          = 7 // a replay diverged from its tape and did not reach the recorded failure
 	ExitInterrupted    = 130
 )
 
 // Outcome is what a campaign keeps of one run: a few hundred bytes.
 type Outcome struct {
 	Seed    uint64
-	Focus   string // with which the scenario was drawn
+	Focus   string // the focus with which the scenario was drawn
 	Verdict string
 	// ExitCode is the exit code of a command that runs this seed alone.
 	ExitCode int
 	// Failure is nil if the run passed.
 	Failure *sim.Failure
-	// Story tells of the last leaders, elections and faults before the failure, one per line;
+	// Story is the timeline: the last elections, leader changes and faults before the failure, one per line. It is
 	// empty if the run passed.
 	Story []string
-	// Folder is the folder of a failing run, or "". The run can be replayed from it even
-	// if some files are missing: NotWritten lists those that could not be written, each
-	// with the reason.
+	// Folder is the directory of a failing run, or "". NotWritten lists the files that could not be written, each with
+	// the reason. The run can be replayed from Folder even if some files are missing.
 	Folder     string
 	NotWritten []string
 	// Command repeats the run if simrun cannot; "" means that simrun can.
 	Command string
-	// Twice reports whether the run was done a second time. Both runs were the same unless
-	// the verdict is nondeterminism.
+	// Twice reports whether the seed was run a second time. The two runs were identical unless the verdict is
+	// nondeterminism.
 	Twice bool
-	// Drift names the first decision that did not fit the tape of a replay, or the decisions of a scenario; Unasked is how many of the latter
-	// the run has not come to.
+	// Drift describes the first decision that did not match a replay's tape or a scenario's decisions. Unasked is the
+	// number of a scenario's decisions that the run never used.
 	Drift   string
 	Unasked int
 
@@ -51,14 +49,14 @@ type Outcome struct {
 	sim.Tally
 }
 
-// Failed reports whether anything was wrong.
+// Failed reports whether the run has a nonzero exit code.
 func (o *Outcome) Failed() bool { return o.ExitCode != ExitPassed }
 
-// misused reports whether nothing could be run, because the options are wrong: there is
-// nothing to repeat, and other seeds would fail in the same way.
+// misused reports whether the run could not start because of invalid options. There is then nothing to replay, and
+// other seeds would fail in the same way.
 func (o *Outcome) misused() bool { return o.Verdict == sim.Misuse.String() }
 
-// OutcomeOf returns the part of a result that is kept.
+// OutcomeOf extracts the outcome from a run's result.
 func OutcomeOf(r *sim.Result, focus string) *Outcome {
 	o := &Outcome{
 		Seed: r.Seed, Focus: focus, Verdict: r.Verdict.String(), ExitCode: r.Verdict.ExitCode(),
@@ -73,8 +71,8 @@ func OutcomeOf(r *sim.Result, focus string) *Outcome {
 	return o
 }
 
-// differs says in what two runs of one seed differ, or returns "". The trace hash covers
-// what happened; the verdict and the tally cover what was reported about it.
+// differs describes how two runs of one seed differ, or returns "". The trace hash covers what happened; the verdict
+// and the tally cover what was reported about it.
 func (o *Outcome) differs(p *Outcome) string {
 	switch {
 	case o.TraceHash != p.TraceHash:
@@ -87,8 +85,7 @@ func (o *Outcome) differs(p *Outcome) string {
 	return ""
 }
 
-// becomeNondeterministic replaces the verdict: the result of a run is worthless if the next
-// run of the same seed gives another.
+// becomeNondeterministic replaces the verdict, because a result means nothing if the same seed can give another.
 func (o *Outcome) becomeNondeterministic(what string) {
 	detail := "two runs of seed " + seedText(o.Seed) + " differ in " + what
 	if f := o.Failure; f != nil {

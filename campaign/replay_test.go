@@ -76,7 +76,7 @@ func TestReplayOfAForeignRun(t *testing.T) {
 	}
 }
 
-// TestExplainedAgain: a replay gives the page that the folder has, byte by byte.
+// A replay produces the same report as the original run, byte for byte.
 func TestExplainedAgain(t *testing.T) {
 	workload := func() sim.Workload { return theirs{60} }
 	o := Options{Workload: workload, Dir: t.TempDir(), Command: func(uint64) string { return "go test ./theirs" }}
@@ -128,8 +128,7 @@ func recorded(t *testing.T, limit uint64) (*Repro, func() sim.Workload) {
 	return p, workload
 }
 
-// TestReplayExitCodes: a replay says what became of the recorded failure, or
-// with a code of its own that it cannot say.
+// A replay's exit code shows whether the recorded failure still occurs, or is ExitDrift if the replay cannot show that.
 func TestReplayExitCodes(t *testing.T) {
 	repro, workload := recorded(t, 20)
 	fixed := func() sim.Workload { return theirs{1 << 40} }
@@ -162,8 +161,7 @@ func TestReplayExitCodes(t *testing.T) {
 	}
 }
 
-// TestReadReproIsStrict: a file with a field or a focus that there is not is not
-// half understood.
+// An unknown field or focus in repro.json is an error.
 func TestReadReproIsStrict(t *testing.T) {
 	repro, _ := recorded(t, 20)
 	name := filepath.Join(t.TempDir(), reproName)

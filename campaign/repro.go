@@ -27,7 +27,10 @@ const (
 	reproVersion = 2
 )
 
-// Repro is the content of repro.json: everything that is needed to repeat a run.
+// Tape is the record of every random decision in a run, in order. A replay reads its decisions from the tape.
+type Tape = choice.Tape
+
+// Repro is the content of repro.json: everything that is needed to replay a run.
 type Repro struct {
 	Version int    `json:"version"`
 	Seed    uint64 `json:"seed"`
@@ -41,28 +44,25 @@ type Repro struct {
 
 	Code
 
-	// Bounds of the run in addition to those of its scenario, as a fuzzer sets them; 0
-	// means no bound.
+	// MaxNanos and MaxDecisions are limits that a fuzzer sets in addition to the scenario's; 0 means no limit.
 	MaxNanos     uint64 `json:"nanos_max,omitempty"`
 	MaxDecisions uint64 `json:"decisions_max,omitempty"`
 
 	Scenario sim.Scenario `json:"scenario"`
 	// ScenarioGiven reports whether the scenario was given, instead of drawn by the first
 	// decisions of the tape.
-	ScenarioGiven bool         `json:"scenario_given,omitempty"`
-	Tape          *choice.Tape `json:"tape"`
+	ScenarioGiven bool  `json:"scenario_given,omitempty"`
+	Tape          *Tape `json:"tape"`
 
-	// Workload, Disk and Host name what the run used instead of kv and the simulator's disks and
-	// hosts, and Repeat is the command of the program that has them. If all are empty, simrun
-	// can replay the run.
+	// Workload, Disk and Host name the types that replaced kv and the simulator's disks and hosts. Repeat is the
+	// command that replays the run with those types. If all are empty, simrun can replay the run.
 	Workload string `json:"workload,omitempty"`
 	Disk     string `json:"disk,omitempty"`
 	Host     string `json:"host,omitempty"`
 	Repeat   string `json:"repeat,omitempty"`
 }
 
-// reproOf returns what is needed to repeat the run that so describes, which had the outcome
-// out and the result r.
+// reproOf returns the Repro for the run with options so, outcome out and result r.
 func reproOf(out *Outcome, so *sim.Options, r *sim.Result) *Repro {
 	p := &Repro{
 		Version: reproVersion, Seed: out.Seed, Focus: so.Focus,
@@ -102,7 +102,7 @@ func typeName(made func() any) (name string) {
 // foreign reports whether the run used code that simrun does not have.
 func (r *Repro) foreign() bool { return r.Workload != "" || r.Disk != "" || r.Host != "" }
 
-// ErrForeign is the error of a replay if the run used code that this program does not have.
+// ErrForeign is returned by a replay if the run used a workload, disk or host that this program does not contain.
 var ErrForeign = errors.New("this program cannot replay the run")
 
 // errForeign returns an error that says how a foreign run can be replayed.
@@ -122,10 +122,10 @@ func (r *Repro) errForeign() error {
 
 // Code identifies the program that made a run.
 type Code struct {
-	// Commit is the version of the code, with "+dirty" where files differed
-	// from it, or "unknown". For a program installed with go install, it is the module version.
+	// Commit is the commit hash, with "+dirty" appended if the working tree was modified, or "unknown". For a program
+	// installed with go install, it is the module version.
 	Commit string `json:"commit"`
-	// Overlay is the row of the bug bank that was built in, or "".
+	// Overlay is the ID of the bug that bugbank planted in the program, or "".
 	Overlay string `json:"overlay,omitempty"`
 	Go      string `json:"go"`
 	Arch    string `json:"arch"`
@@ -143,12 +143,11 @@ const (
 	modulePath    = "github.com/seaworthy-raft/seaworthy"
 )
 
-// overlay is set by the linker (-X) where a row of the bug bank is built in.
+// overlay is set by the linker (-X) when bugbank plants a bug.
 var overlay string
 
-// Overlay returns the name of the overlay that this program was built with, or "".
-// The environment variable SEAWORTHY_OVERLAY can name the overlay of a build that you
-// made yourself.
+// Overlay returns the ID of the bug planted in this program, or "". For a build with your own overlay, set the
+// environment variable SEAWORTHY_OVERLAY to name it.
 func Overlay() string {
 	if overlay != "" {
 		return overlay
@@ -156,7 +155,7 @@ func Overlay() string {
 	return os.Getenv("SEAWORTHY_OVERLAY")
 }
 
-// overlayName matches the names that can be part of a folder's name.
+// overlayName matches the names that are safe to use in a directory name.
 var overlayName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 // CheckEnvironment returns an error if an environment variable has an invalid value.
@@ -178,7 +177,7 @@ func ThisCode() Code {
 	return c
 }
 
-// builtCode identifies the running program by nothing but what is recorded in it.
+// builtCode identifies the running program from its build information alone.
 func builtCode() Code {
 	c := Code{Commit: unknownCommit, Overlay: Overlay(), Go: runtime.Version(), Arch: runtime.GOARCH}
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -236,8 +235,8 @@ func commitHere() string {
 	return commit
 }
 
-// ReadRepro reads a repro.json, or the one in the folder of a failing seed. The file may
-// have been edited, so ReadRepro returns an error if it cannot be run.
+// ReadRepro reads a repro.json, given its name or its directory. The file may have been edited, so ReadRepro validates
+// it and returns an error if it cannot be run.
 func ReadRepro(name string) (*Repro, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		name = filepath.Join(name, reproName)
@@ -291,10 +290,9 @@ func writeIndented(w io.Writer, v any) error {
 
 // Options returns the options that replay r.
 //
-// The scenario was drawn by the first decisions of the tape. As long as these still draw
-// the same scenario, the whole tape is replayed, and a drift is noticed wherever it begins.
-// If scenarios are drawn differently by now, the recorded scenario is used, and those
-// decisions are removed from the tape.
+// The first decisions on the tape drew the scenario. If they still draw the same scenario, the whole tape is replayed,
+// and a divergence is detected wherever it begins. If the code now draws scenarios differently, the recorded scenario
+// is used, and those decisions are removed from the tape.
 func (r *Repro) Options() (*sim.Options, error) {
 	o := &sim.Options{Seed: r.Seed, Focus: r.Focus, MaxNanos: r.MaxNanos, MaxDecisions: r.MaxDecisions}
 	if r.ScenarioGiven {

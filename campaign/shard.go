@@ -9,18 +9,17 @@ import (
 )
 
 const (
-	// shardSeedsMax is how many seeds a shard may have. Each takes eight bytes of memory, and
-	// eleven of the shard's file.
+	// shardSeedsMax is the maximum number of seeds in a shard. Each takes eight bytes of memory and eleven bytes in the
+	// checkpoint.
 	shardSeedsMax = 1 << 22
 	// shardsMax is how many shards a campaign may have; an Indexed Job cannot have more.
 	shardsMax = 100_000
 )
 
-// Shard is one of several parts of a campaign, each for a process of its own. The zero Shard
-// is a campaign that is not cut.
+// Shard is one part of a campaign, run by its own process. The zero Shard is the whole campaign.
 //
-// A shard has every Of-th seed. So parts differ in size by one seed at most, and what all of them
-// have done when time is up is nearly a campaign without gaps; blocks of seeds would leave holes.
+// A shard takes every Of-th seed. Shards therefore differ in size by at most one seed, and if they all stop early,
+// their seeds still form a nearly contiguous range. Blocks of consecutive seeds would leave large gaps.
 type Shard struct {
 	Number uint64 // from 1 to Of
 	Of     uint64
@@ -29,7 +28,7 @@ type Shard struct {
 // String returns the shard as ParseShard reads it.
 func (s Shard) String() string { return fmt.Sprintf("%d/%d", s.Number, s.Of) }
 
-// ParseShard reads the I/N of a flag.
+// ParseShard parses a shard in the form I/N, such as 3/8.
 func ParseShard(text string) (Shard, error) {
 	number, of, _ := strings.Cut(text, "/")
 	i, err1 := strconv.ParseUint(number, 10, 64)
@@ -40,16 +39,16 @@ func ParseShard(text string) (Shard, error) {
 	return Shard{i, n}, nil
 }
 
-// Variables of the engines that run one command many times. Kubernetes tells a pod its index, but
-// not how many there are, so the manifest has to say that in a variable of ours.
+// Environment variables of the job schedulers. Kubernetes gives a pod its index but not the number of pods, so the
+// manifest must set JOB_COMPLETIONS itself.
 const (
 	slurmID         = "SLURM_ARRAY_TASK_ID"
 	kubernetesIndex = "JOB_COMPLETION_INDEX"
 	kubernetesCount = "JOB_COMPLETIONS"
 )
 
-// ShardFromEnvironment returns the shard that a Slurm array or an Indexed Job of Kubernetes means
-// this process to run, and the variables that say so. Without such variables it returns the zero Shard.
+// ShardFromEnvironment returns the shard that a Slurm array or a Kubernetes Indexed Job assigns to this process. source
+// lists the variables that it used. Without such variables it returns the zero Shard.
 func ShardFromEnvironment(getenv func(string) string) (s Shard, source string, err error) {
 	switch {
 	case getenv(slurmID) != "":
@@ -63,7 +62,7 @@ func ShardFromEnvironment(getenv func(string) string) (s Shard, source string, e
 	return s, source, nil
 }
 
-// slurmShard returns the place of a task in its array, whose ids may begin anywhere and have steps.
+// slurmShard returns the position of a task in its array, whose IDs may have any start and step.
 func slurmShard(getenv func(string) string) (Shard, string, error) {
 	var v [5]uint64
 	var source []string
@@ -76,7 +75,7 @@ func slurmShard(getenv func(string) string) (Shard, string, error) {
 		source = append(source, name+"="+getenv(name))
 	}
 	id, first, last, step, count := v[0], v[1], v[2], v[3], v[4]
-	// The variables do not tell which ids an array with gaps has.
+	// The variables do not reveal which IDs an array with gaps contains.
 	if step == 0 || id < first || id > last || (id-first)%step != 0 || (last-first)%step != 0 || (last-first)/step+1 != count {
 		return Shard{}, "", fmt.Errorf("the array has gaps (%s), so the place of this task in it is unknown: use one such as --array=1-8", strings.Join(source, " "))
 	}
@@ -101,7 +100,7 @@ func (s Shard) seeds(all uint64) uint64 {
 	return (all + s.Of - s.Number) / s.Of
 }
 
-// seed returns seed n of the shard, counted from 0, of a campaign that begins with base.
+// seed returns the shard's nth seed, counted from 0, in a campaign whose first seed is base.
 func (s Shard) seed(base, n uint64) uint64 {
 	if s.Of == 0 {
 		return base + n
@@ -109,12 +108,12 @@ func (s Shard) seed(base, n uint64) uint64 {
 	return base + s.Number - 1 + n*s.Of
 }
 
-// folder returns the folder of the shard below that of its campaign.
+// folder returns the shard's directory under the campaign's directory dir.
 func (s Shard) folder(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("shard-%d-of-%d", s.Number, s.Of))
 }
 
-// check returns an error if a campaign cannot be cut like that.
+// check returns an error if the campaign o cannot be split into this shard.
 func (s Shard) check(o *Options) error {
 	switch {
 	case s.Of == 0:
@@ -122,7 +121,7 @@ func (s Shard) check(o *Options) error {
 	case s.Number < 1 || s.Number > s.Of:
 		return fmt.Errorf("shard %v: must be from 1 to %d", s, s.Of)
 	case o.Seeds == 0 || o.For != 0:
-		return fmt.Errorf("shard %v: a hunt is cut by its seeds, so it needs --seeds, the number of all of them, and no --for; --shard none does not cut it", s)
+		return fmt.Errorf("shard %v: a sharded hunt needs --seeds, the total over all shards, and no --for; --shard none disables sharding", s)
 	case s.Of > shardsMax:
 		return fmt.Errorf("shard %v: there may be %s at most", s, counted(shardsMax, "shard"))
 	case o.Seeds < s.Of:
@@ -131,9 +130,9 @@ func (s Shard) check(o *Options) error {
 		return fmt.Errorf("shard %v: a shard may have %s at most, so there must be at least %d of them",
 			s, counted(shardSeedsMax, "seed"), (o.Seeds-1)/shardSeedsMax+1)
 	case o.Dir == "":
-		return fmt.Errorf("shard %v: it needs a folder for its result", s)
+		return fmt.Errorf("shard %v: it needs a directory for its result", s)
 	case o.Workload != nil || o.Disk != nil || o.Host != nil:
-		return errors.New("a shard can only be of the store and the simulator's own disks and hosts: nothing else can be compared with its other shards")
+		return errors.New("a shard supports only the built-in store and the simulator's own disks and hosts: nothing else can be compared with its other shards")
 	}
 	return nil
 }

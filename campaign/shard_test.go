@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -27,7 +28,7 @@ func recovering(verdict func(uint64) sim.Verdict) func(*sim.Options) *sim.Result
 	}
 }
 
-// result is what a summary says that does not depend on who ran the seeds.
+// result returns the parts of a summary that do not depend on how the seeds were distributed.
 func result(s *Summary) SummaryLine {
 	l := s.Line()
 	l.Jobs, l.RealSeconds, l.CPUSeconds, l.Shard, l.Shards = 0, 0, 0, 0, 0
@@ -46,7 +47,7 @@ func mustMerge(t *testing.T, dirs ...string) *Summary {
 	return s
 }
 
-// However a campaign is cut, its shards come to what one process does.
+// Merged shards give the same result as one process, for any number of shards.
 func TestShardsMakeTheWhole(t *testing.T) {
 	simulate := recovering(failing(12, 40, 41, 90))
 	whole := mustRun(t, Options{Base: 7, Seeds: 100, Dir: t.TempDir(), simulate: simulate})
@@ -61,7 +62,7 @@ func TestShardsMakeTheWhole(t *testing.T) {
 	}
 }
 
-// A shard that is interrupted, or killed, goes on at its last checkpoint, and runs no seed before that again.
+// A shard that is interrupted or killed resumes from its last checkpoint, and repeats no earlier seed.
 func TestShardGoesOn(t *testing.T) {
 	whole := mustRun(t, Options{Base: 1, Seeds: 600, Dir: t.TempDir(), simulate: recovering(failing(31))})
 	half := mustRun(t, Options{Base: 1, Seeds: 600, Shard: Shard{1, 2}, Dir: t.TempDir(), simulate: recovering(failing(31))})
@@ -121,7 +122,7 @@ func TestShardGoesOn(t *testing.T) {
 	}
 }
 
-// A shard that has stopped because too much failed goes on if more may fail.
+// A shard that stopped at its failure limit resumes if the limit is raised.
 func TestShardWithManyFailures(t *testing.T) {
 	dir := t.TempDir()
 	all := func(uint64) sim.Verdict { return sim.Liveness }
@@ -169,7 +170,7 @@ func edit(t *testing.T, name, field string, value any) {
 	}
 }
 
-// Nothing is mixed that was not made by one program with one command.
+// Shards from different programs or options are never mixed.
 func TestShardsOfAnotherHunt(t *testing.T) {
 	plain, dir := sim.Plain(), t.TempDir()
 	o := Options{Base: 1, Seeds: 8, Shard: Shard{1, 2}, Dir: dir, simulate: toy(allPass)}
@@ -215,7 +216,7 @@ func TestShardsOfAnotherHunt(t *testing.T) {
 	}
 }
 
-// A shard that was run twice counts once, if it is the same, and seeds that differ are told.
+// A shard that was run twice counts once. Seeds whose runs differ are reported.
 func TestRepeatedShards(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	o := Options{Base: 1, Seeds: 9, Shard: Shard{2, 3}, Dir: a, simulate: toy(allPass)}
@@ -245,7 +246,7 @@ func TestRepeatedShards(t *testing.T) {
 	}
 }
 
-// Whatever is in a checkpoint, reading it is an error at most, and no damage passes.
+// A corrupt checkpoint always gives an error, and never a panic.
 func TestDamagedCheckpoint(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Base: 1, Seeds: 20, Shard: Shard{1, 2}, Dir: dir, simulate: recovering(failing(3))}
@@ -270,7 +271,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i := 0; i < len(text); i += 101 {
+	for i := 0; i < len(text); i += testsize.Pick(1009, 101) {
 		damaged := append([]byte(nil), text...)
 		damaged[i] ^= 1 << (i % 8)
 		for _, text := range [][]byte{damaged, text[:i]} {
@@ -300,7 +301,7 @@ func TestMergeOfAnotherProgram(t *testing.T) {
 	}
 }
 
-// A result that cannot be kept is told.
+// A failure to save the checkpoint is reported.
 func TestShardThatCannotBeSaved(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Base: 1, Seeds: 20, Shard: Shard{1, 2}, Dir: dir, simulate: toy(allPass)}

@@ -13,13 +13,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Single is one run to be watched: the run of a seed, or the replay of a recorded run.
+// Single describes one run: a seed, or the replay of a recorded run.
 type Single struct {
 	Seed  uint64
 	Focus string
 	// Repro is the run to replay; if nil, Seed is run.
 	Repro *Repro
-	// Folder is where Repro is, for the commands that repeat it; "" if it is not known.
+	// Folder is the directory that holds Repro, used in the commands that repeat the run; "" if unknown.
 	Folder string
 	// Until is the step before which to stop; 0 means to run to the end.
 	Until uint64
@@ -29,11 +29,12 @@ type Single struct {
 	Workload func() sim.Workload
 	// Disk makes the replicas' disks; nil means the simulator's.
 	Disk func(core.Configuration) sim.Disk
+	// Host wraps the simulator's Host; nil means no wrapper.
 	Host func(core.ReplicaID, replica.Host) replica.Host
 	// Command repeats the run if simrun cannot; "" means that simrun can.
 	Command string
-	// Dir is the folder in which a failing seed leaves a folder of its own; with "" none is
-	// written. A replay writes none: the run already has one.
+	// Dir is the directory under which a failing seed gets its own directory. If it is empty, nothing is written. A
+	// replay writes nothing either, because the run already has a directory.
 	Dir string
 
 	// Begin, if not nil, is called with the scenario before the run, and Trace, if not nil,
@@ -42,8 +43,7 @@ type Single struct {
 	Trace func(*sim.TraceEvent)
 }
 
-// ParseTarget returns the run that a command-line argument names: a repro.json, its
-// folder, or a seed.
+// ParseTarget returns the run that a command-line argument names: a repro.json, its directory, or a seed.
 func ParseTarget(word string) (*Single, error) {
 	if info, err := os.Stat(word); err == nil {
 		r, err := ReadRepro(word)
@@ -58,7 +58,7 @@ func ParseTarget(word string) (*Single, error) {
 	}
 	seed, err := strconv.ParseUint(word, 0, 64)
 	if err != nil {
-		return nil, fmt.Errorf("%s: there is no such file or folder, and it is not a seed", word)
+		return nil, fmt.Errorf("%s: there is no such file or directory, and it is not a seed", word)
 	}
 	return &Single{Seed: seed}, nil
 }
@@ -77,11 +77,11 @@ type SingleOutcome struct {
 	// Stopped reports whether the run ended early, at Until, so that its verdict covers
 	// only its beginning.
 	Stopped bool
-	// Fate may be set by the caller, for Explain to show.
+	// Fate, if the caller sets it, is included in the report that Explain writes.
 	Fate *report.Fate
 }
 
-// Run does the run. An error means that nothing was run.
+// Run executes the run. An error means that nothing was run.
 func (s *Single) Run() (*SingleOutcome, error) {
 	o := Options{Focus: s.Focus, Scenario: s.Scenario, Workload: s.Workload, Disk: s.Disk, Host: s.Host, Dir: s.Dir}
 	o.setDefaults()
@@ -123,21 +123,21 @@ func (s *Single) Run() (*SingleOutcome, error) {
 		if !out.Stopped && !out.Repeated() && ThisCode().exact(s.Repro.Code) {
 			// The same code made a different run from the same tape.
 			out.becomeNondeterministic("trace hash: recorded " + s.Repro.TraceHash + ", replayed " + hashText(out.TraceHash) +
-				", unless " + reproName + " was edited, or this program was built from other code than is here")
+				", unless " + reproName + " was edited, or this program was built from code other than this checkout")
 		} else if out.drifted() {
 			out.ExitCode = ExitDrift
 		}
 	case out.Failed() && s.Dir != "" && !out.Stopped:
 		o.leaveFolder(out.Outcome)
 		return out, nil
-	case !out.Failed() && out.Drift != "": // the decisions of its scenario
+	case !out.Failed() && out.Drift != "": // The run diverged from its scenario's decisions.
 		out.ExitCode = ExitDrift
 		return out, nil
 	}
 	if out.Failed() && !out.Watched && !out.misused() {
 		again := *so
 		again.Source = choice.Replay(r.Tape)
-		o.tell(out.Outcome, &again)
+		o.addTimeline(out.Outcome, &again)
 	}
 	return out, nil
 }
@@ -157,16 +157,16 @@ func (o *SingleOutcome) Repeated() bool {
 	return o.Repro != nil && o.Repro.TraceHash == hashText(o.TraceHash)
 }
 
-// drifted reports whether a replay says nothing about the recorded run, because it left the
-// tape before its end and did not reach the same failure. Continuing beyond the end of the
-// tape is no drift: the recorded run ended there because it had failed.
+// drifted reports whether a replay proves nothing about the recorded run, because it diverged from the tape and did not
+// reach the same failure. Running past the end of the tape does not count: the recorded run ended there only because it
+// failed.
 func (o *SingleOutcome) drifted() bool {
 	r := o.Repro
 	if o.Stopped || o.Repeated() || o.Failed() && o.Verdict == r.Verdict && o.Failure.Property == r.Property {
 		return false
 	}
 	d := o.Result.Drift
-	// If a part of the tape was removed, nobody can tell whether the tape was followed.
+	// If part of the tape was removed, there is no way to know whether the rest was followed.
 	return d != nil && !d.End || o.Loose
 }
 

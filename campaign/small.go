@@ -11,32 +11,34 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// SmallName is the folder of a smaller run that fails in the same way, in that of the run that it came from.
+// SmallName is the name of the subdirectory, within a failing run's directory, that holds the shrunk run.
 const SmallName = "small"
 
-// originName is the file with the Origin of a small run. It goes first and comes last, so a folder that has it is whole.
+// originName is the file that holds a shrunk run's Origin. It is removed first and written last, so a directory that
+// has it is complete.
 const originName = "origin.json"
 
-// Origin says where a small run comes from.
+// Origin identifies the run from which a shrunk run was derived.
 type Origin struct {
-	TraceHash string `json:"trace_hash"` // of the run that was made smaller
+	TraceHash string `json:"trace_hash"` // of the original run
 	Attempts  int    `json:"attempts"`   // how many runs the shrinker was allowed
 }
 
-// WriteSmall is WriteArtifacts for a small run. If all files could be written, and only then, the folder gets its origin.
+// WriteSmall is like WriteArtifacts, for a shrunk run. It also writes the run's Origin, but only if all other files
+// were written.
 func WriteSmall(small *Outcome, again *sim.Options, dir string, from Origin) {
 	if err := writeSmall(small, again, dir, from); err != nil {
 		small.NotWritten = append(small.NotWritten, originName+": "+err.Error())
 	}
 }
 
-// writeSmall returns only what has gone wrong with the origin.
+// writeSmall returns only errors that concern the origin file.
 func writeSmall(small *Outcome, again *sim.Options, dir string, from Origin) error {
 	if err := output.CheckRunDir(dir); err != nil {
 		return err
 	}
 	name := filepath.Join(dir, originName)
-	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // it would vouch for another run
+	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // It describes the previous run.
 		return err
 	}
 	if WriteArtifacts(small, again, dir); len(small.NotWritten) > 0 {
@@ -49,7 +51,7 @@ func writeSmall(small *Outcome, again *sim.Options, dir string, from Origin) err
 	return os.WriteFile(name, append(text, '\n'), 0o644)
 }
 
-// ReadOrigin returns where the small run in a folder comes from, or false if WriteSmall has not finished there.
+// ReadOrigin returns the Origin of the shrunk run in dir. It returns false unless WriteSmall completed there.
 func ReadOrigin(dir string) (Origin, bool) {
 	var from Origin
 	text, err := os.ReadFile(filepath.Join(dir, originName))

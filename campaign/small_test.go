@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// An origin never vouches for a folder that is not whole, or that has another run.
+// A directory has an origin only if it is complete and holds the run that the origin describes.
 func TestOrigin(t *testing.T) {
 	run := func() *sim.Options {
 		return &sim.Options{Seed: 1, Source: choice.NewRecording(1), Workload: func() sim.Workload { return theirs{1} }}

@@ -16,19 +16,18 @@ import (
 // Summary is the result of a campaign. Its size does not depend on the number of seeds.
 type Summary struct {
 	Base  uint64
-	Seeds uint64 // finished, consecutive from Base on
+	Seeds uint64 // number of finished seeds, consecutive from Base
 	// Wanted and For are the number of seeds and the time that were asked for; 0
 	// means no limit.
 	Wanted uint64
 	For    time.Duration
 	Jobs   int
 	Focus  string
-	// Shard is the part of a campaign that this is of; of merged shards it has only their number.
+	// Shard is the part of the campaign that the summary covers. After a merge, only Shard.Of is set.
 	Shard Shard
-	// Of merged shards: those that are missing, that have not run all their seeds, and that
-	// were there more than once.
+	// After a merge, these list the shards that were missing, unfinished, or present more than once.
 	Missing, Unfinished, Repeated []uint64
-	// NotSaved says why the result of a shard could not be saved at the end, or is nil.
+	// NotSaved is the error from saving a shard's final checkpoint, or nil.
 	NotSaved error
 
 	Interrupted bool
@@ -43,19 +42,18 @@ type Summary struct {
 	SimulatedNanos uint64
 	Real, CPU      time.Duration
 
-	// MarkHits counts how often each mark was reached, MarkSeeds in how many seeds.
+	// MarkHits counts how often each coverage mark was reached, and MarkSeeds in how many seeds.
 	MarkHits, MarkSeeds [check.MarkCount]uint64
 	pairs               pairs
-	plain               bool // a hunt as those of the bank, of which known.txt has the result
-	// FaultHits counts how often each kind of fault hit something, FaultSeeds in
-	// how many seeds.
+	plain               bool // the hunt is comparable to those in known.txt
+	// FaultHits counts how often each kind of fault took effect, and FaultSeeds in how many seeds.
 	FaultHits, FaultSeeds [sim.FaultCount]uint64
 
 	recovery histogram
-	// nearest is the run that came nearest to its bound on recovery.
+	// nearest is the run that came closest to its recovery deadline.
 	nearest  struct{ seed, ticks, bound uint64 }
 	hash     uint64
-	earlier  struct{ real, cpu time.Duration } // of other processes
+	earlier  struct{ real, cpu time.Duration } // spent by earlier processes
 	began    time.Time
 	cpuBegan time.Duration
 }
@@ -65,14 +63,13 @@ type Totals struct {
 	Steps      uint64 `json:"steps"`
 	Deliveries uint64 `json:"deliveries"`
 
-	// Of clients.
+	// Client operations.
 	Operations   uint64 `json:"operations"`
 	Acknowledged uint64 `json:"acknowledged"`
 	UnknownOps   uint64 `json:"unknown_operations"`
 
-	// In how many seeds: the seed was run a second time, the second checker gave up on a
-	// small history, there was a third or later leader, a snapshot was installed, unsynced
-	// writes were lost.
+	// The number of seeds in which, respectively: the seed was run twice, the exhaustive linearizability search gave up
+	// on a small history, the leader changed at least twice, a snapshot was installed, and unsynced writes were lost.
 	Twice              uint64 `json:"seeds_run_twice"`
 	SearchCut          uint64 `json:"seeds_search_cut"`
 	LeaderChangedAgain uint64 `json:"seeds_leader_changed_again"`
@@ -159,7 +156,7 @@ func (s *Summary) add(o *Outcome) {
 	}
 }
 
-// noteNearest keeps the run that came nearest to its bound, and of equals the one with the first seed.
+// noteNearest keeps the run that came closest to its recovery deadline. The lowest seed wins a tie.
 func (s *Summary) noteNearest(seed, ticks, bound uint64) {
 	n := &s.nearest
 	// a/b > c/d without fractions.
@@ -168,7 +165,7 @@ func (s *Summary) noteNearest(seed, ticks, bound uint64) {
 	}
 }
 
-// recoveryLine sums up how long healed clusters took.
+// recoveryLine summarizes the recovery times.
 func (s *Summary) recoveryLine() RecoveryLine {
 	return RecoveryLine{
 		Median: s.recovery.percentile(50), P99: s.recovery.percentile(99), Max: s.recovery.max,
@@ -199,7 +196,7 @@ func (s *Summary) ExitCode() int {
 // misused reports whether the last seed could not be run, so that no other can.
 func (s *Summary) misused() bool { return len(s.Failed) > 0 && s.Failed[len(s.Failed)-1].misused() }
 
-// MarksAtZero returns the names of the marks that no seed has reached.
+// MarksAtZero returns the names of the coverage marks that no seed reached.
 func (s *Summary) MarksAtZero() []string {
 	names := []string{}
 	for i, n := range s.MarkHits {
@@ -226,7 +223,7 @@ type SeedLine struct {
 	AtTick    uint64 `json:"at_tick,omitempty"`
 	AtReplica int    `json:"at_replica,omitempty"` // 1 is the first
 	Folder    string `json:"folder,omitempty"`
-	// NotWritten lists the files that are missing from the folder, each with the reason.
+	// NotWritten lists the files that are missing from the directory, each with the reason.
 	NotWritten []string `json:"not_written,omitempty"`
 	Repeat     string   `json:"repeat,omitempty"`
 
@@ -234,11 +231,11 @@ type SeedLine struct {
 	SimulatedSeconds float64 `json:"simulated_seconds"`
 	ExitCode         int     `json:"exit_code"`
 
-	// Only for a replay: the recorded trace hash. For it, and for a scenario with decisions: see Outcome.
+	// ExpectedTraceHash is the recorded trace hash, set only for a replay. Drift and Unasked are as in Outcome.
 	ExpectedTraceHash string `json:"expected_trace_hash,omitempty"`
 	Drift             string `json:"drift,omitempty"`
 	Unasked           int    `json:"unasked,omitempty"`
-	// Interrupted is only for a run that was being made smaller.
+	// Interrupted is set only if shrinking was interrupted.
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 
@@ -262,7 +259,7 @@ type SummaryLine struct {
 	Focus       string            `json:"focus,omitempty"`
 	Totals
 
-	// Of a shard, and of merged ones, which have no number.
+	// Set for a shard and for merged shards. After a merge, Shard is 0.
 	Shard      uint64   `json:"shard,omitempty"`
 	Shards     uint64   `json:"shards,omitempty"`
 	Missing    []uint64 `json:"missing_shards,omitempty"`
@@ -272,10 +269,12 @@ type SummaryLine struct {
 	Marks       map[string]uint64 `json:"marks"`
 	MarkSeeds   map[string]uint64 `json:"mark_seeds"`
 	MarksAtZero []string          `json:"marks_at_zero"`
-	// MarkPairs is how many pairs of marks were reached in one run, and NewMarkPairs how many new ones the next run is likely to show.
+	// MarkPairs is the number of distinct pairs of coverage marks that occurred together in a run. NewMarkPairs is the
+	// expected number of new pairs in the next run.
 	MarkPairs    uint64  `json:"mark_pairs"`
 	NewMarkPairs float64 `json:"new_mark_pairs"`
-	// KnownBugs is how many bugs of the bank as many seeds would find on average, if this was a hunt like those that were counted.
+	// KnownBugs is how many of the bug bank's bugs this many seeds find on average. It is set only for a hunt with no
+	// focus, scenario or custom code.
 	KnownBugs float64 `json:"known_bugs,omitempty"`
 
 	Faults map[string]uint64 `json:"faults"`
@@ -283,8 +282,8 @@ type SummaryLine struct {
 	Recovery RecoveryLine `json:"recovery_ticks"`
 }
 
-// RecoveryLine says how many ticks healed clusters took to recover. Nearest, NearestBound
-// and NearestSeed are of the run that came nearest to its bound.
+// RecoveryLine summarizes how many ticks clusters took to recover after fault injection stopped. The run that came
+// closest to its deadline had the seed NearestSeed, and took Nearest of the NearestBound ticks allowed.
 type RecoveryLine struct {
 	Median       uint64 `json:"median"`
 	P99          uint64 `json:"p99"`

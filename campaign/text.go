@@ -3,11 +3,13 @@ package campaign
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -45,7 +47,7 @@ func (o *Outcome) WriteText(w io.Writer, st Style) error {
 	return err
 }
 
-// headline says what was wrong and where.
+// headline writes which property was violated, the evidence, and where in the run it happened.
 func (o *Outcome) headline(b *strings.Builder, st Style) {
 	fmt.Fprintf(b, "seed %d  %s", o.Seed, st.bad(o.Verdict))
 	f := o.Failure
@@ -57,11 +59,20 @@ func (o *Outcome) headline(b *strings.Builder, st Style) {
 	if m := f.Meaning; m != "" {
 		fmt.Fprintf(b, "  %s\n", m)
 	}
-	fmt.Fprintf(b, "  %s\n", strings.ReplaceAll(firstLines(f.Detail, detailLines), "\n", "\n  "))
+	detail := firstLines(f.Detail, detailLines)
+	fmt.Fprintf(b, "  %s\n", strings.ReplaceAll(detail, "\n", "\n  "))
 	if at := whereText(f); at != "" {
 		fmt.Fprintf(b, "  %s\n", st.faint(at))
 	}
+	if atSign.MatchString(detail) {
+		fmt.Fprintf(b, "  %s\n", st.faint("("+notation+")"))
+	}
 }
+
+// notation explains the two uses of @ in the evidence of a failure. It is printed only with text that atSign matches.
+const notation = "6@1 is the log entry with index 6 and term 1; after a key or its value, @12 is the key's version"
+
+var atSign = regexp.MustCompile(`@[0-9]+\b`)
 
 // Repeat returns the command that repeats the run.
 func (o *Outcome) Repeat() string { return o.repeat("") }
@@ -91,7 +102,7 @@ func (o *Outcome) repeat(flags string) string {
 	return strings.TrimSpace(command + " " + flags)
 }
 
-// replayCommand returns the command that replays a folder written by a program with that overlay. Commands for an
+// replayCommand returns the command that replays a directory written by a program with that overlay. Commands for an
 // overlay use go run, because bugbank works only in a checkout.
 func replayCommand(overlay, folder string) string {
 	if overlay != "" {
@@ -112,8 +123,7 @@ func SimrunCommand() string {
 // ShellQuote quotes s, if necessary, so that a shell reads it as one word.
 func ShellQuote(s string) string { return cmdline.Quote(s) }
 
-// detailLines is how many lines of the detail of a failure are shown: enough for a wrong
-// answer with the writes before it.
+// detailLines is how many lines of a failure's detail are shown: enough for a wrong answer and the writes before it.
 const detailLines = 16
 
 func firstLines(text string, n int) string {
@@ -128,7 +138,7 @@ func whereText(f *sim.Failure) string {
 	if f.Step == 0 && f.At == 0 {
 		return ""
 	}
-	if f.To != 0 && f.To < f.At { // the history of the clients is checked at the end
+	if f.To != 0 && f.To < f.At { // The client history is checked only after the run.
 		return fmt.Sprintf("from %s to %s; checked at the end, at %s", nanosText(f.From), nanosText(f.To), nanosText(f.At))
 	}
 	at := fmt.Sprintf("at step %d, %s", f.Step, nanosText(f.At))
@@ -143,18 +153,17 @@ func nanosText(n uint64) string {
 	return fmt.Sprintf("%d.%03d s", n/1e9, n%1e9/1e6)
 }
 
-// contents describes the files of a folder.
+// contents describes the files in a failing seed's directory.
 var contents = map[string]string{
-	reproName:    "seed, code, scenario and tape: what replay reads",
+	reproName:    "the seed, code version, scenario and recorded decisions, for simrun replay",
 	scenarioName: "the same run without a seed: for simrun run --scenario, or to keep as a test",
 	traceName:    "every event, one per line",
-	historyName:  "what the clients asked and were told",
-	reportName:   "the run explained, for a browser",
+	historyName:  "the clients' requests and answers, for simrun check",
+	reportName:   "the full report, to open in a browser",
 }
 
-// storyText returns the text of summary.txt: what a reader who has never seen this run
-// wants to know, in that order.
-func storyText(o *Outcome, r *sim.Result, code Code, others []string) string {
+// summaryFileText returns the text of summary.txt, with the most important sections first.
+func summaryFileText(o *Outcome, r *sim.Result, code Code, others []string) string {
 	var b strings.Builder
 	section := func(title, text string) {
 		if text = strings.TrimRight(text, "\n"); text != "" {
@@ -177,17 +186,20 @@ func storyText(o *Outcome, r *sim.Result, code Code, others []string) string {
 		repeat += "\n" + watch
 	}
 	section("Repeat it", repeat)
-	section("What happened before", strings.Join(o.Story, "\n"))
+	section("Timeline", strings.Join(o.Story, "\n"))
+	if atSign.MatchString(b.String()) {
+		section("Notation", notation)
+	}
 	section("Scenario", r.Scenario.String())
-	section("The run", fmt.Sprintf("%d steps, %d deliveries in %s\n%d operations, %d acknowledged, %d of unknown outcome\n%d changes of leader, %d snapshots installed, %d losses of unsynced writes",
+	section("Statistics", fmt.Sprintf("%d steps, %d message deliveries in %s\n%d operations, %d acknowledged, %d with unknown outcome\n%d leader changes, %d snapshots installed, %d losses of unsynced writes",
 		o.Steps, o.Deliveries, nanosText(o.SimulatedNanos),
 		o.Operations, o.Acknowledged, o.UnknownOps, o.LeaderChanges, o.SnapshotsInstalled, o.UnsyncedLost))
-	section("Its rarest marks", markText(rareMarks(&o.Marks)))
+	section("Rarest coverage marks", markText(rareMarks(&o.Marks)))
 	section("Made by", fmt.Sprintf("%s\ntrace hash %s", code.text(), hashText(o.TraceHash)))
 	for i, name := range others {
 		others[i] = fmt.Sprintf("%-13s %s", name, contents[name])
 	}
-	section("Other files in this folder", strings.Join(others, "\n"))
+	section("Other files in this directory", strings.Join(others, "\n"))
 	return b.String()
 }
 
@@ -210,10 +222,10 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 	default:
 		fmt.Fprintf(&b, "seed %d  %s\n", o.Seed, st.good(o.Verdict))
 	}
-	fmt.Fprintf(&b, "  %s steps, %s deliveries in %s; %s operations, %s acknowledged\n",
-		grouped(o.Steps), grouped(o.Deliveries), nanosText(o.SimulatedNanos), grouped(uint64(o.Operations)), grouped(uint64(o.Acknowledged)))
+	fmt.Fprintf(&b, "  %s steps, %s message deliveries in %s; %s operations, %s acknowledged\n",
+		humanize.Comma(o.Steps), humanize.Comma(o.Deliveries), nanosText(o.SimulatedNanos), humanize.Comma(uint64(o.Operations)), humanize.Comma(uint64(o.Acknowledged)))
 	if o.RecoveryBoundTicks > 0 {
-		fmt.Fprintf(&b, "  recovered in %d of %d ticks\n", o.RecoveryTicks, o.RecoveryBoundTicks)
+		fmt.Fprintf(&b, "  recovered in %d ticks (limit %d)\n", o.RecoveryTicks, o.RecoveryBoundTicks)
 	}
 	fmt.Fprintf(&b, "  trace hash %s\n", hashText(o.TraceHash))
 	if o.Repro != nil && !o.Stopped {
@@ -227,10 +239,10 @@ func (o *SingleOutcome) WriteText(w io.Writer, st Style) error {
 		}
 	}
 	if n := o.Unasked; n > 0 {
-		fmt.Fprintf(&b, "  it has not come to %s of its scenario\n", counted(uint64(n), "decision"))
+		fmt.Fprintf(&b, "  the run did not use %s from its scenario\n", counted(uint64(n), "decision"))
 	}
 	if o.Drift != "" {
-		fmt.Fprintf(&b, "  drifts from its tape: %s\n", o.Drift)
+		fmt.Fprintf(&b, "  diverges from the recorded decisions: %s\n", o.Drift)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -258,15 +270,15 @@ func overlayText(c Code) string {
 // ProgressText returns one line about a campaign in progress.
 func (s *Summary) ProgressText(st Style) string {
 	s.measure()
-	text := grouped(s.Seeds)
+	text := humanize.Comma(s.Seeds)
 	if s.Wanted > 0 {
-		text += "/" + grouped(s.Wanted)
+		text += "/" + humanize.Comma(s.Wanted)
 	}
 	text += " seeds"
 	if s.Failures > 0 {
 		text += ", " + st.bad(fmt.Sprintf("%d failed", s.Failures))
 	}
-	text += fmt.Sprintf("  %s simulated, %sx real time  %s faults", spanText(s.SimulatedNanos), grouped(s.speed()), short(s.faults()))
+	text += fmt.Sprintf("  %s simulated, %sx real time  %s faults", spanText(s.SimulatedNanos), humanize.Comma(s.speed()), short(s.faults()))
 	if s.For > 0 {
 		text += fmt.Sprintf("  %s left", max(s.For-s.Real, 0).Round(time.Second))
 	}
@@ -311,17 +323,21 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	}
 	var verdicts []string
 	for _, v := range s.verdictsInOrder() {
-		verdicts = append(verdicts, fmt.Sprintf("%s %s", v, grouped(s.Verdicts[v])))
+		verdicts = append(verdicts, fmt.Sprintf("%s %s", v, humanize.Comma(s.Verdicts[v])))
 	}
 	row("verdicts", "%s", strings.Join(verdicts, ", "))
-	row("simulated", "%s in %s on %s of CPU: %s times as fast as real", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), grouped(s.speed()))
-	row("deliveries", "%s, in %s steps", grouped(s.Deliveries), grouped(s.Steps))
-	row("operations", "%s; %s acknowledged, %s of unknown outcome", grouped(s.Operations), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))
-	r := s.recoveryLine()
-	row("recovery", "median %d, 99%% within %d, longest %d ticks; nearest to its bound %d of %d, seed %d", r.Median, r.P99, r.Max, r.Nearest, r.NearestBound, r.NearestSeed)
+	row("simulated", "%s in %s (%s of CPU), %sx real time", spanText(s.SimulatedNanos), spanText(uint64(s.Real)), spanText(uint64(s.CPU)), humanize.Comma(s.speed()))
+	row("deliveries", "%s messages in %s steps", humanize.Comma(s.Deliveries), humanize.Comma(s.Steps))
+	row("operations", "%s; %s acknowledged, %s with unknown outcome", humanize.Comma(s.Operations), share(s.Acknowledged, s.Operations), share(s.UnknownOps, s.Operations))
+	if r := s.recoveryLine(); r.NearestBound == 0 {
+		row("recovery", "not measured in any run")
+	} else {
+		row("recovery", "median %d, p99 %d, max %d ticks; closest to its limit: %d of %d (seed %d)",
+			r.Median, r.P99, r.Max, r.Nearest, r.NearestBound, r.NearestSeed)
+	}
 	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
 		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
-	alike := ", the same run each time"
+	alike := ", with identical results"
 	if s.Twice == 0 || s.Verdicts[nondeterminism] > 0 {
 		alike = ""
 	}
@@ -337,9 +353,11 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 		}
 	}
 
-	row("faults", "%s", reachedText(sim.FaultNames[:], s.FaultHits[:], "hits"))
-	row("marks", "%s", reachedText(check.MarkNames[:], s.MarkHits[:], ""))
-	row("seen", "%s", s.pairsText())
+	reached, missing := reachedText(sim.FaultNames[:], s.FaultHits[:])
+	row("faults", "%s injected, %s kinds%s", humanize.Comma(s.faults()), reached, missing)
+	reached, missing = reachedText(check.MarkNames[:], s.MarkHits[:])
+	row("coverage", "%s marks reached%s", reached, missing)
+	row("mark pairs", "%s", s.pairsText())
 	if s.plain {
 		row("known bugs", "%s", s.knownText())
 	}
@@ -355,7 +373,7 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	return err
 }
 
-// runners says who ran the seeds.
+// runners describes the workers or shards that ran the seeds.
 func (s *Summary) runners() string {
 	switch {
 	case s.Shard.Of == 0:
@@ -366,7 +384,7 @@ func (s *Summary) runners() string {
 	return fmt.Sprintf("shard %v, %s", s.Shard, counted(uint64(s.Jobs), "worker"))
 }
 
-// shardsText names shards by their numbers, which are in order, and the first few of many.
+// shardsText lists sorted shard numbers, abbreviating a long list.
 func shardsText(numbers []uint64) string {
 	const shownMax = 20
 	text := "shard"
@@ -390,37 +408,30 @@ func shardsText(numbers []uint64) string {
 // when it occurred.
 const groupsShown = 4
 
-// reachedText says how many of the counters are not zero, and names a few that are zero.
-func reachedText(names []string, hits []uint64, unit string) string {
+// reachedText returns how many of the counters are nonzero, as "3 of 5", and a clause that names a few of the others.
+func reachedText(names []string, hits []uint64) (reached, missing string) {
 	const namedMax = 60 // characters
-	total, reached := uint64(0), 0
-	never, unnamed := "", 0
+	nonzero, named, unnamed := 0, "", 0
 	for i, n := range hits {
-		total += n
 		switch {
 		case n > 0:
-			reached++
-		case len(never)+len(names[i]) > namedMax:
+			nonzero++
+		case len(named)+len(names[i]) > namedMax:
 			unnamed++
 		default:
-			never += ", " + names[i]
+			named += ", " + names[i]
 		}
 	}
-	text := fmt.Sprintf("%d of %d", reached, len(names))
-	if unit != "" {
-		text = fmt.Sprintf("%s %s, %s kinds", grouped(total), unit, text)
-	}
-	if never != "" {
-		text += "; never " + never[2:]
+	if named != "" {
+		missing = "; missing " + named[2:]
 	}
 	if unnamed > 0 {
-		text += fmt.Sprintf(" and %d more", unnamed)
+		missing += fmt.Sprintf(" and %d more", unnamed)
 	}
-	return text
+	return fmt.Sprintf("%d of %d", nonzero, len(names)), missing
 }
 
-// WriteMarks writes how often each fault hit and each mark was reached, in two
-// columns.
+// WriteMarks writes the count for each fault and each coverage mark, in two columns.
 func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 	var b strings.Builder
 	counts := func(title string, names []string, hits, seeds []uint64) {
@@ -444,7 +455,7 @@ func (s *Summary) WriteMarks(w io.Writer, st Style) error {
 		b.WriteByte('\n')
 	}
 	counts("faults", sim.FaultNames[:], s.FaultHits[:], s.FaultSeeds[:])
-	counts("marks", check.MarkNames[:], s.MarkHits[:], s.MarkSeeds[:])
+	counts("coverage marks", check.MarkNames[:], s.MarkHits[:], s.MarkSeeds[:])
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -454,27 +465,14 @@ func counted(n uint64, what string) string {
 	if n != 1 {
 		what += "s"
 	}
-	return grouped(n) + " " + what
-}
-
-// grouped formats n with its digits in groups of three.
-func grouped(n uint64) string {
-	digits := fmt.Sprint(n)
-	var b strings.Builder
-	for i, d := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(d)
-	}
-	return b.String()
+	return humanize.Comma(n) + " " + what
 }
 
 // short formats n in at most seven characters.
 func short(n uint64) string {
 	switch {
 	case n < 100_000:
-		return grouped(n)
+		return humanize.Comma(n)
 	case n < 10_000_000:
 		return fmt.Sprintf("%dk", n/1000)
 	case n < 10_000_000_000:
@@ -501,7 +499,7 @@ func spanText(nanos uint64) string {
 	d := time.Duration(min(nanos, 1<<63-1))
 	switch {
 	case d >= 100*time.Hour:
-		return fmt.Sprintf("%s h", grouped(uint64(d/time.Hour)))
+		return fmt.Sprintf("%s h", humanize.Comma(uint64(d/time.Hour)))
 	case d >= time.Hour:
 		return fmt.Sprintf("%.1f h", d.Hours())
 	case d >= 2*time.Minute:

@@ -3,11 +3,6 @@ package campaign
 import "testing"
 
 func TestNumbersForPeople(t *testing.T) {
-	for n, want := range map[uint64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567"} {
-		if got := grouped(n); got != want {
-			t.Errorf("grouped(%d) = %s, want %s", n, got, want)
-		}
-	}
 	for n, want := range map[uint64]string{99_999: "99,999", 100_000: "100k", 9_999_999: "9999k", 12_345_678: "12M", 1 << 40: "1099G"} {
 		if got := short(n); got != want || len(got) > 7 {
 			t.Errorf("short(%d) = %s, want %s", n, got, want)

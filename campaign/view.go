@@ -18,8 +18,8 @@ type ViewOptions struct {
 	Style  Style
 }
 
-// Viewer shows a run while it goes on: the scenario, then each event. As text, an event is
-// one line, with one column per replica.
+// Viewer prints a run as it executes: first the scenario, then each event. As text, an event is one line, with one
+// column per replica.
 type Viewer struct {
 	options  ViewOptions
 	w        *bufio.Writer
@@ -27,7 +27,7 @@ type Viewer struct {
 	err      error
 }
 
-// seen is what the events so far say about one replica.
+// seen is a replica's state according to the events so far.
 type seen struct {
 	role          byte // a role glyph
 	down, paused  bool
@@ -66,11 +66,12 @@ const legend = `  one column per replica: what happens to it, then its role
     events  > message leaves  / lost  | held by a clog  } released by the clog
             < message arrives  % damaged, dropped  - dropped, replica is down
             + client sends a request  ? it arrives  = answer leaves
-            w write submitted  s writes synced  a state machine at work
+            w write submitted  s writes synced  a state machine task
             ! role, term or leader changed  ^ start  v crash or power loss  z pause
             m members changed  o operator's request or answer  i operator notice
             # fault begins  ~ fault ends  * violation
     then the term, the last index and the applied index of that replica.
+  6@1 is the log entry with index 6 and term 1.
   Ticks are left out; --json has them.
 `
 

@@ -11,36 +11,37 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 )
 
-// ablations are what Ablate leaves out, one after the other, as words of sim.Features.
+// ablations lists the features that Ablate removes, one at a time, as words of sim.Features.
 var ablations = []struct{ without, about string }{
-	{"few", "the choice of a few kinds of fault for each run: all runs have all of them"},
-	{"duplicate", "packets that arrive twice"},
-	{"reorder", "packets that others overtake, or that come much too late"},
-	{"loss", "lost packets, and cut connections of clients"},
+	{"few", "swarm testing: every run has all kinds of fault instead of a random few"},
+	{"duplicate", "duplicated packets"},
+	{"reorder", "reordered and long-delayed packets"},
+	{"loss", "lost packets and dropped client connections"},
 	{"partition,-one-way", "partitions"},
-	{"crash", "processes that end"},
+	{"crash", "process crashes"},
 	{"power", "power losses"},
-	{"clock", "clocks that are wrong"},
-	{"pause", "processes that stand still"},
+	{"clock", "clock faults"},
+	{"pause", "process pauses"},
 	{"devices", "slow disks and state machines"},
-	{"errors,-damage", "disks that fail, are full, or lose what they had"},
+	{"errors,-damage", "disk errors, full disks and corruption"},
 	{"snapshots", "snapshots"},
-	{"members", "changes of members"},
-	{"transfer", "leadership that is transferred"},
+	{"members", "membership changes"},
+	{"transfer", "leadership transfers"},
 }
 
-// Ablation says which bugs a hunt without a focus still finds when something is left out.
+// Ablation records which bugs an unfocused hunt still finds when one feature is removed.
 type Ablation struct {
-	// rare are the rows that such a hunt does not find in time with everything in: they say nothing here.
+	// rare lists the bugs that the hunt does not find in time even with all features. They are excluded from the table.
 	rare  []string
 	found []string
-	// missed has the rows that were not found, for each of ablations.
+	// missed lists the bugs that were not found, for each element of ablations.
 	missed [][]string
 	cpu    float64 // seconds for each hunt
 }
 
-// Ablate hunts each row without a focus and then, from the seed that it has found, once for each of ablations. o.CPU bounds each of these
-// hunts, and each is called with the result, if it is not nil. Programs are built in dir.
+// Ablate hunts each bug without a focus. It then hunts the bug again with each feature removed in turn, starting at the
+// seed that found it. o.CPU bounds every one of these hunts. The function each, if not nil, receives their results.
+// Programs are built in dir.
 func Ablate(ctx context.Context, rows []*Bug, dir string, o HuntOptions, each func(*Detection)) (*Ablation, error) {
 	unmutated, err := BuildUnmutated(ctx, rows[0].root, dir)
 	if err != nil {
@@ -49,7 +50,7 @@ func Ablate(ctx context.Context, rows []*Bug, dir string, o HuntOptions, each fu
 	o.Jobs = 1
 	a := &Ablation{missed: make([][]string, len(ablations)), cpu: o.CPU.Seconds()}
 	type hunted struct {
-		finds []*Detection // with everything in first
+		finds []*Detection // the hunt with all features comes first
 		err   error
 	}
 	pool.Run(ctx, pool.Options{Jobs: uint64(len(rows))}, func(n uint64) (h hunted) {
@@ -90,7 +91,7 @@ func ablateRow(ctx context.Context, r *Bug, dir, unmutated string, o HuntOptions
 		return []*Detection{f}, err
 	}
 	finds = append(finds, f)
-	o.Base = f.Seed // the next seed that finds it is often the same
+	o.Base = f.Seed // The same seed often finds the bug again.
 	for i := range ablations {
 		o.Without = ablations[i].without
 		f, err := r.Hunt(ctx, program, unmutated, o)
@@ -105,9 +106,9 @@ func ablateRow(ctx context.Context, r *Bug, dir, unmutated string, o HuntOptions
 // WriteMarkdown writes the result as a page.
 func (a *Ablation) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
-	b.WriteString("# What each kind of fault is good for\n\n")
-	fmt.Fprintf(&b, "%d bugs of the bank are found by a plain hunt, without `--focus`, within %.0f seconds of CPU. ", len(a.found), a.cpu)
-	b.WriteString("These are the bugs that it then misses\nwhen something is left out, with as much time again from the seed that found them.\n\n")
+	b.WriteString("# Ablation: which faults find which bugs\n\n")
+	fmt.Fprintf(&b, "A hunt without `--focus` finds %d of the bank's bugs within %.0f CPU seconds each.\n", len(a.found), a.cpu)
+	b.WriteString("Each row removes one feature and repeats those hunts with the same budget, starting at the seed that found the bug.\n\n")
 	b.WriteString("| without | `--focus` | found | missed |\n|---|---|---|---|\n")
 	for i := range ablations {
 		missed := strings.Join(a.missed[i], " ")
@@ -117,9 +118,9 @@ func (a *Ablation) WriteMarkdown(w io.Writer) error {
 		fmt.Fprintf(&b, "| %s | `-%s` | %d | %s |\n", ablations[i].about, ablations[i].without, len(a.found)-len(a.missed[i]), missed)
 	}
 	if len(a.rare) > 0 {
-		fmt.Fprintf(&b, "\nThe plain hunt needs longer for %d others, which say nothing here: %s.\n", len(a.rare), strings.Join(a.rare, " "))
+		fmt.Fprintf(&b, "\nThe table excludes %d bugs that take longer to find even with all features: %s.\n", len(a.rare), strings.Join(a.rare, " "))
 	}
-	b.WriteString("\nA bug whose runs are rare may be missed by chance, and is then missed in unrelated lines too. `make ablation` makes this page.\n")
+	b.WriteString("\nA bug that few seeds expose may be missed by chance, so it can also appear in unrelated rows. `make ablation` generates this page.\n")
 	_, err := io.WriteString(w, b.String())
 	return err
 }

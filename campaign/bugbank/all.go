@@ -14,8 +14,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 )
 
-// CheckAll applies the patches of the rows and compiles the results, with dir for temporary
-// files. It returns all errors, in the order of the rows.
+// CheckAll applies each bug's patch and compiles the result, using dir for temporary files. It returns all errors, in
+// the order of the bugs.
 func CheckAll(ctx context.Context, rows []*Bug, dir string) error {
 	var all error
 	pool.Run(ctx, pool.Options{Jobs: uint64(len(rows))}, func(n uint64) error {
@@ -27,23 +27,21 @@ func CheckAll(ctx context.Context, rows []*Bug, dir string) error {
 	return errors.Join(all, ctx.Err())
 }
 
-// CampaignOptions says how to hunt many rows.
+// CampaignOptions configures HuntAll.
 type CampaignOptions struct {
 	HuntOptions
-	// Bases are the first seeds, one hunt each; they replace Base.
+	// Bases lists the first seeds, one for each hunt. It overrides Base.
 	Bases []uint64
-	// Both: each row is hunted with a focus and without; this replaces Focus.
+	// Both hunts each bug twice, with and without a focus. It overrides Focus.
 	Both bool
-	// Parallel is how many rows are hunted at the same time; 0 means one per core. With
-	// more than one, each hunt has one worker unless Jobs says otherwise.
+	// Parallel is how many bugs are hunted concurrently; 0 means one per core. With more than one, each hunt has one
+	// worker unless Jobs is set.
 	Parallel int
-	// Each, if not nil, is called with the result of each hunt as it ends, and never twice
-	// at the same time.
+	// Each, if not nil, is called with the result of each hunt when it finishes. Calls are never concurrent.
 	Each func(*Bug, *Detection) error
 }
 
-// Check returns an error that tells the user what is wrong with the options for a hunt
-// of these rows.
+// Check returns an error if the options are invalid for hunting these bugs.
 func (o *CampaignOptions) Check(rows []*Bug) error {
 	c := campaign.Options{Seeds: 1, Jobs: o.Jobs}
 	if err := c.Check(); err != nil {
@@ -51,7 +49,7 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 	}
 	c.Jobs = o.Parallel
 	if err := c.Check(); err != nil {
-		return fmt.Errorf("rows at the same time: %w", err)
+		return fmt.Errorf("bugs at the same time: %w", err)
 	}
 	switch {
 	case len(o.Bases) == 0:
@@ -77,11 +75,12 @@ func (o *CampaignOptions) Check(rows []*Bug) error {
 	return campaign.CheckDir(o.Dir)
 }
 
-// HuntAll builds each row, hunts it from all bases, replays its first find, and sums up. The
-// rows must be of one bank, at least one, and the options must have passed Check. Programs
-// are built in dir. An error with one row does not keep the others from being hunted, but
-// if the code without a bug cannot be built, there is no hunt and no table. Seeds that fail
-// without a bug are an error too.
+// HuntAll builds each bug, hunts it from every first seed, replays its first detection, and returns the results as a
+// table. There must be at least one bug, all from the same bank, and the options must have passed Check. Programs are
+// built in dir.
+//
+// An error with one bug does not stop the others. If the unpatched code cannot be built, HuntAll returns no table. It
+// also returns an error if any seed fails without a bug.
 func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*Table, error) {
 	unmutated, err := BuildUnmutated(ctx, rows[0].root, dir)
 	if err != nil {
@@ -127,8 +126,7 @@ func HuntAll(ctx context.Context, rows []*Bug, dir string, o CampaignOptions) (*
 	return t, err
 }
 
-// huntRow builds a row and does all its hunts. An error in one hunt does not
-// prevent the next.
+// huntRow builds one bug and runs all its hunts. An error in one hunt does not prevent the next.
 func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated string) (finds []*Detection, all error) {
 	program, err := r.Build(ctx, dir)
 	if err != nil {
@@ -147,7 +145,7 @@ func (o *CampaignOptions) huntRow(ctx context.Context, r *Bug, dir, unmutated st
 			f, err := r.Hunt(ctx, program, unmutated, h)
 			if err == nil && f.Found && !replayed {
 				err = r.Replay(ctx, program, f)
-				h.Dir, replayed = "", true // a folder takes longer than most finds
+				h.Dir, replayed = "", true // Writing a directory takes longer than most hunts.
 			}
 			if all = errors.Join(all, err); ctx.Err() != nil {
 				return finds, all

@@ -1,21 +1,15 @@
-// Package bugbank puts known bugs back into the code, one at a time, to check whether
-// the simulator finds them: a bug that is not found is a defect of the simulator.
+// Package bugbank plants known bugs in the code, one at a time, to check that the simulator finds them. A bug that is
+// not found shows a defect of the simulator.
 //
-// A row of the bank is a small patch, with the checks that should detect it. The
-// source tree is never changed: the patch is applied to a copy, which the go command
-// gets as an overlay. Patches must fit exactly, so that a row is still the same bug
-// after the code around it has changed.
+// Each [Bug] in a [Bank] is a small patch, with the checks that should detect it. The manifest and the JSON output call
+// a bug a row. The source tree never changes: the patch is applied to a copy, which the go command receives as an
+// overlay. A patch must apply exactly, without fuzz, so that it still plants the same bug after the surrounding code
+// has changed.
 //
-//	patch.go  Patch: unified diffs, applied without fuzz
-//	bank.go   Bank, Bug: the manifest; overlays and builds
-//	hunt.go   Hunt: seeds until one fails only with the bug; the replay of that seed
-//	all.go    CheckAll, HuntAll: many rows on all cores
-//	table.go  Table: rows against bases, summed up
-//	ablate.go Ablate: which bugs are missed without some kind of fault
-//	shrink.go Shrink: how small the run of a bug gets
+// A control is a patch that looks odd but is correct. Controls check that the simulator raises no false alarms.
 //
-// Controls are changes that are odd but correct. They check that the simulator reports
-// nothing when nothing is wrong.
+// [CheckAll] compiles the patches, [HuntAll] measures how long each bug takes to find, and [Ablate] shows which bugs
+// are missed without a kind of fault.
 package bugbank
 
 import (
@@ -36,8 +30,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Dir is the folder of the bank, relative to the root of the module, and manifestName is
-// the list of its rows. ProcessesDir has bugs of real processes, which no simulation can find.
+// Dir is the bank's directory, relative to the module root. ProcessesDir holds bugs in the real server, which no
+// simulation can find. manifestName is the file in each that lists its bugs.
 const (
 	Dir          = "testdata/bugs"
 	ProcessesDir = "testdata/bugs/processes"
@@ -51,24 +45,23 @@ type Bank struct {
 	Bugs []*Bug
 }
 
-// Bug is one row of the bank: a bug, or a control.
+// Bug is one entry of the bank: a bug or a control.
 type Bug struct {
 	ID    string `json:"row"` // "B015"
 	Layer string `json:"layer"`
 	// Mutation says in one sentence what is correct and what the bug does.
 	Mutation string `json:"mutation"`
-	// Difficulty is how hard the catalogue expects the bug to be for random testing: easy,
-	// medium or hard; or control.
+	// Difficulty is how hard the bug is expected to be for random testing: easy, medium or hard. For a control it is
+	// "control".
 	Difficulty string `json:"difficulty"`
-	// Needs lists the feature letters without which the bug cannot show, with blanks
-	// between them, as in the catalogue.
+	// Needs lists the features without which the bug cannot show, as space-separated letters of sim.Features.
 	Needs string `json:"needs"`
 	// Expect lists the checks that may be the first to detect the bug: at least one, but
 	// none for a control.
 	Expect []Check `json:"expect"`
 	// Seeds is how many seeds a hunt may take by default.
 	Seeds uint64 `json:"seeds"`
-	// Patch is the name of the patch, in the folder of the manifest.
+	// Patch is the file name of the patch, in the manifest's directory.
 	Patch string `json:"patch"`
 	// File is the file that the patch changes, relative to the root of the module.
 	File string `json:"file"`
@@ -87,8 +80,7 @@ type Check struct {
 // String returns the property, or the verdict if there is no property.
 func (c Check) String() string { return cmp.Or(c.Property, c.Verdict) }
 
-// Control reports whether the row is a control: correct code, in which nothing
-// may be found.
+// Control reports whether r is a control: correct code, in which no hunt may find a failure.
 func (r *Bug) Control() bool { return r.Difficulty == difficultyControl }
 
 // Expected reports whether c is one of the checks that may detect the bug.
@@ -108,7 +100,7 @@ var (
 	rowName      = regexp.MustCompile(`^[A-Z][A-Za-z0-9-]*$`)
 )
 
-// Open reads the bank in the folder dir, which is for the module at root.
+// Open reads the bank in dir, whose patches apply to the module at root.
 func Open(root, dir string) (*Bank, error) {
 	text, err := os.ReadFile(filepath.Join(dir, manifestName))
 	if err != nil {
@@ -177,7 +169,7 @@ func (r *Bug) open(dir string) error {
 	return nil
 }
 
-// Bug returns the row with that ID.
+// Bug returns the bug with that ID.
 func (b *Bank) Bug(name string) (*Bug, error) {
 	for _, r := range b.Bugs {
 		if r.ID == name {
@@ -201,7 +193,8 @@ func (r *Bug) Overlay(dir string) (string, error) {
 	return name, WriteOverlay(name, replace)
 }
 
-// Replace applies the patch to copies of the files in dir, and returns which one to read in place of each.
+// Replace applies the patch to copies of the files, which it writes to dir. It returns a map from each original file to
+// its copy.
 func (r *Bug) Replace(dir string) (map[string]string, error) {
 	root, err := filepath.Abs(r.root)
 	if err != nil {
@@ -234,8 +227,8 @@ func (r *Bug) Replace(dir string) (map[string]string, error) {
 	return replace, nil
 }
 
-// WriteOverlay writes the file name for the go command's -overlay. It says for each file of the source tree which one to read
-// in its place.
+// WriteOverlay writes the JSON file for the go command's -overlay flag. replace maps each source file to the file to
+// read instead.
 func WriteOverlay(name string, replace map[string]string) error {
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
@@ -259,8 +252,8 @@ func (r *Bug) Compile(ctx context.Context, dir string) error {
 	return r.goCommand(ctx, dir, append([]string{"build", "-overlay", overlay}, packages...))
 }
 
-// Build builds simrun with the bug in it, into dir, and returns the name of the program.
-// The program knows its row, and names it in the folders of failing seeds.
+// Build builds simrun with the bug into dir, and returns the name of the executable. The executable knows the bug's ID,
+// and includes it in the directory names of failing seeds.
 func (r *Bug) Build(ctx context.Context, dir string) (string, error) {
 	overlay, err := r.Overlay(dir)
 	if err != nil {
@@ -291,8 +284,7 @@ func BuildUnmutated(ctx context.Context, root, dir string) (string, error) {
 	return name, nil
 }
 
-// overlayVariable is the variable of package campaign that says which row is
-// built in.
+// overlayVariable is the variable in package campaign that holds the ID of the planted bug.
 const overlayVariable = "github.com/seaworthy-raft/seaworthy/campaign.overlay"
 
 // goCommand runs the go command on the tree with the copies in dir. Errors about a copy

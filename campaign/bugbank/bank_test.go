@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
@@ -32,8 +33,7 @@ func openBank(t *testing.T) *Bank {
 	return b
 }
 
-// TestBankHasTheCanary: these rows are what the simulator is held to. A row may
-// stand for another of its kind where both are named.
+// The bank contains the bugs that the simulator is required to find. Where two IDs are listed, either one is enough.
 func TestBankHasTheCanary(t *testing.T) {
 	b := openBank(t)
 	for _, names := range []string{
@@ -51,8 +51,7 @@ func TestBankHasTheCanary(t *testing.T) {
 	}
 }
 
-// TestNotApplicable: a row is in the bank, or the list of those that cannot be
-// says why it is not.
+// Every bug in not-applicable.md has a reason, and is absent from the bank.
 func TestNotApplicable(t *testing.T) {
 	b := openBank(t)
 	text, err := os.ReadFile(filepath.Join(root, Dir, "not-applicable.md"))
@@ -79,9 +78,8 @@ func TestNotApplicable(t *testing.T) {
 	}
 }
 
-// TestPatchesFit: each patch still says what it said when it was written, and
-// what it makes is Go. That it compiles, bugbank check sees, which takes longer;
-// here one row in ten stands for the others.
+// Every patch applies and yields valid Go syntax. Compiling takes longer, so this test compiles only a sample; bugbank
+// check compiles them all.
 func TestPatchesFit(t *testing.T) {
 	dir := t.TempDir()
 	for i, r := range openBank(t).Bugs {
@@ -93,7 +91,7 @@ func TestPatchesFit(t *testing.T) {
 		if _, err := goparser.ParseFile(token.NewFileSet(), patched, nil, goparser.SkipObjectResolution); err != nil {
 			t.Errorf("%s: %v", r.ID, err)
 		}
-		if i%10 != 0 {
+		if i%testsize.Pick(1000, 10) != 0 {
 			continue
 		}
 		if err := r.Compile(t.Context(), dir); err != nil {
@@ -102,16 +100,14 @@ func TestPatchesFit(t *testing.T) {
 	}
 }
 
-// sampleRows stand for the bank in a test: bugs that the core itself, the
-// checker, a panic and the wait for a recovery show, and a control. All of it
-// takes hours, and is what bugbank hunt is for.
+// sampleRows is a sample of the bank: bugs that are detected by the core itself, the checker, a panic and the recovery
+// deadline, and a control. The whole bank takes hours; use bugbank hunt for that.
 var sampleRows = []string{"B015", "B218", "B114", "B228", "C5"}
 
-// TestBugsAreFound hunts some bugs within their budgets of seeds, and wants the
-// finds to be repeatable.
+// The sample bugs are found within their seed budgets, and each failure can be replayed.
 func TestBugsAreFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and hunts rows of the bank")
+	if testing.Short() || !testsize.Full() {
+		t.Skip("builds simrun six times; set SEAWORTHY_FULL=1 to run it (TestHuntAll does the same with a stub)")
 	}
 	b := openBank(t)
 	unmutated, err := BuildUnmutated(t.Context(), root, t.TempDir())
@@ -169,7 +165,7 @@ func TestBugsAreFound(t *testing.T) {
 	}
 }
 
-// The schedules by hand say something about their bugs only if they pass without them.
+// The directed schedules demonstrate their bugs only if they pass without them.
 func TestSchedulesByHandPass(t *testing.T) {
 	for _, row := range []string{"S2", "B072", "B142"} {
 		scenario := simtest.ScenarioFile(t, filepath.Join(root, Dir, "by-hand", row+".json"))
@@ -179,7 +175,8 @@ func TestSchedulesByHandPass(t *testing.T) {
 	}
 }
 
-// leavesSmaller wants a hunt that finds something, or the first merge of its shards, to leave a smaller run that fails in the same way, and returns its folder.
+// leavesSmaller checks that a hunt, and the first merge of its shards, shrink the failure. It returns the directory of
+// the shrunk run.
 func leavesSmaller(t *testing.T, program string, f *Detection) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -189,11 +186,11 @@ func leavesSmaller(t *testing.T, program string, f *Detection) string {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
-	says("made smaller: ", "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--out", dir)
+	says("shrunk: ", "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--out", dir)
 	shards := t.TempDir()
 	says("failed", "hunt", "--base", fmt.Sprint(f.Seed), "--seeds", "1", "--shard", "1/1", "--out", shards)
 	says("decisions that matter", "merge", shards)
-	says("made smaller: as before", "merge", shards)
+	says("shrunk: as before", "merge", shards)
 	folders, err := filepath.Glob(filepath.Join(dir, "*", "small"))
 	if err != nil || len(folders) != 1 {
 		t.Fatal(folders, err)
@@ -208,19 +205,20 @@ func leavesSmaller(t *testing.T, program string, f *Detection) string {
 	return folders[0]
 }
 
-// followsFix wants the fate of a run on its page, which stays when the bug is gone, and to be told what the fix is worth.
+// followsFix checks that fate adds its result to the report, that the report survives the fix, and that fate then
+// evaluates the fix.
 func followsFix(t *testing.T, program, fixed, folder string) {
 	t.Helper()
 	for _, step := range []struct{ program, command, want string }{
 		{program, "fate", "added to "},
 		{fixed, "report", "fails only with the bug"},
-		{fixed, "fate", "and 0 do now"},
+		{fixed, "fate", "and 0 fail now"},
 	} {
 		out, err := exec.CommandContext(t.Context(), step.program, step.command, folder).CombinedOutput()
 		if !strings.Contains(string(out), step.want) {
 			t.Errorf("%s does not say %q; error %v\n%s", step.command, step.want, err, out)
 		}
-		if page, err := os.ReadFile(filepath.Join(folder, "report.html")); !strings.Contains(string(page), "When it was lost") {
+		if page, err := os.ReadFile(filepath.Join(folder, "report.html")); !strings.Contains(string(page), "The critical decision") {
 			t.Errorf("after %s the page has no fate; error %v", step.command, err)
 		}
 	}
@@ -355,8 +353,7 @@ func fixtureRows(t *testing.T) []*Bug {
 	return append(b.Bugs, &control)
 }
 
-// TestSeedThatFailsWithoutBug: it is a find of no row, nor of a control, and is
-// named.
+// A seed that fails without the bug is reported, but does not count as a detection for a bug or a control.
 func TestSeedThatFailsWithoutBug(t *testing.T) {
 	finds := map[string]*Detection{}
 	table, err := HuntAll(t.Context(), fixtureRows(t), t.TempDir(), CampaignOptions{
@@ -381,7 +378,7 @@ func TestSeedThatFailsWithoutBug(t *testing.T) {
 	if err := errors.Join(table.Write(&text), table.WriteMarkdown(&page)); err != nil {
 		t.Fatal(err)
 	}
-	const heading = "\n\nThese seeds fail without the bug too, and count for no row:\n\n"
+	const heading = "\n\nThese seeds fail without the bug too, and count for no bug:\n\n"
 	if want := heading + "  run 100  (Sums)\n"; !strings.HasSuffix(text.String(), want) {
 		t.Errorf("no %q at the end of\n%s", want, text.String())
 	}
@@ -409,31 +406,36 @@ func TestHuntAll(t *testing.T) {
 	if err := table.WriteMarkdown(&page); err != nil {
 		t.Fatal(err)
 	}
-	want := `# How long the bugs of the bank stay hidden
+	want := `# Bug bank: the cost of finding each bug
 
-Each row was hunted from the seeds 1 and 7 by a plain hunt, and in the last columns with a focus on what it needs.
-"found" has the finds and the hunts; ">" is where a hunt gave up. Seeds, deliveries and CPU seconds are the
-median and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.
-"shrunk" has the decisions that matter and the steps of one failing run that was made small.
-Found from most of the bases: 1 of 1; of the hard ones, 0 of 0.
+Each bug was hunted once from each of these first seeds: 1 and 7.
+
+- The left columns show hunts without a focus. The right columns show hunts with a focus on the features that the bug needs.
+- "found" is the number of hunts that found the bug, out of all hunts.
+- Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile. ">" marks a hunt that gave up;
+  such a hunt ranks as longer than all others.
+- "check" lists the checks that fired first.
+- "shrunk" is the size of one failing run after shrinking: the decisions that matter, and the steps.
+
+Bugs found by most of their unfocused hunts: 1 of 1, including 0 of the 0 hard ones.
 
 ## By layer
 
-Medians of the rows below, and the row that took most seeds.
+Medians over the bugs of each layer, and the bug that took the most seeds.
 
-| layer | bugs | found from all bases | median seeds | median CPU s | hardest: seeds, CPU s |
+| layer | bugs | found by every hunt | median seeds | median CPU s | hardest: seeds, CPU s |
 |---|---|---|---|---|---|
 | sums | 1 | 1 | 3 | 1.0 | B001: 3, 1.0 |
 
 ## sums
 
-| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
+| bug | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
 |---|---|---|---|---|---|---|---|---|---|---|---|---|
 | B001 | easy | 2/2 | 3, 3 | 0, 0 | 1.0, 1.0 | Sums x2 | X | - | - | - | - | - |
 
 ## controls
 
-| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
+| bug | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |
 |---|---|---|---|---|---|---|---|---|---|---|---|---|
 | C1 | control | 0/2 | >10, >10 | >0, >0 | >2.0, >2.0 | - | X | - | - | - | - | - |
 `
@@ -442,7 +444,7 @@ Medians of the rows below, and the row that took most seeds.
 	}
 }
 
-// TestReadTable: of two finds from one base the later one counts, those with a focus apart from those without.
+// Of two detections from the same first seed, the later one counts. Focused and unfocused hunts are kept apart.
 func TestReadTable(t *testing.T) {
 	b := &Bank{Bugs: []*Bug{{ID: "B001"}, {ID: "B002", Layer: "sums", Difficulty: "easy"}}}
 	table, err := ReadTable(b, strings.NewReader(`{"row":"B002","base":7,"found":false,"seeds":10}
@@ -458,7 +460,7 @@ func TestReadTable(t *testing.T) {
 	if err := table.WriteMarkdown(&page); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"from the seeds 1 and 7 by", "| B002 | easy | 2/2 | 5, 5 |", "| 2/2 | 2, 2 | 0, 0 | 0.0, 0.0 |"} {
+	for _, want := range []string{"first seeds: 1 and 7.", "| B002 | easy | 2/2 | 5, 5 |", "| 2/2 | 2, 2 | 0, 0 | 0.0, 0.0 |"} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("no %q in\n%s", want, page.String())
 		}
@@ -502,9 +504,8 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// standIns are the test program, which stands in for a simrun with a bug, and the
-// same under another name for the one without, in which no seed fails unless
-// SIMRUN_UNMUTATED says otherwise.
+// standIns returns the test binary as a stub for simrun with a bug, and a link to it as a stub for the unpatched
+// simrun. No seed fails in the latter unless SIMRUN_UNMUTATED is set.
 func standIns(t *testing.T) (program, unmutated string) {
 	t.Helper()
 	program, err := os.Executable()
@@ -520,8 +521,7 @@ func standIns(t *testing.T) (program, unmutated string) {
 
 const unmutatedName = "unmutated"
 
-// TestMain lets the test program stand in for a simrun: SIMRUN says what it
-// prints, SIMRUN_EXIT with which code it ends.
+// TestMain lets the test binary act as a stub for simrun. SIMRUN is its output, and SIMRUN_EXIT its exit code.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == unmutatedName {
 		fmt.Println(cmp.Or(os.Getenv("SIMRUN_UNMUTATED"), `{"type":"summary","seeds":1}`))
@@ -604,7 +604,7 @@ func TestHunt(t *testing.T) {
 	}
 }
 
-// TestHuntGoesOnWhereTheCheckerGaveUp: that is no find.
+// A seed on which the checker gives up is not a detection.
 func TestHuntGoesOnWhereTheCheckerGaveUp(t *testing.T) {
 	program, unmutated := standIns(t)
 	t.Setenv("SIMRUN", `{"type":"run","seed":9,"verdict":"unknown","exit_code":6,"detail":"@"}`+"\n"+`{"type":"summary","seeds":40}`)
@@ -616,8 +616,7 @@ func TestHuntGoesOnWhereTheCheckerGaveUp(t *testing.T) {
 	}
 }
 
-// TestHuntGivesUpOnATreeThatFails: where seed after seed fails without the bug, it
-// is not the bug that is to be looked for. Unknown is no failure.
+// A hunt gives up if seed after seed fails without the bug. The verdict unknown does not count as such a failure.
 func TestHuntGivesUpOnATreeThatFails(t *testing.T) {
 	program, unmutated := standIns(t)
 	t.Setenv("SIMRUN", `{"type":"run","seed":9,"verdict":"safety","exit_code":1}`+"\n"+`{"type":"summary","seeds":2}`)
@@ -632,7 +631,7 @@ func TestHuntGivesUpOnATreeThatFails(t *testing.T) {
 	}
 }
 
-// TestHuntArguments: the hunt asks for what it was told to.
+// A hunt passes its options on to simrun.
 func TestHuntArguments(t *testing.T) {
 	program, unmutated := standIns(t)
 	t.Setenv("SIMRUN", `{"type":"run","exit_code":1,"detail":"@"}`+"\n"+`{"type":"summary","seeds":1}`)
@@ -648,7 +647,7 @@ func TestHuntArguments(t *testing.T) {
 	}
 }
 
-// TestHuntWithinCPU: a hunt goes on in pieces until its time is up.
+// A hunt continues in pieces until its CPU time is used up.
 func TestHuntWithinCPU(t *testing.T) {
 	program, unmutated := standIns(t)
 	t.Setenv("SIMRUN", `{"type":"summary","seeds":16,"cpu_seconds":1}`)
@@ -695,7 +694,7 @@ func TestTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `
-row   layer     difficulty  found  seeds (median)  CPU s (median)  deliveries (median)  check
+bug   layer     difficulty  found  seeds (median)  CPU s (median)  deliveries (median)  check
 B001  election  easy        3/3    20              2.0             0                    Election Safety x2, Leader (not expected)
 B002  election  hard        1/3    >2000           >0.0            >0                   Election Safety
 `

@@ -19,16 +19,17 @@ import (
 
 // HuntOptions configures a hunt.
 type HuntOptions struct {
+	// Base is the first seed.
 	Base uint64
-	// Seeds is the maximum number of seeds; 0 means that of the row.
+	// Seeds is the maximum number of seeds; 0 means the bug's default.
 	Seeds uint64
 	// Jobs is the number of workers; 0 means one per core.
 	Jobs int
-	// Focus gives every scenario the features that the row needs.
+	// Focus gives every scenario the features that the bug needs.
 	Focus bool
-	// Without names features that no scenario has; with Focus it does not count.
+	// Without names features to remove from every scenario. It is ignored if Focus is set.
 	Without string
-	// Dir is where the finds leave their folders.
+	// Dir is where failing seeds write their directories.
 	Dir string
 	// CPU is the CPU time, summed over all cores, after which a hunt gives up between two
 	// seeds; 0 means no limit.
@@ -36,7 +37,7 @@ type HuntOptions struct {
 	// Limit bounds the real time of one hunt, because a bug may make a run endless; 0
 	// means no limit.
 	Limit time.Duration
-	// Env has variables for the program with the bug, in addition to those of this process.
+	// Env holds additional environment variables for the program with the bug.
 	Env []string
 }
 
@@ -44,12 +45,11 @@ type HuntOptions struct {
 type Detection struct {
 	Bug  string `json:"row"`
 	Base uint64 `json:"base"`
-	// Focus is what every scenario had, in the form of the flag of simrun.
+	// Focus is the value that was passed to simrun's --focus flag.
 	Focus string `json:"focus,omitempty"`
-	// Found reports whether a seed failed that does not fail without the bug. If so, Seeds
-	// is how many seeds it took, including the failing one; otherwise it is how many were
-	// run. Unknown counts the seeds on which the checker gave up: they are no finds, and
-	// the hunt goes on.
+	// Found reports whether a seed failed that passes without the bug. If so, Seeds is the number of seeds up to and
+	// including that one; otherwise it is the number that were run. Unknown counts the seeds on which the checker gave
+	// up. They are not detections, and the hunt continues after them.
 	Found      bool    `json:"found"`
 	Seeds      uint64  `json:"seeds"`
 	Unknown    uint64  `json:"unknown,omitempty"`
@@ -61,13 +61,12 @@ type Detection struct {
 	Folder     string  `json:"folder,omitempty"`
 	CPUSeconds float64 `json:"cpu_seconds"`
 	Deliveries uint64  `json:"deliveries"`
-	// FailsWithoutBug lists the seeds on the way that fail without the bug too, and so say
-	// nothing about it. After campaign.FailuresMax of them the hunt gives up.
+	// FailsWithoutBug lists the seeds that also fail without the bug, and so prove nothing about it. The hunt gives up
+	// after campaign.FailuresMax of them.
 	FailsWithoutBug []Failure `json:"fails_without_bug,omitempty"`
 }
 
-// Failure is a seed that fails without any bug of the bank: there is a mistake in the code
-// or in the simulator.
+// Failure is a seed that fails with no bug planted. It shows a real bug in the code or in the simulator.
 type Failure struct {
 	Seed  uint64 `json:"seed"`
 	Check Check  `json:"check"`
@@ -75,8 +74,8 @@ type Failure struct {
 	Repeat string `json:"repeat"`
 }
 
-// Hunt runs program, made by Build, over seeds until one fails that does not fail in
-// unmutated, made by BuildUnmutated.
+// Hunt runs seeds in program, the result of Build, until it finds one that fails there but passes in unmutated, the
+// result of BuildUnmutated.
 func (r *Bug) Hunt(ctx context.Context, program, unmutated string, o HuntOptions) (*Detection, error) {
 	if o.Seeds == 0 {
 		o.Seeds = r.Seeds
@@ -104,7 +103,7 @@ func (r *Bug) Hunt(ctx context.Context, program, unmutated string, o HuntOptions
 	}
 }
 
-// passedOver counts the seeds that ended a program but were no find.
+// passedOver counts the seeds that stopped the program without being a detection.
 func (f *Detection) passedOver() uint64 { return f.Unknown + uint64(len(f.FailsWithoutBug)) }
 
 // pieceSeeds is the number of seeds in the first piece of a hunt with a limit on CPU
@@ -175,7 +174,7 @@ func (r *Bug) huntPiece(ctx context.Context, program, unmutated string, o *HuntO
 // checker gives up, that is not a failure, as in the hunt itself.
 func (r *Bug) runWithoutBug(ctx context.Context, unmutated string, o *HuntOptions, focus string, seed uint64) (*Failure, error) {
 	one := *o
-	one.Dir = "" // rows hunted at the same time would write to the same folder
+	one.Dir = "" // Concurrent hunts would write to the same directory.
 	one.Env = nil
 	lines, _, err := r.runSeeds(ctx, unmutated, &one, focus, seed, 1)
 	if err != nil {
@@ -209,11 +208,10 @@ func (r *Bug) runSeeds(ctx context.Context, program string, o *HuntOptions, focu
 	return lines, code, nil
 }
 
-// Replay repeats a find from its folder, and returns an error unless the run and its
-// result are the same.
+// Replay replays a detection from its directory. It returns an error unless the run and its result are the same.
 func (r *Bug) Replay(ctx context.Context, program string, f *Detection) error {
 	if f.Folder == "" {
-		return fmt.Errorf("%s: seed %d left no folder", r.ID, f.Seed)
+		return fmt.Errorf("%s: seed %d left no directory", r.ID, f.Seed)
 	}
 	lines := &lastLines{}
 	code, err := runProgram(ctx, program, []string{"replay", "--json", f.Folder}, nil, lines)

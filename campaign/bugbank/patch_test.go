@@ -52,8 +52,7 @@ func TestPatchApplies(t *testing.T) {
 	}
 }
 
-// TestPatchIsRefused: a patch that goes in where it was not meant to would put
-// another bug into the bank than its row says.
+// A patch that applied in the wrong place would plant a different bug than the manifest describes.
 func TestPatchIsRefused(t *testing.T) {
 	const head = "--- a/x.go\n+++ b/x.go\n"
 	tests := []struct{ name, patch, want string }{
@@ -102,8 +101,7 @@ func TestNoPatch(t *testing.T) {
 	}
 }
 
-// TestPatchLikeDiff takes what diff writes about two texts and wants the
-// second from the first.
+// Applying the output of diff to the first text gives the second.
 func TestPatchLikeDiff(t *testing.T) {
 	if _, err := exec.LookPath("diff"); err != nil {
 		t.Skip("no diff here")

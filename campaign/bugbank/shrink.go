@@ -9,14 +9,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 )
 
-// SmallReplays is how often Shrink replays a small run.
+// SmallReplays is how many times Shrink replays a shrunk run.
 const SmallReplays = 100
 
-// Small is what simrun shrink has left of the run that a hunt found.
+// Small describes the size of a bug's failing run before and after simrun shrink.
 type Small struct {
 	Bug      string `json:"row"`
 	Property string `json:"property"`
-	// Decisions that matter, and steps, of the small run and of the one before.
+	// The number of non-benign decisions and of steps, in the shrunk run and in the original.
 	Decisions       int     `json:"decisions"`
 	DecisionsBefore int     `json:"decisions_before"`
 	Steps           uint64  `json:"steps"`
@@ -24,8 +24,8 @@ type Small struct {
 	CPUSeconds      float64 `json:"cpu_seconds"`
 }
 
-// Shrink makes the run that a hunt has found smaller, with the program that found it, into the folder dir, and
-// replays what is left SmallReplays times. It returns an error if one of the replays differs.
+// Shrink uses program to shrink the run that it found, writes the result to dir, and replays that SmallReplays times.
+// It returns an error if any replay differs.
 func (r *Bug) Shrink(ctx context.Context, program string, f *Detection, dir string) (*Small, error) {
 	cmd := exec.CommandContext(ctx, program, "shrink", "--json", "--out", dir, f.Folder)
 	out, err := cmd.Output()

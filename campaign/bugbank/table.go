@@ -12,8 +12,7 @@ import (
 	"text/tabwriter"
 )
 
-// Table collects the results of hunts, row by row. If a row was hunted both with a focus and without, the table has
-// both.
+// Table collects the results of hunts, one row per bug. If a bug was hunted with and without a focus, its row has both.
 type Table struct {
 	bases []uint64
 	rows  []tableRow
@@ -26,7 +25,7 @@ type tableRow struct {
 	small   *Small       // nil: no run of it was shrunk
 }
 
-// Add adds the results of one row, one per base, or one per base with a focus and one without.
+// Add adds the results for one bug: one per first seed, or two if it was hunted with and without a focus.
 func (t *Table) Add(r *Bug, finds []*Detection) {
 	row := tableRow{row: r}
 	for _, f := range finds {
@@ -42,8 +41,8 @@ func (t *Table) Add(r *Bug, finds []*Detection) {
 	t.rows = append(t.rows, row)
 }
 
-// ReadTable makes a table of results written as JSON lines. If there are several for one
-// row, base and focus, it uses the last one.
+// ReadTable builds a table from detections written as JSON lines. If several have the same bug, first seed and focus,
+// it uses the last.
 func ReadTable(b *Bank, lines io.Reader) (*Table, error) {
 	finds := map[string][]*Detection{}
 	var bases []uint64
@@ -76,7 +75,7 @@ func ReadTable(b *Bank, lines io.Reader) (*Table, error) {
 // ReadSmall adds the sizes of shrunk runs, written as JSON lines, to the rows that the table has.
 func (t *Table) ReadSmall(lines io.Reader) error {
 	dec := json.NewDecoder(lines)
-	dec.DisallowUnknownFields() // the result of a hunt would pass for a run without decisions
+	dec.DisallowUnknownFields() // Otherwise a detection would decode as a run without decisions.
 	for {
 		s := &Small{}
 		if err := dec.Decode(s); errors.Is(err, io.EOF) {
@@ -90,7 +89,8 @@ func (t *Table) ReadSmall(lines io.Reader) error {
 	}
 }
 
-// WriteKnown writes a line for each bug that was hunted without a focus: the row, how often it was found, and how many seeds that took in all.
+// WriteKnown writes one line for each bug that was hunted without a focus: its ID, the number of hunts that found it,
+// and the total number of seeds in its hunts.
 func (t *Table) WriteKnown(w io.Writer) error {
 	var b strings.Builder
 	for i := range t.rows {
@@ -124,7 +124,7 @@ func foundIn(hunts []*Detection) string {
 	return fmt.Sprintf("%d/%d", n, len(hunts))
 }
 
-// measure is one thing that a hunt costs, and how many decimals of it are shown.
+// measure is one cost of a hunt, with the number of decimals to show.
 type measure struct {
 	of       func(*Detection) float64
 	decimals int
@@ -136,8 +136,8 @@ var (
 	inCPUSeconds = measure{func(f *Detection) float64 { return math.Round(f.CPUSeconds*10) / 10 }, 1}
 )
 
-// percentile returns the cheapest hunt that costs more than so many percent of them; nil if there are none. A hunt without a find
-// counts as dearer than any other.
+// percentile returns the hunt at that percentile of the cost, or nil if there are no hunts. A hunt that did not find
+// the bug ranks as more costly than all that did.
 func (m measure) percentile(hunts []*Detection, percent int) *Detection {
 	if len(hunts) == 0 {
 		return nil
@@ -177,11 +177,10 @@ func cells(hunts []*Detection) string {
 	return text
 }
 
-// Write writes the table as text: for each row what a find took, and how often
-// each check fired.
+// Write writes the table as text: for each bug, the median cost of finding it, and how often each check fired.
 func (t *Table) Write(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "row\tlayer\tdifficulty\tfound\tseeds (median)\tCPU s (median)\tdeliveries (median)\tcheck")
+	fmt.Fprintln(tw, "bug\tlayer\tdifficulty\tfound\tseeds (median)\tCPU s (median)\tdeliveries (median)\tcheck")
 	for i := range t.rows {
 		r := &t.rows[i]
 		seeds, cpu, deliveries := inSeeds.text(r.finds, 50), inCPUSeconds.text(r.finds, 50), inDeliveries.text(r.finds, 50)
@@ -215,7 +214,7 @@ func (t *Table) writeFailsWithoutBug(w io.Writer, line string) error {
 	var b strings.Builder
 	for i, f := range t.failsWithoutBug() {
 		if i == 0 {
-			b.WriteString("\nThese seeds fail without the bug too, and count for no row:\n\n")
+			b.WriteString("\nThese seeds fail without the bug too, and count for no bug:\n\n")
 		}
 		fmt.Fprintf(&b, line, f.Repeat, f.Check)
 	}
@@ -227,10 +226,7 @@ func (t *Table) writeFailsWithoutBug(w io.Writer, line string) error {
 // The controls, in which nothing must be found, come last.
 func (t *Table) WriteMarkdown(w io.Writer) error {
 	var b strings.Builder
-	b.WriteString("# How long the bugs of the bank stay hidden\n\n")
-	fmt.Fprintf(&b, "Each row was hunted from the seeds %s by a plain hunt, and in the last columns with a focus on what it needs.\n", list(t.bases))
-	b.WriteString("\"found\" has the finds and the hunts; \">\" is where a hunt gave up. Seeds, deliveries and CPU seconds are the\nmedian and the 90th percentile; a hunt without a find counts as longer than any other. The check is the one that fired first.\n")
-	b.WriteString("\"shrunk\" has the decisions that matter and the steps of one failing run that was made small.\n")
+	b.WriteString(pageHeading(t.bases))
 	var layers []string
 	bugs, found, hard, hardFound := 0, 0, 0, 0
 	for i := range t.rows {
@@ -249,14 +245,14 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 			hard, hardFound = hard+1, hardFound+mostly
 		}
 	}
-	fmt.Fprintf(&b, "Found from most of the bases: %d of %d; of the hard ones, %d of %d.\n", found, bugs, hardFound, hard)
+	fmt.Fprintf(&b, "Bugs found by most of their unfocused hunts: %d of %d, including %d of the %d hard ones.\n", found, bugs, hardFound, hard)
 	_ = t.writeFailsWithoutBug(&b, "- `%s` (%s)\n") // a strings.Builder never fails
 	b.WriteString(layersHeading)
 	b.WriteString(layerTable(t.took()))
 	slices.SortStableFunc(layers, func(x, y string) int { return cmp.Compare(order(x), order(y)) })
 	for _, layer := range layers {
 		fmt.Fprintf(&b, "\n## %s\n\n", layer)
-		b.WriteString("| row | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |\n|---|---|---|---|---|---|---|---|---|---|---|---|---|\n")
+		b.WriteString("| bug | difficulty | found | seeds | deliveries | CPU s | check | focus | found | seeds | deliveries | CPU s | shrunk |\n|---|---|---|---|---|---|---|---|---|---|---|---|---|\n")
 		for i := range t.rows {
 			if r := &t.rows[i]; r.section() == layer {
 				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", r.row.ID, r.row.Difficulty, cells(r.finds), r.checks(), r.row.Needs, cells(r.focused), r.shrunk())
@@ -267,12 +263,26 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 	return err
 }
 
-const layersHeading = "\n## By layer\n\nMedians of the rows below, and the row that took most seeds.\n\n"
+// pageHeading returns the title and the legend of the page.
+func pageHeading(firstSeeds []uint64) string {
+	return "# Bug bank: the cost of finding each bug\n\n" +
+		"Each bug was hunted once from each of these first seeds: " + list(firstSeeds) + ".\n" + `
+- The left columns show hunts without a focus. The right columns show hunts with a focus on the features that the bug needs.
+- "found" is the number of hunts that found the bug, out of all hunts.
+- Seeds, message deliveries and CPU seconds are given as the median and the 90th percentile. ">" marks a hunt that gave up;
+  such a hunt ranks as longer than all others.
+- "check" lists the checks that fired first.
+- "shrunk" is the size of one failing run after shrinking: the decisions that matter, and the steps.
 
-// took is the median hunt of one row.
+`
+}
+
+const layersHeading = "\n## By layer\n\nMedians over the bugs of each layer, and the bug that took the most seeds.\n\n"
+
+// took is the median hunt of one bug.
 type took struct {
 	layer, row string
-	always     bool // found from every base
+	always     bool // found from every first seed
 	found      bool // from most of them
 	seeds      uint64
 	cpuSeconds float64
@@ -326,7 +336,7 @@ func layerTable(rows []took) string {
 		byLayer[r.layer] = append(byLayer[r.layer], r)
 	}
 	var b strings.Builder
-	b.WriteString("| layer | bugs | found from all bases | median seeds | median CPU s | hardest: seeds, CPU s |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| layer | bugs | found by every hunt | median seeds | median CPU s | hardest: seeds, CPU s |\n|---|---|---|---|---|---|\n")
 	for _, layer := range layers {
 		of := byLayer[layer]
 		always := 0

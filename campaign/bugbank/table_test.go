@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// readTook takes what the rows took from the page that WriteMarkdown wrote.
+// readTook parses the median hunts from a page that WriteMarkdown wrote.
 func readTook(t *testing.T, page string) []took {
 	t.Helper()
 	var all []took
@@ -19,7 +19,7 @@ func readTook(t *testing.T, page string) []took {
 			layer = title
 		}
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		if len(cells) != 13 || cells[0] == "row" || layer == controls {
+		if len(cells) != 13 || cells[0] == "bug" || layer == controls {
 			continue
 		}
 		r := took{layer: layer, row: cells[0]}
@@ -38,11 +38,10 @@ func readTook(t *testing.T, page string) []took {
 	return all
 }
 
-// TestLayersAgreeWithRows: docs/bugs.md and the README say of each layer what the
-// rows say.
+// The layer table in docs/results/bugs.md summarizes the rows on that page.
 func TestLayersAgreeWithRows(t *testing.T) {
 	root := filepath.Join("..", "..")
-	page, err := os.ReadFile(filepath.Join(root, "docs", "bugs.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "results", "bugs.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,19 +49,12 @@ func TestLayersAgreeWithRows(t *testing.T) {
 	if len(rows) < 50 {
 		t.Fatalf("%d rows", len(rows))
 	}
-	want := layerTable(rows)
-	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, text := range map[string]string{"docs/bugs.md": string(page), "README.md": string(readme)} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the layers of %s are not those of the rows; this is what belongs there:\n%s", name, want)
-		}
+	if want := layerTable(rows); !strings.Contains(string(page), want) {
+		t.Errorf("the layer table in docs/results/bugs.md does not match its rows; it should be:\n%s", want)
 	}
 }
 
-// Each measure has its own order, and a hunt without a find is the dearest, however soon it gave up.
+// Each measure has its own order, and an unsuccessful hunt ranks last however soon it gave up.
 func TestPercentiles(t *testing.T) {
 	hunts := []*Detection{{Seeds: 1, Deliveries: 1, CPUSeconds: 1}}
 	for n := range uint64(9) {

@@ -1,5 +1,6 @@
-// Package fate finds out when a run was lost: it follows a failing run for a while, and then lets other things happen. The decision after which most
-// of these runs fail as well is the one to look at.
+// Package fate performs causality analysis on a failing run: it finds the decision after which the failure is likely.
+// It replays the run up to a branch point, continues from there with different random choices, and counts how many of
+// these runs still fail. The decision at which that share rises most is where to start debugging.
 package fate
 
 import (
@@ -13,42 +14,42 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Place is a decision of the failing run.
+// Place is a branch point in the failing run.
 type Place struct {
-	Decisions int `json:"decisions"` // how many were taken before the runs went their own ways
-	Failed    int `json:"failed"`    // how many of Tries runs failed in the same way
+	Decisions int `json:"decisions"` // number of decisions replayed before the runs branch off
+	Failed    int `json:"failed"`    // how many of the Tries runs failed in the same way
 }
 
-// Tries is how many runs leave the failing one at each place.
+// Tries is the number of runs that branch off at each branch point.
 const Tries = 24
 
-// places is how many there are at first, at equal distances. Others follow where they matter.
+// places is the initial number of branch points, evenly spaced. Find adds more where the failure rate rises.
 const places = 12
 
-// Result is what became of a run that could have gone another way.
+// Result is the result of Find.
 type Result struct {
-	Places []Place // in their order
-	// Lost is the number of the decision, from 0, with which the share of runs that fail rises most, from Before to After; -1 if all
-	// fail that were tried.
+	Places []Place // in the order of the run
+	// Lost is the number, from 0, of the critical decision: the one at which the failure rate rises most, from Before
+	// to After. It is -1 if every run that was tried failed.
 	Lost          int
 	Before, After Place
-	// Step is when that decision was taken, and Nanos at what virtual time.
+	// Step and Nanos are the step and the virtual time of that decision.
 	Step, Nanos uint64
 }
 
-// Options says which run it is.
+// Options configures Find and TryFix.
 type Options struct {
-	// Run has the workload, disks and hosts of the run, and its seed.
+	// Run holds the seed, workload, disks and hosts of the failing run.
 	Run sim.Options
-	// Progress, if not nil, is called after each place.
+	// Progress, if not nil, is called after each branch point.
 	Progress func(places int)
 }
 
-// Find returns when a failed run with a complete tape was lost, or nil if ctx ends before that is known.
+// Find returns the critical decision of a failed run, whose tape must be complete. It returns nil if ctx is done first.
 func Find(ctx context.Context, failed *sim.Result, o Options) *Result {
 	f := finder{Options: o, ctx: ctx, failed: failed}
 	tape := failed.Tape
-	first := shrink.ScenarioDecisions(tape) // these stay as they are: another scenario is another story
+	first := shrink.ScenarioDecisions(tape) // Keep these: runs of another scenario are not comparable.
 	for i := range places {
 		f.try(first + (tape.Len()-first)*i/places)
 	}
@@ -76,7 +77,7 @@ type finder struct {
 	all    []Place
 }
 
-// steepest returns the place after which the share of failures rises most, the last one of equals.
+// steepest returns the branch point after which the failure rate rises most. The last one wins a tie.
 func (f *finder) steepest() (at int) {
 	rise := -1
 	for i := range len(f.all) - 1 {
@@ -87,10 +88,10 @@ func (f *finder) steepest() (at int) {
 	return at
 }
 
-// try has runs leave the failing one after so many decisions.
+// try adds the branch point after that many decisions.
 func (f *finder) try(decisions int) {
 	run := f.Run
-	run.Until = 2*f.failed.Steps + 10_000 // one that takes much longer is another story too
+	run.Until = 2*f.failed.Steps + 10_000 // A much longer run is not comparable either.
 	p := Place{decisions, branch(f.ctx, run, f.failed.Tape, decisions, func(r *sim.Result) bool { return shrink.Same(f.failed, r) })}
 	at, there := slices.BinarySearchFunc(f.all, decisions, func(p Place, n int) int { return p.Decisions - n })
 	if !there {
@@ -101,8 +102,9 @@ func (f *finder) try(decisions int) {
 	}
 }
 
-// branch has Tries runs leave a tape after so many decisions, and counts those that fail. Their faults end at about twice its length.
-// All places have the same seeds, so that what differs between two is due to the decisions between them.
+// branch starts Tries runs that follow tape for that many decisions, and counts those that fail. Fault injection stops
+// at about twice the tape's length. All branch points use the same seeds, so that a difference between two points is
+// caused by the decisions between them.
 func branch(ctx context.Context, run sim.Options, tape *choice.Tape, decisions int, fails func(*sim.Result) bool) (failed int) {
 	pool.Run(ctx, pool.Options{Jobs: Tries}, func(job uint64) bool {
 		o := run
@@ -118,7 +120,7 @@ func branch(ctx context.Context, run sim.Options, tape *choice.Tape, decisions i
 	return failed
 }
 
-// when returns in which step, and when, a decision was taken.
+// when returns the step and the virtual time at which a decision was taken.
 func (f *finder) when(decision int) (step, nanos uint64) {
 	o := f.Run
 	source := choice.Replay(f.failed.Tape)

@@ -5,12 +5,19 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/faulty"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Of the runs that leave the failing one before the decision with which it was lost, fewer fail than of those after it.
+// Runs that branch off before the critical decision fail less often than those that branch off after it.
 func TestRunIsLostOnce(t *testing.T) {
 	o := Options{Run: sim.Options{Workload: faulty.Counter}}
+	if !testsize.Full() { // Drawn scenarios have more replicas and clients, and take longer.
+		s := sim.Plain()
+		s.FaultNanos, s.SnapshotBytes, s.Traffic.Clients, s.Traffic.RatePerSecond = 3e9, 2048, 2, 30
+		s.Faults, s.Nemesis = sim.FaultSet(0).With(sim.FaultCrash), sim.NemesisScenario{EveryNanos: 2e9, DurationNanos: 100e6}
+		o.Run.Scenario = &s
+	}
 	for seed := uint64(1); seed < 1000; seed++ {
 		run := o.Run
 		run.Source = choice.NewRecording(seed)
@@ -22,7 +29,8 @@ func TestRunIsLostOnce(t *testing.T) {
 		if r.After.Failed <= r.Before.Failed || r.After.Decisions != r.Lost+1 || r.Step == 0 || r.Step > failed.Steps {
 			t.Errorf("%+v", r)
 		}
-		if fix := TryFix(t.Context(), failed.Tape, r.Places, o); fix.Before == 0 || fix.Now < fix.Before {
+		places := testsize.Pick([]Place{r.Before, r.After}, r.Places)
+		if fix := TryFix(t.Context(), failed.Tape, places, o); fix.Before == 0 || fix.Now < fix.Before {
 			t.Errorf("nothing was fixed: %+v", fix)
 		}
 		return

@@ -7,23 +7,28 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Fix says what a change of the code has done to the runs near a failing one.
+// Tape is the record of every random decision in a run. It is the same type as campaign.Tape.
+type Tape = choice.Tape
+
+// Fix reports the effect of a code change on the runs that branch off a failing run.
 type Fix struct {
 	Runs   int `json:"runs"`
-	Before int `json:"failed_before"` // in the same way as that one
-	Now    int `json:"failed"`        // in any way
+	Before int `json:"failed_before"` // failed in the same way as the original
+	Now    int `json:"failed"`        // fail in any way
 }
 
-// OneIn is the n such that a bug which struck in one of n such runs, or more often, would have been seen with a confidence of 95 %: the
-// rule of three (Hanley and Lippman-Hand, JAMA 249, 1983). Runs from different places share their seeds, so only Tries are independent.
+// OneIn is the sensitivity of TryFix: with 95 % confidence, it detects a bug that affects at least one in OneIn of its
+// runs. This is the rule of three (Hanley and Lippman-Hand, JAMA 249, 1983). Runs from different branch points share
+// their seeds, so only Tries of them are independent.
 const OneIn = Tries / 3
 
-// TryFix repeats, with the code as it is now, the runs of those places at which Find has seen some fail. tape is of the run that
-// Find was given. Each goes on to its end, for a fix may only have put the failure off. It returns nil if ctx ends first.
-func TryFix(ctx context.Context, tape *choice.Tape, places []Place, o Options) *Fix {
+// TryFix uses the current code to repeat the runs from every branch point at which Find saw a failure. tape belongs to
+// the run that was given to Find. Each run continues to its end, because a fix may only have delayed the failure.
+// TryFix returns nil if ctx is done first.
+func TryFix(ctx context.Context, tape *Tape, places []Place, o Options) *Fix {
 	f := &Fix{}
 	for i, p := range places {
-		if p.Failed <= 0 || p.Failed > Tries || p.Decisions < 0 || p.Decisions >= tape.Len() { // the last place is that run itself
+		if p.Failed <= 0 || p.Failed > Tries || p.Decisions < 0 || p.Decisions >= tape.Len() { // The last point is the original run.
 			continue
 		}
 		f.Runs, f.Before = f.Runs+Tries, f.Before+p.Failed

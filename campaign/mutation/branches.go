@@ -15,10 +15,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
 )
 
-// Seen is which places a program has come by.
+// Seen is the coverage of a program: which places it reached.
 type Seen []byte
 
-// Hunt runs seeds in program, which is a simrun made by Build, and returns what it has come by. Every seed must pass.
+// Hunt runs seeds in program, a simrun made by Build, and returns their coverage. It returns an error if any seed
+// fails.
 func (s *Source) Hunt(ctx context.Context, program string, base, seeds uint64) (Seen, error) {
 	name := filepath.Join(s.dir, "seen")
 	if err := os.RemoveAll(name); err != nil {
@@ -35,15 +36,15 @@ func (s *Source) Hunt(ctx context.Context, program string, base, seeds uint64) (
 
 func (s Seen) reached(p *Place) bool { return s[2*p.number] != 0 || s[2*p.number+1] != 0 }
 
-// Branch is a way that the code can go: a case of a switch, or one outcome of a condition.
+// Branch is one case of a switch, or one outcome of a condition.
 type Branch struct {
 	*Place
-	// Outcome is what the condition was or was not; of a case it is true.
+	// Outcome is the value of the condition on this branch. For a case it is true.
 	Outcome bool
 	Taken   bool
 }
 
-// Never says what has not happened if the branch was not taken.
+// Never describes the branch as not taken, such as "never true".
 func (b *Branch) Never() string {
 	switch {
 	case b.Change == "":
@@ -69,20 +70,21 @@ func (s *Source) Branches(seen Seen) []Branch {
 	return all
 }
 
-// Reason says why a hunt never takes some branches.
+// Reason explains why a hunt never takes some branches, or why some mutants are equivalent.
 type Reason struct {
-	// Place is a file or a folder, Function one of its functions, and Text a condition; those that are empty stand for all.
+	// Place is a file or a directory, Function is a function in it, and Text is a condition. An empty Function or Text
+	// matches all.
 	Place, Function, Text string
 	Why                   string
 }
 
-// Covers reports whether the reason is one for the branch.
+// Covers reports whether the reason applies to the branch.
 func (r *Reason) Covers(b *Branch) bool {
 	return (b.File == r.Place || path.Dir(b.File) == r.Place) && (r.Function == "" || r.Function == b.Function) && (r.Text == "" || r.Text == b.Text)
 }
 
-// ReadReasons reads them from the tables of a Markdown page: the rows that begin with places in backquotes, each as in
-// "core/read.go handleRead: p != nil".
+// ReadReasons reads reasons from the tables of a Markdown file. It uses the rows that begin with backquoted locations,
+// each of the form "core/read.go handleRead: p != nil".
 func ReadReasons(in io.Reader) ([]Reason, error) {
 	var all []Reason
 	lines := bufio.NewScanner(in)
@@ -102,22 +104,22 @@ func ReadReasons(in io.Reader) ([]Reason, error) {
 	return all, lines.Err()
 }
 
-// Share is how many of all are so, in the package Room.
+// Share is the branch coverage of one package: Of out of All branches were taken.
 type Share struct {
-	Room    string
+	Room    string // the package's directory, or "all" for the total
 	Of, All int
 }
 
-// Taken sums up the branches by package, and all of them at the end.
+// Taken returns the coverage of each package, followed by the total.
 func Taken(all []Branch) []Share {
 	var shares []Share
 	total := Share{Room: "all"}
 	for _, b := range all {
-		room := path.Dir(b.File)
-		i := slices.IndexFunc(shares, func(s Share) bool { return s.Room == room })
+		pkg := path.Dir(b.File)
+		i := slices.IndexFunc(shares, func(s Share) bool { return s.Room == pkg })
 		if i < 0 {
 			i = len(shares)
-			shares = append(shares, Share{Room: room})
+			shares = append(shares, Share{Room: pkg})
 		}
 		for _, s := range []*Share{&shares[i], &total} {
 			s.All++

@@ -20,29 +20,29 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
 )
 
-// Judgement says who noticed a mutant.
+// Judgement is the result of testing one mutant.
 type Judgement struct {
 	Place
 	By By `json:"by"`
 	// Check is the property that was violated, or the package whose tests failed.
 	Check string `json:"check,omitempty"`
-	// Reached reports whether the hunt without a mutant has come by the place.
+	// Reached reports whether the hunt without a mutant executed the place.
 	Reached    bool    `json:"reached"`
 	Seeds      uint64  `json:"seeds"`
 	CPUSeconds float64 `json:"cpu_seconds"`
 }
 
-// By is who noticed a mutant.
+// By names what detected a mutant.
 type By string
 
-// A mutant that the hunt finds is not shown to the tests.
+// The unit tests run only for mutants that the hunt does not detect. ByNobody marks a survivor.
 const (
 	ByHunt   By = "hunt"
 	ByTests  By = "tests"
 	ByNobody By = "nobody"
 )
 
-// Judge has what mutants are judged with.
+// Judge tests mutants against a hunt and the unit tests.
 type Judge struct {
 	s       *Source
 	simrun  string // with mutants
@@ -52,14 +52,14 @@ type Judge struct {
 	CPU time.Duration
 }
 
-// testsLimit is how long a test program may take without a mutant. With one it may take slowdown times what it took then, and a little
-// more; a mutant that makes it take longer is noticed.
+// testsLimit is how long a test binary may run without a mutant. With a mutant it may take slowdown times as long as it
+// did without, plus a margin. A mutant that exceeds this counts as detected.
 const (
 	testsLimit = 10 * time.Minute
 	slowdown   = 5
 )
 
-// NewJudge builds all programs, and makes a hunt of so many seeds without a mutant to see which places it comes by.
+// NewJudge builds all programs, and runs that many seeds without a mutant to find out which places a hunt reaches.
 func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
 	j := &Judge{s: s}
 	var err error
@@ -73,8 +73,8 @@ func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
 	if j.without, err = bugbank.BuildUnmutated(ctx, s.root, plain); err != nil {
 		return nil, err
 	}
-	for i := range s.rooms {
-		r := &s.rooms[i]
+	for i := range s.packages {
+		r := &s.packages[i]
 		if len(r.TestGoFiles)+len(r.XTestGoFiles) == 0 {
 			continue
 		}
@@ -92,12 +92,12 @@ func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
 	return j, err
 }
 
-func (s *Source) tests(r *room) string {
+func (s *Source) tests(r *goPackage) string {
 	return filepath.Join(s.dir, strings.ReplaceAll(r.ImportPath, "/", "_")+".test")
 }
 
-// test runs the tests of a package with a mutant; zero: without.
-func (s *Source) test(ctx context.Context, r *room, number int) error {
+// test runs the tests of a package with the mutant of that number; 0 means no mutant.
+func (s *Source) test(ctx context.Context, r *goPackage, number int) error {
 	cmd := exec.CommandContext(ctx, s.tests(r), "-test.short", "-test.failfast", "-test.timeout", r.limit.String())
 	cmd.Dir = r.Dir
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", mutant.Active, number))
@@ -108,7 +108,8 @@ func (s *Source) test(ctx context.Context, r *room, number int) error {
 	return nil
 }
 
-// Sample returns n mutants, behind the first skip ones of a random order that lasts for as long as their functions stay the same.
+// Sample returns the n mutants that follow the first skip in a pseudorandom order. The order is stable for as long as
+// the mutants' functions do not change.
 func (s *Source) Sample(skip, n int) []*Place {
 	type drawn struct {
 		*Place
@@ -128,8 +129,8 @@ func (s *Source) Sample(skip, n int) []*Place {
 	return some
 }
 
-// Judge hunts a mutant and, if the hunt does not find it, runs the unit tests of its package with it. If there is an earlier judgement, the hunt
-// has not found it, and is not repeated. Several mutants can be judged at the same time.
+// Judge hunts a mutant and, if the hunt does not detect it, runs the unit tests of its package. A non-nil earlier is a
+// previous result in which the hunt missed the mutant; the hunt is then not repeated. Judge is safe for concurrent use.
 func (j *Judge) Judge(ctx context.Context, p *Place, earlier *Judgement) (*Judgement, error) {
 	v := &Judgement{Place: *p, By: ByNobody, Reached: j.seen.reached(p)}
 	if earlier != nil {
@@ -139,8 +140,8 @@ func (j *Judge) Judge(ctx context.Context, p *Place, earlier *Judgement) (*Judge
 			return v, err
 		}
 	}
-	for i := range j.s.rooms {
-		r := &j.s.rooms[i]
+	for i := range j.s.packages {
+		r := &j.s.packages[i]
 		if !tests(r, path.Dir(p.File)) {
 			continue
 		}
@@ -156,8 +157,8 @@ func (j *Judge) Judge(ctx context.Context, p *Place, earlier *Judgement) (*Judge
 	return v, nil
 }
 
-// tests reports whether r has unit tests for the package in the directory dir: its own, those of the package that it is a part of, or a suite.
-func tests(r *room, dir string) bool {
+// tests reports whether r has unit tests for the package in dir: r is that package, its parent, or one of its suites.
+func tests(r *goPackage, dir string) bool {
 	if len(r.TestGoFiles)+len(r.XTestGoFiles) == 0 {
 		return false
 	}
@@ -198,8 +199,8 @@ func (p *Place) String() string {
 	return fmt.Sprintf("%s:%d: %s: %s", p.File, p.Line, p.Change, p.Text)
 }
 
-// Report writes how many mutants were noticed, by package, and lists the others by file. Those for which there is a reason change nothing that
-// anybody could notice, and are left out.
+// Report writes the share of detected mutants by package, and lists the survivors by file. Survivors that reasons
+// covers are equivalent mutants, and are excluded.
 func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 	same := len(all)
 	all = slices.DeleteFunc(slices.Clone(all), func(v *Judgement) bool {
@@ -210,15 +211,15 @@ func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 		return cmp.Or(strings.Compare(path.Dir(a.File), path.Dir(b.File)), strings.Compare(a.File, b.File), a.Line-b.Line)
 	})
 	type count struct {
-		room                string
+		pkg                 string
 		all, hunted, tested int
 	}
 	var counts []*count
-	total := &count{room: "all"}
+	total := &count{pkg: "all"}
 	for _, v := range all {
-		room := path.Dir(v.File)
-		if len(counts) == 0 || counts[len(counts)-1].room != room {
-			counts = append(counts, &count{room: room})
+		pkg := path.Dir(v.File)
+		if len(counts) == 0 || counts[len(counts)-1].pkg != pkg {
+			counts = append(counts, &count{pkg: pkg})
 		}
 		for _, c := range []*count{counts[len(counts)-1], total} {
 			c.all++
@@ -239,7 +240,7 @@ func Report(w io.Writer, all []*Judgement, reasons []Reason) {
 	}
 	for _, c := range append(counts, total) {
 		fmt.Fprintf(w, "%-18s %4d mutants; found by the hunt %5.1f %%, with the tests %5.1f %%\n",
-			c.room, c.all, 100*float64(c.hunted)/float64(c.all), 100*float64(c.hunted+c.tested)/float64(c.all))
+			c.pkg, c.all, 100*float64(c.hunted)/float64(c.all), 100*float64(c.hunted+c.tested)/float64(c.all))
 	}
-	fmt.Fprintf(w, "%d others change nothing that could be noticed\n", same)
+	fmt.Fprintf(w, "%d others are equivalent mutants, which change nothing observable\n", same)
 }

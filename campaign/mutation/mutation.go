@@ -1,17 +1,14 @@
-// Package mutation changes the code in many small ways, one at a time, and asks who notices: the simulator or the unit tests. What
-// nobody notices is either no change at all, or a place where a mistake would stay.
+// Package mutation implements mutation testing and branch coverage for the replicated code. It makes one small change
+// at a time and checks whether the simulator or the unit tests detect it. A surviving mutant is either equivalent to
+// the original, or marks a place where a real bug would go undetected.
 //
-// All mutants are in one program, which is built once: at each place it asks package mutant whether that is the one to change. The
-// same program tells which branches a hunt takes.
-//
-//	places.go    Place: what can be changed, found by syntax and types
-//	source.go    Source: the mutated code as an overlay, and what is built from it
-//	branches.go  Branches: what a hunt takes and what it never does
-//	judge.go     Judge: each mutant against a hunt and the unit tests
+// [Mutate] instruments the code so that one program, built once, contains all mutants: at each [Place] it asks package
+// mutant whether that place is the active one. A [Judge] tests the mutants. The same program also records which
+// branches a hunt takes; see [Source.Branches].
 package mutation
 
 // Packages lists the packages that are mutated, relative to the root of the module.
 var Packages = []string{"core/...", "replica", "kv", "wire", "wal"}
 
-// suites are packages with more tests for one of these.
+// suites maps a mutated package to other packages that test it.
 var suites = map[string][]string{"kv": {"kv/kvtest", "kv/bolt"}, "wal": {"cmd/waldump"}}

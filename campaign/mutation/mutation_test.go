@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 )
 
 const example = `package example
@@ -115,10 +116,10 @@ func main() { s, err := Judge(2, 4, nil); println(s, err != nil) }
 	}
 }
 
-// All of the code can be mutated, and a hunt with mutants that are not chosen is that of the plain code.
+// All of the code can be instrumented, and a hunt without an active mutant passes and records its coverage.
 func TestBranches(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds simrun")
+	if testing.Short() || !testsize.Full() {
+		t.Skip("builds simrun; set SEAWORTHY_FULL=1 to run it (TestMutatedCodeRuns builds a small program)")
 	}
 	ctx := context.Background()
 	s, err := Mutate(ctx, "../..", t.TempDir())
@@ -133,23 +134,39 @@ func TestBranches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := s.Branches(seen)
-	shares := Taken(all)
+	shares := Taken(s.Branches(seen))
 	if all := shares[len(shares)-1]; all.Of < all.All/2 || all.Of == all.All {
 		t.Errorf("%d of %d branches taken by 5 seeds", all.Of, all.All)
 	}
-	page, err := os.Open("../../docs/branches.md")
+}
+
+// Every location in testdata/branches.md and testdata/mutants.md still exists. A renamed file or function must be
+// renamed there too.
+func TestReasonsMatchTheCode(t *testing.T) {
+	s, err := Mutate(t.Context(), "../..", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer page.Close()
-	reasons, err := ReadReasons(page)
-	if err != nil || len(reasons) == 0 {
-		t.Fatalf("%d reasons: %v", len(reasons), err)
+	var mutants []Branch
+	for _, p := range s.Sample(0, len(s.Places)) {
+		mutants = append(mutants, Branch{Place: p})
 	}
-	for _, r := range reasons {
-		if !slices.ContainsFunc(all, func(b Branch) bool { return r.Covers(&b) }) {
-			t.Errorf("docs/branches.md explains %s %s %s, where no branch is", r.Place, r.Function, r.Text)
+	for name, all := range map[string][]Branch{
+		"testdata/branches.md": s.Branches(make(Seen, 2*(mutant.NumberMax+1))),
+		"testdata/mutants.md":  mutants,
+	} {
+		text, err := os.ReadFile(filepath.Join("../..", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		reasons, err := ReadReasons(strings.NewReader(string(text)))
+		if err != nil || len(reasons) == 0 {
+			t.Fatalf("%s: %d reasons: %v", name, len(reasons), err)
+		}
+		for _, r := range reasons {
+			if !slices.ContainsFunc(all, func(b Branch) bool { return r.Covers(&b) }) {
+				t.Errorf("%s: `%s %s: %s` matches nothing in the code", name, r.Place, r.Function, r.Text)
+			}
 		}
 	}
 }

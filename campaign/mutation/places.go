@@ -15,11 +15,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
 )
 
-// Place is one thing in the code that can be changed, or a branch.
+// Place is a mutation site, or a case of a switch.
 type Place struct {
-	// ID names the place for as long as the text of its function stays the same.
+	// ID identifies the place for as long as the text of its function does not change.
 	ID string `json:"place"`
-	// Change is what the mutant does there; empty: nothing, it is the case of a switch.
+	// Change is the mutation at this place. It is empty for a switch case, which is only tracked for coverage.
 	Change   Change `json:"change,omitempty"`
 	File     string `json:"file"` // relative to the root of the module
 	Function string `json:"function"`
@@ -47,7 +47,7 @@ type edit struct {
 	text    string
 }
 
-// finder finds the places of one file, and what has to be edited for them.
+// finder finds the places in one file, and the edits that instrument them.
 type finder struct {
 	name  string // of the file
 	text  []byte
@@ -59,7 +59,7 @@ type finder struct {
 
 	places   []Place
 	edits    []edit
-	function string // in which places are
+	function string // the current function
 	digest   string // of its text
 	inside   int    // places in function so far
 	last     ast.Stmt
@@ -83,7 +83,7 @@ func (f *finder) find() {
 		at := f.offset(f.file.Name.End())
 		f.edits = append(f.edits, edit{at, at, `; import "` + mutantPath + `"`})
 	}
-	// What is inserted where something is replaced ends what stood before it.
+	// At the same offset, an insertion closes the preceding expression, so it goes before a replacement.
 	slices.SortStableFunc(f.edits, func(a, b edit) int { return cmp.Or(a.at-b.at, a.end-b.end) })
 }
 
@@ -108,7 +108,8 @@ func (f *finder) place(n ast.Node, c Change) int {
 	return p.number
 }
 
-// walk edits everything below root. What goes around an expression begins before what goes around its parts, and ends after it.
+// walk instruments everything below root. The wrapper of an expression opens before the wrappers of its parts, and
+// closes after them.
 func (f *finder) walk(root ast.Node) {
 	type open struct {
 		part ast.Node
@@ -143,7 +144,7 @@ func (f *finder) insert(p token.Pos, text string) {
 	}
 }
 
-// around returns what goes before and after n, and whether its parts can be changed too.
+// around returns the text to insert before and after n, and whether its parts can be mutated too.
 func (f *finder) around(n, parent ast.Node) (begin, end string, deeper bool) {
 	switch n := n.(type) {
 	case *ast.GenDecl:
@@ -172,7 +173,7 @@ func (f *finder) decides(c *ast.CaseClause) bool {
 	return false
 }
 
-// droppable reports whether the code is still valid without the statement, and means something else.
+// droppable reports whether the code still compiles without the statement, and behaves differently.
 func (f *finder) droppable(n ast.Stmt, parent ast.Node) bool {
 	switch parent.(type) {
 	case *ast.BlockStmt, *ast.CaseClause:
@@ -226,11 +227,11 @@ func isBool(t types.Type) bool {
 	return ok && b.Info()&types.IsBoolean != 0
 }
 
-// shifted has the function of package mutant for each comparison.
+// shifted maps each comparison to its function in package mutant.
 var shifted = map[token.Token]string{token.LSS: "Less", token.LEQ: "LessEqual", token.GTR: "Greater", token.GEQ: "GreaterEqual"}
 
-// aroundBool negates a comparison wherever it is, and any other condition where something depends on it. Of a condition with
-// several parts, only the parts are negated.
+// aroundBool negates every comparison, and every other condition that controls a branch or a result. In a compound
+// condition, only the parts are negated.
 func (f *finder) aroundBool(n ast.Expr, parent ast.Node) (begin, end string, deeper bool) {
 	compared, isBinary := n.(*ast.BinaryExpr)
 	switch {
@@ -269,7 +270,8 @@ func (f *finder) dependsOn(n ast.Expr, parent ast.Node) bool {
 	return false
 }
 
-// numberType returns the name of the constant's type if it is a number that can be another one.
+// numberType returns the name of the constant's type if the constant is an integer that may be mutated, and ""
+// otherwise.
 func (f *finder) numberType(n ast.Expr, t types.TypeAndValue, parent ast.Node) string {
 	basic, ok := t.Type.Underlying().(*types.Basic)
 	if !ok || basic.Info()&types.IsInteger == 0 || basic.Info()&types.IsUntyped != 0 || t.Value.Kind() != constant.Int {
@@ -284,12 +286,12 @@ func (f *finder) numberType(n ast.Expr, t types.TypeAndValue, parent ast.Node) s
 		}
 	case *ast.CallExpr:
 		if name, ok := p.Fun.(*ast.Ident); ok && name.Name == "make" && n != p.Args[1] {
-			return "" // how much memory there is at first changes nothing
+			return "" // A capacity does not affect behavior.
 		}
 	}
-	named, isNamed := t.Type.(interface{ Obj() *types.TypeName }) // a type of its own, or another name for one
+	named, isNamed := t.Type.(interface{ Obj() *types.TypeName }) // a named type or an alias
 	if isNamed && !hasLiteral(n) {
-		return "" // one of a list, such as a kind of message
+		return "" // an enumeration value, such as a message kind
 	}
 	if !isNamed {
 		return basic.Name()

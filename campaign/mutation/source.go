@@ -25,20 +25,20 @@ import (
 
 // Source is the mutated code: an overlay for the go command. The source tree never changes.
 type Source struct {
-	Places  []Place
-	root    string
-	dir     string // for the copies, and for programs
-	overlay string
-	rooms   []room
+	Places   []Place
+	root     string
+	dir      string // for the copies, and for programs
+	overlay  string
+	packages []goPackage
 }
 
-// room is a package whose code is mutated.
-type room struct {
+// goPackage is a package that is mutated or that tests mutants. The exported fields come from go list.
+type goPackage struct {
 	ImportPath, Dir, Export string
 	GoFiles, TestGoFiles    []string
 	XTestGoFiles            []string
 	DepOnly                 bool
-	of                      string        // the package that it has more tests for; "": itself
+	of                      string        // for a suite, the package that it tests; otherwise ""
 	limit                   time.Duration // for its tests
 }
 
@@ -49,16 +49,16 @@ func Mutate(ctx context.Context, root, dir string) (*Source, error) {
 		return nil, err
 	}
 	s := &Source{root: root, dir: dir}
-	rooms, exports, err := s.list(ctx, Packages)
+	packages, exports, err := s.list(ctx, Packages)
 	if err != nil {
 		return nil, err
 	}
-	s.rooms = rooms
+	s.packages = packages
 	fset := token.NewFileSet()
 	known := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	replace := map[string]string{}
-	for i := range s.rooms {
-		if err := s.mutate(&s.rooms[i], fset, known, replace); err != nil {
+	for i := range s.packages {
+		if err := s.mutate(&s.packages[i], fset, known, replace); err != nil {
 			return nil, err
 		}
 	}
@@ -72,15 +72,15 @@ func Mutate(ctx context.Context, root, dir string) (*Source, error) {
 		}
 		for _, r := range suite {
 			r.of = of
-			s.rooms = append(s.rooms, r)
+			s.packages = append(s.packages, r)
 		}
 	}
 	s.overlay = filepath.Join(dir, "overlay.json")
 	return s, bugbank.WriteOverlay(s.overlay, replace)
 }
 
-// list asks the go command for packages, and returns them, and where the types of all that they import are.
-func (s *Source) list(ctx context.Context, packages []string) (rooms []room, exports map[string]string, err error) {
+// list runs go list. It returns the matching packages, and the export data files of all their dependencies.
+func (s *Source) list(ctx context.Context, packages []string) (found []goPackage, exports map[string]string, err error) {
 	args := []string{"list", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles,DepOnly"}
 	for _, p := range packages {
 		args = append(args, "./"+p)
@@ -91,20 +91,20 @@ func (s *Source) list(ctx context.Context, packages []string) (rooms []room, exp
 	}
 	exports = map[string]string{}
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var r room
+		var r goPackage
 		if err := d.Decode(&r); errors.Is(err, io.EOF) {
-			return rooms, exports, nil
+			return found, exports, nil
 		} else if err != nil {
 			return nil, nil, err
 		}
 		exports[r.ImportPath] = r.Export
-		if !r.DepOnly && !strings.HasSuffix(r.ImportPath, "/coretest") { // which is only for tests
-			rooms = append(rooms, r)
+		if !r.DepOnly && !strings.HasSuffix(r.ImportPath, "/coretest") { // coretest is only test support.
+			found = append(found, r)
 		}
 	}
 }
 
-func (s *Source) mutate(r *room, fset *token.FileSet, known types.Importer, replace map[string]string) error {
+func (s *Source) mutate(r *goPackage, fset *token.FileSet, known types.Importer, replace map[string]string) error {
 	var files []*ast.File
 	var texts [][]byte
 	for _, name := range r.GoFiles {

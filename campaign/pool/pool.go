@@ -10,14 +10,13 @@ import (
 	"time"
 )
 
-// Window is how many jobs may have been started whose results have not been taken. It
-// bounds the memory, whatever the number of jobs. More workers than that could not
-// all have a job.
+// Window is the maximum number of jobs that have been started but whose results have not been taken. It bounds memory,
+// whatever the number of jobs. It is also the largest useful number of workers.
 const Window = 1024
 
 const tickInterval = 200 * time.Millisecond
 
-// Options says how the jobs are run.
+// Options configures Run.
 type Options struct {
 	// Workers is how many jobs run at the same time; 0 means one per core that Go may use.
 	Workers int
@@ -37,21 +36,20 @@ type finished[T any] struct {
 	result T
 }
 
-// Run calls do for each job on the goroutines of the workers, and take for each result on
-// its own goroutine, in the order of the jobs and without gaps. After take returns false,
-// no more jobs are started, and the results of those in progress are dropped. Cancelling
-// the context also stops new jobs, and makes Run return true; results that arrive within
-// the grace period are still taken.
+// Run calls do for each job on a worker goroutine. It calls take for each result on the caller's goroutine, in job
+// order and without gaps. After take returns false, no more jobs are started, and the results of those in progress are
+// dropped. Canceling ctx also stops new jobs, and makes Run return true; results that arrive within the grace period
+// are still taken.
 func Run[T any](ctx context.Context, o Options, do func(job uint64) T, take func(job uint64, result T) (more bool)) (interrupted bool) {
 	if o.Workers <= 0 {
 		o.Workers = runtime.GOMAXPROCS(0)
 	}
 	starting, stop := context.WithCancel(ctx)
 	defer stop()
-	room := make(chan struct{}, Window) // one token for each started job whose result is not taken
+	tokens := make(chan struct{}, Window) // one token for each started job whose result is not taken
 	jobs := make(chan uint64)
 	results := make(chan finished[T], Window) // so that no worker blocks
-	go handOut(starting, o.Jobs, room, jobs)
+	go handOut(starting, o.Jobs, tokens, jobs)
 	var workers sync.WaitGroup
 	for range min(uint64(o.Workers), o.Jobs, Window) {
 		workers.Go(func() {
@@ -88,7 +86,7 @@ func Run[T any](ctx context.Context, o Options, do func(job uint64) T, take func
 			early[f.number] = f.result
 			for r, there := early[next]; there && taking; r, there = early[next] {
 				delete(early, next)
-				<-room
+				<-tokens
 				taking = take(next, r)
 				next++
 			}
@@ -110,15 +108,14 @@ func Run[T any](ctx context.Context, o Options, do func(job uint64) T, take func
 	}
 }
 
-// handOut sends the jobs in order, so that those which are started, and so those which are
-// finished in the end, are the first ones without a gap.
-func handOut(starting context.Context, count uint64, room chan<- struct{}, jobs chan<- uint64) {
+// handOut sends the jobs in order, so that the started jobs, and therefore the finished ones, have no gaps.
+func handOut(starting context.Context, count uint64, tokens chan<- struct{}, jobs chan<- uint64) {
 	defer close(jobs)
 	for n := uint64(0); n < count; n++ {
 		select {
 		case <-starting.Done():
 			return
-		case room <- struct{}{}:
+		case tokens <- struct{}{}:
 		}
 		select {
 		case <-starting.Done():

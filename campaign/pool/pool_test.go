@@ -35,8 +35,7 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// TestTakeEndsIt: after take has had enough it is not called again, and Run
-// returns though the jobs have no end.
+// After take returns false it is not called again, and Run returns even though the jobs are unlimited.
 func TestTakeEndsIt(t *testing.T) {
 	taken := 0
 	Run(t.Context(), Options{Workers: 4, Jobs: math.MaxUint64}, func(n uint64) uint64 { return n }, func(n, _ uint64) bool {
@@ -48,7 +47,7 @@ func TestTakeEndsIt(t *testing.T) {
 	}
 }
 
-// TestInterrupted: without a grace all that was started is waited for.
+// Without a grace period, Run waits for all started jobs.
 func TestInterrupted(t *testing.T) {
 	for _, c := range []struct {
 		grace time.Duration

@@ -8,7 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// leadership is what a leader knows of all replicas, itself included. Their logs do not show it: an entry counts only once it is acknowledged.
+// leadership is a leader's view of every replica's progress, including its own. The logs alone do not show this,
+// because an entry counts toward a quorum only once it is acknowledged.
 type leadership struct {
 	id            core.ReplicaID
 	members       core.Configuration
@@ -16,7 +17,8 @@ type leadership struct {
 	electionTicks uint32
 }
 
-// leadership returns nil if the replica does not lead, and for any step but the last one of the run, when the core is no longer as it was.
+// leadership returns the leader's view. It returns nil if the replica is not a leader, or if step is not the last step
+// of the run, because the core has changed since then.
 func (r *Recorder) leadership(replica int, step uint64) *leadership {
 	s := &r.replicas[replica]
 	if s.core == nil || step != r.step || s.last.Role != core.RoleLeader {
@@ -27,7 +29,7 @@ func (r *Recorder) leadership(replica int, step uint64) *leadership {
 	return l
 }
 
-// acknowledged returns a line about what the others have acknowledged to a leader.
+// acknowledged returns a timeline line that lists what each peer has acknowledged to a leader.
 func (r *Recorder) acknowledged(replica int, step uint64) []line {
 	l := r.leadership(replica, step)
 	if l == nil || len(l.peers) < 2 {
@@ -43,18 +45,18 @@ func (l *leadership) acknowledged() string {
 		if p.ID == l.id {
 			continue
 		}
-		who := "no member"
+		who := "not a member"
 		if l.members.Votes(p.ID) {
 			who = "a voter"
 		} else if l.members.Has(p.ID) {
 			who = "a learner"
 		}
 		if p.QuietTicks >= l.electionTicks {
-			who += "; no answer for an election timeout or more"
+			who += "; no response for at least an election timeout"
 		}
 		what := fmt.Sprintf("up to entry %d", p.Match)
 		if p.Lost || p.Missing {
-			what = "nothing that counts, as its disk has lost entries"
+			what = "nothing that counts, because its disk lost entries"
 		} else if p.Match == 0 {
 			what = "nothing"
 		}
@@ -63,7 +65,8 @@ func (l *leadership) acknowledged() string {
 	return strings.Join(parts, ", ")
 }
 
-// committedAlone says so if a leader has committed in this step what no majority has acknowledged.
+// committedAlone returns an explanation if, in this step, a leader committed an entry that no majority had
+// acknowledged. Otherwise it returns "".
 func (r *Recorder) committedAlone(replica int, step uint64) string {
 	before, after := r.looksAround(step)
 	l := r.leadership(replica, step)
@@ -73,8 +76,8 @@ func (r *Recorder) committedAlone(replica int, step uint64) string {
 	return l.lacking(after[replica].Commit)
 }
 
-// countedItself reports whether a leader has raised its commit index in a step by counting the voters that it has now. If it did not lead
-// before, or the members have changed, another majority may have counted.
+// countedItself reports whether a leader advanced its commit index in a step by counting its current voters. If it was
+// not the leader before the step, or the configuration changed, a different majority may have applied.
 func countedItself(before, after *core.SoftState) bool {
 	return before.Role == core.RoleLeader && after.Commit > before.Commit && after.Configuration == before.Configuration
 }
@@ -90,7 +93,8 @@ func (l *leadership) reached() core.Index {
 	return core.Index(l.members.Joint().Reached(func(id core.ReplicaID) uint64 { return match[id] }))
 }
 
-// lacking says who has an entry and who has not, unless a majority has acknowledged it.
+// lacking names the voters that have not acknowledged an entry, and the non-voters that have. It returns "" if a
+// majority has acknowledged the entry.
 func (l *leadership) lacking(index core.Index) string {
 	if l.reached() >= index {
 		return ""
@@ -105,10 +109,10 @@ func (l *leadership) lacking(index core.Index) string {
 			others = append(others, named(p.ID))
 		}
 	}
-	text := fmt.Sprintf("Replica %d has committed entry %d, which no majority of the voters had acknowledged: %s had not.",
+	text := fmt.Sprintf("Replica %d committed entry %d before a majority of the voters had acknowledged it: %s had not.",
 		l.id, index, strings.Join(lack, ", "))
 	if len(others) > 0 {
-		text += fmt.Sprintf(" %s had, but must not be counted, having no vote.", strings.Join(others, ", "))
+		text += fmt.Sprintf(" %s had, but non-voters do not count.", strings.Join(others, ", "))
 	}
 	return text
 }

@@ -19,16 +19,16 @@ func TestWhoHasAcknowledged(t *testing.T) {
 	if got := l.lacking(3); got != "" {
 		t.Errorf("of an entry that all have, it says %q", got)
 	}
-	if got := l.lacking(4); !strings.Contains(got, "r2 had not") || !strings.Contains(got, "r1 had, but must not be counted") {
+	if got := l.lacking(4); !strings.Contains(got, "r2 had not") || !strings.Contains(got, "r1 had, but non-voters do not count") {
 		t.Errorf("it says %q", got)
 	}
 	l.peers[1].Missing = true
-	if got := l.acknowledged() + l.lacking(3); !strings.Contains(got, "its disk has lost entries") || !strings.Contains(got, "r2 had not") {
+	if got := l.acknowledged() + l.lacking(3); !strings.Contains(got, "its disk lost entries") || !strings.Contains(got, "r2 had not") {
 		t.Errorf("it says %q", got)
 	}
 }
 
-// A leader is blamed for a commit only if the majority that it knows of now is the one that it has counted.
+// A leader is blamed for a commit only if it counted the same voters that it has now.
 func TestWhoseCountItWas(t *testing.T) {
 	after := core.SoftState{Role: core.RoleLeader, Commit: 5}
 	for name, c := range map[string]struct {

@@ -7,15 +7,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// answers are a wrong answer and the right one, which may look much alike. Each is Before, its own words, and After.
+// answers holds a wrong answer and the expected one, which may be nearly the same. The full answers are
+// Before+Wrong+After and Before+Right+After.
 type answers struct {
 	Asked         string
 	Before, After string
 	Wrong, Right  string
 }
 
-// answersOf returns nil unless the violation is a wrong answer, and the model can tell the right one in other words: descriptions leave
-// out much of long values. Only the model of the store can, so this reads its descriptions.
+// answersOf returns nil unless the violation is a wrong answer whose description differs from that of the expected
+// answer. The two can be equal, because descriptions abbreviate long values. Only the KV model provides an expected
+// answer, so this function parses KV's descriptions.
 func answersOf(m linearizability.Model, h *linearizability.History, v *linearizability.Violation) *answers {
 	d, describes := m.(linearizability.Describer)
 	if v.Expected == "" || !describes || !isWrongAnswer(h, v) {
@@ -31,24 +33,24 @@ func answersOf(m linearizability.Model, h *linearizability.History, v *lineariza
 	return a
 }
 
-// isWrongAnswer reports whether a client has got the answer that the violation is about.
+// isWrongAnswer reports whether the violation is a wrong answer that a client received.
 func isWrongAnswer(h *linearizability.History, v *linearizability.Violation) bool {
 	return v.Kind == linearizability.ViolationAnswer && v.First >= 0 && h.Op(v.First).Outcome == linearizability.OutcomeKnown
 }
 
-// whyWrong says what follows from the states that would have given a wrong answer.
+// whyWrong explains a wrong answer by whether an earlier state would have produced it.
 func whyWrong(h *linearizability.History, v *linearizability.Violation) string {
 	switch {
 	case !isWrongAnswer(h, v):
 		return ""
 	case v.Until > 0:
-		return fmt.Sprintf("The answer would have been right before entry %d. The state that it came from lacks what that entry should have done.", v.Until)
+		return fmt.Sprintf("The answer would have been correct before entry %d. It came from a state that lacks the effect of that entry.", v.Until)
 	}
-	return "No earlier state gives this answer either, so it is not a stale one: it was made wrongly, or from a state that should never have been. " +
-		"Look first at the state machine, and at what it does with this command."
+	return "No earlier state gives this answer either, so it is not stale: it was computed incorrectly, or from a corrupt state. " +
+		"Look first at how the state machine handles this command."
 }
 
-// compare takes off what two answers have in common at their beginning and at their end, in whole words.
+// compare splits off the words that two answers share at the start and at the end.
 func compare(wrong, right string) *answers {
 	w, r := wordsOf(wrong), wordsOf(right)
 	before, after := 0, 0
@@ -62,7 +64,7 @@ func compare(wrong, right string) *answers {
 	return &answers{Before: text(w[:before]), After: text(w[len(w)-after:]), Wrong: text(w[before : len(w)-after]), Right: text(r[before : len(r)-after])}
 }
 
-// wordsOf cuts s in front of each blank and comma.
+// wordsOf splits s before each space and comma.
 func wordsOf(s string) (all []string) {
 	for s != "" {
 		n := 1 + strings.IndexAny(s[1:], " ,")
@@ -74,7 +76,7 @@ func wordsOf(s string) (all []string) {
 	return all
 }
 
-// brief returns an answer with these words of its own, short enough for the first sentence.
+// brief returns an answer whose differing part is own, abbreviated to fit the headline.
 func (a *answers) brief(own string) string {
 	const aroundBytes = 30
 	before := a.Before

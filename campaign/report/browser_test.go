@@ -12,10 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// hands does what a reader does with a page, and writes down what comes of it.
+// hands operates the page as a reader would, and records the results.
 const hands = `<script>
 (() => {
   const seen = [], get = (id) => document.getElementById(id), step = () => Number(get("step").textContent);
@@ -53,7 +54,7 @@ const hands = `<script>
 })();
 </script>`
 
-// desk has the page on a phone and on a projector, and what was seen there.
+// desk shows the page at phone and projector sizes, and collects the results.
 const desk = `<!doctype html><pre id="seen"></pre>
 <script>addEventListener("message", (e) => { document.getElementById("seen").textContent += e.data; });</script>
 <iframe src="report.html#step=900" width="360" height="740"></iframe><iframe src="report.html" width="1920" height="1080"></iframe>`
@@ -62,6 +63,9 @@ var seenText = regexp.MustCompile(`(?s)<pre id="seen">(.*?)</pre>`)
 
 // TestInABrowser: everything that needs scripts works, with the keyboard alone, on a phone and on a projector.
 func TestInABrowser(t *testing.T) {
+	if !testsize.Full() {
+		t.Skip("starts a browser; set SEAWORTHY_FULL=1 to run it")
+	}
 	i := slices.IndexFunc(browsers, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
 	if i < 0 {
 		t.Skipf("there is none of %s: install Chromium to try out the page", strings.Join(browsers, ", "))

@@ -9,20 +9,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// clients is the part of the history that matters, as a picture and as a table in the order of the log.
+// clients is the relevant part of the client history, as a diagram and as a table in log order.
 type clients struct {
 	Before  string // the state before the first operation
 	Earlier int    // operations before it
 	Rows    []operation
 	Lanes   []clientLane
-	Units   int  // moments on the axis of the picture
+	Units   int  // positions on the diagram's axis
 	Late    bool // an operation took effect after its answer
 	Wrong   bool
-	Who     []string // the clients that the violation is about, and who answered them
-	What    string   // what went wrong for them
+	Who     []string // the clients involved in the violation, and the replicas that answered them
+	What    string   // the violation as the clients saw it
 	Why     string
-	Answers *answers // nil: the right one is not known
-	// Trouble says why there is nothing to see.
+	Answers *answers // nil if the expected answer is unknown
+	// Trouble explains why there is nothing to show.
 	Trouble string
 }
 
@@ -34,11 +34,11 @@ type clientLane struct {
 type clientBar struct {
 	bar
 	Number int
-	Wrong  bool // the violation is about it
-	// Point is where the operation took effect, by the order of the log, from the left end of the picture.
+	Wrong  bool // the operation is part of the violation
+	// Point is where the operation took effect according to the log order, measured from the diagram's left edge.
 	Point   share
-	Placed  bool // it took effect at all
-	Outside bool // the point is not between call and answer, as it has to be
+	Placed  bool // the operation took effect
+	Outside bool // the point is not between the call and the answer, which is a violation
 }
 
 // operation is a line of the table.
@@ -49,27 +49,27 @@ type operation struct {
 	Text, State    string
 	Note           string
 	Call, Answered string
-	Step           uint64 // of the call; 0: it is not in the list
+	Step           uint64 // of the call; 0 if it is not in the event list
 	Wrong          bool
 	LeftOut        int
 
 	called uint64 // virtual time
 }
 
-// clients explains the history of a run. The model is the user's, and may panic.
+// clients explains the history of a run. It recovers from panics, because the model may be the user's.
 func (rec *Recorder) clients(r *sim.Result, until uint64) (c clients) {
 	if r.History == nil || r.Model == nil || r.History.Len() == 0 {
-		return clients{Trouble: "No client had asked for anything."}
+		return clients{Trouble: "No client sent a request."}
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			c = clients{Trouble: fmt.Sprintf("The model panics when it explains the history: %v", p)}
+			c = clients{Trouble: fmt.Sprintf("The model panicked while explaining the history: %v", p)}
 		}
 	}()
-	judge := linearizability.NewChecker(r.Model)
+	checker := linearizability.NewChecker(r.Model)
 	violation := linearizability.Violation{First: -1, Second: -1}
 	if r.Verdict == sim.Linearizability {
-		points, err := judge.Points(r.History)
+		points, err := checker.Points(r.History)
 		if err != nil {
 			return clients{Trouble: err.Error()}
 		}
@@ -78,12 +78,12 @@ func (rec *Recorder) clients(r *sim.Result, until uint64) (c clients) {
 			violation.First, violation.Second = -1, -1
 		}
 	}
-	x, err := judge.Excerpt(r.History, violation, until)
+	x, err := checker.Excerpt(r.History, violation, until)
 	if err != nil {
 		return clients{Trouble: err.Error()}
 	}
 	if len(x.Operations) == 0 {
-		return clients{Trouble: "No operation of a client had taken effect."}
+		return clients{Trouble: "No client operation took effect."}
 	}
 	c.Before, c.Earlier, x.Operations[0].LeftOut = x.Before, x.Operations[0].LeftOut, 0
 	for _, e := range x.Operations {
@@ -107,7 +107,7 @@ func (rec *Recorder) clients(r *sim.Result, until uint64) (c clients) {
 	return c
 }
 
-// wrongText says in plain words what the clients could notice.
+// wrongText describes the violation from the clients' point of view.
 func wrongText(h *linearizability.History, v *linearizability.Violation, a *answers) string {
 	if v.First < 0 {
 		return "The clients got wrong answers, which no single copy of the data could have given"
@@ -115,16 +115,16 @@ func wrongText(h *linearizability.History, v *linearizability.Violation, a *answ
 	first := h.Op(v.First).Client
 	switch v.Kind {
 	case linearizability.ViolationLost:
-		return fmt.Sprintf("Client %d was told that something is done, and it is lost", first)
+		return fmt.Sprintf("An operation that was acknowledged to client %d was lost", first)
 	case linearizability.ViolationRefusedApplied:
-		return fmt.Sprintf("Client %d was told that something will never be done, and it was", first)
+		return fmt.Sprintf("An operation by client %d was refused but took effect anyway", first)
 	case linearizability.ViolationAppliedTwice:
-		return fmt.Sprintf("What client %d asked for once was done twice", first)
+		return fmt.Sprintf("One operation by client %d was applied twice", first)
 	case linearizability.ViolationOrder:
-		return fmt.Sprintf("Client %d got an answer that leaves out what client %d had already been told is done", h.Op(v.Second).Client, first)
+		return fmt.Sprintf("Client %d got an answer that misses an operation already acknowledged to client %d", h.Op(v.Second).Client, first)
 	}
 	if a != nil {
-		return fmt.Sprintf("Client %d got the answer “%s”, where “%s” would have been right", first, a.brief(a.Wrong), a.brief(a.Right))
+		return fmt.Sprintf("Client %d got the answer “%s”, but the correct answer is “%s”", first, a.brief(a.Wrong), a.brief(a.Right))
 	}
 	return fmt.Sprintf("Client %d got a wrong answer, one that no single copy of the data could have given", first)
 }
@@ -151,8 +151,8 @@ func endText(op *linearizability.Operation) string {
 	return "given up " + seconds(op.Return.Nanos)
 }
 
-// draw places the operations on an axis on which each call and each answer is one step: what counts is which came first, not
-// how long it took.
+// draw places the operations on an axis on which each call and each answer takes one unit, because only their order
+// matters, not their duration.
 func (c *clients) draw(h *linearizability.History, x *linearizability.Excerpt) {
 	var moments []uint64
 	for _, e := range x.Operations {

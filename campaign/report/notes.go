@@ -24,7 +24,7 @@ func (k spanKind) class() string {
 	return [...]string{"leader", "candidate", "follower", "down", "paused", "fault"}[k]
 }
 
-// span is something that lasts: a role, a time without a process, a pause, a fault.
+// span is an interval in the overview: a role, downtime, a pause or a fault.
 type span struct {
 	kind     spanKind
 	replica  int // -1: several, or none
@@ -37,7 +37,7 @@ type span struct {
 type notes struct {
 	done []span
 	open []openSpan // only a few at a time
-	left int        // spans that are too many
+	left int        // spans dropped because of notesMax
 }
 
 type openSpan struct {
@@ -45,7 +45,7 @@ type openSpan struct {
 	span
 }
 
-// spanKey identifies a span that is open: the events of its begin and its end have the same key.
+// spanKey identifies an open span. The events that begin and end a span have the same key.
 type spanKey struct {
 	kind        sim.TraceKind
 	replica     int
@@ -82,7 +82,7 @@ func (n *notes) add(e *sim.TraceEvent) {
 		}
 	case sim.TraceFault:
 		s := span{kind: spanFault, text: faultText(e)}
-		if !e.Lasts { // over at once, like a crash
+		if !e.Lasts { // instantaneous, like a crash
 			s.replica, s.from, s.to = -1, e.At, e.At
 			n.keep(s)
 			return

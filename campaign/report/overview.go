@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// share is a position or a length on the page, in hundredths of a percent of the whole. Everything is computed in whole
-// numbers, so that the page is the same on every machine.
+// share is a position or a length on the page, in hundredths of a percent. Integer arithmetic keeps the page identical
+// on every machine.
 type share int
 
 func (s share) String() string { return fmt.Sprintf("%d.%02d%%", s/100, s%100) }
 
 const whole share = 10_000
 
-// shareOf returns how far at is on the way from the beginning to the end.
+// shareOf returns at as a fraction of end.
 func shareOf(at, end uint64) share {
 	if end == 0 {
 		return 0
@@ -26,21 +26,21 @@ func shareOf(at, end uint64) share {
 // Bounds of the strip.
 const (
 	faultRowsMax = 8
-	narrowest    = share(20) // spans that are shorter are drawn like this, and only one at a place
+	narrowest    = share(20) // shorter spans are widened to this, and overlapping ones are dropped
 	commitsShown = 500       // points of a curve
 )
 
-// strip is the whole run at a glance: time goes from left to right.
+// strip is the overview of the whole run, with time from left to right.
 type strip struct {
 	Lanes    []lane
 	Faults   []lane
-	Marks    []bar // the seconds
+	Marks    []bar // ticks on the time axis
 	Failure  *share
-	FaultsIn int // the faults that are drawn
-	Left     int // those that are not
+	FaultsIn int // number of faults drawn
+	Left     int // number of spans omitted
 }
 
-// lane is what one replica did, or faults that do not overlap.
+// lane is one row of the overview: the spans of one replica, or faults that do not overlap.
 type lane struct {
 	Name string
 	Bars []bar
@@ -52,11 +52,11 @@ type lane struct {
 type bar struct {
 	At, Width share
 	Class     string
-	Text      string // fits if there is room
+	Text      string // shown if the bar is wide enough
 	Title     string
 }
 
-// strip draws the run, which ended at the time end. failure is the time at which it went wrong, or 0.
+// strip draws the overview of a run that ended at time end. failure is the time of the violation, or 0.
 func (r *Recorder) strip(end, failure uint64) strip {
 	s := strip{Marks: secondMarks(end)}
 	if failure != 0 {
@@ -117,7 +117,7 @@ func (r *Recorder) strip(end, failure uint64) strip {
 	return s
 }
 
-// termColors is how many colors the terms of leaders take turns with.
+// termColors is the number of colors that leader terms cycle through.
 const termColors = 5
 
 // curve returns the commit index over time as points of a polyline in a box of 1000 by 100.
@@ -150,13 +150,13 @@ func secondMarks(end uint64) []bar {
 		}
 	}
 	var marks []bar
-	for at := uint64(0); at+step/2 <= end; at += step { // the last one needs room for its text
+	for at := uint64(0); at+step/2 <= end; at += step { // Leave space for the last label.
 		marks = append(marks, bar{At: shareOf(at, end), Text: shortSeconds(at)})
 	}
 	return marks
 }
 
-// shortSeconds formats a time without zeros at its end.
+// shortSeconds formats a time without trailing zeros.
 func shortSeconds(nanos uint64) string {
 	text := fmt.Sprintf("%d.%06d", nanos/1e9, nanos%1e9/1e3)
 	return strings.TrimRight(strings.TrimRight(text, "0"), ".") + " s"

@@ -8,10 +8,10 @@ import (
 	"html/template"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -27,34 +27,35 @@ var (
 	pageTemplate = template.Must(template.New("page").Parse(pageHTML))
 )
 
-// Run is a run to be explained.
+// Run is the input to Write.
 type Run struct {
 	Result *sim.Result
-	// Verdict and Failure are those of Result, or others if only a second run showed what is wrong. Failure is nil if the run passed.
+	// Verdict and Failure normally come from Result. They differ from it if only a second run revealed the failure, as
+	// with nondeterminism. Failure is nil if the run passed.
 	Verdict string
 	Failure *sim.Failure
-	// Recorder has heard every event of the run.
+	// Recorder must have received every event of the run.
 	Recorder *Recorder
-	// Commands repeat the run, show more of it, or make it smaller.
+	// Commands are suggested next steps, such as replaying or shrinking the run.
 	Commands []Command
-	// Made says which program made the run.
+	// Made is the footer, which identifies the program that produced the run.
 	Made string
-	// Fate is nil unless it is known.
+	// Fate is the result of a causality analysis, or nil.
 	Fate *Fate
 }
 
-// Fate says when a failing run was lost: see package fate.
+// Fate is the result of a causality analysis: the decision that made the failure likely. See package fate.
 type Fate struct {
-	Sentence string // names the decision
-	Step     uint64 // in which it was taken; zero: there is none
-	Tries    int    // runs from each place
+	Sentence string // describes the decision
+	Step     uint64 // the step in which it was taken; 0 if there is no such decision
+	Tries    int    // number of runs from each branch point
 	Places   []struct{ Decisions, Failed int }
 }
 
-// Command is a command to be copied, and what it does.
+// Command is a shell command for the reader to copy (Text), with its label (What).
 type Command struct{ What, Text string }
 
-// page is what page.html shows.
+// page is the data for the template page.html.
 type page struct {
 	Title    string
 	Sentence string // the verdict
@@ -64,11 +65,11 @@ type page struct {
 	Property string
 	Meaning  string
 	Detail   string
-	More     string // of the detail, if it is long
-	Why      string // as far as it follows from the run
+	More     string // the rest of a long Detail
+	Why      string // the cause, as far as the run shows it
 	Who      string
 	When     string
-	Found    string // when that was noticed, if later
+	Found    string // when the violation was detected, if that was later
 	Step     uint64
 	Commands []Command
 	Story    []line
@@ -88,7 +89,7 @@ type page struct {
 	Data     template.JS
 }
 
-// standing is the state of a replica in the step in which the run went wrong.
+// standing is the state of a replica at the step of the violation.
 type standing struct {
 	Name, Role, Vote, Leader, Last string
 	Term, Commit, Applied          uint64
@@ -117,9 +118,9 @@ func Write(w io.Writer, run *Run) error {
 		p.Title += ", " + f.Property
 		p.Detail, p.More = split(f.Detail)
 		if f.Replica >= 0 {
-			rec.replica(f.Replica) // nothing may have happened to it before
+			rec.replica(f.Replica) // The replica may have had no events yet.
 		}
-		if f.At != 0 { // two runs that differ do so at no particular time
+		if f.At != 0 { // Nondeterminism has no particular time.
 			until = cmp.Or(f.To, f.At)
 			failed = until
 			p.locate(f, rec.stepAt(until))
@@ -142,10 +143,10 @@ func Write(w io.Writer, run *Run) error {
 	if r.Verdict == sim.Liveness && r.Failure.Replica < 0 {
 		lines, silence := rec.stranded(p.Step)
 		p.Story = append(p.Story, lines...)
-		inVain := rec.inVain(r.Failure.At)
-		p.Sentence += cmp.Or(inVain, silence)
-		if p.Why = rec.whyStuck(p.Step); inVain != "" {
-			p.Why = "Elections succeed, and each leader is gone before the cluster has recovered. The story below says what ends each term."
+		churn := rec.leaderChurn(r.Failure.At)
+		p.Sentence += cmp.Or(churn, silence)
+		if p.Why = rec.whyStuck(p.Step); churn != "" {
+			p.Why = "Elections succeed, but each leader loses its leadership before the cluster has recovered. The timeline below shows what ends each term."
 		}
 	}
 	slices.SortStableFunc(p.Story, func(a, b line) int { return cmp.Compare(a.Step, b.Step) })
@@ -156,7 +157,7 @@ func Write(w io.Writer, run *Run) error {
 	return pageTemplate.Execute(w, p)
 }
 
-// locate says when it went wrong. step is the last one by then.
+// locate sets the time of the violation. step is the last step up to that time.
 func (p *page) locate(f *sim.Failure, step uint64) {
 	p.Step = step
 	if f.To == 0 || f.To >= f.At {
@@ -165,10 +166,10 @@ func (p *page) locate(f *sim.Failure, step uint64) {
 		return
 	}
 	p.When = fmt.Sprintf("between %s and %s of virtual time, up to step %d", seconds(f.From), seconds(f.To), p.Step)
-	p.Found = fmt.Sprintf("The clients' history is judged when the run is over; that was at %s.", seconds(f.At))
+	p.Found = fmt.Sprintf("The client history is checked after the run, which ended at %s.", seconds(f.At))
 }
 
-// sentence says in plain words what went wrong, where and when. what is what the clients could notice.
+// sentence returns the headline: what went wrong, where and when. what describes the violation as the clients saw it.
 func sentence(run *Run, what string) string {
 	f := run.Failure
 	if f == nil {
@@ -182,37 +183,38 @@ func sentence(run *Run, what string) string {
 	switch run.Verdict {
 	case sim.Safety.String():
 		if f.Replica >= 0 {
-			return fmt.Sprintf("%s broke a rule, %s: %s.", hit, when, violated)
+			return fmt.Sprintf("%s violated a safety property, %s: %s.", hit, when, violated)
 		}
-		return fmt.Sprintf("A rule was broken, %s: %s.", when, violated)
+		return fmt.Sprintf("A safety property was violated, %s: %s.", when, violated)
 	case sim.Linearizability.String():
 		return fmt.Sprintf("%s, %s.", cmp.Or(what, "The clients got wrong answers, which no single copy of the data could have given"), when)
 	case sim.Liveness.String():
 		if f.Replica >= 0 {
-			return fmt.Sprintf("%s did not do what it owes others, %s: %s.", hit, when, violated)
+			return fmt.Sprintf("%s violated a liveness property, %s: %s.", hit, when, violated)
 		}
 		return fmt.Sprintf("The cluster got stuck: %s.", violated)
 	case sim.Panic.String():
 		if f.Replica >= 0 {
-			return fmt.Sprintf("The program panicked while it did the work of replica %d, %s.", f.Replica+1, when)
+			return fmt.Sprintf("The program panicked while running replica %d, %s.", f.Replica+1, when)
 		}
 		return "The program panicked, " + when + "."
 	case sim.Unknown.String():
-		return "The check of the clients' history gave up before it had a verdict."
+		return "The linearizability check gave up before it reached a verdict."
 	}
-	return "The same decisions made two different runs, so nothing that a run says can be relied on."
+	return "The same decisions made two different runs. The code is nondeterministic, so no result can be relied on."
 }
 
-// headlineBytes is how long a detail may be that is told in the first sentence.
+// headlineBytes is the maximum length of a failure's detail that is quoted in the headline.
 const headlineBytes = 160
 
-// Bounds of the evidence: lines at the top of the page, and bytes in all.
+// Limits on the evidence: the lines shown at the top of the page, and the total bytes.
 const (
 	detailLines    = 8
 	detailBytesMax = 50_000
 )
 
-// split returns what of the evidence is shown at once, and the rest, which all fields of a state belong to.
+// split divides the evidence into the part that is shown at once and the part that is collapsed. A dump of a state's
+// fields is always collapsed.
 func split(detail string) (first, more string) {
 	detail = strings.TrimRight(clip(detail, detailBytesMax), "\n")
 	if words, state, ok := strings.Cut(detail, ": {"); ok && !strings.Contains(words, "\n") {
@@ -223,7 +225,7 @@ func split(detail string) (first, more string) {
 	return strings.Join(lines[:n], "\n"), strings.Join(lines[n:], "\n")
 }
 
-// stepAt returns the last step by that time, or 0 if the list does not go back so far.
+// stepAt returns the last step up to that time, or 0 if the event list does not go back that far.
 func (r *Recorder) stepAt(nanos uint64) uint64 {
 	for i := len(r.events) - 1; i >= 0; i-- {
 		if r.events[i].at <= nanos {
@@ -247,8 +249,8 @@ func (r *Recorder) looksAround(step uint64) (before, after []look) {
 	return before, after
 }
 
-// standings returns the state of all replicas after a step, and in words whom the failure is about: also those that are behind, if the cluster is
-// stuck.
+// standings returns the state of all replicas after a step, and a description of the replicas involved in the failure.
+// If the cluster is stuck, that includes the lagging replicas.
 func (r *Recorder) standings(step uint64, f *sim.Failure, stuck bool) (all []standing, who string) {
 	before, looks := r.looksAround(step)
 	var leaders, behind []string
@@ -285,8 +287,8 @@ func (r *Recorder) standings(step uint64, f *sim.Failure, stuck bool) (all []sta
 		all = append(all, s)
 	}
 	if len(leaders) == 0 && (f == nil || f.Replica < 0 || looks[f.Replica].Role != core.RoleLeader) {
-		leaders = []string{"nobody led"}
-		if stuck && f.Replica < 0 { // otherwise one replica is to blame, which may have led until this step
+		leaders = []string{"there was no leader"}
+		if stuck && f.Replica < 0 { // Otherwise one replica is at fault, and it may have led until this step.
 			leaders, behind = []string{r.leaderless(f.At)}, slices.DeleteFunc(behind, func(s string) bool { return !strings.HasSuffix(s, "was down") })
 		}
 	}
@@ -309,57 +311,47 @@ func named(id core.ReplicaID) string {
 
 // counts fills in what was checked and seen, and how often.
 func (p *page) counts(r *sim.Result, rec *Recorder) {
-	add := func(name string, n uint64) { p.Counts = append(p.Counts, count{name, grouped(n)}) }
+	add := func(name string, n uint64) { p.Counts = append(p.Counts, count{name, humanize.Comma(n)}) }
 	n := &rec.counts
 	add("steps, after each of which the state of the replicas was checked", r.Steps)
 	add("messages, checked against the state and the disk of their sender", n[sim.TraceSend]+n[sim.TraceHeld]+n[sim.TraceLost])
-	add("of them received, and checked against what was sent", n[sim.TraceDeliver])
-	add("writes to disks, checked against the log before", n[sim.TraceSubmit])
-	add("tasks of state machines, checked against the other replicas", n[sim.TraceTask])
+	add("of them delivered, and checked against what was sent", n[sim.TraceDeliver])
+	add("disk writes, checked against the previous log", n[sim.TraceSubmit])
+	add("state machine tasks, checked against the other replicas", n[sim.TraceTask])
 	add("answers to clients, checked against what was applied", n[sim.TraceAnswer])
-	add("operations of clients, in a history that is checked at the end", uint64(r.Operations))
+	add("client operations, checked for linearizability after the run", uint64(r.Operations))
 	add("of them acknowledged", uint64(r.Acknowledged))
-	add("changes of leader", uint64(r.LeaderChanges))
+	add("leader changes", uint64(r.LeaderChanges))
 	add("snapshots installed", uint64(r.SnapshotsInstalled))
-	add("power losses that took something", uint64(r.UnsyncedLost))
+	add("power losses that lost unsynced writes", uint64(r.UnsyncedLost))
 	for m, n := range r.Marks {
 		if n > 0 {
-			p.Marks = append(p.Marks, count{check.MarkNames[m], grouped(uint64(n))})
+			p.Marks = append(p.Marks, count{check.MarkNames[m], humanize.Comma(uint64(n))})
 		}
 	}
 	for k, n := range r.Faults {
 		if n > 0 {
-			p.Faults = append(p.Faults, count{sim.FaultNames[k], grouped(n)})
+			p.Faults = append(p.Faults, count{sim.FaultNames[k], humanize.Comma(n)})
 		}
 	}
 }
 
-// grouped formats n with its digits in groups of three.
-func grouped(n uint64) string {
-	text := strconv.FormatUint(n, 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
-
-// leftOut says what the page does not show because there is too much of it.
+// leftOut lists what the page omits to stay within its size limits.
 func (r *Recorder) leftOut(s *strip) []string {
 	var left []string
 	if r.dropped > 0 {
-		left = append(left, fmt.Sprintf("%s events before step %d are not in the list", grouped(uint64(r.dropped)), r.events[0].step))
+		left = append(left, fmt.Sprintf("%s events before step %d are not in the list", humanize.Comma(uint64(r.dropped)), r.events[0].step))
 	}
 	if r.left > 0 {
-		left = append(left, fmt.Sprintf("%s events after the failure are not in the list", grouped(uint64(r.left))))
+		left = append(left, fmt.Sprintf("%s events after the failure are not in the list", humanize.Comma(uint64(r.left))))
 	}
 	if s.Left > 0 {
-		left = append(left, fmt.Sprintf("%s faults and roles are not in the overview", grouped(uint64(s.Left))))
+		left = append(left, fmt.Sprintf("%s faults and roles are not in the overview", humanize.Comma(uint64(s.Left))))
 	}
 	return left
 }
 
-// data returns what page.js reads: the events, and how the state of the replicas changed, as JSON that does no harm
-// within HTML.
+// data returns the input of page.js, the events and the replicas' state changes, as JSON that is safe to embed in HTML.
 func (r *Recorder) data(step, end uint64) string {
 	b := fmt.Appendf(nil, `{"step":%d,"end":%d,"replicas":%d,"kinds":[`, step, end/1e3, len(r.replicas))
 	var kinds []sim.TraceKind
@@ -419,11 +411,11 @@ func comma(i int) string {
 	return ","
 }
 
-// quoted returns s as JSON, in which nothing can end a script.
+// quoted returns s as a JSON string, escaped so that it cannot end a script element.
 func quoted(s string) []byte {
 	text, err := json.Marshal(s)
 	if err != nil {
-		panic(fmt.Sprintf("report: a string is no JSON: %v", err))
+		panic(fmt.Sprintf("report: cannot encode a string as JSON: %v", err))
 	}
 	return text
 }

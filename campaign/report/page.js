@@ -1,5 +1,5 @@
 "use strict";
-// Everything that needs a hand: one step after another. What matters most is in the page without it.
+// This script adds stepping through the run. The essential parts of the page work without it.
 (() => {
   const get = (id) => document.getElementById(id);
   const data = JSON.parse(get("data").textContent);
@@ -21,11 +21,11 @@
   const name = (r) => "r" + (r + 1);
   const seconds = (micros) => (micros / 1e6).toFixed(6);
 
-  // What a line of the list says.
+  // lineOf returns the text of an event in the list.
   function lineOf(e) {
     if (e.peer >= 0) {
       const sign = { send: "→", held: "‖", release: "→", lost: "✕", deliver: "←", unheard: "✕←", damaged: "✕←" }[e.kind];
-      const note = { held: " (held back)", release: " (let go)", unheard: " (down, not heard)", damaged: " (damaged, dropped)" }[e.kind] || "";
+      const note = { held: " (held back)", release: " (released)", unheard: " (receiver down, dropped)", damaged: " (damaged, dropped)" }[e.kind] || "";
       return `${name(e.who)} ${sign} ${name(e.peer)} ${e.text}${note}`;
     }
     const who = e.who >= 0 ? name(e.who) + " " : "";
@@ -82,12 +82,12 @@
     if (end === 0) return;
     const differ = (i) => new Set(up.filter((l) => i >= l.first && i <= l.last).map((l) => termAt(l.log, i))).size > 1;
     const rem = parseFloat(getComputedStyle(document.documentElement).fontSize);
-    const room = Math.max(6, Math.floor((get("replicas").parentNode.clientWidth / rem - 3.2) / 1.75));
-    // The end of the logs, or where they differ last if that is before it.
+    const columns = Math.max(6, Math.floor((get("replicas").parentNode.clientWidth / rem - 3.2) / 1.75));
+    // Show the end of the logs or, if they differ earlier, the last index at which they differ.
     let clash = end;
     while (clash > Math.max(0, end - 20000) && !differ(clash)) clash--;
-    if (differ(clash)) end = Math.min(end, Math.max(clash + Math.floor(room / 2), room));
-    const from = Math.max(1, end - room + 1);
+    if (differ(clash)) end = Math.min(end, Math.max(clash + Math.floor(columns / 2), columns));
+    const from = Math.max(1, end - columns + 1);
     const head = element("tr");
     head.append(element("th"));
     for (let i = from; i <= end; i++) head.append(element("th", i % 5 === 0 || i === from && i % 5 < 3 || i === end && i % 5 > 2 ? i : ""));
@@ -117,7 +117,7 @@
     get("log").replaceChildren(thead, tbody);
   }
 
-  // The list: only the lines that can be seen exist.
+  // The event list creates elements only for the visible lines.
   const box = get("events"), rows = get("rows");
   let shown = [], lineAt = [], ways = [], step = data.step, chosen = -1;
 
@@ -195,12 +195,12 @@
     const e = events[chosen];
     if (!e) { get("event").textContent = ""; return; }
     let text = `Step ${e.step}, ${seconds(e.at)} s: ${lineOf(e)}`;
-    if (e.sent >= 0) text += `. It left in step ${events[e.sent].step}, at ${seconds(events[e.sent].at)} s.`;
+    if (e.sent >= 0) text += `. It was sent in step ${events[e.sent].step}, at ${seconds(events[e.sent].at)} s.`;
     if (e.kind === "send" || e.kind === "held") text += e.arrived === undefined ? ". It has not arrived by the end of this list." : `. It arrives in step ${events[e.arrived].step}, at ${seconds(events[e.arrived].at)} s${{ unheard: ", at a replica that is down", damaged: ", damaged" }[events[e.arrived].kind] || ""}.`;
     get("event").textContent = text;
   }
 
-  // go shows a step. event is the line that is chosen; without it, the last one of the step.
+  // go shows a step. event is the line to select, by default the last one of the step.
   function go(to, event) {
     step = Math.max(0, to);
     if (event === undefined) {
@@ -280,7 +280,7 @@
       try {
         await navigator.clipboard.writeText(code.textContent);
         button.textContent = "Copied";
-      } catch { // a page from a file may not be allowed to
+      } catch { // A page opened from a file may have no clipboard access.
         getSelection().selectAllChildren(code);
         button.textContent = "Selected";
       }

@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Bounds of what a page has event by event. They keep it below 5 MB.
+// Limits on the per-event data of a page. They keep it below 5 MB.
 const (
 	eventsMax      = 24_000    // up to the failure
 	eventsAfter    = 1_000     // after it
@@ -22,15 +22,15 @@ const (
 	termsOfLogsMax = 64        // changes of term within one log that are shown
 )
 
-// Recorder collects from the trace of a run what its page shows: the course of the whole run, and each event
-// around the failure. Its memory is bounded. Add is a sim.Options.Trace.
+// Recorder collects what a report needs from the trace of a run: an outline of the whole run, and every event around
+// the failure. Its memory is bounded. Pass its Add method as sim.Options.Trace.
 type Recorder struct {
 	failure  *sim.Failure // nil: the run passes
 	until    uint64       // virtual time of the failure; later events are of less interest
-	healed   uint64       // virtual time at which the faults ended
+	healed   uint64       // virtual time at which the recovery phase began
 	replicas []seen
 	notes    notes
-	told     []told      // for the story
+	notable  []notable   // for the timeline
 	counts   [256]uint64 // of all events, by sim.TraceKind
 
 	events  []event
@@ -41,13 +41,14 @@ type Recorder struct {
 	folded  []look // by replica: the last look before looks[0]
 	step    uint64
 	at      uint64
-	// sent are the messages on their way: numbers of events.
+	// sent holds the numbers of the events whose messages are still in flight.
 	sent []int
-	// latest is the last message about the log that went each way, however long ago that was.
+	// latest holds the last replication message in each direction, however old it is.
 	latest map[way]event
 }
 
-// way is that of entries, heartbeats and snapshots from one replica to another, or that of the answers to them.
+// way is a direction of replication traffic between two replicas: entries, heartbeats and snapshots, or the responses
+// to them.
 type way struct {
 	from, to int
 	answer   bool
@@ -64,7 +65,7 @@ type seen struct {
 // commit is the commit index of a replica from a moment on.
 type commit struct{ at, index uint64 }
 
-// event is one event as the page has it.
+// event is one entry of the page's event list.
 type event struct {
 	step, at uint64
 	replica  int // -1: none
@@ -76,7 +77,7 @@ type event struct {
 	answers  int // the operation of a client that is answered, from 1; 0: none
 }
 
-// look is the state of a replica after a step, as far as it differs from the one before.
+// look is the state of a replica after a step. One is recorded only if it differs from the previous one.
 type look struct {
 	step    uint64
 	replica int
@@ -86,7 +87,7 @@ type look struct {
 	terms []core.EntryID // the first entries of each term in its log, with the last compacted entry in front
 }
 
-// NewRecorder returns a recorder for a run that fails as f says; nil for a run that passes.
+// NewRecorder returns a recorder for a run that is known to end with the failure f. f is nil for a passing run.
 func NewRecorder(f *sim.Failure) *Recorder {
 	r := &Recorder{failure: f, until: ^uint64(0), latest: map[way]event{}}
 	if f != nil && f.To != 0 {
@@ -95,7 +96,7 @@ func NewRecorder(f *sim.Failure) *Recorder {
 	return r
 }
 
-// Add takes the next event of the run.
+// Add records the next event of the run.
 func (r *Recorder) Add(e *sim.TraceEvent) {
 	if e.Step != r.step {
 		r.look()
@@ -110,7 +111,7 @@ func (r *Recorder) Add(e *sim.TraceEvent) {
 		s.core, s.touched = e.Core, true
 	}
 	r.notes.add(e)
-	r.tell(e)
+	r.addToTimeline(e)
 	if e.Kind != sim.TraceTick {
 		r.keep(e)
 	}
@@ -124,7 +125,7 @@ func (r *Recorder) replica(i int) *seen {
 	return &r.replicas[i]
 }
 
-// look looks at the replicas to which something happened in the step that has just ended.
+// look records the state of the replicas that had events in the step that just ended.
 func (r *Recorder) look() {
 	for i := range r.replicas {
 		s := &r.replicas[i]
@@ -182,7 +183,7 @@ func (r *Recorder) fold(n int) {
 	r.looks = slices.Delete(r.looks, 0, n)
 }
 
-// termsOf returns where the terms begin in a log. They only grow within it, so it has few such places.
+// termsOf returns the first entry of each term in a log. Terms never decrease within a log, so there are few.
 func termsOf(c *core.Raft, st *core.Status) []core.EntryID {
 	var terms []core.EntryID
 	for i := st.First - 1; i <= st.Last.Index; {
@@ -191,7 +192,7 @@ func termsOf(c *core.Raft, st *core.Status) []core.EntryID {
 			break
 		}
 		terms = append(terms, core.EntryID{Term: term, Index: i})
-		// The next index with another term, found in steps that double and then halve.
+		// Find the next index with another term by exponential search.
 		lo, hi := i, i+1
 		for same := true; same && hi <= st.Last.Index; {
 			t, _, ok := c.Position(hi)
@@ -213,7 +214,7 @@ func termsOf(c *core.Raft, st *core.Status) []core.EntryID {
 	return terms[max(0, len(terms)-termsOfLogsMax):]
 }
 
-// keep keeps an event for the list.
+// keep adds an event to the event list.
 func (r *Recorder) keep(e *sim.TraceEvent) {
 	if e.At > r.until && e.Kind != sim.TraceFailure {
 		if r.after++; r.after > eventsAfter {
@@ -266,8 +267,8 @@ func (r *Recorder) keep(e *sim.TraceEvent) {
 	}
 }
 
-// journey finds the message on its way from one replica to another, and takes it off the list. Messages with the
-// same text are the same to everybody, so the oldest one will do.
+// journey finds an in-flight message from one replica to another, removes it from r.sent, and returns the number of the
+// event that sent it. Messages with the same text are indistinguishable, so it takes the oldest.
 func (r *Recorder) journey(from, to int, text string, damaged bool) (number int) {
 	for i, n := range r.sent {
 		if n <= r.dropped {
@@ -288,7 +289,7 @@ func (r *Recorder) forget(n int) {
 	r.sent = slices.DeleteFunc(r.sent, func(number int) bool { return number <= r.dropped })
 }
 
-// finish ends the recording: it looks at the state in which the run ended, and keeps within the bounds.
+// finish records the final state of the run and trims the recording to the limits.
 func (r *Recorder) finish() {
 	r.look()
 	before, bytes := len(r.events)-min(r.after, eventsAfter), 0
@@ -319,7 +320,7 @@ func (r *Recorder) answered(id linearizability.OpID) int {
 	return -1
 }
 
-// messageText returns what a message says, and why it is lost if it is.
+// messageText describes a message and, if it was lost, the reason.
 func messageText(e *sim.TraceEvent) string {
 	switch {
 	case e.Message == nil:

@@ -12,12 +12,13 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/report"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// lock is a state machine of somebody else, with a mistake: now and then, somebody frees it who does not have it.
+// lock is a user's state machine with a bug: sometimes a client releases a lock that it does not hold.
 type lock struct {
 	Token int
 	Owner string
@@ -183,33 +184,34 @@ var pages = []struct {
 	{"safety", func() *sim.Options {
 		return &sim.Options{Workload: func() sim.Workload { return tight{workload{"c"}} }}
 	}, sim.Safety,
-		[]string{"“Few Commands” is violated", "has applied", "What led to it", "becomes leader of term"}},
+		[]string{"“Few Commands” is violated", "has applied", "Timeline: what led to the violation", "becomes leader of term"}},
 	{"linearizability", workload{"c"}.options, sim.Linearizability,
 		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
-		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The faults have ended",
-			"leads, and has sent replica 3 neither entries nor heartbeats.", "r3 has acknowledged 0 of them, and ", "no answer has come for an election timeout"}},
+		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The recovery phase begins",
+			"leads, and has sent replica 3 neither entries nor heartbeats.", "r3 has acknowledged 0 of them, and ", "has not responded for at least an election timeout"}},
 	{"a follower gets only heartbeats", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return starving{next} }}
 	}, sim.Liveness, []string{"as leader, sends to replica 3 for the last time: AppendEntries", "Replica 3 answers replica", "in this term: by r", "r3 (a voter) nothing"}},
 	{"a follower is forgotten", func() *sim.Options {
 		s := sim.Plain()
 		return &sim.Options{Scenario: &s, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return &forgetful{Host: next} }}
-	}, sim.Liveness, []string{"neither entries nor heartbeats since", "has not tried again", "r3 (a voter; no answer for"}},
+	}, sim.Liveness, []string{"neither entries nor heartbeats since", "has not tried again", "r3 (a voter; no response for"}},
 	{"no leader stays", func() *sim.Options {
 		return &sim.Options{Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return silent{next} }}
-	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it hears no majority", "Elections succeed"}},
+	}, sim.Liveness, []string{"leaders were elected, and none stayed for longer than", "steps down in its own term: it has lost contact with a majority", "Elections succeed"}},
 	{"members and leaders change", func() *sim.Options {
 		s := sim.Plain()
 		s.Schedule = []sim.Step{{AtNanos: 500e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r1"}, {AtNanos: 700e6, Do: "transfer", Replicas: []string{"leader"}, Target: "r2"}, {AtNanos: 900e6, Do: "demote", Replicas: []string{"r3"}}}
 		return &sim.Options{Scenario: &s}
-	}, sim.Passed, []string{"Replica 1 tells replica 2 to take over.", "Replica 2 changes the members with entry", "Voters: r1, r2. Learners, who count for no majority: r3.", "<td>learner</td>"}},
+	}, sim.Passed, []string{"Replica 1 asks replica 2 to take over as leader", "Replica 2 changes the membership with entry", "Voters: r1, r2. Learners (non-voting): r3.", "<td>learner</td>"}},
 	{"passed", func() *sim.Options { return &sim.Options{} }, sim.Passed, []string{"Nothing went wrong"}},
 }
 
 var scripts = regexp.MustCompile(`(?s)<script.*?</script>`)
 
-// TestWithoutScripts: what matters most is in the page itself, the same run gives the same bytes, and nothing is loaded from elsewhere.
+// The essential content needs no JavaScript, the same run gives the same bytes, and the page loads no external
+// resources.
 func TestWithoutScripts(t *testing.T) {
 	for _, p := range pages {
 		t.Run(p.name, func(t *testing.T) {
@@ -232,11 +234,11 @@ func TestWithoutScripts(t *testing.T) {
 	}
 }
 
-// Where nobody is elected, the page says whom each replica takes for the voters.
+// If no leader is elected, the page lists the voters according to each replica.
 func TestNobodyGetsAVote(t *testing.T) {
 	s := sim.Plain()
 	page := explain(t, &sim.Options{Scenario: &s, Host: func(_ core.ReplicaID, next replica.Host) replica.Host { return abstaining{next} }}, sim.Liveness)
-	if want := "By the log of r1 (up to 0@0), r2 (up to 0@0), r3 (up to 0@0): Voters: r1, r2, r3."; !strings.Contains(page, want) {
+	if want := "According to the log of r1 (up to 0@0), r2 (up to 0@0), r3 (up to 0@0): Voters: r1, r2, r3."; !strings.Contains(page, want) {
 		t.Errorf("it does not say %q", want)
 	}
 }
@@ -256,7 +258,7 @@ func TestNamesAreNoHTML(t *testing.T) {
 // TestLongRun: the page of a long run is small enough to be opened and sent, and says what it leaves out.
 func TestLongRun(t *testing.T) {
 	scenario := sim.Bench()
-	scenario.FaultNanos = 100e9
+	scenario.FaultNanos = testsize.Pick[uint64](30e9, 100e9)
 	page := explain(t, &sim.Options{Scenario: &scenario}, sim.Passed)
 	if len(page) > 5_000_000 {
 		t.Errorf("%d bytes", len(page))

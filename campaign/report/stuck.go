@@ -9,7 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// Of a cluster that got stuck, the story has little: what matters is what did not happen. That is told from the state in which the run ends.
+// The timeline says little about a stuck cluster, because what matters is what did not happen. The functions in this
+// file derive that from the final state of the run.
 
 // leaderOf returns the running leader with the latest term, or -1.
 func leaderOf(looks []look) int {
@@ -22,7 +23,7 @@ func leaderOf(looks []look) int {
 	return leader
 }
 
-// whyStuck says what stands still after the last step of a run.
+// whyStuck explains what is stalled after the last step of a run.
 func (r *Recorder) whyStuck(step uint64) string {
 	_, looks := r.looksAround(step)
 	if leader := leaderOf(looks); leader < 0 {
@@ -33,13 +34,14 @@ func (r *Recorder) whyStuck(step uint64) string {
 	return ""
 }
 
-// holdsUp goes the way of an entry, from the leader's disk to the state machines, and names each place at which something waits.
+// holdsUp follows the path of an entry from the leader's disk to the state machines, and names each stage that is
+// waiting.
 func (l *leadership) holdsUp(looks []look, leader int) string {
 	st := &looks[leader]
 	var waits []string
 	add := func(format string, values ...any) { waits = append(waits, fmt.Sprintf(format, values...)) }
 	if st.Persisted < st.Last.Index {
-		add("Its disk has them only up to entry %d.", st.Persisted)
+		add("Its disk has synced only up to entry %d.", st.Persisted)
 	}
 	for i := range l.peers {
 		p := &l.peers[i]
@@ -47,17 +49,17 @@ func (l *leadership) holdsUp(looks []look, leader int) string {
 		switch {
 		case k == leader || k >= len(looks) || !looks[k].up || !l.members.Has(p.ID):
 		case p.Lost || p.Missing:
-			add("%s counts for nothing, as its disk has lost entries.", named(p.ID))
+			add("%s does not count toward a quorum, because its disk lost entries.", named(p.ID))
 		case p.Match < st.Last.Index:
 			add("%s has acknowledged %d of them, and %s.", named(p.ID), p.Match, l.sending(p))
 		case looks[k].Commit < st.Commit:
-			add("%s has them all, and knows of %d of the %d that are committed.", named(p.ID), looks[k].Commit, st.Commit)
+			add("%s has all entries, but its commit index is %d and the leader's is %d.", named(p.ID), looks[k].Commit, st.Commit)
 		}
 	}
 	// Entries of earlier terms are committed only with one of its own (paper §5.4.2).
 	reached := l.reached()
 	if st.Commit < reached && slices.ContainsFunc(st.terms, func(e core.EntryID) bool { return e.Term == st.Term && e.Index <= reached }) {
-		add("A majority has acknowledged up to entry %d, and it has committed only up to %d.", reached, st.Commit)
+		add("A majority has acknowledged up to entry %d, but the leader has committed only up to %d.", reached, st.Commit)
 	}
 	var unapplied []string
 	for i := range looks {
@@ -75,12 +77,12 @@ func (l *leadership) holdsUp(looks []look, leader int) string {
 		add("It waits for %s to take over.", named(st.Successor))
 	}
 	if len(waits) == 0 {
-		add("Every member that runs has acknowledged them all. Look at what the leader does next: with requests, and with what it owes others.")
+		add("Every running member has acknowledged all entries. Look at how the leader handles new requests, and at the messages that it should send.")
 	}
 	return fmt.Sprintf("Replica %d leads, with a log of %d entries. %s", leader+1, st.Last.Index, strings.Join(waits, " "))
 }
 
-// sending says what a leader does for a peer that is behind.
+// sending describes the state of replication to a lagging peer.
 func (l *leadership) sending(p *progress.Progress) string {
 	text := fmt.Sprintf("the leader has yet to send it entry %d", p.Next)
 	switch {
@@ -89,17 +91,17 @@ func (l *leadership) sending(p *progress.Progress) string {
 	case p.State == progress.Probe && p.ProbeSent:
 		text = "gets no more until it has answered the probe that the leader sent last"
 	case p.State == progress.Probe:
-		text = fmt.Sprintf("the leader is to probe its log at entry %d", p.Next)
+		text = fmt.Sprintf("the leader has yet to probe its log at entry %d", p.Next)
 	case p.Next > p.Match+1:
-		text = fmt.Sprintf("the leader, which has sent those up to entry %d, waits for the rest", p.Next-1)
+		text = fmt.Sprintf("the leader has sent up to entry %d and waits for acknowledgements", p.Next-1)
 	}
 	if p.QuietTicks >= l.electionTicks {
-		text += "; no answer has come for an election timeout or more"
+		text += "; it has not responded for at least an election timeout"
 	}
 	return text
 }
 
-// electorates says whom each running replica takes for the voters.
+// electorates lists the voters according to each running replica's configuration.
 func (r *Recorder) electorates(looks []look) string {
 	var texts []string
 	holders := map[string][]string{}
@@ -120,15 +122,16 @@ func (r *Recorder) electorates(looks []look) string {
 	if len(texts) == 0 {
 		return ""
 	}
-	why := "A voter that hears no leader has to ask for votes. It needs a majority of the voters that its log names, and none votes for a log that is behind its own."
+	why := "A voter without a leader must start an election. It needs a majority of the voters in its own configuration, and no replica votes for a log that is behind its own."
 	for _, text := range texts {
-		why += fmt.Sprintf(" By the log of %s: %s", strings.Join(holders[text], ", "), text)
+		why += fmt.Sprintf(" According to the log of %s: %s", strings.Join(holders[text], ", "), text)
 	}
 	return why
 }
 
-// stranded explains why members are behind in a cluster that has a leader, and is stuck after its last step: what the leader and they have last sent
-// each other, and in a sentence, if it sends nothing to one of them.
+// stranded explains why members lag in a stuck cluster that has a leader. It returns timeline lines with the last
+// messages between the leader and each lagging member, and a sentence for the headline if the leader has stopped
+// sending to one of them.
 func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
 	_, looks := r.looksAround(step)
 	leader := leaderOf(looks)
@@ -150,17 +153,17 @@ func (r *Recorder) stranded(step uint64) (lines []line, sentence string) {
 			continue
 		}
 		lines = append(lines, r.line(e.step, e.at, fmt.Sprintf("Replica %d, as leader, sends to replica %d for the last time: %s.", leader+1, i+1, e.text)))
-		if e.at < (r.healed+r.at)/2 { // the second half of a recovery has room for many heartbeats
+		if e.at < (r.healed+r.at)/2 { // The second half of the recovery phase is long enough for many heartbeats.
 			sentence = silent + " since " + seconds(e.at) + "."
-			lines = append(lines, r.line(step, r.at, fmt.Sprintf("Replica %d has not tried again, though a leader owes every member heartbeats, answered or not.", leader+1)))
+			lines = append(lines, r.line(step, r.at, fmt.Sprintf("Replica %d has not tried again, although a leader must keep sending heartbeats to every member, even without a response.", leader+1)))
 		}
 	}
 	return append(lines, r.acknowledged(leader, step)...), sentence
 }
 
-// inVain says of a cluster that got stuck how many leaders it has elected since the faults ended, if there were several, none of them stayed,
-// and that has gone on into the second half of the recovery.
-func (r *Recorder) inVain(now uint64) string {
+// leaderChurn returns a sentence about the leaders elected in the recovery phase of a stuck cluster. It returns ""
+// unless there were several, none lasted, and the churn continued into the second half of the phase.
+func (r *Recorder) leaderChurn(now uint64) string {
 	led, longest, last := 0, uint64(0), uint64(0)
 	for _, s := range r.notes.until(now) {
 		if s.kind == spanLeader && s.from >= r.healed {
@@ -174,7 +177,8 @@ func (r *Recorder) inVain(now uint64) string {
 	return fmt.Sprintf(" %d leaders were elected, and none stayed for longer than %s.", led, seconds(longest))
 }
 
-// leaderless says of a cluster without a leader who led last, and who has asked for votes since the faults ended, and who has not.
+// leaderless describes a cluster without a leader: which replica led last, and which replicas did or did not campaign
+// in the recovery phase.
 func (r *Recorder) leaderless(now uint64) string {
 	last, asked := span{replica: -1}, map[int]bool{}
 	for _, s := range r.notes.until(now) {
@@ -185,9 +189,9 @@ func (r *Recorder) leaderless(now uint64) string {
 			asked[s.replica] = true
 		}
 	}
-	text := "nobody led"
+	text := "there was no leader"
 	if last.replica >= 0 {
-		text += fmt.Sprintf("; r%d was the last who did, until %s", last.replica+1, seconds(last.to))
+		text += fmt.Sprintf("; r%d was the last one, until %s", last.replica+1, seconds(last.to))
 	}
 	var stood, silent []string
 	for i := range r.replicas {
@@ -201,11 +205,11 @@ func (r *Recorder) leaderless(now uint64) string {
 	switch {
 	case r.healed == 0 || len(silent)+len(stood) == 0:
 	case len(stood) == 0:
-		text = fmt.Sprintf("%s ran without a leader, and never asked for votes after the faults had ended; %s", strings.Join(silent, ", "), text)
+		text = fmt.Sprintf("%s ran without a leader, and never asked for votes in the recovery phase; %s", strings.Join(silent, ", "), text)
 	case len(silent) == 0:
-		text += fmt.Sprintf("; since the faults ended, %s tried to be elected", strings.Join(stood, ", "))
+		text += fmt.Sprintf("; in the recovery phase, %s tried to be elected", strings.Join(stood, ", "))
 	default:
-		text += fmt.Sprintf("; since the faults ended, %s tried to be elected, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
+		text += fmt.Sprintf("; in the recovery phase, %s tried to be elected, and %s did not", strings.Join(stood, ", "), strings.Join(silent, ", "))
 	}
 	return text
 }

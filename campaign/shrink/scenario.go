@@ -9,7 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// plain is what scenarios are made alike: three replicas, links and disks that always take as long, and a client that has one key and no session.
+// plain returns the scenario that shrinking moves toward: three replicas, links and disks with constant latency, and
+// one client with one key and no session.
 func plain() sim.Scenario {
 	s := sim.Plain()
 	s.Links.BaseNanosMin, s.Links.BaseNanosMax, s.Links.JitterNanos, s.DriftPPM = 1e6, 1e6, 0, 0
@@ -19,18 +20,20 @@ func plain() sim.Scenario {
 	return s
 }
 
-// chances is how many runs with other decisions a plainer scenario gets at first, besides the one with those of the best run: it changes what they mean, and many
-// bugs need few decisions, but these at the right moment.
+// chances is how many fresh seeds a simplified scenario gets at first, in addition to the best run's tape. Changing the
+// scenario changes what the tape's decisions mean, and many bugs need only a few decisions, but at the right moment.
 const chances = 7
 
-// shrinkScenario replaces one value after another by a plainer one, as long as that takes few more decisions.
+// shrinkScenario simplifies one scenario value after another, as long as the run needs few additional decisions.
 func (s *shrinker) shrinkScenario() {
 	s.tryScenarios(func(r *sim.Result) bool { return r.Tape.Faults() <= s.size()*5/4 && r.Steps <= s.best.Steps*5/4 })
 }
 
-// tryScenarios replaces one value after another by a plainer one, if a run with that fails and is good enough.
+// tryScenarios simplifies one scenario value after another. It keeps a change if the run still fails and enough accepts
+// it.
 func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
-	// Each change has one turn, because one may undo another: the plain rate of operations, and half the rate.
+	// Try each change only once, because two may undo each other: setting the default request rate, and halving the
+	// rate.
 	for _, change := range s.plainer() {
 		s.each(1+s.chances, func(from, most int) (all []attempt) {
 			one := s.best.Scenario
@@ -49,8 +52,8 @@ func (s *shrinker) tryScenarios(enough func(*sim.Result) bool) {
 	}
 }
 
-// fair reports whether s may take the place of old. Check allows scenarios in which correct code fails too: with a disk or
-// a link that is too slow for any election, or a nemesis that lets no time pass.
+// fair reports whether s may replace old. Scenario.Check also allows scenarios in which correct code fails: a disk or a
+// link too slow for any election, or a nemesis that lets no time pass.
 func fair(old, s *sim.Scenario) bool {
 	if s.Check() != nil || s.Faults != 0 && s.Nemesis.EveryNanos < min(old.Nemesis.EveryNanos, s.TickNanos) {
 		return false
@@ -64,13 +67,14 @@ func fair(old, s *sim.Scenario) bool {
 	return true
 }
 
-// delays returns how long disks and links take without a fault, in 64ths of the least election timeout.
+// delays returns the fault-free latencies of disks and links, in 64ths of the minimum election timeout.
 func delays(s *sim.Scenario) [3]uint64 {
 	unit := max(1, uint64(s.ElectionTicks)*s.TickNanos/64)
 	return [...]uint64{s.SlowDisk.SyncNanos / unit, s.Disk.BaseNanos / unit, (s.Links.BaseNanosMax + s.Links.JitterNanos) / unit}
 }
 
-// withFaults returns a tape of the scenario old for the scenario s, which has some of its faults: the nemesis begins the same ones.
+// withFaults adapts a tape from the scenario old to the scenario s, which has a subset of its faults, so that the
+// nemesis injects the same ones.
 func withFaults(t *choice.Tape, old, s *sim.Scenario) *choice.Tape {
 	before, after := old.NemesisFaults(), s.NemesisFaults()
 	t = t.Clone()
@@ -83,7 +87,7 @@ func withFaults(t *choice.Tape, old, s *sim.Scenario) *choice.Tape {
 	return t
 }
 
-// plainer returns the changes that make one value of a scenario plainer. Each round has its own order.
+// plainer returns the changes that each simplify one scenario value. Their order differs from round to round.
 func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	add := func(change func(*sim.Scenario)) { changes = append(changes, change) }
 	add(func(one *sim.Scenario) { one.FaultNanos = min(one.FaultNanos, s.best.Failure.At+1) })
@@ -109,7 +113,7 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	return changes
 }
 
-// leaves calls use for each field of a struct, and then for each of those in it.
+// leaves calls use for each field of a struct, and then recursively for the fields of that field.
 func leaves(v reflect.Value, path []int, use func(path []int, value reflect.Value)) {
 	for i := range v.NumField() {
 		at := append(path[:len(path):len(path)], i)

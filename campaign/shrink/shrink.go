@@ -1,8 +1,10 @@
-// Package shrink makes a failing run smaller: with fewer faults, decisions, clients and replicas, it still fails in the same way.
+// Package shrink minimizes a failing run: it looks for a run with fewer faults, decisions, clients and replicas that
+// fails in the same way.
 //
-// A run is a scenario and a tape. Both are made plainer bit by bit (scenario.go, tape.go), and what still violates the same property is kept. A
-// decision that is not on the tape any more, or has other alternatives than before, is benign, so every attempt is a run. When nothing more can be
-// left out, runs near it (walk.go) and runs of other seeds (again.go) are tried.
+// A run consists of a scenario and a tape of decisions. The shrinker simplifies both step by step, and keeps each
+// change that still violates the same property. A decision that is missing from the tape, or whose alternatives have
+// changed, takes its benign value (no fault), so every attempt is a valid run. When nothing more can be removed, the
+// shrinker tries random variations of the run, and other seeds.
 package shrink
 
 import (
@@ -15,23 +17,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Options says how a run is made smaller.
+// Options configures Run.
 type Options struct {
-	// Run has the workload, disks and hosts of the run, and its seed.
+	// Run holds the seed, workload, disks and hosts of the failing run.
 	Run sim.Options
-	// Runs is how many attempts count at most. What comes out depends on it, and on nothing else: not on Workers, which is how many are
-	// made at the same time.
+	// Runs is the maximum number of attempts, and Workers how many of them execute concurrently. The result depends on
+	// Runs but not on Workers.
 	Runs    int
 	Workers int
-	// Progress, if not nil, is called after each attempt that counts.
+	// Progress, if not nil, is called after each attempt that counts toward Runs.
 	Progress func(attempts int, best *sim.Result)
 }
 
-// Run returns the smallest run that was found, which may be the given one: a failed run with its tape. If ctx ends, that is the best so far.
-// Size is the product of decisions and messages, so one with far fewer decisions may be longer.
+// Run shrinks failed, which must be a failed run with its tape, and returns the smallest run that it found. That may be
+// failed itself. If ctx is done, Run returns the best run so far. Size is measured by Bulk, so a run with far fewer
+// decisions may be longer.
 func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	s := &shrinker{Options: o, ctx: ctx, best: failed, chances: chances}
-	// The scenario is given from now on, so the decisions that drew it go.
+	// From here on the scenario is given, so remove the decisions that drew it.
 	tape := failed.Tape.Clone()
 	if n := ScenarioDecisions(tape); n > 0 {
 		tape.Delete(0, n)
@@ -50,19 +53,20 @@ func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
 	return s.best
 }
 
-// What is left of a run depends on the order in which its scenario is made plainer. So that is done up to roundsMax times, unless few
-// decisions are left, or the rounds so far have taken roundSteps.
+// The result depends on the order in which the scenario is simplified. The shrinker therefore tries up to roundsMax
+// orders. It stops earlier if at most few decisions remain, or after roundSteps steps.
 const (
 	roundsMax  = 3
 	roundSteps = 4_000_000
 	few        = 4
 )
 
-// rounds makes a run small in several ways, and keeps the smallest.
+// rounds shrinks a run in several orders, and keeps the smallest result.
 func (s *shrinker) rounds(from *sim.Result) {
 	least := from
 	for s.round = 1; ; s.round++ {
-		// At first any number of decisions will do. A run of another seed has many, and without such runs the scenario would be cut to fit one tape.
+		// At first, accept any number of decisions. A run with a fresh seed has many, and without such runs the
+		// scenario would be fitted to a single tape.
 		s.best = from
 		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*from.Steps+10_000 })
 		s.leaveOut(s.shrinkScenario)
@@ -76,13 +80,14 @@ func (s *shrinker) rounds(from *sim.Result) {
 	}
 }
 
-// fragile: a run that keeps more decisions than this, although large pieces were tried, fails by the timing of all of them. To try each alone would
-// use up the attempts.
+// A run that keeps more than fragile decisions after large pieces were tried fails because of the timing of all of
+// them. Removing them one at a time would use up the attempts.
 const fragile = 1000
 
-// insist gives each plainer scenario of a fragile run more and more chances: where less is left to decide, another seed fails with less.
+// insist gives each simplified scenario of a fragile run more and more fresh seeds. In a simpler scenario, another seed
+// may fail with fewer decisions.
 func (s *shrinker) insist() {
-	for least := s.best; s.size() > fragile && s.goesOn(); s.best = least {
+	for least := s.best; s.size() > fragile && s.hasBudget(); s.best = least {
 		s.round, s.chances = s.round+1, 3*s.chances
 		s.tryScenarios(func(r *sim.Result) bool { return r.Steps <= 2*least.Steps })
 		s.leaveOut(nil)
@@ -92,9 +97,10 @@ func (s *shrinker) insist() {
 	}
 }
 
-// leaveOut takes away from the best run what it does not need. plainer, which may be nil, makes its scenario plainer in between.
+// leaveOut removes the decisions that the best run does not need. It calls plainer, if not nil, between passes to
+// simplify the scenario.
 func (s *shrinker) leaveOut(plainer func()) {
-	for pieces := 8; s.goesOn(); {
+	for pieces := 8; s.hasBudget(); {
 		before := s.size()
 		if plainer != nil {
 			plainer()
@@ -112,7 +118,8 @@ func (s *shrinker) leaveOut(plainer func()) {
 	}
 }
 
-// stepsMax is how many steps all attempts take at most, about: a large run, such as one of a cluster that never recovers, gets fewer of them.
+// stepsMax is the approximate limit on the steps of all attempts. A large run, such as that of a cluster that never
+// recovers, therefore gets fewer attempts.
 const stepsMax = 150_000_000
 
 type shrinker struct {
@@ -120,12 +127,12 @@ type shrinker struct {
 	ctx      context.Context
 	best     *sim.Result
 	round    uint64
-	chances  int // of a plainer scenario
+	chances  int // fresh seeds per simplified scenario
 	attempts int
 	steps    uint64
 }
 
-// attempt is a run that may fail as the best does.
+// attempt is a candidate run, which may fail like the best one.
 type attempt struct {
 	scenario sim.Scenario
 	tape     *choice.Tape // nil: the decisions follow from seed
@@ -135,11 +142,11 @@ type attempt struct {
 // size returns how many decisions of the best run are not benign.
 func (s *shrinker) size() int { return s.best.Tape.Faults() }
 
-func (s *shrinker) goesOn() bool {
+func (s *shrinker) hasBudget() bool {
 	return s.attempts < s.Runs && s.steps < stepsMax && s.ctx.Err() == nil
 }
 
-// run makes an attempt. One that takes much longer than the best run is not better.
+// run executes an attempt. It stops an attempt that takes much longer than the best run, because that cannot be better.
 func (s *shrinker) run(a *attempt) *sim.Result {
 	o := s.Run
 	o.Focus, o.Scenario, o.Until = "", &a.scenario, 2*s.best.Steps+1000
@@ -151,7 +158,7 @@ func (s *shrinker) run(a *attempt) *sim.Result {
 	return sim.Run(&o)
 }
 
-// SizeText says how many decisions of a run are not benign.
+// SizeText formats the number of decisions in r that are not benign.
 func SizeText(r *sim.Result) string {
 	if n := r.Tape.Faults(); n != 1 {
 		return fmt.Sprintf("%d decisions that matter", n)
@@ -159,7 +166,7 @@ func SizeText(r *sim.Result) string {
 	return "1 decision that matters"
 }
 
-// Same reports whether a run fails in the same way as one that has failed.
+// Same reports whether r fails in the same way as failed.
 func Same(failed, r *sim.Result) bool {
 	return Fingerprint(r.Verdict.String(), r.Failure) == Fingerprint(failed.Verdict.String(), failed.Failure)
 }
@@ -172,14 +179,15 @@ func Fingerprint(verdict string, f *sim.Failure) string {
 	case verdict != sim.Panic.String():
 		return verdict + " " + f.Property
 	}
-	lines := strings.SplitN(f.Detail, "\n", 3) // the first has the values, which may differ
+	lines := strings.SplitN(f.Detail, "\n", 3) // The first line has values, which may differ.
 	return verdict + " " + f.Property + " " + lines[min(1, len(lines)-1)]
 }
 
-// each makes one attempt after another, of a list that the best run decides, and keeps what is better. list returns some of the attempts from one on. So
-// many attempts in a row have the same aim, and are gone from the list once one of them is kept.
+// each executes a list of attempts in order, and keeps every failing result that better accepts. The list depends on
+// the best run: list returns up to most attempts, starting at position from. Each group of inRow consecutive attempts
+// has the same aim, and disappears from the list once one of them is kept.
 func (s *shrinker) each(inRow int, list func(from, most int) []attempt, better func(*sim.Result) bool) {
-	for i := 0; s.goesOn(); {
+	for i := 0; s.hasBudget(); {
 		next := list(i, max(1, s.Workers))
 		if len(next) == 0 {
 			return
@@ -191,7 +199,7 @@ func (s *shrinker) each(inRow int, list func(from, most int) []attempt, better f
 		}
 		all.Wait()
 		for _, r := range results {
-			if !s.goesOn() {
+			if !s.hasBudget() {
 				return
 			}
 			s.attempts++
@@ -205,14 +213,14 @@ func (s *shrinker) each(inRow int, list func(from, most int) []attempt, better f
 			}
 			if kept {
 				i -= i % inRow
-				break // the others began with what was the best before
+				break // The remaining results derive from the previous best run.
 			}
 			i++
 		}
 	}
 }
 
-// Again returns the options that repeat a run which Run has returned.
+// Again returns the options that replay r, a result of Run.
 func (o *Options) Again(r *sim.Result) *sim.Options {
 	again := o.Run
 	again.Focus, again.Scenario, again.Source = "", &r.Scenario, choice.Replay(r.Tape)

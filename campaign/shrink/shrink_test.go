@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/faulty"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -23,10 +24,10 @@ func failing(t *testing.T) *sim.Result {
 	return nil
 }
 
-// What is left of a run with thousands of decisions are a few, and it fails in the same way, however many attempts are made at the same time.
+// A run with thousands of decisions shrinks to a few and fails in the same way, with any number of workers.
 func TestFewDecisionsAreLeft(t *testing.T) {
 	big := failing(t)
-	o := Options{Run: sim.Options{Seed: big.Seed, Workload: faulty.Counter}, Runs: 800, Workers: 1}
+	o := Options{Run: sim.Options{Seed: big.Seed, Workload: faulty.Counter}, Runs: testsize.Pick(250, 800), Workers: 1}
 	small := Run(t.Context(), big, o)
 	if small.Failure.Property != big.Failure.Property {
 		t.Errorf("it violates %s, not %s", small.Failure.Property, big.Failure.Property)
@@ -63,7 +64,8 @@ func (e exact) Invariants() []sim.Invariant {
 	}}}
 }
 
-// A run that fails by the timing of everything does not use up the attempts with one decision after another: they are for plainer scenarios.
+// If a failure depends on the timing of everything, the shrinker does not spend its attempts on single decisions. It
+// keeps them for simpler scenarios.
 func TestFragileRunLeavesAttempts(t *testing.T) {
 	scenario, first := sim.Plain(), new(uint64)
 	scenario.FaultNanos, scenario.SnapshotBytes = 3e9, 1<<30 // the counter has a bug in its snapshots
@@ -87,7 +89,7 @@ func TestPanicsDiffer(t *testing.T) {
 	}
 }
 
-// In no order do changes of the scenario undo each other until the attempts are used up.
+// Scenario changes never undo each other until the attempts run out, in any order.
 func TestScenarioComesToRest(t *testing.T) {
 	scenario := plain()
 	o := Options{Run: sim.Options{Scenario: &scenario, Workload: func() sim.Workload { panic("every run fails") }}, Runs: 300}
@@ -102,7 +104,7 @@ func TestScenarioComesToRest(t *testing.T) {
 	}
 }
 
-// A run that fails by its scenario alone would pass for the same failure, and no fix would mend it.
+// A scenario in which correct code fails would look like the same failure, but no fix could make it pass.
 func TestNoScenarioInWhichCorrectCodeFails(t *testing.T) {
 	old := sim.Bench()
 	old.ElectionTicks, old.SlowDisk = 40, sim.SlowDiskScenario{Replica: 1, SyncNanos: 1e9}

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// ScenarioDecisions returns how many decisions at the beginning of a tape have drawn the scenario of its run.
+// ScenarioDecisions returns the number of decisions at the start of a tape that drew the run's scenario.
 func ScenarioDecisions(t *choice.Tape) (n int) {
 	for n < t.Len() && strings.HasPrefix(t.At(n).Stream.Name, "scenario/") {
 		n++
@@ -16,7 +16,8 @@ func ScenarioDecisions(t *choice.Tape) (n int) {
 	return n
 }
 
-// shrinkTape makes decisions benign: all of one kind, then all of one stream, then pieces of the run, of which there are so many.
+// shrinkTape makes decisions benign: first all of one kind, then all of one stream, then each of that many pieces of
+// the run.
 func (s *shrinker) shrinkTape(pieces int) {
 	fewer := func(r *sim.Result) bool { return r.Tape.Faults() < s.size() }
 	s.each(1, s.groups(func(d choice.Decision) choice.Name { return choice.Name{Name: d.Stream.Name} }), fewer)
@@ -24,14 +25,14 @@ func (s *shrinker) shrinkTape(pieces int) {
 	s.each(1, s.pieces(max(1, s.size()/pieces)), fewer)
 }
 
-// skipTurns has the nemesis and clients skip turns.
+// skipTurns tries to remove single turns of the nemesis and the clients.
 func (s *shrinker) skipTurns() {
 	s.each(1, s.turns(), func(r *sim.Result) bool { return r.Tape.Faults() < s.size() })
 }
 
-// turns returns the attempts in which somebody who decides one thing after another, such as the nemesis or a client, skips a turn: all
-// decisions from one that is not benign up to the next such one of the same stream. If only the first were benign, those of later turns
-// would be taken for this one.
+// turns returns the attempts in which a sequential actor, such as the nemesis or a client, skips a turn. A turn is all
+// of the actor's decisions from a non-benign one up to the next non-benign one of the same stream. If only the first
+// were made benign, the actor would read the decisions of later turns for this one.
 func (s *shrinker) turns() func(from, most int) []attempt {
 	return func(from, most int) (all []attempt) {
 		live, t := s.live(), s.best.Tape
@@ -53,14 +54,15 @@ func (s *shrinker) turns() func(from, most int) []attempt {
 	}
 }
 
-// whose returns who draws from a stream: all streams of the nemesis are one, and all of a client.
+// whose returns the actor that draws from a stream. All streams of the nemesis map to one name, as do all streams of a
+// client.
 func whose(n choice.Name) choice.Name {
 	n.Name, _, _ = strings.Cut(n.Name, "/")
 	n.B = 0
 	return n
 }
 
-// lowerTape lowers the decisions that are left.
+// lowerTape reduces the values of the remaining decisions.
 func (s *shrinker) lowerTape() {
 	s.each(1, s.lower(), func(r *sim.Result) bool {
 		return r.Tape.Faults() <= s.size() && Bulk(r) <= Bulk(s.best) && sum(r.Tape) < sum(s.best.Tape)
@@ -75,7 +77,7 @@ func sum(t *choice.Tape) (n int) {
 	return n
 }
 
-// groups returns the attempts without the decisions that have the same name.
+// groups returns the attempts that each make one group of decisions benign. of gives the group of a decision.
 func (s *shrinker) groups(of func(choice.Decision) choice.Name) func(from, most int) []attempt {
 	return func(from, most int) (all []attempt) {
 		var names []choice.Name
@@ -111,7 +113,7 @@ func (s *shrinker) live() (all []int) {
 	return all
 }
 
-// pieces returns the attempts without so many decisions in a row.
+// pieces returns the attempts that each make size consecutive decisions benign.
 func (s *shrinker) pieces(size int) func(from, most int) []attempt {
 	return func(from, most int) (all []attempt) {
 		for _, piece := range cut(slices.Collect(slices.Chunk(s.live(), size)), from, most) {
@@ -125,7 +127,7 @@ func (s *shrinker) pieces(size int) func(from, most int) []attempt {
 	}
 }
 
-// lower returns the attempts with half of a decision.
+// lower returns the attempts that each halve the value of one decision.
 func (s *shrinker) lower() func(from, most int) []attempt {
 	return func(from, most int) (all []attempt) {
 		live := slices.DeleteFunc(s.live(), func(i int) bool { return s.best.Tape.At(i).Value == 1 })
@@ -138,13 +140,14 @@ func (s *shrinker) lower() func(from, most int) []attempt {
 	}
 }
 
-// cut returns at most so many of all, from one on.
+// cut returns up to most elements of all, starting at from.
 func cut[T any](all []T, from, most int) []T {
 	from = min(from, len(all))
 	return all[from:min(from+most, len(all))]
 }
 
-// DecisionsLeft returns the sim.Options.MaxDecisions with which a run ends as it did with most, once its scenario is given instead of drawn.
+// DecisionsLeft converts the sim.Options.MaxDecisions of a run that drew its scenario from t into the limit that ends
+// the same run when the scenario is given instead.
 func DecisionsLeft(most uint64, t *choice.Tape) uint64 {
 	if most == 0 {
 		return 0

@@ -7,21 +7,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// What a shorter run would need is often not among the decisions of the long one: a client that waits a little longer saves five others. When nothing
-// more can be left out, a run is cheap enough to try others that are near it. One that is no smaller will do, for a smaller one may be near that.
+// A shorter run often needs a decision that the long run does not have: one client that waits a little longer may
+// replace five others. Once nothing more can be removed, runs are cheap enough for a random walk through similar ones.
+// The walk also accepts runs of equal size, because they may lead to a smaller one.
 const (
-	// The patience of a walk, in attempts: with one of several runs, and with the smallest of them.
+	// The number of attempts without progress after which a walk stops: for each candidate run, and for the final one.
 	shortWalk, longWalk = 50, 1000
 	// A walk takes at most about walkSteps times its patience in steps, so a large run gets fewer attempts.
 	walkSteps = 1000
-	// left decisions at most become benign in one attempt.
+	// leftMax is the maximum number of decisions that one attempt makes benign.
 	leftMax = 4
 )
 
-// Bulk is how much there is to understand in a run: twice the decisions are as bad as twice the messages.
+// Bulk measures how much of a run a reader has to understand: roughly the product of its non-benign decisions and its
+// messages.
 func Bulk(r *sim.Result) uint64 { return uint64(r.Tape.Faults()+1) * (r.Deliveries + r.Steps/8 + 1) }
 
-// walk goes from the best run to one near it, until so many attempts in a row have gained nothing.
+// walk moves from the best run to a similar one, until patience consecutive attempts have gained nothing.
 func (s *shrinker) walk(patience int) {
 	gained := s.attempts
 	last := s.attempts + patience*walkSteps/int(max(1, s.best.Steps))
@@ -31,7 +33,7 @@ func (s *shrinker) walk(patience int) {
 		}
 		return all
 	}, func(r *sim.Result) bool {
-		if r.Tape.Faults() > s.size() { // one that only saves messages would pass for a cause
+		if r.Tape.Faults() > s.size() { // A decision that only saves messages would look like a cause.
 			return false
 		}
 		if Bulk(r) < Bulk(s.best) {
@@ -41,7 +43,7 @@ func (s *shrinker) walk(patience int) {
 	})
 }
 
-// near returns an attempt that differs from the best run in a few decisions, or values of its scenario.
+// near returns an attempt that differs from the best run in a few decisions or scenario values.
 func (s *shrinker) near(random *rand.Rand) attempt {
 	a, live := attempt{scenario: s.best.Scenario, tape: s.best.Tape.Clone()}, s.live()
 	for range 1 + random.IntN(3) {
@@ -70,7 +72,7 @@ func varyTape(t *choice.Tape, live []int, random *rand.Rand) {
 	}
 }
 
-// varied returns a scenario with less traffic, or in which something happens at another time.
+// varied returns a scenario with less traffic or different timing.
 func varied(old sim.Scenario, random *rand.Rand) sim.Scenario {
 	s := old
 	scale := func(n *uint64) {

@@ -13,33 +13,26 @@ import (
 func ablate() *cobra.Command {
 	o := bugbank.HuntOptions{Base: 1, Seeds: 1 << 32}
 	cmd := &cobra.Command{
-		Use:   "ablate [ROW...]",
-		Short: "Leave out one kind of fault after the other, and see which bugs are missed then",
-		Example: `  bugbank ablate > docs/ablation.md
+		Use:   "ablate [BUG...]",
+		Short: "Remove one kind of fault at a time and show which bugs are then missed",
+		Example: `  bugbank ablate > docs/results/ablation.md
   bugbank ablate B021 S2 --cpu 5s`,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			rows, err := openBugs(names, o.CPU)
-			if err != nil {
-				return err
-			}
-			dir, done, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer done()
-			a, err := bugbank.Ablate(cmd.Context(), rows, dir, o, func(f *bugbank.Detection) {
-				what := "missed"
-				if f.Found {
-					what = "found"
+			return withHuntableBugs(names, o.CPU, func(bugs []*bugbank.Bug, tmp string) error {
+				a, err := bugbank.Ablate(cmd.Context(), bugs, tmp, o, func(f *bugbank.Detection) {
+					what := "missed"
+					if f.Found {
+						what = "found"
+					}
+					fmt.Fprintf(os.Stderr, "%s %s: %s after %d seeds, %.1f s of CPU\n", f.Bug, f.Focus, what, f.Seeds, f.CPUSeconds)
+				})
+				if err != nil {
+					return internal(err)
 				}
-				fmt.Fprintf(os.Stderr, "%s %s: %s after %d seeds, %.1f s of CPU\n", f.Bug, f.Focus, what, f.Seeds, f.CPUSeconds)
+				return internal(a.WriteMarkdown(os.Stdout))
 			})
-			if err != nil {
-				return internal(err)
-			}
-			return internal(a.WriteMarkdown(os.Stdout))
 		},
 	}
-	cmd.Flags().DurationVar(&o.CPU, "cpu", 10*time.Second, "maximum CPU `time` of each hunt")
+	cmd.Flags().DurationVar(&o.CPU, "cpu", 10*time.Second, "maximum CPU `time` per hunt")
 	return cmd
 }

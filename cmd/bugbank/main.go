@@ -1,6 +1,5 @@
-// Command bugbank puts the known bugs under testdata/bugs into simrun, one at a time, and
-// checks whether the simulator finds them. It is for work on the simulator; run it at the
-// root of the module.
+// Command bugbank plants the known bugs from testdata/bugs in simrun, one at a time, and checks whether the simulator
+// finds them. It is a tool for developing the simulator. Run it from the module root.
 package main
 
 import (
@@ -33,8 +32,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stderr))
 }
 
-// exitFailed means that something is wrong with the bank or with the code that it is for,
-// or that the command could not be completed.
+// exitFailed means that the bank or the code under test has a problem, or that the command could not be completed.
 const exitFailed = 1
 
 // run runs the command and returns its exit code.
@@ -53,7 +51,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) int {
 	case err == nil:
 		return 0
 	case errors.As(err, &exit):
-		// A program that was run, such as the go command.
+		// Pass on the exit code of a child process, such as the go command.
 		fmt.Fprintf(stderr, "bugbank: %v\n", err)
 		return exit.ExitCode()
 	case errors.As(err, &internal):
@@ -64,7 +62,7 @@ func run(ctx context.Context, args []string, stderr io.Writer) int {
 	return campaign.ExitUsage
 }
 
-// internalError is an error that the user did not cause; all others are about usage.
+// internalError marks an error that the user did not cause. All other errors are usage errors.
 type internalError struct{ error }
 
 func (e internalError) Unwrap() error { return e.error }
@@ -80,12 +78,13 @@ func root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "bugbank",
 		Short: "Check whether the simulator finds known bugs",
-		Long: `bugbank puts known bugs back into the code, one at a time, and checks whether
-the simulator finds them. A row is one bug of the bank, such as B040.
+		Long: `bugbank plants known bugs in the code, one at a time, and checks whether the
+simulator finds them. Each bug is a patch in testdata/bugs with an ID such as B040.
+Commands that take BUG arguments use the whole bank if none is given.
 
-Exit codes: 0 success, 1 something is wrong with the bank, or a seed fails
-without the bug too, 2 wrong usage. If a program that bugbank runs fails, such
-as the go command, bugbank returns its exit code.`,
+Exit codes: 0 success; 1 the bank has a problem, or a seed also fails without the
+bug; 2 usage error. If a child process such as the go command fails, bugbank
+returns its exit code.`,
 		Version:       buildinfo.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -95,8 +94,7 @@ as the go command, bugbank returns its exit code.`,
 	return root
 }
 
-// openBank opens the bank. If there is none here, that is a mistake of the user; if it
-// cannot be read, it is not.
+// openBank opens the bank. A missing bank is a usage error, and an unreadable one is an internal error.
 func openBank() (*bugbank.Bank, error) {
 	dir := filepath.FromSlash(bugbank.Dir)
 	if _, err := os.Stat(dir); err != nil {
@@ -106,61 +104,53 @@ func openBank() (*bugbank.Bank, error) {
 	return b, internal(err)
 }
 
-func open(names []string) ([]*bugbank.Bug, error) {
+// withBugs calls use with the named bugs, or all bugs if there are no names, and with a temporary directory for builds.
+// It removes the directory when use returns.
+func withBugs(names []string, use func(bugs []*bugbank.Bug, tmp string) error) error {
 	b, err := openBank()
 	if err != nil {
-		return nil, err
+		return err
+	}
+	var bugs []*bugbank.Bug
+	for _, name := range names {
+		bug, err := b.Bug(name)
+		if err != nil {
+			return err
+		}
+		bugs = append(bugs, bug)
 	}
 	if len(names) == 0 {
-		return b.Bugs, nil
+		bugs = b.Bugs
 	}
-	var rows []*bugbank.Bug
-	for _, n := range names {
-		r, err := b.Bug(n)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, r)
-	}
-	return rows, nil
-}
-
-// openBugs is open without the controls, in which there is nothing to find, for hunts of so much CPU time each.
-func openBugs(names []string, cpu time.Duration) ([]*bugbank.Bug, error) {
-	if cpu <= 0 {
-		return nil, fmt.Errorf("--cpu %v: must be more than zero", cpu)
-	}
-	rows, err := open(names)
+	tmp, err := os.MkdirTemp("", "bugbank-")
 	if err != nil {
-		return nil, err
+		return internal(err)
 	}
-	if rows = slices.DeleteFunc(slices.Clone(rows), (*bugbank.Bug).Control); len(rows) == 0 {
-		return nil, fmt.Errorf("%v are controls, in which there is nothing to find", names)
-	}
-	return rows, nil
+	defer os.RemoveAll(tmp)
+	return use(bugs, tmp)
 }
 
-// scratch makes a temporary folder for builds; done removes it.
-func scratch() (dir string, done func(), err error) {
-	dir, err = os.MkdirTemp("", "bugbank-")
-	return dir, func() { _ = os.RemoveAll(dir) }, internal(err)
+// withHuntableBugs is like withBugs, but leaves out the controls and validates the --cpu flag.
+func withHuntableBugs(names []string, cpu time.Duration, use func(bugs []*bugbank.Bug, tmp string) error) error {
+	if cpu <= 0 {
+		return fmt.Errorf("--cpu %v: must be more than zero", cpu)
+	}
+	return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
+		if bugs = slices.DeleteFunc(bugs, (*bugbank.Bug).Control); len(bugs) == 0 {
+			return fmt.Errorf("%v are controls, in which there is nothing to find", names)
+		}
+		return use(bugs, tmp)
+	})
 }
 
 func check() *cobra.Command {
 	return &cobra.Command{
-		Use:   "check [ROW...]",
+		Use:   "check [BUG...]",
 		Short: "Check that every patch applies exactly and compiles",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			rows, err := open(names)
-			if err != nil {
-				return err
-			}
-			dir, done, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer done()
-			return internal(bugbank.CheckAll(cmd.Context(), rows, dir))
+			return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
+				return internal(bugbank.CheckAll(cmd.Context(), bugs, tmp))
+			})
 		},
 	}
 }
@@ -168,40 +158,33 @@ func check() *cobra.Command {
 func build() *cobra.Command {
 	dir := "."
 	cmd := &cobra.Command{
-		Use:     "build ROW",
-		Short:   "Build simrun with a bug in it",
+		Use:     "build BUG",
+		Short:   "Build simrun with a bug planted in it",
 		Example: "  bugbank build B040 --out /tmp && /tmp/simrun-B040 hunt --seeds 2000",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			rows, err := open(names)
-			if err != nil {
-				return err
-			}
-			name := filepath.Join(dir, "simrun-"+rows[0].ID)
-			if err := output.CheckFile(name, "a simrun binary", isSimrun); err != nil {
-				return err
-			}
-			tmp, done, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer done()
-			program, err := rows[0].Build(cmd.Context(), tmp)
-			if err != nil {
-				return internal(err)
-			}
-			text, err := os.ReadFile(program)
-			if err != nil {
-				return internal(err)
-			}
-			if err := os.WriteFile(name, text, 0o755); err != nil {
-				return internal(err)
-			}
-			fmt.Println(name)
-			return nil
+			return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
+				name := filepath.Join(dir, "simrun-"+bugs[0].ID)
+				if err := output.CheckFile(name, "a simrun binary", isSimrun); err != nil {
+					return err
+				}
+				program, err := bugs[0].Build(cmd.Context(), tmp)
+				if err != nil {
+					return internal(err)
+				}
+				text, err := os.ReadFile(program)
+				if err != nil {
+					return internal(err)
+				}
+				if err := os.WriteFile(name, text, 0o755); err != nil {
+					return internal(err)
+				}
+				fmt.Println(name)
+				return nil
+			})
 		},
 	}
-	cmd.Flags().StringVar(&dir, "out", dir, "`folder` for the program")
+	cmd.Flags().StringVar(&dir, "out", dir, "`directory` for the executable")
 	return cmd
 }
 
@@ -215,15 +198,17 @@ func hunt() *cobra.Command {
 	o := bugbank.CampaignOptions{}
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "hunt [ROW...]",
-		Short: "Run seeds until they find the bugs, and print a table",
-		Long: `hunt builds simrun with the bug of each row, runs seeds from each base on until
-one fails. The first find of a row leaves a folder, and is replayed from that.
+		Use:   "hunt [BUG...]",
+		Short: "Run seeds until each bug is found, and print a table",
+		Long: `hunt builds simrun with each bug and, from each first seed in --bases, runs seeds
+until one fails. The first failure of each bug is written to a directory and
+replayed from there.
 
-A seed that fails without the bug too does not count: the hunt goes on after it,
-and the exit code is 1, because such a seed shows a mistake in the code or a
-false alarm of the simulator. Several rows are hunted at the same time, one per
-core, each with one worker, so that the CPU seconds of each hunt can be compared.`,
+A seed that also fails without the bug does not count, and the hunt continues. The
+exit code is then 1, because such a seed shows a real bug or a false alarm.
+
+Several bugs are hunted concurrently, one per core. Each hunt has one worker, so
+that their CPU times are comparable.`,
 		Example: `  bugbank hunt
   bugbank hunt B040 B041 --bases 1,100001 --seeds 500
   bugbank hunt --json > finds.jsonl`,
@@ -233,18 +218,6 @@ core, each with one worker, so that the CPU seconds of each hunt can be compared
 					return fmt.Errorf("--%s %s: nothing would be hunted", name, f.Value)
 				}
 			}
-			rows, err := open(names)
-			if err != nil {
-				return err
-			}
-			if err := o.Check(rows); err != nil {
-				return err
-			}
-			dir, done, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer done()
 			o.Each = func(r *bugbank.Bug, f *bugbank.Detection) error {
 				what := "not found"
 				if f.Found {
@@ -259,28 +232,30 @@ core, each with one worker, so that the CPU seconds of each hunt can be compared
 				}
 				return nil
 			}
-			table, err := bugbank.HuntAll(cmd.Context(), rows, dir, o)
-			if table == nil {
+			return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
+				if err := o.Check(bugs); err != nil {
+					return err
+				}
+				table, err := bugbank.HuntAll(cmd.Context(), bugs, tmp, o)
+				if table != nil && !asJSON {
+					err = errors.Join(err, table.Write(os.Stdout))
+				}
 				return internal(err)
-			}
-			if !asJSON {
-				err = errors.Join(err, table.Write(os.Stdout))
-			}
-			return internal(err)
+			})
 		},
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
 	o.Bases = []uint64{1, 100_001, 200_001, 300_001, 400_001}
-	f.Var((*seeds)(&o.Bases), "bases", "first `seeds`, one hunt each")
-	f.Uint64Var(&o.Seeds, "seeds", 0, "maximum number of `seeds` per hunt (default: that of the row)")
+	f.Var((*seeds)(&o.Bases), "bases", "comma-separated first `seeds`, one for each hunt")
+	f.Uint64Var(&o.Seeds, "seeds", 0, "maximum number of `seeds` per hunt (default: the bug's own limit)")
 	f.DurationVar(&o.CPU, "cpu", 0, "maximum CPU `time` per hunt, such as 90s; the last seeds may exceed it (default: no limit)")
-	f.IntVar(&o.Parallel, "parallel", 0, "number of `rows` hunted at the same time (default: one per core)")
-	f.IntVar(&o.Jobs, "jobs", 0, "number of `workers` per hunt (default: one, or one per core if rows are hunted one by one)")
-	f.BoolVar(&o.Focus, "focus", false, "give every scenario the features that the row needs")
-	f.BoolVar(&o.Both, "both", false, "hunt twice from each base: with --focus and without")
-	f.StringVar(&o.Dir, "out", "simrun-out", "`folder` for the output of failing seeds")
-	f.DurationVar(&o.Limit, "limit", 30*time.Minute, "maximum real time of one hunt; 0 means no limit")
+	f.IntVar(&o.Parallel, "parallel", 0, "number of `bugs` hunted concurrently (default: one per core)")
+	f.IntVar(&o.Jobs, "jobs", 0, "number of `workers` per hunt (default: one, or one per core if bugs are hunted one at a time)")
+	f.BoolVar(&o.Focus, "focus", false, "give every scenario the features that the bug needs")
+	f.BoolVar(&o.Both, "both", false, "hunt twice from each first seed, with and without --focus")
+	f.StringVar(&o.Dir, "out", "simrun-out", "`directory` for the output of failing seeds")
+	f.DurationVar(&o.Limit, "limit", 30*time.Minute, "maximum wall-clock time per hunt; 0 means no limit")
 	f.BoolVar(&asJSON, "json", false, "write the result of each hunt as one JSON object per line, for bugbank table")
 	return cmd
 }
@@ -310,10 +285,10 @@ func table() *cobra.Command {
 	known, small := false, ""
 	cmd := &cobra.Command{
 		Use:   "table FINDS...",
-		Short: "Make the Markdown table from the output of hunt --json",
+		Short: "Generate the Markdown table from the output of hunt --json",
 		Example: `  bugbank hunt --both --json > finds.jsonl
   bugbank shrink --json > small.jsonl
-  bugbank table finds.jsonl --shrunk small.jsonl > docs/bugs.md
+  bugbank table finds.jsonl --shrunk small.jsonl > docs/results/bugs.md
   bugbank table finds.jsonl --known > campaign/known.txt`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, names []string) error {
@@ -349,13 +324,13 @@ func table() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&small, "shrunk", "", "`file` with the output of shrink --json, for the last column")
-	cmd.Flags().BoolVar(&known, "known", false, "write how many seeds each bug takes without a focus, for the summaries of hunts")
+	cmd.Flags().BoolVar(&known, "known", false, "write each bug's detection rate without a focus, which hunt summaries use")
 	return cmd
 }
 
 func replay() *cobra.Command {
 	return &cobra.Command{
-		Use:   "replay FOLDER [-- FLAG...]",
+		Use:   "replay DIR [-- FLAG...]",
 		Short: "Replay a failing seed with the bug that it was found with",
 		Example: `  bugbank replay simrun-out/B040-seed-17
   bugbank replay simrun-out/B040-seed-17 -- --trace`,
@@ -368,22 +343,15 @@ func replay() *cobra.Command {
 			if repro.Overlay == "" {
 				return fmt.Errorf("%s was made without an overlay; use simrun replay %s", args[0], args[0])
 			}
-			rows, err := open([]string{repro.Overlay})
-			if err != nil {
-				return err
-			}
-			dir, done, err := scratch()
-			if err != nil {
-				return err
-			}
-			defer done()
-			program, err := rows[0].Build(cmd.Context(), dir)
-			if err != nil {
-				return internal(err)
-			}
-			run := exec.CommandContext(cmd.Context(), program, append([]string{"replay"}, args...)...)
-			run.Stdin, run.Stdout, run.Stderr = os.Stdin, os.Stdout, os.Stderr
-			return internal(run.Run())
+			return withBugs([]string{repro.Overlay}, func(bugs []*bugbank.Bug, tmp string) error {
+				program, err := bugs[0].Build(cmd.Context(), tmp)
+				if err != nil {
+					return internal(err)
+				}
+				run := exec.CommandContext(cmd.Context(), program, append([]string{"replay"}, args...)...)
+				run.Stdin, run.Stdout, run.Stderr = os.Stdin, os.Stdout, os.Stderr
+				return internal(run.Run())
+			})
 		},
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 )
 
-// Mistakes end with exit code 2 and say where to look; what is wrong with the
-// bank ends with 1. All of it is told before anything is built: there is no go
-// command here.
+// Usage errors exit with code 2 and point to the help. Problems with the bank exit with 1. All are reported before
+// anything is built: this test has no go command.
 func TestExitCodes(t *testing.T) {
 	t.Setenv("PATH", "")
 	atRoot := filepath.Join("..", "..")
@@ -41,8 +40,8 @@ func TestExitCodes(t *testing.T) {
 		{atRoot, "hunt --seeds -1", campaign.ExitUsage, "invalid argument"},
 		{atRoot, "hunt --jobs 100000000000", campaign.ExitUsage, "at most 1024"},
 		{atRoot, "hunt --jobs -1", campaign.ExitUsage, "-1 workers"},
-		{atRoot, "hunt --parallel 100000000000", campaign.ExitUsage, "rows at the same time: 100000000000"},
-		{atRoot, "hunt --parallel -1", campaign.ExitUsage, "rows at the same time: -1"},
+		{atRoot, "hunt --parallel 100000000000", campaign.ExitUsage, "bugs at the same time: 100000000000"},
+		{atRoot, "hunt --parallel -1", campaign.ExitUsage, "bugs at the same time: -1"},
 		{atRoot, "hunt --cpu -1s", campaign.ExitUsage, "must not be negative"},
 		{atRoot, "hunt --cpu 0", campaign.ExitUsage, "nothing would be hunted"},
 		{atRoot, "hunt --limit -1s", campaign.ExitUsage, "must not be negative"},

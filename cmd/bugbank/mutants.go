@@ -19,17 +19,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 )
 
-// mutate mutates the module that bugbank was started in.
+// mutate instruments the module in the current directory. done removes the temporary files.
 func mutate(cmd *cobra.Command) (s *mutation.Source, done func(), err error) {
 	if _, err := openBank(); err != nil {
 		return nil, nil, err
 	}
-	dir, done, err := scratch()
+	tmp, err := os.MkdirTemp("", "bugbank-")
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, internal(err)
 	}
-	s, err = mutation.Mutate(cmd.Context(), ".", dir)
-	if err != nil {
+	done = func() { _ = os.RemoveAll(tmp) }
+	if s, err = mutation.Mutate(cmd.Context(), ".", tmp); err != nil {
 		done()
 		return nil, nil, internal(err)
 	}
@@ -40,10 +40,11 @@ func branches() *cobra.Command {
 	seeds, base, all := uint64(2000), uint64(1), false
 	cmd := &cobra.Command{
 		Use:   "branches",
-		Short: "Show which branches of the code a hunt takes",
-		Long: `branches runs a hunt and shows how many branches of the replicated code it takes,
-by package, and lists those that it never does, unless docs/branches.md says why.
-A branch is an outcome of a condition, or a case of a switch.`,
+		Short: "Measure the branch coverage of a hunt",
+		Long: `branches runs a hunt and prints its branch coverage of the replicated code, by
+package. It lists the branches that were never taken, except for those that
+testdata/branches.md explains. A branch is one outcome of a condition, or one case
+of a switch.`,
 		Example: "  bugbank branches\n  bugbank branches --seeds 200",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -88,14 +89,14 @@ A branch is an outcome of a condition, or a case of a switch.`,
 	}
 	cmd.Flags().Uint64Var(&seeds, "seeds", seeds, "number of `seeds`")
 	cmd.Flags().Uint64Var(&base, "base", base, "first `seed`")
-	cmd.Flags().BoolVar(&all, "all", false, "list those that are explained too")
+	cmd.Flags().BoolVar(&all, "all", false, "also list the branches that are explained")
 	return cmd
 }
 
-// Pages with reasons: why a hunt never takes some branches, and why nobody can notice some mutants.
+// These files explain why a hunt never takes some branches, and why some mutants are equivalent to the original.
 const (
-	reasonsName = "docs/branches.md"
-	equalsName  = "docs/mutants.md"
+	reasonsName = "testdata/branches.md"
+	equalsName  = "testdata/mutants.md"
 )
 
 func readReasons(name string) ([]mutation.Reason, error) {
@@ -111,16 +112,18 @@ func mutants() *cobra.Command {
 	sample, skip, cpu, name := uint32(200), uint32(0), time.Minute, ".cache/mutants.jsonl"
 	cmd := &cobra.Command{
 		Use:   "mutants",
-		Short: "Change the code in small ways, and count who notices",
-		Long: `mutants changes the replicated code in one place at a time, hunts each mutant
-and, if the hunt does not find it, runs the unit tests of its package. It prints
-how many were noticed, and lists the others.
+		Short: "Run mutation testing against the simulator and the unit tests",
+		Long: `mutants makes one small change at a time to the replicated code. It hunts each
+mutant and, if the hunt does not detect it, runs the unit tests of its package. It
+prints the share of mutants that were detected, and lists the survivors, except
+for the equivalent mutants in testdata/mutants.md.
 
-What has been judged is kept in a file, and is not judged again until the
-function around it changes. So a run may be interrupted, and go on later. What
-nobody has noticed is shown to the tests again, as there may be new ones.
+Results are saved in a file and reused until the enclosing function changes, so an
+interrupted run can be resumed. Survivors are run against the unit tests again,
+because there may be new tests.
 
-Mutants that checks were written for flatter the score: --skip draws others.`,
+Mutants for which checks were written inflate the score. Use --skip to draw a
+fresh sample.`,
 		Example: "  bugbank mutants\n  bugbank mutants --skip 500\n  bugbank mutants --sample 1000 --cpu 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -165,13 +168,14 @@ Mutants that checks were written for flatter the score: --skip draws others.`,
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.Uint32Var(&sample, "sample", sample, "`number` of mutants; a larger sample includes a smaller one")
-	f.Uint32Var(&skip, "skip", skip, "leave out the sample of this `number` of mutants")
+	f.Uint32Var(&skip, "skip", skip, "skip this `number` of mutants before taking the sample")
 	f.DurationVar(&cpu, "cpu", cpu, "CPU `time` for each hunt")
-	f.StringVar(&name, "results", name, "`file` to which judgements are added, and from which they are taken")
+	f.StringVar(&name, "results", name, "`file` in which results are saved and looked up")
 	return cmd
 }
 
-// judge judges the mutants, and adds what comes out to the file name. Those that were judged earlier are not hunted again.
+// judge tests the mutants and appends the results to the file name. Mutants with an earlier result are not hunted
+// again.
 func judge(cmd *cobra.Command, s *mutation.Source, places []*mutation.Place, earlier map[string]*mutation.Judgement, cpu time.Duration, name string) ([]*mutation.Judgement, error) {
 	ctx := cmd.Context()
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
@@ -210,7 +214,7 @@ func judge(cmd *cobra.Command, s *mutation.Source, places []*mutation.Place, ear
 	return all, errors.Join(failed, ctx.Err())
 }
 
-// readJudgements reads what judge has written; no file has none.
+// readJudgements reads the results that judge wrote. A missing file has none.
 func readJudgements(name string) (map[string]*mutation.Judgement, error) {
 	in, err := os.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -20,17 +20,17 @@ func (p *program) check() *cobra.Command {
 	picture := ""
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
-		Short: "Judge histories that you or others have recorded, of any store",
-		Long: `check says whether a history is linearizable: whether all answers that clients
-got could have come from a single copy. If not, it lists the few answers that
-contradict each other.
+		Short: "Check a recorded history of any key-value store for linearizability",
+		Long: `check reports whether a history is linearizable, that is, whether a single copy
+of the data could have given every answer that the clients received. If it is
+not, check lists the few answers that contradict each other.
 
-A file is in one of these formats; docs/checking-histories.md has examples.
-  JSON     operations with their call, return, op, key and value
-  Jepsen   history.edn, history.txt, or the lines of its log
-  ours     history.json from the folder of a failing seed
+check reads these formats; docs/checking-histories.md has examples.
+  JSON     one object per operation, with call, return, op, key and value
+  Jepsen   history.edn, history.txt, or Jepsen's log
+  simrun   history.json from the directory of a failing seed
 
-- is standard input.`,
+A FILE of - means standard input.`,
 		Example: `  simrun check history.jsonl
   simrun check --picture why.html store/latest/history.edn`,
 		Args: cobra.MinimumNArgs(1),
@@ -51,11 +51,11 @@ A file is in one of these formats; docs/checking-histories.md has examples.
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&picture, "picture", "", "also draw what is wrong, as a page in this `file`")
+	cmd.Flags().StringVar(&picture, "picture", "", "also draw the violation as an HTML page in this `file`")
 	return cmd
 }
 
-// historyLine is a judged history as JSON.
+// historyLine is the JSON result for one history.
 type historyLine struct {
 	Type       string       `json:"type"`
 	File       string       `json:"file"`
@@ -68,14 +68,14 @@ type historyLine struct {
 	Exit       int          `json:"exit_code"`
 }
 
-// answerLine is an answer that contradicts others.
+// answerLine is one of the answers that contradict each other.
 type answerLine struct {
 	Client int    `json:"client"`
 	Lines  [2]int `json:"lines"`
 	Text   string `json:"text"`
 }
 
-// checkFile judges one file. The first one that is not linearizable decides the exit code.
+// checkFile checks one file. The first file that does not pass determines the exit code.
 func (p *program) checkFile(name, picture string) error {
 	in := io.Reader(os.Stdin)
 	if name != "-" {
@@ -128,7 +128,7 @@ func (p *program) checkFile(name, picture string) error {
 	return internal(err)
 }
 
-// text returns the line for people.
+// text formats the result for a terminal.
 func (l *historyLine) text(j *recorded.Judgement) string {
 	size := fmt.Sprintf("%d operations on %d keys", l.Operations, l.Keys)
 	switch {
@@ -141,7 +141,7 @@ func (l *historyLine) text(j *recorded.Judgement) string {
 	case linearizability.Ok:
 		return fmt.Sprintf("%s: linearizable; %s\n", l.File, size)
 	case linearizability.Unknown:
-		return fmt.Sprintf("%s: no verdict; %s. Too many operations overlap to try all their orders; fewer clients, or more keys, help\n", l.File, size)
+		return fmt.Sprintf("%s: no verdict; %s. Too many operations overlap to try every order; record with fewer clients or more keys\n", l.File, size)
 	}
 	if len(l.Answers) == 0 {
 		return fmt.Sprintf("%s: not linearizable in the order of its log; %s\n%s\n", l.File, size, l.Detail)
@@ -156,7 +156,7 @@ func (l *historyLine) text(j *recorded.Judgement) string {
 	}
 	others := "whatever the other operations did"
 	if slices.ContainsFunc(j.Part.History.Operations(), func(op linearizability.Operation) bool { return op.Outcome == linearizability.OutcomeRefused }) {
-		others += ", but for the refused ones, which did nothing"
+		others += " (refused operations had no effect)"
 	}
 	text += fmt.Sprintf("no order explains %s, %s:\n", answers, others)
 	for _, a := range l.Answers {
@@ -167,12 +167,12 @@ func (l *historyLine) text(j *recorded.Judgement) string {
 		text += fmt.Sprintf("  %s, client %d: %s\n", lines, a.Client, a.Text)
 	}
 	if !j.Contradiction.Sure {
-		text += "Perhaps not all of them are needed for that.\n"
+		text += "The search ran out of steps, so this list may not be minimal.\n"
 	}
 	return text
 }
 
-// keyText returns a key, in quotes if it has anything that a terminal might take for something else.
+// keyText returns key, quoted if it contains control characters or anything else that needs escaping.
 func keyText(key string) string {
 	if quoted := strconv.Quote(key); quoted != `"`+key+`"` {
 		return quoted
@@ -180,7 +180,7 @@ func keyText(key string) string {
 	return key
 }
 
-// drawHistory draws the history up to the answer that nobody can explain.
+// drawHistory draws the history up to the first answer that no order explains.
 func drawHistory(j *recorded.Judgement, name string) error {
 	h, v := j.Part.History, j.Violation
 	if len(j.Contradiction.Ops) > 0 {

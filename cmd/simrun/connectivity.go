@@ -17,18 +17,18 @@ func (p *program) connectivity() *cobra.Command {
 	var trace bool
 	cmd := &cobra.Command{
 		Use:   "connectivity",
-		Short: "Remove links for good, in every possible way",
-		Long: `connectivity removes some links between replicas for good, and measures how long
-it takes until a leader commits a command. It does so for a few named cases, and
-for every graph of directed links between three and between five replicas: 16
-and 9,608 graphs that differ in more than the names of the replicas. Each graph
-and case gets --seeds seeds. In one of four seeds of a graph the links are
-missing from the start; in the others they are removed while a replica leads,
-each replica in its turn.
+		Short: "Test liveness under every pattern of permanently failed links",
+		Long: `connectivity permanently cuts some links between replicas and measures how long
+the cluster takes to commit a command. It runs a few named cases, and every
+directed graph of three and of five replicas: 16 and 9,608 graphs, not counting
+those that differ only in the names of the replicas. Each graph and each case is
+run with --seeds seeds. For one seed in four, a graph's links are missing from
+the start. For the others they are cut after an election, with each replica in
+turn as the leader.
 
-A run fails if a command waits too long although a majority of replicas all hear
-each other, or although one replica that could be elected hears a majority and
-is heard by it. Safety is checked in every run. The named cases:
+A run fails if a command waits too long although a majority is fully connected,
+or although an electable replica has two-way links to a majority. Safety is
+checked in every run. The named cases are:
 
 ` + connectivityCases(),
 		Example: `  simrun connectivity
@@ -40,7 +40,7 @@ is heard by it. Safety is checked in every run. The named cases:
 			if cmd.Flags().Changed("graph") {
 				o.Graph = &graph
 			}
-			// 0 in the options means that the flag was not given.
+			// The options read 0 as "use the default", so an explicit 0 has to be rejected here.
 			switch {
 			case o.Seeds == 0:
 				return errors.New("--seeds 0: must be at least 1")
@@ -58,13 +58,13 @@ is heard by it. Safety is checked in every run. The named cases:
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.Uint64Var(&o.Seeds, "seeds", campaign.ConnectivitySeeds, "`number` of seeds for each graph and case")
-	f.IntVar(&o.Size, "size", 0, "only graphs of this number of `replicas`, 3 or 5")
-	f.IntVar(&graph, "graph", 0, "only the graph with this `number`; needs --size")
-	f.StringVar(&o.Case, "case", "", "only the case with this `name`")
-	f.Uint64Var(&o.Seed, "seed", 0, "only this `seed`, from 1 on")
-	f.IntVar(&o.Every, "every", 1, "only every `n`th graph")
+	f.IntVar(&o.Size, "size", 0, "run only the graphs with this many `replicas`, 3 or 5")
+	f.IntVar(&graph, "graph", 0, "run only the graph with this `number`; requires --size")
+	f.StringVar(&o.Case, "case", "", "run only the case with this `name`")
+	f.Uint64Var(&o.Seed, "seed", 0, "run only this `seed`; seeds start at 1")
+	f.IntVar(&o.Every, "every", 1, "run only every `n`th graph")
 	f.IntVar(&o.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
-	f.BoolVar(&trace, "trace", false, "show every event of a single run, with one column per replica")
+	f.BoolVar(&trace, "trace", false, "print every event of a single run, with one column per replica")
 	return cmd
 }
 
@@ -77,7 +77,7 @@ func connectivityCases() string {
 	return b.String()
 }
 
-// connect does the runs and prints the result.
+// connect runs the selected graphs and cases and prints the summary.
 func (p *program) connect(o campaign.ConnectivityOptions) error {
 	ctx, stop := interruptible()
 	defer stop()

@@ -11,20 +11,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 )
 
-// differs is the exit code of simrun diff if the runs are not the same.
+// differs is the exit code of simrun diff when the runs diverge.
 const differs = 1
 
 func (p *program) diff() *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff RUN RUN",
-		Short: "Show where two runs part",
-		Long: `diff compares two runs event by event, and shows the first one that differs, with
-what came before it and what each run did next.
+		Short: "Show where two runs diverge",
+		Long: `diff compares two runs event by event. It prints the last events that they share,
+and then what each run did next.
 
-A RUN is a seed, the folder of a failing seed, or a trace.jsonl. The folder is
-repeated with the program as it is now, and its trace.jsonl is what happened
-then: so the two show what a change of the code has changed. The exit code is 1
-if they differ.`,
+A RUN is a seed, the directory of a failing seed, or a trace.jsonl file. A
+directory is replayed with the current code, while the trace.jsonl in it holds
+the original run, so comparing the two shows the effect of a code change. The
+exit code is 1 if the runs differ.`,
 		Example: `  simrun diff ` + outDir + `/seed-42/trace.jsonl ` + outDir + `/seed-42`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -47,26 +47,26 @@ if they differ.`,
 				defer f.Close()
 				events[i] = f
 			}
-			parting, err := campaign.Diff(events[0], events[1])
+			divergence, err := campaign.Diff(events[0], events[1])
 			if err != nil {
 				return err
 			}
-			return p.parting(parting, args)
+			return p.printDivergence(divergence, args)
 		},
 	}
 }
 
-// partingLine is the result as JSON.
-type partingLine struct {
+// diffLine is the JSON result of simrun diff.
+type diffLine struct {
 	Type string `json:"type"`
 	Same bool   `json:"same"`
-	// Events is how many both have before they part.
+	// Events is the number of events that the runs share before they diverge.
 	Events uint64 `json:"events,omitempty"`
 	Exit   int    `json:"exit_code"`
 }
 
-func (p *program) parting(at *campaign.Parting, names []string) error {
-	line := partingLine{Type: "diff", Same: at == nil}
+func (p *program) printDivergence(at *campaign.Parting, names []string) error {
+	line := diffLine{Type: "diff", Same: at == nil}
 	if at != nil {
 		p.code = differs
 		line.Events, line.Exit = at.Same, p.code
@@ -78,7 +78,7 @@ func (p *program) parting(at *campaign.Parting, names []string) error {
 		_, err := fmt.Fprintln(p.stdout, "the runs are the same")
 		return internal(err)
 	}
-	text := fmt.Sprintf("%d events are the same, the last ones:\n", at.Same)
+	text := fmt.Sprintf("the first %d events are the same, ending with:\n", at.Same)
 	show := func(lines []string) {
 		for _, l := range lines {
 			text += "  " + campaign.EventText(l) + "\n"
@@ -87,7 +87,7 @@ func (p *program) parting(at *campaign.Parting, names []string) error {
 	show(at.Before)
 	for i, name := range names {
 		if text += "then " + name + ":\n"; len(at.After[i]) == 0 {
-			text += "  it ends\n"
+			text += "  (end of run)\n"
 		}
 		show(at.After[i])
 	}

@@ -20,16 +20,17 @@ import (
 func (p *program) fate() *cobra.Command {
 	focus := ""
 	cmd := &cobra.Command{
-		Use:   "fate FOLDER|SEED",
-		Short: "Find out when a failing run could no longer be saved",
-		Long: fmt.Sprintf(`fate follows a failing run for a while, and then lets other things happen, %d times
-from each place. Early on most of these runs go well; after some decision most of
-them fail as the given one did. That decision is where to look. It is added to
-report.html, and kept in the folder.
+		Use:   "fate DIR|SEED",
+		Short: "Find the decision that made a failure likely (causality analysis)",
+		Long: fmt.Sprintf(`fate replays a failing run up to a branch point and continues from there %d times
+with different random choices. It does so for a series of branch points. From
+early points most runs pass; after some decision most of them fail in the same
+way as the original. That decision is where to start debugging. fate adds it to
+report.html and saves it in the run's directory as fate.json.
 
-After a fix, run fate on that folder again: it repeats the runs that failed near
-the given one, and says what it is worth if none does now. If one does, the exit
-code is 1.`, fate.Tries),
+After a fix, run fate on that directory again. It repeats the runs from the
+branch points that had failures, and reports how much confidence they give. The
+exit code is 1 if any of them still fails.`, fate.Tries),
 		Example: `  simrun fate ` + outDir + `/seed-42`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -50,7 +51,7 @@ code is 1.`, fate.Tries),
 			line := newStatusLine(p.stderr, p.json)
 			o := fate.Options{Run: sim.Options{Seed: s.Seed, Focus: s.Focus}, Progress: func(places int) {
 				if line.on {
-					line.show(fmt.Sprintf("%d places tried", places))
+					line.show(fmt.Sprintf("%d branch points tried", places))
 				}
 			}}
 			if r := s.Repro; r != nil {
@@ -71,23 +72,24 @@ code is 1.`, fate.Tries),
 			}
 			switch line.clear(); {
 			case found != nil:
-				return p.tellFate(s, out, fateOf(out.Result, found))
+				return p.printFate(s, out, fateOf(out.Result, found))
 			case fix != nil:
-				return internal(p.tellFix(fix))
+				return internal(p.printFix(fix))
 			}
 			p.code = campaign.ExitInterrupted
 			_, err = fmt.Fprintln(p.stderr, "simrun: interrupted before anything was found")
 			return internal(err)
 		},
 	}
-	cmd.Flags().StringVar(&focus, "focus", "", "`features`, as in the hunt that found the seed")
+	cmd.Flags().StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
 	return cmd
 }
 
-// tellFate prints a fate, and keeps it in the folder of the run, if that was repeated exactly.
-func (p *program) tellFate(s *campaign.Single, failed *campaign.SingleOutcome, l *fateLine) error {
+// printFate prints the result of an analysis. If the run was replayed exactly, it also saves the result in the run's
+// directory.
+func (p *program) printFate(s *campaign.Single, failed *campaign.SingleOutcome, l *fateLine) error {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s: from each of these decisions on, %d runs went their own ways\n decision  failed all the same\n", l.Property, l.Tries)
+	fmt.Fprintf(&text, "%s: %d runs with different random choices branched off at each of these decisions\n decision  runs that still failed\n", l.Property, l.Tries)
 	for _, place := range l.Places {
 		fmt.Fprintf(&text, "%9d  %2d  %s\n", place.Decisions, place.Failed, strings.Repeat("#", place.Failed))
 	}
@@ -95,7 +97,7 @@ func (p *program) tellFate(s *campaign.Single, failed *campaign.SingleOutcome, l
 	if l.Decision >= 0 {
 		fmt.Fprintf(&text, "  %s\n", failed.Watch(l.Step+20))
 	}
-	var notKept error // what took so long to find is printed all the same
+	var notKept error // The analysis is slow, so print its result even if it cannot be saved.
 	if s.Repro != nil && s.Folder != "" && failed.Repeated() {
 		l.TraceHash = s.Repro.TraceHash
 		page := s.ReportName(outDir)
@@ -109,7 +111,7 @@ func (p *program) tellFate(s *campaign.Single, failed *campaign.SingleOutcome, l
 	return internal(errors.Join(p.print(text.String()), notKept))
 }
 
-func (p *program) tellFix(f *fate.Fix) error {
+func (p *program) printFix(f *fate.Fix) error {
 	if f.Now > 0 {
 		p.code = sim.Safety.ExitCode()
 	}
@@ -120,17 +122,17 @@ func (p *program) tellFix(f *fate.Fix) error {
 		}{"fix", f})
 	}
 	if f.Runs == 0 {
-		return p.print("The run no longer fails. No other run near it ever did, so these say nothing: hunt again.\n")
+		return p.print("The run no longer fails. No nearby run failed before either, so they prove nothing: run another hunt.\n")
 	}
-	text := fmt.Sprintf("The run no longer fails. Of %d runs near it, %d failed before, and %d do now.\n", f.Runs, f.Before, f.Now)
+	text := fmt.Sprintf("The run no longer fails. Of %d nearby runs, %d failed before and %d fail now.\n", f.Runs, f.Before, f.Now)
 	if f.Now == 0 {
-		text += fmt.Sprintf("A bug that struck in one of %d such runs would have been seen, with a confidence of 95 %%.\n"+
-			"A change that only leads these runs elsewhere looks the same: hunt again too.\n", fate.OneIn)
+		text += fmt.Sprintf("With 95 %% confidence, a bug that affects one in %d such runs would have shown.\n"+
+			"A change that merely alters the course of these runs looks the same, so run another hunt too.\n", fate.OneIn)
 	}
 	return p.print(text)
 }
 
-// fateName is the file in the folder of a run that has its fateLine.
+// fateName is the file in a run's directory that holds its fateLine.
 const fateName = "fate.json"
 
 // writeFate writes l to the fate.json in dir.
@@ -146,7 +148,7 @@ func writeFate(dir string, l *fateLine) error {
 	return os.WriteFile(name, data, 0o644)
 }
 
-// keptFate returns the fate in the folder of a run; nil if there is none, or that of another run.
+// keptFate returns the analysis saved in a run's directory, or nil if there is none or it belongs to another run.
 func keptFate(s *campaign.Single) *fateLine {
 	if s.Repro == nil {
 		return nil
@@ -159,20 +161,21 @@ func keptFate(s *campaign.Single) *fateLine {
 	return &l
 }
 
-// fateLine is the result as JSON.
+// fateLine is the JSON result of simrun fate.
 type fateLine struct {
 	Type     string       `json:"type"`
 	Property string       `json:"property"`
 	Tries    int          `json:"tries"`
 	Places   []fate.Place `json:"places"`
-	// Decision is the one with which the run was lost, or -1 if all runs fail that were tried, and Value what it was, of so many Alternatives.
+	// Decision is the number of the critical decision, or -1 if every run that was tried failed. It chose Value out of
+	// Alternatives.
 	Decision     int    `json:"decision"`
 	Stream       string `json:"stream"`
 	Value        int    `json:"value"`
 	Alternatives int    `json:"alternatives"`
 	Step         uint64 `json:"step"`
 	AtNanos      uint64 `json:"at_nanos"`
-	TraceHash    string `json:"trace_hash,omitempty"` // of a run in a folder
+	TraceHash    string `json:"trace_hash,omitempty"` // set if the run has a directory
 }
 
 func fateOf(failed *sim.Result, r *fate.Result) *fateLine {
@@ -186,7 +189,7 @@ func fateOf(failed *sim.Result, r *fate.Result) *fateLine {
 
 func (l *fateLine) sentence() string {
 	if l.Decision < 0 {
-		return "All runs of this scenario that were tried fail, so no decision stands out. simrun shrink shows which are needed."
+		return "All runs that were tried with this scenario fail, so no decision stands out. simrun shrink shows which decisions are needed."
 	}
 	rise := 0
 	for _, p := range l.Places {
@@ -197,15 +200,15 @@ func (l *fateLine) sentence() string {
 			rise += p.Failed
 		}
 	}
-	how := "The run was lost"
+	how := "The failure became likely"
 	if 3*rise < l.Tries {
-		how = "The run was lost bit by bit, most of all"
+		how = "The failure became likely gradually, with the largest rise"
 	}
-	return fmt.Sprintf("%s with decision %d: %s was %d of %d, at %d.%06d s, in step %d.",
+	return fmt.Sprintf("%s at decision %d: %s drew %d out of %d alternatives, at %d.%06d s, in step %d.",
 		how, l.Decision, l.Stream, l.Value, l.Alternatives, l.AtNanos/1e9, l.AtNanos%1e9/1e3, l.Step)
 }
 
-// shown returns the fate as the page shows it.
+// shown converts the result for report.html.
 func (l *fateLine) shown() *report.Fate {
 	f := &report.Fate{Sentence: l.sentence(), Step: l.Step, Tries: l.Tries}
 	for _, p := range l.Places {

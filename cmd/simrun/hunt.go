@@ -17,35 +17,37 @@ func (p *program) hunt() *cobra.Command {
 	var scenario, shard string
 	cmd := &cobra.Command{
 		Use:   "hunt",
-		Short: "Run many seeds on many cores",
-		Long: `hunt runs seeds on all cores, in order from --base on. It stops after --seeds
-seeds, after the time of --for, or when --failures seeds have failed; without
---seeds and --for it goes on until it is interrupted. Its counts and its trace
-hash do not depend on the number of workers; its times do, and how many seeds it
-runs within --for. Each failing seed leaves a folder in --out, and at the end the
-first run of each kind of failure is made smaller, whatever --for says, unless the
-hunt is a shard: then simrun merge does it. See simrun shrink.
+		Short: "Search many seeds for a failure, on all cores",
+		Long: `hunt runs consecutive seeds on all cores, starting at --base. It stops after
+--seeds seeds, after the time given by --for, or when --failures seeds have
+failed. Without --seeds and --for it runs until it is interrupted. For the same
+seeds, the counts and the trace hash do not depend on the number of workers; only
+the timings do, and how many seeds fit into --for.
 
---shard 3/8 runs the third of eight parts of --seeds, and keeps its result in
---out: the same command goes on where an earlier one has ended, however that
-was. A task of a Slurm array and a pod of an Indexed Job run their part without
-being told; simrun merge makes one result of all parts.
+Each failing seed gets a directory under --out. At the end, even if --for has
+expired, hunt shrinks the first run of each kind of failure (see simrun shrink).
+A shard leaves the shrinking to simrun merge.
 
---focus names features that every scenario must have, as words separated by
-commas or as letters; runs are then short and rough. A minus leaves features
-out, and changes nothing else: --focus=-clock. There are
+--shard 3/8 runs the third of eight parts of --seeds and checkpoints its results
+under --out, so the same command resumes after an interruption or a crash. A
+Slurm array task or a pod of a Kubernetes Indexed Job finds its shard in the
+environment. simrun merge combines the results of all shards.
+
+--focus names features that every scenario must have, as comma-separated words
+or as letters. Focused runs are short and dense with faults. A leading minus
+removes a feature and changes nothing else: --focus=-clock. The features are:
 
 ` + features(),
 		Example: `  simrun hunt --seeds 20000
   simrun hunt --base 1000000 --for 10m --jobs 1
   simrun hunt --seeds 500 --focus partition,power
-  simrun hunt --seeds 5000 --focus=-members,-transfer      without them
+  simrun hunt --seeds 5000 --focus=-members,-transfer   leave these two out
   simrun hunt --seeds 500 --focus SPX --json | tail -n 1 | jq .marks
   simrun hunt --seeds 1000000 --shard 3/8
-  simrun hunt --seeds 1000000 --shard 1/1     one part: all, and it can go on later`,
+  simrun hunt --seeds 1000000 --shard 1/1               a single shard: a resumable hunt`,
 		Args: noArguments("--seeds"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// 0 in the options means that the flag was not given.
+			// The options read 0 as "use the default", so an explicit 0 has to be rejected here.
 			switch {
 			case cmd.Flags().Changed("for") && o.For == 0:
 				return errors.New("--for 0s: no seed would be run")
@@ -59,7 +61,7 @@ out, and changes nothing else: --focus=-clock. There are
 				return err
 			}
 			if o.Scenario != nil && o.Scenario.Decisions != nil && o.Seeds != 1 {
-				return fmt.Errorf("%s has decisions, so all seeds make the same run: add --seeds 1, or take them out", scenario)
+				return fmt.Errorf("%s has decisions, so all seeds make the same run: add --seeds 1, or remove the decisions", scenario)
 			}
 			if o.Shard, err = p.shardOf(shard); err != nil {
 				return err
@@ -77,13 +79,13 @@ out, and changes nothing else: --focus=-clock. There are
 	f.SortFlags = false
 	f.Uint64Var(&o.Seeds, "seeds", 0, "`number` of seeds to run; 0 means no limit")
 	f.Uint64Var(&o.Base, "base", 1, "the first `seed`")
-	f.DurationVar(&o.For, "for", 0, "start new seeds for this `time`, such as 90s or 10m")
+	f.DurationVar(&o.For, "for", 0, "start new seeds for this `duration`, such as 90s or 10m")
 	f.IntVar(&o.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
 	f.StringVar(&o.Focus, "focus", "", "`features` that every scenario must have, such as partition,power or PU")
 	f.StringVar(&scenario, "scenario", "", "run the scenario in this `file` with every seed")
-	f.StringVar(&o.Dir, "out", outDir, "`folder` for the output of failing seeds")
+	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
 	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
-	f.StringVar(&shard, "shard", "", "run only the `I/N` of --seeds, such as 3/8; none: all (default: what Slurm or Kubernetes say)")
+	f.StringVar(&shard, "shard", "", "run only shard `I/N` of --seeds, such as 3/8; none disables sharding (default: from Slurm or Kubernetes)")
 	p.shrinkFlag(cmd)
 	p.marksFlag(cmd)
 	return cmd
@@ -100,7 +102,7 @@ func features() string {
 
 // marksFlag adds --marks to a command that runs a campaign.
 func (p *program) marksFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&p.marks, "marks", false, "show how often each fault and mark was reached; see simrun marks")
+	cmd.Flags().BoolVar(&p.marks, "marks", false, "print a count for each fault and each coverage mark; see simrun marks")
 }
 
 // campaign runs a campaign and prints its results.
@@ -110,7 +112,7 @@ func (p *program) campaign(o campaign.Options) error {
 
 	line := newStatusLine(p.stderr, p.json)
 	style := styleFor(p.stdout)
-	var broken error // the first error of writing to stdout
+	var broken error // the first error from writing to stdout
 	shown := map[string]bool{}
 	o.Each = func(out *campaign.Outcome) {
 		if broken != nil {
@@ -136,15 +138,15 @@ func (p *program) campaign(o campaign.Options) error {
 			fmt.Fprintf(p.stderr, "simrun: all %d seeds were run before\n", s.Seeds)
 			return
 		}
-		fmt.Fprintf(p.stderr, "simrun: goes on after the first %d of %d seeds, which were run before\n", s.Seeds, s.Wanted)
+		fmt.Fprintf(p.stderr, "simrun: resuming after the first %d of %d seeds, which were run before\n", s.Seeds, s.Wanted)
 	}
 	s, err := campaign.Run(ctx, o)
 	line.clear()
 	if err != nil {
-		return err // nothing was run: the request cannot be carried out
+		return err // Nothing was run, so this is a usage error.
 	}
 	if broken == nil && o.Shard.Of == 0 {
-		broken = p.smaller(ctx, s)
+		broken = p.shrinkFailures(ctx, s)
 	}
 	if broken != nil {
 		p.code = s.ExitCode()
@@ -153,7 +155,7 @@ func (p *program) campaign(o campaign.Options) error {
 	return errors.Join(p.result(s), internal(s.NotSaved))
 }
 
-// result prints the summary of a campaign, which decides the exit code.
+// result prints the summary of a campaign and sets the exit code.
 func (p *program) result(s *campaign.Summary) error {
 	p.code = s.ExitCode()
 	if p.json {

@@ -12,14 +12,16 @@ func (p *program) leases() *cobra.Command {
 	x := campaign.DefaultLeases()
 	cmd := &cobra.Command{
 		Use:   "leases",
-		Short: "Measure how far clocks can drift before reads by lease break",
-		Long: `leases makes the clocks of two replicas run faster, step by step, than the clock
-of the third, which leads most of the time. It cuts leaders off, and counts the
-runs in which a read was wrong: answered by a lease that no longer held; stale,
-as far as a client could tell; or, in runs without leases, wrong in any way. The
-table is written as Markdown. The exit code is 1 if a lease broke although the
-clocks differed by no more than --bound, or if anything was wrong without
-leases.`,
+		Short: "Measure how much clock drift lease reads tolerate",
+		Long: `leases simulates three replicas, of which one is usually the leader, and speeds up
+the clocks of the other two in steps. At each drift it repeatedly isolates the
+leader, and counts the runs in which
+  - a read was served under a lease that no longer held,
+  - a client observed a stale read, or
+  - anything failed with ReadIndex reads, which do not depend on clocks.
+
+The result is a Markdown table. The exit code is 1 if a lease failed although the
+drift was within --bound, or if a run with ReadIndex reads failed.`,
 		Example: `  simrun leases
   simrun leases --seeds 50 --bound 200000`,
 		Args: noArguments("--seeds"),
@@ -33,12 +35,12 @@ leases.`,
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.IntVar(&x.Seeds, "seeds", x.Seeds, "`number` of runs for each drift and kind of read")
-	f.Uint32Var(&x.BoundPPM, "bound", x.BoundPPM, "the clock drift that reads by lease allow for, in `millionths`")
+	f.Uint32Var(&x.BoundPPM, "bound", x.BoundPPM, "the clock drift that lease reads allow for, in `millionths`")
 	f.IntVar(&x.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
 	return cmd
 }
 
-// breakLeases does the runs and prints the table.
+// breakLeases runs the experiment and prints the table.
 func (p *program) breakLeases(x campaign.Leases) error {
 	ctx, stop := interruptible()
 	defer stop()

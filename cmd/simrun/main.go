@@ -1,6 +1,6 @@
-// Command simrun runs whole clusters in a simulator, each from a seed, through
-// partitions, crashes, power losses, pauses and drifting clocks, and checks
-// everything they do. See simrun --help.
+// Command simrun is the deterministic simulation tester. It simulates whole clusters, each from one seed, injects
+// faults such as partitions, crashes, power losses, pauses and clock drift, and checks safety, liveness and
+// linearizability. See simrun --help.
 package main
 
 import (
@@ -16,8 +16,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 )
 
-// gcPercent trades memory for speed: a run makes much garbage and keeps little.
-// A campaign stays at a few hundred megabytes. If GOGC is set, it is used instead.
+// gcPercent trades memory for speed: a run allocates much and retains little, so a campaign still stays within a few
+// hundred megabytes. GOGC overrides it.
 const gcPercent = 400
 
 func main() {
@@ -33,7 +33,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "simrun: %v\n", err)
 		return campaign.ExitUsage
 	}
-	p := &program{stdout: stdout, stderr: stderr, attempts: smallerRuns}
+	p := &program{stdout: stdout, stderr: stderr, attempts: huntShrinkRuns}
 	root := p.root()
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -51,12 +51,12 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return campaign.ExitUsage
 }
 
-// program is what the commands share.
+// program holds the state that the subcommands share.
 type program struct {
 	stdout, stderr io.Writer
 	json           bool
-	marks          bool // show them after a campaign, besides its summary
-	attempts       int  // with which a hunt makes a failing run smaller
+	marks          bool // print fault and coverage mark counts before the summary
+	attempts       int  // how many attempts a hunt spends on shrinking a failure
 	code           int  // exit code, unless the command returns an error
 }
 
@@ -71,7 +71,7 @@ func noArguments(meant string) cobra.PositionalArgs {
 	}
 }
 
-// internalError is an error that the user did not cause; all others are about usage.
+// internalError marks an error that the user did not cause. All other errors are usage errors.
 type internalError struct{ error }
 
 func (e internalError) Unwrap() error { return e.error }
@@ -89,22 +89,25 @@ func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "simrun",
 		Short: "Simulate clusters, and find, replay and explain failing seeds",
-		Long: `simrun simulates whole clusters of the replicated key-value store, each on a
-single thread. A seed decides everything that happens: partitions, crashes,
-power losses, pauses, slow disks, drifting clocks. Everything the cluster does
-is checked. A seed that fails leaves a folder that explains the failure, and one
-command repeats it exactly.
+		Long: `simrun is a deterministic simulation tester for the Raft library and its
+key-value store. Each run simulates a whole cluster on a single thread and injects
+faults: partitions, crashes, power losses, pauses, slow disks and clock drift. It
+checks safety, liveness and linearizability.
+
+One number, the seed, determines everything that happens in a run. A failing seed
+gets a directory with a report that explains the failure, and simrun replay
+repeats the run exactly.
 
 Without a command, simrun runs seeds on all cores for half a minute and prints a
 summary.`,
-		Example: `  simrun                                      half a minute of seeds from 1 on
-  simrun hunt --seeds 20000                   20,000 seeds
-  simrun hunt --base 1000000 --for 10m        other seeds, for ten minutes
-  simrun run --seed 42                        one seed
-  simrun run --scenario FILE                  a scenario that you have written
-  simrun replay ` + outDir + `/seed-42            repeat a failing seed
+		Example: `  simrun                                      run seeds for half a minute
+  simrun hunt --seeds 20000                   run seeds 1 to 20,000
+  simrun hunt --base 1000000 --for 10m        run other seeds for ten minutes
+  simrun run --seed 42                        run one seed
+  simrun run --scenario FILE                  run your own scenario
+  simrun replay ` + outDir + `/seed-42            replay a failing seed
   simrun replay ` + outDir + `/seed-42 --trace | less -S
-  simrun check history.edn                    a history that you have recorded`,
+  simrun check history.edn                    check a history from another system`,
 		Args:          cobra.NoArgs,
 		Version:       buildinfo.Version(),
 		SilenceErrors: true,
@@ -122,10 +125,16 @@ summary.`,
 const helpTemplate = `{{with or .Long .Short}}{{. | trimTrailingWhitespaces}}
 
 {{end}}{{.UsageString}}
-Exit codes: 0 all passed, 1 safety or linearizability was violated,
-2 wrong usage, 3 the cluster made no progress (liveness), 4 panic or internal
-error, 5 the same seed made two different runs, 6 the checker gave up,
-7 a replay left its tape, so it says nothing about the recorded run,
-130 interrupted, or shards are left to run. If several seeds fail, the first one
-decides the exit code. NO_COLOR=1 turns colors off.
+Exit codes (if several seeds fail, the first one decides):
+    0  all passed
+    1  safety or linearizability violation
+    2  usage error
+    3  liveness violation: the cluster made no progress
+    4  panic or internal error
+    5  nondeterminism: the same seed made two different runs
+    6  the linearizability checker gave up
+    7  a replay diverged from the recorded decisions, so it proves nothing
+  130  interrupted, or some shards have not finished
+
+Set NO_COLOR=1 to turn colors off.
 `

@@ -9,11 +9,11 @@ import (
 func (p *program) meanings() *cobra.Command {
 	return &cobra.Command{
 		Use:   "marks [MARK...]",
-		Short: "Explain what marks mean",
-		Long: `marks explains the given marks, or all marks. A mark is a situation that a
-campaign must have reached, such as a leader being elected while an earlier one
-still leads. hunt counts how often each mark was reached, and shows it with
---marks.`,
+		Short: "Explain the coverage marks",
+		Long: `marks explains the given coverage marks, or all of them. A coverage mark names a
+situation that testing should reach, such as a new leader being elected while the
+old one still acts as leader. simrun hunt --marks shows how often a hunt reached
+each one.`,
 		Example: `  simrun marks
   simrun marks two-leaders ack-overwritten`,
 		RunE: func(_ *cobra.Command, names []string) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// openRecording opens a file if it holds what a replica was told outside the simulator; otherwise it returns nil.
+// openRecording opens name if it is a recording of a real replica's inputs. Otherwise it returns nil.
 func openRecording(name string) (*os.File, error) {
 	s, err := os.Stat(name)
 	if err != nil || !s.Mode().IsRegular() {
@@ -31,7 +31,7 @@ func openRecording(name string) (*os.File, error) {
 	return nil, f.Close()
 }
 
-// withRecordings puts the recordings in a directory in the place of its name.
+// withRecordings replaces the name of each directory that contains recordings by the names of those recordings.
 func withRecordings(names []string) (all []string, err error) {
 	for _, name := range names {
 		found, err := filepath.Glob(filepath.Join(name, "recording-*"))
@@ -46,7 +46,7 @@ func withRecordings(names []string) (all []string, err error) {
 	return all, nil
 }
 
-// recordingLine is the result of a replay as JSON.
+// recordingLine is the JSON result of replaying a recording.
 type recordingLine struct {
 	Type    string         `json:"type"`
 	Replica core.ReplicaID `json:"replica"`
@@ -63,14 +63,14 @@ type recordingLine struct {
 	Exit    int            `json:"exit_code"`
 }
 
-// replayRecordings repeats what replicas of one cluster did outside the simulator, one after the other, and judges what they did
-// together. It stops at the first thing that is wrong.
+// replayRecordings replays the recordings of one cluster's replicas in turn and checks them against each other. It
+// stops at the first failure.
 func (p *program) replayRecordings(names []string, w watch) error {
 	var together recording.Cluster
 	for _, name := range names {
 		f, err := openRecording(name)
 		if err == nil && f == nil {
-			err = fmt.Errorf("%s is no recording; only recordings can be replayed together", name)
+			err = fmt.Errorf("%s is not a recording; only recordings can be replayed together", name)
 		}
 		if err != nil {
 			return err
@@ -92,7 +92,7 @@ func (p *program) replayRecordings(names []string, w watch) error {
 	return nil
 }
 
-// replayRecording repeats what one replica did, and shows it step by step if that is wanted.
+// replayRecording replays one replica's recording, and prints each input if --trace is set.
 func (p *program) replayRecording(f *os.File, w watch, together *recording.Cluster) error {
 	defer f.Close()
 	out := bufio.NewWriter(p.stdout)
@@ -132,16 +132,16 @@ func (p *program) replayRecording(f *os.File, w watch, together *recording.Clust
 	case err != nil:
 		fmt.Fprintf(out, "%v\n", err)
 	default:
-		fmt.Fprintf(out, "replica %d, %d inputs: the same as when it ran, compared %d times, the last after input %d\n", r.Status.ID, r.Inputs, r.Checks, r.Checked)
-		fmt.Fprintf(out, "  at the end %v in term %d, log to %d, committed to %d, hash %s\n", r.Status.Role, r.Status.Term, r.Status.Last.Index, r.Status.Commit, line.Hash)
+		fmt.Fprintf(out, "replica %d, %d inputs: the replay matches the recording at %d checks, the last after input %d\n", r.Status.ID, r.Inputs, r.Checks, r.Checked)
+		fmt.Fprintf(out, "  final state: %v in term %d, last index %d, commit index %d, hash %s\n", r.Status.Role, r.Status.Term, r.Status.Last.Index, r.Status.Commit, line.Hash)
 		if r.Cut {
-			fmt.Fprintln(out, "  the process ended while it recorded")
+			fmt.Fprintln(out, "  the recording is truncated: the process stopped while writing it")
 		}
 	}
 	return internal(out.Flush())
 }
 
-// describeInput says in a line what a core was told, and what it refused.
+// describeInput describes one input to the core on one line, with the error that the core returned, if any.
 func describeInput(s *recording.Step) string {
 	in, text := s.Input, ""
 	switch in.Kind {

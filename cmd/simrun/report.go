@@ -15,15 +15,15 @@ import (
 func (p *program) report() *cobra.Command {
 	name, focus := "", ""
 	cmd := &cobra.Command{
-		Use:   "report FOLDER|SEED",
-		Short: "Write a page that explains a run",
-		Long: `report repeats a run and writes one HTML file that explains it: what was violated,
-where, when and by whom, what led to it, what the clients saw, and every message
-around it, step by step. The page needs no network and no other file.
+		Use:   "report DIR|SEED",
+		Short: "Write an HTML page that explains a run",
+		Long: `report replays a run and writes one self-contained HTML file. The page shows which
+property was violated, when and by which replica, the timeline that led to it,
+what the clients saw, and every message around the failure, step by step.
 
-A failing seed has such a page in its folder already. report makes it again, and
-makes one for a run that passes too. docs/report.md says what each part shows.
-The exit code is that of the run.`,
+The directory of a failing seed already contains this page as report.html. Use
+report to write it again, or to get a page for a passing run. docs/simulator.md
+explains each section. The exit code is that of the run.`,
 		Example: `  simrun report ` + outDir + `/seed-42
   simrun report 42 --out 42.html`,
 		Args: cobra.ExactArgs(1),
@@ -34,7 +34,7 @@ The exit code is that of the run.`,
 			}
 			file := s.ReportName(outDir)
 			if name == "-" {
-				return errors.New("--out -: the page goes to a file")
+				return errors.New("--out -: the page must be written to a file")
 			}
 			if name != "" {
 				file = name
@@ -44,20 +44,20 @@ The exit code is that of the run.`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&name, "out", "", "write the page to this `file` (default: report.html in the folder of the run)")
-	f.StringVar(&focus, "focus", "", "`features`, as in the hunt that found the seed")
+	f.StringVar(&name, "out", "", "write the page to this `file` (default: report.html in the run's directory)")
+	f.StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
 	return cmd
 }
 
-// explain does a run, writes the page about it, and prints the outcome.
+// explain executes a run, writes its report to the file name, and prints the outcome.
 func (p *program) explain(s *campaign.Single, name string) error {
 	if there, err := filepath.EvalSymlinks(name); err == nil {
 		name = there
 	}
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is no file: name one for the page", name)
+		return fmt.Errorf("%s is not a regular file: choose another name for the page", name)
 	}
-	if err := campaign.CheckDir(filepath.Dir(name)); err != nil { // now, and not after the run
+	if err := campaign.CheckDir(filepath.Dir(name)); err != nil { // Fail before the run, not after it.
 		return err
 	}
 	if err := checkReportFile(name); err != nil {
@@ -67,8 +67,8 @@ func (p *program) explain(s *campaign.Single, name string) error {
 	if err != nil {
 		return err
 	}
-	if s.Repro != nil && s.Repro.Property != "" && out.Result.Failure == nil && out.Verdict != s.Repro.Verdict { // the page that is there tells more
-		return notFailing(s, s.Folder)
+	if s.Repro != nil && s.Repro.Property != "" && out.Result.Failure == nil && out.Verdict != s.Repro.Verdict {
+		return notFailing(s, s.Folder) // Keep the existing page, which shows the failure.
 	}
 	if err := writePage(s, out, name); err != nil {
 		return err
@@ -84,7 +84,7 @@ func (p *program) explain(s *campaign.Single, name string) error {
 	return internal(err)
 }
 
-// writePage writes the page about a run, with its fate if that is in its folder.
+// writePage writes the report for a run. It includes the result of simrun fate if the run's directory has one.
 func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) error {
 	if err := checkReportFile(name); err != nil {
 		return err
@@ -95,7 +95,7 @@ func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) err
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
-	// A page that cannot be written whole does not take the place of an older one.
+	// Write to a temporary file, so that an incomplete page never replaces an older one.
 	part, err := os.OpenFile(name+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err

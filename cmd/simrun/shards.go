@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 )
 
-// shardOf returns the shard that --shard names, or else the environment, and says which one it is.
+// shardOf returns the shard that --shard selects or, without that flag, the environment. It logs its choice.
 func (p *program) shardOf(flag string) (campaign.Shard, error) {
 	switch flag {
 	case "none":
@@ -31,21 +31,21 @@ func (p *program) shardOf(flag string) (campaign.Shard, error) {
 
 func (p *program) merge() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "merge FOLDER...",
-		Short: "Make one result of the shards of a hunt",
-		Long: `merge reads what hunt --shard has left in each folder, its --out or the folder of
-a single shard, and prints the summary, the failures and the trace hash that one
-process would have come to with all the seeds. Like that one, it makes the first
-run of each kind of failure smaller, of three kinds at most.
+		Use:   "merge DIR...",
+		Short: "Combine the results of a sharded hunt",
+		Long: `merge reads the checkpoints that hunt --shard wrote. Each DIR is the --out of a hunt
+or the directory of a single shard. merge prints the summary, the failures and the
+trace hash that one process would have produced for all the seeds. Like hunt, it
+also shrinks the first run of each kind of failure, for at most three kinds.
 
-It names shards that are missing, unfinished, or there more than once, which does
-no harm. While seeds are left to run, the exit code is 130. Shards of different
-hunts, or of programs that may differ, are wrong usage.`,
+merge lists the shards that are missing, unfinished or duplicated; a duplicate
+counts once. The exit code is 130 if seeds are left to run. It is a usage error to
+merge shards from different hunts, or from builds that may differ.`,
 		Example: `  simrun merge ` + outDir + `
   simrun merge artifacts/* --json | tail -n 1`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return errors.New("merge needs the folder that hunt --shard has written to, such as " + outDir)
+				return errors.New("merge needs the directory that hunt --shard has written to, such as " + outDir)
 			}
 			return nil
 		},
@@ -68,7 +68,7 @@ hunts, or of programs that may differ, are wrong usage.`,
 			}
 			ctx, stop := interruptible()
 			defer stop()
-			if err := p.smaller(ctx, s); err != nil {
+			if err := p.shrinkFailures(ctx, s); err != nil {
 				return internal(err)
 			}
 			return p.result(s)

@@ -17,22 +17,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// shrinkRuns is how many attempts shrink makes unless it is told otherwise.
+// shrinkRuns is the default number of attempts for simrun shrink.
 const shrinkRuns = 10_000
 
 func (p *program) shrink() *cobra.Command {
 	dir, runs, focus := "", shrinkRuns, ""
 	cmd := &cobra.Command{
-		Use:   "shrink FOLDER|SEED",
-		Short: "Make a failing run as small as possible",
-		Long: `shrink takes away whatever a failing run does not need to fail in the same way:
-faults, clients, replicas, time, and one decision after another. It leaves a folder
-like that of a failing seed, with a story that is short enough to be read,
-and, if at most 1,000 decisions are left, with a scenario.json for simrun run.
+		Use:   "shrink DIR|SEED",
+		Short: "Shrink a failing run to a minimal example",
+		Long: `shrink removes whatever a run does not need in order to fail in the same way:
+faults, clients, replicas, time, and individual random decisions. It writes a
+directory like that of a failing seed, with a timeline short enough to read. If at
+most 1,000 decisions remain, the directory also has a scenario.json for simrun run.
 
-The result depends on the number of attempts, and not on the machine. Ctrl-C ends
-it early, with the best run so far, which may be one that is there already. The
-exit code is that of the failure, then too.`,
+The result depends on the number of attempts, not on the machine. Ctrl-C stops
+early and keeps the smallest run so far, which may be an earlier result in --out.
+The exit code is that of the failure, also after Ctrl-C.`,
 		Example: `  simrun shrink ` + outDir + `/seed-42
   simrun shrink 42 --runs 500 --out small`,
 		Args: cobra.ExactArgs(1),
@@ -47,7 +47,7 @@ exit code is that of the failure, then too.`,
 			if dir == "" {
 				dir = filepath.Join(cmp.Or(s.Folder, filepath.Join(outDir, campaign.SeedFolder(s.Seed))), campaign.SmallName)
 			}
-			if err := campaign.CheckDir(dir); err != nil { // now, and not after thousands of runs
+			if err := campaign.CheckDir(dir); err != nil { // Fail now, not after thousands of runs.
 				return err
 			}
 			if err := checkShrinkDir(dir, s.Folder); err != nil {
@@ -58,7 +58,7 @@ exit code is that of the failure, then too.`,
 				return err
 			}
 			if r := s.Repro; r != nil && r.Property != out.Failure.Property {
-				fmt.Fprintf(p.stderr, "simrun: recorded was a failure of %s, but now it is %s that fails; this is what the small run will show\n", r.Property, out.Failure.Property)
+				fmt.Fprintf(p.stderr, "simrun: the recorded run violated %s, but it now violates %s; shrinking that failure instead\n", r.Property, out.Failure.Property)
 			}
 			ctx, stop := interruptible()
 			defer stop()
@@ -73,13 +73,13 @@ exit code is that of the failure, then too.`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVar(&runs, "runs", runs, "`number` of attempts")
-	f.StringVar(&focus, "focus", "", "`features`, as in the hunt that found the seed")
-	f.StringVar(&dir, "out", "", "`folder` for the result (default: small, in that of the failing seed)")
+	f.IntVar(&runs, "runs", runs, "`number` of shrinking attempts")
+	f.StringVar(&focus, "focus", "", "the `features` given to the hunt that found the seed")
+	f.StringVar(&dir, "out", "", "`directory` for the result (default: small/ in the failing seed's directory)")
 	return cmd
 }
 
-// targetWith returns the run that an argument names, with the focus of a flag if it is a seed.
+// targetWith returns the run that the argument word names. focus applies only if word is a seed.
 func targetWith(word, focus string) (*campaign.Single, error) {
 	s, err := campaign.ParseTarget(word)
 	switch {
@@ -93,16 +93,16 @@ func targetWith(word, focus string) (*campaign.Single, error) {
 	return s, nil
 }
 
-// repeat repeats a run, to find out more about it.
+// repeat executes a run in order to analyze it.
 func repeat(s *campaign.Single) (*campaign.SingleOutcome, error) {
 	out, err := s.Run()
 	if errors.Is(err, campaign.ErrForeign) {
-		err = fmt.Errorf("this is only for runs of the store and the disks that simrun has itself: %w", err)
+		err = fmt.Errorf("this command is only for runs of the store and the disks that are built into simrun: %w", err)
 	}
 	return out, err
 }
 
-// failing is repeat for a run that has to fail.
+// failing is like repeat, but returns an error unless the run fails.
 func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error) {
 	out, err := repeat(s)
 	if err == nil && (out.Result.Failure == nil || out.Result.Tape == nil) {
@@ -111,20 +111,21 @@ func failing(s *campaign.Single, target string) (*campaign.SingleOutcome, error)
 	return out, err
 }
 
-// notFailing returns the error if there is no failure, with the program that may have it.
+// notFailing returns the error for a run that does not fail. If the run was recorded with a planted bug, the error says
+// how to build that bug in.
 func notFailing(s *campaign.Single, target string) error {
 	if r := s.Repro; r != nil && r.Overlay != campaign.Overlay() && r.Overlay != "" {
 		return fmt.Errorf("%s fails only with the bug %s; in a checkout, build it in with\n"+
-			"  go run ./cmd/bugbank build %s\nand use the program that this makes",
+			"  go run ./cmd/bugbank build %s\nand use the resulting binary",
 			target, r.Overlay, r.Overlay)
 	}
 	return fmt.Errorf("%s does not fail", target)
 }
 
-// smallRun is what has come of making a run smaller.
+// smallRun is the result of shrinking a run.
 type smallRun struct {
 	*campaign.Outcome
-	text        string // how small it is, in a line
+	text        string // one line that compares its size with the original
 	interrupted bool
 }
 
@@ -134,24 +135,24 @@ func (s *smallRun) line() campaign.SeedLine {
 	return l
 }
 
-// shrinkRun makes a failed run smaller, and writes the folder of what comes out.
+// shrinkRun shrinks a failed run and writes the result to dir.
 func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int) *smallRun {
 	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
-	if r := failed.Repro; r != nil { // a fuzzer's run has limits
+	if r := failed.Repro; r != nil { // A run found by a fuzzer has its own limits.
 		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
 	}
 	made := 0
 	line := newStatusLine(p.stderr, p.json)
 	o.Progress = func(attempts int, best *sim.Result) {
 		if made = attempts; line.on {
-			line.show(fmt.Sprintf("%d/%d attempts: %s, %d steps; Ctrl-C ends it with that", attempts, runs, shrink.SizeText(best), best.Steps))
+			line.show(fmt.Sprintf("%d/%d attempts: %s, %d steps; Ctrl-C stops and keeps this run", attempts, runs, shrink.SizeText(best), best.Steps))
 		}
 	}
 	small := shrink.Run(ctx, failed.Result, o)
 	line.clear()
 	out := &smallRun{Outcome: campaign.OutcomeOf(small, ""), interrupted: ctx.Err() != nil}
 	if out.interrupted {
-		runs, out.text = made, fmt.Sprintf("; interrupted after %d attempts, and more may make it smaller", made)
+		runs, out.text = made, fmt.Sprintf("; interrupted after %d attempts; more attempts may shrink it further", made)
 		if kept, _ := keptSmall(dir, failed.Outcome); kept != nil && shrink.Bulk(kept.Result) <= shrink.Bulk(small) {
 			out.Outcome, out.text = kept.Outcome, "as before"+out.text
 			return out
@@ -159,7 +160,7 @@ func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome,
 	}
 	campaign.WriteSmall(out.Outcome, o.Again(small), dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: runs})
 	before, after := failed.Result, small
-	out.text = fmt.Sprintf("%s, of %d; %d steps, of %d; %.1f s, of %.1f%s", shrink.SizeText(after), before.Tape.Faults(), after.Steps, before.Steps,
+	out.text = fmt.Sprintf("%s (was %d), %d steps (was %d), %.1f s (was %.1f)%s", shrink.SizeText(after), before.Tape.Faults(), after.Steps, before.Steps,
 		float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9, out.text)
 	return out
 }
@@ -170,13 +171,12 @@ func (p *program) print(text string) error {
 }
 
 const (
-	// smallerRuns is how many attempts a hunt makes for each kind of failure unless it is told otherwise, and smallerKinds for how many kinds at most.
-	smallerRuns  = 1000
-	smallerKinds = 3
+	huntShrinkRuns  = 1000 // default number of attempts that a hunt spends on each kind of failure
+	huntShrinkKinds = 3    // how many kinds of failure a hunt shrinks at most
 )
 
 func (p *program) shrinkFlag(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&p.attempts, "shrink", smallerRuns, "make one run of each kind of failure smaller, with so many `attempts`; 0: none")
+	cmd.Flags().IntVar(&p.attempts, "shrink", huntShrinkRuns, "shrink one run of each kind of failure with this many `attempts`; 0 disables shrinking")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if p.attempts < 0 {
 			return fmt.Errorf("--shrink %d: must not be negative", p.attempts)
@@ -185,8 +185,8 @@ func (p *program) shrinkFlag(cmd *cobra.Command) {
 	}
 }
 
-// smaller makes one run of each kind of failure smaller. What cannot be repeated stays as it is.
-func (p *program) smaller(ctx context.Context, s *campaign.Summary) error {
+// shrinkFailures shrinks one run of each kind of failure. It skips runs that cannot be replayed.
+func (p *program) shrinkFailures(ctx context.Context, s *campaign.Summary) error {
 	done := map[string]bool{}
 	for _, failed := range s.Failed {
 		kind := failed.Fingerprint()
@@ -196,46 +196,47 @@ func (p *program) smaller(ctx context.Context, s *campaign.Summary) error {
 		if failed.Folder == "" || done[kind] {
 			continue
 		}
-		if done[kind] = true; len(done) > smallerKinds || ctx.Err() != nil {
-			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a way of its own; to make it smaller: %sshrink %s\n",
+		if done[kind] = true; len(done) > huntShrinkKinds || ctx.Err() != nil {
+			fmt.Fprintf(p.stderr, "simrun: seed %d fails in a different way; to shrink it: %sshrink %s\n",
 				failed.Seed, campaign.SimrunCommand(), campaign.ShellQuote(failed.Folder))
 			continue
 		}
 		small := p.smallOf(ctx, failed)
 		if small == nil {
-			fmt.Fprintf(p.stderr, "simrun: seed %d is not made smaller: this program does not make the same run of %s\n", failed.Seed, failed.Folder)
+			fmt.Fprintf(p.stderr, "simrun: seed %d was not shrunk: this build does not reproduce the run in %s\n", failed.Seed, failed.Folder)
 			continue
 		}
-		if err := p.tellSmall(small); err != nil {
+		if err := p.printSmall(small); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// smallOf is shrinkRun for a run of a hunt; nil if that cannot be repeated. A small run of it that has had as many attempts stays.
+// smallOf shrinks a failure that a hunt found, or returns nil if the run cannot be replayed. It reuses an earlier
+// result that had at least as many attempts.
 func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) *smallRun {
 	dir := filepath.Join(failed.Folder, campaign.SmallName)
 	if kept, attempts := keptSmall(dir, failed); kept != nil && attempts >= p.attempts {
-		return &smallRun{Outcome: kept.Outcome, text: "as before; simrun shrink makes it anew"}
+		return &smallRun{Outcome: kept.Outcome, text: "as before; simrun shrink shrinks it again"}
 	}
 	again := failsAgain(failed.Folder)
 	if again == nil || again.TraceHash != failed.TraceHash {
 		return nil
 	}
 	if !p.json {
-		fmt.Fprintf(p.stderr, "simrun: makes seed %d smaller, with %d attempts\n", failed.Seed, p.attempts)
+		fmt.Fprintf(p.stderr, "simrun: shrinking seed %d with up to %d attempts\n", failed.Seed, p.attempts)
 	}
 	return p.shrinkRun(ctx, again, dir, p.attempts)
 }
 
-func (p *program) tellSmall(small *smallRun) error {
+func (p *program) printSmall(small *smallRun) error {
 	if p.json {
 		line := small.line()
 		line.Type = "smaller"
 		return campaign.WriteLine(p.stdout, line)
 	}
-	lines := append([]string{fmt.Sprintf("seed %d, made smaller: %s", small.Seed, small.text)}, small.Story...)
+	lines := append([]string{fmt.Sprintf("seed %d, shrunk: %s", small.Seed, small.text)}, small.Story...)
 	for _, file := range small.NotWritten {
 		lines = append(lines, "not written: "+file)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// A run of somebody's own state machine can't be shrunk here; the command that repeats it is named.
+// simrun cannot shrink a run with a user's state machine, and prints the command that repeats it.
 func TestShrinkOfAForeignRun(t *testing.T) {
 	const command = "go test -run '^TestSeeds$/^seed=1$' example.com/theirs"
 	o := campaign.Options{Dir: t.TempDir(), Command: func(uint64) string { return command }, Workload: func() sim.Workload { panic("theirs") }}

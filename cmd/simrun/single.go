@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// watch has the flags of the commands that do one run.
+// watch holds the flags that run and replay share.
 type watch struct {
 	trace bool
 	until uint64
@@ -21,9 +21,9 @@ type watch struct {
 func (w *watch) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVar(&w.trace, "trace", false, "show every event on a line, with one column per replica")
+	f.BoolVar(&w.trace, "trace", false, "print every event, with one column per replica")
 	f.Uint64Var(&w.until, "until", 0, "stop before this `step`")
-	f.StringVar(&w.focus, "focus", "", "`features`, as in the hunt that found the seed")
+	f.StringVar(&w.focus, "focus", "", "the `features` given to the hunt that found the seed")
 }
 
 func (p *program) one() *cobra.Command {
@@ -34,13 +34,14 @@ func (p *program) one() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run --seed S",
 		Short: "Run one seed, or a scenario of your own",
-		Long: `run runs one seed and prints the result. If the run fails, it leaves a folder in
---out.
+		Long: `run simulates one seed and prints the result. If the run fails, it gets a directory
+under --out.
 
---scenario takes the scenario from a file instead of drawing it from the seed:
-the number of replicas, the faults that occur at random, and the faults that you
-schedule yourself. The seed (default 1) decides everything else.
-docs/testing-your-own.md has an example, docs/json.md describes every field.`,
+--scenario reads the scenario from a file instead of deriving it from the seed. A
+scenario sets the number of replicas, the faults to inject at random, and the
+faults to inject on your own schedule. The seed (default 1) determines the rest.
+docs/testing-your-state-machine.md has an example, and docs/formats.md describes
+every field.`,
 		Example: `  simrun run --seed 42
   simrun run --scenario cut-the-leader.json --trace | less -S
   simrun run --seed 42 --trace --until 2000 | less -S`,
@@ -62,10 +63,10 @@ docs/testing-your-own.md has an example, docs/json.md describes every field.`,
 			return p.single(w, s)
 		},
 	}
-	cmd.Flags().Uint64Var(&seed, "seed", 0, "the `seed`")
+	cmd.Flags().Uint64Var(&seed, "seed", 0, "the `seed` to run")
 	cmd.Flags().StringVar(&scenario, "scenario", "", "run the scenario in this `file`")
 	w.flags(cmd)
-	cmd.Flags().StringVar(&dir, "out", outDir, "`folder` for the output of a failing seed")
+	cmd.Flags().StringVar(&dir, "out", outDir, "`directory` for the output of a failing seed")
 	return cmd
 }
 
@@ -94,31 +95,32 @@ func (p *program) replay() *cobra.Command {
 	var w watch
 	cmd := &cobra.Command{
 		Use:   "replay FILE|SEED",
-		Short: "Repeat a run from its tape, or from its seed",
-		Long: `replay repeats a run exactly. FILE is the folder of a failing seed, or the
-repro.json in it; SEED is a number.
+		Short: "Replay a failing seed, or a recording of a real replica",
+		Long: `replay repeats a run exactly. FILE is the directory of a failing seed or the
+repro.json in it. SEED is a number.
 
-If the code has changed since the run was recorded, its tape is followed as far
-as it fits. The exit code is that of the run if it follows the tape to its end,
-or reaches the recorded failure. Otherwise it is 7, and the replay says nothing
-about the recorded run. For git bisect run, turn 7 into 125:
+repro.json holds the run's tape: every random decision, in order. If the code has
+changed since the run was recorded, replay follows the tape as far as it fits. If
+it reaches the end of the tape or the recorded failure, the exit code is that of
+the run. Otherwise the exit code is 7, and the replay proves nothing about the
+recorded run. For git bisect run, turn 7 into 125 (skip):
 
   simrun replay FILE; code=$?; [ $code = 7 ] && exit 125; exit $code
 
-A run with your own state machine or disks can only be repeated by the test that
-made it; replay prints the command.
+A run that used your own state machine or disks can only be replayed by the test
+that produced it; replay prints the command.
 
-FILE may also be a recording of a replica that ran on real sockets and disks
-(kvd start --record): its core is told everything once more, and must come to
-the same state. Several recordings of one cluster are judged together: they must
-have committed the same log, and elected one leader in a term.`,
+FILE may also be a recording of a real replica (kvd start --record). replay feeds
+the recorded inputs to a new Raft core, which must reach the same state. Several
+recordings from one cluster are also checked against each other: they must have
+committed the same log and elected at most one leader per term.`,
 		Example: `  simrun replay ` + outDir + `/seed-42
   simrun replay ` + outDir + `/seed-42 --trace --until 18231 | tail -n 50
   simrun replay 42 --json
   simrun replay /var/lib/kvd/recordings`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return errors.New("simrun replay needs a folder, a repro.json, a seed, or recordings")
+				return errors.New("simrun replay needs a directory, a repro.json, a seed, or recordings")
 			}
 			return nil
 		},
@@ -148,7 +150,7 @@ have committed the same log, and elected one leader in a term.`,
 	return cmd
 }
 
-// single does one run and prints it.
+// single executes one run and prints it.
 func (p *program) single(w watch, s *campaign.Single) error {
 	if _, err := sim.ParseFocus(w.focus); err != nil {
 		return err

@@ -2,7 +2,8 @@ package main
 
 import "github.com/seaworthy-raft/seaworthy/campaign"
 
-// keptSmall returns the run in a folder if it was made of the failed one and still fails, and with how many attempts; otherwise nil.
+// keptSmall returns the shrunk run in dir and the number of attempts that produced it. It returns nil unless that run
+// was derived from failed and still fails.
 func keptSmall(dir string, failed *campaign.Outcome) (kept *campaign.SingleOutcome, attempts int) {
 	from, ok := campaign.ReadOrigin(dir)
 	if !ok || from.TraceHash != failed.Line().TraceHash {
@@ -11,13 +12,13 @@ func keptSmall(dir string, failed *campaign.Outcome) (kept *campaign.SingleOutco
 	return failsAgain(dir), from.Attempts
 }
 
-// failsAgain returns the run in a folder if it fails exactly as it was recorded, and otherwise nil.
-func failsAgain(folder string) *campaign.SingleOutcome {
-	target, err := campaign.ParseTarget(folder)
+// failsAgain replays the run in dir. It returns nil unless the run fails exactly as recorded.
+func failsAgain(dir string) *campaign.SingleOutcome {
+	target, err := campaign.ParseTarget(dir)
 	if err != nil {
 		return nil
 	}
-	out, err := failing(target, folder)
+	out, err := failing(target, dir)
 	if err != nil || !out.Repeated() {
 		return nil
 	}

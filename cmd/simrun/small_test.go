@@ -35,13 +35,13 @@ func write(t *testing.T, name, text string) string {
 	return name
 }
 
-// A small run stays only if it is whole, is of the run beside it, and has had enough attempts.
+// An earlier shrunk run is reused only if it is complete, derives from the same run, and had enough attempts.
 func TestSmallRunStays(t *testing.T) {
 	dir := t.TempDir()
 	hunt := func(what, scenario, attempts string, stays bool) {
 		t.Helper()
 		said := fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), scenario), "--out", dir, "--shrink", attempts)
-		if strings.Contains(said, "made smaller: as before") != stays {
+		if strings.Contains(said, "shrunk: as before") != stays {
 			t.Errorf("%s: want that it stays: %t\n%s", what, stays, said)
 		}
 	}
@@ -81,7 +81,7 @@ func TestScenarioByHandStays(t *testing.T) {
 	}
 }
 
-// Who has edited a recorded run until it passes is told that it does not fail.
+// If a recorded run is edited so that it passes, the commands report that it does not fail.
 func TestEditedRunThatPasses(t *testing.T) {
 	dir := t.TempDir()
 	fails(t, "run", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir)

@@ -26,8 +26,7 @@ func styleFor(w io.Writer) campaign.Style {
 	return campaign.Style{Color: tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 }
 
-// statusLine is a line at the bottom of a terminal that is overwritten again and again. If
-// the output is not a terminal, it is off and prints nothing.
+// statusLine is a progress line that is redrawn in place. It prints nothing unless the output is a terminal.
 type statusLine struct {
 	file  *os.File
 	on    bool
@@ -56,8 +55,8 @@ func (l *statusLine) clear() {
 	}
 }
 
-// interruptible returns a context that ends with the first signal, so that a command can
-// finish with the results it has; a second signal ends the process at once.
+// interruptible returns a context that the first signal cancels, so that a command can finish with the results it has.
+// A second signal kills the process.
 func interruptible() (context.Context, context.CancelFunc) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -62,6 +63,9 @@ func scanWithKVD(t *testing.T, kvd, dir, peers, clients string, flags ...string)
 }
 
 func TestKVD(t *testing.T) {
+	if !testsize.Full() {
+		t.Skip("builds kvd; set SEAWORTHY_FULL=1 to run it (TestDataDirectories opens the released data in process)")
+	}
 	kvd := build(t, "kvd")
 	forEachRelease(t, func(t *testing.T, f fixture) {
 		t.Run("restore", func(t *testing.T) {

@@ -1,7 +1,7 @@
-// Package mutant is what mutated code asks at each place that package mutation may change: whether it is the one that is
-// changed in this process. Nothing else may import it.
+// Package mutant is the runtime support for code that package mutation has instrumented. At each mutation site, that
+// code calls this package to ask whether the site is the active mutant. No other code may import it.
 //
-// Every place has a number from 1 on. A process has at most one mutant, and notes which places it has come by.
+// Sites are numbered from 1. A process has at most one active mutant, and records which sites it reaches.
 package mutant
 
 import (
@@ -10,14 +10,15 @@ import (
 	"strconv"
 )
 
-// These variables of the environment say which mutant a process is, if any, and which file gets what it has seen: two bytes
-// for each number. The first is 1 if the place was reached or, if it is a condition, if that was false; the second, if it was true.
+// These environment variables select the active mutant, if any, and the file that receives the coverage. The file has
+// two bytes per site. The first is 1 if the site was reached or, for a condition, if it was false. The second is 1 if
+// the condition was true.
 const (
 	Active = "SEAWORTHY_MUTANT"
 	Seen   = "SEAWORTHY_MUTANT_SEEN"
 )
 
-// NumberMax is the largest number.
+// NumberMax is the largest site number.
 const NumberMax = 1<<15 - 1
 
 var (
@@ -33,13 +34,13 @@ func number() int {
 	return n
 }
 
-// On reports whether n is the mutant.
+// On reports whether n is the active mutant.
 func On(n int) bool {
 	seen[2*n] = 1
 	return n == active
 }
 
-// Condition returns c, or the contrary in the mutant.
+// Condition returns c, and !c in the mutant.
 func Condition(n int, c bool) bool {
 	if c {
 		seen[2*n+1] = 1
@@ -49,7 +50,7 @@ func Condition(n int, c bool) bool {
 	return c != (n == active)
 }
 
-// Less returns a < b, and a <= b in the mutant. The next three are alike.
+// Less returns a < b, and a <= b in the mutant.
 func Less[T cmp.Ordered](n int, a, b T) bool { return a < b || a == b && On(n) }
 
 // LessEqual returns a <= b, and a < b in the mutant.

@@ -2,7 +2,7 @@
 
 package mutant
 
-// note returns the memory for what is seen.
+// note allocates the coverage table.
 func note(name string) *[2 * (NumberMax + 1)]byte {
 	if name != "" {
 		panic(Seen + ": this needs a Unix system")

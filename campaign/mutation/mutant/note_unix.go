@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// note returns the memory for what is seen. It is that of the file name, if there is a name, so that nothing has to be written
-// when the process ends.
+// note allocates the coverage table. If name is not empty, the table is a memory mapping of that file, so that nothing
+// has to be written at exit.
 func note(name string) *[2 * (NumberMax + 1)]byte {
 	if name == "" {
 		return new([2 * (NumberMax + 1)]byte)

@@ -3,17 +3,19 @@ package campaign
 import (
 	"fmt"
 
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// pairs counts in how many runs two marks were both reached, up to two. Marks themselves are soon all there, and say no more; what has met in one run
-// goes on growing as long as hunts show something new.
+// pairs counts, for each pair of coverage marks, the runs that reached both, capped at two. A hunt soon reaches every
+// single mark, after which their count shows no progress. The number of pairs keeps growing for as long as the hunt
+// finds new behavior.
 type pairs [int(check.MarkCount) * (int(check.MarkCount) - 1) / 2]uint8
 
 func (p *pairs) add(marks *check.Marks) {
 	at := 0
 	for i := range marks {
-		row := p[at : at+i] // with the marks before it
+		row := p[at : at+i] // pairs of mark i with the marks before it
 		if at += i; marks[i] == 0 {
 			continue
 		}
@@ -32,7 +34,7 @@ func (p *pairs) merge(q *pairs) {
 	}
 }
 
-// seen returns how many pairs there were, and how many of them in one run only.
+// seen returns the number of pairs that occurred, and how many of them occurred in only one run.
 func (p *pairs) seen() (all, once uint64) {
 	for _, n := range p {
 		if n > 0 {
@@ -45,8 +47,8 @@ func (p *pairs) seen() (all, once uint64) {
 	return all, once
 }
 
-// newPairs estimates how many pairs the next run shows that none has shown yet, as Good and Turing did for species (Biometrika 40, 1953): as many as
-// there were once, divided by the number of runs.
+// newPairs estimates the number of new pairs in the next run. It uses the Good-Turing estimate (Biometrika 40, 1953):
+// the number of pairs seen exactly once, divided by the number of runs.
 func (s *Summary) newPairs() float64 {
 	if s.Seeds == 0 {
 		return 0
@@ -55,19 +57,19 @@ func (s *Summary) newPairs() float64 {
 	return float64(once) / float64(s.Seeds)
 }
 
-// pairsText says how much a hunt has seen, and how soon it would see something new.
+// pairsText reports how many pairs a hunt has seen, and how soon to expect a new one.
 func (s *Summary) pairsText() string {
 	all, once := s.pairs.seen()
-	text := grouped(all) + " pairs of marks in one run"
+	text := humanize.Comma(all) + " seen together in a run"
 	switch {
 	case once == 0:
 		return text
 	case once >= s.Seeds:
-		return fmt.Sprintf("%s; another seed would show about %s new", text, grouped(once/s.Seeds))
+		return fmt.Sprintf("%s; the next seed would add about %s", text, humanize.Comma(once/s.Seeds))
 	}
 	every := "seed"
 	if n := s.Seeds / once; n > 1 {
 		every = counted(n, "seed")
 	}
-	return fmt.Sprintf("%s; a new one would come about every %s", text, every)
+	return fmt.Sprintf("%s; expect a new pair about every %s", text, every)
 }

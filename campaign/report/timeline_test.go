@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// What did not happen leaves no line in the story, so it has to be said.
+// An election that did not happen leaves no line in the timeline, so the page must state it.
 func TestNobodyAskedForVotes(t *testing.T) {
 	r := NewRecorder(nil)
 	r.replica(2)
@@ -21,13 +21,14 @@ func TestNobodyAskedForVotes(t *testing.T) {
 	}
 }
 
-// Elections at the beginning of the recovery are not why a cluster is stuck, whether the last leader has stayed or nobody was elected after it.
+// Elections early in the recovery phase are not blamed for a stuck cluster, whether or not a leader remained
+// afterwards.
 func TestEarlyElectionsAreNotBlamed(t *testing.T) {
 	for _, until := range []uint64{9e9, 3e9} {
 		r := NewRecorder(nil)
 		r.healed = 1e9
 		r.notes.done = []span{{kind: spanLeader, from: 1e9, to: 2e9}, {kind: spanLeader, from: 2e9, to: until}}
-		if got := r.inVain(9e9); got != "" {
+		if got := r.leaderChurn(9e9); got != "" {
 			t.Errorf("with a leader until %s it says %q", seconds(until), got)
 		}
 	}
@@ -45,7 +46,7 @@ func TestWhatTheLastStepChanged(t *testing.T) {
 	}
 }
 
-// The first sentence has the right answer, if the model can tell it, and a version is called one.
+// The headline includes the correct answer if the model provides it, and labels versions as such.
 func TestRightAnswerIsNamed(t *testing.T) {
 	var h linearizability.History
 	id := h.Call(3, 1, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("a"), Value: []byte("b")}))
@@ -56,7 +57,7 @@ func TestRightAnswerIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := answersOf(linearizability.KV{}, &h, &r.Violation)
-	if got, want := wrongText(&h, &r.Violation, a), "Client 3 got the answer “not found”, where “ok, version 1” would have been right"; got != want {
+	if got, want := wrongText(&h, &r.Violation, a), "Client 3 got the answer “not found”, but the correct answer is “ok, version 1”"; got != want {
 		t.Errorf("it says %q, want %q", got, want)
 	}
 }
@@ -75,7 +76,7 @@ func TestWhereAnswersDiffer(t *testing.T) {
 	}
 }
 
-// The first sentence never quotes the same words as wrong and as right, nor an answer that nobody got.
+// The headline never quotes the same text as wrong and correct, nor an answer that no client received.
 func TestAnswersThatAreNotQuoted(t *testing.T) {
 	long := strings.Repeat("key=value ", 20)
 	if a := compare(long+"a", long+"b"); a.brief(a.Wrong) == a.brief(a.Right) {
@@ -99,11 +100,11 @@ func TestStateIsFoldedAway(t *testing.T) {
 	}
 }
 
-// An answer that was right once is told from one that never was.
+// A stale answer is distinguished from one that was never correct.
 func TestWhyAnAnswerIsWrong(t *testing.T) {
 	for want, read := range map[string]kv.Reply{
-		"would have been right before entry 1": {Status: kv.StatusNotFound},
-		"it is not a stale one":                {Status: kv.StatusOK, Value: []byte("c"), Version: 1},
+		"would have been correct before entry 1": {Status: kv.StatusNotFound},
+		"it is not stale":                        {Status: kv.StatusOK, Value: []byte("c"), Version: 1},
 	} {
 		var h linearizability.History
 		put := h.Call(1, 1, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("a"), Value: []byte("b")}))
@@ -122,15 +123,15 @@ func TestWhyAnAnswerIsWrong(t *testing.T) {
 	}
 }
 
-// Who never gets beyond pre-votes has asked for no vote, and has raised no term.
+// A replica that never gets beyond pre-votes has not requested votes or raised its term.
 func TestPreVotesAreNoVotes(t *testing.T) {
 	for want, roles := range map[string][]core.Role{
-		"who would vote for it, without standing for election": {core.RolePreCandidate, core.RoleFollower, core.RolePreCandidate},
-		"asks for votes 2 times":                               {core.RolePreCandidate, core.RoleCandidate, core.RolePreCandidate},
+		"and never becomes a candidate": {core.RolePreCandidate, core.RoleFollower, core.RolePreCandidate},
+		"asks for votes 2 times":        {core.RolePreCandidate, core.RoleCandidate, core.RolePreCandidate},
 	} {
 		r := NewRecorder(nil)
 		for _, role := range roles {
-			r.tell(&sim.TraceEvent{Kind: sim.TraceRole, Words: [4]uint64{uint64(role)}})
+			r.addToTimeline(&sim.TraceEvent{Kind: sim.TraceRole, Words: [4]uint64{uint64(role)}})
 		}
 		if lines, _ := r.story(); len(lines) != 1 || !strings.Contains(lines[0].Text, want) {
 			t.Errorf("%v: %v, want %q", roles, lines, want)
@@ -138,20 +139,20 @@ func TestPreVotesAreNoVotes(t *testing.T) {
 	}
 }
 
-// Each place at which entries wait is named, and no other.
+// The explanation names every stage at which entries wait, and no other.
 func TestWhatHoldsUpALeader(t *testing.T) {
-	const nothing = "Every member that runs has acknowledged them all. Look at what the leader does next: with requests, and with what it owes others."
+	const nothing = "Every running member has acknowledged all entries. Look at how the leader handles new requests, and at the messages that it should send."
 	for _, c := range []struct {
 		change func(l *leadership, leader *look)
 		want   string
 	}{
 		{func(*leadership, *look) {}, nothing},
 		{func(_ *leadership, s *look) { s.Commit, s.Term = 8, 2 }, nothing}, // all are of an earlier term
-		{func(_ *leadership, s *look) { s.Commit = 8 }, "A majority has acknowledged up to entry 9, and it has committed only up to 8."},
-		{func(_ *leadership, s *look) { s.Persisted = 4 }, "Its disk has them only up to entry 4."},
+		{func(_ *leadership, s *look) { s.Commit = 8 }, "A majority has acknowledged up to entry 9, but the leader has committed only up to 8."},
+		{func(_ *leadership, s *look) { s.Persisted = 4 }, "Its disk has synced only up to entry 4."},
 		{func(_ *leadership, s *look) { s.Applied = 2 }, "Committed entries wait for state machines: r1 has applied 2 of 9."},
-		{func(_ *leadership, s *look) { s.Commit, s.Applied = 10, 10 }, "r2 has them all, and knows of 9 of the 10 that are committed."},
-		{func(l *leadership, _ *look) { l.peers[1].Lost = true }, "r2 counts for nothing, as its disk has lost entries."},
+		{func(_ *leadership, s *look) { s.Commit, s.Applied = 10, 10 }, "r2 has all entries, but its commit index is 9 and the leader's is 10."},
+		{func(l *leadership, _ *look) { l.peers[1].Lost = true }, "r2 does not count toward a quorum, because its disk lost entries."},
 		{func(l *leadership, _ *look) {
 			l.peers[1] = progress.Progress{ID: 2, Match: 3, Next: 4, State: progress.Replicate}
 		}, "r2 has acknowledged 3 of them, and the leader has yet to send it entry 4."},
@@ -168,6 +169,26 @@ func TestWhatHoldsUpALeader(t *testing.T) {
 		c.change(l, s)
 		if got, want := l.holdsUp(looks, 0), "Replica 1 leads, with a log of 9 entries. "+c.want; got != want {
 			t.Errorf("it says %q, want %q", got, want)
+		}
+	}
+}
+
+// The timeline says that fault injection stops only if a fault was injected.
+func TestRecoveryPhaseMentionsFaultsOnlyIfThereWereAny(t *testing.T) {
+	for _, faults := range []bool{false, true} {
+		s := sim.Plain()
+		s.FaultNanos = 1e9
+		if faults {
+			s.Faults, s.Nemesis = sim.FaultSet(0).With(sim.FaultIsolate), sim.NemesisScenario{EveryNanos: 200e6, DurationNanos: 100e6}
+		}
+		r := NewRecorder(nil)
+		sim.Run(&sim.Options{Seed: 1, Scenario: &s, Trace: r.Add})
+		var text string
+		for _, n := range r.notable {
+			text += n.text + "\n"
+		}
+		if !strings.Contains(text, "The recovery phase begins") || strings.Contains(text, "Fault injection stops") != faults {
+			t.Errorf("faults=%t:\n%s", faults, text)
 		}
 	}
 }

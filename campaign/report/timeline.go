@@ -9,53 +9,55 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Bounds of the story: events in memory, and lines on the page.
+// Limits on the timeline: events in memory, and lines on the page.
 const (
-	toldMax    = 2_000
-	storyLines = 14
+	notableMax    = 2_000
+	timelineLines = 14
 )
 
-// told is one line of the story in the making.
-type told struct {
+// notable is an event for the timeline, before it is formatted as a line.
+type notable struct {
 	step, at uint64
 	replica  int
 	text     string
 	down     bool // a replica goes down
-	// campaigns counts the elections that a replica stood for one after another without winning one, since at; to is when the last began.
+	// campaigns counts the consecutive elections that the replica started without winning one. The first began at the
+	// time at, and the last at the time to.
 	campaigns int
-	asks      bool // it only asks who would vote for it
-	stood     bool // at least once it has asked for the votes themselves
+	asks      bool // the last one is only a pre-vote
+	stood     bool // at least one was a real election
 	term      uint64
 	to        uint64
 }
 
-// line is one line of the story.
+// line is one line of the timeline.
 type line struct {
 	Step    uint64
 	Seconds string
 	Text    string
-	Listed  bool // the list of events goes back so far
+	Listed  bool // the event list goes back this far
 }
 
-// tell adds an event to the story, if it is one that people ask about: who leads, who fails to, who votes, who is gone, what was broken.
-func (r *Recorder) tell(e *sim.TraceEvent) {
+// addToTimeline adds an event to the timeline if it is notable: an election, a leader or membership change, a crash or
+// restart, or a fault.
+func (r *Recorder) addToTimeline(e *sim.TraceEvent) {
 	if e.At > r.until && e.Kind != sim.TraceFailure {
 		return
 	}
 	who := fmt.Sprintf("Replica %d", e.Replica+1)
-	t := told{step: e.Step, at: e.At, to: e.At, replica: e.Replica}
+	t := notable{step: e.Step, at: e.At, to: e.At, replica: e.Replica}
 	switch e.Kind {
 	case sim.TraceRole:
 		t.term = e.Field("term")
 		led, standing := r.leads(e.Replica), r.standing(e.Replica)
 		switch role := core.Role(e.Field("role")); {
 		case role == core.RoleLeader:
-			if standing >= 0 { // the election that it has won
-				r.told = slices.Delete(r.told, standing, standing+1)
+			if standing >= 0 { // It has won that election.
+				r.notable = slices.Delete(r.notable, standing, standing+1)
 			}
 			t.text = fmt.Sprintf("%s becomes leader of term %d.", who, t.term)
 		case role != core.RoleFollower && standing >= 0:
-			c := &r.told[standing]
+			c := &r.notable[standing]
 			if role == core.RolePreCandidate {
 				c.campaigns++
 			}
@@ -65,26 +67,26 @@ func (r *Recorder) tell(e *sim.TraceEvent) {
 		case role != core.RoleFollower:
 			t.campaigns, t.asks, t.stood = 1, role == core.RolePreCandidate, role == core.RoleCandidate
 		case led:
-			t.text = fmt.Sprintf("%s steps down, as there is a later term: %d.", who, t.term)
+			t.text = fmt.Sprintf("%s steps down, because it has seen the later term %d.", who, t.term)
 			if t.term == uint64(r.replicas[e.Replica].last.Term) {
-				t.text = who + " steps down in its own term: it hears no majority, or it gives up the lead."
+				t.text = who + " steps down in its own term: it has lost contact with a majority, or it resigns."
 			}
 		default:
 			return
 		}
 	case sim.TraceMembers:
 		if e.Core == nil || e.Core.Status().Role != core.RoleLeader {
-			return // the others only hear of it
+			return // Followers only replicate the change.
 		}
 		c := e.Core.Configuration()
-		t.text = fmt.Sprintf("%s changes the members with entry %d. %s", who, c.Index, membersText(&c))
+		t.text = fmt.Sprintf("%s changes the membership with entry %d. %s", who, c.Index, membersText(&c))
 	case sim.TraceSend, sim.TraceHeld, sim.TraceLost:
 		if e.Message == nil || e.Message.Kind != core.KindTimeoutNow {
 			return
 		}
-		t.text = fmt.Sprintf("%s tells replica %d to take over.", who, e.Message.To)
-		if n := len(r.told); n > 0 && r.told[n-1].text == t.text {
-			return // it says so until it is heard
+		t.text = fmt.Sprintf("%s asks replica %d to take over as leader (TimeoutNow).", who, e.Message.To)
+		if n := len(r.notable); n > 0 && r.notable[n-1].text == t.text {
+			return // The leader repeats the request until it succeeds.
 		}
 	case sim.TraceStart:
 		if e.Field("boot") == 1 && e.Step == 0 {
@@ -92,45 +94,49 @@ func (r *Recorder) tell(e *sim.TraceEvent) {
 		}
 		t.text = who + " starts."
 		if e.Field("boot") > 1 {
-			t.text = who + " starts again."
+			t.text = who + " restarts."
 		}
 	case sim.TraceDown:
 		t.down, t.text = true, fmt.Sprintf("%s goes down (%s).", who, whyDown(e))
 		if r.healed > 0 && e.At == r.healed {
-			t.text = who + " is taken down on purpose: the others have to do without it."
+			t.text = who + " is stopped on purpose: the others must recover without it."
 		}
-	case sim.TraceFault: // which says how long it lasts
-		if n := len(r.told); !e.Lasts && n > 0 && r.told[n-1].down && r.told[n-1].at == e.At {
-			return // what it did has just been told
+	case sim.TraceFault: // The event includes the fault's duration.
+		if n := len(r.notable); !e.Lasts && n > 0 && r.notable[n-1].down && r.notable[n-1].at == e.At {
+			return // The previous line already shows its effect.
 		}
 		t.replica, t.text = -1, "Fault: "+faultText(e)+"."
 		if r.healed > 0 && e.Lasts {
-			t.text = "What stays as it is: " + faultText(e) + "."
+			t.text = "Permanent fault: " + faultText(e) + "."
 		}
 	case sim.TracePhase:
 		if e.Field("phase") != 1 {
 			return
 		}
 		r.healed = e.At
-		t.text = "The faults have ended. From here on the cluster has to recover."
+		t.text = "The recovery phase begins: from now on the cluster must make progress."
+		if r.counts[sim.TraceFault] > 0 {
+			t.text = "Fault injection stops. " + t.text
+		}
 	default:
 		return
 	}
-	if r.told = append(r.told, t); len(r.told) > 2*toldMax {
-		r.told = slices.Delete(r.told, 0, toldMax)
+	if r.notable = append(r.notable, t); len(r.notable) > 2*notableMax {
+		r.notable = slices.Delete(r.notable, 0, notableMax)
 	}
 }
 
-// Story returns the last things that happened before the failure, in sentences, each with its time. The run must be over.
+// Story returns the timeline: the last notable events before the failure, one sentence each, with its time. Call it
+// only after the run has ended.
 func (r *Recorder) Story() (all []string) {
 	lines, left := r.story()
-	if f := r.failure; f != nil && f.Replica >= 0 && f.At <= r.until && f.Property != sim.PropertyNoPanic.Name { // a panic leaves a step half done
+	if f := r.failure; f != nil && f.Replica >= 0 && f.At <= r.until && f.Property != sim.PropertyNoPanic.Name { // A panic leaves a step half done.
 		r.look()
 		r.replica(f.Replica)
 		lines = append(lines, r.changed(f.Replica, f.Step, f.At)...)
 	}
 	if left > 0 {
-		all = append(all, fmt.Sprintf("(%d things before that)", left))
+		all = append(all, fmt.Sprintf("(%d earlier events omitted)", left))
 	}
 	for _, l := range lines {
 		all = append(all, fmt.Sprintf("%10s  %s", l.Seconds, l.Text))
@@ -138,7 +144,7 @@ func (r *Recorder) Story() (all []string) {
 	return all
 }
 
-// membersText says who votes in a configuration, and who does not.
+// membersText lists the voters and learners of a configuration.
 func membersText(c *core.Configuration) string {
 	list := func(ids []core.ReplicaID) string {
 		names := make([]string, len(ids))
@@ -152,16 +158,16 @@ func membersText(c *core.Configuration) string {
 		text += "; a majority of " + list(c.Outgoing) + " is needed too"
 	}
 	if len(c.Learners) > 0 {
-		text += ". Learners, who count for no majority: " + list(c.Learners)
+		text += ". Learners (non-voting): " + list(c.Learners)
 	}
 	return text + "."
 }
 
-// whyDown returns why a process has ended.
+// whyDown returns the reason why a replica's process stopped.
 func whyDown(e *sim.TraceEvent) string {
-	why := [...]string{"not started", "crash", "power loss", "shut down", "taken away"}[min(e.Field("why"), 4)]
+	why := [...]string{"not started", "crash", "power loss", "shut down", "removed"}[min(e.Field("why"), 4)]
 	if e.Field("lost") != 0 {
-		why += ", and what was not synced is lost"
+		why += "; unsynced writes are lost"
 	}
 	return why
 }
@@ -171,28 +177,28 @@ func (r *Recorder) leads(replica int) bool {
 	return replica < len(r.replicas) && r.replicas[replica].last.Role == core.RoleLeader && r.replicas[replica].last.up
 }
 
-// standing returns the line about the elections that the replica stands for, if nothing has happened to anybody since but elections without a
-// winner; otherwise -1.
+// standing returns the position of the replica's current series of elections in the timeline, if only unsuccessful
+// elections have happened since. Otherwise it returns -1.
 func (r *Recorder) standing(replica int) int {
-	for i := len(r.told) - 1; i >= 0 && r.told[i].campaigns > 0; i-- {
-		if r.told[i].replica == replica {
+	for i := len(r.notable) - 1; i >= 0 && r.notable[i].campaigns > 0; i-- {
+		if r.notable[i].replica == replica {
 			return i
 		}
 	}
 	return -1
 }
 
-// story returns the last lines, and how many are left out.
+// story returns the last lines of the timeline, and the number of earlier lines.
 func (r *Recorder) story() (lines []line, left int) {
-	left = max(0, len(r.told)-storyLines)
-	for _, t := range r.told[left:] {
+	left = max(0, len(r.notable)-timelineLines)
+	for _, t := range r.notable[left:] {
 		switch {
 		case t.campaigns > 1 && !t.stood:
-			t.text = fmt.Sprintf("Replica %d asks %d times until %s who would vote for it, without standing for election.", t.replica+1, t.campaigns, seconds(t.to))
+			t.text = fmt.Sprintf("Replica %d starts %d pre-votes until %s, and never becomes a candidate.", t.replica+1, t.campaigns, seconds(t.to))
 		case t.campaigns > 1:
 			t.text = fmt.Sprintf("Replica %d asks for votes %d times until %s, and is not elected.", t.replica+1, t.campaigns, seconds(t.to))
 		case t.asks:
-			t.text = fmt.Sprintf("Replica %d asks who would vote for it in term %d.", t.replica+1, t.term+1)
+			t.text = fmt.Sprintf("Replica %d starts a pre-vote for term %d.", t.replica+1, t.term+1)
 		case t.campaigns == 1:
 			t.text = fmt.Sprintf("Replica %d asks for votes in term %d.", t.replica+1, t.term)
 		}
@@ -205,10 +211,10 @@ func (r *Recorder) line(step, at uint64, text string) line {
 	return line{step, seconds(at), text, len(r.events) > 0 && r.events[0].step <= step}
 }
 
-// lastDone is how many of the last things that a replica did are told.
+// lastDone is how many of a replica's last actions the timeline shows.
 const lastDone = 3
 
-// done returns the last things that a replica did up to a step: what it received, what reached its disk, and what its state machine did.
+// done returns a replica's last actions up to a step: messages received, writes synced, and state machine tasks.
 func (r *Recorder) done(replica int, step uint64) (lines []line) {
 	for i := len(r.events) - 1; i >= 0 && len(lines) < lastDone; i-- {
 		e := &r.events[i]
@@ -220,7 +226,7 @@ func (r *Recorder) done(replica int, step uint64) (lines []line) {
 		case sim.TraceDeliver:
 			text = fmt.Sprintf("Replica %d receives from replica %d: %s.", replica+1, e.peer, text)
 		case sim.TraceDurable:
-			text = fmt.Sprintf("Replica %d has synced its disk, up to its %s.", replica+1, strings.ReplaceAll(text, "=", " number "))
+			text = fmt.Sprintf("Replica %d has synced its disk up to %s.", replica+1, strings.ReplaceAll(text, "=", " number "))
 		case sim.TraceTask:
 			words := strings.Fields(text)
 			text = fmt.Sprintf("The state machine of replica %d: %s.", replica+1, strings.ReplaceAll(strings.Join(words[:min(len(words), 2)], ", "), "=", " "))
@@ -233,7 +239,7 @@ func (r *Recorder) done(replica int, step uint64) (lines []line) {
 	return lines
 }
 
-// changed returns a line about what a step has changed in a running replica, if anything.
+// changed returns a line that lists how a step changed a running replica, if it did.
 func (r *Recorder) changed(replica int, step, at uint64) []line {
 	before, after := r.looksAround(step)
 	b, a := &before[replica], &after[replica]
@@ -246,7 +252,7 @@ func (r *Recorder) changed(replica int, step, at uint64) []line {
 	add("role", b.Role, a.Role)
 	add("term", b.Term, a.Term)
 	add("vote", named(b.Vote), named(a.Vote))
-	add("last entry", b.Last, a.Last)
+	add("last entry (index@term)", b.Last, a.Last)
 	add("commit index", b.Commit, a.Commit)
 	add("applied index", b.Applied, a.Applied)
 	if !b.up || !a.up || len(parts) == 0 {

@@ -6,14 +6,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// What a run needs depends on where it came from. In a plain scenario others that fail in the same way are found soon, and
-// one of them may need less.
+// How far a run shrinks depends on the run. In a simplified scenario, other seeds soon fail in the same way, and one of
+// them may shrink further.
 const (
 	startsMax  = 20
-	startSteps = 1_000_000 // of all runs that are tried, about
+	startSteps = 1_000_000 // approximate limit on the steps of all runs tried
 )
 
-// startAgain looks for other runs that fail in the same way, makes each of them small, and keeps the smallest.
+// startAgain looks for other seeds that fail in the same way, shrinks each of them, and keeps the smallest.
 func (s *shrinker) startAgain() {
 	least := s.best
 	runs := s.attempts + int(startSteps/max(1, least.Steps))

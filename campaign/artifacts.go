@@ -16,15 +16,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// The files in the folder of a failing seed, in the order in which they are written:
-// the smallest and most needed come first.
+// The files in the directory of a failing seed. They are written in this order, the smallest and most important first:
 //
-//	repro.json    seed, code, scenario, tape
-//	summary.txt   the story, and the command that repeats it
-//	scenario.json of a small run, or a short one of a given scenario: all of it as a directed scenario
-//	history.json  what the clients asked and were told
+//	repro.json    seed, code version, scenario and tape
+//	summary.txt   the failure, its timeline, and the command that repeats it
+//	scenario.json the whole run as a scenario; only for a shrunk run or a short run of a given scenario
+//	history.json  the clients' requests and answers
 //	report.html   a page that explains the run
-//	trace.jsonl   every event of the run, one JSON object per line
+//	trace.jsonl   every event, one JSON object per line
 const (
 	summaryName  = "summary.txt"
 	scenarioName = "scenario.json"
@@ -33,15 +32,14 @@ const (
 	reportName   = "report.html"
 )
 
-// CheckDir returns an error if folders of failing seeds could not be written below
-// dir, so that this is known before any seed has failed. It leaves nothing behind,
-// not even a folder.
+// CheckDir returns an error if the directories of failing seeds could not be written under dir, so that a caller can
+// find out before any seed runs. It removes everything that it creates.
 func CheckDir(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	// missing is the topmost folder that does not exist yet; all from there down are
-	// removed again. A dangling symbolic link exists, and must not be removed.
+	// missing is the topmost directory that does not exist yet; it and those below it are removed again. A dangling
+	// symbolic link counts as existing, and must not be removed.
 	missing := ""
 	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {
 		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) || d == filepath.Dir(d) {
@@ -53,32 +51,31 @@ func CheckDir(dir string) error {
 	if err == nil {
 		var f *os.File
 		if f, err = os.CreateTemp(dir, ".writable-"); err == nil {
-			_, err = f.WriteString("can this folder be written to?\n")
+			_, err = f.WriteString("can this directory be written to?\n")
 			err = errors.Join(err, f.Close(), os.Remove(f.Name()))
 		}
 	}
 	for d := filepath.Clean(dir); missing != ""; d = filepath.Dir(d) {
-		if os.Remove(d) != nil || d == missing { // somebody else may have put something there
+		if os.Remove(d) != nil || d == missing { // Another process may have created files there.
 			break
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("folders of failing seeds cannot be written to %s: %w", dir, err)
+		return fmt.Errorf("the output of failing seeds cannot be written to %s: %w", dir, err)
 	}
 	return nil
 }
 
-// leaveFolder runs a failing seed again to record it, and writes its folder. If the two
-// runs differ, the verdict becomes nondeterminism, whatever else was wrong. Files that
-// could not be written are listed in out.NotWritten. If the usual folder must not be
-// overwritten, the new one gets a numbered name.
+// leaveFolder runs a failing seed again to record it, and writes its directory. If the two runs differ, the verdict
+// becomes nondeterminism, whatever else was wrong. Files that could not be written are listed in out.NotWritten. If the
+// usual directory must not be overwritten, the new one gets a numbered name.
 func (o *Options) leaveFolder(out *Outcome) {
 	so := o.simOptions(out.Seed)
 	so.Source = choice.NewRecording(out.Seed)
 	o.record(out, so, output.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
 }
 
-// SeedFolder returns the name of the folder for a seed that fails.
+// SeedFolder returns the name of the directory for a failing seed.
 func SeedFolder(seed uint64) string {
 	name := "seed-" + seedText(seed)
 	if row := Overlay(); row != "" {
@@ -87,10 +84,11 @@ func SeedFolder(seed uint64) string {
 	return name
 }
 
-// directedMax is how many decisions a scenario is written with at most.
+// directedMax is the maximum number of decisions in a generated scenario.json.
 const directedMax = 1000
 
-// directed returns a scenario that makes the run r by itself, or nil if that was drawn, is too large, or needs a fuzzer's bound on decisions.
+// directed returns a scenario that reproduces r without a seed. It returns nil if r's scenario was drawn from a seed,
+// if r has too many decisions, or if r depends on a fuzzer's limit on decisions.
 func (o *Options) directed(so *sim.Options, r *sim.Result) *sim.Scenario {
 	if so.Scenario == nil || r.Tape == nil || r.Tape.Faults() > directedMax {
 		return nil
@@ -103,7 +101,7 @@ func (o *Options) directed(so *sim.Options, r *sim.Result) *sim.Scenario {
 	return &s
 }
 
-// hasOwnScenario reports whether a folder has a scenario.json that no run has left there.
+// hasOwnScenario reports whether dir has a scenario.json that the user wrote, as opposed to a generated one.
 func hasOwnScenario(dir string) bool {
 	text, err := os.ReadFile(filepath.Join(dir, scenarioName))
 	if err != nil {
@@ -127,20 +125,20 @@ func isInputScenario(dir string, s *sim.Scenario) bool {
 	return err == nil && same
 }
 
-// WriteArtifacts repeats a failing run, as so describes it, and writes its folder dir. It
-// is for runs that a seed alone does not determine. The source must be a fresh one that
-// records, and must give the run that out is of. Files that could not be written are listed
-// in out.NotWritten. It replaces an earlier run in dir, but writes nothing if that run was
-// nondeterministic, or if dir has files of the same names that belong to no run.
+// WriteArtifacts repeats a failing run and writes its files to dir. It is for runs that a seed alone does not
+// determine. so must reproduce the run that out describes, and its Source must be unused and must record. Files that
+// could not be written are listed in out.NotWritten.
+//
+// WriteArtifacts replaces an earlier run in dir. It writes nothing if that run was nondeterministic, or if dir has
+// files with the same names that do not belong to a run.
 func WriteArtifacts(out *Outcome, so *sim.Options, dir string) {
 	var o Options
 	o.setDefaults()
 	o.record(out, so, dir)
 }
 
-// record repeats the run that so describes, with a source that records, and writes the
-// folder dir. It runs it twice: once to collect everything except for the trace, and at
-// last once more to write the trace, which may be larger than the disk.
+// record repeats the run that so describes and writes its files to dir. It executes the run twice: first to collect
+// everything but the trace, and then to write the trace. The trace comes last because it may fill the disk.
 func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	events := report.NewRecorder(out.Failure)
 	so.Trace, so.KeepHistory = events.Add, true
@@ -151,7 +149,7 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 		}
 	}
 
-	out.tell(events)
+	out.setTimeline(events)
 	if err := output.CheckRunDir(dir); err != nil {
 		out.NotWritten = []string{err.Error()}
 		return
@@ -162,11 +160,11 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	if f.write(reproName, repro.write) {
 		out.Folder = dir
 	}
-	has := r.History != nil // a run that panicked early has none
+	has := r.History != nil // A run that panicked early has no history.
 	others := []string{reproName}
 	scenario := o.directed(so, r)
 	if scenario != nil && theirs {
-		scenario, f.failed = nil, append(f.failed, scenarioName+": the one that is there was written by hand")
+		scenario, f.failed = nil, append(f.failed, scenarioName+": the existing file was written by hand")
 	}
 	if scenario != nil {
 		others = append(others, scenarioName)
@@ -179,13 +177,13 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	}
 	others = append(others, reportName, traceName)
 	f.write(summaryName, func(w io.Writer) error {
-		_, err := io.WriteString(w, storyText(out, r, repro.Code, others))
+		_, err := io.WriteString(w, summaryFileText(out, r, repro.Code, others))
 		return err
 	})
 	if scenario != nil {
 		f.write(scenarioName, func(w io.Writer) error { return writeIndented(w, scenario) })
 	} else if !theirs {
-		_ = os.Remove(filepath.Join(dir, scenarioName)) // of an earlier run, if there is one
+		_ = os.Remove(filepath.Join(dir, scenarioName)) // left by an earlier run, if it exists
 	}
 	if has {
 		f.write(historyName, func(w io.Writer) error { return r.History.Write(w, r.Model) })
@@ -202,7 +200,7 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	out.NotWritten = f.failed
 }
 
-// folder writes files, each whole or not at all.
+// folder writes files into a directory, each completely or not at all.
 type folder struct {
 	dir    string
 	create func(name string) (io.WriteCloser, error)
