@@ -1,5 +1,5 @@
-// Command bench compares the core with etcd's: the same replicas in one loop, each
-// program measured in turn, on this machine and in this run.
+// Command bench compares this project's Raft core with etcd's. Each program runs three replicas in one loop, and the
+// programs are measured in turn within a single run.
 //
 //	cd bench && go run . [-rounds 5] [-for 1s]
 package main
@@ -19,14 +19,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/bench/measure"
 )
 
-// programs are the folders of this module and of those inside it, ours first.
+// programs lists the directories of the measured programs, this project's first.
 var programs = []string{"seaworthy", "etcd36", "etcd37"}
 
 var loads = []measure.Load{{Batch: 1}, {Batch: 16}, {Batch: 256}, {Batch: 1, Codec: true}, {Batch: 16, Codec: true}, {Batch: 256, Codec: true}}
 
 func main() {
 	rounds := flag.Int("rounds", 5, "how often each program is measured; medians are shown")
-	length := flag.Duration("for", time.Second, "how long each time")
+	length := flag.Duration("for", time.Second, "length of each measurement")
 	flag.Parse()
 	if err := run(*rounds, *length); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -44,7 +44,7 @@ func run(rounds int, length time.Duration) error {
 		build := exec.Command("go", "build", "-C", p, "-o", filepath.Join(dir, p), ".")
 		build.Stderr = os.Stderr
 		if err := build.Run(); err != nil {
-			return fmt.Errorf("build %s (run this in the folder bench): %w", p, err)
+			return fmt.Errorf("build %s (run this in the directory bench): %w", p, err)
 		}
 	}
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)

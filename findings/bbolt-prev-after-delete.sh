@@ -1,8 +1,8 @@
 #!/bin/sh
-# In a bbolt transaction that has deleted keys, a walk from the last key back to the first can end in the middle, without an error.
-# Prev takes a page that the deletes have emptied for the beginning of the bucket. One would guess that it steps over such a page,
-# as Next does in the same transaction. The documentation warns of a cursor that was there before a change; this one is made after it.
-# It matters to those who delete a range and look for the greatest key below it before they commit: after the commit all is well.
+# In a bbolt transaction that has deleted keys, a backward iteration can stop in the middle of the bucket without an
+# error. Prev mistakes a page that the deletes have emptied for the start of the bucket, whereas Next skips such a page.
+# The documentation warns about cursors created before a change, but this cursor is created after it. This affects code
+# that deletes a range and then looks for the greatest key below it before committing. After the commit, Prev works.
 #
 # Seen with go.etcd.io/bbolt v1.5.1 and go1.26.8 on linux/amd64; the output was:
 #
@@ -12,7 +12,7 @@
 #   committed
 #   Prev, from the last: 800 keys, the last is 0000
 #
-# Exit code 0: it is still so. Needs go and the network. Writes to a temporary folder only.
+# Exits with 0 if the behavior is unchanged. Needs go and the network. Writes only to a temporary directory.
 set -eu
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT

@@ -1,15 +1,15 @@
 #!/bin/sh
-# dragonboat's log plugin "tan" takes some 2 GiB of memory for each NodeHost at its start, before there is any entry, and keeps them.
-# The default log, on pebble, takes a few MiB. One would guess that a log which is a plain file needs less than a key-value store.
-# It matters to those who run several hosts in one process, or compare garbage collection: with so much live memory Go's collector
-# hardly ever runs.
+# dragonboat's log plugin "tan" allocates about 2 GiB for each NodeHost at startup, before there is any entry, and keeps
+# that memory. The default log, on pebble, takes a few MiB, although a plain file log might be expected to need less
+# than a key-value store. This matters when running several hosts in one process, or when comparing garbage collection:
+# with so much live memory, Go's collector hardly ever runs.
 #
 # Seen with github.com/lni/dragonboat/v4 v4.0.0-20250723143628-076c7f6497dc and go1.26.8 on linux/amd64; the output was:
 #
 #   default: 4 MiB live after the start
 #   tan: 2050 MiB live after the start
 #
-# Exit code 0: it is still so. Needs go and the network. Writes to a temporary folder only.
+# Exits with 0 if the behavior is unchanged. Needs go and the network. Writes only to a temporary directory.
 set -eu
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT

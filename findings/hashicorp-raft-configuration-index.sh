@@ -1,8 +1,8 @@
 #!/bin/sh
-# In hashicorp/raft, GetConfiguration gives the members as they are now, and always 0 as the index of the entry that says so. Stats has
-# the same 0 as latest_configuration_index. One would guess the index of the last change: the comment above the method promises it.
-# It matters to those who pass such an index as prevIndex, to change the members only as they have read them: it has to come from the
-# answer to the change before, as below.
+# In hashicorp/raft, GetConfiguration returns the current members, but always with index 0, and Stats reports 0 as
+# latest_configuration_index. The method's comment promises the index of the last change. This affects code that passes
+# that index as prevIndex to make a membership change conditional: it has to take the index from the result of the
+# previous change instead, as below.
 #
 # Seen with github.com/hashicorp/raft v1.8.0 and go1.26.8 on linux/amd64; the output was:
 #
@@ -12,7 +12,7 @@
 #   AddNonvoter c, with prevIndex 3: index 4
 #   GetConfiguration: servers [a b c], index 0
 #
-# Exit code 0: it is still so. Needs go and the network. Writes to a temporary folder only.
+# Exits with 0 if the behavior is unchanged. Needs go and the network. Writes only to a temporary directory.
 set -eu
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT

@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// benchmarkTests are the tests of redis-benchmark that are about commands which the store has.
+// benchmarkTests are the redis-benchmark tests whose commands the store supports.
 var benchmarkTests = []string{"ping", "set", "get", "incr", "mset"}
 
 // benchmarkTime is about how long each of them runs. The leader is killed halfway.
 const benchmarkTime = 3 * time.Second
 
-// benchmarks says how each test ends when the leader is killed in the middle of it, as a table.
+// benchmarks returns a table of how each test fares when the leader is killed in the middle of it.
 func benchmarks(ctx context.Context, c *cluster) (string, error) {
 	var table strings.Builder
 	fmt.Fprintf(&table, "| redis-benchmark %s | %s |\n|---|%s\n", toolVersion("redis-benchmark")(), strings.Join(benchmarkTests, " | "), strings.Repeat("---|", len(benchmarkTests)))
@@ -37,7 +37,7 @@ func benchmarks(ctx context.Context, c *cluster) (string, error) {
 	return table.String(), nil
 }
 
-// benchmark kills the leader during a test, and returns how long the longest request has taken, or how the test has ended instead.
+// benchmark kills the leader during a test. It returns the highest latency, or the error with which the test aborted.
 func benchmark(ctx context.Context, c *cluster, test string, leads int) (string, error) {
 	if err := c.lead(ctx, leads); err != nil {
 		return "", err
@@ -57,19 +57,19 @@ func benchmark(ctx context.Context, c *cluster, test string, leads int) (string,
 		return "", e
 	}
 	if ended := (*exec.ExitError)(nil); errors.As(err, &ended) {
-		return "ends: " + kind(string(ended.Stderr)), nil
+		return "aborts: " + kind(string(ended.Stderr)), nil
 	}
-	return fmt.Sprintf("goes on; longest wait %.1f s", longest.Seconds()), err
+	return fmt.Sprintf("continues; longest wait %.1f s", longest.Seconds()), err
 }
 
-// runBenchmark returns how many requests were answered in a second, and how long the longest took. What redis-benchmark says as it ends
-// is in the exec.ExitError.
+// runBenchmark returns the throughput in requests per second and the highest latency. If redis-benchmark fails, its
+// output is in the exec.ExitError.
 func runBenchmark(ctx context.Context, at replica, requests int, args ...string) (perSecond float64, longest time.Duration, err error) {
 	host, port, _ := strings.Cut(at.redis, ":")
 	p := exec.CommandContext(ctx, "redis-benchmark", append([]string{"-h", host, "-p", port, "-n", strconv.Itoa(requests), "--csv"}, args...)...)
 	out, err := p.Output()
 	if ended := (*exec.ExitError)(nil); errors.As(err, &ended) {
-		ended.Stderr = append(ended.Stderr, out...) // it says why on either
+		ended.Stderr = append(ended.Stderr, out...) // It writes errors to either stream.
 	}
 	if err != nil {
 		return 0, 0, err

@@ -1,4 +1,5 @@
-// Increments a key again and again, with one client or the other, until the input ends: clients.mjs CLIENT HOST:PORT KEY PAUSE_MS.
+// Increments a key repeatedly with the given client until stdin closes. Usage: clients.mjs CLIENT HOST:PORT KEY
+// PAUSE_MS
 import Redis from 'ioredis'
 import { createClient } from 'redis'
 

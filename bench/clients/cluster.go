@@ -27,7 +27,7 @@ type replica struct {
 	peers, http, redis string // addresses
 }
 
-// settleTime is how long a cluster may take to do what is wanted of it.
+// settleTime is how long a cluster may take to reach a requested state.
 const settleTime = 20 * time.Second
 
 func startCluster(ctx context.Context) (c *cluster, err error) {
@@ -74,14 +74,14 @@ func (c *cluster) stop(id int) error {
 	}
 	c.replicas[id-1].process = nil
 	err := p.Process.Kill()
-	_ = p.Wait() // it was killed, and says so
+	_ = p.Wait() // The error only reports the kill.
 	return err
 }
 
 // kill kills a replica, and starts it again at once.
 func (c *cluster) kill(_ context.Context, id int) error { return errors.Join(c.stop(id), c.start(id)) }
 
-// lead returns when all replicas are ready and this one leads. It starts those that do not run.
+// lead returns once all replicas are ready and this one is the leader. It starts those that are not running.
 func (c *cluster) lead(ctx context.Context, id int) (err error) {
 	for i, r := range c.replicas {
 		if r.process == nil {

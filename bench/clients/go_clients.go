@@ -43,10 +43,10 @@ func goClients() []client {
 
 type increment func(ctx context.Context, key string) (int64, error)
 
-// errorPause is what a caller waits after an error, before the next increment.
+// errorPause is how long a caller waits after an error before the next increment.
 const errorPause = 20 * time.Millisecond
 
-// one counts with an increment after the other.
+// one increments sequentially until it is stopped.
 func one(open func(at replica) (increment, func(), error)) func(context.Context, replica, string, <-chan struct{}, func(outcome)) error {
 	return func(ctx context.Context, at replica, key string, stop <-chan struct{}, tell func(outcome)) error {
 		increment, closeIt, err := open(at)
@@ -72,7 +72,7 @@ func one(open func(at replica) (increment, func(), error)) func(context.Context,
 	}
 }
 
-// module returns which version of a module is in this program.
+// module returns the version of a module that is built into this program.
 func module(path string) func() string {
 	return func() string {
 		info, _ := debug.ReadBuildInfo()

@@ -1,12 +1,14 @@
-// Command clients has clients of Redis that other people wrote count, and curl, while replicas are killed, and says what they told their
-// callers and what had counted in truth. Then redis-benchmark runs, and the leader is killed in the middle of each test. Three replicas
-// run, each in a process of its own, and clients have the settings that they have by themselves.
+// Command clients tests third-party Redis clients, and curl, during failover. Each client increments a counter while
+// replicas are killed, and the command compares what the client reported with the increments that took effect. It then
+// runs redis-benchmark and kills the leader in the middle of each test. The three replicas are separate processes, and
+// the clients use their default settings.
 //
 //	cd bench/clients && go run . [-kills 5] [-only redigo,ioredis] [-out FILE]
 //	cd bench/clients && go run . -speed [-out FILE]
 //
-// With -out, the table replaces the one between the marks in that page. Clients that cannot be installed are left out, and the table
-// says so. With -speed, nobody is killed: redis-benchmark and clients over HTTP write as much as they can through one replica.
+// With -out, the table replaces the one between the markers in that page. Clients that cannot be installed are skipped,
+// and the table lists them. With -speed, no replica is killed: the command measures throughput through one replica,
+// with redis-benchmark and with HTTP clients.
 package main
 
 import (
@@ -23,10 +25,10 @@ import (
 )
 
 func main() {
-	kills := flag.Int("kills", 5, "how often a replica is killed, for each line of the table")
-	only := flag.String("only", "", "which clients, with commas in between; all, if there are none")
-	speed := flag.Bool("speed", false, "instead of all that, how many writes a second go through one replica, for clients of Redis and over HTTP")
-	out := flag.String("out", "", "a page in Markdown with the marks, for the table")
+	kills := flag.Int("kills", 5, "number of kills for each row of the table")
+	only := flag.String("only", "", "comma-separated clients to test (default: all)")
+	speed := flag.Bool("speed", false, "measure throughput through one replica instead, for Redis clients and over HTTP")
+	out := flag.String("out", "", "Markdown page in which to replace the table between the markers")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -40,31 +42,30 @@ func main() {
 	}
 }
 
-// client is a library or a program, which increments a key of a replica again and again, one increment after the other, until stop is
-// closed. It tells of each.
+// client is a library or a program. count increments a key sequentially until stop is closed, and reports each outcome.
 type client struct {
 	name    string
 	version func() string
 	count   func(ctx context.Context, at replica, key string, stop <-chan struct{}, tell func(outcome)) error
 }
 
-// outcome is what the caller was told of an increment: the number, or an error.
+// outcome is what the caller received for one increment: the new value or an error.
 type outcome struct {
 	number int64
 	err    string
 	took   time.Duration
 }
 
-// victims are whom the two lines of each client are about.
+// victims lists the replica to kill, for each of a client's two rows.
 var victims = []struct {
 	name  string
 	leads int // the replica that leads, and is killed. Clients talk to replica 1
 }{
-	{"the leader, another replica than the client's", 2},
-	{"the client's replica, which leads", 1},
+	{"the leader, which is not the client's replica", 2},
+	{"the client's replica, which is the leader", 1},
 }
 
-// run starts a cluster to measure something, and writes the table into a page, if there is one.
+// run starts a cluster, measures it, and writes the table into page unless that is "".
 func run(ctx context.Context, measure func(*cluster) (string, error), what, page string) (err error) {
 	c, err := startCluster(ctx)
 	if err != nil {
@@ -78,7 +79,7 @@ func run(ctx context.Context, measure func(*cluster) (string, error), what, page
 	return replaceTable(page, what, table)
 }
 
-// compare returns what came of the increments of each client, and of the tests of redis-benchmark.
+// compare returns the tables for the clients' increments and for redis-benchmark.
 func compare(ctx context.Context, c *cluster, kills int, only string) (string, error) {
 	others, missing := installOthers(ctx)
 	defer others.remove()
@@ -88,7 +89,7 @@ func compare(ctx context.Context, c *cluster, kills int, only string) (string, e
 	wanted := func(name string) bool { return only == "" || slices.Contains(strings.Split(only, ","), name) }
 	all = slices.DeleteFunc(all, func(c client) bool { return !wanted(c.name) })
 	var table strings.Builder
-	fmt.Fprintln(&table, "| client | killed | increments | errors | counted all the same | counted twice, without an error | longest wait |")
+	fmt.Fprintln(&table, "| client | killed | increments | errors | applied despite an error | applied twice, without an error | longest wait |")
 	fmt.Fprintln(&table, "|---|---|---|---|---|---|---|")
 	for _, one := range all {
 		for _, v := range victims {
@@ -125,7 +126,7 @@ func bold(n int64) string {
 	return fmt.Sprintf("**%d**", n)
 }
 
-// replaceTable puts a table between the marks in a page.
+// replaceTable replaces the table between the markers in a page.
 func replaceTable(name, what, table string) error {
 	begin, end := "<!-- written by make "+what+" -->\n", "<!-- end -->\n"
 	page, err := os.ReadFile(name)
@@ -135,7 +136,7 @@ func replaceTable(name, what, table string) error {
 	before, rest, ok1 := strings.Cut(string(page), begin)
 	_, after, ok2 := strings.Cut(rest, end)
 	if !ok1 || !ok2 {
-		return fmt.Errorf("%s has no marks for the table", name)
+		return fmt.Errorf("%s has no markers for the table", name)
 	}
 	return os.WriteFile(name, []byte(before+begin+"\n"+table+"\n"+end+after), 0o644)
 }

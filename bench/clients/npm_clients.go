@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The clients from npm count in clients.mjs, which writes a line of JSON for each increment, until its input ends.
+// The npm clients run in clients.mjs, which writes one JSON line per increment until its stdin closes.
 var (
 	//go:embed package.json
 	packageJSON []byte
@@ -21,10 +21,10 @@ var (
 	clientsScript []byte
 )
 
-// npmClients is a directory with them.
+// npmClients is the directory in which they are installed.
 type npmClients struct{ dir string }
 
-// installOthers installs them, or says why it cannot.
+// installOthers installs the npm clients.
 func installOthers(ctx context.Context) (n npmClients, err error) {
 	for _, program := range []string{"npm", "node"} {
 		if _, err := exec.LookPath(program); err != nil {

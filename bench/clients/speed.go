@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	// speedTime is about how long each figure is measured, and speedRounds how often; the middle one counts.
+	// speedTime is the approximate length of each measurement, and speedRounds the number of measurements. The median
+	// is reported.
 	speedTime   = 3 * time.Second
 	speedRounds = 3
 	// speedKeys is how many keys there are.
 	speedKeys = 100_000
 )
 
-// loads are what clients ask for: 4,096 things at a time, or 256. A value has three bytes, and a key 16.
+// loads are the workloads, with 4,096 or 256 requests in flight. A value has 3 bytes and a key 16.
 var loads = []struct {
 	name string
 	ask  func(ctx context.Context, at replica) (perSecond float64, err error)
@@ -37,7 +38,7 @@ var loads = []struct {
 	{"`PUT` over HTTP, 256 connections", overHTTP(256)},
 }
 
-// speeds measures how much a second goes through one replica, and through a real redis-server if there is one, as a table.
+// speeds returns a table of the throughput through one replica, and through a real redis-server if one is installed.
 func speeds(ctx context.Context, c *cluster) (string, error) {
 	server, stop, err := startRedisServer(ctx)
 	if err != nil {
@@ -50,8 +51,8 @@ func speeds(ctx context.Context, c *cluster) (string, error) {
 		leads int // which replica does
 	}{
 		{"at the leader", c.replicas[0], 1},
-		{"at another replica", c.replicas[0], 2},
-		{"redis-server " + toolVersion("redis-benchmark")() + ", nothing on disk", server, 0},
+		{"at a follower", c.replicas[0], 2},
+		{"redis-server " + toolVersion("redis-benchmark")() + ", no persistence", server, 0},
 	}
 	seen := make([][3][]float64, len(loads))
 	for range speedRounds {
@@ -66,7 +67,7 @@ func speeds(ctx context.Context, c *cluster) (string, error) {
 					}
 				}
 				n, err := l.ask(ctx, p.at)
-				if err != nil { // on a busy machine, a leader may be replaced; such a figure does not count
+				if err != nil { // On a busy machine the leader may change. Discard that measurement.
 					fmt.Printf("%s, %s: %s\n", l.name, p.name, kind(err.Error()))
 					continue
 				}
@@ -76,7 +77,7 @@ func speeds(ctx context.Context, c *cluster) (string, error) {
 		}
 	}
 	var table strings.Builder
-	fmt.Fprintf(&table, "How many a second, the middle one of %d, with three replicas in processes of their own and all clients on one machine with %d processors:\n\n|", speedRounds, runtime.NumCPU())
+	fmt.Fprintf(&table, "Requests per second, the median of %d runs. Three replica processes and all clients share one machine with %d processors:\n\n|", speedRounds, runtime.NumCPU())
 	for _, p := range places {
 		fmt.Fprintf(&table, " | %s", p.name)
 	}
@@ -88,7 +89,7 @@ func speeds(ctx context.Context, c *cluster) (string, error) {
 	return table.String(), nil
 }
 
-// middle returns the figure in the middle, in thousands; nothing, if there is none.
+// middle formats the median in thousands, or returns "" if there are no figures.
 func middle(all []float64) string {
 	if len(all) == 0 {
 		return ""
@@ -97,7 +98,8 @@ func middle(all []float64) string {
 	return fmt.Sprintf("%.1f k", all[len(all)/2]/1000)
 }
 
-// startRedisServer returns where a redis-server is, which writes nothing to disk; nowhere, if there is none here.
+// startRedisServer starts a redis-server without persistence and returns its address, which is empty if none is
+// installed.
 func startRedisServer(ctx context.Context) (at replica, stop func(), err error) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		return at, func() {}, nil
@@ -126,11 +128,11 @@ func startRedisServer(ctx context.Context) (at replica, stop func(), err error) 
 	return at, nil, errors.New("redis-server does not answer")
 }
 
-// overRedis has redis-benchmark ask.
+// overRedis measures with redis-benchmark.
 func overRedis(test string) func(context.Context, replica) (float64, error) {
 	return func(ctx context.Context, at replica) (perSecond float64, err error) {
 		perSecond = 20_000
-		for range 2 { // the first time for a guess of how many there can be
+		for range 2 { // The first run estimates the number of requests for the second.
 			requests := int(perSecond * speedTime.Seconds())
 			perSecond, _, err = runBenchmark(ctx, at, requests, "-t", test, "-c", "256", "-P", "16", "-r", strconv.Itoa(speedKeys))
 			if err != nil {
@@ -141,8 +143,8 @@ func overRedis(test string) func(context.Context, replica) (float64, error) {
 	}
 }
 
-// overHTTP has connections that are kept write, each again as soon as it has the answer. They do as little as redis-benchmark does for
-// that, because they use the same processors as the cluster.
+// overHTTP measures with persistent connections that each send the next write as soon as the last is answered. The
+// clients do as little work as redis-benchmark does, because they share the processors with the cluster.
 func overHTTP(connections int) func(context.Context, replica) (float64, error) {
 	return func(ctx context.Context, at replica) (float64, error) {
 		ctx, cancel := context.WithTimeout(ctx, speedTime+patience)
@@ -189,7 +191,7 @@ func putMany(ctx context.Context, address string, written *atomic.Int64, stop *a
 	return nil
 }
 
-// readOK reads an answer, which has to be a good one.
+// readOK reads a response and returns an error unless it is a success.
 func readOK(in *bufio.Reader) error {
 	status, err := in.ReadSlice('\n')
 	if err == nil && !bytes.HasPrefix(status, []byte("HTTP/1.1 200 ")) {

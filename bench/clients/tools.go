@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// toolClients are programs that people type into a shell, if they are installed.
+// toolClients returns the command-line clients that are installed.
 func toolClients() (all []client, missing error) {
 	for _, c := range []client{
 		{"redis-cli", toolVersion("redis-cli"), one(redisCLI)},
@@ -28,7 +28,7 @@ func toolClients() (all []client, missing error) {
 	return all, missing
 }
 
-// toolVersion returns which version of a program is installed: the second word that it says.
+// toolVersion returns a program's version: the second word of its version output.
 func toolVersion(name string) func() string {
 	return func() string {
 		text, _ := exec.Command(name, "--version").Output()
@@ -39,7 +39,7 @@ func toolVersion(name string) func() string {
 	}
 }
 
-// redisCLI has one redis-cli for all increments, which reads them from its input. It answers each with a line.
+// redisCLI uses one redis-cli process for all increments. It reads them from stdin and answers each with a line.
 func redisCLI(at replica) (increment, func(), error) {
 	host, port, _ := strings.Cut(at.redis, ":")
 	p := exec.Command("redis-cli", "-h", host, "-p", port)
@@ -77,7 +77,7 @@ func redisCLI(at replica) (increment, func(), error) {
 		}, err
 }
 
-// curl is started for each increment, and asks over HTTP.
+// curl starts one curl process per increment, over HTTP.
 func curl(at replica) (increment, func(), error) {
 	return func(ctx context.Context, key string) (int64, error) {
 		text, err := exec.CommandContext(ctx, "curl", "--silent", "--show-error", "-X", "POST", "http://"+at.http+"/v1/kv/"+key+"?increment=1").CombinedOutput()

@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// result is what became of the increments of a client.
+// result summarizes the increments of one client.
 type result struct {
 	increments int
 	errors     map[string]int // by their first word or two
-	counted    int64          // of those with an error
-	twice      int64          // beyond that, and beyond what was acknowledged
+	counted    int64          // increments that failed but took effect
+	twice      int64          // further effects, beyond those and the acknowledged ones
 	longest    time.Duration
 }
 
-// patience is how long an increment may take in the end.
+// patience is how long the last increment may take.
 const patience = 20 * time.Second
 
-// trial has a client count while the leader is killed, again and again.
+// trial runs a client while the leader is killed repeatedly.
 func trial(ctx context.Context, c *cluster, one client, leads, kills int) (*result, error) {
 	key := fmt.Sprintf("%s-%d", one.name, leads)
 	if err := c.lead(ctx, leads); err != nil {
@@ -75,8 +75,8 @@ func trial(ctx context.Context, c *cluster, one client, leads, kills int) (*resu
 	return judge(all, number), nil
 }
 
-// judge compares what a caller was told with the numbers that came back: where a number is higher than the one before by more than one,
-// some of the increments in between have counted that failed, or one has counted twice.
+// judge derives the increments that took effect from the values that the caller received. Where a value exceeds the
+// previous one by more than one, either failed increments in between took effect, or one increment was applied twice.
 func judge(all []outcome, last int64) *result {
 	r := &result{increments: len(all), errors: map[string]int{}}
 	var before, failed int64
@@ -100,7 +100,7 @@ func judge(all []outcome, last int64) *result {
 	return r
 }
 
-// kind shortens an error to what it is about.
+// kind abbreviates an error to its category.
 func kind(text string) string {
 	for _, k := range []string{"UNKNOWN", "CLUSTERDOWN", "BUSY", "connection refused", "ECONNREFUSED", "couldn't connect", "connection reset", "ECONNRESET",
 		"EOF", "server closed the connection", "empty reply", "broken pipe", "EPIPE", "timeout"} {

@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-// What had counted follows from the numbers that callers got, and the last one.
+// The increments that took effect follow from the values that callers received and from the final value.
 func TestJudge(t *testing.T) {
 	ok := func(n int64) outcome { return outcome{number: n} }
 	failed := outcome{err: "EOF"}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// warmTime is how long the clients ask before their answers count.
+	// warmTime is the warm-up before answers are counted.
 	warmTime = 500 * time.Millisecond
 	// patience is how much longer than the measurement a client waits for an answer.
 	patience = 10 * time.Second
@@ -21,29 +21,29 @@ const (
 	errorPause = time.Millisecond
 )
 
-// figures are what clients have seen in a measured time. Only answers without an error count, except for errors.
+// figures are the results of one measurement. All but the error count cover only successful requests.
 type figures struct {
 	perSecond float64
 	p50, p99  time.Duration
-	// cpuMicros is the time on all processors for each answer: that of the three replicas and of the clients.
+	// cpuMicros is the CPU time per request, summed over the three replicas and the clients.
 	cpuMicros float64
-	// others is which part of all processors other processes had in that time; negative: not known.
+	// others is the share of all processors that other processes used meanwhile; negative if unknown.
 	others float64
 	errors int
 	err    error // one of them
 }
 
-// asker is one client, and what it has seen.
+// asker is one client and its measurements.
 type asker struct {
 	took   []time.Duration
 	errors int
 	err    error
 }
 
-// question asks something, which is another one with each number.
+// question sends one request. Each number gives a different request.
 type question func(context.Context, service, uint64) error
 
-// measure has a number of clients ask the leader, each again as soon as it has the answer.
+// measure runs closed-loop clients against the leader: each sends its next request as soon as it has an answer.
 func (c *cluster) measure(ctx context.Context, clients int, length time.Duration, ask question) (f figures) {
 	from := time.Now().Add(warmTime)
 	until := from.Add(length)
@@ -51,7 +51,7 @@ func (c *cluster) measure(ctx context.Context, clients int, length time.Duration
 	var all sync.WaitGroup
 	for i := range seen {
 		all.Go(func() {
-			// Each has a context of its own: a shared one would make them wait for each other.
+			// Each client has its own context, because they would contend for a shared one.
 			ctx, cancel := context.WithDeadline(ctx, until.Add(patience))
 			defer cancel()
 			leader, err := c.leader.connect(ctx)
@@ -89,8 +89,8 @@ func (c *cluster) measure(ctx context.Context, clients int, length time.Duration
 	return f
 }
 
-// run asks until the end of the measured time, and counts the answers that come within it. Errors count from the
-// beginning.
+// run sends requests until the measurement ends, and counts the answers within it. Errors also count during the
+// warm-up.
 func (c *asker) run(ctx context.Context, leader service, from, until time.Time, n uint64, ask question) {
 	for begin := time.Now(); begin.Before(until) && ctx.Err() == nil; n++ {
 		err := ask(ctx, leader, n)
@@ -124,8 +124,7 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// machineTime is what all processes have used so far, with what the host has taken from this virtual machine. Only Linux
-// tells; elsewhere it is zero.
+// machineTime is the CPU time that all processes have used so far, including steal time. It is zero except on Linux.
 func machineTime() (sum time.Duration) {
 	text, _ := os.ReadFile("/proc/stat")
 	line, _, _ := strings.Cut(string(text), "\n")

@@ -12,7 +12,7 @@ import (
 // startTime is how long a cluster may take to elect a leader.
 const startTime = 20 * time.Second
 
-// place is what a replica of a new cluster is told.
+// place is the configuration of one replica in a new cluster.
 type place struct {
 	dir       string   // for its files; there is none yet
 	id        int      // from 1 on
@@ -21,11 +21,11 @@ type place struct {
 
 func (p place) address() string { return p.addresses[p.id-1] }
 
-// service is what clients ask. Each of them asks one thing at a time.
+// service is the API that clients call. Each client has one request in flight.
 type service interface {
-	// write returns when the leader has applied the command. Nobody changes the command any more.
+	// write returns once the leader has applied the command. The caller does not modify the command afterwards.
 	write(ctx context.Context, command []byte) error
-	// read returns when the leader has looked up a key, after everything that was acknowledged before.
+	// read returns once the leader has served a linearizable read of the key.
 	read(ctx context.Context, key []byte) error
 }
 
@@ -39,7 +39,7 @@ type replica interface {
 // member is a replica in this process or in another one.
 type member interface {
 	leads() bool
-	// connect returns what one client uses until ctx ends.
+	// connect returns the service for one client, valid until ctx is done.
 	connect(ctx context.Context) (service, error)
 	// cpuTime is what the replica has used so far in a process of its own.
 	cpuTime() time.Duration
@@ -106,7 +106,7 @@ func (c *cluster) close() (err error) {
 	return err
 }
 
-// freeAddresses returns three that nobody listened on a moment ago.
+// freeAddresses returns three addresses that were free a moment ago.
 func freeAddresses() (list []string, err error) {
 	for range 3 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -119,7 +119,7 @@ func freeAddresses() (list []string, err error) {
 	return list, nil
 }
 
-// neighbour is a member in the process of its clients, who call it.
+// neighbour is a member that runs in the clients' process, and that they call directly.
 type neighbour struct{ replica }
 
 func (n neighbour) connect(context.Context) (service, error) { return n.replica, nil }

@@ -34,10 +34,10 @@ const shard = 1
 type dragonboatReplica struct {
 	host    *dragonboat.NodeHost
 	id      uint64
-	session *client.Session // one that does not drop repeats: the other libraries leave that to the state machine
+	session *client.Session // a no-op session, because the other libraries leave deduplication to the state machine
 }
 
-// startDragonboat uses the log that the library has by itself if there is no factory.
+// startDragonboat uses the library's default log if factory is nil.
 func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 	for _, name := range []string{"config", "dragonboat", "logdb", "pebblekv", "raft", "raftpb", "registry", "rsm", "server",
 		"settings", "tan", "transport"} {

@@ -60,8 +60,8 @@ func startHashicorp(p place) (_ replica, err error) {
 	if err := raft.BootstrapCluster(config, r.log, r.log, snapshots, r.transport, members); err != nil {
 		return nil, err
 	}
-	// Without a cache, or with the usual one of 512 entries, a leader with a thousand clients reads from its files what
-	// it sends, and takes three times as long.
+	// Without a cache, or with the usual one of 512 entries, a leader with a thousand clients reads the entries to send
+	// from its files, and takes three times as long.
 	cache, err := raft.NewLogCache(16<<10, r.log)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (r *hashicorpReplica) write(_ context.Context, command []byte) error {
 	return r.raft.Apply(command, 0).Error()
 }
 
-// read promises a little less than the others: what is committed but not applied yet may be missing.
+// read gives a slightly weaker guarantee than the others: it may miss entries that are committed but not yet applied.
 func (r *hashicorpReplica) read(_ context.Context, key []byte) error {
 	if err := r.raft.VerifyLeader().Error(); err != nil {
 		return err
@@ -85,7 +85,7 @@ func (r *hashicorpReplica) read(_ context.Context, key []byte) error {
 	return nil
 }
 
-// close closes what there is.
+// close closes whatever has been opened.
 func (r *hashicorpReplica) close() (err error) {
 	if r.raft != nil {
 		err = r.raft.Shutdown().Error()

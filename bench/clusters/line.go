@@ -10,9 +10,9 @@ import (
 	"sync"
 )
 
-// A line is a TCP connection for many clients at a time. A request is a byte that says which, a number, and the command or the
-// key. The answer is that number and a byte: zero, or how long the error is that follows. What many send at the same time leaves
-// together: with a connection for each client, system calls for these would take most of the processors.
+// A line is a TCP connection that many clients share. A request consists of a type byte, a number, and the command or
+// key. The response is that number and a byte that is zero or the length of the error that follows. Concurrent messages
+// are batched: with one connection per client, system calls would take most of the CPU time.
 const (
 	writeRequest = 'w'
 	readRequest  = 'r'
@@ -21,11 +21,11 @@ const (
 	errorMax    = 255
 )
 
-// outgoing is what is to leave on a line.
+// outgoing holds the bytes that are waiting to be sent on a line.
 type outgoing struct {
 	mu   sync.Mutex
 	next []byte
-	news chan struct{} // has room for one
+	news chan struct{} // capacity 1
 }
 
 func newOutgoing() *outgoing { return &outgoing{news: make(chan struct{}, 1)} }
@@ -40,7 +40,7 @@ func (o *outgoing) add(kind []byte, number uint32, rest []byte) {
 	}
 }
 
-// run sends until the connection or ctx ends.
+// run sends until the connection closes or ctx is done.
 func (o *outgoing) run(ctx context.Context, conn net.Conn) {
 	var b []byte
 	for {
@@ -108,7 +108,7 @@ func (l *line) ask(ctx context.Context, kind byte, what []byte) error {
 	}
 }
 
-// receive passes on the answers until the connection ends.
+// receive dispatches responses until the connection closes.
 func (l *line) receive() error {
 	in := bufio.NewReader(l.conn)
 	var head [numberBytes + 1]byte
@@ -130,13 +130,13 @@ func (l *line) receive() error {
 		delete(l.waiting, number)
 		l.lock.Unlock()
 		if answer == nil {
-			return errors.New("an answer to nobody")
+			return errors.New("response to an unknown request")
 		}
 		answer <- failed
 	}
 }
 
-// end tells all who wait why there are no more answers.
+// end fails all waiting requests.
 func (l *line) end(why error) {
 	l.lock.Lock()
 	defer l.lock.Unlock()
@@ -147,7 +147,7 @@ func (l *line) end(why error) {
 	}
 }
 
-// answer serves the clients at the other end of a line, all at once.
+// answer serves the requests on a line concurrently.
 func answer(conn net.Conn, r replica) {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), connectionTime)

@@ -11,13 +11,13 @@ const (
 	commandBytes = 16
 )
 
-// errNoSnapshots: no cluster lives long enough to need one, and none is told to take one.
-var errNoSnapshots = errors.New("there are no snapshots here")
+// errNoSnapshots is never expected: no cluster lives long enough to need a snapshot, and none is asked to take one.
+var errNoSnapshots = errors.New("snapshots are not supported")
 
-// pairs is the state machine of all clusters: next to nothing, so that the clusters are what is measured.
+// pairs is the state machine of all clusters. It is minimal, so that the benchmark measures replication.
 type pairs map[[keyBytes]byte][8]byte
 
-// command returns a write: a key, and a value of 8 bytes. Numbers that follow each other have different keys.
+// command returns a write of a key and an 8-byte value. Consecutive numbers have different keys.
 func command(n uint64) []byte {
 	c := binary.BigEndian.AppendUint64(make([]byte, 0, commandBytes), (n>>32*7919+n)%keys)
 	return binary.BigEndian.AppendUint64(c, n)

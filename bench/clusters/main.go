@@ -1,6 +1,6 @@
-// Command clusters measures what a cluster of three replicas does, with this repository's server and with
-// the libraries of others: one after the other, in one run, on this machine. First the replicas and their clients share this
-// process; then each replica has one of its own. They talk over TCP on 127.0.0.1, and sync all that their libraries sync.
+// Command clusters benchmarks three-replica clusters built on this repository's server and on other Raft libraries, one
+// after another in a single run. First the replicas and their clients share this process; then each replica has its
+// own. Replicas communicate over TCP on 127.0.0.1, and fsync whatever their libraries fsync.
 //
 //	cd bench/clusters && go run . [-clients 1,256,1024] [-processes 1,256] [-seconds 2] [-rounds 3] [-only seaworthy,hashicorp] [-procs 8]
 //		[-out FILE]
@@ -22,16 +22,16 @@ import (
 	"time"
 )
 
-// contestant is a library, with one way to make clusters of it.
+// contestant is a library in one configuration.
 type contestant struct {
 	name     string
-	modules  []string // whose versions a reader wants to know
-	settings string   // what is not as the library has it by itself
+	modules  []string // whose versions are reported
+	settings string   // the settings that differ from the library's defaults
 	// start starts one replica, and does not wait for the others.
 	start func(place) (replica, error)
 }
 
-// contestants are all that there are, ours first.
+// contestants lists all contestants, this project's first.
 var contestants = []contestant{seaworthy, dragonboatTan, dragonboatPebble, hashicorp}
 
 func find(name string) (contestant, error) {
@@ -55,19 +55,19 @@ func main() {
 	}
 }
 
-// compare does what the flags say.
+// compare runs the benchmarks that the flags select.
 func compare() error {
 	names := make([]string, len(contestants))
 	for i, c := range contestants {
 		names[i] = c.name
 	}
-	clients := flag.String("clients", "1,256,1024", "how many clients there are at a time, in one process with the replicas")
-	processes := flag.String("processes", "1,256", "how many there are when each replica has a process of its own")
-	seconds := flag.Float64("seconds", 2, "how long each figure is measured")
-	rounds := flag.Int("rounds", 3, "how often, with a new cluster each time; the median counts")
+	clients := flag.String("clients", "1,256,1024", "comma-separated numbers of concurrent clients, in the same process as the replicas")
+	processes := flag.String("processes", "1,256", "comma-separated numbers of concurrent clients, with one process per replica")
+	seconds := flag.Float64("seconds", 2, "length of each measurement in seconds")
+	rounds := flag.Int("rounds", 3, "number of rounds, each with a new cluster; the median is reported")
 	only := flag.String("only", strings.Join(names, ","), "which clusters")
 	procs := flag.Int("procs", 8, "GOMAXPROCS, the same for all")
-	out := flag.String("out", "", "write a page in Markdown to this file, too")
+	out := flag.String("out", "", "also write a Markdown page to this file")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -85,7 +85,7 @@ func compare() error {
 	return os.WriteFile(*out, []byte(r.page(time.Now())), 0o644)
 }
 
-// run is what to measure, and what came out.
+// run holds the settings and the results of a benchmark run.
 type run struct {
 	procs       int
 	rounds      int
@@ -141,8 +141,8 @@ func (r *run) add(list string, apart bool) error {
 	return nil
 }
 
-// all measures each contestant under the same load before it goes on to the next one: what else this
-// machine does in the meantime then harms them alike.
+// all measures every contestant under one load before it moves to the next load, so that background activity on the
+// machine affects them alike.
 func (r *run) all(ctx context.Context) error {
 	runtime.GOMAXPROCS(r.procs)
 	dir, err := os.MkdirTemp("", "clusters")
@@ -171,7 +171,7 @@ func (r *run) all(ctx context.Context) error {
 	return nil
 }
 
-// median returns the figures of the round whose writes, and whose reads, were neither the fastest nor the slowest; or an error that there was.
+// median returns the write figures and the read figures of the median rounds, or the error if a round failed.
 func median(rounds []result) result {
 	m := rounds[0]
 	for _, r := range rounds {
@@ -186,7 +186,7 @@ func median(rounds []result) result {
 	return m
 }
 
-// one measures a new cluster, and leaves nothing of it.
+// one measures a new cluster and then removes it.
 func (r *run) one(ctx context.Context, c contestant, dir string, to *result) (err error) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err

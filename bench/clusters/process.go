@@ -13,11 +13,10 @@ import (
 	"time"
 )
 
-// process is a member in a process of its own, as its clients' process sees it: this program with other arguments. What
-// it does there is in serve.go.
+// process is a member that runs in a child process: this program with other arguments. The child's side is in serve.go.
 //
-// A line to its input asks for its status, which comes as a line of its output. It ends with its input, and so also when
-// the clients' process is killed.
+// A line on the child's stdin requests its status, which it writes as a line on stdout. The child exits when its stdin
+// closes, and so also when the clients' process is killed.
 type process struct {
 	command *exec.Cmd
 	input   io.WriteCloser
@@ -54,7 +53,7 @@ func startProcess(name string, procs int, p place) (member, error) {
 	return m, nil
 }
 
-// status returns zeros if the process has ended; its clients notice that, too.
+// status returns zeros if the process has exited. Its clients notice that too.
 func (m *process) status() (leads bool, cpu time.Duration) {
 	if _, err := fmt.Fprintln(m.input); err == nil {
 		_, _ = fmt.Fscanln(m.output, &leads, (*int64)(&cpu))

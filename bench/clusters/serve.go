@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// replicaWord is the first argument of a process that is a replica. The others are a contestant's name and a place.
+// replicaWord is the first argument of a replica process. The others are a contestant's name and a place.
 const replicaWord = "replica"
 
-// connectionTime is how long a client may ask: dragonboat wants to know.
+// connectionTime is the deadline for a client's requests, which dragonboat requires.
 const connectionTime = time.Hour
 
-// serve is the other end of process.go. It returns when the input ends, and leaves the replica as it is.
+// serve is the child's side of process.go. It returns when stdin closes, without stopping the replica.
 func serve(arguments []string) error {
 	c, err := find(arguments[0])
 	if err != nil {

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// table has a head as its first row.
+// table has its header in the first row.
 type table struct {
 	title string
 	rows  [][]string
 }
 
-// tables returns one of the writes and one of the reads, for replicas in one process and for replicas apart.
+// tables returns a write table and a read table, for one shared process and for separate processes.
 func (r *run) tables() (list []table) {
 	for _, apart := range []bool{false, true} {
 		if !slices.ContainsFunc(r.loads, func(l load) bool { return l.apart == apart }) {
@@ -25,7 +25,7 @@ func (r *run) tables() (list []table) {
 		}
 		where := "all in one process"
 		if apart {
-			where = "each replica in a process of its own"
+			where = "one process per replica"
 		}
 		list = append(list,
 			table{"Writes, " + where, r.rows(apart, "write", func(r *result) *figures { return &r.writes })},
@@ -52,7 +52,7 @@ func (r *run) rows(apart bool, what string, pick func(*result) *figures) [][]str
 	return rows
 }
 
-// title is for messages.
+// title names the result in messages.
 func (r *result) title() string {
 	if r.apart {
 		return fmt.Sprintf("%s in processes, with %d clients", r.name, r.clients)
@@ -60,7 +60,7 @@ func (r *result) title() string {
 	return fmt.Sprintf("%s with %d clients", r.name, r.clients)
 }
 
-// complaints has a line for everything that went wrong.
+// complaints returns one line per error.
 func (r *run) complaints() (list []string) {
 	for _, one := range r.results {
 		for _, err := range []error{one.err, one.writes.err, one.reads.err} {
@@ -87,7 +87,7 @@ func thousands(n int) string {
 	return s
 }
 
-// text is for a terminal.
+// text formats the results for a terminal.
 func (r *run) text() string {
 	var b strings.Builder
 	for _, t := range r.tables() {
@@ -105,12 +105,12 @@ func (r *run) text() string {
 	return b.String()
 }
 
-// page is the same in Markdown, with what a reader must know to judge it.
+// page formats the results as Markdown, with the method.
 func (r *run) page(now time.Time) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, `# Clusters, compared
+	fmt.Fprintf(&b, `# Cluster throughput and latency, compared
 
-Three replicas and their clients, one cluster after the other, in one run of %[1]scd bench/clusters && go run .%[1]s on
+Each cluster has three replicas. All were measured in turn, in one run of %[1]scd bench/clusters && go run .%[1]s on
 %[2]s: %[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s.
 
 `, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version())
@@ -118,21 +118,21 @@ Three replicas and their clients, one cluster after the other, in one run of %[1
 		fmt.Fprintf(&b, "- **%s**: %s.%s\n", c.name, c.settings, versions(c.modules))
 	}
 	fmt.Fprintf(&b, `
-## How
+## Method
 
-- First all share one process, and the clients call the leader. Then each replica has a process of its own, and the clients have
-  another one, where they share eight TCP connections to the leader, the same for all. With one for each client, these took three quarters of
-  the leader's time, whichever library it ran.
-- The replicas talk over TCP on 127.0.0.1. Each has files of its own on the one disk, and syncs what its library syncs.
-- Each client asks the leader, and asks again as soon as it has the answer. A write has a key and a value of 8 bytes each; there are
-  %s keys. The state machine is the same Go map for all.
-- Each cluster is new. Its clients write for %v, and then they read for as long, each time after %v to get warm.
-- Reads are linearizable: %[4]sRead%[4]s, dragonboat's %[4]sSyncRead%[4]s, and hashicorp's %[4]sVerifyLeader%[4]s with a look at the leader's map, which does
-  not wait until all that is committed has been applied.
-- "CPU µs" is the time on all processors of three replicas and the clients.
-- "CPU of others" is the part of this machine that other processes had meanwhile. Where it is large, or differs, compare CPU µs
-  rather than speed. Each figure is the median of %d rounds, each with a new cluster.
-- dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs. For the others it does.
+- First, replicas and clients share one process, and the clients call the leader directly. Then each replica has its own process, and
+  the clients run in another, where they share eight TCP connections to the leader. That protocol is the same for all libraries. With one
+  connection per client, the connections took three quarters of the leader's time, whichever library it ran.
+- The replicas communicate over TCP on 127.0.0.1. Each has its own files on the same disk, and fsyncs whatever its library fsyncs.
+- Each client sends a request to the leader, and sends the next as soon as it has the answer. A write has a key and a value of 8 bytes
+  each; there are %s keys. The state machine is the same Go map for all.
+- Each cluster is new. Its clients write for %v and then read for as long, each time after a warm-up of %v.
+- Reads are linearizable: %[4]sRead%[4]s, dragonboat's %[4]sSyncRead%[4]s, and hashicorp's %[4]sVerifyLeader%[4]s followed by a lookup in the leader's map.
+  The last does not wait until all committed entries have been applied.
+- "CPU µs" is the CPU time of the three replicas and the clients, summed over all processors.
+- "CPU of others" is the share of the machine that other processes used meanwhile. Where it is large or varies, compare CPU µs
+  rather than throughput. Each figure is the median of %d rounds, each with a new cluster.
+- dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs for it. For the others it does.
 `, thousands(keys), r.length, warmTime, "`", r.rounds)
 	for _, t := range r.tables() {
 		fmt.Fprintf(&b, "\n## %s\n\n", t.title)
@@ -144,7 +144,7 @@ Three replicas and their clients, one cluster after the other, in one run of %[1
 		}
 	}
 	if list := r.complaints(); len(list) > 0 {
-		fmt.Fprintf(&b, "\n## Errors\n\nOne of each cluster's:\n\n- %s\n", strings.Join(list, "\n- "))
+		fmt.Fprintf(&b, "\n## Errors\n\nOne example per cluster:\n\n- %s\n", strings.Join(list, "\n- "))
 	}
 	return b.String()
 }
@@ -164,7 +164,7 @@ func versions(modules []string) string {
 	return b.String()
 }
 
-// processor is the name of this machine's, if Linux tells.
+// processor returns the CPU model, which is available only on Linux.
 func processor() string {
 	text, _ := os.ReadFile("/proc/cpuinfo")
 	for line := range strings.Lines(string(text)) {

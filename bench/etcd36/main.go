@@ -57,7 +57,7 @@ func main() {
 	})
 }
 
-// run goes on until nobody has anything to do.
+// run continues until all replicas are idle.
 func (c *cluster) run() {
 	for busy := true; busy; {
 		busy = false

@@ -14,30 +14,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/bench/logs/trial"
 )
 
-// patience is how long one start may take. Usually it is less than a millisecond.
+// patience is how long one recovery may take. It usually takes less than a millisecond.
 const patience = time.Second / 2
 
-// result is what became of one log.
+// result holds the outcomes for one log.
 type result struct {
 	Log      string   `json:"log"`
 	Versions []string `json:"versions"`
 	Kinds    []count  `json:"kinds"`
 }
 
-// count is what became of one kind of damage. Tried is the sum of Fine, Refused, Known, LostLast,
-// LostMore, Altered and OnlyVote.
+// count holds the outcomes for one kind of damage. Tried is the sum of Fine, Refused, Known, LostLast, LostMore,
+// Altered and OnlyVote.
 type count struct {
 	Kind     string `json:"kind"`
 	Tried    int    `json:"tried"`
 	Fine     int    `json:"fine"`      // everything is there
-	Refused  int    `json:"refused"`   // by an error, a panic, the end of the process, or no end
-	Known    int    `json:"known"`     // the log starts, and says that entries are missing
+	Refused  int    `json:"refused"`   // by an error, a panic, a process exit, or a timeout
+	Known    int    `json:"known"`     // the log opens, and reports that entries are missing
 	LostLast int    `json:"lost_last"` // the last acknowledged entry is missing, without an error
 	LostMore int    `json:"lost_more"` // others too
-	Altered  int    `json:"altered"`   // an entry is there that nobody wrote, without an error
+	Altered  int    `json:"altered"`   // an entry was returned that was never written, without an error
 	OnlyVote int    `json:"only_vote"` // all entries are there, but term and vote are not
 	Crashed  int    `json:"crashed"`   // of Refused, those without an error
-	Vote     int    `json:"vote"`      // all starts that forgot term or vote
+	Vote     int    `json:"vote"`      // all recoveries that lost the term or vote
 }
 
 func (c *count) add(o trial.Outcome) {
@@ -66,7 +66,7 @@ func (c *count) add(o trial.Outcome) {
 	}
 }
 
-// harm is how often something was wrong and no error said so.
+// harm is the number of silent failures: data was wrong and no error was reported.
 func (c *count) harm() int { return c.Tried - c.Fine - c.Refused - c.Known }
 
 var kindNames = [trial.Kinds]string{
@@ -107,8 +107,8 @@ func (o *options) damage(name string) (r result, err error) {
 	return r, nil
 }
 
-// starts counts the outcomes of one process. If it ends or stops in the midst of its first start, that
-// one is refused; in the midst of a later one, a new process has to try that again.
+// starts counts the outcomes from one process. If the process exits or hangs during its first recovery, that one counts
+// as refused. If it does so during a later one, a new process retries that recovery.
 func starts(counts []count, program string, args ...string) (n int, ended bool, err error) {
 	out, in, err := os.Pipe()
 	if err != nil {

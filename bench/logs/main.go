@@ -1,8 +1,7 @@
-// Command logs does the same to the logs of several projects, each in a program of its own.
-// It damages their files and counts what a start makes of that, or, with -syncs, measures what it
-// costs to make entries durable.
+// Command logs runs the same tests on the write-ahead logs of several projects, each in its own program. It corrupts
+// their files and counts the outcomes of recovery or, with -syncs, measures the cost of making entries durable.
 //
-//	cd bench/logs && go run . [-stride 1] [-markdown] [-json] [-out ../../docs/logs-compared.md]
+//	cd bench/logs && go run . [-stride 1] [-markdown] [-json] [-out ../../docs/results/logs-compared.md]
 //	cd bench/logs && go run . -syncs [-rounds 100] [-dir DIR]
 package main
 
@@ -16,18 +15,18 @@ import (
 	"strings"
 )
 
-// logs are the folders with programs, ours first.
+// logs lists the directories of the programs, this project's first.
 var logs = []string{"seaworthy", "etcd", "tan", "raft-wal", "raft-boltdb", "tidwall"}
 
 func main() {
 	o := options{}
-	flag.BoolVar(&o.syncs, "syncs", false, "measure syncs, and damage nothing")
+	flag.BoolVar(&o.syncs, "syncs", false, "measure syncs instead of corrupting files")
 	flag.IntVar(&o.rounds, "rounds", 100, "with -syncs: how often each log is measured")
 	flag.StringVar(&o.dir, "dir", "", "with -syncs: a directory on the disk to measure (default: that for temporary files)")
-	flag.IntVar(&o.stride, "stride", 1, "of bits and lengths, change only each so many")
+	flag.IntVar(&o.stride, "stride", 1, "try only every nth bit and length")
 	flag.BoolVar(&o.markdown, "markdown", false, "print tables in Markdown")
 	flag.BoolVar(&o.json, "json", false, "print JSON")
-	flag.StringVar(&o.out, "out", "", "write a page about the damage to this file, too")
+	flag.StringVar(&o.out, "out", "", "also write a Markdown page about corruption to this file")
 	only := flag.String("only", strings.Join(logs, ","), "which logs")
 	flag.Parse()
 	o.logs = strings.Split(*only, ",")
@@ -85,7 +84,7 @@ func (o *options) build(programs []string) error {
 		c := exec.Command("go", "build", "-C", p, "-o", filepath.Join(o.bin, p), ".")
 		c.Stderr = os.Stderr
 		if err := c.Run(); err != nil {
-			return fmt.Errorf("build %s (run this in the folder bench/logs): %w", p, err)
+			return fmt.Errorf("build %s (run this in the directory bench/logs): %w", p, err)
 		}
 	}
 	return nil

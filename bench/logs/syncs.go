@@ -61,7 +61,7 @@ func (o *options) measure() error {
 		}
 	}
 	for round := range o.rounds + 1 {
-		for _, i := range rand.Perm(len(all)) { // so that nobody always comes after the same one
+		for _, i := range rand.Perm(len(all)) { // Shuffle, so that no log always follows the same one.
 			c := all[i]
 			sum := 0.0
 			for range inRound {
@@ -74,7 +74,7 @@ func (o *options) measure() error {
 					c.syncs += s.Syncs
 				}
 			}
-			if round > 0 { // the first one is to get warm
+			if round > 0 { // The first round is a warm-up.
 				c.nanos = append(c.nanos, sum)
 			}
 		}
@@ -104,7 +104,7 @@ func median(list []float64) float64 {
 	return list[len(list)/2]
 }
 
-// writer is a program that writes and syncs when it is told to.
+// writer is a program that writes and syncs on request.
 type writer struct {
 	command *exec.Cmd
 	in      io.WriteCloser

@@ -59,8 +59,8 @@ func tables(results []result) []table {
 	for _, r := range results {
 		head = append(head, r.Log)
 	}
-	harm := table{title: "Wrong without an error: acknowledged entries, term or vote are missing, or entries are there that nobody wrote"}
-	torn := table{title: "After a power loss within a write that was not synced: starts that were refused, or wrong"}
+	harm := table{title: "Silent failures: without any error, acknowledged entries, the term or the vote are missing, or entries are altered"}
+	torn := table{title: "Recoveries that were refused or wrong after a power loss during an unsynced write"}
 	harm.row(head...)
 	head[0] = "what is left of the write"
 	torn.row(head...)
@@ -68,7 +68,7 @@ func tables(results []result) []table {
 	for k := range trial.Kinds {
 		cells := []any{kindNames[k]}
 		each := table{title: kindNames[k]}
-		each.row("log", "tried", "nothing lost", "refused", "says what is missing", "last entry lost", "more lost", "altered", "term or vote lost")
+		each.row("log", "tried", "nothing lost", "refused", "reports the loss", "last entry lost", "more lost", "altered", "term or vote lost")
 		for _, r := range results {
 			c := &r.Kinds[k]
 			bad := c.harm()

@@ -1,5 +1,5 @@
-// Package measure is what the measured programs have in common: each keeps three
-// replicas in one loop, and prints what an entry costs.
+// Package measure is the code that the measured programs share. Each runs three replicas in one loop, and prints the
+// cost per entry.
 package measure
 
 import (
@@ -19,23 +19,21 @@ const KeepEntries = 10_000
 // on all three replicas.
 type Cost struct {
 	EntriesPerSecond float64 `json:"entries_per_second"`
-	// CPUNanos are of all threads, garbage collection included: on a busy machine they
-	// say more than the clock.
+	// CPUNanos covers all threads, including garbage collection. On a busy machine it is more reliable than wall time.
 	CPUNanos    float64 `json:"cpu_nanos"`
 	Allocations float64 `json:"allocations"`
 	Bytes       float64 `json:"bytes"`
 }
 
-// Load is what is proposed: Batch commands of 16 bytes in one call, and then
-// messages until there are none; with Codec each message is turned into bytes and
-// back.
+// Load describes the workload: Batch commands of 16 bytes are proposed in one call, and then messages are delivered
+// until none are left. With Codec, each message is encoded and decoded.
 type Load struct {
 	Batch int
 	Codec bool
 }
 
-// Main measures what the flags ask for, and prints it as one line of JSON. A call of
-// propose has one batch replicated.
+// Main runs the measurement that the flags select, and prints it as one JSON line. Each call of propose must replicate
+// one batch.
 func Main(start func(Load) (propose func())) {
 	var load Load
 	flag.IntVar(&load.Batch, "batch", 1, "commands in one call")

@@ -19,15 +19,14 @@ func main() {
 	})
 }
 
-// cluster is replicas of our core in one loop, without a disk: what is written is
-// durable at once, and what is committed is applied at once.
+// cluster runs replicas of the core in one loop, without a disk: writes are durable at once, and committed entries are
+// applied at once.
 type cluster struct {
 	replicas []*member
 	codec    bool
-	// queue are lists of messages on their way, as they came out of replicas, which got
-	// others in their place: those in spare.
+	// queue holds the message slices in flight, as the replicas returned them. Each is replaced by a slice from spare.
 	queue, spare [][]core.Message
-	// With codec, messages are bytes on their way: those of each end at one of ends.
+	// With codec, the messages in flight are bytes, and ends holds the offset at which each message ends.
 	wire     []byte
 	ends     []int
 	received core.Message
@@ -68,8 +67,8 @@ func newCluster(n int, codec bool) *cluster {
 	return c
 }
 
-// step does what the input of replica i asks for. What follows of it is durable and
-// applied at once, which the next input says.
+// step passes an input to replica i and performs the resulting actions. They complete at once, which the next input
+// reports.
 func (c *cluster) step(i int) {
 	m := c.replicas[i]
 	out := &m.out
@@ -144,7 +143,7 @@ func (c *cluster) propose(commands []core.Proposal) {
 	}
 }
 
-// compact lets go of all but measure.KeepEntries, as after a snapshot.
+// compact discards all but measure.KeepEntries entries, as after a snapshot.
 func (c *cluster) compact() {
 	for i, m := range c.replicas {
 		s, _ := m.raft.SnapshotAt(m.applied - measure.KeepEntries)

@@ -1,6 +1,6 @@
-// Command bare simulates three replicas of go.etcd.io/raft/v3 v3.6 as fast as it can be done: events in a heap, messages that take a
-// millisecond, 100 commands a second, and no disk, fault, client or check. It prints how many seconds it simulates in one of CPU time, beside
-// which make speed puts the simulation that has all of these.
+// Command bare is the fastest possible simulation of three replicas of go.etcd.io/raft/v3 v3.6: events in a heap,
+// messages that take a millisecond, 100 commands a second, and no disk, faults, clients or checks. It prints simulated
+// seconds per CPU second. make speed compares that with this project's simulator, which has all of these.
 //
 //	cd bench/etcd36 && go run ./bare [-rounds 5]
 package main
@@ -67,7 +67,7 @@ type world struct {
 }
 
 func main() {
-	rounds := flag.Int("rounds", 5, "how often; the median is shown")
+	rounds := flag.Int("rounds", 5, "number of rounds; the median is shown")
 	flag.Parse()
 	speeds := make([]float64, *rounds)
 	for i := range speeds {
@@ -126,7 +126,7 @@ func (w *world) push(e event) {
 	heap.Push(&w.queue, e)
 }
 
-// drain does what a replica asks for.
+// drain processes a replica's Ready values.
 func (w *world) drain(i int) {
 	for n := w.rafts[i]; n.HasReady(); {
 		rd := n.Ready()

@@ -1,4 +1,4 @@
-// Command etcd has the log of etcd's server in it.
+// Command etcd tests the write-ahead log of etcd's server.
 package main
 
 import (
@@ -38,7 +38,7 @@ func (l log) Save(writes ...[]trial.Entry) error {
 	return l.WAL.Save(state, list)
 }
 
-// read does what the server does at a start.
+// read does what etcd's server does at startup.
 func read(dir string) (found trial.Found, err error) {
 	state, entries, err := readAll(dir)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -55,7 +55,7 @@ func read(dir string) (found trial.Found, err error) {
 			Index: e.GetIndex(), Term: e.GetTerm(), Type: uint64(e.GetType()), Data: e.Data,
 		})
 	}
-	// Then raft does not start.
+	// raft would refuse to start in this state.
 	if n := len(entries); state.GetCommit() > 0 && (n == 0 || state.GetCommit() > entries[n-1].GetIndex()) {
 		return found, errors.New("committed entries are missing")
 	}

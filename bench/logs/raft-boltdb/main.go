@@ -1,4 +1,4 @@
-// Command raft-boltdb has github.com/hashicorp/raft-boltdb/v2 in it.
+// Command raft-boltdb tests github.com/hashicorp/raft-boltdb/v2.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Command raft-wal has github.com/hashicorp/raft-wal in it.
+// Command raft-wal tests github.com/hashicorp/raft-wal.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command raw is no log: it writes as many bytes over those of a file that is already there, one
-// place after the other, and syncs. No log that keeps its promises is faster on the same disk.
+// Command raw is a baseline, not a log: it sequentially overwrites the same number of bytes in a preallocated file, and
+// syncs. No durable log can be faster on the same disk.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Command seaworthy has this project's log in it, on real files.
+// Command seaworthy tests this project's log on real files.
 package main
 
 import (
@@ -81,7 +81,7 @@ func read(dir string) (found trial.Found, err error) {
 	return found, nil
 }
 
-// counted counts what is done to the files of a directory.
+// counted counts the operations on the files of a directory.
 type counted struct {
 	vfs.Dir
 	syncs, bytes int

@@ -1,4 +1,4 @@
-// Command tan has the log of github.com/lni/dragonboat/v4 in it, which is called tan.
+// Command tan tests tan, the log of github.com/lni/dragonboat/v4.
 package main
 
 import (
@@ -25,7 +25,7 @@ func main() {
 // Each log is that of one replica of one group.
 const group, replica = 1, 1
 
-// files reserves no 64 MiB at each start. What is in the files is the same.
+// files skips the preallocation of 64 MiB at each startup. The contents of the files are the same.
 type files struct{ vfs.FS }
 
 func (f files) Create(name string) (vfs.File, error) {

@@ -1,4 +1,4 @@
-// Command tidwall has github.com/tidwall/wal in it.
+// Command tidwall tests github.com/tidwall/wal.
 package main
 
 import (

@@ -6,11 +6,11 @@ import (
 	"slices"
 )
 
-// Kind says what has happened to the files before a start.
+// Kind is the kind of damage done to the files before recovery.
 type Kind byte
 
-// The first kinds are damage to a file with entries, all of them acknowledged. The others
-// are what a power loss may leave of one more write, which was not synced.
+// The first kinds corrupt a file whose entries are all acknowledged. The others are torn writes: what a power loss may
+// leave of one further, unsynced write.
 const (
 	Bit          Kind = iota // one bit is changed
 	Zeros                    // a sector is zero
@@ -43,8 +43,8 @@ type logs struct {
 	meta    int   // see Program
 }
 
-// damages yields everything that is tried, always in the same order, each as a function that
-// makes the files. With a stride, only some of the bits and lengths.
+// damages yields every case to try, in a fixed order, each as a function that builds the files. A stride above 1 skips
+// bits and lengths.
 func (l *logs) damages(stride int) iter.Seq2[Kind, func() files] {
 	return func(yield func(Kind, func() files) bool) {
 		for _, name := range l.saved.names() {
@@ -73,10 +73,10 @@ func (l *logs) damages(stride int) iter.Seq2[Kind, func() files] {
 	}
 }
 
-// putter takes one damaged file, and reports whether there should be more.
+// putter receives one damaged file, and reports whether to continue.
 type putter func(Kind, func() file) bool
 
-// bits changes each bit that is used, and leaves out sectors without any.
+// bits flips each bit in turn, skipping unused sectors.
 func (f file) bits(stride int, k Kind, yield putter) bool {
 	for bit := 0; bit < 8*len(f.data); bit += stride {
 		if sector := bit / 8 / sectorBytes * sectorBytes; isZero(f.part(sector, sector+sectorBytes)) {
@@ -133,7 +133,7 @@ func (f file) replaced(at int, b []byte) file {
 	return file{data, f.size}
 }
 
-// torn yields what may be there of a write that made after out of before.
+// torn yields the possible partial results of the write that turned before into after.
 func (l *logs) torn(before, after file, stride int, yield putter) bool {
 	if l.meta == 0 {
 		return tear(before, after, stride, yield)

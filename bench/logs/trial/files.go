@@ -11,7 +11,7 @@ import (
 // files are those in a directory and below it, by their paths in it.
 type files map[string]file
 
-// file is a file that ends with zeros: data does not have them.
+// file is a file whose trailing zeros are omitted from data.
 type file struct {
 	data []byte
 	size int

@@ -1,6 +1,5 @@
-// Package trial is what the programs in bench/logs have in common. Each has one log
-// in it, and does with it what the program in bench/logs asks for: write it, start from
-// damaged files, or write and sync for as long as it is timed.
+// Package trial is the code that the programs in bench/logs share. Each program wraps one log and does what the driver
+// in bench/logs requests: write the log, recover it from damaged files, or write and sync for a timing measurement.
 package trial
 
 import (
@@ -18,11 +17,10 @@ type Program struct {
 	// Modules are the paths of the Go modules that the log is made of; they are shown with
 	// their versions.
 	Modules []string
-	// Create makes a log in a directory that does not exist yet. If it makes its files in advance,
-	// they have about so many bytes; zero: as usual. If it keeps term and vote, Term and Vote are in
-	// it.
+	// Create creates a log in a directory that does not exist yet. If the log preallocates its files, it uses about the
+	// given size; 0 means its default. If it stores a term and vote, it stores Term and Vote.
 	Create func(dir string, bytes int) (Log, error)
-	// Read is a start: it returns what is there and ends the use of the log.
+	// Read recovers the log as at startup, returns its contents, and closes it.
 	Read func(dir string) (Found, error)
 	// MetaBytes is how much of the beginning of a file is written only after a sync of the
 	// rest.
@@ -36,7 +34,7 @@ type Log interface {
 	Save(writes ...[]Entry) error
 }
 
-// Term and Vote are what a replica must not forget.
+// Term and Vote are the hard state that each log stores.
 const (
 	Term = 7
 	Vote = 2
@@ -50,17 +48,16 @@ type Entry struct {
 	Data []byte
 }
 
-// Found is what a start finds.
+// Found is what recovery returns.
 type Found struct {
 	Entries []Entry
-	// Missing is the last of the entries of which the log itself says that they are missing.
+	// Missing is the index of the last entry that the log itself reports as missing.
 	Missing uint64
-	// Forgotten says that the log keeps term and vote, and that they are not those that were
-	// written.
+	// Forgotten reports that the log stores a term and vote, and that they differ from those written.
 	Forgotten bool
 }
 
-// memoryLimit keeps a log that believes a wrong length from taking all the memory.
+// memoryLimit keeps a log that trusts a corrupt length from exhausting memory.
 const memoryLimit = 16 << 30
 
 // Main does what the arguments ask for:

@@ -12,8 +12,7 @@ import (
 // Saved is how many entries are acknowledged before the damage.
 const Saved = 16
 
-// FileBytes is the size of the files that are made in advance, if they are to be damaged: a start
-// from larger ones takes longer.
+// FileBytes is the size of preallocated files in the damage tests. Recovery from larger files takes longer.
 const FileBytes = 64 << 10
 
 // entries are the acknowledged ones, and one more.
@@ -63,28 +62,27 @@ func (p *Program) write(dir string) error {
 	return nil
 }
 
-// Outcome is what a start from damaged files comes to: a set of the following.
+// Outcome is the result of recovery from damaged files: a set of the following flags.
 type Outcome byte
 
 const (
 	Refused   Outcome = 1 << iota // an error
 	Panicked                      // refused in this way
-	Altered                       // an entry is there that nobody wrote
+	Altered                       // an entry was returned that was never written
 	Lost                          // an acknowledged entry is missing
 	LostMore                      // so is the one before the last
 	Forgotten                     // term or vote are missing, or wrong
-	Known                         // the log says that entries are missing, and which could be
+	Known                         // the log reports that entries are missing, and which ones may be
 )
 
-// Restart in place of a Kind says that the process wants to be replaced, and End that nothing is
-// left to do.
+// In place of a Kind, Restart asks the driver to replace the process, and End reports that all cases are done.
 const (
 	Restart Kind = 0xfe
 	End     Kind = 0xff
 )
 
-// start does the damages from a number on. It prints a byte for the kind before each, and one for
-// the outcome after it: then a process that ends early has said where.
+// start tries the cases from a given number on. It prints one byte for the kind before each case and one for the
+// outcome after it, so that the driver knows where a process died.
 func (p *Program) start(dir string, from, stride int) error {
 	debug.SetGCPercent(400)
 	l := logs{meta: p.MetaBytes}

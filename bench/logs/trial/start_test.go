@@ -35,7 +35,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// Whatever is left of a write, what was there before it is not touched.
+// A torn write never changes the data that was there before it.
 func TestTornWritesLeaveTheRestAlone(t *testing.T) {
 	before := file{[]byte("synced"), 3000}
 	after := file{append([]byte("synced"), make([]byte, 2000)...), 3000}

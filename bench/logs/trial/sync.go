@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// Synced is the answer to one line of a program that writes and syncs.
+// Synced is the response to one request for a timed write.
 type Synced struct {
 	Nanos int64 `json:"nanos"`
-	// Syncs and Bytes are of the files of the log, if it can tell.
+	// Syncs and Bytes count operations on the log's files, if the log is a Counter.
 	Syncs int `json:"syncs"`
 	Bytes int `json:"bytes"`
 }
 
-// Counter is a Log that knows what it has done to its files since it was made.
+// Counter is a Log that counts its file operations since it was created.
 type Counter interface {
 	Count() (syncs, bytes int)
 }
