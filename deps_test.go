@@ -1,6 +1,6 @@
 // Package seaworthy_test checks the rules of this module: which package may import which,
-// and what the deterministic packages must not do. Each complaint names the place and says
-// what to write instead. A "room" is the directory of a package.
+// what the deterministic packages must not do, and that the documentation matches the code.
+// Each failure names the place and the remedy.
 package seaworthy_test
 
 import (
@@ -192,7 +192,7 @@ func TestModelsUseOnlyCommandsAndReplies(t *testing.T) {
 		}
 	}
 	if !found {
-		t.Skip("there is no kv yet")
+		t.Fatal("package kv not found")
 	}
 	for _, f := range h.files {
 		if f.room != "linearizability" {
@@ -255,14 +255,13 @@ func declared(d ast.Decl) []string {
 	return out
 }
 
-// house is the module: all its non-test files, parsed.
+// house holds all non-test files of the module, parsed.
 type house struct {
 	fset  *token.FileSet
 	files []source
 }
 
-// source is one file: its name with slashes, relative to the module, and the room
-// (directory) that it is in.
+// source is one file: name is its slash-separated path in the module, and room its package directory.
 type source struct {
 	name, room string
 	syntax     *ast.File
@@ -324,8 +323,7 @@ func (h *house) add(name, text string) error {
 	return nil
 }
 
-// table is the import table with all indirect imports: for each room, everything that
-// it may import.
+// table is the transitive closure of the import table: it maps each package to all that it may import.
 type table map[string]map[string]bool
 
 // parseTable reads lines of the form "a, b < c < d, e".
@@ -373,6 +371,9 @@ func isStd(p string) bool {
 func checkImports(files []source, tab table) []string {
 	var out []string
 	for _, f := range files {
+		if f.name == "doc.go" && len(f.imports) == 0 {
+			continue // the root package has only documentation
+		}
 		allowed, known := tab[f.room]
 		if !known {
 			out = append(out, fmt.Sprintf("%s: %s is a new package; add it to importTable (deps_test.go)", f.name, f.room))

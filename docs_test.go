@@ -1,70 +1,207 @@
 package seaworthy_test
 
 import (
-	"errors"
+	"go/scanner"
+	"go/token"
+	"io/fs"
 	"os"
+	"path"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
-// The code in the docs must come from examples and tests, so that it is known to run.
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.FromSlash(name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// projectFiles returns the slash-separated names of the files with one of these extensions, outside hidden directories
+// and downloaded packages.
+func projectFiles(t *testing.T, extensions ...string) (names []string) {
+	t.Helper()
+	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "node_modules"):
+			return fs.SkipDir
+		case !d.IsDir() && slices.Contains(extensions, filepath.Ext(name)):
+			names = append(names, filepath.ToSlash(name))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return names
+}
+
+// codeBlocks returns the fenced blocks of a page that are in the given language.
+func codeBlocks(page, language string) (blocks []string) {
+	for _, rest := range strings.Split(page, "```"+language+"\n")[1:] {
+		block, _, _ := strings.Cut(rest, "```")
+		blocks = append(blocks, block)
+	}
+	return blocks
+}
+
+// goTokens returns Go source without its comments and layout.
+func goTokens(source string) string {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), []byte(source), nil, 0)
+	var tokens strings.Builder
+	for _, kind, text := s.Scan(); kind != token.EOF; _, kind, text = s.Scan() {
+		tokens.WriteString(" " + kind.String() + text)
+	}
+	return tokens.String()
+}
+
+// Every block of Go in the manual is an excerpt of a test or an example, so it is known to run. Comments may differ.
 func TestDocsShowCodeThatRuns(t *testing.T) {
-	read := func(name string) string {
-		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
+	const lock = "simtest/example/lock_test.go"
+	sources := map[string][]string{
+		"README.md":        {lock, "examples_test.go"},
+		"docs/http-api.md": {"examples_test.go"},
+		"docs/embedding.md": {"examples_test.go", "core/example_test.go", "core/coretest/disk.go",
+			"replica/example_test.go", "kv/kvtest/sorted_test.go"},
+		"docs/testing-your-state-machine.md": {lock, "examples_test.go", "sim/example_test.go", "simtest/outbox_test.go"},
+	}
+	for _, page := range projectFiles(t, ".md") {
+		if dir := path.Dir(page); dir != "." && dir != "docs" {
+			continue
 		}
-		return string(b)
-	}
-	if n := strings.Count(read("simtest/example/lock_test.go"), "\n"); n > 120 {
-		t.Errorf("simtest/example/lock_test.go has %d lines, and the docs speak of a hundred", n)
-	}
-	examples := read("core/example_test.go") + read("core/coretest/disk.go") + read("replica/example_test.go")
-	blocks := strings.Split(read("docs/embedding.md"), "```go\n")[1:]
-	if len(blocks) < 5 {
-		t.Fatalf("%d pieces of code", len(blocks))
-	}
-	for _, b := range blocks {
-		code, _, _ := strings.Cut(b, "```")
-		if !strings.Contains(examples, code) {
-			t.Errorf("docs/embedding.md shows code that is in no example:\n%s", code)
+		var running string
+		for _, name := range sources[page] {
+			running += goTokens(readFile(t, name))
+		}
+		blocks := codeBlocks(readFile(t, page), "go")
+		for _, code := range blocks {
+			if !strings.Contains(running, goTokens(code)) {
+				t.Errorf("%s shows code that is in none of %v:\n%s", page, sources[page], code)
+			}
+		}
+		if len(blocks) > 0 {
+			delete(sources, page)
 		}
 	}
-	for _, b := range strings.Split(read("docs/engines.md"), "```go\n")[1:] {
-		if code, _, _ := strings.Cut(b, "```"); !strings.Contains(read("kv/kvtest/sorted_test.go"), code) {
-			t.Errorf("docs/engines.md shows code that is not in kv/kvtest/sorted_test.go:\n%s", code)
-		}
+	for page := range sources {
+		t.Errorf("%s is missing or shows no code", page)
 	}
-	_, host, _ := strings.Cut(read("docs/testing-your-own.md"), "## Host\n")
-	_, host, _ = strings.Cut(host, "```go\n")
-	if host, _, _ = strings.Cut(host, "```"); !strings.Contains(read("simtest/outbox_test.go"), host) {
-		t.Errorf("docs/testing-your-own.md shows a Host that is not in simtest/outbox_test.go:\n%s", host)
-	}
-	_, code, _ := strings.Cut(read("docs/testing-your-own.md"), "```go\n")
-	if code, _, _ = strings.Cut(code, "```"); !strings.Contains(read("sim/example_test.go"), code) {
-		t.Errorf("docs/testing-your-own.md begins with code that is not in sim/example_test.go:\n%s", code)
+	if n := strings.Count(readFile(t, lock), "\n"); n > 120 {
+		t.Errorf("%s has %d lines, but the manual says about a hundred", lock, n)
 	}
 }
 
-// What docs/redis.md says of lines that people type is what a script has typed, in that order.
-func TestDocsShowLinesThatWereTyped(t *testing.T) {
-	page, err1 := os.ReadFile("docs/redis.md")
-	script, err2 := os.ReadFile("kvserver/testdata/script/simple-raft-py.txtar")
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
+func TestDocsShowScenariosThatRun(t *testing.T) {
+	scenarios := codeBlocks(readFile(t, "docs/testing-your-state-machine.md"), "json")
+	if len(scenarios) == 0 {
+		t.Fatal("the page has no scenario")
 	}
-	_, table, _ := strings.Cut(string(page), "\n| typed | answered |")
+	for _, text := range scenarios {
+		name := filepath.Join(t.TempDir(), "scenario.json")
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		simtest.Seeds(t, simtest.Config{Seeds: 1, Scenario: simtest.ScenarioFile(t, name)})
+	}
+}
+
+// The telnet session in docs/redis.md is part of a test script, in the same order.
+func TestDocsShowLinesThatWereTyped(t *testing.T) {
+	_, table, _ := strings.Cut(readFile(t, "docs/redis.md"), "\n| command | reply |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := regexp.MustCompile("(?m)^\\| `(.+?)` \\| `(.+?)` \\|").FindAllStringSubmatch(table, -1)
 	if len(rows) < 10 {
-		t.Fatalf("the table has %d lines", len(rows))
+		t.Fatalf("the table has only %d rows", len(rows))
 	}
-	rest, found := string(script), false
+	rest, found := readFile(t, "kvserver/testdata/script/simple-raft-py.txtar"), false
 	for _, row := range rows {
 		line := "\ntype '" + row[1] + "' '" + row[2] + "'"
 		if _, rest, found = strings.Cut(rest, line); !found {
-			t.Fatalf("the script does not have this line, or not in this place:%s", line)
+			t.Fatalf("the script lacks this line, or has it in another place:%s", line)
+		}
+	}
+}
+
+var (
+	fencedCode = regexp.MustCompile("(?ms)^```.*?^```")
+	inlineCode = regexp.MustCompile("`[^`\n]*`")
+	heading    = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	linkTarget = regexp.MustCompile(`(?:\]\(|<img src=")([^)"\s]+)`)
+	notInSlug  = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// anchors returns the fragments that GitHub derives from the headings of a page.
+func anchors(page string) (all []string) {
+	for _, m := range heading.FindAllStringSubmatch(fencedCode.ReplaceAllString(page, ""), -1) {
+		all = append(all, strings.ReplaceAll(notInSlug.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return all
+}
+
+// brokenLinks returns the relative links of a Markdown file whose file or heading does not exist.
+func brokenLinks(t *testing.T, name, page string) (broken []string) {
+	prose := inlineCode.ReplaceAllString(fencedCode.ReplaceAllString(page, ""), "")
+	for _, m := range linkTarget.FindAllStringSubmatch(prose, -1) {
+		if strings.Contains(m[1], "://") {
+			continue
+		}
+		file, anchor, _ := strings.Cut(m[1], "#")
+		target := page
+		if file != "" {
+			file = path.Join(path.Dir(name), file)
+			if _, err := os.Stat(filepath.FromSlash(file)); err != nil {
+				broken = append(broken, m[1])
+				continue
+			}
+			if anchor != "" {
+				target = readFile(t, file)
+			}
+		}
+		if anchor != "" && !slices.Contains(anchors(target), anchor) {
+			broken = append(broken, m[1])
+		}
+	}
+	return broken
+}
+
+func TestLinksResolve(t *testing.T) {
+	for _, name := range projectFiles(t, ".md") {
+		for _, link := range brokenLinks(t, name, readFile(t, name)) {
+			t.Errorf("%s: broken link to %s", name, link)
+		}
+	}
+}
+
+func TestBrokenLinksAreFound(t *testing.T) {
+	page := "# A `title`, here\n" +
+		"[ok](#a-title-here) [ok](../README.md#limits) [ok](../core) [ok](https://example.com/none) `[code](none)`\n" +
+		"```\n# comment\n[code](none)\n```\n" +
+		`[bad](none.md) [bad](#comment) [bad](../README.md#none) <img src="none.png">`
+	want := []string{"none.md", "#comment", "../README.md#none", "none.png"}
+	if got := brokenLinks(t, "docs/page.md", page); !slices.Equal(got, want) {
+		t.Errorf("broken links are %q, want %q", got, want)
+	}
+}
+
+// The README stays short, and is the index of the manual.
+func TestReadmeListsEveryPage(t *testing.T) {
+	readme := readFile(t, "README.md")
+	if n := strings.Count(readme, "\n"); n > 150 {
+		t.Errorf("README.md has %d lines; move details to docs/ to stay within 150", n)
+	}
+	for _, page := range projectFiles(t, ".md") {
+		if path.Dir(page) == "docs" && !strings.Contains(readme, "]("+page+") |") {
+			t.Errorf("the table in README.md lacks %s", page)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package seaworthy_test
 import (
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -19,9 +20,9 @@ func testFunctions(t *testing.T) map[string][]string {
 			return err
 		}
 		source, err := os.ReadFile(name)
-		room := filepath.ToSlash(filepath.Dir(name))
+		pkg := filepath.ToSlash(filepath.Dir(name))
 		for _, m := range function.FindAllStringSubmatch(string(source), -1) {
-			all[room] = append(all[room], m[1])
+			all[pkg] = append(all[pkg], m[1])
 		}
 		return err
 	})
@@ -31,32 +32,41 @@ func testFunctions(t *testing.T) map[string][]string {
 	return all
 }
 
-// namedTests returns the tests that docs/features.md names.
+var testName = regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z]\w+`)
+
+// namedTests returns the tests that testdata/features.md names.
 func namedTests(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("docs", "features.md"))
-	if err != nil {
-		t.Fatal(err)
+	_, tables, _ := strings.Cut(readFile(t, "testdata/features.md"), "\n## ")
+	names := testName.FindAllString(tables, -1)
+	if len(names) == 0 {
+		t.Fatal("testdata/features.md names no tests")
 	}
-	return regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z]\w+`).FindAllString(string(text), -1)
+	return names
 }
 
-// The tests that docs/features.md names are there.
+// The tests that testdata/features.md and the manual name exist.
 func TestFeaturesNameTests(t *testing.T) {
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	for _, names := range testFunctions(t) {
 		for _, name := range names {
-			there[name] = true
+			exists[name] = true
 		}
 	}
-	for _, name := range namedTests(t) {
-		if !there[name] {
-			t.Errorf("docs/features.md names %s, which is not there", name)
+	for _, page := range projectFiles(t, ".md") {
+		if page != "testdata/features.md" && path.Dir(page) != "docs" {
+			continue
+		}
+		for _, name := range testName.FindAllString(readFile(t, page), -1) {
+			if !exists[name] {
+				t.Errorf("%s names %s, which does not exist", page, name)
+			}
 		}
 	}
 }
 
-// All of them were run, and none has failed, when go test -v ./... wrote the file that SEAWORTHY_TESTED names. Those that were skipped are listed.
+// TestFeaturesWereTested reads the output of go test -v ./... from the file that SEAWORTHY_TESTED names. Every test in
+// testdata/features.md must have passed or been skipped; skipped tests are logged.
 func TestFeaturesWereTested(t *testing.T) {
 	name := os.Getenv("SEAWORTHY_TESTED")
 	if name == "" {
@@ -76,7 +86,7 @@ func TestFeaturesWereTested(t *testing.T) {
 		case "SKIP":
 			t.Logf("%s was skipped", name)
 		default:
-			t.Errorf("%s was not run, or has failed", name)
+			t.Errorf("%s did not run, or failed", name)
 		}
 	}
 }

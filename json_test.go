@@ -3,7 +3,6 @@ package seaworthy_test
 import (
 	"encoding"
 	"encoding/json"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -17,8 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// jsonRoots are all objects that are written for others to read. Unexported ones have their
-// own tests for the same rules.
+// jsonRoots are the objects that programs write as output. Unexported ones have their own tests for the same rules.
 var jsonRoots = []any{
 	sim.Scenario{}, campaign.Repro{}, campaign.Checkpoint{},
 	campaign.ScenarioLine{}, campaign.SeedLine{}, campaign.SummaryLine{},
@@ -39,16 +37,13 @@ var (
 )
 
 // TestJSONNames checks that every field that is written has a name in snake_case
-// with its unit last, and is described in docs/json.md, so that new fields follow
+// with its unit last, and is described in docs/formats.md, so that new fields follow
 // the same convention.
 func TestJSONNames(t *testing.T) {
-	page, err := os.ReadFile("docs/json.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := readFile(t, "docs/formats.md")
 	seen := map[reflect.Type]bool{}
 	for _, root := range jsonRoots {
-		for _, complaint := range jsonComplaints(reflect.TypeOf(root), string(page), seen) {
+		for _, complaint := range jsonComplaints(reflect.TypeOf(root), page, seen) {
 			t.Error(complaint)
 		}
 	}
@@ -83,7 +78,7 @@ func jsonComplaints(typ reflect.Type, page string, seen map[reflect.Type]bool) (
 		case !unitLast(name):
 			complain("its name " + name + " does not end with its unit (one of " + strings.Join(jsonUnits, ", ") + "), which only min or max may follow")
 		case !strings.Contains(page, "`"+name+"`"):
-			complain("its name " + name + " is not in docs/json.md: describe it there")
+			complain("its name " + name + " is not in docs/formats.md: describe it there")
 		}
 		out = append(out, jsonComplaints(f.Type, page, seen)...)
 	}
@@ -143,7 +138,7 @@ func TestJSONNamesFire(t *testing.T) {
 		}{}, "inner.FaultSeconds"},
 		{struct {
 			Wait int `json:"wait_nanos"`
-		}{}, "not in docs/json.md"},
+		}{}, "not in docs/formats.md"},
 		{struct {
 			Wait int          `json:"wait_nanos_max"`
 			Rate int          `json:"bytes_per_second"`

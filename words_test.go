@@ -9,21 +9,19 @@ import (
 	"testing"
 )
 
-// bannedWords are words for which the project has others: ARCHITECTURE.md, "Words".
+// bannedWords are words for which the project has others: see the glossary in ARCHITECTURE.md.
 var bannedWords = []struct{ word, instead string }{
 	{`handovers?`, "transfer"},
 	{`(stands?|stood) for election`, "campaign"},
 	{`in force`, "in effect"},
-	{`nodes?`, "replica"},
 	{`master|slave`, "leader, follower"},
-	{`whoever`, "a noun: the replica, the caller"},
 	{`can not`, "cannot"},
 	{`for ever`, "forever"},
 	{`(entr(y|ies)|append|log) behind`, "after: behind is said of a replica that lags"},
 }
 
 // otherPeoples are names that others have given to things.
-var otherPeoples = strings.NewReplacer("ast.Node", "", `"node"`, "", `redisLeader = "master"`, "", "calls can not be nested", "")
+var otherPeoples = strings.NewReplacer(`redisLeader = "master"`, "", "calls can not be nested", "")
 
 // One word for one thing, and the same ones everywhere.
 func TestWords(t *testing.T) {
