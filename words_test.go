@@ -1,15 +1,12 @@
 package seaworthy_test
 
 import (
-	"io/fs"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// bannedWords are words for which the project has others: see the glossary in ARCHITECTURE.md.
+// bannedWords are phrases for which there is a standard term: see the glossary in ARCHITECTURE.md.
 var bannedWords = []struct{ word, instead string }{
 	{`handovers?`, "transfer"},
 	{`(stands?|stood) for election`, "campaign"},
@@ -18,54 +15,42 @@ var bannedWords = []struct{ word, instead string }{
 	{`can not`, "cannot"},
 	{`for ever`, "forever"},
 	{`(entr(y|ies)|append|log) behind`, "after: behind is said of a replica that lags"},
+	{`clients? of Redis`, "Redis client"},
+	{`reads? by lease`, "lease read"},
+	{`most replicas`, "a majority, a quorum"},
+	{`(stands?|stood|standing) still`, "stall"},
+	{`under way`, "in flight, in progress"},
+	{`for good`, "permanently"},
+	{`in vain`, "without effect"},
+	{`for want of`, "because there is no"},
+	{`calm weather`, "a fault-free period"},
+	{`another digest`, "a checksum mismatch"},
+	{`spoilt`, "corrupt"},
 }
 
-// otherPeoples are names that others have given to things.
-var otherPeoples = strings.NewReplacer(`redisLeader = "master"`, "", "calls can not be nested", "")
+// quoted removes text that must match Redis.
+var quoted = strings.NewReplacer(`redisLeader = "master"`, "", "calls can not be nested", "")
 
-// One word for one thing, and the same ones everywhere.
+// The code and the documentation use one term for each thing.
 func TestWords(t *testing.T) {
-	exempt := map[string]bool{"words_test.go": true, "ARCHITECTURE.md": true, "CHANGELOG.md": true}
-	all := ""
-	for i, b := range bannedWords {
-		if i > 0 {
-			all += "|"
-		}
-		all += b.word
+	var words []string
+	for _, b := range bannedWords {
+		words = append(words, b.word)
 	}
-	banned := regexp.MustCompile(`(?i)\b(` + all + `)\b`)
-	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			if d != nil && strings.HasPrefix(d.Name(), ".") && name != "." {
-				return fs.SkipDir
-			}
-			return err
+	banned := regexp.MustCompile(`(?i)\b(` + strings.Join(words, "|") + `)\b`)
+	for _, name := range projectFiles(t, ".go", ".md", ".txt", ".txtar") {
+		if name == "words_test.go" {
+			continue
 		}
-		switch filepath.Ext(name) {
-		case ".go", ".md", ".txt", ".txtar":
-		default:
-			return nil
-		}
-		if exempt[name] {
-			return nil
-		}
-		text, err := os.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		for n, line := range strings.Split(string(text), "\n") {
-			for _, found := range banned.FindAllString(otherPeoples.Replace(line), -1) {
+		for n, line := range strings.Split(readFile(t, name), "\n") {
+			for _, found := range banned.FindAllString(quoted.Replace(line), -1) {
 				for _, b := range bannedWords {
 					if regexp.MustCompile(`(?i)^(` + b.word + `)$`).MatchString(found) {
-						t.Errorf("%s:%d: %q; here it is %s", name, n+1, found, b.instead)
+						t.Errorf("%s:%d: %q; write instead: %s", name, n+1, found, b.instead)
 						break
 					}
 				}
 			}
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }
