@@ -34,6 +34,6 @@ func TestDiskMovesWithASnapshot(t *testing.T) {
 	r.stalledTicks = 7
 	c.step(x, Input{Kind: InputSnapshotInstalled, Snapshot: r.chunks[0].Snapshot})
 	if r.stalledTicks != 0 {
-		t.Errorf("it stands still for %d ticks", r.stalledTicks)
+		t.Errorf("it stalls for %d ticks", r.stalledTicks)
 	}
 }

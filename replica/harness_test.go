@@ -542,7 +542,7 @@ func (w *walk) deliver(faults bool) {
 		// A wrong byte that no checksum has caught.
 		m = m.Clone() // it may come again
 		m.InstallSnapshot.Data[w.rng.IntN(len(m.InstallSnapshot.Data))] ^= 1
-		w.counts["snapshot bytes spoilt"]++
+		w.counts["snapshot bytes corrupted"]++
 	}
 	if err := to.replica.Receive(&m); err != nil {
 		w.t.Fatalf("replica %d: message %d from %d: %v", to.id, m.Kind, m.From, err)

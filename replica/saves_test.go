@@ -47,7 +47,7 @@ func TestFailedSaveKeepsTheLog(t *testing.T) {
 		n.settle()
 	}
 	if len(n.saveErrs) != 1 {
-		t.Fatalf("%d saves tried while time stood still, want 1: %v", len(n.saveErrs), n.saveErrs)
+		t.Fatalf("%d saves tried while time stalled, want 1: %v", len(n.saveErrs), n.saveErrs)
 	}
 	if err := n.saveErrs[0]; !errors.Is(err, errFull) || !strings.Contains(err.Error(), "snapshot ") {
 		t.Errorf("told %q", err)

@@ -499,9 +499,9 @@ func TestCrashWhileRepairing(t *testing.T) {
 		for _, at := range testsize.Pick([]int{0, len(data) / 2}, []int{0, len(data) / 3, len(data) / 2}) {
 			at = at / vfs.SectorBytes * vfs.SectorBytes
 			damaged := w.files.Crash(func(int) int { return 0 })
-			spoilt := slices.Clone(data)
-			clear(spoilt[at:min(at+3*vfs.SectorBytes, len(data))])
-			damaged.Put(name, spoilt)
+			corrupted := slices.Clone(data)
+			clear(corrupted[at:min(at+3*vfs.SectorBytes, len(data))])
+			damaged.Put(name, corrupted)
 			undisturbed, _ := w.judge(damaged.Clone(), want, before)
 			for _, fault := range []vfs.Fault{vfs.FaultError, vfs.FaultFull} {
 				for point := 0; ; point++ {

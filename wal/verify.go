@@ -55,13 +55,13 @@ type Damage struct {
 
 // The values of Damage.Remedy.
 const (
-	remedyCopy     = "a start writes it again, from another copy"
-	remedySector   = "a start rebuilds it from the rest of the frame"
-	remedyTorn     = "a start leaves it out, as a write that was never finished"
-	remedySnapshot = "a start removes it: the log names another one"
-	remedyMissing  = "a start gets what is missing from a leader"
-	remedyFounding = "a start goes on without them: a leader tells who the members are"
-	remedyNone     = "a start refuses"
+	remedyCopy     = "recovery rewrites it from another copy"
+	remedySector   = "recovery rebuilds it from the rest of the frame"
+	remedyTorn     = "recovery discards it as a torn write"
+	remedySnapshot = "recovery removes it: the log refers to another snapshot"
+	remedyMissing  = "the replica gets the missing entries from a leader"
+	remedyFounding = "the replica starts without them and learns the members from a leader"
+	remedyNone     = "the replica refuses to start"
 
 	nextNew = "if this replica is new, start it as a new one; if it has run before, " + nextReplace
 )

@@ -78,7 +78,7 @@ func TestWindowBoundsMemory(t *testing.T) {
 		if n == 0 {
 			<-gate
 			if n := begun.Load(); n >= Window {
-				t.Errorf("%d jobs begun while the first was under way, beyond the window of %d", n, Window)
+				t.Errorf("%d jobs begun while the first was in progress, beyond the window of %d", n, Window)
 			}
 		} else if begun.Add(1) == Window-1 {
 			release.Do(func() { close(gate) })

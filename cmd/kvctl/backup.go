@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 func (p *program) snapshot() *cobra.Command {
@@ -38,7 +40,7 @@ available meanwhile. To create a new cluster from the backup:
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := os.Lstat(args[0]); err == nil {
-				return usageError{fmt.Errorf("%s already exists", args[0])}
+				return cli.Usage(fmt.Errorf("%s already exists", args[0]))
 			}
 			f, err := os.CreateTemp(filepath.Dir(args[0]), filepath.Base(args[0])+".part-") // only its owner can read it
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -27,7 +28,7 @@ then measured from when a request was due, which avoids coordinated omission.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if clients < 1 || clients > 10_000 || length <= 0 || bytes < 0 || bytes > kv.ValueBytesMax || rate < 0 {
-				return usageError{errors.New("want 1 to 10,000 clients, a positive duration, and values of up to 512 KiB")}
+				return cli.Usage(errors.New("want 1 to 10,000 clients, a positive duration, and values of up to 512 KiB"))
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), length)
 			defer cancel()

@@ -8,9 +8,11 @@ import (
 	"strconv"
 	"text/tabwriter"
 
-	"github.com/seaworthy-raft/seaworthy/core/ids"
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/core/ids"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 // call sends a request, and decodes the response into v. With --json it prints the response instead.
@@ -58,7 +60,7 @@ empty data directory.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {
-				return usageError{fmt.Errorf("%q is not a replica id: want a number", args[0])}
+				return cli.Usage(fmt.Errorf("%q is not a replica id: want a number", args[0]))
 			}
 			m := kvapi.Member{ID: ids.ReplicaID(id), Kind: "voter", Address: args[1], Client: args[2]}
 			if learner {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -55,7 +56,7 @@ type item struct {
 // input reads standard input, up to one byte beyond limit, so that an input that is too large is refused later.
 func (p *program) input(limit int64) ([]byte, error) {
 	if p.inShell {
-		return nil, usageError{errors.New("in a shell, - would read the commands that follow")}
+		return nil, cli.Usage(errors.New("in a shell, - would read the commands that follow"))
 	}
 	return io.ReadAll(io.LimitReader(p.in, limit+1))
 }
@@ -84,7 +85,7 @@ func (p *program) put() *cobra.Command {
 				}
 			}
 			if cmd.Flags().Changed("ttl") && ttl <= 0 {
-				return usageError{fmt.Errorf("--ttl %s: must be positive", ttl)}
+				return cli.Usage(fmt.Errorf("--ttl %s: must be positive", ttl))
 			}
 			c := kv.Command{Op: kv.OpPut, Key: []byte(args[0]), Value: value}
 			if cmd.Flags().Changed("if-version") {
@@ -135,7 +136,7 @@ func (p *program) increment() *cobra.Command {
 			if len(args) == 2 {
 				var err error
 				if n, err = strconv.ParseInt(args[1], 10, 64); err != nil {
-					return usageError{fmt.Errorf("%q is not a number", args[1])}
+					return cli.Usage(fmt.Errorf("%q is not a number", args[1]))
 				}
 			}
 			ctx, cancel := p.withTimeout(cmd)
@@ -173,7 +174,7 @@ of put, append, increment and delete. Reads return the values from before the wr
 				return 0, errors.New("kvctl txn does not support ttl; send such a transaction to POST /v1/txn")
 			})
 			if err != nil {
-				return usageError{err}
+				return cli.Usage(err)
 			}
 			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()

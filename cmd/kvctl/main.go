@@ -22,6 +22,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/certs"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -60,9 +61,6 @@ type program struct {
 	inShell bool // output must end with a newline
 }
 
-// usageError is an error that the help explains.
-type usageError struct{ error }
-
 // run runs the command and returns its exit code.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	p := &program{in: stdin, out: stdout}
@@ -86,7 +84,6 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 
 // exitCode returns the exit code for an error. An early error, from before the client was created, is a usage error.
 func exitCode(err error, early bool) int {
-	var usage usageError
 	var refused *client.Error
 	var status *client.StatusError
 	switch {
@@ -96,7 +93,7 @@ func exitCode(err error, early bool) int {
 		return exitNotFound
 	case errors.As(err, &status) && status.Status == kv.StatusConflict:
 		return exitConflict
-	case errors.As(err, &usage), early, errors.Is(err, kv.ErrTooLarge):
+	case cli.IsUsage(err), early, errors.Is(err, kv.ErrTooLarge):
 		return exitUsage
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &refused) && refused.Status == http.StatusServiceUnavailable:
 		return exitUnavailable

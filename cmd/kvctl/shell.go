@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 )
 
 func (p *program) shell() *cobra.Command {
@@ -78,7 +80,7 @@ func words(line string) (list []string, err error) {
 		}
 	}
 	if quoted {
-		return nil, usageError{errors.New("a quote is not closed")}
+		return nil, cli.Usage(errors.New("a quote is not closed"))
 	}
 	if begun {
 		list = append(list, string(word))
@@ -100,7 +102,7 @@ func (p *program) line(cmd *cobra.Command, args []string) error {
 	root.SetErr(cmd.ErrOrStderr())
 	err := root.ExecuteContext(cmd.Context())
 	if err != nil && !parsed {
-		return usageError{err}
+		return cli.Usage(err)
 	}
 	return err
 }

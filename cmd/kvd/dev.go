@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -41,7 +42,7 @@ The replicas keep their data in --dir, so it survives a restart.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if d.port < 1 || d.port > 65535-3*devReplicas {
-				return usageError{fmt.Errorf("--port %d: want a port from 1 to %d", d.port, 65535-3*devReplicas)}
+				return cli.Usage(fmt.Errorf("--port %d: want a port from 1 to %d", d.port, 65535-3*devReplicas))
 			}
 			return d.run(cmd.Context(), cmd.OutOrStdout())
 		},

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -28,14 +29,14 @@ have issued. Sessions expire, and watches fail with "compacted".`,
   kvd start --id 2 --dir /var/lib/kvd --cluster kvd-2 --join 10.0.0.1:8000 --member 2=10.0.0.2:7000,10.0.0.2:8000 ...`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || dir == "" || cluster == "" || member == "" {
-				return usageError{errors.New("restore needs a backup, --dir, --cluster and --member")}
+				return cli.Usage(errors.New("restore needs a backup, --dir, --cluster and --member"))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			first, err := parseMember(member)
 			if err != nil {
-				return usageError{err}
+				return cli.Usage(err)
 			}
 			f, err := os.Open(args[0])
 			if err != nil {
@@ -83,9 +84,9 @@ expire, and watches fail with "compacted".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case dir == "":
-				return usageError{errors.New("--dir is missing")}
+				return cli.Usage(errors.New("--dir is missing"))
 			case !accepted:
-				return usageError{errors.New("recovery may lose acknowledged writes; if there is no other way, pass --accept-lost-writes")}
+				return cli.Usage(errors.New("recovery may lose acknowledged writes; if there is no other way, pass --accept-lost-writes"))
 			}
 			var ids []core.ReplicaID
 			for _, v := range voters {

@@ -21,6 +21,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -80,20 +81,20 @@ election-ticks and heartbeat-ticks; other settings need a restart.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := loadSettings(cmd); err != nil {
-				return usageError{err}
+				return cli.Usage(err)
 			}
 			if print, _ := cmd.Flags().GetBool(printFlag); print {
 				return printSettings(cmd, cmd.OutOrStdout())
 			}
 			c, err := o.config()
 			if err != nil {
-				return usageError{err}
+				return cli.Usage(err)
 			}
 			creds, err1 := loadCredentials(o.cert, o.key, o.ca)
 			token, err2 := readToken(o.token)
 			logger, err3 := o.logger(cmd.ErrOrStderr())
 			if err := errors.Join(err1, err2, err3); err != nil {
-				return usageError{err}
+				return cli.Usage(err)
 			}
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)

@@ -97,9 +97,9 @@ func describe(t *testing.T, path string) string {
 	return text
 }
 
-// What docs/disks.md shows is what the commands say of the files in wal/testdata.
+// The transcripts in docs/operating.md match the output for the files in wal/testdata.
 func TestDocs(t *testing.T) {
-	page, err := os.ReadFile("../../docs/disks.md")
+	page, err := os.ReadFile("../../docs/operating.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,25 +137,25 @@ func TestVerdicts(t *testing.T) {
 		code       int
 		says       []string
 	}{
-		{"whole", "DIR", false, nothing, 0, []string{"a start would be fine", "term       2, vote for r3", "boot       1",
-			"up to 8", "entries 1 to 9; 5 segments, 40 KiB together", "5@2 in snapshot-1, 22 bytes"}},
-		{"after a crash", "verify DIR", true, nothing, 0, []string{"a start would be fine", "entries 1 to 9"}},
+		{"whole", "DIR", false, nothing, 0, []string{"no damage found", "term       2, vote for r3", "boot       1",
+			"up to 8", "entries 1 to 9; 5 segments, 40 KiB in total", "5@2 in snapshot-1, 22 bytes"}},
+		{"after a crash", "verify DIR", true, nothing, 0, []string{"no damage found", "entries 1 to 9"}},
 		{"one sector", "DIR", false, func(t *testing.T, path string) { spoil(t, path, first, 3) }, exitDamage,
-			[]string{"Nothing is missing", "entries 1 to 9", first + " at 1024: a block is damaged; a start rebuilds it"}},
+			[]string{"Nothing is missing", "entries 1 to 9", first + " at 1024: a block is damaged; recovery rebuilds it"}},
 		{"a torn write", "DIR", true, func(t *testing.T, path string) { spoil(t, path, fifth, 3, 4) }, exitDamage,
-			[]string{"entries 1 to 8", fifth + " at 1024: the last write was cut short; a start leaves it out"}},
+			[]string{"entries 1 to 8", fifth + " at 1024: the last write was cut short; recovery discards it"}},
 		{"missing entries", "DIR", false, func(t *testing.T, path string) { spoil(t, path, first, 3, 4) }, exitDamage,
 			[]string{"entries are missing", "missing    entries up to 9@2", first + " at 1024: ", "from a leader"}},
 		{"a copy of the vote", "DIR", false, func(t *testing.T, path string) { spoil(t, path, "vote-1", 1) }, exitDamage,
-			[]string{"vote-1 at 512: a copy of term and vote cannot be read; a start writes it again"}},
+			[]string{"vote-1 at 512: a copy of term and vote cannot be read; recovery rewrites it"}},
 		{"a file with the vote", "DIR", false, func(t *testing.T, path string) { _ = os.Remove(filepath.Join(path, "vote-0")) }, exitDamage,
-			[]string{"vote-0 at 0: the file is missing; a start writes it again"}},
+			[]string{"vote-0 at 0: the file is missing; recovery rewrites it"}},
 		{"the vote", "DIR", false, func(t *testing.T, path string) {
 			spoil(t, path, "vote-0", 0, 1)
 			spoil(t, path, "vote-1", 0, 1)
-		}, exitRefused, []string{"a start would refuse", "vote-0 at 0: neither copy of term and vote can be read; a start refuses", "next       remove this replica"}},
+		}, exitRefused, []string{"the replica would refuse to start", "vote-0 at 0: neither copy of term and vote can be read; the replica refuses to start", "next       remove this replica"}},
 		{"the snapshot", "DIR", false, func(t *testing.T, path string) { spoil(t, path, "snapshot-1", 0) }, exitDamage,
-			[]string{"entries are missing", "snapshot   none", "snapshot-1 at 0: the snapshot at 5@2 cannot be read; a start gets what is missing from a leader\n"}},
+			[]string{"entries are missing", "snapshot   none", "snapshot-1 at 0: the snapshot at 5@2 cannot be read; the replica gets the missing entries from a leader\n"}},
 		{"a file that never ends", "DIR", false, func(t *testing.T, path string) { _ = os.Truncate(filepath.Join(path, first), 1<<40) }, exitRefused,
 			[]string{"it has 1099511627776 bytes", "next       move it out of the directory"}},
 		{"nothing there", "DIR", false, func(t *testing.T, path string) {
@@ -175,7 +175,7 @@ func TestVerdicts(t *testing.T) {
 			_ = os.Remove(filepath.Join(path, "LOCK"))
 			_ = os.Chmod(path, 0o500)
 			t.Cleanup(func() { _ = os.Chmod(path, 0o700) })
-		}, 0, []string{"a start would be fine"}},
+		}, 0, []string{"no damage found"}},
 
 		{"frames", "log DIR", false, nothing, 0, []string{first + "     1024  frame 2, boot 1, commit 0: entry 1@2", "snapshot 5@2 in snapshot-1"}},
 		{"some frames", "log DIR --from 3 --to 3", false, nothing, 0, []string{"entry 3@2"}},

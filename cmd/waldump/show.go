@@ -33,15 +33,15 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 	say := func(format string, args ...any) { fmt.Fprintf(p.out, format+"\n", args...) }
 	switch {
 	case v.Start == wal.StartFine:
-		say("%s: a start would be fine.", path)
+		say("%s: no damage found. The replica can start.", path)
 	case v.Start == wal.StartMends && v.Missing != "":
-		say("%s: entries are missing. A start would be safe, and get them from a leader.", path)
+		say("%s: entries are missing. The replica can start safely and will get them from a leader.", path)
 	case v.Start == wal.StartMends:
-		say("%s: something is damaged, and a start would mend it. Nothing is missing.", path)
+		say("%s: damage found, which recovery will repair at startup. Nothing is missing.", path)
 	case v.Boot == 0 && len(v.Damage) == 0:
-		say("%s: no replica has run here. A start would refuse, unless the replica is new.", path)
+		say("%s: no replica has run here. Only a new replica can start in this directory.", path)
 	default:
-		say("%s: a start would refuse.", path)
+		say("%s: the replica would refuse to start.", path)
 	}
 	if v.Boot > 0 {
 		say("  term       %d, %s", v.Term, vote(v))
@@ -49,7 +49,7 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 	}
 	if v.Boot > 0 && v.Start != wal.StartRefuses {
 		say("  committed  up to %d at least", v.Commit)
-		say("  log        %s; %s, %s together", entries(v), count(v.Segments, "segment"), size(v.LogBytes))
+		say("  log        %s; %s, %s in total", entries(v), count(v.Segments, "segment"), size(v.LogBytes))
 		if v.Snapshot == nil {
 			say("  snapshot   none")
 		} else {
@@ -57,15 +57,15 @@ func (p *program) verdict(path string, v *wal.Verdict) {
 		}
 	}
 	if v.Missing == wal.UnknownEntry {
-		say("  missing    entries that were acknowledged, and their names too: until a leader has sent enough, this replica votes for nobody")
+		say("  missing    acknowledged entries, and their IDs too: this replica does not vote until a leader has brought it up to date")
 	} else if v.Missing != "" {
-		say("  missing    entries up to %s: until they are here, this replica does not campaign, and counts for no commit", v.Missing)
+		say("  missing    entries up to %s: until they are recovered, this replica does not campaign or count towards commits", v.Missing)
 	}
 	for _, d := range v.Damage {
 		say("  damaged    %s at %d: %s; %s", d.File, d.Offset, d.What, d.Remedy)
 	}
 	if len(v.Kept) > 0 {
-		say("  put aside  %s: a start removes what is damaged when nothing is missing any more", strings.Join(v.Kept, ", "))
+		say("  kept       %s: quarantined; the replica removes damaged files once nothing is missing", strings.Join(v.Kept, ", "))
 	}
 	if v.Next != "" {
 		say("  next       %s", v.Next)
@@ -82,7 +82,7 @@ func vote(v *wal.Verdict) string {
 func entries(v *wal.Verdict) string {
 	switch {
 	case v.Dropped > 0:
-		return fmt.Sprintf("no entries, after a start has dropped %s that the snapshot replaces", count(uint64(v.Dropped), "entry"))
+		return fmt.Sprintf("no entries; recovery drops %s that the snapshot replaces", count(uint64(v.Dropped), "entry"))
 	case v.LastIndex == 0:
 		return "no entries"
 	}
