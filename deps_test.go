@@ -42,7 +42,12 @@ kv < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
 kv < kv/bolt < cmd/kvd
 replica < sim/check
-sim/check, wire, wal, kv, netsim, linearizability < sim
+core, internal/choice < sim/internal/plan
+sim/internal/plan, netsim < sim/scenario
+sim/internal/plan, replica, linearizability < sim/workload
+sim/scenario, sim/workload, sim/check < sim/internal/kvload < sim
+wal < sim/internal/simdisk
+sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim
 campaign/pool < campaign
 sim < campaign/report < campaign
 sim < campaign < simtest, cmd/simrun

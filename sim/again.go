@@ -2,7 +2,8 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
 )
 
 // checkStartsAgain checks, at the end of a run, that every replica could restart from its
@@ -15,36 +16,15 @@ func (w *world) checkStartsAgain() {
 			continue
 		}
 		if d := h.disk.log; d != nil && !h.disk.spoilt {
-			if _, err := d.onCopy().Open(); err != nil {
+			if _, err := d.OnCopy().Open(); err != nil {
 				w.failAt(Safety, i, PropertyStartsAgain, "the files of the replica cannot be opened: "+err.Error())
 				return
 			}
 		}
-		disk := h.disk.memory.Clone()
-		if err := h.startsFrom(disk); err != nil {
-			w.failAt(Safety, i, PropertyStartsAgain, "the replica cannot restart from its disk: "+err.Error())
-			return
-		}
-		heard, err := h.hearLies(disk)
-		if err != nil {
-			w.failAt(Safety, i, PropertyStartsAgain, "a leader that lies stops the replica for good: "+err.Error()+heardText(heard))
-			return
-		}
-		if err := h.startsFrom(disk); err != nil {
-			w.failAt(Safety, i, PropertyStartsAgain, "after the lies of a leader, the replica cannot restart from its disk: "+err.Error()+heardText(heard))
+		liar, d := h.id%core.ReplicaID(len(w.hosts))+1, trial.Rand(digest.Word(w.hash, uint64(i)))
+		if err := trial.Restart(h.config(), h.disk.memory, liar, d, &w.result.Marks); err != nil {
+			h.failIf(PropertyStartsAgain, err)
 			return
 		}
 	}
-}
-
-// startsFrom starts a replica on a copy of disk.
-func (h *host) startsFrom(disk *replica.Memory) error {
-	opened, err := disk.Clone().Open()
-	if err != nil {
-		return err
-	}
-	config := h.config()
-	config.Boot = opened.Boot
-	_, err = core.New(config, opened.State)
-	return err
 }

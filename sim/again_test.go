@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"testing"
-)
+import "testing"
 
 // A disk from which a replica could not start is a violation, whether its process
 // still runs or not.
@@ -13,8 +11,8 @@ func TestCanStartAgain(t *testing.T) {
 	}{
 		"as it was":            {false, func(*world, *host) {}},
 		"stopped":              {false, func(w *world, h *host) { h.stop(downCrash, w.stream("test", 0, 0)) }},
-		"damaged":              {true, func(_ *world, h *host) { h.disk.log.spoil() }},
-		"stopped, and damaged": {true, func(w *world, h *host) { h.stop(downCrash, w.stream("test", 0, 0)); h.disk.log.spoil() }},
+		"damaged":              {true, func(_ *world, h *host) { h.disk.log.CorruptVote() }},
+		"stopped, and damaged": {true, func(w *world, h *host) { h.stop(downCrash, w.stream("test", 0, 0)); h.disk.log.CorruptVote() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := Bench()

@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"testing"
-)
+import "testing"
 
 // Bytes of an arena are nobody else's.
 func TestArenaDoesNotShare(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // With Scenario.Attentive hosts act on what their replicas tell them, and know nothing else:
@@ -90,6 +91,6 @@ func (h *host) act(e core.Event) {
 		if w.source.Chance(st, 1, 2) {
 			target = 0
 		}
-		w.operator.send(opTransfer, h.index, core.Change{}, target)
+		w.operator.send(plan.OpTransfer, h.index, core.Change{}, target)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A client has one operation under way at a time, over a connection to one replica. If it
@@ -96,7 +97,7 @@ func (w *world) newClients() {
 	for i := range w.clients {
 		c := &w.clients[i]
 		c.w, c.index = w, i
-		c.choices = Choices{w.source, w.stream("client", i, 0)}
+		c.choices = Choices(plan.NewChooser(w.source, w.stream("client", i, 0)))
 		if c.caller = w.workload.Caller(i, &c.choices); c.caller == nil {
 			w.misuse(PropertyWorkload, fmt.Sprintf("%T.Caller returns nil for client c%d", w.workload, i))
 			return
@@ -203,20 +204,15 @@ func (c *client) begin() {
 	c.ask()
 }
 
-// roomy is a caller that sends commands as large as they may be. It is told how many bytes the next one may have; zero: it has to be
-// small, because a link is so slow that heartbeats would wait for it, or because the cluster is being timed.
-type roomy interface{ room(bytes uint64) }
-
 // next asks the caller for an operation. A probe has to show that the log makes progress,
 // so it is a command; only a client that never writes probes with a read.
 func (c *client) next(probe bool) Operation {
-	if r, ok := c.caller.(roomy); ok {
-		room := uint64(0)
-		if s := c.w.scenario; !probe && s.Links.BytesPerSecond == 0 {
-			room = s.Limits.EntryBytes
-		}
-		r.room(room)
+	// Large commands would delay heartbeats on a link of limited bandwidth, and distort the timing of a probe.
+	large := uint64(0)
+	if s := c.w.scenario; !probe && s.Links.BytesPerSecond == 0 {
+		large = s.Limits.EntryBytes
 	}
+	c.w.inspector.AllowLarge(c.index, large)
 	o := c.caller.Next(c.scratch[:0])
 	for tries := 0; probe && o.Read && tries < offersMax; tries++ {
 		c.hears(nil)
@@ -326,7 +322,7 @@ func (c *client) again(wait bool) {
 	c.state = clientBackoff
 	at := w.now
 	if wait {
-		at += w.scenario.electionNanos() / 64 * uint64(1+w.source.Choose(c.pace, 32))
+		at += electionNanos(w.scenario) / 64 * uint64(1+w.source.Choose(c.pace, 32))
 	}
 	c.wake(at)
 }
@@ -352,7 +348,7 @@ func (c *client) end() {
 	w := c.w
 	c.state = clientIdle
 	if w.phase == phaseHealed {
-		c.wake(w.now + w.scenario.electionNanos()/8)
+		c.wake(w.now + electionNanos(w.scenario)/8)
 		return
 	}
 	step := c.interval()
@@ -416,10 +412,7 @@ func (c *client) answered(host int, a *reply, bytes []byte) {
 			w.history.Read(c.op, uint64(a.index))
 		}
 		w.history.Return(c.op, w.now, bytes)
-		if k, ok := c.caller.(*kvCaller); ok {
-			w.noteRead(c, k)
-			w.noteBucket(k)
-		}
+		w.inspector.Returned(c.index, c.op, c.read)
 		w.noteOrigin(c.op, origin{uint8(host), a.restored, a.index})
 		w.result.Acknowledged++
 		w.probeAnswered = w.probeAnswered || c.probe

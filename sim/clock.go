@@ -2,6 +2,8 @@ package sim
 
 import (
 	"math/bits"
+
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // clock is the monotonic clock of one replica. It may run fast or slow, stand still or
@@ -15,11 +17,6 @@ type clock struct {
 	next      uint64 // true time at which the next tick is owed; never if it stands
 }
 
-const (
-	never      = 1<<64 - 1
-	clockExact = 1_000_000 // rate of a clock that runs true
-)
-
 func newClock(tickNanos, rate, now uint64) clock {
 	c := clock{tickNanos: tickNanos, rate: rate, since: now}
 	c.plan()
@@ -27,7 +24,9 @@ func newClock(tickNanos, rate, now uint64) clock {
 }
 
 // read returns what the clock shows at the true time now.
-func (c *clock) read(now uint64) uint64 { return c.local + mulDiv(now-c.since, c.rate, clockExact) }
+func (c *clock) read(now uint64) uint64 {
+	return c.local + mulDiv(now-c.since, c.rate, plan.ClockExact)
+}
 
 // owed returns how many ticks have passed that were not delivered yet.
 func (c *clock) owed(now uint64) uint64 {
@@ -49,8 +48,8 @@ func (c *clock) due(n uint64) uint64 {
 	if c.rate == 0 {
 		return never
 	}
-	wait := mulDiv(target-c.local, clockExact, c.rate)
-	for c.local+mulDiv(wait, c.rate, clockExact) < target {
+	wait := mulDiv(target-c.local, plan.ClockExact, c.rate)
+	for c.local+mulDiv(wait, c.rate, plan.ClockExact) < target {
 		wait++
 	}
 	return c.since + wait
@@ -59,7 +58,7 @@ func (c *clock) due(n uint64) uint64 {
 // deliver notes that n ticks have been delivered.
 func (c *clock) deliver(n uint64) {
 	c.delivered += n
-	if n == 1 && c.rate == clockExact && c.next > c.since { // and so exactly when the last tick was owed
+	if n == 1 && c.rate == plan.ClockExact && c.next > c.since { // and so exactly when the last tick was owed
 		c.next += c.tickNanos
 		return
 	}
@@ -83,21 +82,21 @@ func (w *world) drift(i int) uint64 {
 	}
 	ppm := uint64(w.scenario.DriftPPM)
 	if ppm == 0 {
-		return clockExact
+		return plan.ClockExact
 	}
 	st := w.stream("drift", i, 0)
 	if w.scenario.LeaseDriftPPM != 0 && w.source.Chance(w.stream("drift/most", i, 0), 1, 2) {
 		// Reads by lease rely on the bound on drift, so half of these clocks go to its
 		// limit.
 		if w.source.Chance(st, 1, 2) {
-			return clockExact - ppm
+			return plan.ClockExact - ppm
 		}
-		return clockExact + ppm
+		return plan.ClockExact + ppm
 	}
 	if w.source.Chance(st, 1, 2) {
-		return clockExact - w.source.ChooseRange(st, 0, ppm)
+		return plan.ClockExact - w.source.ChooseRange(st, 0, ppm)
 	}
-	return clockExact + w.source.ChooseRange(st, 0, ppm)
+	return plan.ClockExact + w.source.ChooseRange(st, 0, ppm)
 }
 
 // mulDiv is a*b/c without overflow in between.
@@ -109,3 +108,12 @@ func mulDiv(a, b, c uint64) uint64 {
 	q, _ := bits.Div64(hi, lo, c)
 	return q
 }
+
+// never is a time that no run reaches.
+const never = 1<<64 - 1
+
+// electionNanos returns the minimum election timeout of s.
+func electionNanos(s *Scenario) uint64 { return uint64(s.ElectionTicks) * s.TickNanos }
+
+// heartbeatNanos returns the heartbeat interval of s.
+func heartbeatNanos(s *Scenario) uint64 { return uint64(s.HeartbeatTicks) * s.TickNanos }

@@ -3,6 +3,8 @@ package sim
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A clock never goes back, whatever is done to it; all ticks that it shows are
@@ -12,12 +14,12 @@ func TestClockOwesEachTickOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		now := uint64(0)
-		c := newClock(1+r.Uint64N(20e6), clockExact-20_000+r.Uint64N(40_000), now)
+		c := newClock(1+r.Uint64N(20e6), plan.ClockExact-20_000+r.Uint64N(40_000), now)
 		shown := uint64(0)
 		for range 200 {
 			switch r.IntN(6) {
 			case 0:
-				c.setRate(now, r.Uint64N(8*clockExact))
+				c.setRate(now, r.Uint64N(8*plan.ClockExact))
 			case 1:
 				c.setRate(now, 0)
 			case 2:

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // Partial connectivity: some links between replicas are cut for good, in one direction or
@@ -121,8 +122,8 @@ func (c *Connectivity) run(w *world, r *ConnectivityResult) {
 	w.clients[0].wakeAt++ // it only provides the commands, and sends no requests
 	p := prober{w: w, result: r, out: make([]probe, len(w.hosts)), leader: -1}
 	p.pauseNanos = connectivityPause * s.TickNanos
-	if d := (draw{w.source}); d.chance("pause/long", 1, 2) {
-		p.pauseNanos = d.between("pause", p.upperNanos()/2, 3*p.upperNanos())
+	if d := (plan.Drawer{Source: w.source}); d.Chance("pause/long", 1, 2) {
+		p.pauseNanos = d.Between("pause", p.upperNanos()/2, 3*p.upperNanos())
 	}
 	p.run(c)
 }
@@ -132,25 +133,25 @@ func (c *Connectivity) Scenario() Scenario { return c.scenario(choice.New(c.Seed
 
 // scenario draws the timing of the machines and links, without any fault.
 func (c *Connectivity) scenario(src *choice.Source) Scenario {
-	d := draw{src}
+	d := plan.Drawer{Source: src}
 	s := Scenario{
 		Name:           "connectivity",
 		Replicas:       len(c.Graph),
 		TickNanos:      10e6,
 		ElectionTicks:  ConnectivityElectionTicks,
-		HeartbeatTicks: uint32(d.between("heartbeat", 1, ConnectivityElectionTicks/3)),
+		HeartbeatTicks: uint32(d.Between("heartbeat", 1, ConnectivityElectionTicks/3)),
 		Limits:         LimitScenario(core.DefaultLimits()),
-		DriftPPM:       uint32(d.mostly("drift", 1, 2, 0, 10, 20_000)),
+		DriftPPM:       uint32(d.Mostly("drift", 1, 2, 0, 10, 20_000)),
 		Traffic: TrafficScenario{
 			Clients: 1, RatePerSecond: 1, TimeoutNanos: never / 16, Keys: 1, SessionsMax: 1,
 			Operations: []uint32{1},
 		},
 	}
-	timeout := s.electionNanos()
-	s.Links.BaseNanosMin = d.magnitude("link/base", 50e3, timeout/32)
-	s.Links.BaseNanosMax = d.magnitude("link/spread", s.Links.BaseNanosMin, timeout/16)
-	s.Links.JitterNanos = d.mostly("link/jitter", 2, 3, 0, 10e3, timeout/32)
-	s.Disk.BaseNanos = d.mostly("disk", 7, 8, 0, 20e3, timeout/32)
+	timeout := electionNanos(&s)
+	s.Links.BaseNanosMin = d.Magnitude("link/base", 50e3, timeout/32)
+	s.Links.BaseNanosMax = d.Magnitude("link/spread", s.Links.BaseNanosMin, timeout/16)
+	s.Links.JitterNanos = d.Mostly("link/jitter", 2, 3, 0, 10e3, timeout/32)
+	s.Disk.BaseNanos = d.Mostly("disk", 7, 8, 0, 20e3, timeout/32)
 	return s
 }
 
@@ -229,7 +230,7 @@ func (p *prober) judge(m netsim.Matrix) {
 }
 
 // upperNanos is the upper election timeout.
-func (p *prober) upperNanos() uint64 { return 2 * p.w.scenario.electionNanos() }
+func (p *prober) upperNanos() uint64 { return 2 * electionNanos(p.w.scenario) }
 
 // lead waits for a leader that commits, puts it at vertex c.Leader, and cuts off the
 // replicas of c.Behind for a while. It reports false if the run is over.

@@ -5,11 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 	"github.com/seaworthy-raft/seaworthy/vfs"
-	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // Damage to what is durable. It falls on a replica that has lost power, and shows when the replica starts
@@ -30,13 +29,11 @@ import (
 // were durable: package wal says how many bytes those are, and its tests count them. There are none if the process has
 // closed the log before.
 
-const damages FaultSet = 1<<FaultDiskSector | 1<<FaultDiskSectors | 1<<FaultDiskTail
-
 // damage stops the process of a replica, and damages its disk.
 func (m *mishap) damage(v int, kind FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
-	if h.replica == nil || h.disk.log == nil || h.disk.log.files.Room > 0 || w.loss.stage != lossOver && v == w.loss.victim {
+	if h.replica == nil || h.disk.log == nil || h.disk.log.Files.Room > 0 || w.loss.stage != lossOver && v == w.loss.victim {
 		return
 	}
 	unsynced := h.disk.memory.Clone()
@@ -51,7 +48,7 @@ func (m *mishap) damage(v int, kind FaultKind) {
 		return
 	}
 	for _, k := range []FaultKind{kind, FaultDiskSector} {
-		files := h.disk.log.files.Clone()
+		files := h.disk.log.Files.Clone()
 		m.spoil(files, k)
 		if m.bears(h, files, unsynced, k) {
 			w.fault(kind)
@@ -113,7 +110,7 @@ func (m *mishap) spoilLate(files *vfs.Mem) bool {
 	if !m.w.source.Chance(st, 1, 2) {
 		return false
 	}
-	late := framesOf(files)
+	late := simdisk.Frames(files)
 	if late = late[max(0, len(late)-4):]; len(late) == 0 {
 		return false
 	}
@@ -152,34 +149,34 @@ func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind F
 		_ = t.fail("no replica can open what was written to the storage: %v", err)
 		return false
 	}
-	own := t.log.on(files.Clone())
+	own := t.log.On(files.Clone())
 	found, err := own.Open()
-	_, _, survived := survivors(unsynced, &found.State)
-	told := tellsOfLoss(&found)
+	_, _, survived := simdisk.Survivors(unsynced, &found.State)
+	told := simdisk.ReportsLoss(&found)
 	switch {
 	case err != nil && kind == FaultDiskSector:
 		_ = t.fail("after damage to one sector the storage does not open: %v", err)
 		return false
 	case err != nil:
 		return false
-	case sameState(&found.State, &before.State):
-		t.log.put(files)
+	case simdisk.SameState(&found.State, &before.State):
+		t.log.Put(files)
 		return true
-	case told && found.State.HardState.Missing.UpToDate(endOf(&before.State)):
+	case told && found.State.HardState.Missing.UpToDate(simdisk.EndOf(&before.State)):
 	case survived:
-		t.log.put(files)
+		t.log.Put(files)
 		return t.adopt(own, &found) == nil
 	case kind == FaultDiskSector:
 		_ = t.fail("after damage to one sector the storage opens with %s%s, and says that up to %v is missing; want %s",
-			stateText(&found.State), repairsText(found.Repairs), found.State.HardState.Missing, stateText(&before.State))
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), found.State.HardState.Missing, simdisk.StateText(&before.State))
 		return false
 	case t.closed:
 		_ = t.fail("after the storage was closed and then damaged, it opens with %s%s, and says that up to %v is missing; want %s",
-			stateText(&found.State), repairsText(found.Repairs), found.State.HardState.Missing, stateText(&before.State))
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), found.State.HardState.Missing, simdisk.StateText(&before.State))
 		return false
-	case !told && knownDurable(files):
+	case !told && simdisk.KnownDurable(files):
 		_ = t.fail("frames of the log cannot be read, and later ones say that they were durable, but the storage opens with %s%s, and says that nothing is missing; want %s",
-			stateText(&found.State), repairsText(found.Repairs), stateText(&before.State))
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
 		return false
 	default:
 		return false // the last frames
@@ -190,7 +187,7 @@ func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind F
 			o := &w.hosts[i]
 			standings[i].Up = !o.out && !o.lost && !o.retired && i < w.installed
 		}
-		standings[h.index].Last, standings[h.index].Missing = endOf(&found.State), found.State.HardState.Missing
+		standings[h.index].Last, standings[h.index].Missing = simdisk.EndOf(&found.State), found.State.HardState.Missing
 		if w.options.ChecksOff || check.MayStall(standings, check.AllLinks(len(standings))) {
 			return false
 		}
@@ -199,57 +196,9 @@ func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind F
 		_ = t.fail("the storage opens, and its snapshot does not: %v", err)
 		return false
 	}
-	t.log.put(files)
+	t.log.Put(files)
 	h.torn = true
 	return true
-}
-
-// tellsOfLoss reports whether a start says that something durable is gone.
-func tellsOfLoss(o *replica.Opened) bool {
-	return slices.ContainsFunc(o.Repairs, func(r replica.Repair) bool { return r.Kind >= replica.RepairMissing })
-}
-
-// framesOf returns the frames of the log, as far as they can be told, without those that were put aside after an earlier fault.
-func framesOf(files *vfs.Mem) (frames []wal.Frame) {
-	_ = wal.ExplainLog(files.Clone(), func(f *wal.Frame) error { // an error means that the rest cannot be told
-		if !strings.HasPrefix(f.File, "damaged-") {
-			frames = append(frames, *f)
-		}
-		return nil
-	})
-	return frames
-}
-
-// knownDurable reports whether a frame of the log that can be read says that one was durable which cannot.
-func knownDurable(files *vfs.Mem) bool {
-	good, lost := uint64(0), false
-	for _, f := range framesOf(files) {
-		switch {
-		case f.Damage == wal.DamageLost:
-			lost = true
-		case !lost:
-			good = f.Number
-		case f.Durable > good:
-			return true
-		}
-	}
-	return false
-}
-
-// logEnd returns the last entry of a log, or the one before it if it is empty.
-func logEnd(st *core.State) core.EntryID {
-	if n := len(st.Entries); n > 0 {
-		return st.Entries[n-1].EntryID
-	}
-	return st.Base
-}
-
-// endOf returns the last entry that a state holds, in its log or in its snapshot.
-func endOf(st *core.State) core.EntryID {
-	if last := logEnd(st); last.UpToDate(st.Snapshot.EntryID) {
-		return last
-	}
-	return st.Snapshot.EntryID
 }
 
 // repaired marks what a storage has found damaged at a start.
@@ -286,23 +235,23 @@ func (m *mishap) sawWrite(h *host, wr *replica.Write) {
 func (m *mishap) fill(v int) {
 	w := m.w
 	d := &w.hosts[v].disk
-	if d.log == nil || d.log.files.Room > 0 {
+	if d.log == nil || d.log.Files.Room > 0 {
 		return
 	}
 	nanos := m.while()
 	d.fullUntil = w.now + nanos
-	d.log.files.Room = d.log.files.Used() + int64(w.source.ChooseLog(m.victims, 1, 64<<10))
+	d.log.Files.Room = d.log.Files.Used() + int64(w.source.ChooseLog(m.victims, 1, 64<<10))
 	w.fault(FaultDiskFull)
 	w.emitFault(v, uint64(FaultDiskFull), 0, 1<<v, nanos, false, replicaText(uint64(v)+1)+", for "+secondsText(nanos))
 }
 
 // retry appends the writes for which there was no room, once there is. It is called with each tick.
 func (d *disk) retry(h *host) {
-	if d.log == nil || d.log.files.Room == 0 && len(h.writes.waiting) == 0 {
+	if d.log == nil || d.log.Files.Room == 0 && len(h.writes.waiting) == 0 {
 		return
 	}
 	if h.w.now >= d.fullUntil {
-		d.log.files.Room = 0
+		d.log.Files.Room = 0
 	}
 	for h.replica != nil && len(h.writes.waiting) > 0 && h.w.failure == nil {
 		if errors.Is(d.take(h, h.writes.waiting[0]), replica.ErrFull) {

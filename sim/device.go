@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/internal/choice"
-)
+import "github.com/seaworthy-raft/seaworthy/internal/choice"
 
 // The fault model of a replica's devices. The disk itself is replica.Memory, which
 // defines what a power loss may leave; this file defines how long things take.

@@ -1,16 +1,13 @@
 package sim
 
 import (
-	"errors"
-	"fmt"
 	"math/bits"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A schedule is a list of faults and changes written by hand: cut this replica after five
@@ -21,233 +18,6 @@ import (
 // Replicas are named "r1", "r2" and so on, "all", or by their role when the step is done:
 // "leader" is the replica that leads in the highest term, "followers" are all others. A
 // step that names one of these roles waits until there is a leader.
-
-// Step is one line of a schedule.
-type Step struct {
-	// AtNanos is when the step is done. A step that waits for a leader may be done later.
-	AtNanos uint64 `json:"at_nanos"`
-	// Do is one of Actions.
-	Do string `json:"do"`
-	// Replicas are the replicas that the step affects.
-	Replicas []string `json:"replicas,omitempty"`
-	// Peers are the other ends of the links of a cut or connect; empty: all.
-	Peers []string `json:"peers,omitempty"`
-	// ForNanos is how long the effect lasts; zero: until another step ends it, or all
-	// faults end.
-	ForNanos uint64 `json:"for_nanos,omitempty"`
-	// Factor is how many times slower a slow device is.
-	Factor uint64 `json:"factor,omitempty"`
-	// RatePPM is the speed of a clock, in millionths of true time; zero: it stands still.
-	// JumpNanos is how far a clock jumps ahead.
-	RatePPM   uint64 `json:"rate_ppm,omitempty"`
-	JumpNanos uint64 `json:"jump_nanos,omitempty"`
-	// Target is the replica that leadership is transferred to; empty: the most suitable
-	// one.
-	Target string `json:"target,omitempty"`
-}
-
-// action is what a Step does.
-type action uint8
-
-const (
-	actCut action = iota
-	actCutOut
-	actCutIn
-	actConnect
-	actCrash
-	actPowerLoss
-	actStart
-	actPause
-	actResume
-	actDiskSlow
-	actDiskStall
-	actDiskFail
-	actApplySlow
-	actApplyStall
-	actClockRate
-	actClockJump
-	actAddVoter
-	actAddLearner
-	actPromote
-	actDemote
-	actRemove
-	actTransfer
-	actCampaign
-	actResign
-	actionCount
-)
-
-// Actions are what a Step can do.
-var Actions = [actionCount]string{
-	actCut:     "cut",     // the links between replicas and peers, both ways
-	actCutOut:  "cut-out", // from replicas to peers only
-	actCutIn:   "cut-in",  // from peers to replicas only
-	actConnect: "connect", // undoes all three cuts; without replicas, everywhere
-
-	actCrash:     "crash",      // the process ends, the disk keeps all
-	actPowerLoss: "power-loss", // of all these replicas at one instant
-	actStart:     "start",      // those that are down
-	actPause:     "pause",      // the process, but not its disk and clock
-	actResume:    "resume",
-
-	actDiskSlow:   "disk-slow",
-	actDiskStall:  "disk-stall",
-	actDiskFail:   "disk-fail", // the next sync fails
-	actApplySlow:  "apply-slow",
-	actApplyStall: "apply-stall",
-
-	actClockRate: "clock-rate",
-	actClockJump: "clock-jump",
-
-	// The leader is asked to add, promote, demote or remove these replicas, in one
-	// change.
-	actAddVoter:   "add-voter",
-	actAddLearner: "add-learner",
-	actPromote:    "promote",
-	actDemote:     "demote",
-	actRemove:     "remove",
-	// Each of these replicas is asked, not the leader.
-	actTransfer: "transfer",
-	actCampaign: "campaign",
-	actResign:   "resign",
-}
-
-func (a action) String() string { return Actions[a] }
-
-func actionNamed(name string) (action, error) {
-	if i := slices.Index(Actions[:], name); i >= 0 {
-		return action(i), nil
-	}
-	return 0, fmt.Errorf("do is %q, want one of %s", name, strings.Join(Actions[:], " "))
-}
-
-// undoneBy is the action that ends an action; actionCount: there is none.
-var undoneBy = func() (u [actionCount]action) {
-	for a := range u {
-		u[a] = actionCount
-	}
-	u[actCut], u[actCutOut], u[actCutIn] = actConnect, actConnect, actConnect
-	u[actCrash], u[actPowerLoss], u[actPause] = actStart, actStart, actResume
-	u[actClockRate] = actClockRate
-	return u
-}()
-
-// operationOf is the change that an action asks of the leader; zero: none.
-var operationOf = [actionCount]confchange.OperationKind{
-	actAddVoter: confchange.AddVoter, actAddLearner: confchange.AddLearner, actPromote: confchange.Promote,
-	actDemote: confchange.Demote, actRemove: confchange.Remove,
-}
-
-const (
-	scheduleMax = 1_000
-
-	whoLeader    = "leader"
-	whoFollowers = "followers"
-	whoAll       = "all"
-)
-
-func (s *Scenario) checkSchedule() error {
-	if err := within("schedule length", len(s.Schedule), 0, scheduleMax); err != nil {
-		return err
-	}
-	for i := range s.Schedule {
-		if err := s.checkStep(&s.Schedule[i]); err != nil {
-			return fmt.Errorf("schedule[%d]: %w", i, err)
-		}
-	}
-	return nil
-}
-
-func (s *Scenario) checkStep(p *Step) error {
-	a, err := actionNamed(p.Do)
-	if err != nil {
-		return err
-	}
-	if p.AtNanos >= s.FaultNanos {
-		return fmt.Errorf("at_nanos is %d, but the faults end at fault_nanos, %d", p.AtNanos, s.FaultNanos)
-	}
-	if len(p.Replicas) == 0 && a != actConnect {
-		return fmt.Errorf("%s without replicas", a)
-	}
-	for _, name := range slices.Concat(p.Replicas, p.Peers) {
-		if err := s.checkWho(name); err != nil {
-			return err
-		}
-	}
-	if p.Target != "" {
-		if err := s.checkWho(p.Target); err != nil {
-			return err
-		}
-	}
-	slow, stall := a == actDiskSlow || a == actApplySlow, a == actDiskStall || a == actApplyStall
-	links := a == actCut || a == actCutOut || a == actCutIn || a == actConnect
-	for _, f := range [...]struct {
-		field string
-		set   bool
-		may   bool
-	}{
-		{"peers", len(p.Peers) > 0, links},
-		{"for_nanos", p.ForNanos != 0, undoneBy[a] != actionCount || slow || stall},
-		{"factor", p.Factor != 0, slow},
-		{"rate_ppm", p.RatePPM != 0, a == actClockRate},
-		{"jump_nanos", p.JumpNanos != 0, a == actClockJump},
-		{"target", p.Target != "", a == actTransfer},
-	} {
-		if f.set && !f.may {
-			return fmt.Errorf("%s takes no %s", a, f.field)
-		}
-	}
-	switch {
-	case slow:
-		return errors.Join(within("for_nanos", p.ForNanos, 1, waitMax), within("factor", p.Factor, 2, slowFactorMax))
-	case stall:
-		return within("for_nanos", p.ForNanos, 1, waitMax)
-	case a == actClockRate && p.RatePPM != 0:
-		return errors.Join(within("for_nanos", p.ForNanos, 0, waitMax), within("rate_ppm", p.RatePPM, rateMin, rateMax))
-	case a == actClockJump:
-		return within("jump_nanos", p.JumpNanos, 1, delayMax)
-	}
-	return within("for_nanos", p.ForNanos, 0, waitMax)
-}
-
-// checkWho returns an error for a name that stands for no replica.
-func (s *Scenario) checkWho(name string) error {
-	if name == whoLeader || name == whoFollowers || name == whoAll {
-		return nil
-	}
-	if n, err := strconv.Atoi(strings.TrimPrefix(name, "r")); err == nil && strings.HasPrefix(name, "r") && n >= 1 && n <= s.Replicas+s.Spares {
-		return nil
-	}
-	return fmt.Errorf("there is no replica %q; there are r1 to r%d, leader, followers and all", name, s.Replicas+s.Spares)
-}
-
-// String is the step in words.
-func (p *Step) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "at %s %s", nanos(p.AtNanos), p.Do)
-	if len(p.Replicas) > 0 {
-		fmt.Fprintf(&b, " %s", strings.Join(p.Replicas, "+"))
-	}
-	if len(p.Peers) > 0 {
-		fmt.Fprintf(&b, " and %s", strings.Join(p.Peers, "+"))
-	}
-	if p.Target != "" {
-		fmt.Fprintf(&b, " to %s", p.Target)
-	}
-	if p.Factor != 0 {
-		fmt.Fprintf(&b, " %d times", p.Factor)
-	}
-	if p.Do == Actions[actClockRate] {
-		fmt.Fprintf(&b, " %d ppm", p.RatePPM)
-	}
-	if p.JumpNanos != 0 {
-		fmt.Fprintf(&b, " by %s", nanos(p.JumpNanos))
-	}
-	if p.ForNanos != 0 {
-		fmt.Fprintf(&b, " for %s", nanos(p.ForNanos))
-	}
-	return b.String()
-}
 
 // directed does the steps of a schedule.
 type directed struct {
@@ -261,7 +31,7 @@ type directed struct {
 // undoing is a step that ends after a while.
 type undoing struct {
 	step     int
-	act      action
+	act      plan.Action
 	set      uint64 // replicas
 	peers    uint64
 	outgoing bool // links: from set to peers
@@ -283,26 +53,26 @@ func (d *directed) step(i int) {
 		return
 	}
 	p := &w.scenario.Schedule[i]
-	a, err := actionNamed(p.Do)
+	a, err := plan.ActionNamed(p.Do)
 	if err != nil {
 		panic("sim: " + err.Error()) // Check refuses such a name
 	}
 	set, ok1 := d.who(p.Replicas)
 	peers, ok2 := d.who(p.Peers)
 	target, ok3 := d.who([]string{p.Target}[:min(len(p.Target), 1)])
-	if !ok1 || !ok2 || !ok3 || operationOf[a] != 0 && w.leader() < 0 {
+	if !ok1 || !ok2 || !ok3 || plan.OperationOf[a] != 0 && w.leader() < 0 {
 		w.queue.push(w.now+w.scenario.TickNanos, eventDirect, 0, uint32(i))
 		return
 	}
 	if len(p.Peers) == 0 {
 		peers = 1<<len(w.hosts) - 1
 	}
-	if a == actConnect && len(p.Replicas) == 0 {
+	if a == plan.ActConnect && len(p.Replicas) == 0 {
 		set = peers
 	}
-	u := undoing{i, undoneBy[a], set, peers, a != actCutIn, a != actCutOut}
+	u := undoing{i, plan.UndoneBy[a], set, peers, a != plan.ActCutIn, a != plan.ActCutOut}
 	d.do(a, p, &u, target)
-	if u.act != actionCount && p.ForNanos != 0 {
+	if u.act != plan.ActionCount && p.ForNanos != 0 {
 		d.undo = append(d.undo, u)
 		w.queue.push(w.now+p.ForNanos, eventDirectEnd, 0, uint32(len(d.undo)-1))
 	}
@@ -315,14 +85,14 @@ func (d *directed) who(names []string) (set uint64, ok bool) {
 	for _, name := range names {
 		leader := w.leader()
 		switch {
-		case name == whoAll:
+		case name == plan.WhoAll:
 			set |= w.machines()
-		case name != whoLeader && name != whoFollowers:
+		case name != plan.WhoLeader && name != plan.WhoFollowers:
 			n, _ := strconv.Atoi(name[1:])
 			set |= 1 << (n - 1)
 		case leader < 0:
 			return 0, false
-		case name == whoLeader:
+		case name == plan.WhoLeader:
 			set |= 1 << leader
 		default:
 			set |= w.machines() &^ (1 << leader)
@@ -332,15 +102,15 @@ func (d *directed) who(names []string) (set uint64, ok bool) {
 }
 
 // do carries out an action.
-func (d *directed) do(a action, p *Step, u *undoing, target uint64) {
+func (d *directed) do(a plan.Action, p *Step, u *undoing, target uint64) {
 	w := d.w
 	w.emit(TraceDirected, -1, uint64(u.step), uint64(a), u.set, u.peers)
 	switch {
-	case a == actCut || a == actCutOut || a == actCutIn || a == actConnect:
-		d.link(u, a != actConnect)
+	case a == plan.ActCut || a == plan.ActCutOut || a == plan.ActCutIn || a == plan.ActConnect:
+		d.link(u, a != plan.ActConnect)
 		return
-	case operationOf[a] != 0:
-		d.change(operationOf[a], u.set)
+	case plan.OperationOf[a] != 0:
+		d.change(plan.OperationOf[a], u.set)
 		return
 	}
 	for i := range w.hosts {
@@ -351,52 +121,52 @@ func (d *directed) do(a action, p *Step, u *undoing, target uint64) {
 }
 
 // doTo carries out an action on one replica.
-func (d *directed) doTo(h *host, a action, p *Step, target uint64) {
+func (d *directed) doTo(h *host, a plan.Action, p *Step, target uint64) {
 	w := d.w
 	switch a {
-	case actCrash:
+	case plan.ActCrash:
 		h.stop(downCrash, w.stream("directed", 0, 0))
-	case actPowerLoss:
+	case plan.ActPowerLoss:
 		h.stop(downPower, w.stream("directed", 0, 0))
-	case actStart:
+	case plan.ActStart:
 		if h.index < w.installed {
 			h.start()
 			w.touched(h.index)
 		}
-	case actPause:
+	case plan.ActPause:
 		h.pause()
-	case actResume:
+	case plan.ActResume:
 		if h.paused {
 			h.resume()
 			w.touched(h.index)
 		}
-	case actDiskFail:
+	case plan.ActDiskFail:
 		h.writes.failing = true
-	case actDiskSlow:
+	case plan.ActDiskSlow:
 		h.disk.slowUntil, h.disk.slowFactor = w.now+p.ForNanos, p.Factor
-	case actApplySlow:
+	case plan.ActApplySlow:
 		h.applier.slowUntil, h.applier.slowFactor = w.now+p.ForNanos, p.Factor
-	case actDiskStall:
+	case plan.ActDiskStall:
 		h.disk.stalledUntil = max(h.disk.stalledUntil, w.now+p.ForNanos)
-	case actApplyStall:
+	case plan.ActApplyStall:
 		h.applier.stalledUntil = max(h.applier.stalledUntil, w.now+p.ForNanos)
-	case actClockRate:
+	case plan.ActClockRate:
 		if d.rates[h.index] == 0 {
 			d.rates[h.index] = h.clock.rate
 		}
 		h.setRate(p.RatePPM)
-	case actClockJump:
+	case plan.ActClockJump:
 		h.jump(p.JumpNanos)
-	case actTransfer:
+	case plan.ActTransfer:
 		id := core.ReplicaID(0)
 		if target != 0 {
 			id = core.ReplicaID(bits.TrailingZeros64(target) + 1)
 		}
-		w.operator.send(opTransfer, h.index, core.Change{}, id)
-	case actCampaign:
-		w.operator.send(opCampaign, h.index, core.Change{}, 0)
-	case actResign:
-		w.operator.send(opResign, h.index, core.Change{}, 0)
+		w.operator.send(plan.OpTransfer, h.index, core.Change{}, id)
+	case plan.ActCampaign:
+		w.operator.send(plan.OpCampaign, h.index, core.Change{}, 0)
+	case plan.ActResign:
+		w.operator.send(plan.OpResign, h.index, core.Change{}, 0)
 	}
 }
 
@@ -451,8 +221,8 @@ func (d *directed) change(kind confchange.OperationKind, set uint64) {
 			}
 		}
 	}
-	ask := [...]operatorRequest{confchange.AddVoter: opAddVoter, confchange.AddLearner: opAddLearner,
-		confchange.Promote: opPromote, confchange.Demote: opDemote, confchange.Remove: opRemove}[kind]
+	ask := [...]plan.Request{confchange.AddVoter: plan.OpAddVoter, confchange.AddLearner: plan.OpAddLearner,
+		confchange.Promote: plan.OpPromote, confchange.Demote: plan.OpDemote, confchange.Remove: plan.OpRemove}[kind]
 	w.operator.send(ask, w.leader(), c, 0)
 }
 
@@ -462,7 +232,7 @@ func (d *directed) end(i int) {
 		return
 	}
 	u := &d.undo[i]
-	if u.act == actClockRate {
+	if u.act == plan.ActClockRate {
 		d.restoreClocks(u.set)
 		return
 	}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -122,48 +121,5 @@ func TestScheduleAsks(t *testing.T) {
 	}
 	if last != 1<<1|1<<2|1<<3|1<<4 {
 		t.Errorf("the voters are %b", last)
-	}
-}
-
-// A scenario of a file is the plain one but for what it says, and says nothing
-// that does not exist.
-func TestParseScenario(t *testing.T) {
-	s, err := ParseScenario([]byte(`{"replicas": 5}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := Plain()
-	want.Replicas = 5
-	if s.String() != want.String() {
-		t.Errorf("it is\n%v\nwant\n%v", s, &want)
-	}
-	step := func(fields string) string {
-		return `{"schedule": [{"at_nanos": 1, "do": "crash", "replicas": ["r1"]}, {"at_nanos": 1000, ` + fields + `}]}`
-	}
-	for text, says := range map[string]string{
-		``:                                    "EOF",
-		`{"replica": 5}`:                      `unknown field "replica"`,
-		`{"limits": {"EntryBytes": 5}}`:       `unknown field "EntryBytes"`,
-		`{} {}`:                               "more after",
-		`{"replicas": -1}`:                    "replicas is -1",
-		`{"faults": ["flood"]}`:               `"flood"`,
-		step(`"do": "smash"`):                 `schedule[1]: do is "smash", want one of cut`,
-		step(`"do": "crash"`):                 "crash without replicas",
-		step(`"do":"crash","replicas":["4"]`): `no replica "4"; there are r1 to r3`,
-		step(`"do":"cut","replicas":["r1"],"peers":["r4"]`):               `no replica "r4"`,
-		step(`"do":"transfer","replicas":["leader"],"target":"r0"`):       `no replica "r0"`,
-		step(`"do":"crash","replicas":["r1"],"peers":["r2"]`):             "crash takes no peers",
-		step(`"do":"disk-fail","replicas":["r1"],"for_nanos":5`):          "disk-fail takes no for_nanos",
-		step(`"do":"disk-stall","replicas":["r1"]`):                       "for_nanos is 0",
-		step(`"do":"disk-slow","replicas":["r1"],"for_nanos":5`):          "factor is 0",
-		step(`"do":"clock-jump","replicas":["r1"]`):                       "jump_nanos is 0",
-		step(`"do":"clock-rate","replicas":["r1"],"rate_ppm":1`):          "rate_ppm is 1",
-		`{"schedule": [{"at_nanos": 20000000000, "do": "connect"}]}`:      "the faults end at fault_nanos, 20000000000",
-		`{"schedule": [{"at_nanos": -1, "do": "connect"}]}`:               "at_nanos",
-		`{"schedule": [{"at_nanos": 1, "do": "connect", "until": "r2"}]}`: `unknown field "until"`,
-	} {
-		if _, err := ParseScenario([]byte(text)); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v, want %q", text, err, says)
-		}
 	}
 }

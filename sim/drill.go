@@ -9,25 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
-)
-
-// A drill asks something of a cluster that has recovered, and demands that it is done in time; docs/promises.md has what is owed.
-// While there are faults everything may be refused or take long, so nothing else notices a replica that never does it.
-type drill uint8
-
-const (
-	drillNone     drill = iota
-	drillTransfer       // another voter is to lead
-	drillUpdate         // a member gets another address, and all are to be told
-	drillSnapshot       // a replica is to take a snapshot
-	drillBarrier        // a replica is to read
-	drillStop           // the leader ends, and another voter is to lead
-	drillIsolate        // the leader is cut off: another voter is to lead, and it has to notice
-	drillPriority       // a voter of higher priority is to lead
-	drillCalm           // nothing is asked, and then one write after another: spending.go
-	drillCatchUp        // a replica misses some writes, and gets them: spending.go
-	drillExpire         // a key is to expire: deadlines_kv.go
-	drillCount
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // drillTimeouts is how many election timeouts a drill may take. What is asked for is asked for drillTries times, because something else
@@ -46,15 +28,12 @@ type drilled struct {
 	passed  bool
 }
 
-// drillNames are the drills as Scenario.Drill has them.
-var drillNames = [drillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority", "calm", "catch-up", "expire"}
-
 // drill does the drill of the scenario, and lets the cluster recover from it.
 func (w *world) drill() {
 	s := w.scenario
-	kind := drill(slices.Index(drillNames[:], s.Drill))
+	kind := plan.Drill(slices.Index(plan.DrillNames[:], s.Drill))
 	// In some clusters something may take more time than messages and disks usually do.
-	if kind == drillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 || s.Beyond || s.LeaveCut != "" {
+	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 || s.Beyond || s.LeaveCut != "" {
 		return
 	}
 	// A cluster that is calm may still be unable to commit anything, because nobody has asked it to.
@@ -70,17 +49,17 @@ func (w *world) drill() {
 }
 
 // try does a drill until it succeeds once, and fails the run if it does not.
-func (w *world) try(kind drill) {
-	if kind >= drillCalm {
+func (w *world) try(kind plan.Drill) {
+	if kind >= plan.DrillCalm {
 		w.count(kind)
 		return
 	}
 	w.steady = steadyLeader{} // it will lose its leadership
 	timeouts, tries := uint64(drillTimeouts), drillTries
-	if kind >= drillStop {
+	if kind >= plan.DrillStop {
 		timeouts, tries = electTimeouts, 1
 	}
-	if kind == drillPriority {
+	if kind == plan.DrillPriority {
 		timeouts = preferTimeouts
 	}
 	for try := 1; w.calm(); try++ {
@@ -112,7 +91,7 @@ func (w *world) calm() bool {
 
 // await runs the world until done, and reports false if that takes more than so many election timeouts or the run is over.
 func (w *world) await(timeouts uint64, done func() bool) bool {
-	deadline := w.now + timeouts*w.scenario.electionNanos()
+	deadline := w.now + timeouts*electionNanos(w.scenario)
 	for !w.over() {
 		if done() {
 			return true
@@ -126,38 +105,38 @@ func (w *world) await(timeouts uint64, done func() bool) bool {
 }
 
 // beginDrill begins a drill, and returns what was asked for and whether it is done; nil: there is nothing to ask for in this cluster.
-func (w *world) beginDrill(kind drill, leader int, address string) (what string, done func() bool) {
+func (w *world) beginDrill(kind plan.Drill, leader int, address string) (what string, done func() bool) {
 	h := &w.hosts[leader]
 	c := h.replica.Core().Configuration()
 	other := w.otherVoter(&c, h.id)
 	led := func() bool { l := w.leader(); return l >= 0 && l != leader && w.hosts[l].role.term > h.role.term }
 	switch kind {
-	case drillTransfer, drillPriority:
+	case plan.DrillTransfer, plan.DrillPriority:
 		// A replica whose disk was slow does not take over before some writes were quick. All may be told of a change before it is committed, and the
 		// next one has to wait for that.
 		for k := range 8 {
-			_, told := w.beginDrill(drillUpdate, leader, fmt.Sprint(address, ".", k))
+			_, told := w.beginDrill(plan.DrillUpdate, leader, fmt.Sprint(address, ".", k))
 			if !w.await(drillTimeouts, func() bool { return told() && w.calm() }) {
 				return "", nil
 			}
 		}
-		if other == 0 || h.role.role != core.RoleLeader || kind == drillPriority && !w.scenario.mayPrefer() {
+		if other == 0 || h.role.role != core.RoleLeader || kind == plan.DrillPriority && !mayPrefer(w.scenario) {
 			return "", nil
 		}
-		if kind == drillPriority {
+		if kind == plan.DrillPriority {
 			return fmt.Sprintf("replica %d has a higher priority", other), w.prefer(leader, other)
 		}
 		if w.source.Chance(w.stream("drill/in-vain", 0, 0), 1, 2) {
 			w.transferInVain(leader, other)
 		}
 		if w.scenario.ElectionTicks%2 == 0 {
-			w.beginDrill(drillUpdate, leader, address) // the target lacks an entry, and has to get it first
+			w.beginDrill(plan.DrillUpdate, leader, address) // the target lacks an entry, and has to get it first
 		}
-		w.operator.send(opTransfer, leader, core.Change{}, other)
+		w.operator.send(plan.OpTransfer, leader, core.Change{}, other)
 		return fmt.Sprintf("it was asked to transfer leadership to replica %d", other), func() bool { return w.hosts[other-1].role.role == core.RoleLeader }
-	case drillUpdate:
+	case plan.DrillUpdate:
 		w.drilled = drilled{id: h.id, address: address}
-		w.operator.send(opUpdate, leader, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: h.id, Address: address}}}, 0)
+		w.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: h.id, Address: address}}}, 0)
 		return "it was asked to change its address, and tell all members", func() bool {
 			missing := 0
 			c.Each(func(id core.ReplicaID) {
@@ -167,15 +146,15 @@ func (w *world) beginDrill(kind drill, leader int, address string) (what string,
 			})
 			return missing == 0
 		}
-	case drillBarrier:
+	case plan.DrillBarrier:
 		at := leader
 		if other != 0 && w.source.Chance(w.stream("drill/follower", 0, 0), 1, 2) {
 			at = int(other) - 1
 		}
 		w.drilled = drilled{}
-		w.operator.send(opBarrier, at, core.Change{}, 0)
+		w.operator.send(plan.OpBarrier, at, core.Change{}, 0)
 		return fmt.Sprintf("replica %d was asked for a read", at+1), func() bool { return w.drilled.passed }
-	case drillSnapshot:
+	case plan.DrillSnapshot:
 		upto := h.replica.Core().Status().Applied
 		w.queue.push(w.now, eventSnapshot, uint8(leader), h.incarnation)
 		return fmt.Sprintf("it was asked for a snapshot up to entry %d", upto), func() bool { return h.replica == nil || h.replica.Core().Status().Snapshot.Index >= upto }
@@ -185,7 +164,7 @@ func (w *world) beginDrill(kind drill, leader int, address string) (what string,
 	if other == 0 || check.MayStall(standings, w.links) {
 		return "", nil
 	}
-	if kind == drillStop {
+	if kind == plan.DrillStop {
 		h.stop(downCrash, w.nemesis.victims)
 		return "its process ended, and another replica was to lead", led
 	}
@@ -205,7 +184,7 @@ func (w *world) transferInVain(leader int, to core.ReplicaID) {
 	}
 	w.network.Partition(netsim.TwoSides(len(w.hosts), 1<<(to-1)))
 	w.emitFault(int(to)-1, uint64(FaultIsolate), 0, 1<<(to-1), 0, false, replicaText(uint64(to)))
-	w.operator.send(opTransfer, leader, core.Change{}, to)
+	w.operator.send(plan.OpTransfer, leader, core.Change{}, to)
 	w.await(drillTimeouts, func() bool { return false })
 	w.network.Partition(nil)
 	w.await(1, func() bool { return false }) // until the leader has heard it again
@@ -213,13 +192,13 @@ func (w *world) transferInVain(leader int, to core.ReplicaID) {
 }
 
 // endDrill undoes what a drill has done to the leader.
-func (w *world) endDrill(kind drill, leader int) {
+func (w *world) endDrill(kind plan.Drill, leader int) {
 	switch kind {
-	case drillStop:
+	case plan.DrillStop:
 		if !w.over() {
 			w.restart(leader, w.hosts[leader].incarnation)
 		}
-	case drillIsolate:
+	case plan.DrillIsolate:
 		w.network.Partition(nil)
 	}
 }

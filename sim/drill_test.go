@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // Every kind of drill takes place, and a cluster that is well passes it.
@@ -12,7 +13,7 @@ func TestDrills(t *testing.T) {
 	s.Faults, s.FaultNanos = 0, 2e9
 	drilled := uint32(0)
 	for seed := range uint64(30) {
-		s.Drill = drillNames[1+seed%uint64(drillCount-1)]
+		s.Drill = plan.DrillNames[1+seed%uint64(plan.DrillCount-1)]
 		r := Run(&Options{Seed: seed, Scenario: &s})
 		if r.Verdict != Passed {
 			t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A replica halts when its disk fails, or a snapshot cannot be read. Its process ends, and starts again later. Half of them
@@ -24,10 +25,10 @@ func (h *host) linger() {
 	}
 	h.replica.ProposeBatch(h.batch)
 	h.batch = h.batch[:0]
-	for _, kind := range []operatorRequest{opBarrier, opTransfer, opUpdate} {
+	for _, kind := range []plan.Request{plan.OpBarrier, plan.OpTransfer, plan.OpUpdate} {
 		slot := w.requests.take()
 		q := &w.requests.slots[slot]
-		q.operator.ask, q.operator.late, q.host, q.incarnation, q.read = kind, true, uint8(h.index), h.incarnation, kind == opBarrier
+		q.operator.ask, q.operator.late, q.host, q.incarnation, q.read = kind, true, uint8(h.index), h.incarnation, kind == plan.OpBarrier
 		h.operatorRequest(slot)
 	}
 	h.replica.Tick(uint32(w.scenario.ElectionTicks), 0, false)

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // host is one machine of the cluster: a disk that survives, and a process that
@@ -136,11 +137,9 @@ func (w *world) newHosts() {
 func (h *host) config() core.Config {
 	t := h.w.settings.start
 	return core.Config{
-		ID: h.id, Cluster: clusterID, ElectionTicks: t.election, HeartbeatTicks: t.heartbeat, Limits: core.Limits(h.w.scenario.Limits),
+		ID: h.id, Cluster: plan.ClusterID, ElectionTicks: t.election, HeartbeatTicks: t.heartbeat, Limits: core.Limits(h.w.scenario.Limits),
 	}
 }
-
-const clusterID core.ClusterID = 1
 
 // start starts a process on what the disk holds. It does nothing if one runs already, or
 // if the machine must stay down.
@@ -164,7 +163,7 @@ func (h *host) start() {
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied}
 	r, err := replica.New(config, options, storage{h.disk.twin, h}, h.layered())
 	if errors.Is(err, replica.ErrFull) {
-		w.queue.push(w.now+w.scenario.electionNanos(), eventStart, uint8(h.index), h.incarnation)
+		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
 		return
 	}
 	if err != nil {
@@ -592,7 +591,7 @@ func (h *host) Answer(a *replica.Answer) {
 	if a.Read {
 		h.reads.noteAnswer(a)
 	}
-	if q.operator.ask != opNone {
+	if q.operator.ask != plan.OpNone {
 		if q.read {
 			w.checker.OnAnswer(h.index, a, nil, q.asked)
 		} else {
@@ -684,4 +683,11 @@ func bitsOf(set []core.ReplicaID) (b uint64) {
 		b |= 1 << (id - 1)
 	}
 	return b
+}
+
+// failIf fails the run with a safety violation at this host if err is not nil.
+func (h *host) failIf(p check.Property, err error) {
+	if err != nil {
+		h.w.failAt(Safety, h.index, p, err.Error())
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -156,7 +157,7 @@ func (r *requests) with(host int) int {
 // first leader stays.
 func TestWithoutFaults(t *testing.T) {
 	for seed := range uint64(10) {
-		s := Draw(newSource(seed), 0)
+		s := Draw(choice.New(seed), 0)
 		s.Faults = 0
 		s.FaultNanos = min(s.FaultNanos, 5e9)
 		s.LeaveDown, s.LeaveCut, s.Drill = 0, "", ""
@@ -165,8 +166,8 @@ func TestWithoutFaults(t *testing.T) {
 		s.Limits = LimitScenario(core.DefaultLimits())
 		// The heal cuts connections that are slower than it allows.
 		l := &s.Links
-		l.BaseNanosMin = min(l.BaseNanosMin, s.heartbeatNanos()/8)
-		l.BaseNanosMax = min(l.BaseNanosMax, s.heartbeatNanos()/8)
+		l.BaseNanosMin = min(l.BaseNanosMin, heartbeatNanos(&s)/8)
+		l.BaseNanosMax = min(l.BaseNanosMax, heartbeatNanos(&s)/8)
 		s.Traffic.TimeoutNanos = 60e9
 		s.Traffic.SessionTicks = 1 << 30
 		s.Traffic.SessionsMax = 1024

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // The first request of a process for a read index meets the answer to that of the process before.
@@ -22,11 +23,11 @@ func TestAnswersToEarlierProcesses(t *testing.T) {
 	w.runUntil(1e9)
 	h := &w.hosts[(w.leader()+1)%len(w.hosts)]
 	for range 2 {
-		w.operator.send(opBarrier, h.index, core.Change{}, 0)
-		w.runUntil(w.now + w.scenario.electionNanos())
+		w.operator.send(plan.OpBarrier, h.index, core.Change{}, 0)
+		w.runUntil(w.now + electionNanos(w.scenario))
 		h.stop(downCrash, w.nemesis.victims)
 		h.start()
-		w.runUntil(w.now + 2*w.scenario.electionNanos())
+		w.runUntil(w.now + 2*electionNanos(w.scenario))
 	}
 	if len(boots) != 3 || boots[0] != boots[1] || boots[1] == boots[2] || w.failure != nil {
 		t.Errorf("answers to the processes with the boots %v, want two to the first; %+v", boots, w.failure)

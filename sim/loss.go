@@ -11,6 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -24,8 +26,6 @@ import (
 // any more, which check.Checker.MayForget decides, and when no message from it or to it
 // is on its way. Until then it is down. Afterwards it is like a replica that was merely
 // slow for so long.
-
-const losses FaultSet = 1<<FaultDiskWiped | 1<<FaultDiskRolledBack | 1<<FaultDiskDamaged
 
 // noticedWithin is how many election timeouts in a row, in which it could have, the leader may take to notice a loss.
 const noticedWithin = 4
@@ -68,7 +68,7 @@ func (l *loss) begin(w *world) {
 	l.st = w.stream("loss", 0, 0)
 	kinds := []FaultKind{}
 	for k := range FaultCount {
-		if losses.Has(k) && w.scenario.Faults.Has(k) {
+		if scenario.DiskLossFaults.Has(k) && w.scenario.Faults.Has(k) {
 			kinds = append(kinds, k)
 		}
 	}
@@ -97,13 +97,13 @@ func (l *loss) move() {
 	if l.stage == lossOver {
 		return
 	}
-	timeout := w.scenario.electionNanos()
+	timeout := electionNanos(w.scenario)
 	switch l.stage {
 	case lossToCome:
 		set := w.electorate()
 		l.victim = nth(set, w.source.Choose(l.st, bits.OnesCount64(set)))
 		if h := &w.hosts[l.victim]; h.replica != nil {
-			l.backup = h.disk.log.files.Durable()
+			l.backup = h.disk.log.Files.Durable()
 			l.stage = lossToFall
 		}
 		l.later(timeout * uint64(1+w.source.Choose(l.st, 64)))
@@ -138,7 +138,7 @@ func (l *loss) fall() {
 	h.kept = kept{}
 	l.before = h.disk.memory.Durable()
 	if l.kind == FaultDiskDamaged {
-		h.disk.log.spoil()
+		h.disk.log.CorruptVote()
 		h.disk.spoilt = true
 		l.stage = lossStarted
 		w.fault(l.kind)
@@ -305,7 +305,7 @@ func (l *loss) remove() {
 	raft := w.hosts[at].replica.Core()
 	if c := raft.Configuration(); c.Has(id) {
 		if !c.IsJoint() && len(c.Voters) > 2 && at != l.victim {
-			w.operator.send(opRemove, at, core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: id}}}, 0)
+			w.operator.send(plan.OpRemove, at, core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: id}}}, 0)
 		}
 		return
 	} else if raft.Status().Commit < c.Index {

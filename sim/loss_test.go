@@ -17,7 +17,7 @@ func TestLossThatLooksLikeDamage(t *testing.T) {
 			l.toldMissing(&w.hosts[l.leader], w.hosts[l.victim].id)
 		}
 		for range 2 * noticedWithin {
-			w.runUntil(w.now + s.electionNanos())
+			w.runUntil(w.now + electionNanos(&s))
 			l.watch()
 		}
 		if blamed := w.failure != nil && w.failure.Property == PropertyDiskLostNoticed.Name; blamed == damaged {

@@ -57,7 +57,7 @@ func (m *tracedMachine) Apply(index, time uint64, command, reply []byte) []byte 
 	m.at++
 	w := m.h.w
 	w.noteApplied(m.h, e, time)
-	w.noteCommand(m.h)
+	m.h.failIf(PropertySessions, w.inspector.CheckApplied(m.machine))
 	w.checker.OnApply(m.h.index, e.Index, time, e, reply[n:], m.machine.Digest())
 	return reply
 }
@@ -287,4 +287,15 @@ func (r *ring) pop() *replica.Task {
 		r.tasks, r.head = r.tasks[:0], 0
 	}
 	return t
+}
+
+// Due implements replica.Timed, for a state machine that does.
+func (m *tracedMachine) Due() (time uint64, command []byte) {
+	if timed, ok := m.machine.(replica.Timed); ok {
+		time, command = timed.Due()
+		if w := m.h.w; command != nil && !w.ownCommands[string(command)] {
+			w.ownCommands[string(command)] = true
+		}
+	}
+	return time, command
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Mishaps are rare faults. They are independent of the nemesis, and do not change its
@@ -23,8 +24,6 @@ import (
 //	clock-leap    a clock goes forward by hours, as after a machine was suspended.
 //	disk-full     there is hardly any room on the disk of one replica.
 //	disk-sector, disk-sectors, disk-tail   see damage.go
-
-const mishaps FaultSet = 1<<FaultSaveFail | 1<<FaultRestoreFail | 1<<FaultClockLeap | 1<<FaultDiskFull | damages
 
 // mishap begins one mishap after another.
 type mishap struct {
@@ -43,7 +42,7 @@ func (m *mishap) begin(w *world) {
 	m.times = w.stream("mishap/time", 0, 0)
 	m.kinds = []FaultKind{FaultCount}
 	for k := range FaultCount {
-		if mishaps.Has(k) && w.scenario.Faults.Has(k) {
+		if scenario.RareFaults.Has(k) && w.scenario.Faults.Has(k) {
 			m.kinds = append(m.kinds, k)
 		}
 	}
@@ -82,7 +81,7 @@ func (m *mishap) move() {
 
 // while draws how long a mishap lasts: up to four times the longest fault of the nemesis.
 func (m *mishap) while() uint64 {
-	least := max(m.w.scenario.electionNanos(), 1)
+	least := max(electionNanos(m.w.scenario), 1)
 	return m.w.source.ChooseLog(m.times, least, max(m.w.scenario.Nemesis.DurationNanos, least)*4)
 }
 

@@ -69,24 +69,13 @@ func (n *nemesis) begin(w *world) {
 	w.queue.push(n.pause(), eventMove, 0, 0)
 }
 
-// NemesisFaults returns the faults that the nemesis begins. In the stream nemesis/move the decision between them has one alternative more,
-// the first, which is none.
-func (s *Scenario) NemesisFaults() (kinds []FaultKind) {
-	for k := range FaultCount {
-		if s.Faults.Has(k) && (packetFaults|mishaps|losses)>>k&1 == 0 && (s.Replicas+s.Spares > 1 || soleExempt>>k&1 == 0) {
-			kinds = append(kinds, k)
-		}
-	}
-	return kinds
-}
-
 // pause returns when the next move comes.
 func (n *nemesis) pause() uint64 {
 	s := n.w.scenario
 	if n.cascade > 0 {
 		// Within an election timeout or two, while the cluster still reels.
 		n.cascade--
-		return n.w.now + s.electionNanos()/8*uint64(1+n.w.source.Choose(n.times, 16))
+		return n.w.now + electionNanos(s)/8*uint64(1+n.w.source.Choose(n.times, 16))
 	}
 	return n.w.now + s.Nemesis.EveryNanos/8*uint64(1+n.w.source.Choose(n.times, 16))
 }
@@ -94,7 +83,7 @@ func (n *nemesis) pause() uint64 {
 // duration draws how long a fault lasts, with each order of magnitude equally likely.
 func (n *nemesis) duration() uint64 {
 	s := n.w.scenario
-	least := max(s.electionNanos()/8, 1)
+	least := max(electionNanos(s)/8, 1)
 	return n.w.source.ChooseLog(n.times, least, max(s.Nemesis.DurationNanos, least))
 }
 
@@ -257,7 +246,7 @@ func (n *nemesis) pauseProcess(v int) {
 		return
 	}
 	nanos := n.duration()
-	if h.role.role == core.RoleLeader && nanos > n.w.scenario.electionNanos() {
+	if h.role.role == core.RoleLeader && nanos > electionNanos(n.w.scenario) {
 		n.w.mark(check.MarkLeaderPaused)
 	}
 	n.slot(FaultPause, v, nanos)
@@ -286,7 +275,7 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 	w := n.w
 	h := &w.hosts[v]
 	if kind == FaultClockJump {
-		timeout := w.scenario.electionNanos()
+		timeout := electionNanos(w.scenario)
 		nanos := w.source.ChooseLog(n.times, timeout/8, timeout*32)
 		if nanos > timeout {
 			w.mark(check.MarkClockJump)
@@ -365,4 +354,13 @@ func (n *nemesis) heal() {
 			n.undo(f, uint32(slot))
 		}
 	}
+}
+
+// faultWeights are how often, relative to each other, the nemesis begins faults.
+var faultWeights = [FaultCount]uint32{
+	FaultSplit: 5, FaultIsolate: 6, FaultOneWay: 3, FaultBridge: 3, FaultRing: 2, FaultMatrix: 3,
+	FaultClog: 3, FaultSwizzle: 2, FaultDepose: 6,
+	FaultCrash: 6, FaultPowerOne: 4, FaultPowerMinority: 2, FaultPowerMajority: 4, FaultPowerAll: 3,
+	FaultPause: 5, FaultDiskSlow: 2, FaultDiskStall: 3, FaultDiskFail: 3, FaultApplySlow: 2, FaultApplyStall: 3,
+	FaultClockFast: 2, FaultClockSlow: 2, FaultClockStop: 1, FaultClockJump: 2,
 }

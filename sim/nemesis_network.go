@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // setRules puts the packet faults of the scenario into effect.
@@ -175,7 +176,7 @@ func (n *nemesis) depose(chosen int) {
 
 // eighths draws a time up to so many eighths of the least election timeout.
 func (n *nemesis) eighths(most uint64) uint64 {
-	return n.w.scenario.electionNanos() * most / 256 * uint64(1+n.w.source.Choose(n.times, 32))
+	return electionNanos(n.w.scenario) * most / 256 * uint64(1+n.w.source.Choose(n.times, 32))
 }
 
 // deposeSteps is how many steps the plan of depose has: about four election timeouts.
@@ -196,7 +197,7 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 	}
 	// It may be asked to resign while the others elect another one, and then has to say which.
 	if w.scenario.Operator.EveryNanos != 0 && w.hosts[f.host].role.role == core.RoleLeader && w.source.Chance(w.stream("depose/resign", 0, 0), 1, 8) {
-		w.operator.send(opResign, int(f.host), core.Change{}, 0)
+		w.operator.send(plan.OpResign, int(f.host), core.Change{}, 0)
 	}
 	// Some clients reach only the deposed leader, and some only the other replicas.
 	for i := range w.clients {

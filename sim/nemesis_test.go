@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
 // Each kind of fault, alone, happens, does no harm that the cluster cannot
@@ -17,7 +19,7 @@ func TestEachFaultAlone(t *testing.T) {
 				s.Replicas = 5
 				s.FaultNanos = 5e9
 				s.SnapshotBytes = 8 << 10
-				if losses.Has(kind) {
+				if scenario.DiskLossFaults.Has(kind) {
 					s.FaultNanos = 30e9 // one in a run, and only when it is safe
 				}
 				s.Faults = FaultSet(0).With(kind)
@@ -71,7 +73,7 @@ func TestHealUndoesEverything(t *testing.T) {
 				t.Errorf("seed %d: replica %d will not lead", seed, h.id)
 			case h.paused:
 				t.Errorf("seed %d: replica %d is paused", seed, h.id)
-			case h.clock.rate < clockExact*95/100 || h.clock.rate > clockExact*105/100:
+			case h.clock.rate < plan.ClockExact*95/100 || h.clock.rate > plan.ClockExact*105/100:
 				t.Errorf("seed %d: the clock of replica %d runs at %d", seed, h.id, h.clock.rate)
 			}
 			// A disk that is slow for the whole run stays so.

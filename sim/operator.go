@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // The operator changes the members of the cluster and transfers leadership, at bad
@@ -26,40 +27,6 @@ import (
 //     be committed. Until then, every machine comes back.
 //   - A replica that was asked to resign is started again.
 
-// operatorRequest is a kind of request of the operator.
-type operatorRequest uint8
-
-const (
-	opNone operatorRequest = iota
-	opAddVoter
-	opAddLearner
-	opPromote
-	opDemote
-	opRemove
-	opRemoveLeader
-	opReplace // adds some replicas, and removes as many
-	opShuffle // any number of members, any operation
-	opUpdate
-	opWrong // an invalid change, which has to be refused
-	opTransfer
-	opCampaign
-	opResign
-	opCount
-	opBarrier = opCount // only for a drill
-)
-
-var operatorRequestNames = [...]string{
-	"none", "add-voter", "add-learner", "promote", "demote", "remove", "remove-leader", "replace", "shuffle",
-	"update", "wrong", "transfer", "campaign", "resign", "barrier",
-}
-
-func (k operatorRequest) String() string {
-	if int(k) < len(operatorRequestNames) {
-		return operatorRequestNames[k]
-	}
-	return "unknown"
-}
-
 // votersMost is how many voters the operator wants at most.
 const votersMost = 7
 
@@ -72,11 +39,11 @@ type operator struct {
 	details choice.Stream
 	times   choice.Stream
 	odds    *choice.Weights
-	kinds   []operatorRequest // by position in odds; the first is none
+	kinds   []plan.Request // by position in odds; the first is none
 	stopped bool
 
 	triggerWait
-	ambush operatorRequest // the request that waits for its moment
+	ambush plan.Request // the request that waits for its moment
 
 	removed uint64 // replicas known to be removed, as bits
 	updates int
@@ -90,8 +57,8 @@ func (o *operator) begin(w *world) {
 	o.times = w.stream("operator/time", 0, 0)
 	s := &w.scenario.Operator
 	weights := []uint32{1}
-	o.kinds = []operatorRequest{opNone}
-	for k := opNone + 1; k < opCount; k++ {
+	o.kinds = []plan.Request{plan.OpNone}
+	for k := plan.OpNone + 1; k < plan.OpCount; k++ {
 		if int(k) < len(s.Requests) && s.Requests[k] != 0 {
 			o.kinds = append(o.kinds, k)
 			weights = append(weights, s.Requests[k])
@@ -119,7 +86,7 @@ func (o *operator) pause() uint64 {
 // while draws a time up to eight election timeouts, with each order of magnitude equally
 // likely.
 func (o *operator) while() uint64 {
-	timeout := max(o.w.scenario.electionNanos(), 8)
+	timeout := max(electionNanos(o.w.scenario), 8)
 	return o.w.source.ChooseLog(o.times, timeout/8, timeout*8)
 }
 
@@ -130,7 +97,7 @@ func (o *operator) move() {
 		return
 	}
 	s := &w.scenario.Operator
-	if kind := o.kinds[w.source.Pick(o.moves, o.odds)]; kind != opNone {
+	if kind := o.kinds[w.source.Pick(o.moves, o.odds)]; kind != plan.OpNone {
 		if o.armed == triggerNone && w.source.Chance(o.moves, uint32(s.Ambush), 100) {
 			o.ambush = kind
 			o.arm(w, o.moves, operatorTriggers[:])
@@ -154,14 +121,14 @@ func (o *operator) fire() {
 
 // addressee returns the replica to ask: mostly the leader, or the replica at which a
 // trigger has fired. It returns -1 if that replica is down.
-func (o *operator) addressee(kind operatorRequest, chosen int) int {
+func (o *operator) addressee(kind plan.Request, chosen int) int {
 	w := o.w
 	anywhere := w.source.Chance(o.moves, uint32(w.scenario.Operator.Anywhere), 100)
 	at := w.leader()
 	switch {
 	case chosen >= 0 && !anywhere:
 		at = chosen
-	case anywhere || at < 0 || kind == opCampaign:
+	case anywhere || at < 0 || kind == plan.OpCampaign:
 		set := w.machines()
 		at = nth(set, w.source.Choose(o.moves, bits.OnesCount64(set)))
 	}
@@ -172,7 +139,7 @@ func (o *operator) addressee(kind operatorRequest, chosen int) int {
 }
 
 // ask makes a request of this kind and sends it, perhaps more than once.
-func (o *operator) ask(kind operatorRequest, chosen int) {
+func (o *operator) ask(kind plan.Request, chosen int) {
 	w := o.w
 	at := o.addressee(kind, chosen)
 	if at < 0 {
@@ -181,18 +148,18 @@ func (o *operator) ask(kind operatorRequest, chosen int) {
 	var change core.Change
 	var target core.ReplicaID
 	switch kind {
-	case opTransfer:
+	case plan.OpTransfer:
 		target = o.target(at)
-	case opCampaign, opResign:
+	case plan.OpCampaign, plan.OpResign:
 	default:
 		c := w.hosts[at].replica.Core().Configuration()
 		change.Operations = o.operations(kind, at, &c)
 		if change.Operations == nil {
 			return
 		}
-		if kind == opWrong || w.source.Chance(o.moves, uint32(w.scenario.Operator.Conditional), 100) {
+		if kind == plan.OpInvalid || w.source.Chance(o.moves, uint32(w.scenario.Operator.Conditional), 100) {
 			change.If, change.IfSet = c.EntryID, true
-			if kind != opWrong && w.source.Choose(o.details, 4) == 1 {
+			if kind != plan.OpInvalid && w.source.Choose(o.details, 4) == 1 {
 				change.If = o.seen
 			}
 		}
@@ -209,7 +176,7 @@ func (o *operator) ask(kind operatorRequest, chosen int) {
 }
 
 // send gives a request to the process that runs now.
-func (o *operator) send(kind operatorRequest, at int, change core.Change, target core.ReplicaID) {
+func (o *operator) send(kind plan.Request, at int, change core.Change, target core.ReplicaID) {
 	w := o.w
 	h := &w.hosts[at]
 	if h.replica == nil {
@@ -219,9 +186,9 @@ func (o *operator) send(kind operatorRequest, at int, change core.Change, target
 	slot := w.requests.take()
 	q := &w.requests.slots[slot]
 	q.operator.ask, q.host, q.incarnation = kind, uint8(at), h.incarnation
-	q.operator.change, q.operator.target, q.read = change, target, kind == opBarrier
+	q.operator.change, q.operator.target, q.read = change, target, kind == plan.OpBarrier
 	w.queue.push(w.now, eventOperatorRequest, uint8(at), slot)
-	if kind == opResign {
+	if kind == plan.OpResign {
 		// It is shut down when it has answered, or when that takes too long.
 		h.resigned = true
 		w.queue.push(w.now+o.while(), eventShutDown, uint8(at), h.incarnation)
@@ -243,15 +210,15 @@ func (h *host) operatorRequest(slot uint32) {
 		func() string { return changeText(&q.operator.change) })
 	w.checker.OnRequest(h.index, q.operator.change.Operations)
 	switch q.operator.ask {
-	case opTransfer:
+	case plan.OpTransfer:
 		h.replica.Transfer(tag, q.operator.target)
-	case opCampaign:
+	case plan.OpCampaign:
 		w.mark(check.MarkCampaignAsked)
 		h.replica.Campaign(tag)
-	case opResign:
+	case plan.OpResign:
 		w.checker.OnResign(h.index)
 		h.replica.Resign(tag)
-	case opBarrier:
+	case plan.OpBarrier:
 		q.ticks = h.clock.delivered
 		h.reads.noteRead(q.ticks)
 		q.asked = w.checker.OnRead(h.index, false)
@@ -260,7 +227,7 @@ func (h *host) operatorRequest(slot uint32) {
 		h.replica.Change(tag, q.operator.change)
 	}
 	w.checker.OnRequested(h.index)
-	if q.out && (q.operator.ask == opTransfer || q.operator.ask == opResign) {
+	if q.out && (q.operator.ask == plan.OpTransfer || q.operator.ask == plan.OpResign) {
 		h.awaited.tag, h.awaited.askedAt = tag, h.clock.delivered
 	}
 }
@@ -272,7 +239,7 @@ func (o *operator) answered(h *host, q *request, a *replica.Answer) {
 	switch {
 	case a.Kind == replica.AnswerRefused:
 		what = uint64(a.Reason)
-	case q.operator.ask >= opTransfer:
+	case q.operator.ask >= plan.OpTransfer:
 		what = uint64(a.Leader)
 	}
 	w.emit(TraceAnswered, h.index, uint64(q.operator.ask), a.Tag, uint64(a.Kind), what)
@@ -283,7 +250,7 @@ func (o *operator) answered(h *host, q *request, a *replica.Answer) {
 		w.failAt(Safety, h.index, PropertyHalted, fmt.Sprintf("it answers a request that came later: %v, %v", a.Kind, a.Reason))
 	}
 	switch q.operator.ask {
-	case opTransfer:
+	case plan.OpTransfer:
 		switch {
 		case a.Kind == replica.AnswerApplied && (a.Leader == 0 || q.operator.target != 0 && a.Leader != q.operator.target):
 			w.failAt(Safety, h.index, PropertyTransferAnswered, fmt.Sprintf("a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)", q.operator.target, a.Leader))
@@ -292,7 +259,7 @@ func (o *operator) answered(h *host, q *request, a *replica.Answer) {
 		case a.Kind == replica.AnswerApplied:
 			w.checker.OnTransferred(h.index, a.Leader, q.operator.term)
 		}
-	case opResign:
+	case plan.OpResign:
 		if a.Kind == replica.AnswerApplied {
 			w.checker.OnResigned(h.index)
 			if q.operator.led && a.Leader != 0 {
@@ -302,9 +269,9 @@ func (o *operator) answered(h *host, q *request, a *replica.Answer) {
 		if w.source.Chance(o.times, 1, 2) { // otherwise at the time that send has planned
 			w.queue.push(w.now, eventShutDown, uint8(h.index), h.incarnation)
 		}
-	case opBarrier:
+	case plan.OpBarrier:
 		w.drilled.passed = w.drilled.passed || a.Kind == replica.AnswerApplied
-	case opWrong:
+	case plan.OpInvalid:
 		if a.Kind != replica.AnswerRefused {
 			w.failAt(Safety, h.index, PropertyRefusal, fmt.Sprintf("an invalid change was not refused, but answered: %v", a.Kind))
 		}
@@ -313,7 +280,7 @@ func (o *operator) answered(h *host, q *request, a *replica.Answer) {
 
 // operations returns the operations of a change to the configuration c; nil: there is
 // nothing to ask for.
-func (o *operator) operations(kind operatorRequest, at int, c *core.Configuration) []core.Operation {
+func (o *operator) operations(kind plan.Request, at int, c *core.Configuration) []core.Operation {
 	w := o.w
 	var ops []core.Operation
 	used := uint64(0)
@@ -335,26 +302,26 @@ func (o *operator) operations(kind operatorRequest, at int, c *core.Configuratio
 	}
 	few := len(c.Voters) <= 2
 	switch kind {
-	case opAddVoter:
+	case plan.OpAddVoter:
 		if !grow(confchange.AddVoter) {
 			add(confchange.Promote, o.anyOf(c.Learners))
 		}
-	case opAddLearner:
+	case plan.OpAddLearner:
 		if !grow(confchange.AddLearner) {
 			add(confchange.Demote, o.anyOf(c.Voters))
 		}
-	case opPromote:
+	case plan.OpPromote:
 		add(confchange.Promote, o.anyOf(c.Learners))
-	case opDemote:
+	case plan.OpDemote:
 		add(confchange.Demote, o.anyOf(c.Voters))
-	case opRemove:
+	case plan.OpRemove:
 		switch {
 		case few && len(c.Learners) > 0:
 			add(confchange.Remove, o.anyOf(c.Learners))
 		default:
 			add(confchange.Remove, o.member(c))
 		}
-	case opRemoveLeader:
+	case plan.OpRemoveLeader:
 		id := w.hosts[at].replica.Leader()
 		if l := w.leader(); l >= 0 {
 			id = w.hosts[l].id
@@ -362,7 +329,7 @@ func (o *operator) operations(kind operatorRequest, at int, c *core.Configuratio
 		if c.Has(id) {
 			add(confchange.Remove, id)
 		}
-	case opReplace:
+	case plan.OpReplace:
 		for k := 1 + w.source.Choose(o.details, 3); k > 0; k-- {
 			if grow(confchange.AddVoter) {
 				add(confchange.Remove, o.anyOf(c.Voters))
@@ -371,7 +338,7 @@ func (o *operator) operations(kind operatorRequest, at int, c *core.Configuratio
 				add(confchange.Demote, o.anyOf(c.Voters))
 			}
 		}
-	case opShuffle:
+	case plan.OpShuffle:
 		for _, id := range c.Voters {
 			if w.source.Choose(o.details, 3) == 1 {
 				add(confchange.Demote, id)
@@ -385,7 +352,7 @@ func (o *operator) operations(kind operatorRequest, at int, c *core.Configuratio
 				add(confchange.Remove, id)
 			}
 		}
-	case opUpdate:
+	case plan.OpUpdate:
 		add(confchange.Update, o.member(c))
 		o.updates++
 		for i := range ops {
@@ -398,7 +365,7 @@ func (o *operator) operations(kind operatorRequest, at int, c *core.Configuratio
 				ops[i].Priority = 0
 			}
 		}
-	case opWrong:
+	case plan.OpInvalid:
 		return o.wrong(c)
 	}
 	if few && w.source.Choose(o.details, 4) != 1 && !keepsVoters(ops) {

@@ -7,16 +7,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // calm is a scenario in which nothing goes wrong but for what the operator
 // does, and the operator asks for these.
-func calm(kinds ...operatorRequest) Scenario {
+func calm(kinds ...plan.Request) Scenario {
 	s := Bench()
 	s.Faults = 0
 	s.FaultNanos = 10e9
 	s.Spares = 6
-	s.Operator = OperatorScenario{EveryNanos: 150e6, Requests: make([]uint32, opCount), Repeat: 20, Anywhere: 10, Conditional: 30, Retire: 50}
+	s.Operator = OperatorScenario{EveryNanos: 150e6, Requests: make([]uint32, plan.OpCount), Repeat: 20, Anywhere: 10, Conditional: 30, Retire: 50}
 	for _, k := range kinds {
 		s.Operator.Requests[k] = 4
 	}
@@ -45,7 +46,7 @@ func passes(t *testing.T, s Scenario, want ...check.Mark) (marks check.Marks) {
 // Members come and go, one by one and several at once, through learners and
 // joint configurations; the leader is among those who go.
 func TestMembersAlone(t *testing.T) {
-	marks := passes(t, calm(memberAsks[:]...),
+	marks := passes(t, calm(plan.MemberRequests[:]...),
 		check.MarkConfigurationAppended, check.MarkReplicaJoined, check.MarkLearnerAdded, check.MarkLearnerPromoted, check.MarkLearnerDemoted,
 		check.MarkJointEntered, check.MarkJointLeft, check.MarkMembersReplaced, check.MarkLeaderRemoved, check.MarkLeaderDemoted, check.MarkRemovedStopped,
 		check.MarkChangeRefusedPending, check.MarkChangeRefusedMoved, check.MarkChangeRefusedLastVoter)
@@ -57,7 +58,7 @@ func TestMembersAlone(t *testing.T) {
 // Leadership is transferred to the replica that is named, and an attempt comes to nothing
 // where it cannot.
 func TestTransfersAlone(t *testing.T) {
-	s := calm(transferAsks[:]...)
+	s := calm(plan.TransferRequests[:]...)
 	s.Spares = 0
 	marks := passes(t, s, check.MarkTransferBegun, check.MarkTransferDone, check.MarkTransferRefusedTarget, check.MarkResigned, check.MarkCampaignAsked,
 		check.MarkTransferRefusedProposal)
@@ -80,7 +81,7 @@ func TestLeasesAlone(t *testing.T) {
 	s.Nemesis = NemesisScenario{EveryNanos: 500e6, DurationNanos: 500e6, Ambush: 30}
 	s.Traffic.RatePerSecond = 400
 	s.Traffic.ReadsInLog, s.Traffic.Barriers = 0, 50
-	s.Traffic.LeaseReads, s.LeaseDriftPPM = 80, trueDriftPPM(s.DriftPPM)
+	s.Traffic.LeaseReads, s.LeaseDriftPPM = 80, plan.TrueDriftPPM(s.DriftPPM)
 	passes(t, s, check.MarkLeaseRead, check.MarkLeaseExpired, check.MarkVoteRefusedFresh)
 	s.Traffic.LeaseReads = 0
 	if marks := passes(t, s); marks[check.MarkLeaseRead] != 0 {
@@ -162,7 +163,7 @@ func TestOperatorsMachines(t *testing.T) {
 		t.Error("a new replica is not there, or knows more than it was told")
 	}
 	leader := w.leader()
-	o.send(opResign, leader, core.Change{}, 0)
+	o.send(plan.OpResign, leader, core.Change{}, 0)
 	w.runUntil(w.now + 5e9)
 	if h := &w.hosts[leader]; h.replica == nil || h.resigned || h.incarnation < 2 || w.leader() == leader {
 		t.Errorf("replica %d was to be shut down and started again", leader+1)
@@ -223,7 +224,7 @@ func TestFaultsFollowTheVoters(t *testing.T) {
 		for w.leader() < 0 {
 			w.step()
 		}
-		o.ask(opAddLearner, w.leader())
+		o.ask(plan.OpAddLearner, w.leader())
 		w.runUntil(w.now + 1e9)
 	}
 	if w.failure != nil {
@@ -241,7 +242,7 @@ func TestFaultsFollowTheVoters(t *testing.T) {
 
 // With nothing to choose from, the operator does nothing.
 func TestNoOperatorOnAnEmptyTape(t *testing.T) {
-	s := calm(append(memberAsks[:], transferAsks[:]...)...)
+	s := calm(append(plan.MemberRequests[:], plan.TransferRequests[:]...)...)
 	r := Run(&Options{Scenario: &s, Source: choice.Replay(&choice.Tape{}), Trace: func(e *TraceEvent) {
 		if e.Kind == TraceAsk {
 			t.Fatalf("%s", e.Render())
@@ -254,7 +255,7 @@ func TestNoOperatorOnAnEmptyTape(t *testing.T) {
 
 // What is wrong for a replica without members is wrong for the founders too: no entry names either, so the condition does not tell them apart.
 func TestWrongChangesOfAReplicaWithoutMembers(t *testing.T) {
-	s := calm(opWrong)
+	s := calm(plan.OpInvalid)
 	w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
 	w.startHosts()
 	founders := w.hosts[0].replica.Core().Configuration()

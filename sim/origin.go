@@ -194,3 +194,10 @@ func around(a, b string) (string, string) {
 	}
 	return part(a), part(b)
 }
+
+func (w *world) watch(h *host) {
+	op, err := w.inspector.Watch(h.machine.machine, h.machine.applied.Index, w.now)
+	if h.failIf(PropertyWatch, err); op >= 0 {
+		w.noteOrigin(op, origin{uint8(h.index), h.machine.restored, h.machine.applied.Index})
+	}
+}

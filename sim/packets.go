@@ -87,8 +87,8 @@ func (h *host) Send(m *core.Message) {
 	p := &w.packets.slots[slot]
 	p.bytes = wire.AppendMessage(p.bytes[:0], m)
 	p.kind, p.from = packetMessage, uint8(h.index)
-	if h.index == w.frames.from {
-		w.frames.put(p.bytes)
+	if h.index == w.framesFrom {
+		w.frames.Put(p.bytes)
 	}
 	var out [2]netsim.Delivery
 	n := w.network.Send(w.now, netsim.Packet{

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // Leadership goes to a voter of higher priority once it has all that is committed, also under load, when it never has the whole log
@@ -14,11 +15,6 @@ import (
 
 // preferTimeouts is how many election timeouts that may take: 8 after the election, and a transfer.
 const preferTimeouts = 12
-
-// mayPrefer reports whether no leader of this cluster has had a voter to prefer: after an attempt in vain, the next one takes long.
-func (s *Scenario) mayPrefer() bool {
-	return len(s.Priorities) == 0 && (len(s.Operator.Requests) <= int(opUpdate) || s.Operator.Requests[opUpdate] == 0)
-}
 
 // prefer gives a voter the highest priority, and returns whether it leads.
 func (w *world) prefer(leader int, id core.ReplicaID) (done func() bool) {
@@ -35,8 +31,13 @@ func (w *world) prefer(leader int, id core.ReplicaID) (done func() bool) {
 		if whole {
 			updates++
 			member := core.Operation{Kind: confchange.Update, ID: id, Priority: 1, Address: fmt.Sprint("preferred.", updates)}
-			w.operator.send(opUpdate, leader, core.Change{Operations: []core.Operation{member}}, 0)
+			w.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{member}}, 0)
 		}
 		return false
 	}
+}
+
+// mayPrefer reports whether no leader of this cluster has had a voter to prefer: after an attempt in vain, the next one takes long.
+func mayPrefer(s *Scenario) bool {
+	return len(s.Priorities) == 0 && (len(s.Operator.Requests) <= int(plan.OpUpdate) || s.Operator.Requests[plan.OpUpdate] == 0)
 }

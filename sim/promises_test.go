@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // Promises of the core that need disks and clients to be seen; the others are in
@@ -53,10 +54,10 @@ func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 // are cut off and started again, and clocks differ by just what the bound
 // says. porcupine finds no read stale.
 func TestLeaseReadsAreNeverStale(t *testing.T) {
-	s := calm(opTransfer, opResign, opAddVoter, opRemoveLeader)
+	s := calm(plan.OpTransfer, plan.OpResign, plan.OpAddVoter, plan.OpRemoveLeader)
 	s.Faults = s.Faults.With(FaultIsolate, FaultDepose, FaultCrash, FaultPause)
 	s.Nemesis = NemesisScenario{EveryNanos: 500e6, DurationNanos: 500e6, Ambush: 30}
-	s.Rates = []uint64{clockExact, clockExact * 104 / 100, clockExact * 104 / 100, clockExact, clockExact * 104 / 100}
+	s.Rates = []uint64{plan.ClockExact, plan.ClockExact * 104 / 100, plan.ClockExact * 104 / 100, plan.ClockExact, plan.ClockExact * 104 / 100}
 	s.Traffic.RatePerSecond, s.Traffic.Keys = 400, 4
 	s.Traffic.ReadsInLog, s.Traffic.FollowerReads = 0, 0
 	s.Traffic.LeaseReads, s.LeaseDriftPPM = 90, 40_000

@@ -1,8 +1,6 @@
 package sim
 
-import (
-	"github.com/seaworthy-raft/seaworthy/sim/check"
-)
+import "github.com/seaworthy-raft/seaworthy/sim/check"
 
 // What a run demands in addition to the properties of package check: of the code around a
 // replica, of disks and workloads, and of the cluster as clients see it.

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A client that gets a refusal acts on it: it looks for the leader where it says, waits, or gives up. So each answer is compared with the state of the
@@ -17,7 +18,7 @@ import (
 // checkOutcome fails the run if an answer names another leader than the replica knows, or a reason that does not hold.
 func (h *host) checkOutcome(q *request, a *replica.Answer) {
 	ask := q.operator.ask
-	if a.Kind == replica.AnswerApplied && (ask < opTransfer || ask == opBarrier) || h.replica.Halted() != nil || a.Reason == core.RefusedHalted {
+	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) || h.replica.Halted() != nil || a.Reason == core.RefusedHalted {
 		return
 	}
 	raft := h.replica.Core()
@@ -37,7 +38,7 @@ func (h *host) checkOutcome(q *request, a *replica.Answer) {
 	switch leads := s.Role == core.RoleLeader && h.role.role == core.RoleLeader && raft.Status().Term == h.role.term; {
 	case a.Kind == replica.AnswerUnknown && leads && !h.machine.broken:
 		wrong = "nobody knows what becomes of the request, though it has led all the time"
-	case a.Kind == replica.AnswerApplied && ask == opCampaign && s.Role == core.RoleFollower:
+	case a.Kind == replica.AnswerApplied && ask == plan.OpCampaign && s.Role == core.RoleFollower:
 		wrong = "it says that it campaigns, but it follows"
 	}
 	if wrong != "" {
@@ -88,13 +89,13 @@ func (q *request) mayGet(reason core.RefusalReason) bool {
 	switch ask := q.operator.ask; {
 	case q.read:
 		may = []core.RefusalReason{core.RefusedNoLeader, core.RefusedNotLeader, core.RefusedReadsFull, core.RefusedLeadershipLost, core.RefusedTimeout, core.RefusedTooLarge}
-	case ask == opNone:
+	case ask == plan.OpNone:
 		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedTooLarge, core.RefusedUnappliedFull, core.RefusedDiskStalled}
-	case ask == opTransfer:
+	case ask == plan.OpTransfer:
 		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedNoTarget, core.RefusedLeadershipLost, core.RefusedTransferAborted}
-	case ask == opCampaign:
+	case ask == plan.OpCampaign:
 		may = []core.RefusalReason{core.RefusedNotVoter, core.RefusedLeaderHeard}
-	case ask == opResign:
+	case ask == plan.OpResign:
 		may = []core.RefusalReason{core.RefusedTransferring}
 	default:
 		return reason == core.RefusedNotLeader || reason == core.RefusedTransferring || reason >= core.RefusedTermNotOpen && reason != core.RefusedDiskStalled

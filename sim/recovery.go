@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // heal ends all faults, as far as the scenario allows. From here on links lose nothing
@@ -19,7 +20,7 @@ func (w *world) heal() {
 	s := w.scenario
 	w.enter(phaseHealed)
 	w.recovery = check.Recovery{HealedAt: w.now}
-	latency := max(s.heartbeatNanos()/2, 2)
+	latency := max(heartbeatNanos(s)/2, 2)
 	w.nemesis.heal()
 	w.mishap.heal()
 	w.loss.heal()
@@ -38,7 +39,7 @@ func (w *world) heal() {
 	// A command may have to wait for two writes of a slow disk, the one under way and its
 	// own, at the leader or at a follower. A client with less patience would never get an
 	// answer.
-	w.timeoutNanos = max(min(w.timeoutNanos, 2*s.electionNanos()), 4*s.SlowDisk.SyncNanos)
+	w.timeoutNanos = max(min(w.timeoutNanos, 2*electionNanos(s)), 4*s.SlowDisk.SyncNanos)
 	for i := range w.clients {
 		c := &w.clients[i]
 		c.reach = 1<<len(w.hosts) - 1
@@ -229,7 +230,7 @@ func (w *world) pace() *check.Pace {
 	for i := range w.hosts {
 		h := &w.hosts[i]
 		if h.clock.rate != 0 {
-			p.SlowestTickNanos = max(p.SlowestTickNanos, mulDiv(s.TickNanos, clockExact, h.clock.rate))
+			p.SlowestTickNanos = max(p.SlowestTickNanos, mulDiv(s.TickNanos, plan.ClockExact, h.clock.rate))
 		}
 		d := h.disk.memory.Durable()
 		bytes := d.Snapshot.Size
@@ -248,7 +249,7 @@ func (w *world) pace() *check.Pace {
 	p.OwedBytes = owed + s.HugeBytes
 	// A round trip, with a sync and a task at either end, and with one write of the slow
 	// disk if there is one: each chunk of a snapshot waits for the previous one.
-	trip := s.heartbeatNanos() + 4*s.TickNanos + p.SyncNanos
+	trip := heartbeatNanos(s) + 4*s.TickNanos + p.SyncNanos
 	l := &s.Limits
 	window := min(l.InflightBytes, uint64(l.InflightMessages)*l.MessageBytes, uint64(l.ChunkBytes), l.ApplyBytes)
 	p.BytesPerSecond = max(mulDiv(max(window, 64), 1e9, trip), 1)

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // request is a request on its way to a replica, or waiting there for its answer.
@@ -30,7 +31,7 @@ type request struct {
 
 // operatorPart is what only a request of the operator has.
 type operatorPart struct {
-	ask    operatorRequest
+	ask    plan.Request
 	change core.Change
 	target core.ReplicaID
 	led    bool // the replica led when it was asked
@@ -250,7 +251,7 @@ func (w *world) noteApplied(h *host, e *core.Entry, time uint64) {
 	}
 	p := w.ledger.find(e.EntryID)
 	own := p == nil && w.ownCommands[string(e.Data)]
-	w.noteDeadlines(h, own)
+	w.inspector.AppliedFirst(h.machine.machine, own)
 	if own {
 		w.checkLogTime(h, e, 0)
 		return

@@ -14,6 +14,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // Options say what to run.
@@ -24,7 +26,7 @@ type Options struct {
 	// Scenario, if not nil, is run instead of a drawn one.
 	Scenario *Scenario
 	// Source makes the decisions; nil: they follow from the seed, and are not recorded.
-	Source *choice.Source
+	Source *Source
 	// Workload returns the state machine and what clients do with it; nil: the store kv.
 	Workload func() Workload
 	// Engine returns a new engine for the store of one process of a replica; nil: in memory. It does not count with a Workload.
@@ -107,8 +109,8 @@ type Result struct {
 
 	History *linearizability.History // if it failed, or was asked for
 	Model   linearizability.Model
-	Tape    *choice.Tape // if the source recorded
-	Drift   *choice.Drift
+	Tape    *Tape // if the source recorded
+	Drift   *Drift
 	// Unasked is how many of Scenario.Decisions the run has not come to.
 	Unasked int
 	// Story lists, if the run failed, the faults, restarts and elections up to the
@@ -126,7 +128,7 @@ type Tally struct {
 	Faults             [FaultCount]uint64 // by kind; those of packets count packets
 	LeaderChanges      int                // the first election included
 	SnapshotsInstalled int
-	UnsyncedLost       int // power losses that took something
+	UnsyncedLost       int // power scenario.DiskLossFaults that took something
 
 	Operations   int
 	Acknowledged int
@@ -204,7 +206,7 @@ func (w *world) build() {
 		*s = Draw(w.source, focus)
 	}
 	if s.Decisions != nil {
-		tape, _ := s.tape() // as Check has seen
+		tape, _ := plan.Tape(len(s.Decisions), func(i int) plan.Decision { return plan.Decision(s.Decisions[i]) }) // as Check has seen
 		w.source, s.Decisions = choice.Replay(tape), nil
 	}
 	if o.MaxNanos != 0 {
@@ -215,11 +217,10 @@ func (w *world) build() {
 	w.timeoutNanos = s.Traffic.TimeoutNanos
 	w.saveNanos, w.restoreNanos = s.SaveNanos, s.RestoreNanos
 	if o.Workload != nil {
-		w.workload = o.Workload()
+		w.workload, w.inspector = o.Workload(), opaqueWorkload{}
 	} else {
-		store := newKV(&s.Traffic)
-		store.engine = o.Engine
-		w.workload = store
+		store := kvload.New(&s.Traffic, kvload.Run{Source: w.source, History: &w.history, Marks: &w.result.Marks, Engine: o.Engine})
+		w.workload, w.inspector = store, store
 	}
 	if w.checkWorkload(); w.failure != nil {
 		return
@@ -231,7 +232,7 @@ func (w *world) build() {
 	w.newNetwork()
 	w.states = map[core.EntryID][]byte{}
 	w.ownCommands = map[string]bool{}
-	w.frames.from = w.source.Choose(w.stream("frames/from", 0, 0), s.Replicas)
+	w.framesFrom = w.source.Choose(w.stream("frames/from", 0, 0), s.Replicas)
 	w.checker = check.New(checkerWorld{w})
 	if o.ChecksOff || o.ClientsOnly {
 		w.checker.Off()
@@ -318,7 +319,7 @@ func (w *world) judge() {
 	w.checker.AtEnd(reach)
 	w.checkInvariants(true)
 	w.recount()
-	w.checkFrames()
+	w.hosts[w.framesFrom].failIf(PropertyFrames, w.frames.Check(w.source))
 	if w.failure == nil {
 		w.checkStartsAgain()
 	}
@@ -431,4 +432,29 @@ func (w *world) recount() {
 			w.failAt(Safety, i, check.PropertyInvariants, err.Error())
 		}
 	}
+}
+
+// Directed returns a scenario that makes this run with any seed, unless Options.MaxDecisions has ended its faults. The run must have a Tape.
+func (r *Result) Directed() Scenario {
+	s := r.Scenario
+	s.Decisions = []Decision{}
+	for i := range r.Tape.Len() {
+		if d := r.Tape.At(i); d.Value != 0 {
+			s.Decisions = append(s.Decisions, Decision{
+				Stream: d.Stream.Name, For: [2]uint64{d.Stream.A, d.Stream.B},
+				Occurrence: d.Occurrence, Value: d.Value, Alternatives: d.Alternatives,
+			})
+		}
+	}
+	return s
+}
+
+// packetFaultOf maps them to the names under which the network counts them.
+var packetFaultOf = [...]struct {
+	kind    FaultKind
+	counted netsim.Fault
+}{
+	{FaultLoss, netsim.FaultLoss}, {FaultDuplicate, netsim.FaultDuplicate}, {FaultReorder, netsim.FaultReorder},
+	{FaultStraggle, netsim.FaultStraggle}, {FaultCorrupt, netsim.FaultCorrupt},
+	{FaultClientCut, netsim.FaultConnCut}, {FaultClientDelay, netsim.FaultConnDelay},
 }

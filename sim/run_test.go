@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
 )
 
 // Runs get to where it becomes interesting: leaders change, snapshots are
@@ -107,7 +108,7 @@ func TestLivelockIsFound(t *testing.T) {
 
 // credulous is a store that takes every retry for a new command when it is
 // asked.
-type credulous struct{ *kvWorkload }
+type credulous struct{ *kvload.Workload }
 
 func (credulous) Repeated(replica.StateMachine) bool { return false }
 
@@ -121,7 +122,7 @@ func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 		}
 		s := Draw(choice.New(seed), focus)
 		s.Traffic.Sessions = 100
-		r := Run(&Options{Seed: seed, Scenario: &s, Workload: func() Workload { return credulous{newKV(&s.Traffic)} }})
+		r := Run(&Options{Seed: seed, Scenario: &s, Workload: func() Workload { return credulous{kvload.New(&s.Traffic, kvload.Run{})} }})
 		if r.Failure == nil || r.Failure.Property != "Applied Once" {
 			continue
 		}

@@ -6,14 +6,19 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // What is drawn may be run: from any seed, with any focus, and the scenarios
 // that are written down in the code.
 func TestCheckPassesWhatIsDrawn(t *testing.T) {
 	for _, focus := range []string{"", "DRLPACUKZYSVXQHMGE", "Q", "M", "S", "V", "Y", "A", "K", "G"} {
+		features, err := ParseFocus(focus)
+		if err != nil {
+			t.Fatal(err)
+		}
 		for seed := range uint64(1000) {
-			s := Draw(choice.New(seed), focusOf(focus))
+			s := Draw(choice.New(seed), features)
 			if err := s.Check(); err != nil {
 				t.Fatalf("focus %q, seed %d: %v\n%v", focus, seed, err, &s)
 			}
@@ -122,7 +127,7 @@ func (c *checked) with(t *testing.T, value string) Scenario {
 	s.SnapshotBytes, s.BatchNanos, s.LeaseDriftPPM = 1024, 1e6, 1000
 	s.Traffic.LeaseReads, s.Traffic.Barriers = 20, 20
 	s.Applier = s.Disk
-	s.Operator = OperatorScenario{EveryNanos: 100e6, Requests: []uint32{opCount - 1: 1}, Ambush: 20, Repeat: 20, Anywhere: 20, Retire: 50}
+	s.Operator = OperatorScenario{EveryNanos: 100e6, Requests: []uint32{plan.OpCount - 1: 1}, Ambush: 20, Repeat: 20, Anywhere: 20, Retire: 50}
 	for k := range s.Operator.Requests {
 		s.Operator.Requests[k] = 1
 	}

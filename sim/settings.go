@@ -8,16 +8,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// SettingsScenario has somebody change limits and timeouts while replicas run, in the way that core.Settings asks for.
-type SettingsScenario struct {
-	// EveryNanos is how often one replica is told something new; zero: never.
-	EveryNanos uint64 `json:"every_nanos"`
-	// ElectionTicks and HeartbeatTicks are what the whole cluster changes to, and back from, again and again; zero: only limits
-	// change. They are at most those that the scenario begins with, so that whatever has to be done in time still has.
-	ElectionTicks  uint32 `json:"election_ticks,omitempty"`
-	HeartbeatTicks uint32 `json:"heartbeat_ticks,omitempty"`
-}
-
 // timing is what all replicas have in common, except during a change.
 type timing struct{ election, heartbeat uint32 }
 

@@ -21,7 +21,7 @@ func (h *host) nextWake() uint64 {
 
 // sleeps reports whether the process leaves it to its replica when it wakes. If its disk is full, it looks for room with each tick.
 func (h *host) sleeps() bool {
-	return h.w.scenario.Sleepy && len(h.writes.waiting) == 0 && (h.disk.log == nil || h.disk.log.files.Room == 0)
+	return h.w.scenario.Sleepy && len(h.writes.waiting) == 0 && (h.disk.log == nil || h.disk.log.Files.Room == 0)
 }
 
 // sleep plans anew if the replica has another deadline after an event than before.

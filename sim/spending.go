@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A cluster that does twice as much as it has to, or only with the next heartbeat, is as correct as any other. So two drills count
@@ -96,7 +97,7 @@ func (h *host) heartbeats(ticks uint64) uint64 {
 }
 
 // count does one of the two drills, or that of deadlines.
-func (w *world) count(kind drill) {
+func (w *world) count(kind plan.Drill) {
 	if w.scenario.Limits.UnappliedBytes < drillRoomBytes {
 		return // a follower without room takes entries later
 	}
@@ -107,11 +108,11 @@ func (w *world) count(kind drill) {
 		}
 		done := false
 		switch kind {
-		case drillCalm:
+		case plan.DrillCalm:
 			done = w.drillCalm(w.leader())
-		case drillCatchUp:
+		case plan.DrillCatchUp:
 			done = w.drillCatchUp(w.leader())
-		case drillExpire:
+		case plan.DrillExpire:
 			done = w.drillExpire(w.leader())
 		}
 		if w.spending.on = false; done && !w.over() {
@@ -177,7 +178,7 @@ func (w *world) drillCalm(leader int) bool {
 	c.Each(func(id core.ReplicaID) {
 		if at := int(id) - 1; w.hosts[at].replica != nil && !w.over() {
 			w.drilled.passed = false
-			w.operator.send(opBarrier, at, core.Change{}, 0)
+			w.operator.send(plan.OpBarrier, at, core.Change{}, 0)
 			w.await(drillTimeouts, func() bool { return w.drilled.passed })
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // The disk of the leader stalls, for good: another replica leads within an election timeout, clients are
@@ -21,8 +22,8 @@ func TestStalledLeaderIsReplacedInTime(t *testing.T) {
 		s.ElectionTicks = []uint32{30, 40, 60}[seed%3]
 		s.HeartbeatTicks = s.ElectionTicks / 5
 		const stalls = 10e9
-		s.FaultNanos = stalls + 40*s.electionNanos()
-		s.Schedule = []Step{{AtNanos: stalls + seed*1e6, Do: "disk-stall", Replicas: []string{whoLeader}, ForNanos: 1e12}}
+		s.FaultNanos = stalls + 40*electionNanos(&s)
+		s.Schedule = []Step{{AtNanos: stalls + seed*1e6, Do: "disk-stall", Replicas: []string{plan.WhoLeader}, ForNanos: 1e12}}
 		at, leader, leaders, first := uint64(0), -1, 0, uint64(0)
 		r := Run(&Options{Seed: seed, Scenario: &s, Trace: func(e *TraceEvent) {
 			switch {
@@ -33,14 +34,14 @@ func TestStalledLeaderIsReplacedInTime(t *testing.T) {
 				if at == 0 {
 					leader = e.Replica
 				} else if leaders++; leaders == 1 {
-					elected = append(elected, (e.At-at)*100/(2*s.electionNanos()))
+					elected = append(elected, (e.At-at)*100/(2*electionNanos(&s)))
 					if e.Replica == leader {
 						t.Errorf("seed %d: the same replica leads again", seed)
 					}
 				}
 			case e.Kind == TraceReturn && leaders > 0 && first == 0:
 				first = e.At
-				answered = append(answered, (e.At-at)*100/(2*s.electionNanos()))
+				answered = append(answered, (e.At-at)*100/(2*electionNanos(&s)))
 			}
 		}})
 		if r.Verdict != Passed || leaders != 1 || first == 0 {

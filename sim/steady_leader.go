@@ -31,7 +31,7 @@ func (w *world) observeSteadyLeader() {
 	if term := w.hosts[l].role.term; o.term != term {
 		*o = steadyLeader{leader: l, term: term, since: w.now}
 	}
-	o.settled = w.now-o.since >= 2*w.scenario.electionNanos()
+	o.settled = w.now-o.since >= 2*electionNanos(w.scenario)
 }
 
 // followedByAll reports whether all replicas that run follow l, so that only its own
@@ -42,7 +42,7 @@ func (w *world) observeSteadyLeader() {
 func (w *world) followedByAll(l int) bool {
 	s := w.scenario
 	if s.Links.BytesPerSecond != 0 || s.LeaveCut != "" || 2*s.HeartbeatTicks > s.ElectionTicks ||
-		s.SlowDisk.SyncNanos > 4*s.electionNanos() {
+		s.SlowDisk.SyncNanos > 4*electionNanos(s) {
 		return false
 	}
 	leader := &w.hosts[l]

@@ -59,7 +59,7 @@ func TestOfficeIsNotDemanded(t *testing.T) {
 		"narrow links":           func(_ *world, s *Scenario, _ *host) { s.Links.BytesPerSecond = 1 << 20 },
 		"links that stay cut":    func(_ *world, s *Scenario, _ *host) { s.LeaveCut = "ring" },
 		"rare heartbeats":        func(_ *world, s *Scenario, _ *host) { s.HeartbeatTicks = s.ElectionTicks - 1 },
-		"a disk as good as dead": func(_ *world, s *Scenario, _ *host) { s.SlowDisk.SyncNanos = 5 * s.electionNanos() },
+		"a disk as good as dead": func(_ *world, s *Scenario, _ *host) { s.SlowDisk.SyncNanos = 5 * electionNanos(s) },
 		"a disk that was lost":   func(_ *world, _ *Scenario, l *host) { l.lost = true },
 		"a follower elsewhere":   func(w *world, _ *Scenario, l *host) { w.hosts[(l.index+1)%3].role.leader = 0 },
 	} {
@@ -80,7 +80,7 @@ func TestOfficeIsKeptWithASlowDisk(t *testing.T) {
 			s := Bench()
 			s.Faults, s.FaultNanos, s.Links.BytesPerSecond, s.Traffic.RatePerSecond = 0, 5e9, 0, 2
 			s.Replicas, s.Priorities = 2, priorities
-			s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: 2 * s.electionNanos()}
+			s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
 			w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
 			w.startHosts()
 			w.runUntil(s.FaultNanos)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -37,17 +37,17 @@ type Disk interface {
 type twin struct {
 	h      *host
 	disk   Disk
-	log    *logDisk        // the disk, unless the user has brought one
+	log    *simdisk.Disk   // the disk, unless the user has brought one
 	own    replica.Storage // of this process
 	memory *replica.Memory
-	losses choice.Stream // decides what a power loss takes
-	cut    bool          // the process has ended, and it is not known yet which writes survived
-	closed bool          // the process has closed it, and no other has opened it since
-	scarce bool          // there was little room for the snapshot that is being received
-	spoilt bool          // no start may find anything on this disk
-	tries  int           // starts that found no room
-	heard  []byte        // memory for the stream of a snapshot
-	chores files         // of this process
+	losses choice.Stream    // decides what a power loss takes
+	cut    bool             // the process has ended, and it is not known yet which writes survived
+	closed bool             // the process has closed it, and no other has opened it since
+	scarce bool             // there was little room for the snapshot that is being received
+	spoilt bool             // no start may find anything on this disk
+	tries  int              // starts that found no room
+	heard  []byte           // memory for the stream of a snapshot
+	chores simdisk.IOBudget // of this process
 }
 
 // newTwin makes the disk of a host, and the memory beside it.
@@ -55,7 +55,7 @@ func newTwin(h *host, founding core.Configuration) *twin {
 	w := h.w
 	t := &twin{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
 	if w.options.Disk == nil {
-		t.log = newLogDisk(w, h.index, founding)
+		t.log = simdisk.New(h.index, founding, w.scenario.SegmentBytes, w.scenario.BigBlocks)
 		t.disk = t.log
 	} else if t.disk = w.options.Disk(founding); t.disk == nil {
 		w.misuse(PropertyDisk, "Options.Disk returns nil")
@@ -74,15 +74,15 @@ func (t *twin) Open() (replica.Opened, error) {
 	var found replica.Opened
 	var err error
 	t.closed = false
-	if t.log != nil && t.log.ready != nil {
-		t.own, found = t.log.take()
+	if t.log != nil && t.log.Ready != nil {
+		t.own, found = t.log.Take()
 	} else if t.own = t.disk.Start(); t.own != nil {
 		found, err = t.own.Open()
 	} else {
 		t.h.w.misuse(PropertyDisk, fmt.Sprintf("%T.Start returns nil", t.disk))
 		return replica.Opened{}, fmt.Errorf("sim: no storage")
 	}
-	if err != nil && (t.spoilt || t.log != nil && t.log.files.Room > 0 && errors.Is(err, replica.ErrFull)) {
+	if err != nil && (t.spoilt || t.log != nil && t.log.Files.Room > 0 && errors.Is(err, replica.ErrFull)) {
 		t.tries++
 		return found, err
 	}
@@ -100,10 +100,10 @@ func (t *twin) Open() (replica.Opened, error) {
 		}
 	}
 	t.h.w.repaired(&found)
-	if t.log != nil && slices.ContainsFunc(found.Repairs, rebuilt) {
-		again, err := t.log.onCopy().Open()
-		if err != nil || slices.ContainsFunc(again.Repairs, rebuilt) {
-			return found, t.fail("a start has rebuilt a sector%s, and on the same files the next one%s; error: %v", repairsText(found.Repairs), repairsText(again.Repairs), err)
+	if t.log != nil && slices.ContainsFunc(found.Repairs, simdisk.Rebuilt) {
+		again, err := t.log.OnCopy().Open()
+		if err != nil || slices.ContainsFunc(again.Repairs, simdisk.Rebuilt) {
+			return found, t.fail("a start has rebuilt a sector%s, and on the same files the next one%s; error: %v", simdisk.RepairsText(found.Repairs), simdisk.RepairsText(again.Repairs), err)
 		}
 	}
 	want, err := t.memory.Open()
@@ -116,11 +116,11 @@ func (t *twin) Open() (replica.Opened, error) {
 		return found, t.fail("no replica can open what was written to the storage: %v", err)
 	case found.Boot != want.Boot:
 		return found, t.fail("the storage opens with boot %d, want %d", found.Boot, want.Boot)
-	case !sameState(&found.State, &want.State):
-		return found, t.fail("the storage opens with %s%s; want what was written and not lost: %s", stateText(&found.State), repairsText(found.Repairs), stateText(&want.State))
+	case !simdisk.SameState(&found.State, &want.State):
+		return found, t.fail("the storage opens with %s%s; want what was written and not lost: %s", simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&want.State))
 	}
 	if t.log != nil {
-		t.beginFiles(&found)
+		t.chores.Begin(t.log, t.own.(*wal.Log), &found.State)
 	}
 	return found, nil
 }
@@ -129,12 +129,12 @@ func (t *twin) Open() (replica.Opened, error) {
 // may not leave the disk in this state. It reports whether anything was lost.
 func (t *twin) survived(found *replica.Opened) (lost bool, err error) {
 	logs, hards := t.memory.Unsynced()
-	keepLogs, keepHard, ok := survivors(t.memory, &found.State)
+	keepLogs, keepHard, ok := simdisk.Survivors(t.memory, &found.State)
 	if !ok {
-		all, _ := after(t.memory, logs, hards)
-		none, _ := after(t.memory, 0, 0)
+		all, _ := simdisk.AfterPowerLoss(t.memory, logs, hards)
+		none, _ := simdisk.AfterPowerLoss(t.memory, 0, 0)
 		return false, t.fail("after the end of the process the storage opens with %s%s; want at least %s, and at most, with the last %d log writes and %d hard states, %s",
-			stateText(&found.State), repairsText(found.Repairs), stateText(&none), logs, hards, stateText(&all))
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&none), logs, hards, simdisk.StateText(&all))
 	}
 	t.memory.PowerLoss(keepLogs, keepHard)
 	w := t.h.w
@@ -145,31 +145,6 @@ func (t *twin) survived(found *replica.Opened) (lost bool, err error) {
 		w.mark(check.MarkLogWithoutHardState)
 	}
 	return keepLogs < logs || keepHard < hards, nil
-}
-
-// survivors returns which of the writes in m must have survived a power loss that has left this state, and whether there
-// is an answer. Log writes and hard states survive independently of each other.
-func survivors(m *replica.Memory, found *core.State) (keepLogs, keepHard int, ok bool) {
-	keepLogs, keepHard = m.Unsynced()
-	for ; keepHard >= 0; keepHard-- {
-		if st, ok := after(m, 0, keepHard); ok && st.HardState == found.HardState {
-			break
-		}
-	}
-	for ; keepLogs >= 0; keepLogs-- {
-		if st, ok := after(m, keepLogs, 0); ok && sameLog(found, &st) {
-			break
-		}
-	}
-	return keepLogs, keepHard, keepLogs >= 0 && keepHard >= 0
-}
-
-// after returns what m holds if power is lost and these writes survive.
-func after(m *replica.Memory, keepLogs, keepHard int) (core.State, bool) {
-	c := m.Clone()
-	c.PowerLoss(keepLogs, keepHard)
-	o, err := c.Open()
-	return o.State, err == nil
 }
 
 // ends ends the process that has the storage, and reports whether anything was lost. On somebody else's disk that shows
@@ -186,13 +161,13 @@ func (t *twin) ends(w *world, power bool) bool {
 		t.cut = true
 		return false
 	}
-	r := t.log.open()
-	if r.err != nil {
-		_ = t.fail("after the end of the process the storage does not open: %v", r.err)
+	r := t.log.Open()
+	if r.Err != nil {
+		_ = t.fail("after the end of the process the storage does not open: %v", r.Err)
 		return false
 	}
-	t.log.ready = r
-	lost, _ := t.survived(&r.found)
+	t.log.Ready = r
+	lost, _ := t.survived(&r.Found)
 	return lost
 }
 
@@ -223,7 +198,7 @@ func (t *twin) beginSync(w *world) {
 	if left == 0 {
 		return
 	}
-	files := t.log.files
+	files := t.log.Files
 	files.Fault = func(o vfs.Op) vfs.Fault {
 		if o.Kind == vfs.OpRead {
 			return vfs.FaultNone
@@ -249,24 +224,11 @@ func (t *twin) losePower(w *world) {
 
 // adopt has the memory hold what own, which was opened on this disk or on a copy, has found.
 func (t *twin) adopt(own replica.Storage, found *replica.Opened) error {
-	data, err := snapshotBytes(own, &found.State.Snapshot)
+	data, err := simdisk.SnapshotBytes(own, &found.State.Snapshot)
 	if err == nil {
 		t.memory.Replace(found, data)
 	}
 	return err
-}
-
-// snapshotBytes returns the stream of a snapshot; nil if s is none.
-func snapshotBytes(from replica.Storage, s *core.Snapshot) ([]byte, error) {
-	if s.IsZero() {
-		return nil, nil
-	}
-	r, err := from.OpenSnapshot(s)
-	if err != nil {
-		return nil, err
-	}
-	data, err := io.ReadAll(r)
-	return data, errors.Join(err, r.Close())
 }
 
 // rollBack puts the disk back to a backup; nil: to an empty one. The boot number goes back too, unless
@@ -274,12 +236,12 @@ func snapshotBytes(from replica.Storage, s *core.Snapshot) ([]byte, error) {
 func (t *twin) rollBack(backup *vfs.Mem, keepBoot bool) {
 	boot := core.Boot(0)
 	if keepBoot {
-		if o, err := t.log.onCopy().Open(); err == nil {
+		if o, err := t.log.OnCopy().Open(); err == nil {
 			boot = o.Boot - 1
 		}
 	}
-	t.log.rollBack(backup, boot)
-	own := t.log.onCopy()
+	t.log.RollBack(backup, boot)
+	own := t.log.OnCopy()
 	found, err := own.Open()
 	if err == nil {
 		err = t.adopt(own, &found)
@@ -293,9 +255,9 @@ func (t *twin) rollBack(backup *vfs.Mem, keepBoot bool) {
 // Append implements replica.Storage. The disk may have no room, and then nothing has happened.
 func (t *twin) Append(wr *replica.Write) error {
 	err := t.own.Append(wr)
-	full := t.log != nil && t.log.files.Room > 0
+	full := t.log != nil && t.log.Files.Room > 0
 	if full && errors.Is(err, replica.ErrFull) {
-		t.chores.allowed += segmentWork // in vain, and once more with the next try
+		t.chores.NoteFull()
 		return err
 	}
 	if wr.ChunkSet {
@@ -323,7 +285,7 @@ func (t *twin) Append(wr *replica.Write) error {
 	if err != nil {
 		return t.fail("the storage does not accept write %d: %v", wr.Seq, err)
 	}
-	t.chores.note(wr)
+	t.chores.Note(wr)
 	return nil
 }
 
@@ -333,7 +295,9 @@ func (t *twin) Sync(upto uint64) error {
 		return t.fail("the storage does not sync up to write %d: %v", upto, err)
 	}
 	if t.log != nil {
-		t.checkFiles()
+		excessIO, leftovers := t.chores.Check(t.log, t.own.(*wal.Log), t.memory)
+		t.h.failIf(PropertyDiskWork, excessIO)
+		t.h.failIf(PropertyLeftovers, leftovers)
 	}
 	return nil
 }
@@ -344,7 +308,7 @@ func (t *twin) failSync(upto uint64) bool {
 	if t.log == nil {
 		return true
 	}
-	files := t.log.files
+	files := t.log.Files
 	files.Fault = func(o vfs.Op) vfs.Fault {
 		if o.Kind == vfs.OpSync {
 			return vfs.FaultError
@@ -362,11 +326,11 @@ func (t *twin) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	from := &stream{from: src, heard: t.heard[:0]} // it can be read only once
 	err := t.own.SaveSnapshot(s, from)
 	t.heard = from.heard
-	t.chores.noteSave(uint64(len(from.heard)))
+	t.chores.NoteSave(uint64(len(from.heard)))
 	if err != nil {
 		_ = t.memory.SaveSnapshot(&same, cutOff{}) // it has none either
 	} else {
-		_ = t.memory.SaveSnapshot(&same, heard(from.heard))
+		_ = t.memory.SaveSnapshot(&same, simdisk.Bytes(from.heard))
 	}
 	switch {
 	case err == nil && s.Size == same.Size && s.Checksum == same.Checksum:
@@ -406,15 +370,6 @@ func (s *stream) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// heard is a stream that has been heard.
-type heard []byte
-
-// WriteTo implements io.WriterTo.
-func (h heard) WriteTo(w io.Writer) (int64, error) {
-	n, err := w.Write(h)
-	return int64(n), err
-}
-
 // ReadSnapshot implements replica.Storage.
 func (t *twin) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error) {
 	return t.own.ReadSnapshot(s, offset, p)
@@ -422,56 +377,3 @@ func (t *twin) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, err
 
 // OpenSnapshot implements replica.Storage.
 func (t *twin) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) { return t.own.OpenSnapshot(s) }
-
-// sameState reports whether two starts have found the same state. The log of found may go
-// further back.
-func sameState(found, want *core.State) bool {
-	return found.HardState == want.HardState && sameLog(found, want)
-}
-
-// sameLog reports the same of the log and the latest snapshot.
-func sameLog(found, want *core.State) bool {
-	s, o := &found.Snapshot, &want.Snapshot
-	if !s.Same(o) || s.Digest != o.Digest || s.Time != o.Time ||
-		!slices.Equal(s.Configuration.Voters, o.Configuration.Voters) ||
-		!slices.Equal(s.Configuration.Outgoing, o.Configuration.Outgoing) ||
-		!slices.Equal(s.Configuration.Learners, o.Configuration.Learners) {
-		return false
-	}
-	early := len(found.Entries) - len(want.Entries)
-	if early < 0 || found.Base.Index+core.Index(early) != want.Base.Index {
-		return false
-	}
-	base, digest := found.Base, found.BaseDigest
-	if early > 0 {
-		e := &found.Entries[early-1]
-		base, digest = e.EntryID, e.Digest
-	}
-	if base != want.Base || digest != want.BaseDigest {
-		return false
-	}
-	for i := range want.Entries {
-		a, b := &found.Entries[early+i], &want.Entries[i]
-		if a.EntryID != b.EntryID || a.Kind != b.Kind || a.Time != b.Time || a.Digest != b.Digest || !bytes.Equal(a.Data, b.Data) {
-			return false
-		}
-	}
-	return true
-}
-
-func stateText(s *core.State) string {
-	return fmt.Sprintf("term %d, vote %d, commit %d, missing %v, log from %v to %v, snapshot %v of %d voters",
-		s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.HardState.Missing, s.Base, logEnd(s), s.Snapshot.EntryID, len(s.Snapshot.Configuration.Voters))
-}
-
-// repairsText lists what a storage says that it has found damaged.
-func repairsText(list []replica.Repair) string {
-	text := ""
-	for _, r := range list {
-		text += fmt.Sprintf(" (%v)", r)
-	}
-	return text
-}
-
-// rebuilt reports whether a sector could be put together from the others. That has to be written, or a second one next to it is one too many.
-func rebuilt(r replica.Repair) bool { return r.Kind == replica.RepairSector }

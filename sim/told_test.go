@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // What a leader tells its host or a client is compared with what is so.
@@ -49,7 +50,7 @@ func TestAttentiveHostsFollowAddresses(t *testing.T) {
 	l := w.leader()
 	to := (l + 1) % 3
 	old := w.hosts[l].members
-	w.operator.send(opUpdate, l, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: w.hosts[to].id}}}, 0)
+	w.operator.send(plan.OpUpdate, l, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: w.hosts[to].id}}}, 0)
 	w.runUntil(w.now + 1e9)
 	h := &w.hosts[l]
 	if w.failure != nil || len(w.hosts[to].places) != 1 || h.members.Member(w.hosts[to].id).Address != w.hosts[to].places[0] {

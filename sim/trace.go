@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -270,7 +271,7 @@ func (e *TraceEvent) word(i int) any {
 	case "event":
 		return core.EventKind(v).String()
 	case "request":
-		return operatorRequest(v).String()
+		return plan.Request(v).String()
 	case "client":
 		return fmt.Sprintf("c%d", v)
 	case "what":
@@ -308,7 +309,7 @@ func (e *TraceEvent) whatAnswered() any {
 		return "none"
 	case replica.AnswerKind(e.Words[2]) == replica.AnswerRefused:
 		return core.RefusalReason(v).String()
-	case operatorRequest(e.Words[0]) >= opTransfer:
+	case plan.Request(e.Words[0]) >= plan.OpTransfer:
 		return replicaText(v)
 	}
 	return v

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // A follower that hears its leader, and is not heard by it, refuses a read in time. Had it been asked a few ticks earlier, that would be
@@ -17,13 +18,13 @@ func TestReadsAreRefusedInTime(t *testing.T) {
 		links := netsim.TwoSides(len(w.hosts), 0)
 		links[h.index] &^= 1 << leader
 		w.network.Partition(links)
-		w.operator.send(opBarrier, h.index, core.Change{}, 0)
+		w.operator.send(plan.OpBarrier, h.index, core.Change{}, 0)
 		w.runUntil(w.now + 2*w.scenario.TickNanos)
 		if h.reads.out != 1 {
 			t.Fatalf("%d reads wait", h.reads.out)
 		}
 		h.reads.asked -= earlier
-		w.runUntil(w.now + 3*w.scenario.electionNanos())
+		w.runUntil(w.now + 3*electionNanos(w.scenario))
 		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || !late && h.reads.out != 0 {
 			t.Errorf("asked %d ticks earlier: %d reads wait, and %+v", earlier, h.reads.out, w.failure)
 		}

@@ -1,82 +1,85 @@
 package sim
 
 import (
-	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// Workload is a state machine and what clients do with it. Each run has its own, so it
-// may keep state, which must follow from the scenario and the choices it makes.
-type Workload interface {
-	// Machine returns a new state machine, as it is before the first command. Each start
-	// of a replica needs one.
-	Machine() replica.StateMachine
-	// Caller returns client n, from 0, which makes its choices with c.
-	Caller(n int, c *Choices) Caller
-	// Model returns what clients may rely on.
-	Model() linearizability.Model
+// A workloadInspector gives the simulator more insight into a workload than [Workload] does. The built-in kv workload
+// implements it, and opaqueWorkload stands in for a user's workload. Every state machine passed to a method was
+// created by the workload.
+type workloadInspector interface {
+	// AllowLarge sets how many bytes the next command of a client may have. Zero asks for a small command.
+	AllowLarge(client int, bytes uint64)
+	// Returned is called when an operation of a client has ended with a known outcome.
+	Returned(client int, op linearizability.OpID, read bool)
+	// AppliedFirst is called when m is the first state machine to have applied a command. byLeader is true if a leader
+	// proposed the command without a client.
+	AppliedFirst(m replica.StateMachine, byLeader bool)
+	// CheckApplied is called whenever m has applied a command. It returns an error if the sessions of m are wrong.
+	CheckApplied(m replica.StateMachine) error
+	// Watch lets the workload's watch client read the changes of m, which has applied all entries up to applied. It
+	// returns the operation that this has added an answer to, or -1, and an error if the changes are wrong.
+	Watch(m replica.StateMachine, applied core.Index, now uint64) (linearizability.OpID, error)
+	// Expires reports whether the workload has keys that expire.
+	Expires() bool
+	// ForceTTL makes every client write one key that expires after ticks. Zero ends that.
+	ForceTTL(ticks uint64)
+	// Store returns m as a kv store, or nil if it is not one.
+	Store(m replica.StateMachine) *kv.Machine
 }
 
-// Caller decides what one client asks for. It has one operation under way at a time.
-type Caller interface {
-	// Next appends the next operation to dst. When the simulator needs a command, to see
-	// whether a cluster has recovered, it calls Next until it gets one, and never sends the
-	// reads that it got before. So serial numbers may have gaps.
-	Next(dst []byte) Operation
+// opaqueWorkload is the workloadInspector of a workload about which the simulator knows nothing.
+type opaqueWorkload struct{}
+
+func (opaqueWorkload) AllowLarge(int, uint64)                   {}
+func (opaqueWorkload) Returned(int, linearizability.OpID, bool) {}
+func (opaqueWorkload) AppliedFirst(replica.StateMachine, bool)  {}
+func (opaqueWorkload) CheckApplied(replica.StateMachine) error  { return nil }
+func (opaqueWorkload) Expires() bool                            { return false }
+func (opaqueWorkload) ForceTTL(uint64)                          {}
+func (opaqueWorkload) Store(replica.StateMachine) *kv.Machine   { return nil }
+
+func (opaqueWorkload) Watch(replica.StateMachine, core.Index, uint64) (linearizability.OpID, error) {
+	return -1, nil
 }
 
-// CallerFunc is a function that is a Caller. It keeps its state in its closure.
-type CallerFunc func(dst []byte) Operation
+// Mistakes in the code around a state machine. They say nothing about the cluster, but
+// most of them would look like a violation if they were not caught here.
 
-// Next implements Caller.
-func (f CallerFunc) Next(dst []byte) Operation { return f(dst) }
+// misuse ends a run that cannot be done as the user wants it.
+func (w *world) misuse(what check.Property, detail string) { w.fail(Misuse, what, detail) }
 
-// Listener is a Caller that wants to know how its operations end.
-type Listener interface {
-	// Done is called when an operation ends. Done(nil) means that it was not carried out, or
-	// that the client will never know; what Done returns is then not used. Otherwise it
-	// returns whether the outcome is known, because a reply may say that it is not. reply is
-	// valid only during the call.
-	Done(reply []byte) bool
+// checkWorkload checks that there is a workload, and that it has a model.
+func (w *world) checkWorkload() {
+	if w.workload == nil {
+		w.misuse(PropertyWorkload, "Options.Workload returns nil")
+		return
+	}
+	if w.model = w.workload.Model(); w.model == nil {
+		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Model returns nil", w.workload))
+	}
 }
 
-// Operation is what a client asks for.
-type Operation struct {
-	// Bytes are a command for StateMachine.Apply or, with Read, a query for
-	// StateMachine.Query.
-	Bytes []byte
-	Read  bool
-	// Once says that the state machine carries the command out at most once, however
-	// often it gets into the log, so that it is safe to repeat. Only commands of a
-	// Workload that has Sessions may set it; anything else is Misuse.
-	Once bool
+// checkOperation checks that client c may ask for o, and ends the run if not.
+func (c *client) checkOperation(o *Operation) {
+	w := c.w
+	what := ""
+	switch {
+	case o.Once && o.Read:
+		what = "sets Once for a read; Once is for commands only, because a read can always be repeated"
+	case o.Once && w.sessions == nil:
+		what = fmt.Sprintf("sets Once, but %T does not implement sim.Sessions: without it the simulator cannot tell "+
+			"a command that was carried out twice from a repeat that had no effect", w.workload)
+	case !o.Read && uint64(len(o.Bytes)) > w.scenario.Limits.EntryBytes:
+		what = fmt.Sprintf("has %d bytes; an entry has at most %d (limits.entry_bytes)", len(o.Bytes), w.scenario.Limits.EntryBytes)
+	default:
+		return
+	}
+	w.misuse(PropertyOperation, fmt.Sprintf("operation %d of client c%d (%T) %s", w.history.Len(), c.index, c.caller, what))
 }
-
-// Sessions is a Workload whose state machine carries out a command at most
-// once, however often it gets into the log.
-type Sessions interface {
-	// Repeated reports whether the last command that m applied had no effect, because it
-	// took effect before or can no longer do so.
-	Repeated(m replica.StateMachine) bool
-}
-
-// Revisions is a Workload with Sessions whose state machine counts its changes, so that a
-// repeat that changes something is found when it is applied.
-type Revisions interface {
-	// Revision returns how many commands have changed m.
-	Revision(m replica.StateMachine) uint64
-}
-
-// Choices makes the decisions of one client. All are on the tape, and 0 is always the
-// harmless choice.
-type Choices struct {
-	source *choice.Source
-	stream choice.Stream
-}
-
-// Choose returns one of 0 to n-1; n is from 1 to 256.
-func (c *Choices) Choose(n int) int { return c.source.Choose(c.stream, n) }
-
-// Chance returns true num times out of den.
-func (c *Choices) Chance(num, den uint32) bool { return c.source.Chance(c.stream, num, den) }

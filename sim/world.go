@@ -9,6 +9,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -16,10 +19,11 @@ import (
 // on one thread. Everything happens in events, one after another; the time is that of the
 // current event.
 type world struct {
-	options  *Options
-	scenario *Scenario
-	source   *choice.Source
-	workload Workload
+	options   *Options
+	scenario  *Scenario
+	source    *choice.Source
+	workload  Workload
+	inspector workloadInspector
 	// sessions and revisions are the workload, if it has them, or nil.
 	sessions  Sessions
 	revisions Revisions
@@ -29,20 +33,21 @@ type world struct {
 	steps uint64
 	queue queue
 
-	hosts     []host
-	installed int // how many of the hosts, from the first on, exist or have existed
-	network   *netsim.Network
-	packets   packets
-	frames    frames
-	states    map[core.EntryID][]byte // with Scenario.StateElsewhere
-	message   core.Message            // being delivered
-	decoder   wire.Decoder
-	clients   []client
-	requests  requests
-	memory    arena  // of commands
-	front     []byte // of huge snapshots
-	ledger    ledger
-	logTime   logTime
+	hosts      []host
+	installed  int // how many of the hosts, from the first on, exist or have existed
+	network    *netsim.Network
+	packets    packets
+	frames     trial.Connection
+	framesFrom int
+	states     map[core.EntryID][]byte // with Scenario.StateElsewhere
+	message    core.Message            // being delivered
+	decoder    wire.Decoder
+	clients    []client
+	requests   requests
+	memory     arena  // of commands
+	front      []byte // of huge snapshots
+	ledger     ledger
+	logTime    logTime
 	// ownCommands are what leaders may propose by themselves when a state machine is due.
 	ownCommands map[string]bool
 	origins     []origin // by operation
@@ -348,8 +353,8 @@ func (v checkerWorld) HeartbeatTicks() uint32 {
 func (v checkerWorld) LeaseDrift() (ppm uint32, ok bool) {
 	w, s := v.w, v.w.scenario
 	// A lease looks back as far as an election timeout. Once the faults have ended for longer, clocks go as they should.
-	right := s.Faults&clockFaults == 0 || w.phase == phaseHealed && w.now > w.recovery.HealedAt+2*s.electionNanos()
-	return cmp.Or(s.LeaseDriftPPM, trueDriftPPM(s.DriftPPM)), right && len(s.Rates) == 0
+	right := s.Faults&scenario.ClockFaults == 0 || w.phase == phaseHealed && w.now > w.recovery.HealedAt+2*electionNanos(s)
+	return cmp.Or(s.LeaseDriftPPM, plan.TrueDriftPPM(s.DriftPPM)), right && len(s.Rates) == 0
 }
 
 func (v checkerWorld) LeaseTicks(i int) uint32 {

@@ -1,0 +1,28 @@
+package plan
+
+// kvOperation is a kind of operation of a kv client.
+type KVOperation uint8
+
+const (
+	KVPut KVOperation = iota
+	KVGet
+	KVIncrement
+	KVAppend
+	KVDelete
+	KVCompareAndSet
+	KVPutIfAbsent
+	KVScan
+	KVScanPrefix
+	KVDeleteRange
+	KVTxn
+	KVTxnRead
+	KVCloseSession
+	KVOperationCount
+)
+
+var kvOperationNames = [KVOperationCount]string{
+	"put", "get", "increment", "append", "delete", "compare-and-set", "put-if-absent",
+	"scan", "scan-prefix", "delete-range", "txn", "txn-read", "close-session",
+}
+
+func (o KVOperation) String() string { return kvOperationNames[o] }

@@ -1,0 +1,109 @@
+package simdisk
+
+import (
+	"cmp"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// logDisk is the disk of a replica unless the user brings one: the log that a server uses, in files
+// that are in memory.
+type Disk struct {
+	Files   *vfs.Mem
+	Options wal.Options
+	// ready is what a process that starts now would find. What changes the files sets it to nil.
+	Ready *opened
+}
+
+// opened is a storage that has been opened, and its files.
+type opened struct {
+	files   *vfs.Mem
+	Storage replica.Storage
+	Found   replica.Opened
+	Err     error
+}
+
+// New returns an empty disk for the replica at position index. A segmentBytes of zero means 32 KiB. With bigBlocks, the
+// disk has blocks of 4 KiB instead of 512 bytes.
+func New(index int, founding core.Configuration, segmentBytes uint64, bigBlocks bool) *Disk {
+	d := &Disk{Files: vfs.NewMem(), Options: wal.Options{
+		New: true, Life: wal.Life{byte(index) + 1}, Founding: founding,
+		SegmentBytes: int64(cmp.Or(segmentBytes, 32<<10)), BlockBytes: vfs.SectorBytes,
+	}}
+	if bigBlocks {
+		d.Options.BlockBytes, d.Files.BlockBytes = 4<<10, 4<<10
+	}
+	return d
+}
+
+// open opens the storage on a copy of the files, which have room there.
+func (d *Disk) Open() *opened {
+	o := &opened{files: d.Files.Clone()}
+	o.Storage = d.On(o.files)
+	o.Found, o.Err = o.Storage.Open()
+	return o
+}
+
+// take has the disk go on with what is ready.
+func (d *Disk) Take() (replica.Storage, replica.Opened) {
+	r := d.Ready
+	r.files.Room = d.Files.Room
+	d.Files, d.Ready = r.files, nil
+	return r.Storage, r.Found
+}
+
+// put replaces the files.
+func (d *Disk) Put(files *vfs.Mem) { d.Files, d.Ready = files, nil }
+
+// Start implements Disk.
+func (d *Disk) Start() replica.Storage {
+	d.Files.Restart()
+	d.Ready = nil
+	return wal.New(d.Files, d.Options)
+}
+
+// PowerLoss implements Disk.
+func (d *Disk) PowerLoss(choose func(n int) int) { d.Put(d.Files.Crash(choose)) }
+
+// onCopy returns a storage, not opened yet, on a copy of the files.
+func (d *Disk) OnCopy() replica.Storage { return d.On(d.Files.Clone()) }
+
+// on returns a storage, not opened yet, on files that have room, for a new process.
+func (d *Disk) On(files *vfs.Mem) replica.Storage {
+	files.Restart()
+	files.Room = 0
+	return wal.New(files, d.Options)
+}
+
+// rollBack puts the files back to what they were in a backup; nil: to none. The next start has a boot
+// number above boot, unless that is zero.
+func (d *Disk) RollBack(backup *vfs.Mem, boot core.Boot) {
+	if backup == nil {
+		empty := vfs.NewMem()
+		empty.BlockBytes = d.Files.BlockBytes
+		d.Put(empty)
+		d.Options.Founding = core.Configuration{}
+	} else {
+		d.Put(backup.Clone())
+	}
+	for {
+		if o, err := d.Start().Open(); err != nil || o.Boot >= boot {
+			return
+		}
+	}
+}
+
+// spoil changes a byte in all copies of term and vote.
+func (d *Disk) CorruptVote() {
+	d.Ready = nil
+	for _, name := range []string{"vote-0", "vote-1"} {
+		data, _ := d.Files.Read(name)
+		for at := 0; at < len(data); at += vfs.SectorBytes {
+			data[at+20] ^= 1
+		}
+		d.Files.Put(name, data)
+	}
+}

@@ -1,0 +1,83 @@
+package trial
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// tryRequests asks a copy of a core for something that operators ask for once in a run at most, or lets time pass in which nobody
+// answers it. docs/promises.md says what it owes then.
+func tryRequests(r *core.Raft, h Host, d *Rand) error {
+	c := &isolatedCore{Raft: r.Clone()}
+	// After this, no change of timeouts is under way, and its settings say what they are.
+	settings := c.Settings()
+	settings.Everywhere = true
+	if err := c.step(core.Input{Kind: core.InputConfigure, Settings: settings}); err != nil {
+		return err
+	}
+	if err := errors.Join(c.tryLateReports(), c.trySnapshot()); err != nil {
+		return err
+	}
+	switch st := c.Status(); {
+	case d.OneIn(4) && settings.ElectionTicks < 1<<16: // with room for longer ones
+		return c.trySettings()
+	case st.Role == core.RoleLeader && st.Successor == 0 && d.OneIn(2):
+		return c.tryResignation(d)
+	case st.Role == core.RoleLeader && d.OneIn(2):
+		return c.tryWindows(d)
+	case st.Role == core.RoleLeader && st.Persisted == st.Last.Index:
+		return c.tryStall()
+	case st.Role != core.RoleLeader && st.DurableTerm == st.Term && h.Idle:
+		if st.Leader != 0 && d.OneIn(3) {
+			return c.tryRead()
+		}
+		return c.trySilence(h.BusyTicks, h.Resigned)
+	}
+	return nil
+}
+
+// loneCore is a core whose messages go nowhere, and whose disk writes nothing.
+type isolatedCore struct {
+	*core.Raft
+	out core.Ready
+}
+
+func (c *isolatedCore) step(in core.Input) error { return c.Step(&in, &c.out) }
+
+// trySettings changes the timeouts twice. A second change has to wait until the first is everywhere, and no longer. The reads that
+// are too many for new limits are refused.
+func (c *isolatedCore) trySettings() error {
+	s := c.Settings()
+	s.Limits.Reads = 1
+	for _, step := range []struct {
+		more       uint32
+		everywhere bool
+		want       error
+	}{{1, false, nil}, {2, false, core.ErrConfig}, {1, true, nil}, {2, false, nil}, {1, false, nil}, {1 << 30, false, core.ErrConfig}} {
+		next := s
+		next.ElectionTicks, next.Everywhere = s.ElectionTicks+step.more, step.everywhere
+		if err := c.step(core.Input{Kind: core.InputConfigure, Settings: next}); !errors.Is(err, step.want) {
+			return fmt.Errorf("with %+v it is told %+v, and answers %v; want %v", c.Settings(), next, err, step.want)
+		}
+	}
+	return c.CheckInvariants()
+}
+
+// tryLateReports: what a host has reported before, or what later reports have overtaken, changes nothing.
+func (c *isolatedCore) tryLateReports() error {
+	st := c.Status()
+	late := []core.Input{{Kind: core.InputPersisted, Persisted: core.Persisted{Term: st.DurableTerm}}, {Kind: core.InputApplied, Applied: st.Applied / 2}}
+	if old := c.Snapshot(); st.First > 2 {
+		old.Index = st.First - 2
+		late = append(late, core.Input{Kind: core.InputSnapshotTaken, Snapshot: old})
+	}
+	for _, in := range late {
+		err := c.step(in)
+		if now := c.Status(); err != nil || now.DurableTerm != st.DurableTerm || now.DurableVote != st.DurableVote || now.Applied != st.Applied || now.Snapshot != st.Snapshot {
+			return fmt.Errorf("a late report of kind %d changes %+v into %+v; error: %v", in.Kind, st, now, err)
+		}
+	}
+	return nil
+}

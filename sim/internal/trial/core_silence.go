@@ -1,0 +1,53 @@
+package trial
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// trySilence: a replica that hears nobody forgets its leader and, if it may, asks for pre-votes, in one round after another. A disk that
+// was busy for so many ticks allows it a longer timeout.
+func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
+	st, members, timeout := c.Status(), c.Configuration(), c.Settings().ElectionTicks
+	spread := timeout + 4*uint32(min(busyTicks, 1<<24))
+	wait := timeout + 2*spread // a core with twice its spread would be right too
+	if st.Role == core.RoleCandidate {
+		wait = max(wait, 10*timeout) // for the disks of its voters
+	}
+	campaigns := members.Votes(st.ID) && len(members.Voters) > 1 && !resigned && !st.Lost && st.Missing == (core.EntryID{})
+	round := uint64(0)
+	for range 2 {
+		if err := c.step(core.Input{Kind: core.InputTick, Ticks: wait}); err != nil || c.Status().Term > st.Term {
+			return err // it had won its pre-vote
+		}
+		before := round
+		for i := range c.out.Messages {
+			round = max(round, c.out.Messages[i].RequestVote.Round)
+		}
+		if now := c.Status(); now.Leader != 0 || campaigns && round == before {
+			return fmt.Errorf("it was a %v, has heard nobody for %d ticks, and begins no round of pre-votes: %+v", st.Role, wait, now)
+		}
+	}
+	if campaigns && !c.repeats(core.KindRequestVote) {
+		return errors.New("nobody answers its request for pre-votes, and it does not ask again within two heartbeats")
+	}
+	return nil
+}
+
+// repeats reports whether a message of that kind is sent within two heartbeat intervals.
+func (c *isolatedCore) repeats(kind core.MessageKind) bool {
+	return c.step(core.Input{Kind: core.InputTick, Ticks: 2 * c.Settings().HeartbeatTicks}) == nil &&
+		slices.ContainsFunc(c.out.Messages, func(m core.Message) bool { return m.Kind == kind })
+}
+
+// tryRead: a follower asks its leader again for as long as a read waits.
+func (c *isolatedCore) tryRead() error {
+	err := c.step(core.Input{Kind: core.InputRead})
+	if err == nil && !c.repeats(core.KindReadIndex) && c.Status().ReadsWaiting > 0 {
+		return errors.New("its request for a read index is not answered, and it does not ask again within two heartbeats")
+	}
+	return err
+}

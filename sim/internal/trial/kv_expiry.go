@@ -1,0 +1,70 @@
+package trial
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// tryExpiry lets more keys expire at once than some commands remove, among them those that the commands are about. A store that still has
+// them answers as one that has removed them all. Replicas are compared by their digests, so these tell other values and deadlines apart.
+func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
+	commands = commands[d.Index(len(commands)):]
+	commands = commands[:min(len(commands), 3)]
+	put := kv.Command{Op: kv.OpPut, Value: []byte("1"), TTL: 1}
+	for _, other := range []kv.Command{{Op: kv.OpPut, Value: []byte("2"), TTL: 1}, {Op: kv.OpPut, Value: put.Value, TTL: 2}} {
+		a, b := m.Clone(), m.Clone()
+		applyNext(a, 0, &put)
+		if applyNext(b, 0, &other); a.Digest() == b.Digest() {
+			return fmt.Errorf("a store has the same digest after %+v as after %+v", put, other)
+		}
+	}
+	for i := range 200 {
+		put.Key = []byte{'c', byte(i)}
+		applyNext(m, 0, &put)
+	}
+	put.TTL = 2 // these are removed last
+	for _, c := range commands {
+		if put.Key = c.Key; len(c.Writes) > 0 {
+			put.Key = c.Writes[0].Key
+		}
+		applyNext(m, 0, &put)
+	}
+	swept, pass, keys := m.Clone(), &kv.Command{Op: kv.OpPassTime}, m.Len()
+	sweep := func(m *kv.Machine) {
+		for range keys {
+			if due, command := m.Due(); command == nil || due > m.Time() {
+				return
+			}
+			applyNext(m, 0, pass)
+		}
+	}
+	var told, toldSwept changeDigest
+	m.Observe(&told)
+	swept.Observe(&toldSwept)
+	applyNext(swept, 2, pass)
+	sweep(swept)
+	for _, c := range commands {
+		index, b := swept.Index()+1, kv.AppendCommand(nil, &c)
+		if got, want := m.Apply(index, swept.Time(), b, nil), swept.Apply(index, swept.Time(), b, nil); !bytes.Equal(got, want) || m.Len() != swept.Len() {
+			return fmt.Errorf("among keys that have expired, %+v is answered %.64q and leaves %d keys; without them %.64q and %d", c, got, m.Len(), want, swept.Len())
+		}
+	}
+	if sweep(m); m.Digest() != swept.Digest() || told != toldSwept {
+		return fmt.Errorf("%+v leave another state, or tell an observer other changes, among keys that have expired than without them", commands)
+	}
+	return m.CheckInvariants()
+}
+
+// hearsay is a kv.Observer that sums up what it hears, in whichever order.
+type changeDigest uint64
+
+func (h *changeDigest) Changed(c kv.Change) {
+	*h += changeDigest(digest.Finish(digest.String(digest.Bytes(digest.Bytes(0, c.Key), c.Value), string(c.Gone))))
+}
+
+func (*changeDigest) Applied(uint64) {}
+
+func (*changeDigest) Restored(uint64) {}

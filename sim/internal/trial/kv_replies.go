@@ -1,0 +1,41 @@
+package trial
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// tryReply garbles a reply. It is rejected, or is the one encoding of what it is read as.
+func tryReply(reply []byte, d *Rand) error {
+	if len(reply) == 0 {
+		return nil
+	}
+	var r kv.Reply
+	for _, b := range [...][]byte{reply, garble(reply, d)} {
+		if kv.DecodeReply(b, &r) == nil && (!bytes.Equal(kv.AppendReply(nil, &r), b) || kv.ReplyDeadline(b) != r.Deadline) {
+			return fmt.Errorf("the bytes %x are read as the reply %+v, which has others, or the deadline %d", b, r, kv.ReplyDeadline(b))
+		}
+	}
+	// The model encodes its replies as the store does, so nothing else sees a field that arrives as another.
+	want := kv.Reply{Status: kv.StatusOK, Version: d.below(2), Number: int64(d.below(3)) - 1, Count: d.below(2), Session: d.below(2), Deadline: d.below(2), More: d.OneIn(2)}
+	if err := kv.DecodeReply(kv.AppendReply(nil, &want), &r); err != nil || r.Version != want.Version || r.Number != want.Number ||
+		r.Count != want.Count || r.Session != want.Session || r.Deadline != want.Deadline || r.More != want.More {
+		return fmt.Errorf("the reply %+v arrives as %+v; error: %v", want, r, err)
+	}
+	return nil
+}
+
+// checkEvents: what a store says that a command has done agrees with its reply.
+func checkEvents(c *kv.Command, reply []byte, events kv.Event) error {
+	var r kv.Reply
+	err := kv.DecodeReply(reply, &r)
+	has, conflict := func(e kv.Event) bool { return events&e != 0 }, r.Status == kv.StatusConflict
+	if err != nil || has(kv.EventConflict) != (conflict && c.Op != kv.OpTxn) || has(kv.EventTxnConflict) != (conflict && c.Op == kv.OpTxn) ||
+		has(kv.EventScanCut) != r.More || has(kv.EventSessionRegistered) != (r.Session != 0) ||
+		has(kv.EventChanged) != (r.Status == kv.StatusOK && r.Version != 0 && !c.ReadOnly()) {
+		return fmt.Errorf("%+v is answered %+v, but its events are %#b; error: %v", *c, r, events, err)
+	}
+	return nil
+}
