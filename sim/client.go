@@ -121,10 +121,7 @@ func (w *world) newClients() {
 	n := s.FaultNanos / w.clients[0].interval() * uint64(len(w.clients))
 	if n += n/32 + 16; s.Traffic.OperationsMax == 0 && n < operationsExpectedMax {
 		w.history.Grow(int(n))
-		w.checker.Grow(int(n))
-		w.origins = make([]origin, 0, n)
-		w.applied = make([]appliedCommand, 0, n)
-		w.ledger.grow(int(n))
+		w.monitor.expect(int(n))
 	}
 }
 
@@ -413,7 +410,7 @@ func (c *client) answered(host int, a *reply, bytes []byte) {
 		}
 		w.history.Return(c.op, w.now, bytes)
 		w.inspector.Returned(c.index, c.op, c.read)
-		w.noteOrigin(c.op, origin{uint8(host), a.restored, a.index})
+		w.monitor.returned(c.op, origin{uint8(host), a.restored, a.index})
 		w.result.Acknowledged++
 		w.probeAnswered = w.probeAnswered || c.probe
 	} else {
@@ -476,4 +473,37 @@ func (w *world) sweep() {
 	if most := w.options.MaxDecisions; most != 0 && w.phase == phaseFaults && w.source.Decisions() >= most {
 		w.faultsCutShort = true
 	}
+}
+
+// origin is where the answer to an operation came from.
+type origin struct {
+	host     uint8
+	restored int32      // as tracedMachine.restored
+	index    core.Index // the entry that was answered, or the last one that the state had in it
+}
+
+// arena allocates the bytes of commands in blocks, so that a small command does not cost
+// an allocation. The garbage collector frees a block when nothing refers to it.
+type arena struct{ free []byte }
+
+const arenaBlockBytes = 64 << 10
+
+// take returns n bytes that nothing else uses, with no capacity beyond them.
+func (a *arena) take(n int) []byte {
+	if n > len(a.free) {
+		if n > arenaBlockBytes/8 {
+			return make([]byte, n)
+		}
+		a.free = make([]byte, arenaBlockBytes)
+	}
+	b := a.free[:n:n]
+	a.free = a.free[n:]
+	return b
+}
+
+// keep returns a copy of b.
+func (a *arena) keep(b []byte) []byte {
+	k := a.take(len(b))
+	copy(k, b)
+	return k
 }

@@ -3,7 +3,9 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"io"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -66,7 +68,7 @@ func (d *disk) take(h *host, wr *replica.Write) error {
 	h.writes.appended = wr.Seq
 	h.writes.bytes += wr.Bytes()
 	if wr.SnapshotFailed {
-		h.w.checker.OnSnapshotFailed(h.index, &wr.Chunk.Snapshot)
+		h.monitor.snapshotRejected(&wr.Chunk.Snapshot)
 	}
 	return nil
 }
@@ -76,7 +78,7 @@ func (d *disk) take(h *host, wr *replica.Write) error {
 func (d *disk) startSync(h *host) bool {
 	h.writes.syncing = h.writes.appended
 	t := d.takes(h.w, h.writes.bytes)
-	h.w.spending.workNanos = max(h.w.spending.workNanos, t)
+	h.w.workNanos = max(h.w.workNanos, t)
 	h.writes.bytes = 0
 	if t == 0 {
 		d.endSync(h)
@@ -107,28 +109,81 @@ func (d *disk) endSync(h *host) {
 // errSync is the error of a sync that failed.
 var errSync = errors.New("sim: sync failed")
 
-// tellFailure tells the replica that a sync failed. The process has to end, and starts
-// again later on a disk that may have lost something.
-func (h *host) tellFailure() {
-	w := h.w
+// reportSyncError notifies the replica that the sync in flight has failed.
+func (h *host) reportSyncError() {
 	h.writes.failed = false
 	h.replica.Completed(h.writes.syncing, errSync)
-	if w.failure != nil {
-		return
-	}
-	if h.replica.Halted() == nil {
-		w.failAt(Safety, h.index, PropertySync, "the replica did not halt after a failed sync")
-		return
-	}
-	w.fault(FaultDiskFail)
-	w.tell(TraceEvent{
-		Kind: TraceFault, Replica: h.index, Words: [4]uint64{uint64(FaultDiskFail)}, Detail: replicaText(uint64(h.id)) + ", a sync failed",
-	})
-	h.linger()
-	why := downPower
-	if h.disk.log != nil && w.source.Chance(h.disk.stream, 1, 2) {
-		why = downCrash // the next process can read what the disk may not have
-	}
-	h.stop(why, h.disk.stream)
-	w.queue.push(w.now+w.nemesis.duration(), eventStart, uint8(h.index), h.incarnation)
+	h.w.faults.handleError(h, failedSync, errSync)
 }
+
+// retry appends the writes for which there was no room, once there is. It is called with each tick.
+func (d *disk) retry(h *host) {
+	if d.log == nil || d.log.Files.Room == 0 && len(h.writes.waiting) == 0 {
+		return
+	}
+	if h.w.now >= d.fullUntil {
+		d.log.Files.Room = 0
+	}
+	for h.replica != nil && len(h.writes.waiting) > 0 && h.w.failure == nil {
+		if errors.Is(d.take(h, h.writes.waiting[0]), replica.ErrFull) {
+			return
+		}
+		h.writes.waiting = h.writes.waiting[1:]
+		if len(h.writes.waiting) == 0 {
+			h.w.mark(check.MarkDiskFullOver)
+		}
+	}
+}
+
+// storage is the disk of a replica, with the faults of saving and reading snapshots.
+type storage struct {
+	replica.Storage
+	h *host
+}
+
+var (
+	errNoSpace    = errors.New("sim: no space left for a snapshot")
+	errUnreadable = errors.New("sim: snapshot cannot be read")
+)
+
+// SaveSnapshot implements replica.Storage.
+func (s storage) SaveSnapshot(snap *core.Snapshot, src io.WriterTo) error {
+	if s.h.w.now < s.h.disk.savesFailUntil {
+		src = cutOff{}
+	}
+	return s.Storage.SaveSnapshot(snap, src)
+}
+
+// OpenSnapshot implements replica.Storage.
+func (s storage) OpenSnapshot(snap *core.Snapshot) (io.ReadCloser, error) {
+	switch {
+	case !s.h.disk.unreadable:
+	case s.h.w.source.Chance(s.h.w.stream("mishap/open", 0, 0), 1, 4):
+		return nil, errUnreadable
+	default:
+		return io.NopCloser(cannotRead{}), nil
+	}
+	return s.Storage.OpenSnapshot(snap)
+}
+
+// ReadSnapshot implements replica.Storage. A step with proposals can read everything: if the replica halted then, the
+// simulator could not tell which entries they became.
+func (s storage) ReadSnapshot(snap *core.Snapshot, offset uint64, p []byte) (int, error) {
+	if s.h.unsendable && !s.h.proposing {
+		return 0, errUnreadable
+	}
+	return s.Storage.ReadSnapshot(snap, offset, p)
+}
+
+// cutOff is a stream that ends too early, because there is no space left.
+type cutOff struct{}
+
+func (cutOff) WriteTo(w io.Writer) (int64, error) {
+	n, _ := w.Write(make([]byte, 10))
+	return int64(n), errNoSpace
+}
+
+// cannotRead is a stream that cannot be read.
+type cannotRead struct{}
+
+func (cannotRead) Read([]byte) (int, error) { return 0, errUnreadable }

@@ -10,33 +10,28 @@ import (
 type eventKind uint8
 
 const (
-	eventTick            eventKind = iota // the next tick of its clock
-	eventPacket                           // a packet arrives
-	eventDisk                             // the sync under way ends
-	eventTask                             // the first task of the state machine ends
-	eventSave                             // the first snapshot being saved is saved
-	eventBatch                            // the proposals gathered go to the replica
-	eventOperatorRequest                  // a request of the operator arrives
-	eventConfigure                        // a replica is told new settings
-	eventSnapshot                         // a replica is asked for a snapshot
+	eventTick     eventKind = iota // the host's clock ticks
+	eventPacket                    // a packet arrives
+	eventDisk                      // the sync in flight completes
+	eventTask                      // the state machine finishes its first task
+	eventSave                      // the oldest snapshot save finishes
+	eventBatch                     // the batched proposals go to the replica
+	eventAdmin                     // an administrative request arrives
+	eventSnapshot                  // the replica is asked for a snapshot
 
-	eventWake  // a client does what is next
-	eventReply // a packet arrives at a client
-	eventCut   // a client learns that its connection has been cut
-	eventSweep // clients that waited for too long give up
-	eventMove  // the nemesis makes its next move
-	eventEnd   // a fault ends
-	eventStart // a replica that is down starts
+	eventHostDriver // the first of the kinds that fault drivers address to a host
+)
 
-	eventOperate  // the operator makes its next move
-	eventShutDown // the operator stops a process, to start it again
-	eventRetire   // the operator takes away a replica that was removed
+const (
+	eventWake  eventKind = 16 + iota // a client takes its next action
+	eventReply                       // a packet arrives at a client
+	eventCut                         // a client learns that its connection was cut
+	eventSweep                       // clients that have waited too long time out
+	eventStart                       // a replica that is down starts
 
-	eventDirect    // a step of the schedule is due
-	eventDirectEnd // the effect of a step ends
-	eventMishap    // the next mishap
-	eventSettings  // the settings of some replica change
-	eventLoss      // the next stage of a loss
+	eventDriver // the first of the other kinds that belong to fault drivers
+
+	eventKinds = 32
 )
 
 // event is something that will happen. Its meaning of arg depends on the kind:

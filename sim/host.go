@@ -33,7 +33,6 @@ type host struct {
 	wakes uint64     // when that is
 	down  downReason // why the last process ended
 	kept  kept       // what that process left to the next
-	past  pastAnswer
 
 	retired bool // it was taken away for good
 	out     bool // its disk is gone, or no process may start on it
@@ -41,6 +40,7 @@ type host struct {
 	torn    bool // its disk has lost entries, and knew it
 	joined  bool // it knows of a configuration that it is a member of
 	places  places
+	monitor hostMonitor
 
 	process
 }
@@ -57,9 +57,6 @@ type process struct {
 	paused  bool
 	waiting []event // what came while it was paused, in order
 
-	// campaigned is when it last began to campaign, and how many random numbers it had been given by then.
-	campaigned struct{ at, number uint64 }
-
 	batch []core.Proposal // gathered, for eventBatch
 	one   [1]core.Proposal
 
@@ -69,7 +66,6 @@ type process struct {
 	configuration core.EntryID
 	committed     bool
 	successor     core.ReplicaID
-	announced     core.EntryID       // the configuration that the host was last told
 	members       core.Configuration // the same, with addresses
 	callers       uint64             // the replicas from which it has a connection, as bits by position
 
@@ -79,10 +75,9 @@ type process struct {
 	lingers    bool // the replica has halted, and the process goes on for a moment
 	// stalled is zero until its disk is reported as stalled, and then 1 + the last entry that was durable.
 	stalled    core.Index
+	begun      uint64 // the host's ticks when the process started
 	configured configured
-	reads      readWaits
-	refusal    refusal
-	awaited    awaited
+	slept      bool // the process sleeps until the deadline that its replica has reported
 }
 
 // role is a replica's role as others see it.
@@ -130,12 +125,12 @@ func (w *world) newHosts() {
 		h.applier = device{DiskScenario: s.Applier, stream: w.stream("apply", i, 0)}
 		h.clock = newClock(s.TickNanos, w.drift(i), 0)
 	}
-	w.clockChanged(0)
+
 }
 
 // config returns the configuration of the core, without the jitter.
 func (h *host) config() core.Config {
-	t := h.w.settings.start
+	t := h.w.timeouts
 	return core.Config{
 		ID: h.id, Cluster: plan.ClusterID, ElectionTicks: t.election, HeartbeatTicks: t.heartbeat, Limits: core.Limits(h.w.scenario.Limits),
 	}
@@ -152,12 +147,12 @@ func (h *host) start() {
 	h.disk.serial++
 	h.applier.serial++
 	h.process = process{machine: tracedMachine{h: h, machine: h.kept.machine, applied: h.kept.applied, restored: h.kept.restored}, committed: true}
-	h.configured = configured{w.settings.start, w.settings.start}
+	h.configured = configured{w.timeouts, w.timeouts}
 	h.kept = kept{}
 	if h.machine.machine == nil && !h.machine.renew() {
 		return
 	}
-	h.maybeTryDisk()
+	h.monitor.beforeStart()
 	config := h.config()
 	config.Jitter = h.drawJitter()
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied}
@@ -167,24 +162,23 @@ func (h *host) start() {
 		return
 	}
 	if err != nil {
-		if !w.loss.refused(h, err) {
+		if !w.faults.handleError(h, failedStart, err) {
 			w.failAt(Safety, h.index, PropertyStartsAgain, err.Error())
 		}
 		return
 	}
-	h.replica, h.announced, h.members = r, r.Core().SoftState().Configuration, r.Core().Configuration()
-	w.invariants.stirred = true
+	h.replica, h.members = r, r.Core().Configuration()
+	w.viewChanged = true
 	// No ticks are owed for the time during which the process was down.
 	h.clock.deliver(h.clock.owed(w.now))
-	h.awaited.begun = h.clock.delivered
+	h.begun = h.clock.delivered
 	h.planTick()
 	s := r.Core().Status()
 	if s.DurableTerm < s.Term { // it waits for a write from its first tick on, however late that comes
 		h.writes.busyTicksMax = never
 	}
 	w.emit(TraceStart, h.index, uint64(h.incarnation), uint64(s.Last.Index), uint64(s.Term), uint64(s.Snapshot.Index))
-	w.spending.on = false
-	w.checker.OnRestart(h.index)
+	h.monitor.afterStart()
 	if at := h.machine.applied; at.Index > s.Snapshot.Index {
 		if s.Applied == at.Index {
 			w.mark(check.MarkStateKept)
@@ -192,7 +186,6 @@ func (h *host) start() {
 			w.mark(check.MarkStateAhead)
 		}
 	}
-	w.checker.OnKept(h.index, h.machine.applied)
 	h.drain()
 }
 
@@ -205,7 +198,7 @@ func (w *world) restart(who int, incarnation uint32) {
 }
 
 // stop ends the process. What it has appended and not synced may be lost, and more likely so if power is lost too.
-func (h *host) stop(why downReason, st choice.Stream) {
+func (h *host) stop(why downReason) {
 	w := h.w
 	if h.replica == nil {
 		return
@@ -218,13 +211,9 @@ func (h *host) stop(why downReason, st choice.Stream) {
 		lost = 1
 		w.result.UnsyncedLost++
 	}
-	if why == downPower || lost > 0 {
-		w.checker.OnPowerLoss(h.index)
-	} else {
-		w.checker.OnCrash(h.index)
-	}
+	h.monitor.afterStop(why == downPower || lost > 0)
 	h.replica = nil
-	w.invariants.stirred = true
+	w.viewChanged = true
 	if w.scenario.KeepsState && h.machine.applied.Index > 0 {
 		h.kept = kept{h.machine.machine, h.machine.applied, h.machine.restored}
 	}
@@ -277,14 +266,14 @@ func (h *host) resume() {
 // setRate changes how fast the clock goes.
 func (h *host) setRate(rate uint64) {
 	h.clock.setRate(h.w.now, rate)
-	h.w.clockChanged(0)
+	h.w.monitor.clockChanged(0)
 	h.planTick()
 }
 
 // jump puts the clock forward.
 func (h *host) jump(nanos uint64) {
 	h.clock.jump(h.w.now, nanos)
-	h.w.clockChanged(nanos)
+	h.w.monitor.clockChanged(nanos)
 	h.planTick()
 }
 
@@ -292,7 +281,7 @@ func (h *host) jump(nanos uint64) {
 func (h *host) planTick() {
 	h.timer++
 	if h.replica != nil && !h.paused && h.clock.next != never {
-		h.wakes, h.awaited.slept = h.nextWake(), h.sleeps()
+		h.wakes, h.slept = h.nextWake(), h.sleeps()
 		h.w.queue.push(max(h.wakes, h.w.now), eventTick, uint8(h.index), h.timer)
 	}
 }
@@ -337,14 +326,8 @@ func (h *host) deliverTicks() {
 		h.clock.plan()
 		return
 	}
-	waits := h.reads.out > h.reads.queried && h.layer == nil // which may keep an answer for a while
-	if waits {
-		h.reads.look(h)
-	}
 	h.clock.deliver(n)
-	if w.scenario.Sleepy && n > 1 {
-		h.checkSleep(n)
-	}
+	h.monitor.ticksDue(n)
 	jitter, brought := uint32(0), h.replica.WantJitter()
 	word := uint64(0)
 	if brought {
@@ -356,11 +339,7 @@ func (h *host) deliverTicks() {
 	if n >= uint64(w.scenario.ElectionTicks) {
 		w.mark(check.MarkTicksAtOnce)
 	}
-	h.tick(uint32(min(n, 1<<30)), jitter, brought)
-	if waits {
-		h.reads.check(h)
-	}
-	h.checkAwaited()
+	h.monitor.passTicks(n, jitter, brought)
 }
 
 // drawJitter draws the random number of an election timeout. The benign choice is a
@@ -411,17 +390,16 @@ func (h *host) dispatch(e *event) {
 			h.w.mark(check.MarkSavedAfterFailure)
 		}
 		h.disk.saveFailed = t.Err() != nil
-		h.saved(t)
+		h.monitor.passSaved(t)
 	case eventBatch:
 		h.propose(h.batch)
 		h.batch = h.batch[:0]
-	case eventOperatorRequest:
+	case eventAdmin:
 		h.operatorRequest(e.arg)
-	case eventConfigure:
-		h.configure(e.arg)
 	case eventSnapshot:
-		h.w.checker.OnTakeSnapshot(h.index)
-		h.replica.TakeSnapshot()
+		h.monitor.passSnapshotRequest()
+	default:
+		h.w.faults.owner[e.kind].handle(*e)
 	}
 }
 
@@ -434,13 +412,9 @@ func (h *host) drain() {
 			before := h.writes.told
 			h.writes.told = h.writes.synced
 			h.writes.busyTicksMax = max(h.writes.busyTicksMax, h.clock.delivered-h.writes.busySince)
-			h.w.checker.OnCompleted(h.index, h.writes.told)
-			h.reads.releasing = true
-			h.replica.Completed(h.writes.told, nil)
-			h.reads.releasing = false
-			h.reportAgain(before)
+			h.monitor.passCompleted(before)
 		case h.writes.failed:
-			h.tellFailure()
+			h.reportSyncError()
 		case h.writes.syncing == h.writes.synced && h.writes.appended != h.writes.synced && h.disk.startSync(h):
 		case !h.work.busy && h.work.tasks.len() > 0 && h.startTask():
 			h.runTask()
@@ -455,33 +429,19 @@ func (h *host) drain() {
 	}
 }
 
-// checkFreshTimeout: for each election timeout a replica asks for a random number. Those who wait equally long campaign at the same time, again and again.
-func (h *host) checkFreshTimeout() {
-	now := h.clock.delivered
-	if h.campaigned.number == h.timeouts && now-h.campaigned.at >= uint64(h.w.scenario.ElectionTicks) {
-		h.w.failAt(Safety, h.index, PropertyFreshTimeouts, fmt.Sprintf("it campaigns at its tick %d as at tick %d, and has asked for no random number in between", now, h.campaigned.at))
-	}
-	h.campaigned.number, h.campaigned.at = h.timeouts, now
-}
-
 // noteRole notes what has changed about a replica's role, configuration and transfer.
 func (w *world) noteRole(h *host) {
 	if h.replica == nil {
 		return
 	}
 	if e := h.replica.Halted(); e != nil {
-		h.tellUnsendable(e)
+		if !w.faults.handleError(h, failedStep, e) {
+			h.monitor.halted(e)
+		}
 		return
 	}
-	s, successor := h.replica.Core().SoftState(), h.successor
-	switch {
-	case h.replica.Leader() != s.Leader:
-		w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("it says that replica %d leads, but follows replica %d", h.replica.Leader(), s.Leader))
-	case len(h.members.Voters) == 0 && len(h.replica.Core().Configuration().Voters) > 0:
-		w.failAt(Safety, h.index, check.PropertyTrueEvents, "it has learnt who the members are, and its host knows of none")
-	case h.announced != s.Configuration:
-		w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("its host was last told the members of configuration %v, but has not been told those of %v", h.announced, s.Configuration))
-	}
+	s := h.replica.Core().SoftState()
+	h.monitor.idle(s)
 	if s.Configuration != h.configuration || !h.committed || s.Successor != h.successor {
 		h.noteMembers(&s)
 	}
@@ -489,34 +449,33 @@ func (w *world) noteRole(h *host) {
 	if now == h.role {
 		return
 	}
-	if now.role == core.RoleLeader && (h.role.role != core.RoleLeader || h.role.term != now.term) {
+	if now.electedSince(h.role) {
 		w.result.LeaderChanges++
 		if h.index+1 == w.scenario.SlowDisk.Replica {
 			w.mark(check.MarkSlowDiskLeads)
 		}
-		h.checkHeartbeatDue()
-		w.saw(triggerLeader, h)
-	} else if now.role == core.RolePreCandidate && h.role.role != core.RolePreCandidate {
-		h.checkFreshTimeout()
+		w.faults.saw(triggerLeader, h)
 	} else if now.role == core.RoleCandidate && h.role.role != core.RoleCandidate {
-		w.saw(triggerCandidate, h)
-	}
-	if h.role.role == core.RoleLeader {
-		w.noteStoppedLeading(h, successor)
+		w.faults.saw(triggerCandidate, h)
 	}
 	h.role = now
-	w.invariants.stirred = true
+	w.viewChanged = true
 	w.emit(TraceRole, h.index, uint64(now.role), uint64(now.term), uint64(now.leader), uint64(s.Commit))
+}
+
+// electedSince reports whether r is the role of a leader that has won an election since it had the role before.
+func (r role) electedSince(before role) bool {
+	return r.role == core.RoleLeader && (before.role != core.RoleLeader || before.term != r.term)
 }
 
 // noteMembers notes how far a change or a transfer has come.
 func (h *host) noteMembers(s *core.SoftState) {
 	committed := s.Commit >= s.Configuration.Index
 	if committed && s.Role == core.RoleLeader && (!h.committed || s.Configuration.Index > h.configuration.Index) {
-		h.w.saw(triggerCommitted, h)
+		h.w.faults.saw(triggerCommitted, h)
 	}
 	if s.Successor != 0 && h.successor == 0 {
-		h.w.saw(triggerTransfer, h)
+		h.w.faults.saw(triggerTransfer, h)
 	}
 	h.configuration, h.committed, h.successor = s.Configuration, committed, s.Successor
 }
@@ -524,25 +483,15 @@ func (h *host) noteMembers(s *core.SoftState) {
 // Submit implements replica.Host.
 func (h *host) Submit(wr *replica.Write) {
 	w := h.w
-	h.awaited.did++
-	h.goesOn("it writes")
-	if h.layer != nil {
-		h.layer.passed.writes++
-	}
 	last := uint64(0)
 	if n := len(wr.Entries); n > 0 {
 		last = uint64(wr.Entries[n-1].Index)
 	}
 	w.emit(TraceSubmit, h.index, wr.Seq, uint64(len(wr.Entries)), last, uint64(wr.HardState.Term))
-	if w.nemesis.armed != triggerNone {
-		w.nemesis.sawWrite(h, wr)
+	for _, d := range w.faults.writes {
+		d.sawWrite(h, wr)
 	}
-	if w.operator.armed != triggerNone {
-		w.operator.sawWrite(h, wr)
-	}
-	w.mishap.sawWrite(h, wr)
 	h.disk.append(h, wr)
-	w.checker.OnSubmit(h.index, wr)
 	if wr.ChunkSet && wr.Chunk.Last && !wr.SnapshotFailed {
 		w.result.SnapshotsInstalled++
 		if wr.Chunk.Snapshot.Size >= hugeBytes {
@@ -553,16 +502,6 @@ func (h *host) Submit(wr *replica.Write) {
 
 // Apply implements replica.Host.
 func (h *host) Apply(t *replica.Task) {
-	h.awaited.gave++
-	h.goesOn("it has something to apply")
-	if l := h.layer; l != nil {
-		if l.passed.tasks++; l.passed.tasks > l.asked.tasks {
-			h.w.failAt(Safety, h.index, PropertyDuties, fmt.Sprintf("%T passes on a task twice", l.Host))
-			return
-		}
-	}
-	h.w.checker.OnTask(h.index, t)
-	h.reads.noteQueries(t)
 	if t.Kind == replica.TaskSave {
 		h.work.saves.push(t)
 		h.w.queue.push(h.w.now+h.w.saveNanos, eventSave, uint8(h.index), h.incarnation)
@@ -574,34 +513,16 @@ func (h *host) Apply(t *replica.Task) {
 // Answer implements replica.Host.
 func (h *host) Answer(a *replica.Answer) {
 	w := h.w
-	if h.layer != nil {
-		h.layer.passed.answers++
-	}
-	slot, q := w.requests.find(a.Tag)
-	if q == nil || int(q.host) != h.index || q.read != a.Read {
+	slot, q := h.requestFor(a)
+	if q == nil {
 		w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf("tag %#x got an answer (%v), but no request with this tag is waiting for one", a.Tag, a.Kind))
 		return
 	}
-	h.awaited.gave++
-	h.checkOutcome(q, a)
-	if a.Kind == replica.AnswerApplied {
-		w.spending.checkTimely(h, q)
-	}
-	h.refusal.note(a)
-	if a.Read {
-		h.reads.noteAnswer(a)
-	}
 	if q.operator.ask != plan.OpNone {
-		if q.read {
-			w.checker.OnAnswer(h.index, a, nil, q.asked)
-		} else {
-			w.checker.OnAnswered(h.index, a)
-		}
-		w.operator.answered(h, q, a)
+		h.answerAdmin(&q.operator, a)
 		w.forgetRequest(slot)
 		return
 	}
-	w.checker.OnAnswer(h.index, a, q.bytes, q.asked)
 	answer := a.Reply
 	if q.reading == readBarrier && a.Kind == replica.AnswerApplied {
 		answer = h.machine.machine.Query(q.bytes, nil)
@@ -633,19 +554,11 @@ func (h *host) Answer(a *replica.Answer) {
 
 // Members implements replica.Host.
 func (h *host) Members(c *core.Configuration) {
-	w := h.w
-	w.checker.OnMembers(h.index, c)
-	if c.EntryID == h.announced && len(h.members.Voters) > 0 { // the founders have the same EntryID as no members at all
-		w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("it tells its host the members of configuration %v again", c.EntryID))
-	}
-	h.announced, h.members = c.EntryID, *c
-	if d := &w.drilled; d.id != 0 && c.Member(d.id).Address == d.address {
-		d.told |= 1 << h.index
-	}
-	w.emit(TraceMembers, h.index, uint64(c.Index), bitsOf(c.Voters), bitsOf(c.Outgoing), bitsOf(c.Learners))
+	h.members = *c
+	h.w.emit(TraceMembers, h.index, uint64(c.Index), bitsOf(c.Voters), bitsOf(c.Outgoing), bitsOf(c.Learners))
 	if !h.joined && c.Has(h.id) {
 		h.joined = true
-		w.mark(check.MarkReplicaJoined)
+		h.w.mark(check.MarkReplicaJoined)
 	}
 }
 
@@ -653,21 +566,12 @@ func (h *host) Members(c *core.Configuration) {
 func (h *host) Event(e core.Event) {
 	w := h.w
 	w.emit(TraceTold, h.index, uint64(e.Kind), uint64(e.Replica), 0, 0)
-	w.checker.OnEvent(h.index, e)
-	h.act(e)
+	for _, d := range w.faults.events {
+		d.sawEvent(h, e)
+	}
 	switch e.Kind {
-	case core.EventRemoved:
-		w.operator.heardRemoved(int(e.Replica) - 1)
 	case core.EventDiskStalled:
 		h.stalled = 1 + h.replica.Core().Status().Persisted
-		w.noteStalledDisk(h)
-	case core.EventDiskLost:
-		w.loss.told(h, e.Replica)
-	case core.EventEntriesMissing:
-		w.loss.toldMissing(h, e.Replica)
-		if !w.hosts[e.Replica-1].torn {
-			w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("replica %d reports that replica %d misses entries, but its disk has lost nothing", h.id, e.Replica))
-		}
 	case core.EventEntriesFound:
 		w.mark(check.MarkEntriesFound)
 	case core.EventTransfer:
@@ -676,6 +580,9 @@ func (h *host) Event(e core.Event) {
 		}
 	}
 }
+
+// SaveFailed implements replica.Host.
+func (h *host) SaveFailed(error, uint64) { h.w.mark(check.MarkSaveFailed) }
 
 // bitsOf returns a set of replicas as bits by position.
 func bitsOf(set []core.ReplicaID) (b uint64) {
@@ -689,5 +596,35 @@ func bitsOf(set []core.ReplicaID) (b uint64) {
 func (h *host) failIf(p check.Property, err error) {
 	if err != nil {
 		h.w.failAt(Safety, h.index, p, err.Error())
+	}
+}
+
+// timing is what all replicas have in common, except during a change.
+type timing struct{ election, heartbeat uint32 }
+
+// configured is the timeouts that a replica knows, by what it was told.
+type configured struct{ told, agreed timing }
+
+// diskStalled reports whether the replica has reported that its disk is stalled, and nothing in its log has become durable since.
+func (h *host) diskStalled() bool { return h.stalled == 1+h.replica.Core().Status().Persisted }
+
+// nextWake returns when the process next does something by itself: with each tick, or only when its replica has something to do.
+func (h *host) nextWake() uint64 {
+	if !h.sleeps() {
+		return h.clock.next
+	}
+	return h.clock.due(max(uint64(h.replica.NextDeadline()), 1))
+}
+
+// sleeps reports whether the process leaves it to its replica when it wakes. If its disk is full, it looks for room with each tick.
+func (h *host) sleeps() bool {
+	return h.w.scenario.Sleepy && len(h.writes.waiting) == 0 && (h.disk.log == nil || h.disk.log.Files.Room == 0)
+}
+
+// sleep plans anew if the replica has another deadline after an event than before.
+func (h *host) sleep() {
+	h.monitor.sleeping()
+	if h.replica != nil && !h.paused && h.nextWake() != h.wakes {
+		h.planTick()
 	}
 }

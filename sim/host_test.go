@@ -8,29 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
-
-// quietWorld is a world without faults, some time after its start.
-func quietWorld(t *testing.T, seed uint64, change func(*Scenario)) (*world, *[]TraceEvent) {
-	t.Helper()
-	s := Bench()
-	s.Faults = 0
-	if change != nil {
-		change(&s)
-	}
-	var events []TraceEvent
-	w := newTestWorld(t, &Options{Seed: seed, Scenario: &s, Trace: func(e *TraceEvent) { events = append(events, *e) }})
-	w.startHosts()
-	w.runUntil(1e9)
-	if w.failure != nil {
-		t.Fatalf("%+v", *w.failure)
-	}
-	if w.leader() < 0 {
-		t.Fatal("no leader within a second without faults")
-	}
-	return w, &events
-}
 
 // A paused process hears nothing; when it goes on, it first learns of all the
 // time that has passed, as one tick, and then of all that came meanwhile.
@@ -98,7 +76,7 @@ func TestRestartFindsTheDisk(t *testing.T) {
 			h := &w.hosts[0]
 			last := h.replica.Core().Status().Last
 			durable := h.disk.memory.Durable().Last
-			h.stop(why, w.nemesis.victims)
+			h.stop(why)
 			if h.replica != nil {
 				t.Fatalf("seed %d: still running", seed)
 			}
@@ -131,7 +109,7 @@ func TestRequestsDieWithTheProcess(t *testing.T) {
 			break
 		}
 	}
-	h.stop(downCrash, w.nemesis.victims)
+	h.stop(downCrash)
 	if n := w.requests.with(h.index); n != 0 {
 		t.Errorf("%d requests are still with a process that is gone", n)
 	}
@@ -244,13 +222,4 @@ func TestTraceIsReadable(t *testing.T) {
 			t.Errorf("no event %v in any run", k)
 		}
 	}
-}
-
-// Replicas restart from snapshots without bytes, and send them to others.
-func TestStateElsewhere(t *testing.T) {
-	s := Bench()
-	s.StateElsewhere, s.SnapshotBytes, s.Limits.TrailingBytes, s.FaultNanos = true, 4<<10, 0, 5e9
-	passes(t, s, check.MarkSnapshotTaken, check.MarkSnapshotInstalled)
-	s.HugeBytes = hugeBytes
-	passes(t, s, check.MarkSnapshotHuge)
 }

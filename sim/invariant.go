@@ -1,11 +1,8 @@
 package sim
 
 import (
-	"fmt"
-
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
 // Invariants is a Workload that makes demands on its replicas together, in addition to
@@ -47,61 +44,4 @@ type Observed struct {
 	// replica is down.
 	Applied core.Index
 	Machine replica.StateMachine
-}
-
-// invariants are the invariants of the workload, and the view that they get.
-type invariants struct {
-	all     []Invariant
-	stirred bool // something in their view may have changed
-	view    View
-}
-
-// newInvariants asks the workload for its invariants.
-func (w *world) newInvariants() {
-	v, ok := w.workload.(Invariants)
-	if !ok || w.options.ChecksOff || w.options.ClientsOnly {
-		return
-	}
-	all := v.Invariants()
-	names := map[string]bool{}
-	for i := range all {
-		switch name := all[i].Name; {
-		case name == "":
-			w.misuse(PropertyWorkload, fmt.Sprintf("invariant %d of %T has no name", i, w.workload))
-		case names[name]:
-			w.misuse(PropertyWorkload, fmt.Sprintf("two invariants of %T are called %q", w.workload, name))
-		case all[i].Check == nil:
-			w.misuse(PropertyWorkload, fmt.Sprintf("invariant %q of %T has no Check function", name, w.workload))
-		default:
-			names[name] = true
-		}
-	}
-	w.invariants.all = all
-}
-
-// checkInvariants checks the invariants if what they see has changed, or at the end.
-func (w *world) checkInvariants(end bool) {
-	n := &w.invariants
-	stirred := n.stirred
-	n.stirred = false
-	if !stirred && !end || len(n.all) == 0 || w.failure != nil {
-		return
-	}
-	n.view.Nanos, n.view.End = w.now, end
-	n.view.Replicas = n.view.Replicas[:0]
-	for i := range w.installed {
-		h := &w.hosts[i]
-		o := Observed{ID: h.id, Up: h.replica != nil}
-		if o.Up {
-			o.Role, o.Term = h.role.role, h.role.term
-			o.Applied, o.Machine = h.machine.applied.Index, h.machine.machine
-		}
-		n.view.Replicas = append(n.view.Replicas, o)
-	}
-	for i := range n.all {
-		if err := n.all[i].Check(&n.view); err != nil {
-			w.fail(Safety, check.Property{Name: n.all[i].Name}, err.Error())
-			return
-		}
-	}
 }

@@ -43,12 +43,12 @@ type duties struct{ writes, tasks, answers int }
 // layered returns the Host that a new process gets: h, or the user's layer in front of it.
 func (h *host) layered() replica.Host {
 	if h.w.options.Host == nil {
-		return h
+		return h.monitor
 	}
 	h.layer = &layer{h: h, sent: map[uint64]bool{}}
-	if h.layer.Host = h.w.options.Host(h.id, h); h.layer.Host == nil {
+	if h.layer.Host = h.w.options.Host(h.id, layerOutput{h.monitor, h.layer}); h.layer.Host == nil {
 		h.w.misuse(PropertyHost, "Host returns nil")
-		return h
+		return h.monitor
 	}
 	if f, ok := h.layer.Host.(Layer); ok {
 		h.layer.flush = f.Flush
@@ -58,7 +58,7 @@ func (h *host) layered() replica.Host {
 
 // Send implements replica.Host. The replica is judged by what it sends, not by what becomes of it.
 func (l *layer) Send(m *core.Message) {
-	l.h.w.checker.OnSend(l.h.index, m)
+	l.h.monitor.sentToLayer(m)
 	l.sent[l.digest(m)] = true
 	l.Host.Send(m)
 }
@@ -86,12 +86,41 @@ func (l *layer) digest(m *core.Message) uint64 {
 	return digest.Bytes(0, l.bytes)
 }
 
-// checkSent checks a message that a layer passes on.
-func (l *layer) checkSent(m *core.Message) {
-	if !l.sent[l.digest(m)] {
+// layerOutput is the Host to which a user's layer passes calls on. It counts them.
+type layerOutput struct {
+	replica.Host
+	layer *layer
+}
+
+// Send implements replica.Host.
+func (o layerOutput) Send(m *core.Message) {
+	if l := o.layer; !l.sent[l.digest(m)] {
 		l.h.w.failAt(Safety, l.h.index, PropertyDuties, fmt.Sprintf(
 			"%T passes on a message that its replica has not sent: %v; a message is borrowed, and has to be cloned if it is kept", l.Host, m))
 	}
+	o.Host.Send(m)
+}
+
+// Submit implements replica.Host.
+func (o layerOutput) Submit(w *replica.Write) {
+	o.layer.passed.writes++
+	o.Host.Submit(w)
+}
+
+// Apply implements replica.Host.
+func (o layerOutput) Apply(t *replica.Task) {
+	l := o.layer
+	if l.passed.tasks++; l.passed.tasks > l.asked.tasks {
+		l.h.w.failAt(Safety, l.h.index, PropertyDuties, fmt.Sprintf("%T passes on a task twice", l.Host))
+		return
+	}
+	o.Host.Apply(t)
+}
+
+// Answer implements replica.Host.
+func (o layerOutput) Answer(a *replica.Answer) {
+	o.layer.passed.answers++
+	o.Host.Answer(a)
 }
 
 // endTurn has the layer pass on what it keeps, and reports whether that has made work.

@@ -2,13 +2,10 @@ package sim
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -55,10 +52,7 @@ func (m *tracedMachine) Apply(index, time uint64, command, reply []byte) []byte 
 	}
 	e := &m.task.Entries[m.at]
 	m.at++
-	w := m.h.w
-	w.noteApplied(m.h, e, time)
-	m.h.failIf(PropertySessions, w.inspector.CheckApplied(m.machine))
-	w.checker.OnApply(m.h.index, e.Index, time, e, reply[n:], m.machine.Digest())
+	m.h.monitor.applied(e, time, reply[n:])
 	return reply
 }
 
@@ -67,120 +61,8 @@ func (m *tracedMachine) Query(query, reply []byte) []byte {
 	return m.appended("Query", reply, m.machine.Query(query, m.replies.given()))
 }
 
-// Snapshot implements replica.StateMachine. Those of two replicas in the same state differ, as they may: the chunks of
-// one must not be mixed with those of the other.
-func (m *tracedMachine) Snapshot() io.WriterTo {
-	own := m.machine.Snapshot()
-	s := own
-	if m.h.w.scenario.StateElsewhere {
-		s = elsewhere{m.h.w, m.task.Snapshot.EntryID, s}
-	} else {
-		s = named{s, byte(m.h.index)}
-	}
-	if n := m.h.w.scenario.HugeBytes; n > 0 {
-		s = huge{s, m.h.w, n}
-	}
-	m.snapshots++
-	return closing{s, own, m}
-}
-
-// closing is a snapshot that has to be closed, and then closes the state machine's own, if that has to be.
-type closing struct {
-	io.WriterTo
-	own     io.WriterTo
-	machine *tracedMachine
-}
-
-// Close implements io.Closer.
-func (s closing) Close() error {
-	s.machine.snapshots--
-	if c, ok := s.own.(io.Closer); ok {
-		return c.Close()
-	}
-	return nil
-}
-
-// Restore implements replica.StateMachine.
-func (m *tracedMachine) Restore(r io.Reader) error {
-	if m.task.Snapshot.IsZero() {
-		m.renew()
-		return nil
-	}
-	if m.h.w.scenario.HugeBytes > 0 {
-		var front [8]byte
-		if _, err := io.ReadFull(r, front[:]); err != nil {
-			return err
-		}
-		if _, err := io.CopyN(io.Discard, r, int64(binary.LittleEndian.Uint64(front[:]))); err != nil {
-			return err
-		}
-	}
-	if m.h.w.scenario.StateElsewhere {
-		r = bytes.NewReader(m.h.w.states[m.task.Snapshot.EntryID])
-	} else if _, err := io.CopyN(io.Discard, r, 1); err != nil {
-		return err
-	}
-	return m.machine.Restore(r)
-}
-
 // Digest implements replica.StateMachine.
 func (m *tracedMachine) Digest() uint64 { return m.machine.Digest() }
-
-// named is a snapshot with the name of its replica in front: those of the same state need not have the same bytes.
-type named struct {
-	io.WriterTo
-	name byte
-}
-
-// WriteTo implements io.WriterTo.
-func (s named) WriteTo(w io.Writer) (int64, error) {
-	if n, err := w.Write([]byte{s.name}); err != nil {
-		return int64(n), err
-	}
-	n, err := s.WriterTo.WriteTo(w)
-	return 1 + n, err
-}
-
-// hugeBytes is the size from which a snapshot counts as huge.
-const hugeBytes = 64 << 10
-
-// huge is a snapshot that is filled up to a multiple of so many bytes, with meaningless ones in front. Their number comes first.
-type huge struct {
-	io.WriterTo
-	w     *world
-	bytes uint64
-}
-
-// WriteTo implements io.WriterTo.
-func (s huge) WriteTo(w io.Writer) (int64, error) {
-	var state bytes.Buffer
-	if _, err := s.WriterTo.WriteTo(&state); err != nil {
-		return 0, err
-	}
-	n := s.bytes - (8+uint64(state.Len()))%s.bytes
-	all := int64(0)
-	for _, b := range [...][]byte{binary.LittleEndian.AppendUint64(nil, n), s.w.filler(n), state.Bytes()} {
-		n, err := w.Write(b)
-		if all += int64(n); err != nil {
-			return all, err
-		}
-	}
-	return all, nil
-}
-
-// noiseBytes is how many bytes of a huge snapshot cannot be compressed.
-const noiseBytes = 256 << 10
-
-// filler returns n bytes that nobody may change: noise, and then zeros.
-func (w *world) filler(n uint64) []byte {
-	if uint64(len(w.front)) < n {
-		w.front = make([]byte, n)
-		for i := 0; i+8 <= min(len(w.front), noiseBytes); i += 8 {
-			binary.LittleEndian.PutUint64(w.front[i:], digest.Finish(uint64(i)+1))
-		}
-	}
-	return w.front[:n]
-}
 
 // kept is the state machine of a process that has ended, if it keeps its state
 // itself. The next process goes on with it.
@@ -195,7 +77,7 @@ type kept struct {
 func (h *host) startTask() bool {
 	next := h.work.tasks.front()
 	t := h.applier.takes(h.w, next.Bytes())
-	h.w.spending.workNanos = max(h.w.spending.workNanos, t)
+	h.w.workNanos = max(h.w.workNanos, t)
 	if next.Kind == replica.TaskRestore {
 		t += h.w.restoreNanos
 	}
@@ -224,17 +106,15 @@ func (h *host) runTask() {
 	switch {
 	case kind == replica.TaskApply && t.Err() == nil:
 		h.machine.applied = t.Entries[len(t.Entries)-1].EntryID
-		h.w.invariants.stirred = true
-		h.w.watch(h)
+		h.w.viewChanged = true
+		h.monitor.ranTask(t)
 	case (fails || kind == replica.TaskRestore) && t.Err() != nil:
 		h.machine.applied = core.EntryID{} // its state is unusable
 	case kind == replica.TaskRestore:
 		h.machine.applied = t.Snapshot.EntryID
 		h.machine.noteRestored(t.Snapshot.EntryID)
-		h.w.invariants.stirred = true
-		if h.w.failure == nil {
-			h.w.checker.OnInstall(h.index, t.Snapshot)
-		}
+		h.w.viewChanged = true
+		h.monitor.ranTask(t)
 	}
 	err := t.Err()
 	h.replica.Applied(t)
@@ -242,9 +122,9 @@ func (h *host) runTask() {
 	case err == nil || h.lingers:
 	case kind == replica.TaskRestore && h.disk.unreadable: // or it has halted for another reason
 		h.disk.unreadable = false
-		h.tellFailed(replica.HaltRestore, err)
+		h.w.faults.handleError(h, failedRestore, err)
 	case fails:
-		h.tellFailed(replica.HaltStateMachine, err)
+		h.w.faults.handleError(h, failedTask, err)
 	}
 }
 
@@ -298,4 +178,67 @@ func (m *tracedMachine) Due() (time uint64, command []byte) {
 		}
 	}
 	return time, command
+}
+
+// restored records that a state machine was restored from a snapshot.
+type restored struct {
+	at       uint64
+	snapshot core.EntryID
+}
+
+// noteRestored records that the state machine has begun anew from a snapshot.
+func (m *tracedMachine) noteRestored(snapshot core.EntryID) {
+	w := m.h.w
+	w.restored = append(w.restored, restored{w.now, snapshot})
+	m.restored = int32(len(w.restored))
+}
+
+// A state machine appends its reply to those of others (replica.StateMachine). If it
+// returns a slice of its own, or writes over what it was given, it garbles the other
+// replies, and the failure would look like one of the protocol. So the simulator does not
+// give it other replies to append to, but bytes that no reply begins with, and notices
+// when they are gone.
+
+// givenBytes is what a state machine has to append to.
+const givenBytes = "\xa5\x5agiven\xa5"
+
+// replyRoom is the room for a reply at first. Only for a reply that fits can taken tell
+// whether it was appended in place.
+const replyRoom = 512
+
+// replies gives a state machine an array of its own to append to.
+type replies struct{ array []byte }
+
+// given returns what a state machine is to append to.
+func (r *replies) given() []byte {
+	if r.array == nil {
+		r.array = make([]byte, 0, len(givenBytes)+replyRoom)
+	}
+	return append(r.array[:0], givenBytes...)
+}
+
+// taken returns the reply in what the state machine returned, or says what is wrong with
+// that.
+func (r *replies) taken(got []byte) (reply []byte, wrong string) {
+	switch {
+	case !bytes.HasPrefix(got, []byte(givenBytes)):
+		return nil, fmt.Sprintf("was given %q to append to, and returned %.64q, which does not begin with that", givenBytes, got)
+	case len(got) > cap(r.array): // there was no room: next time there is
+		r.array = make([]byte, 0, 2*len(got))
+	case &got[0] != &r.array[:1][0]:
+		return nil, "returned a slice of its own, although the slice it was given had room for the reply"
+	}
+	return got[len(givenBytes):], ""
+}
+
+// appended returns reply with what the state machine has appended, according to its
+// result got. If got is wrong, the run ends with a failure that names the state machine.
+func (m *tracedMachine) appended(method string, reply, got []byte) []byte {
+	own, wrong := m.replies.taken(got)
+	if wrong != "" {
+		m.h.w.failAt(Safety, m.h.index, PropertyReplies, fmt.Sprintf(
+			"%s of the workload's state machine (%T) %s: it has to append its reply to its last argument, and return the result",
+			method, m.machine, wrong))
+	}
+	return append(reply, own...)
 }

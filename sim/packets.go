@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
@@ -58,24 +59,16 @@ func (p *packets) release(slot uint32) {
 // says when and how often they arrive.
 func (h *host) Send(m *core.Message) {
 	w := h.w
-	h.awaited.did++
-	h.goesOn("it sends a message")
-	if h.layer != nil {
-		h.layer.checkSent(m)
-	} else {
-		w.checker.OnSend(h.index, m)
-	}
 	to := int(m.To) - 1
 	if uint(to) >= uint(len(w.hosts)) {
 		w.failAt(Safety, h.index, PropertyAddressee, fmt.Sprintf("the replica sent a message to replica %d, but there are only %d replicas", m.To, len(w.hosts)))
 		return
 	}
-	switch m.Kind {
-	case core.KindTimeoutNow:
-		w.saw(triggerTimeoutNow, h)
-	case core.KindReadIndex:
-		h.reads.noteRequest(m, h.clock.delivered)
-		h.meetAnswer(m)
+	if m.Kind == core.KindTimeoutNow {
+		w.faults.saw(triggerTimeoutNow, h)
+	}
+	for _, d := range w.faults.messages {
+		d.sawSend(h, m)
 	}
 	if !h.finds(to) {
 		if w.sink != nil {
@@ -87,19 +80,14 @@ func (h *host) Send(m *core.Message) {
 	p := &w.packets.slots[slot]
 	p.bytes = wire.AppendMessage(p.bytes[:0], m)
 	p.kind, p.from = packetMessage, uint8(h.index)
-	if h.index == w.framesFrom {
-		w.frames.Put(p.bytes)
-	}
-	var out [2]netsim.Delivery
+	out := &w.arrivals
 	n := w.network.Send(w.now, netsim.Packet{
 		From: netsim.End(h.index), To: netsim.End(to), Kind: uint8(m.Kind), Size: uint32(len(p.bytes)), Handle: uint64(slot),
-	}, &out)
+	}, out)
 	if w.sink != nil {
 		w.tellSent(h.index, m, out[:n])
 	}
-	if w.spending.on {
-		w.spending.sent(h.index, to, m, out[:n])
-	}
+	w.monitor.transmitted(h.index, m, p.bytes, out[:n])
 	switch {
 	case n > 0:
 		w.deliverLater(slot, uint8(to), out[:n])
@@ -164,14 +152,10 @@ func (h *host) receive(slot uint32, at uint64) {
 		if w.sink != nil {
 			w.tell(TraceEvent{Kind: TraceDeliver, Replica: h.index, Words: [4]uint64{uint64(m.From)}, Message: m})
 		}
-		if w.trials.due(m.Kind) {
-			h.maybeTryCore(m)
+		for _, d := range w.faults.messages {
+			d.sawDelivery(h, m, p)
 		}
-		w.checker.OnReceive(h.index, m)
-		if m.Kind == core.KindReadIndexResponse {
-			h.keepAnswer(m, p)
-		}
-		h.react(m)
+		h.monitor.passMessage(m)
 	}
 	w.packets.release(slot)
 }
@@ -184,7 +168,38 @@ func (w *world) drop(e *event) {
 			w.forgetRequest(p.request)
 		}
 		w.packets.release(e.arg)
-	case eventOperatorRequest:
+	case eventAdmin:
 		w.forgetRequest(e.arg)
 	}
+}
+
+// With Scenario.Attentive hosts act on what their replicas tell them, and know nothing else:
+//
+//   - A message goes to the address that the replica has told for its receiver. If there is none, or nobody answers there, it goes over a connection
+//     that the receiver has opened, if it has. Package server does the same.
+//   - A process whose replica was removed ends for good. One whose disk has stalled may start again.
+//   - An operator who hears that a leader transfers its leadership of its own accord may ask for the same.
+//
+// A machine can be reached at an address from the moment on at which the operator asks for it, and at the ones before until he is told that the
+// change is committed. So he can move a machine without a moment at which the others cannot find it.
+
+// places are the addresses at which a machine can be reached, in the order in which they were asked for.
+type places []string
+
+// foundingAddress is the address of a founding member, if hosts act on addresses.
+func (w *world) foundingAddress(id core.ReplicaID) string {
+	if !w.scenario.Attentive {
+		return ""
+	}
+	return fmt.Sprintf("m%d", id)
+}
+
+// finds reports whether this host has a way to send to another: an address that is right, or else a connection that the other has opened. Without
+// the latter, a replica that lags could not answer a leader that has moved, and would never get the entry that says where to.
+func (h *host) finds(to int) bool {
+	if !h.w.scenario.Attentive {
+		return true
+	}
+	other := &h.w.hosts[to]
+	return h.callers>>to&1 != 0 || slices.Contains(other.places, h.members.Member(other.id).Address)
 }

@@ -2,10 +2,10 @@ package sim
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
@@ -121,18 +121,11 @@ func (h *host) request(slot uint32, at uint64) {
 	tag := w.requests.tag(r)
 	w.emit(TraceRequest, h.index, uint64(q.client), uint64(q.op), flag(q.read), 0)
 	if q.read {
-		q.asked = w.checker.OnRead(h.index, q.reading == readByLease)
-	} else {
-		w.checker.OnPropose(h.index)
+		h.monitor.passRead(tag, q)
+		return
 	}
+	h.monitor.commandArrived()
 	switch {
-	case q.read:
-		room, query := h.room(), q.bytes
-		q.ticks = h.clock.delivered
-		h.reads.noteRead(q.ticks)
-		h.refusal = refusal{tag: tag}
-		h.read(tag, q)
-		h.checkRead(&room, query)
 	case w.scenario.BatchNanos != 0:
 		if len(h.batch) == 0 {
 			w.queue.push(w.now+w.scenario.BatchNanos, eventBatch, uint8(h.index), h.incarnation)
@@ -149,7 +142,6 @@ func (h *host) read(tag uint64, q *request) {
 	switch q.reading {
 	case readByLease:
 		h.replica.ReadLease(tag, q.bytes, h.w.scenario.LeaseDriftPPM)
-		h.w.checker.OnLease(h.index, &q.asked, h.w.scenario.LeaseDriftPPM)
 	case readBarrier:
 		h.replica.Barrier(tag)
 	default:
@@ -157,122 +149,69 @@ func (h *host) read(tag uint64, q *request) {
 	}
 }
 
-// propose passes proposals to the replica, and notes which entries they became: those
-// that were not refused at once are in the log, in their order.
+// propose passes proposals to the replica.
 func (h *host) propose(proposals []core.Proposal) {
-	w := h.w
-	before := h.room()
-	last := before.last
-	h.refusal = refusal{tag: proposals[0].Tag}
-	h.proposing = true
-	h.replica.ProposeBatch(proposals)
-	h.proposing = false
-	h.endTurn() // for the refusals
-	h.checkProposed(&before, proposals[0].Data)
-	var s core.Status
-	h.replica.Core().ReadStatus(&s)
+	h.monitor.passProposals(proposals)
 	for i := range proposals {
-		if _, q := w.requests.find(proposals[i].Tag); q != nil {
-			last++
-			w.ledger.add(core.EntryID{Term: s.Term, Index: last}, q.op, w.allowed())
+		if _, q := h.w.requests.find(proposals[i].Tag); q != nil { // it was not refused, so it is in the log
+			h.w.faults.saw(triggerProposal, h)
+			return
 		}
 	}
-	if last != s.Last.Index {
-		w.failAt(Safety, h.index, PropertyAccepted, fmt.Sprintf("the accepted proposals end at index %d, but the log ends at %d", last, s.Last.Index))
-	}
-	if last > before.last {
-		w.saw(triggerProposal, h)
-	}
 }
 
-// ledger maps every entry that was ever proposed, by EntryID, to its operation. Several
-// entries of different terms may have had the same index; at most one of them is applied.
-type ledger struct {
-	heads   []int32 // by index: the last proposal put there, + 1
-	entries []proposed
-	applied core.Index // the highest index that any replica has applied
-}
-
-type proposed struct {
-	id     core.EntryID
-	op     linearizability.OpID
-	before int32 // another proposal of the same index, + 1
-	// allowed is what world.allowed returned then.
-	allowed uint64
-}
-
-// grow makes room for n proposals.
-func (l *ledger) grow(n int) {
-	l.heads, l.entries = make([]int32, 0, n), make([]proposed, 0, n)
-}
-
-func (l *ledger) add(id core.EntryID, op linearizability.OpID, allowed uint64) {
-	for len(l.heads) <= int(id.Index) {
-		l.heads = append(l.heads, 0)
-	}
-	l.entries = append(l.entries, proposed{id, op, l.heads[id.Index], allowed})
-	l.heads[id.Index] = int32(len(l.entries))
-}
-
-// find returns the proposal that became this entry, or nil.
-func (l *ledger) find(id core.EntryID) *proposed {
-	if int(id.Index) >= len(l.heads) {
-		return nil
-	}
-	for at := l.heads[id.Index]; at != 0; at = l.entries[at-1].before {
-		if l.entries[at-1].id == id {
-			return &l.entries[at-1]
-		}
-	}
-	return nil
-}
-
-// attempts returns, as text, the entries that an operation became: one for each time that
-// a leader accepted it.
-func (l *ledger) attempts(op linearizability.OpID) string {
-	var ids []string
-	for i := range l.entries {
-		if e := &l.entries[i]; e.op == op {
-			ids = append(ids, e.id.String())
-		}
-	}
-	return strings.Join(ids, ", ")
-}
-
-// noteApplied records where an operation took effect, when its entry is
-// applied for the first time.
-func (w *world) noteApplied(h *host, e *core.Entry, time uint64) {
-	if e.Index <= w.ledger.applied {
+// operatorRequest passes a request of the operator to the replica.
+func (h *host) operatorRequest(slot uint32) {
+	w := h.w
+	q := &w.requests.slots[slot]
+	if q.incarnation != h.incarnation {
+		w.forgetRequest(slot)
 		return
 	}
-	w.ledger.applied = e.Index
-	if m, ok := w.model.(linearizability.Timed); ok && m.Passes(e.Data) {
-		w.history.Passed(uint64(e.Index), time)
+	was := h.replica.Core().SoftState()
+	q.out, q.since, q.operator.led, q.operator.term = true, w.now, was.Role == core.RoleLeader, was.Term
+	tag := w.requests.tag(slot)
+	w.emitWith(TraceAsk, h.index, uint64(q.operator.ask), tag, uint64(q.operator.target), uint64(len(q.operator.change.Operations)),
+		func() string { return changeText(&q.operator.change) })
+	h.monitor.passAdmin(tag, q)
+}
+
+// administer calls the replica's method for an administrative request.
+func (h *host) administer(tag uint64, q *operatorPart) {
+	switch q.ask {
+	case plan.OpTransfer:
+		h.replica.Transfer(tag, q.target)
+	case plan.OpCampaign:
+		h.w.mark(check.MarkCampaignAsked)
+		h.replica.Campaign(tag)
+	case plan.OpResign:
+		h.replica.Resign(tag)
+	case plan.OpBarrier:
+		h.replica.Barrier(tag)
+	default:
+		h.replica.Change(tag, q.change)
 	}
-	p := w.ledger.find(e.EntryID)
-	own := p == nil && w.ownCommands[string(e.Data)]
-	w.inspector.AppliedFirst(h.machine.machine, own)
-	if own {
-		w.checkLogTime(h, e, 0)
-		return
+}
+
+// requestFor returns the request at this host that a answers, or nil if there is none.
+func (h *host) requestFor(a *replica.Answer) (slot uint32, q *request) {
+	if slot, q = h.w.requests.find(a.Tag); q == nil || int(q.host) != h.index || q.read != a.Read {
+		return 0, nil
 	}
-	if p == nil {
-		w.failAt(Safety, h.index, PropertyRequested, fmt.Sprintf("entry %v, %s, was applied, but no client asked for it", e.EntryID, w.describe(e.Data, nil)))
-		return
+	return slot, q
+}
+
+// answerAdmin handles the answer to an administrative request.
+func (h *host) answerAdmin(q *operatorPart, a *replica.Answer) {
+	what := uint64(a.Index)
+	switch {
+	case a.Kind == replica.AnswerRefused:
+		what = uint64(a.Reason)
+	case q.ask >= plan.OpTransfer:
+		what = uint64(a.Leader)
 	}
-	w.checkLogTime(h, e, p.allowed)
-	op := p.op
-	c := appliedCommand{index: e.Index, time: time, op: op}
-	if w.revisions != nil {
-		c.revision = w.revisions.Revision(h.machine.machine)
-	}
-	w.applied = append(w.applied, c)
-	if w.sessions != nil && w.sessions.Repeated(h.machine.machine) {
-		w.repeats++
-		return
-	}
-	w.history.Wrote(op, uint64(e.Index))
-	if again := w.history.Op(op).Again; again != 0 {
-		w.failAt(Safety, h.index, PropertyAppliedOnce, w.twiceText(op, again))
+	h.w.emit(TraceAnswered, h.index, uint64(q.ask), a.Tag, uint64(a.Kind), what)
+	for _, d := range h.w.faults.answers {
+		d.sawAnswer(h, q, a)
 	}
 }

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
+	"path"
 	"runtime/debug"
 	"strings"
 
@@ -214,6 +214,7 @@ func (w *world) build() {
 	}
 	w.scenario = s
 	w.sink = o.Trace
+	w.timeouts = timing{s.ElectionTicks, s.HeartbeatTicks}
 	w.timeoutNanos = s.Traffic.TimeoutNanos
 	w.saveNanos, w.restoreNanos = s.SaveNanos, s.RestoreNanos
 	if o.Workload != nil {
@@ -232,13 +233,7 @@ func (w *world) build() {
 	w.newNetwork()
 	w.states = map[core.EntryID][]byte{}
 	w.ownCommands = map[string]bool{}
-	w.framesFrom = w.source.Choose(w.stream("frames/from", 0, 0), s.Replicas)
-	w.checker = check.New(checkerWorld{w})
-	if o.ChecksOff || o.ClientsOnly {
-		w.checker.Off()
-	}
-	w.trials.begin(w)
-	w.newInvariants()
+	w.wire()
 	w.newClients()
 }
 
@@ -270,7 +265,7 @@ func (w *world) run() {
 	w.faultsCutShort = false
 	if !w.options.ClientsOnly {
 		w.heal()
-		w.recover()
+		w.monitor.awaitRecovery()
 		if !w.over() {
 			w.drill()
 		}
@@ -279,23 +274,23 @@ func (w *world) run() {
 		return
 	}
 	w.enter(phaseEnd)
-	w.judge()
+	w.monitor.finish()
 }
 
 // startHosts begins the first phase: it starts the replicas and everything that disturbs
 // them.
 func (w *world) startHosts() {
 	w.enter(phaseFaults)
-	w.settings.begin(w)
+	for _, d := range w.faults.beforeStart {
+		d.begin()
+	}
 	for i := range w.installed {
 		w.hosts[i].start()
 		w.touched(i)
 	}
-	w.nemesis.begin(w)
-	w.mishap.begin(w)
-	w.loss.begin(w)
-	w.operator.begin(w)
-	w.directed.begin(w)
+	for _, d := range w.faults.afterStart {
+		d.begin()
+	}
 }
 
 // over reports whether the run ends here: a violation was found, or Options.Until was
@@ -305,62 +300,6 @@ func (w *world) over() bool { return w.failure != nil || w.stopped() }
 func (w *world) enter(p phase) {
 	w.phase = p
 	w.emit(TracePhase, -1, uint64(p), 0, 0, 0)
-}
-
-// judge does the final checks: the cluster has one state that contains everything
-// acknowledged, unless disks have lost too much for it to go on, and what clients saw is
-// linearizable. The points of the operations prove the latter. For small histories a search
-// that does not know the points has to agree; if it takes too long, the proof stands alone.
-func (w *world) judge() {
-	reach := uint64(0)
-	if leader, standings := w.checker.Leader(), w.checker.Standings(); leader >= 0 && !check.MayStall(standings, w.links) {
-		reach = check.WithinReach(standings, w.links, leader)
-	}
-	w.checker.AtEnd(reach)
-	w.checkInvariants(true)
-	w.recount()
-	w.hosts[w.framesFrom].failIf(PropertyFrames, w.frames.Check(w.source))
-	if w.failure == nil {
-		w.checkStartsAgain()
-	}
-	if w.failure != nil {
-		return
-	}
-	judge := linearizability.NewChecker(w.model)
-	r, err := judge.Points(&w.history)
-	if err == nil && r.Verdict == linearizability.Ok && w.scenario.Small {
-		var whole linearizability.Result
-		if whole, err = judge.Whole(&w.history, cmp.Or(w.options.searchSteps, linearizability.WholeStepsMax)); whole.Verdict == linearizability.Illegal {
-			r = whole
-		}
-		w.result.SearchCut = err == nil && whole.Verdict == linearizability.Unknown
-	}
-	switch {
-	case err != nil:
-		w.fail(Panic, PropertyModel, err.Error())
-	case r.Verdict == linearizability.Illegal:
-		w.fail(Linearizability, PropertyLinearizability, r.Violation.Text+w.originText(&r.Violation))
-		w.failure.From, w.failure.To = w.stretch(&r.Violation)
-	case r.Verdict != linearizability.Ok:
-		w.fail(Unknown, PropertyLinearizability, fmt.Sprintf("no verdict after %d steps of the model", r.Steps))
-	}
-	w.maybeTryState()
-}
-
-// stretch returns the time from the first call to the last return of the operations that
-// a violation is about, or the whole run if it is about none.
-func (w *world) stretch(v *linearizability.Violation) (from, to uint64) {
-	from, to = never, 0
-	for _, id := range [...]linearizability.OpID{v.First, v.Second} {
-		if id >= 0 {
-			op := w.history.Op(id)
-			from, to = min(from, op.Call.Nanos), max(to, op.Call.Nanos, op.Return.Nanos)
-		}
-	}
-	if from > to {
-		return 0, w.now
-	}
-	return from, to
 }
 
 // describe returns, as text for people, what a client asked and, unless output is nil,
@@ -416,24 +355,6 @@ func (w *world) conclude() *Result {
 	return r
 }
 
-// recount has each replica, and each state machine that can, compare what it counts with what there is: a count that is off by a little
-// with each request stops a cluster only after a long time.
-func (w *world) recount() {
-	for i := range w.hosts {
-		h := &w.hosts[i]
-		if h.replica == nil {
-			continue
-		}
-		err := h.replica.CheckInvariants()
-		if m, ok := h.machine.machine.(interface{ CheckInvariants() error }); ok && err == nil {
-			err = m.CheckInvariants()
-		}
-		if err != nil {
-			w.failAt(Safety, i, check.PropertyInvariants, err.Error())
-		}
-	}
-}
-
 // Directed returns a scenario that makes this run with any seed, unless Options.MaxDecisions has ended its faults. The run must have a Tape.
 func (r *Result) Directed() Scenario {
 	s := r.Scenario
@@ -457,4 +378,50 @@ var packetFaultOf = [...]struct {
 	{FaultLoss, netsim.FaultLoss}, {FaultDuplicate, netsim.FaultDuplicate}, {FaultReorder, netsim.FaultReorder},
 	{FaultStraggle, netsim.FaultStraggle}, {FaultCorrupt, netsim.FaultCorrupt},
 	{FaultClientCut, netsim.FaultConnCut}, {FaultClientDelay, netsim.FaultConnDelay},
+}
+
+// panicText returns what a panic said and where it came from: one line for each call,
+// beginning with the call that panicked. stack is that of debug.Stack, taken where the
+// panic was recovered. The calls of the recovery are left out, so that a state machine
+// that panicked is at the top.
+func panicText(value any, stack []byte) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%v\n", value)
+	for _, call := range panicCalls(string(stack)) {
+		fmt.Fprintln(&b, call)
+	}
+	return b.String()
+}
+
+// panicCalls returns the calls of a stack, each with its file, from the one that panicked
+// on.
+func panicCalls(stack string) []string {
+	lines := strings.Split(strings.TrimRight(stack, "\n"), "\n")
+	var calls []string
+	for i := 1; i+1 < len(lines); i += 2 { // the first line names the goroutine
+		function, at := lines[i], strings.TrimSpace(lines[i+1])
+		if strings.HasPrefix(function, "panic(") {
+			calls = calls[:0] // all above is the recovery
+			continue
+		}
+		if len(calls) == 0 && strings.HasPrefix(function, "runtime.") {
+			continue // how the runtime panics
+		}
+		at, _, _ = strings.Cut(at, " +0x")
+		if cut := strings.LastIndexByte(function, '('); cut > 0 {
+			function = function[:cut]
+		}
+		calls = append(calls, fmt.Sprintf("  %s at %s", path.Base(function), at))
+	}
+	return calls
+}
+
+// working returns the replica whose state machine is at work, or -1.
+func (w *world) working() int {
+	for i := range w.hosts {
+		if w.hosts[i].machine.task != nil {
+			return i
+		}
+	}
+	return -1
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"encoding/json"
 	"regexp"
 	"testing"
 
@@ -144,6 +145,23 @@ func TestRecoveryIsToldWithItsOwnBound(t *testing.T) {
 		s.Drill = "catch-up"
 		if r := Run(&Options{Seed: seed, Scenario: &s}); r.RecoveryTicks != without.RecoveryTicks || r.RecoveryBoundTicks != without.RecoveryBoundTicks {
 			t.Errorf("seed %d: %d of %d ticks, want %d of %d", seed, r.RecoveryTicks, r.RecoveryBoundTicks, without.RecoveryTicks, without.RecoveryBoundTicks)
+		}
+	}
+}
+
+func TestDirectedScenarioMakesTheSameRun(t *testing.T) {
+	for seed := range uint64(12) {
+		drawn := Run(&Options{Source: choice.NewRecording(seed), MaxNanos: 1e9})
+		text, err := json.Marshal(drawn.Directed())
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := ParseScenario(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r := Run(&Options{Seed: 99, Scenario: s}); r.TraceHash != drawn.TraceHash {
+			t.Errorf("seed %d: another run, of %d steps and not %d", seed, r.Steps, drawn.Steps)
 		}
 	}
 }

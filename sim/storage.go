@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
@@ -377,3 +378,25 @@ func (t *twin) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, err
 
 // OpenSnapshot implements replica.Storage.
 func (t *twin) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) { return t.own.OpenSnapshot(s) }
+
+// repaired marks what a storage has found damaged at a start.
+func (w *world) repaired(found *replica.Opened) {
+	for _, r := range found.Repairs {
+		switch r.Kind {
+		case replica.RepairTorn:
+			if strings.HasPrefix(r.File, "snapshot-") {
+				w.mark(check.MarkSnapshotTorn)
+			} else {
+				w.mark(check.MarkTailTorn)
+			}
+		case replica.RepairSector:
+			w.mark(check.MarkSectorRebuilt)
+		case replica.RepairMissing:
+			w.mark(check.MarkEntriesMissing)
+		case replica.RepairTail:
+			w.mark(check.MarkTailMissing)
+		case replica.RepairSnapshot:
+			w.mark(check.MarkSnapshotMissing)
+		}
+	}
+}

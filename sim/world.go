@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"math/bits"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -9,9 +8,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
-	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
-	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -24,59 +20,48 @@ type world struct {
 	source    *choice.Source
 	workload  Workload
 	inspector workloadInspector
-	// sessions and revisions are the workload, if it has them, or nil.
-	sessions  Sessions
-	revisions Revisions
+	sessions  Sessions  // the workload, or nil if it does not implement this
+	revisions Revisions // likewise
 	model     linearizability.Model
 
-	now   uint64 // virtual time, nanoseconds
+	now   uint64 // virtual time in nanoseconds
 	steps uint64
 	queue queue
 
-	hosts      []host
-	installed  int // how many of the hosts, from the first on, exist or have existed
-	network    *netsim.Network
-	packets    packets
-	frames     trial.Connection
-	framesFrom int
-	states     map[core.EntryID][]byte // with Scenario.StateElsewhere
-	message    core.Message            // being delivered
-	decoder    wire.Decoder
-	clients    []client
-	requests   requests
-	memory     arena  // of commands
-	front      []byte // of huge snapshots
-	ledger     ledger
-	logTime    logTime
-	// ownCommands are what leaders may propose by themselves when a state machine is due.
-	ownCommands map[string]bool
-	origins     []origin // by operation
-	restored    []restored
-	applied     []appliedCommand // in their order
-	repeats     int              // of them, how many were repeats
-	history     linearizability.History
-	nemesis     nemesis
-	mishap      mishap
-	loss        loss
-	operator    operator
-	settings    settings
-	drilled     drilled
-	spending    spending
-	directed    directed
-	trials      trials
-	checker     *check.Checker
+	hosts     []host
+	installed int    // hosts[:installed] exist or have existed
+	timeouts  timing // what a replica is configured with when it starts
+	network   *netsim.Network
+	packets   packets
+	arrivals  [2]netsim.Delivery // of the message being sent
+	message   core.Message       // the message being delivered
+	decoder   wire.Decoder
 
-	invariants invariants
+	states      map[core.EntryID][]byte // the shared snapshot store of Scenario.StateElsewhere
+	front       []byte                  // the padding of huge snapshots
+	restored    []restored
+	ownCommands map[string]bool // commands that a leader may propose by itself; see replica.Timed
+
+	clients  []client
+	requests requests
+	memory   arena // holds the bytes of commands
+	history  linearizability.History
+
+	faults      faultDrivers
+	monitor     runMonitor
+	drill       func()
+	checker     *check.Checker // fed by the monitors; the engine only asks it for the standings
+	ambushDue   bool           // an ambusher has seen its trigger
+	viewChanged bool           // something in the View has changed since the last check
+	workNanos   uint64         // the longest sync or task since a monitor last reset this
 
 	phase          phase
-	faultsCutShort bool        // Options.MaxDecisions were taken, so the faults end early
-	timeoutNanos   uint64      // of clients, in this phase
-	saveNanos      uint64      // of saving a snapshot, in this phase
-	restoreNanos   uint64      // of restoring one
-	probeAnswered  bool        // a probe was answered
-	links          check.Links // that are open once all is healed
-	recovery       check.Recovery
-	steady         steadyLeader
+	faultsCutShort bool        // the run has reached Options.MaxDecisions
+	timeoutNanos   uint64      // the clients' timeout in this phase
+	saveNanos      uint64      // the time to save a snapshot in this phase
+	restoreNanos   uint64      // the time to restore one
+	probeAnswered  bool        // the healed cluster has answered a client
+	links          check.Links // the links that are open after healing
 	livelock       livelock
 
 	verdict Verdict
@@ -85,8 +70,8 @@ type world struct {
 
 	hash  uint64
 	sink  func(*TraceEvent)
-	heard TraceEvent   // what sink is being told
-	shown core.Message // the message in it, if it had to be decoded again
+	heard TraceEvent   // the event being passed to sink
+	shown core.Message // its message, if that had to be decoded again
 	story story
 }
 
@@ -128,11 +113,15 @@ func (w *world) step() bool {
 		}
 		w.touched(h.index)
 	}
-	if w.nemesis.pending || w.operator.pending {
-		w.fireTriggers()
+	if w.ambushDue && w.failure == nil {
+		w.ambushDue = false
+		for _, a := range w.faults.ambushers {
+			a.fire()
+		}
 	}
-	if w.invariants.stirred {
-		w.checkInvariants(false)
+	if w.viewChanged {
+		w.monitor.checkView()
+		w.viewChanged = false
 	}
 	return true
 }
@@ -150,28 +139,10 @@ func (w *world) dispatch(e *event) {
 		w.clients[e.who].heardCut(e.arg)
 	case eventSweep:
 		w.sweep()
-	case eventMove:
-		w.nemesis.move()
-	case eventEnd:
-		w.nemesis.end(e.arg)
 	case eventStart:
 		w.restart(int(e.who), e.arg)
-	case eventOperate:
-		w.operator.move()
-	case eventShutDown:
-		w.operator.shutDown(int(e.who), e.arg)
-	case eventRetire:
-		w.operator.retire(int(e.who))
-	case eventDirect:
-		w.directed.step(int(e.arg))
-	case eventDirectEnd:
-		w.directed.end(int(e.arg))
-	case eventMishap:
-		w.mishap.move()
-	case eventSettings:
-		w.settings.move()
-	case eventLoss:
-		w.loss.move()
+	default:
+		w.faults.owner[e.kind].handle(*e)
 	}
 }
 
@@ -221,7 +192,7 @@ func (w *world) failAt(v Verdict, replica int, p check.Property, detail string) 
 // changed.
 func (w *world) touched(i int) {
 	if w.failure == nil {
-		w.checker.AfterEvent(i)
+		w.monitor.afterEvent(i)
 	}
 }
 
@@ -318,69 +289,3 @@ func (l *livelock) count(now uint64) uint64 {
 	l.events++
 	return l.events
 }
-
-// checkerWorld is the world as the checker sees it.
-type checkerWorld struct{ w *world }
-
-func (v checkerWorld) Fail(i int, p check.Property, detail string) {
-	if p == check.PropertySameState && i >= 0 {
-		m, index := &v.w.hosts[i].machine, v.w.hosts[i].machine.applied.Index
-		if m.task != nil { // it has just applied an entry
-			detail += ". " + v.w.beginningText(m.restored)
-			index = m.task.Entries[m.at-1].Index
-		}
-		detail += v.w.differenceText(&v.w.hosts[i], index)
-	}
-	v.w.failAt(Safety, i, p, detail)
-}
-
-func (v checkerWorld) Mark(m check.Mark) { v.w.mark(m) }
-
-func (v checkerWorld) Founding() core.Configuration { return v.w.founding() }
-
-func (v checkerWorld) Size() int { return len(v.w.hosts) }
-
-func (v checkerWorld) ElectionTicks() (least, most uint32) {
-	most = v.w.scenario.ElectionTicks
-	return cmp.Or(v.w.scenario.Settings.ElectionTicks, most), most
-}
-
-func (v checkerWorld) HeartbeatTicks() uint32 {
-	s := v.w.scenario
-	return min(s.HeartbeatTicks, cmp.Or(s.Settings.HeartbeatTicks, s.HeartbeatTicks))
-}
-
-func (v checkerWorld) LeaseDrift() (ppm uint32, ok bool) {
-	w, s := v.w, v.w.scenario
-	// A lease looks back as far as an election timeout. Once the faults have ended for longer, clocks go as they should.
-	right := s.Faults&scenario.ClockFaults == 0 || w.phase == phaseHealed && w.now > w.recovery.HealedAt+2*electionNanos(s)
-	return cmp.Or(s.LeaseDriftPPM, plan.TrueDriftPPM(s.DriftPPM)), right && len(s.Rates) == 0
-}
-
-func (v checkerWorld) LeaseTicks(i int) uint32 {
-	h := &v.w.hosts[i].configured
-	return min(h.told.election, h.agreed.election)
-}
-
-func (v checkerWorld) Ticks(i int) uint64 { return v.w.hosts[i].clock.delivered }
-
-func (v checkerWorld) Core(i int) check.Core { return v.w.hosts[i].replica.Core() }
-
-func (v checkerWorld) Disk(i int) check.Disk { return v.w.hosts[i].disk.memory }
-
-func (v checkerWorld) State(i int) uint64 { return v.w.hosts[i].machine.machine.Digest() }
-
-func (v checkerWorld) Revision(i int) (n uint64, ok bool) {
-	if v.w.revisions == nil {
-		return 0, false
-	}
-	return v.w.revisions.Revision(v.w.hosts[i].machine.machine), true
-}
-
-func (v checkerWorld) Repeated(i int) bool {
-	return v.w.sessions != nil && v.w.sessions.Repeated(v.w.hosts[i].machine.machine)
-}
-
-func (v checkerWorld) SnapshotBytes() uint64 { return v.w.scenario.SnapshotBytes }
-
-func (v checkerWorld) Installed(i int) bool { return v.w.machines()>>i&1 != 0 }

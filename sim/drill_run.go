@@ -1,0 +1,287 @@
+package sim
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A driller runs the drill of a scenario: it asks the recovered cluster for one thing, which must happen in time. While
+// faults are active, any request may be refused or take long, so only a drill notices a replica that never complies.
+type driller struct {
+	*clusterMonitor
+	operator *operator
+	settings *settings
+}
+
+// drillTimeouts is how many election timeouts a drill may take. What is asked for is asked for drillTries times, because something else
+// may come in between, such as a transfer to a voter of higher priority. An election may take electTimeouts: votes may split.
+const (
+	drillTimeouts = 2
+	drillTries    = 3
+	electTimeouts = 20
+)
+
+// drill does the drill of the scenario, and lets the cluster recover from it.
+func (d *driller) run() {
+	s := d.scenario
+	kind := plan.Drill(slices.Index(plan.DrillNames[:], s.Drill))
+	// In some clusters something may take more time than messages and disks usually do.
+	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 || s.Beyond || s.LeaveCut != "" {
+		return
+	}
+	// A cluster that is calm may still be unable to commit anything, because nobody has asked it to.
+	if d.await(6, d.calm) && !check.MayStall(d.checker.Standings(), d.links) {
+		d.try(kind)
+	}
+	if !d.over() {
+		took, bound := d.result.RecoveryTicks, d.result.RecoveryBoundTicks
+		d.recovery = check.Recovery{HealedAt: d.now}
+		d.awaitRecovery()
+		d.result.RecoveryTicks, d.result.RecoveryBoundTicks = took, bound
+	}
+}
+
+// try does a drill until it succeeds once, and fails the run if it does not.
+func (d *driller) try(kind plan.Drill) {
+	if kind >= plan.DrillCalm {
+		d.count(kind)
+		return
+	}
+	d.steady = steadyLeader{} // it will lose its leadership
+	timeouts, tries := uint64(drillTimeouts), drillTries
+	if kind >= plan.DrillStop {
+		timeouts, tries = electTimeouts, 1
+	}
+	if kind == plan.DrillPriority {
+		timeouts = preferTimeouts
+	}
+	for try := 1; d.calm(); try++ {
+		leader := d.leader()
+		what, done := d.beginDrill(kind, leader, fmt.Sprint("drill.", try))
+		if done == nil {
+			return
+		}
+		finished := d.await(timeouts, done)
+		d.endDrill(kind, leader)
+		switch {
+		case d.over():
+			return
+		case finished:
+			d.mark(check.MarkDrilled)
+			return
+		case try == tries:
+			d.failAt(Liveness, leader, PropertyPromises, fmt.Sprintf("%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, tries))
+			return
+		}
+	}
+}
+
+// calm reports whether all replicas follow a leader that has nothing left to finish.
+func (d *driller) calm() bool {
+	l := d.leader()
+	return l >= 0 && d.followedByAll(l) && d.settled()
+}
+
+// await runs the world until done, and reports false if that takes more than so many election timeouts or the run is over.
+func (d *driller) await(timeouts uint64, done func() bool) bool {
+	deadline := d.now + timeouts*electionNanos(d.scenario)
+	for !d.over() {
+		if done() {
+			return true
+		}
+		if d.now >= deadline {
+			return false
+		}
+		d.runUntil(d.now + d.scenario.TickNanos)
+	}
+	return false
+}
+
+// beginDrill begins a drill, and returns what was asked for and whether it is done; nil: there is nothing to ask for in this cluster.
+func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what string, done func() bool) {
+	h := &d.hosts[leader]
+	c := h.replica.Core().Configuration()
+	other := d.otherVoter(&c, h.id)
+	led := func() bool { l := d.leader(); return l >= 0 && l != leader && d.hosts[l].role.term > h.role.term }
+	switch kind {
+	case plan.DrillTransfer, plan.DrillPriority:
+		// A replica whose disk was slow does not take over before some writes were quick. All may be told of a change before it is committed, and the
+		// next one has to wait for that.
+		for k := range 8 {
+			_, told := d.beginDrill(plan.DrillUpdate, leader, fmt.Sprint(address, ".", k))
+			if !d.await(drillTimeouts, func() bool { return told() && d.calm() }) {
+				return "", nil
+			}
+		}
+		if other == 0 || h.role.role != core.RoleLeader || kind == plan.DrillPriority && !mayPrefer(d.scenario) {
+			return "", nil
+		}
+		if kind == plan.DrillPriority {
+			return fmt.Sprintf("replica %d has a higher priority", other), d.prefer(leader, other)
+		}
+		if d.source.Chance(d.stream("drill/in-vain", 0, 0), 1, 2) {
+			d.transferInVain(leader, other)
+		}
+		if d.scenario.ElectionTicks%2 == 0 {
+			d.beginDrill(plan.DrillUpdate, leader, address) // the target lacks an entry, and has to get it first
+		}
+		d.operator.send(plan.OpTransfer, leader, core.Change{}, other)
+		return fmt.Sprintf("it was asked to transfer leadership to replica %d", other), func() bool { return d.hosts[other-1].role.role == core.RoleLeader }
+	case plan.DrillUpdate:
+		d.drilled = drilled{id: h.id, address: address}
+		d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: h.id, Address: address}}}, 0)
+		return "it was asked to change its address, and tell all members", func() bool {
+			missing := 0
+			c.Each(func(id core.ReplicaID) {
+				if o := &d.hosts[id-1]; o.replica != nil && d.drilled.told>>o.index&1 == 0 {
+					missing++
+				}
+			})
+			return missing == 0
+		}
+	case plan.DrillBarrier:
+		at := leader
+		if other != 0 && d.source.Chance(d.stream("drill/follower", 0, 0), 1, 2) {
+			at = int(other) - 1
+		}
+		d.drilled = drilled{}
+		d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
+		return fmt.Sprintf("replica %d was asked for a read", at+1), func() bool { return d.drilled.passed }
+	case plan.DrillSnapshot:
+		upto := h.replica.Core().Status().Applied
+		d.queue.push(d.now, eventSnapshot, uint8(leader), h.incarnation)
+		return fmt.Sprintf("it was asked for a snapshot up to entry %d", upto), func() bool { return h.replica == nil || h.replica.Core().Status().Snapshot.Index >= upto }
+	}
+	standings := d.checker.Standings()
+	standings[leader].Up = false
+	if other == 0 || check.MayStall(standings, d.links) {
+		return "", nil
+	}
+	if kind == plan.DrillStop {
+		h.stop(downCrash)
+		return "its process ended, and another replica was to lead", led
+	}
+	cut := netsim.TwoSides(len(d.hosts), 1<<leader)
+	d.network.Partition(cut)
+	d.emitFault(leader, uint64(FaultIsolate), 0, 1<<leader, 0, false, replicaText(uint64(h.id)))
+	return "it was cut off, another replica was to lead, and it was to notice", func() bool { return led() && h.role.role != core.RoleLeader }
+}
+
+// transferInVain has a leader hand over to a replica that does not hear it. It has to give that up and to go on, but its lease is void: the replica may
+// have been asked.
+func (d *driller) transferInVain(leader int, to core.ReplicaID) {
+	standings := d.checker.Standings()
+	standings[to-1].Up = false
+	if check.MayStall(standings, d.links) {
+		return
+	}
+	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<(to-1)))
+	d.emitFault(int(to)-1, uint64(FaultIsolate), 0, 1<<(to-1), 0, false, replicaText(uint64(to)))
+	d.operator.send(plan.OpTransfer, leader, core.Change{}, to)
+	d.await(drillTimeouts, func() bool { return false })
+	d.network.Partition(nil)
+	d.await(1, func() bool { return false }) // until the leader has heard it again
+	d.await(electTimeouts, d.calm)
+}
+
+// endDrill undoes what a drill has done to the leader.
+func (d *driller) endDrill(kind plan.Drill, leader int) {
+	switch kind {
+	case plan.DrillStop:
+		if !d.over() {
+			d.restart(leader, d.hosts[leader].incarnation)
+		}
+	case plan.DrillIsolate:
+		d.network.Partition(nil)
+	}
+}
+
+// otherVoter draws a voter other than id that runs; zero: there is none.
+func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.ReplicaID {
+	var set uint64
+	for _, v := range c.Voters {
+		if v != id && d.hosts[v-1].replica != nil {
+			set |= 1 << v
+		}
+	}
+	if set == 0 {
+		return 0
+	}
+	return core.ReplicaID(nth(set, d.source.Choose(d.stream("drill/target", 0, 0), bits.OnesCount64(set))))
+}
+
+// Leadership goes to a voter of higher priority once it has all that is committed, also under load, when it never has the whole log
+// (docs/promises.md). Nobody asks for that, and the cluster does without. So a drill gives a voter the highest priority, and the leader
+// another entry just before each tick at which that voter would have the whole log.
+
+// preferTimeouts is how many election timeouts that may take: 8 after the election, and a transfer.
+const preferTimeouts = 12
+
+// prefer gives a voter the highest priority, and returns whether it leads.
+func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
+	l, updates := &d.hosts[leader], 0
+	return func() bool {
+		if d.hosts[id-1].role.role == core.RoleLeader {
+			return true
+		}
+		d.runUntil(max(d.now, l.clock.next-1))
+		whole := updates == 0
+		l.replica.Core().Peers(func(p *progress.Progress) {
+			whole = whole || p.ID == id && p.Match == l.replica.Core().Status().Last.Index
+		})
+		if whole {
+			updates++
+			member := core.Operation{Kind: confchange.Update, ID: id, Priority: 1, Address: fmt.Sprint("preferred.", updates)}
+			d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{member}}, 0)
+		}
+		return false
+	}
+}
+
+// mayPrefer reports whether no leader of this cluster has had a voter to prefer: after an attempt in vain, the next one takes long.
+func mayPrefer(s *Scenario) bool {
+	return len(s.Priorities) == 0 && (len(s.Operator.Requests) <= int(plan.OpUpdate) || s.Operator.Requests[plan.OpUpdate] == 0)
+}
+
+// lateTimeouts is how many election timeouts after its deadline a key may still be seen in calm weather.
+const lateTimeouts = 1
+
+// checkDue: in a cluster that has been calm for longer than that, no member has a key that should have expired.
+func (d *driller) checkDue(leader int) {
+	raft := d.hosts[leader].replica.Core()
+	now, c := raft.Status().Clock, raft.Configuration()
+	for i := range d.hosts {
+		h := &d.hosts[i]
+		justStarted := h.clock.delivered-h.begun < uint64(d.scenario.ElectionTicks)
+		if h.replica == nil || justStarted || !c.Has(h.id) || d.over() {
+			continue
+		}
+		if due, command := h.machine.Due(); command != nil && due+lateTimeouts*uint64(d.scenario.ElectionTicks) < now {
+			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf("in calm weather it still has a key with the deadline %d, and the clock of the leader shows %d", due, now))
+		}
+	}
+}
+
+// drillExpire has a client set a key for a while, and nobody do anything after that: then it has to go. It reports false if the leader
+// did not stay.
+func (d *driller) drillExpire(leader int) bool {
+	if !d.inspector.Expires() {
+		return true
+	}
+	timeouts := 1 + uint64(d.source.Choose(d.stream("drill/expire", 0, 0), 4))
+	d.inspector.ForceTTL(timeouts * uint64(d.scenario.ElectionTicks))
+	answered := d.operate(0, leader)
+	if d.inspector.ForceTTL(0); !answered || !d.stays(leader, timeouts+lateTimeouts+1) {
+		return false
+	}
+	d.checkDue(leader)
+	return true
+}

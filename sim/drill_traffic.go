@@ -1,0 +1,269 @@
+package sim
+
+import (
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// heartbeats returns how many heartbeats a leader may have sent to each replica in so many of its ticks.
+func (h *host) heartbeats(ticks uint64) uint64 {
+	return ticks/uint64(min(h.configured.told.heartbeat, h.configured.agreed.heartbeat)) + 2
+}
+
+// count does one of the two drills, or that of deadlines.
+func (d *driller) count(kind plan.Drill) {
+	if d.scenario.Limits.UnappliedBytes < drillRoomBytes {
+		return // a follower without room takes entries later
+	}
+	d.network.Order() // a message that was overtaken may be sent again
+	for range drillTries {
+		if !d.await(electTimeouts, func() bool { return d.calm() && d.settings.round == 0 }) {
+			return // recovery tells why
+		}
+		done := false
+		switch kind {
+		case plan.DrillCalm:
+			done = d.drillCalm(d.leader())
+		case plan.DrillCatchUp:
+			done = d.drillCatchUp(d.leader())
+		case plan.DrillExpire:
+			done = d.drillExpire(d.leader())
+		}
+		if d.spending.on = false; done && !d.over() {
+			d.mark(check.MarkDrilled)
+			return
+		}
+	}
+}
+
+// stays runs the cluster for a while, and reports false if the leader changes.
+func (d *driller) stays(leader int, timeouts uint64) bool {
+	term := d.hosts[leader].role.term
+	return !d.await(timeouts, func() bool { return d.leader() != leader || d.hosts[leader].role.term != term }) && !d.over()
+}
+
+// operate has a client do one operation that changes something, at a replica or wherever it likes (at < 0), and reports whether it was
+// answered.
+func (d *driller) operate(client, at int) bool {
+	c := &d.clients[client]
+	if c.state != clientIdle {
+		return false
+	}
+	for i := range d.clients {
+		d.clients[i].wakeAt++ // the others wait for their turn
+	}
+	if at >= 0 {
+		c.target = at
+	}
+	d.probeAnswered = false
+	c.wake(d.now)
+	return d.await(electTimeouts, func() bool { return d.probeAnswered && d.quiet() })
+}
+
+const (
+	calmWrites = 6
+	// drillRoomBytes is more than all clients together write in a drill.
+	drillRoomBytes = 1 << 20
+)
+
+// starts counts how often processes have started.
+func (d *driller) starts() (n uint64) {
+	for i := range d.hosts {
+		n += uint64(d.hosts[i].incarnation)
+	}
+	return n
+}
+
+// drillCalm has the cluster do nothing, and then one write after another. It reports false if the leader did not stay.
+func (d *driller) drillCalm(leader int) bool {
+	h, s := &d.hosts[leader], &d.spending
+	c := h.replica.Core().Configuration()
+	starts := d.starts()
+	if !d.stays(leader, 2) || d.starts() != starts {
+		return false
+	}
+	d.checkDue(leader)
+	s.begin(d.world, h)
+	ticks, last := h.clock.delivered, h.replica.Core().Status().Last.Index
+	if !d.stays(leader, 2) {
+		return false
+	}
+	d.checkSpending(leader, &c, h.clock.delivered-ticks, last)
+	c.Each(func(id core.ReplicaID) {
+		if at := int(id) - 1; d.hosts[at].replica != nil && !d.over() {
+			d.drilled.passed = false
+			d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
+			d.await(drillTimeouts, func() bool { return d.drilled.passed })
+		}
+	})
+	if !d.stays(leader, 1) || !s.on {
+		return false
+	}
+	s.begin(d.world, h)
+	ticks, last = h.clock.delivered, h.replica.Core().Status().Last.Index
+	for i := range calmWrites {
+		if d.over() || !d.operate(i%len(d.clients), leader) {
+			return false
+		}
+	}
+	if d.leader() != leader || !s.on {
+		return false
+	}
+	d.checkSpending(leader, &c, h.clock.delivered-ticks, last)
+	return true
+}
+
+// checkSpending: a leader sends each member a heartbeat in each interval, and each entry after last, and is answered each time. Twice as
+// much is still right: an implementation may well repeat the last entry to ask whether the logs match.
+func (d *driller) checkSpending(leader int, c *core.Configuration, ticks uint64, last core.Index) {
+	h := &d.hosts[leader]
+	if !d.spending.on || h.replica.Core().Status().Successor != 0 { // a voter of higher priority takes over
+		return
+	}
+	entries := 2 * uint64(h.replica.Core().Status().Last.Index-last)
+	beats := 2 * h.heartbeats(ticks)
+	// So much was not answered yet when the count began: an entry, and heartbeats.
+	early := 2 + 2*d.spending.wayNanos/(d.scenario.TickNanos*uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks()))
+	c.Each(func(id core.ReplicaID) {
+		to := int(id) - 1
+		if to == leader || d.hosts[to].replica == nil || d.over() {
+			return
+		}
+		out, back := d.spending.link(leader, to), d.spending.link(to, leader)
+		if _, _, kept := h.replica.Core().Position(last); !kept && out.chunks > 0 {
+			return // a snapshot was taken before the entries reached this replica, and the log keeps no tail
+		}
+		what := ""
+		switch {
+		case out.entries > entries+beats/2:
+			what = fmt.Sprintf("%d entries", out.entries)
+		case out.appends > beats+entries:
+			what = fmt.Sprintf("%d appends", out.appends)
+		case out.others+out.chunks > 0:
+			what = fmt.Sprintf("%d messages of other kinds", out.others+out.chunks)
+		case back.appends > 2*out.appends+early || back.others > 0:
+			what = fmt.Sprintf("%d appends, and was answered %d times", out.appends, back.appends+back.others)
+		}
+		if what != "" {
+			d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf("in calm weather it sent replica %d %s, where %d for new entries and %d heartbeats were enough", id, what, entries, beats))
+		}
+	})
+}
+
+// drillCatchUp cuts off a replica, has the others write, and lets it come back. It reports false if something else came in between.
+func (d *driller) drillCatchUp(leader int) bool {
+	st := d.stream("drill/catch-up", 0, 0)
+	c := d.hosts[leader].replica.Core().Configuration()
+	other := d.otherVoter(&c, d.hosts[leader].id)
+	if other == 0 {
+		return true
+	}
+	away := int(other) - 1
+	if d.source.Chance(st, 1, 3) {
+		away = leader
+	}
+	standings := d.checker.Standings()
+	standings[away].Up = false
+	if check.MayStall(standings, d.links) {
+		return true
+	}
+	receiving := d.sendsSnapshot(leader, away)
+	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<away))
+	d.emitFault(away, uint64(FaultIsolate), 0, 1<<away, 0, false, replicaText(uint64(d.hosts[away].id)))
+	defer d.network.Partition(nil)
+	d.steady = steadyLeader{} // it may lose its leadership
+	if away == leader {
+		// What it is asked now stays in its log, and is in the way later.
+		for i := range d.clients {
+			d.probeAnswered = false
+			d.clients[i].target = leader
+			d.clients[i].wake(d.now)
+		}
+		if !d.await(electTimeouts, func() bool { l := d.leader(); return l >= 0 && l != leader && d.probeAnswered && d.quiet() }) {
+			return false
+		}
+	}
+	for i := range 1 + d.source.Choose(st, 32) {
+		l := d.leader()
+		if l < 0 || !d.operate(i%len(d.clients), l) {
+			return false
+		}
+	}
+	return d.checkCatchUp(away, receiving)
+}
+
+// sendsSnapshot reports whether a leader has a snapshot on its way to a replica.
+func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
+	d.hosts[leader].replica.Core().Peers(func(p *progress.Progress) {
+		sends = sends || p.ID == d.hosts[to].id && p.State == progress.Snapshot
+	})
+	return sends
+}
+
+// checkCatchUp lets a replica come back, and counts what it gets: what it lacks, and little more. If it was receiving a snapshot when
+// it was cut off, it may have all of that without the leader knowing.
+func (d *driller) checkCatchUp(away int, receiving bool) bool {
+	leader := d.leader()
+	if leader < 0 || leader == away {
+		return false
+	}
+	h := &d.hosts[leader]
+	from, to := h.replica.Core(), d.hosts[away].replica.Core()
+	first, terms, last, known := parting(from, to)
+	known = known && !receiving && !d.sendsSnapshot(leader, away)
+	ticks := h.clock.delivered
+	term := h.role.term
+	d.network.Partition(nil)
+	d.spending.begin(d.world, h)
+	caught := func() bool { return d.leader() != leader || to.Status().Last.Index >= last && d.calm() }
+	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.spending.on {
+		return false // recovery tells if it never comes back
+	}
+	end := from.Status().Last.Index
+	out, back := d.spending.link(leader, away), d.spending.link(away, leader)
+	missing := uint64(end - first)
+	page := min(d.scenario.Limits.MessageBytes, d.scenario.Limits.InflightBytes)
+	beats := h.heartbeats(h.clock.delivered - ticks)
+	if _, _, kept := from.Position(first); !known || !kept {
+		return true // it needs a snapshot
+	}
+	what := ""
+	switch {
+	case out.chunks > 0:
+		what = fmt.Sprintf("%d chunks of a snapshot", out.chunks)
+	case out.entries > 2*missing+out.entries/max(out.pages, 1)*2+2: // twice, as in checkSpending
+		what = fmt.Sprintf("%d entries", out.entries)
+	case out.pages > 3*out.bytes/max(page, 1)+4:
+		what = fmt.Sprintf("%d appends with %d entries of %d bytes in all", out.pages, out.entries, out.bytes)
+	case back.rejections > terms+2+beats:
+		what = fmt.Sprintf("so many probes that %d were rejected", back.rejections)
+	}
+	if what != "" {
+		d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf("replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s", away+1, missing, first, terms, what))
+	}
+	return true
+}
+
+// parting returns the last index at which a log agrees with that of a leader, how many terms it has after that which the leader's has not,
+// and where the leader's ends. It reports false if the leader's log does not go back that far.
+func parting(from, to *core.Raft) (at core.Index, terms uint64, last core.Index, known bool) {
+	st := to.Status()
+	last = from.Status().Last.Index
+	previous := core.Term(0)
+	for at = min(st.Last.Index, last); at > 0; at-- {
+		term, chain, ok := to.Position(at)
+		own, same, kept := from.Position(at)
+		if !ok || !kept || term == own && chain == same {
+			return at, terms, last, ok && kept
+		}
+		if term != previous {
+			terms, previous = terms+1, term
+		}
+	}
+	return at, terms, last, false
+}

@@ -1,0 +1,336 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"math/bits"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/scenario"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// A loss is a fault that no storage can hide: the disk of one replica is emptied, rolled
+// back to a backup of itself, or damaged in one byte. The first two break the assumption
+// of Raft that a replica keeps its promises, so the operator has to remove the replica. A
+// damaged disk is refused at the start, and the replica stays down until it is removed.
+// At most one replica is lost in a run.
+//
+// A replica that has forgotten something starts only when none of its promises matters
+// any more, which check.Checker.MayForget decides, and when no message from it or to it
+// is on its way. Until then it is down. Afterwards it is like a replica that was merely
+// slow for so long.
+
+// noticedWithin is how many election timeouts in a row, in which it could have, the leader may take to notice a loss.
+const noticedWithin = 4
+
+type lossStage uint8
+
+const (
+	lossToCome  lossStage = iota // a backup is to be made
+	lossToFall                   // the disk is to be lost
+	lossToStart                  // the replica may start, once it is safe
+	lossStarted                  // the loss is to be noticed, and the replica removed
+	lossOver
+)
+
+// loss is the loss of a run, if it has one.
+type loss struct {
+	w        *world
+	operator *operator
+	nemesis  *nemesis
+	st       choice.Stream
+	kind     FaultKind
+	stage    lossStage
+	victim   int
+	backup   *vfs.Mem
+	before   replica.Durable // what its disk held, before it was lost
+
+	// leader is the replica that led in term when the victim started, and has to notice
+	// the loss; -1: none. calm is for how many election timeouts in a row it could have
+	// noticed.
+	leader  int
+	term    core.Term
+	calm    int
+	ticks   uint64 // of the leader, at the last look
+	noticed bool
+	damaged bool // the victim has told the leader that it misses entries
+	stays   int  // for how many more election timeouts the operator does not get to removing the victim
+}
+
+func (l *loss) begin() {
+	w := l.w
+	l.victim, l.leader = -1, -1
+	l.stage = lossOver
+	l.st = w.stream("loss", 0, 0)
+	kinds := []FaultKind{}
+	for k := range FaultCount {
+		if scenario.DiskLossFaults.Has(k) && w.scenario.Faults.Has(k) {
+			kinds = append(kinds, k)
+		}
+	}
+	switch {
+	case len(kinds) == 0 || w.scenario.Replicas < 3:
+		return
+	case w.options.ChecksOff || w.options.ClientsOnly:
+		return // only the checker can tell when it is safe
+	case w.options.Disk != nil:
+		return // the simulator cannot reach what is on somebody else's disk
+	}
+	// The benign choice is no loss.
+	c := w.source.Choose(l.st, len(kinds)+1)
+	if c == 0 {
+		return
+	}
+	l.kind, l.stage = kinds[c-1], lossToCome
+	l.later(w.scenario.FaultNanos / 64 * uint64(1+w.source.Choose(l.st, 32)))
+}
+
+func (l *loss) later(nanos uint64) { l.w.queue.push(l.w.now+max(nanos, 1), eventLoss, 0, 0) }
+
+// move handles an eventLoss.
+func (l *loss) handle(event) {
+	w := l.w
+	if l.stage == lossOver {
+		return
+	}
+	timeout := electionNanos(w.scenario)
+	switch l.stage {
+	case lossToCome:
+		set := w.electorate()
+		l.victim = nth(set, w.source.Choose(l.st, bits.OnesCount64(set)))
+		if h := &w.hosts[l.victim]; h.replica != nil {
+			l.backup = h.disk.log.Files.Durable()
+			l.stage = lossToFall
+		}
+		l.later(timeout * uint64(1+w.source.Choose(l.st, 64)))
+	case lossToFall:
+		l.fall()
+		l.later(timeout)
+	case lossToStart:
+		l.start()
+		l.later(timeout)
+	case lossStarted:
+		// The leader gets time to notice the loss before the victim is removed.
+		if l.watch(); !l.noticed && l.leader >= 0 {
+			// not yet
+		} else if l.stays > 0 {
+			l.stays--
+		} else {
+			l.remove()
+		}
+		l.later(timeout)
+	}
+}
+
+// fall ends the victim's process. A damaged disk has to be refused by a start at once; in
+// the other cases the replica stays down until start.
+func (l *loss) fall() {
+	w := l.w
+	h := &w.hosts[l.victim]
+	if h.replica == nil || h.retired {
+		return
+	}
+	h.stop(downPower)
+	h.kept = kept{}
+	l.before = h.disk.memory.Durable()
+	if l.kind == FaultDiskDamaged {
+		h.disk.log.CorruptVote()
+		h.disk.spoilt = true
+		l.stage = lossStarted
+		w.fault(l.kind)
+		w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, replicaText(uint64(l.victim)+1))
+		h.start()
+		if w.failure == nil && !h.out {
+			w.failAt(Safety, l.victim, PropertyDamage, "the replica started on a damaged disk")
+		}
+		return
+	}
+	h.out = true
+	l.stage = lossToStart
+}
+
+// handleError implements errorHandler. It is correct for the victim to refuse to start on its corrupt disk.
+func (l *loss) handleError(h *host, op failedOp, err error) bool {
+	if op != failedStart || l.kind != FaultDiskDamaged || h.index != l.victim || l.stage != lossStarted ||
+		!errors.Is(err, replica.ErrCorrupt) {
+		return false
+	}
+	h.out = true
+	l.w.mark(check.MarkDamageRefused)
+	return true
+}
+
+// sawEvent implements eventObserver.
+func (l *loss) sawEvent(h *host, e core.Event) {
+	switch e.Kind {
+	case core.EventDiskLost:
+		l.told(h, e.Replica)
+	case core.EventEntriesMissing:
+		l.toldMissing(h, e.Replica)
+	}
+}
+
+// start empties the disk or rolls it back, and starts the victim on it, if that is safe.
+func (l *loss) start() {
+	w := l.w
+	h := &w.hosts[l.victim]
+	if w.network.Clogged() || !w.checker.MayForget(l.victim, &l.before) {
+		return
+	}
+	backup := l.backup
+	if l.kind == FaultDiskWiped {
+		backup = nil
+	}
+	keepBoot := w.source.Chance(l.st, 1, 2)
+	h.disk.rollBack(backup, keepBoot)
+	if backup != nil && !w.checker.SameMembers(l.victim, h.disk.memory.Durable()) {
+		// The backup has other members, so only an empty disk is safe.
+		l.kind, backup = FaultDiskWiped, nil
+		h.disk.rollBack(nil, keepBoot)
+	}
+	l.purge()
+	w.fault(l.kind)
+	w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, replicaText(uint64(l.victim)+1))
+	if backup == nil {
+		w.mark(check.MarkDiskWiped)
+	} else {
+		w.mark(check.MarkDiskRolledBack)
+	}
+	l.stage, l.stays = lossStarted, w.source.Choose(w.stream("loss/stays", 0, 0), 32)
+	h.out, h.lost = false, true
+	w.checker.OnLost(l.victim, backup == nil)
+	l.leader = w.leader()
+	if l.leader >= 0 {
+		l.term = w.hosts[l.leader].role.term
+		last, knows := h.disk.memory.Durable().Last.Index, false
+		w.hosts[l.leader].replica.Core().Peers(func(p *progress.Progress) {
+			knows = knows || p.ID == h.id && p.Match > last
+		})
+		if !knows {
+			l.leader = -1
+		}
+	}
+	h.start()
+	w.touched(l.victim)
+}
+
+// purge drops all messages that are on their way from the victim or to it.
+func (l *loss) purge() {
+	w := l.w
+	w.queue.remove(func(e *event) bool {
+		if e.kind != eventPacket {
+			return false
+		}
+		p := &w.packets.slots[e.arg]
+		if p.kind != packetMessage || int(e.who) != l.victim && int(p.from) != l.victim {
+			return false
+		}
+		w.packets.release(e.arg)
+		return true
+	})
+	// Paused processes have packets waiting.
+	for i := range w.hosts {
+		h := &w.hosts[i]
+		kept := h.waiting[:0]
+		for _, e := range h.waiting {
+			if e.kind == eventPacket {
+				if p := &w.packets.slots[e.arg]; p.kind == packetMessage && int(p.from) == l.victim {
+					w.packets.release(e.arg)
+					continue
+				}
+			}
+			kept = append(kept, e)
+		}
+		h.waiting = kept
+	}
+}
+
+// told handles the report of replica h that replica id has lost its disk.
+func (l *loss) told(h *host, id core.ReplicaID) {
+	if i := int(id) - 1; i != l.victim || !l.w.hosts[i].lost {
+		l.w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
+		return
+	}
+	if l.noticed = true; h.index != l.victim {
+		l.w.mark(check.MarkLossNoticed)
+	}
+}
+
+// toldMissing handles the report of replica h that replica id misses entries.
+func (l *loss) toldMissing(h *host, id core.ReplicaID) {
+	l.damaged = l.damaged || h.index == l.leader && int(id)-1 == l.victim
+}
+
+// watch fails the run if the leader does not notice the loss in time.
+func (l *loss) watch() {
+	w := l.w
+	if l.noticed || l.leader < 0 {
+		return
+	}
+	leader, h := &w.hosts[l.leader], &w.hosts[l.victim]
+	if leader.replica == nil || leader.role.role != core.RoleLeader || leader.role.term != l.term {
+		l.leader = -1 // the next leader does not know what the victim held
+		return
+	}
+	if c := leader.replica.Core().Configuration(); !c.Has(h.id) {
+		l.leader = -1 // the victim is no longer a member
+		return
+	}
+	if l.calm++; !l.answerable(leader, h) {
+		l.calm = 0
+	}
+	l.ticks = leader.clock.delivered
+	if l.calm > noticedWithin && l.damaged {
+		l.leader = -1 // it cannot tell a loss from that: see core/lost.go
+	} else if l.calm > noticedWithin {
+		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(
+			"replica %d leads term %d, and did not notice within %d election timeouts that replica %d has lost entries that it had acknowledged",
+			leader.id, l.term, noticedWithin, h.id))
+	}
+}
+
+// answerable reports whether the leader can have sent a heartbeat since the last look, and the victim can answer it.
+func (l *loss) answerable(leader, victim *host) bool {
+	w := l.w
+	if l.nemesis.partition != 0 || w.network.Clogged() || leader.paused || victim.replica == nil || victim.paused {
+		return false
+	}
+	// The victim has forgotten the leader's term, and says nothing before its disk has that again.
+	s := victim.replica.Core().Status()
+	return s.DurableTerm >= s.Term && leader.clock.delivered-l.ticks >= uint64(w.scenario.HeartbeatTicks)
+}
+
+// remove has the operator remove the victim, and takes its machine away once that is
+// committed.
+func (l *loss) remove() {
+	w := l.w
+	at := w.leader()
+	if at < 0 || w.failure != nil {
+		return
+	}
+	id := w.hosts[l.victim].id
+	raft := w.hosts[at].replica.Core()
+	if c := raft.Configuration(); c.Has(id) {
+		if !c.IsJoint() && len(c.Voters) > 2 && at != l.victim {
+			l.operator.send(plan.OpRemove, at, core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: id}}}, 0)
+		}
+		return
+	} else if raft.Status().Commit < c.Index {
+		return
+	}
+	h := &w.hosts[l.victim]
+	h.stop(downRetired)
+	h.retired = true
+	w.mark(check.MarkLostRemoved)
+	l.stage = lossOver
+}
+
+// heal leaves things as they are: a replica that has not started stays down.
+func (l *loss) heal() { l.stage = lossOver }

@@ -1,0 +1,27 @@
+package sim
+
+import "testing"
+
+// A leader has to notice a lost disk, unless its replica says that it misses entries: that explains all that it lacks.
+func TestLossThatLooksLikeDamage(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		s := calm()
+		s.Spares, s.Operator = 0, OperatorScenario{}
+		w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
+		w.startHosts()
+		w.runUntil(2e9)
+		l := w.loss()
+		l.leader = w.leader()
+		l.victim, l.term = (l.leader+1)%s.Replicas, w.hosts[l.leader].role.term
+		if damaged {
+			l.toldMissing(&w.hosts[l.leader], w.hosts[l.victim].id)
+		}
+		for range 2 * noticedWithin {
+			w.runUntil(w.now + electionNanos(&s))
+			l.watch()
+		}
+		if blamed := w.failure != nil && w.failure.Property == PropertyDiskLostNoticed.Name; blamed == damaged {
+			t.Errorf("it misses entries: %t; failure: %+v", damaged, w.failure)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A replica halts when its disk fails, or a snapshot cannot be read. Its process ends, and starts again later. Half of them
+// go on for a moment before that, as with a host that looks at Replica.Halted a little late: what was under way is
+// reported, and callers still ask. Each gets an answer, and nothing else leaves the replica any more.
+
+// linger has the process of a replica that has halted go on for a moment, or not.
+func (h *host) linger() {
+	w := h.w
+	if w.failure != nil || h.layer != nil || !w.source.Chance(w.stream("halted", h.index, 0), 1, 2) {
+		return
+	}
+	h.lingers = true
+	for h.work.tasks.len() > 0 && w.failure == nil {
+		h.runTask()
+	}
+	h.replica.ProposeBatch(h.batch)
+	h.batch = h.batch[:0]
+	for _, kind := range []plan.Request{plan.OpBarrier, plan.OpTransfer, plan.OpUpdate} {
+		slot := w.requests.take()
+		q := &w.requests.slots[slot]
+		q.operator.ask, q.operator.late, q.host, q.incarnation, q.read = kind, true, uint8(h.index), h.incarnation, kind == plan.OpBarrier
+		h.operatorRequest(slot)
+	}
+	h.replica.Tick(uint32(w.scenario.ElectionTicks), 0, false)
+	h.replica.Completed(h.writes.appended, nil) // a report that comes late
+	if h.replica.TakeSnapshot() {
+		w.failAt(Safety, h.index, PropertyHalted, "it takes a snapshot")
+	}
+	for slot := range w.requests.slots {
+		if q := &w.requests.slots[slot]; q.out && int(q.host) == h.index {
+			w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf("the replica has halted, and request %#x gets no answer", w.requests.tag(uint32(slot))))
+		}
+	}
+	h.lingers = false
+}
+
+// handleError implements errorHandler for a failed sync. The replica must halt. Its process then exits, and restarts
+// later on a disk that may have lost writes.
+func (n *nemesis) handleError(h *host, op failedOp, _ error) bool {
+	w := n.w
+	if op != failedSync || w.failure != nil {
+		return op == failedSync
+	}
+	if h.replica.Halted() == nil {
+		w.failAt(Safety, h.index, PropertySync, "the replica did not halt after a failed sync")
+		return true
+	}
+	w.fault(FaultDiskFail)
+	w.tell(TraceEvent{
+		Kind: TraceFault, Replica: h.index, Words: [4]uint64{uint64(FaultDiskFail)},
+		Detail: replicaText(uint64(h.id)) + ", a sync failed",
+	})
+	h.linger()
+	why := downPower
+	if h.disk.log != nil && w.source.Chance(h.disk.stream, 1, 2) {
+		why = downCrash // the next process can then read data that is not durable
+	}
+	h.stop(why)
+	w.queue.push(w.now+n.duration(), eventStart, uint8(h.index), h.incarnation)
+	return true
+}
+
+// handleError implements errorHandler for the errors of FaultRestoreFail. The replica must halt with that error. Its
+// process then exits, and restarts later.
+func (m *mishap) handleError(h *host, op failedOp, err error) bool {
+	w, why := m.w, replica.HaltStateMachine
+	switch op {
+	case failedStep:
+		if h.replica.Halted().Reason != replica.HaltRead || !errors.Is(err, errUnreadable) {
+			return false
+		}
+	case failedRestore, failedTask:
+		if op == failedRestore {
+			why = replica.HaltRestore
+		}
+		if e := h.replica.Halted(); e == nil || e.Reason != why || !errors.Is(e, err) {
+			w.failAt(Safety, h.index, PropertyRestore, fmt.Sprintf(
+				"a task of its state machine failed, and the replica did not halt with that error: %v; it says %v", err, e))
+		}
+		if w.failure != nil {
+			return true
+		}
+	default:
+		return false
+	}
+	w.fault(FaultRestoreFail)
+	if op == failedRestore {
+		w.mark(check.MarkRestoreFailed)
+	}
+	h.linger()
+	h.stop(downCrash)
+	w.queue.push(w.now+m.while(), eventStart, uint8(h.index), h.incarnation)
+	return true
+}

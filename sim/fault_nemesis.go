@@ -1,0 +1,375 @@
+package sim
+
+import (
+	"fmt"
+	"math/bits"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// nemesis begins and ends faults. At each move it draws a fault, and begins it at once or
+// waits for the moment at which it does the most harm. It undoes all of them when the
+// cluster heals.
+type nemesis struct {
+	w        *world
+	operator *operator
+	moves    choice.Stream
+	victims  choice.Stream
+	times    choice.Stream
+	odds     *choice.Weights
+	kinds    []FaultKind // by position in odds; the first is none
+	stopped  bool
+
+	faults []fault
+	free   []uint32
+
+	// The partition in effect, as the fault that it belongs to.
+	partition uint32 // slot + 1; zero: none
+	released  []netsim.Released
+
+	cascade int // moves to follow at once
+
+	triggerWait
+	ambush FaultKind // the fault that waits for its moment
+}
+
+// fault is a fault that lasts for a while.
+type fault struct {
+	kind FaultKind
+	used bool
+	host int8 // the replica concerned, or -1
+	at   int  // swizzle and depose: how far the plan has come
+	plan netsim.Swizzle
+	rate uint64 // of a clock, before the fault
+	// Clog: the link.
+	from, to netsim.End
+	what     string // what it hits and how, for the trace
+}
+
+func (n *nemesis) begin() {
+	w := n.w
+	s := w.scenario
+	n.moves = w.stream("nemesis/move", 0, 0)
+	n.victims = w.stream("nemesis/victim", 0, 0)
+	n.times = w.stream("nemesis/time", 0, 0)
+	n.chosen = -1
+	w.setRules()
+	weights := []uint32{1}
+	n.kinds = append([]FaultKind{FaultCount}, s.NemesisFaults()...)
+	for _, k := range n.kinds[1:] {
+		weights = append(weights, faultWeights[k])
+	}
+	if len(weights) == 1 {
+		return
+	}
+	n.odds = choice.NewWeights(weights...)
+	w.queue.push(n.pause(), eventMove, 0, 0)
+}
+
+func (n *nemesis) handle(e event) {
+	if e.kind == eventMove {
+		n.move()
+	} else {
+		n.end(e.arg)
+	}
+}
+
+// pause returns when the next move comes.
+func (n *nemesis) pause() uint64 {
+	s := n.w.scenario
+	if n.cascade > 0 {
+		// Within an election timeout or two, while the cluster still reels.
+		n.cascade--
+		return n.w.now + electionNanos(s)/8*uint64(1+n.w.source.Choose(n.times, 16))
+	}
+	return n.w.now + s.Nemesis.EveryNanos/8*uint64(1+n.w.source.Choose(n.times, 16))
+}
+
+// duration draws how long a fault lasts, with each order of magnitude equally likely.
+func (n *nemesis) duration() uint64 {
+	s := n.w.scenario
+	least := max(electionNanos(s)/8, 1)
+	return n.w.source.ChooseLog(n.times, least, max(s.Nemesis.DurationNanos, least))
+}
+
+// move handles an eventMove.
+func (n *nemesis) move() {
+	w := n.w
+	if n.stopped {
+		return
+	}
+	s := w.scenario
+	kind := n.kinds[w.source.Pick(n.moves, n.odds)]
+	if kind != FaultCount {
+		switch {
+		case n.armed == triggerNone && w.source.Chance(n.moves, uint32(s.Nemesis.Ambush), 100):
+			n.armTrigger(kind)
+		default:
+			n.start(kind, -1)
+		}
+		if n.cascade == 0 && w.source.Chance(n.moves, uint32(s.Nemesis.Cascade), 100) {
+			n.cascade = 1 + w.source.Choose(n.moves, 4)
+		}
+	}
+	w.queue.push(n.pause(), eventMove, 0, 0)
+}
+
+// armTrigger has the fault wait for a moment that is drawn.
+func (n *nemesis) armTrigger(kind FaultKind) {
+	n.ambush = kind
+	n.arm(n.w, n.moves, allTriggers[:])
+}
+
+// fire begins the fault whose moment has come, between two events.
+func (n *nemesis) fire() {
+	if !n.pending {
+		return
+	}
+	n.pending = false
+	n.start(n.ambush, n.chosen)
+}
+
+// start begins a fault. chosen is the replica at which a trigger has fired, or -1.
+func (n *nemesis) start(kind FaultKind, chosen int) {
+	w := n.w
+	switch kind {
+	case FaultSplit, FaultIsolate, FaultOneWay, FaultBridge, FaultRing, FaultMatrix:
+		n.part(kind, chosen)
+	case FaultClog:
+		n.clog(chosen)
+	case FaultSwizzle:
+		n.swizzle()
+	case FaultDepose:
+		n.depose(chosen)
+	case FaultCrash:
+		v := n.victim(chosen)
+		n.kill(kind, 1<<v, downCrash)
+	case FaultPowerOne:
+		n.kill(kind, 1<<n.victim(chosen), downPower)
+	case FaultPowerMinority:
+		n.kill(kind, n.some(chosen, (bits.OnesCount64(w.electorate())-1)/2), downPower)
+	case FaultPowerMajority:
+		n.kill(kind, n.some(chosen, bits.OnesCount64(w.electorate())/2+1), downPower)
+	case FaultPowerAll:
+		n.kill(kind, 1<<len(w.hosts)-1, downPower)
+	case FaultPause:
+		n.pauseProcess(n.victim(chosen))
+	case FaultDiskSlow, FaultDiskStall, FaultApplySlow, FaultApplyStall:
+		n.slow(kind, n.victim(chosen))
+	case FaultDiskFail:
+		w.hosts[n.victim(chosen)].writes.failing = true
+	case FaultClockFast, FaultClockSlow, FaultClockStop, FaultClockJump:
+		n.skew(kind, n.victim(chosen))
+	}
+}
+
+// victim draws a replica: the one at which a trigger has fired, the leader, or any.
+func (n *nemesis) victim(chosen int) int {
+	w := n.w
+	c := w.source.Choose(n.victims, 8)
+	if chosen >= 0 && c != 7 {
+		return chosen
+	}
+	if l := w.leader(); l >= 0 && c < 4 {
+		return l
+	}
+	set := w.machines()
+	return nth(set, w.source.Choose(n.victims, bits.OnesCount64(set)))
+}
+
+// some draws a set of voters of the given size, mostly with the chosen replica or the
+// leader in it.
+func (n *nemesis) some(chosen, size int) uint64 {
+	w := n.w
+	size = max(size, 1)
+	first := n.victim(chosen)
+	set := uint64(1) << first
+	pool := w.electorate()
+	k := bits.OnesCount64(pool)
+	for bits.OnesCount64(set) < size && pool&^set != 0 {
+		for v := w.source.Choose(n.victims, k); ; v = (v + 1) % k {
+			if m := nth(pool, v); set>>m&1 == 0 {
+				set |= 1 << m
+				break
+			}
+		}
+	}
+	return set
+}
+
+// slot records a fault of one replica that lasts, and schedules its end.
+func (n *nemesis) slot(kind FaultKind, host int, nanos uint64) uint32 {
+	return n.slotFor(kind, host, nanos, "")
+}
+
+// slotFor is slot for a fault that does not hit just one replica, or that needs more
+// words than its name; they are in what.
+func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) uint32 {
+	if host >= 0 {
+		what = strings.TrimSuffix(replicaText(uint64(host)+1)+", "+what, ", ")
+	}
+	var slot uint32
+	if k := len(n.free); k > 0 {
+		slot = n.free[k-1]
+		n.free = n.free[:k-1]
+	} else {
+		n.faults = append(n.faults, fault{})
+		slot = uint32(len(n.faults) - 1)
+	}
+	n.faults[slot] = fault{kind: kind, used: true, host: int8(host), what: what}
+	n.w.queue.push(n.w.now+nanos, eventEnd, 0, slot)
+	if nanos > 0 {
+		what += ", for " + secondsText(nanos)
+	}
+	n.w.emitFault(host, uint64(kind), uint64(slot), 0, nanos, true, what)
+	n.w.fault(kind)
+	return slot
+}
+
+// kill ends processes, all at one instant, and plans when each comes back.
+func (n *nemesis) kill(kind FaultKind, set uint64, why downReason) {
+	w := n.w
+	hit := uint64(0)
+	for i := range w.hosts {
+		h := &w.hosts[i]
+		if set>>i&1 == 0 || h.replica == nil {
+			continue
+		}
+		hit |= 1 << i
+		h.stop(why)
+		w.queue.push(w.now+n.duration(), eventStart, uint8(i), h.incarnation)
+	}
+	if hit != 0 {
+		w.fault(kind)
+		w.emitFault(-1, uint64(kind), 0, set, 0, false, setText(hit))
+	}
+}
+
+func (n *nemesis) pauseProcess(v int) {
+	h := &n.w.hosts[v]
+	if h.replica == nil || h.paused {
+		return
+	}
+	nanos := n.duration()
+	if h.role.role == core.RoleLeader && nanos > electionNanos(n.w.scenario) {
+		n.w.mark(check.MarkLeaderPaused)
+	}
+	n.slot(FaultPause, v, nanos)
+	h.pause()
+}
+
+func (n *nemesis) slow(kind FaultKind, v int) {
+	w := n.w
+	h := &w.hosts[v]
+	d := &h.disk.device
+	if kind == FaultApplySlow || kind == FaultApplyStall {
+		d = &h.applier
+	}
+	nanos := n.duration()
+	if kind == FaultDiskSlow || kind == FaultApplySlow {
+		d.slowUntil = w.now + nanos
+		d.slowFactor = w.source.ChooseLog(n.times, 4, 256)
+		n.slotFor(kind, v, nanos, fmt.Sprintf("%d times slower", d.slowFactor))
+	} else {
+		n.slot(kind, v, nanos)
+		d.stalledUntil = max(d.stalledUntil, w.now+nanos)
+	}
+}
+
+func (n *nemesis) skew(kind FaultKind, v int) {
+	w := n.w
+	h := &w.hosts[v]
+	if kind == FaultClockJump {
+		timeout := electionNanos(w.scenario)
+		nanos := w.source.ChooseLog(n.times, timeout/8, timeout*32)
+		if nanos > timeout {
+			w.mark(check.MarkClockJump)
+		}
+		w.fault(kind)
+		w.emitFault(v, uint64(kind), 0, nanos, 0, false, replicaText(uint64(v)+1)+", ahead by "+secondsText(nanos))
+		h.jump(nanos)
+		return
+	}
+	for i := range n.faults {
+		if f := &n.faults[i]; f.used && int(f.host) == v && f.rate != 0 {
+			return // one at a time
+		}
+	}
+	nanos, percent := n.duration(), uint64(0)
+	switch kind {
+	case FaultClockFast:
+		percent = w.source.ChooseRange(n.times, 110, 800)
+	case FaultClockSlow:
+		percent = w.source.ChooseRange(n.times, 10, 90)
+	}
+	f := &n.faults[n.slotFor(kind, v, nanos, fmt.Sprintf("at %d %%", percent))]
+	f.rate = h.clock.rate
+	h.setRate(f.rate * percent / 100)
+}
+
+// end handles an eventEnd.
+func (n *nemesis) end(slot uint32) {
+	f := &n.faults[slot]
+	if !f.used {
+		return
+	}
+	if f.kind == FaultSwizzle && !n.swizzleOn(f, slot) || f.kind == FaultDepose && !n.continueDepose(slot) {
+		return
+	}
+	n.undo(f, slot)
+}
+
+// undo ends a fault.
+func (n *nemesis) undo(f *fault, slot uint32) {
+	w := n.w
+	w.emitWith(TraceFaultEnd, int(f.host), uint64(f.kind), uint64(slot), 0, 0, func() string { return f.what })
+	if n.partition == slot+1 {
+		n.partition = 0
+		w.network.Partition(nil)
+		for i := range w.clients {
+			w.clients[i].reach = 1<<len(w.hosts) - 1
+		}
+	}
+	switch {
+	case f.kind == FaultDepose:
+		if f.at == 0 {
+			n.unclogLeader(netsim.End(f.host), false)
+		}
+	case f.kind == FaultClog:
+		n.released = w.network.Unclog(w.now, f.from, f.to, n.released[:0])
+		w.release(n.released)
+	case f.kind == FaultPause:
+		if h := &w.hosts[f.host]; h.paused {
+			h.resume()
+			w.touched(h.index)
+		}
+	case f.rate != 0:
+		w.hosts[f.host].setRate(f.rate)
+	}
+	*f = fault{}
+	n.free = append(n.free, slot)
+}
+
+// heal ends all faults, and begins no more.
+func (n *nemesis) heal() {
+	n.stopped = true
+	n.disarm()
+	for slot := range n.faults {
+		if f := &n.faults[slot]; f.used {
+			n.undo(f, uint32(slot))
+		}
+	}
+}
+
+// faultWeights are how often, relative to each other, the nemesis begins faults.
+var faultWeights = [FaultCount]uint32{
+	FaultSplit: 5, FaultIsolate: 6, FaultOneWay: 3, FaultBridge: 3, FaultRing: 2, FaultMatrix: 3,
+	FaultClog: 3, FaultSwizzle: 2, FaultDepose: 6,
+	FaultCrash: 6, FaultPowerOne: 4, FaultPowerMinority: 2, FaultPowerMajority: 4, FaultPowerAll: 3,
+	FaultPause: 5, FaultDiskSlow: 2, FaultDiskStall: 3, FaultDiskFail: 3, FaultApplySlow: 2, FaultApplyStall: 3,
+	FaultClockFast: 2, FaultClockSlow: 2, FaultClockStop: 1, FaultClockJump: 2,
+}

@@ -1,0 +1,233 @@
+package sim
+
+import (
+	"fmt"
+	"math/bits"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// setRules puts the packet faults of the scenario into effect.
+func (w *world) setRules() {
+	s := w.scenario
+	l := &s.Links
+	on := func(k FaultKind, weight uint32) uint32 {
+		if s.Faults.Has(k) {
+			return weight
+		}
+		return 0
+	}
+	weights := netsim.Weights{
+		Lost:       on(FaultLoss, l.Loss),
+		Duplicated: on(FaultDuplicate, l.Duplicate),
+		Reordered:  on(FaultReorder, l.Reorder),
+		Straggling: on(FaultStraggle, l.Straggle),
+		Corrupted:  on(FaultCorrupt, l.Corrupt),
+	}
+	sum := weights.Lost + weights.Duplicated + weights.Reordered + weights.Straggling + weights.Corrupted
+	if sum == 0 {
+		w.network.SetRules()
+		return
+	}
+	weights.OnTime = 10_000 - min(sum, 9_000)
+	w.network.SetRules(netsim.Rule{
+		Links: netsim.All(len(w.hosts)), Weights: weights, Reorder: l.ReorderNanos, Straggle: l.StraggleNanos,
+	})
+}
+
+// part begins a partition, which replaces the previous one, and decides on which side
+// each client is.
+func (n *nemesis) part(kind FaultKind, chosen int) {
+	w := n.w
+	size := w.installed // a replica that is installed later is on all sides
+	voters := bits.OnesCount64(w.electorate())
+	var m netsim.Matrix
+	switch kind {
+	case FaultIsolate:
+		m = netsim.Isolate(size, netsim.End(n.victim(chosen)))
+	case FaultSplit:
+		// With the leader on the smaller side, logs diverge.
+		m = netsim.TwoSides(size, n.some(chosen, 1+w.source.Choose(n.victims, max(voters-1, 1))))
+	case FaultOneWay:
+		// Replicas that are heard and do not hear, or hear and are not heard.
+		side := n.some(chosen, 1+w.source.Choose(n.victims, max(voters-1, 1)))
+		if all := uint64(1)<<size - 1; side != all && w.source.Chance(n.victims, 1, 2) {
+			side = all &^ side
+		}
+		m = netsim.OneWay(size, side)
+	case FaultBridge:
+		m = netsim.ShapeBridge.Draw(w.source, n.victims, size)
+	case FaultRing:
+		m = []netsim.Shape{netsim.ShapeRing, netsim.ShapeChain, netsim.ShapeStar}[w.source.Choose(n.victims, 3)].
+			Draw(w.source, n.victims, size)
+	default:
+		m = netsim.ShapeAny.Draw(w.source, n.victims, size)
+	}
+	nanos := n.duration()
+	n.partition = n.slotFor(kind, -1, nanos, linksText(m)) + 1
+	w.network.Partition(m)
+	n.partClients(m)
+}
+
+// partClients puts each client on the side of one replica, or lets it reach all of them.
+func (n *nemesis) partClients(m netsim.Matrix) {
+	w := n.w
+	mode := w.source.Choose(n.victims, 4)
+	for i := range w.clients {
+		c := &w.clients[i]
+		reach := uint64(1)<<len(w.hosts) - 1
+		at := -1
+		switch {
+		case mode == 1, mode == 3:
+			at = w.source.Choose(n.victims, w.installed)
+		case mode == 2 && w.leader() >= 0:
+			at = w.leader()
+		}
+		if at >= 0 {
+			reach = 0
+			for j := range w.hosts {
+				if j >= len(m) || m.Both(netsim.End(at), netsim.End(j)) {
+					reach |= 1 << j
+				}
+			}
+		}
+		c.setReach(reach)
+	}
+}
+
+func (n *nemesis) clog(chosen int) {
+	w := n.w
+	from := n.victim(chosen)
+	to := w.source.Choose(n.victims, w.installed)
+	if to == from {
+		to = (to + 1) % w.installed
+	}
+	if to == from {
+		return
+	}
+	for i := range n.faults {
+		if f := &n.faults[i]; f.used && f.kind == FaultClog && f.from == netsim.End(from) && f.to == netsim.End(to) {
+			return
+		}
+	}
+	f := &n.faults[n.slotFor(FaultClog, -1, n.duration(), fmt.Sprintf("r%d to r%d", from+1, to+1))]
+	f.from, f.to = netsim.End(from), netsim.End(to)
+	w.network.Clog(f.from, f.to)
+}
+
+func (n *nemesis) swizzle() {
+	for i := range n.faults {
+		if f := &n.faults[i]; f.used && f.kind == FaultSwizzle {
+			return
+		}
+	}
+	plan := netsim.DrawSwizzle(n.w.source, n.victims, n.w.installed)
+	what := endsText(plan.Clog) + " clogged one after another, released in the order " + endsText(plan.Unclog)
+	n.faults[n.slotFor(FaultSwizzle, -1, 0, what)].plan = plan
+}
+
+// swizzleOn does the next step of the plan, and reports whether it was the last.
+func (n *nemesis) swizzleOn(f *fault, slot uint32) bool {
+	w := n.w
+	k := len(f.plan.Clog)
+	if f.at < k {
+		w.network.ClogEnd(f.plan.Clog[f.at])
+	} else {
+		n.released = w.network.UnclogEnd(w.now, f.plan.Unclog[f.at-k], n.released[:0])
+		w.release(n.released)
+	}
+	f.at++
+	if f.at == 2*k {
+		return true
+	}
+	w.queue.push(w.now+1+n.duration()/uint64(2*k), eventEnd, 0, slot)
+	return false
+}
+
+// depose cuts a leader off, so that the others elect a new one, and sends clients to the old
+// one, to provoke stale reads. What its peers had answered before the cut reaches it bit by
+// bit, so that it believes for as long as possible that it is still followed.
+func (n *nemesis) depose(chosen int) {
+	w := n.w
+	leader := w.leader()
+	if chosen >= 0 && w.hosts[chosen].role.role == core.RoleLeader {
+		leader = chosen
+	}
+	if leader < 0 {
+		return
+	}
+	for i := range n.faults {
+		if f := &n.faults[i]; f.used && f.kind == FaultDepose {
+			return
+		}
+	}
+	for p := range w.hosts {
+		if p != leader {
+			w.network.Clog(netsim.End(p), netsim.End(leader))
+		}
+	}
+	n.slotFor(FaultDepose, leader, n.eighths(3), "the leader, is cut off for some election timeouts. Before that, messages to it are held back")
+	if w.scenario.Faults.Has(FaultClockSlow) && w.source.Chance(n.victims, 1, 4) {
+		n.skew(FaultClockSlow, leader)
+	}
+}
+
+// eighths draws a time up to so many eighths of the least election timeout.
+func (n *nemesis) eighths(most uint64) uint64 {
+	return electionNanos(n.w.scenario) * most / 256 * uint64(1+n.w.source.Choose(n.times, 32))
+}
+
+// deposeSteps is how many steps the plan of depose has: about four election timeouts.
+const deposeSteps = 12
+
+// continueDepose does the next step of the plan, and reports whether it was the last.
+func (n *nemesis) continueDepose(slot uint32) bool {
+	w := n.w
+	f := &n.faults[slot]
+	leader := netsim.End(f.host)
+	if f.at == 0 {
+		n.partition = slot + 1
+		w.network.Partition(netsim.Isolate(len(w.hosts), leader))
+		n.unclogLeader(leader, true)
+	}
+	if f.at++; f.at == deposeSteps {
+		return true
+	}
+	// It may be asked to resign while the others elect another one, and then has to say which.
+	if w.scenario.Operator.EveryNanos != 0 && w.hosts[f.host].role.role == core.RoleLeader && w.source.Chance(w.stream("depose/resign", 0, 0), 1, 8) {
+		n.operator.send(plan.OpResign, int(f.host), core.Change{}, 0)
+	}
+	// Some clients reach only the deposed leader, and some only the other replicas.
+	for i := range w.clients {
+		c := &w.clients[i]
+		switch w.source.Choose(n.victims, 4) {
+		case 1:
+			c.target = int(leader)
+			c.setReach(1 << leader)
+		case 2:
+			c.setReach((1<<len(w.hosts) - 1) &^ (1 << leader))
+		}
+	}
+	w.queue.push(w.now+n.eighths(6), eventEnd, 0, slot)
+	return false
+}
+
+// unclogLeader releases what a leader's peers have sent it, with delays if late is set,
+// so that it arrives bit by bit.
+func (n *nemesis) unclogLeader(leader netsim.End, late bool) {
+	w := n.w
+	n.released = n.released[:0]
+	for p := range w.hosts {
+		if p != int(leader) {
+			n.released = w.network.Unclog(w.now, netsim.End(p), leader, n.released)
+		}
+	}
+	if late {
+		for i := range n.released {
+			n.released[i].At += n.eighths(20)
+		}
+	}
+	w.release(n.released)
+}

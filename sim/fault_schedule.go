@@ -1,0 +1,275 @@
+package sim
+
+import (
+	"math/bits"
+	"strconv"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A schedule is a list of faults and changes written by hand: cut this replica after five
+// seconds, then crash that one. It is part of a scenario, in addition to what the nemesis
+// and the operator do, and mostly instead of them. Whatever it leaves open (what a power
+// loss takes, which replica a client asks) is decided by the seed.
+//
+// Replicas are named "r1", "r2" and so on, "all", or by their role when the step is done:
+// "leader" is the replica that leads in the highest term, "followers" are all others. A
+// step that names one of these roles waits until there is a leader.
+
+// directed does the steps of a schedule.
+type directed struct {
+	w        *world
+	operator *operator
+	nemesis  *nemesis
+	stopped  bool
+	closed   [64]uint64 // by replica: the peers that it does not reach, as bits
+	rates    []uint64   // of the clocks, before a step changed them; zero: none did
+	undo     []undoing
+}
+
+// undoing is a step that ends after a while.
+type undoing struct {
+	step     int
+	act      plan.Action
+	set      uint64 // replicas
+	peers    uint64
+	outgoing bool // links: from set to peers
+	incoming bool // links: from peers to set
+}
+
+func (d *directed) begin() {
+	w := d.w
+	d.rates = make([]uint64, len(w.hosts))
+	for i := range w.scenario.Schedule {
+		w.queue.push(w.scenario.Schedule[i].AtNanos, eventDirect, 0, uint32(i))
+	}
+}
+
+func (d *directed) handle(e event) {
+	if e.kind == eventDirect {
+		d.step(int(e.arg))
+	} else {
+		d.end(int(e.arg))
+	}
+}
+
+// step handles an eventDirect.
+func (d *directed) step(i int) {
+	w := d.w
+	if d.stopped {
+		return
+	}
+	p := &w.scenario.Schedule[i]
+	a, err := plan.ActionNamed(p.Do)
+	if err != nil {
+		panic("sim: " + err.Error()) // Check refuses such a name
+	}
+	set, ok1 := d.who(p.Replicas)
+	peers, ok2 := d.who(p.Peers)
+	target, ok3 := d.who([]string{p.Target}[:min(len(p.Target), 1)])
+	if !ok1 || !ok2 || !ok3 || plan.OperationOf[a] != 0 && w.leader() < 0 {
+		w.queue.push(w.now+w.scenario.TickNanos, eventDirect, 0, uint32(i))
+		return
+	}
+	if len(p.Peers) == 0 {
+		peers = 1<<len(w.hosts) - 1
+	}
+	if a == plan.ActConnect && len(p.Replicas) == 0 {
+		set = peers
+	}
+	u := undoing{i, plan.UndoneBy[a], set, peers, a != plan.ActCutIn, a != plan.ActCutOut}
+	d.do(a, p, &u, target)
+	if u.act != plan.ActionCount && p.ForNanos != 0 {
+		d.undo = append(d.undo, u)
+		w.queue.push(w.now+p.ForNanos, eventDirectEnd, 0, uint32(len(d.undo)-1))
+	}
+}
+
+// who returns the replicas with these names, as bits. It is not ok if a name needs a
+// leader and there is none.
+func (d *directed) who(names []string) (set uint64, ok bool) {
+	w := d.w
+	for _, name := range names {
+		leader := w.leader()
+		switch {
+		case name == plan.WhoAll:
+			set |= w.machines()
+		case name != plan.WhoLeader && name != plan.WhoFollowers:
+			n, _ := strconv.Atoi(name[1:])
+			set |= 1 << (n - 1)
+		case leader < 0:
+			return 0, false
+		case name == plan.WhoLeader:
+			set |= 1 << leader
+		default:
+			set |= w.machines() &^ (1 << leader)
+		}
+	}
+	return set, true
+}
+
+// do carries out an action.
+func (d *directed) do(a plan.Action, p *Step, u *undoing, target uint64) {
+	w := d.w
+	w.emit(TraceDirected, -1, uint64(u.step), uint64(a), u.set, u.peers)
+	switch {
+	case a == plan.ActCut || a == plan.ActCutOut || a == plan.ActCutIn || a == plan.ActConnect:
+		d.link(u, a != plan.ActConnect)
+		return
+	case plan.OperationOf[a] != 0:
+		d.change(plan.OperationOf[a], u.set)
+		return
+	}
+	for i := range w.hosts {
+		if u.set>>i&1 != 0 {
+			d.doTo(&w.hosts[i], a, p, target)
+		}
+	}
+}
+
+// doTo carries out an action on one replica.
+func (d *directed) doTo(h *host, a plan.Action, p *Step, target uint64) {
+	w := d.w
+	switch a {
+	case plan.ActCrash:
+		h.stop(downCrash)
+	case plan.ActPowerLoss:
+		h.stop(downPower)
+	case plan.ActStart:
+		if h.index < w.installed {
+			h.start()
+			w.touched(h.index)
+		}
+	case plan.ActPause:
+		h.pause()
+	case plan.ActResume:
+		if h.paused {
+			h.resume()
+			w.touched(h.index)
+		}
+	case plan.ActDiskFail:
+		h.writes.failing = true
+	case plan.ActDiskSlow:
+		h.disk.slowUntil, h.disk.slowFactor = w.now+p.ForNanos, p.Factor
+	case plan.ActApplySlow:
+		h.applier.slowUntil, h.applier.slowFactor = w.now+p.ForNanos, p.Factor
+	case plan.ActDiskStall:
+		h.disk.stalledUntil = max(h.disk.stalledUntil, w.now+p.ForNanos)
+	case plan.ActApplyStall:
+		h.applier.stalledUntil = max(h.applier.stalledUntil, w.now+p.ForNanos)
+	case plan.ActClockRate:
+		if d.rates[h.index] == 0 {
+			d.rates[h.index] = h.clock.rate
+		}
+		h.setRate(p.RatePPM)
+	case plan.ActClockJump:
+		h.jump(p.JumpNanos)
+	case plan.ActTransfer:
+		id := core.ReplicaID(0)
+		if target != 0 {
+			id = core.ReplicaID(bits.TrailingZeros64(target) + 1)
+		}
+		d.operator.send(plan.OpTransfer, h.index, core.Change{}, id)
+	case plan.ActCampaign:
+		d.operator.send(plan.OpCampaign, h.index, core.Change{}, 0)
+	case plan.ActResign:
+		d.operator.send(plan.OpResign, h.index, core.Change{}, 0)
+	}
+}
+
+// link closes or opens links, and replaces any partition of the nemesis by all that are
+// closed.
+func (d *directed) link(u *undoing, closed bool) {
+	w := d.w
+	each := func(from, to uint64) {
+		for i := range w.hosts {
+			switch {
+			case from>>i&1 == 0:
+			case closed:
+				d.closed[i] |= to &^ (1 << i)
+			default:
+				d.closed[i] &^= to
+			}
+		}
+	}
+	if u.outgoing {
+		each(u.set, u.peers)
+	}
+	if u.incoming {
+		each(u.peers, u.set)
+	}
+	rows := make([]uint64, len(w.hosts))
+	all := uint64(0)
+	for i := range rows {
+		rows[i] = ^d.closed[i]
+		all |= d.closed[i]
+	}
+	d.nemesis.partition = 0
+	if all == 0 {
+		w.network.Partition(nil)
+		return
+	}
+	w.network.Partition(netsim.FromRows(rows))
+}
+
+// change asks the leader for one change with an operation for each of these replicas. A
+// replica to be added is installed first: it starts at once, with no configuration.
+func (d *directed) change(kind confchange.OperationKind, set uint64) {
+	w := d.w
+	var c core.Change
+	for i := range w.hosts {
+		if set>>i&1 == 0 {
+			continue
+		}
+		c.Operations = append(c.Operations, core.Operation{Kind: kind, ID: core.ReplicaID(i + 1)})
+		if kind == confchange.AddVoter || kind == confchange.AddLearner {
+			for ; w.installed <= i; w.installed++ {
+				w.restart(w.installed, 0)
+			}
+		}
+	}
+	ask := [...]plan.Request{confchange.AddVoter: plan.OpAddVoter, confchange.AddLearner: plan.OpAddLearner,
+		confchange.Promote: plan.OpPromote, confchange.Demote: plan.OpDemote, confchange.Remove: plan.OpRemove}[kind]
+	d.operator.send(ask, w.leader(), c, 0)
+}
+
+// end handles an eventDirectEnd.
+func (d *directed) end(i int) {
+	if d.stopped {
+		return
+	}
+	u := &d.undo[i]
+	if u.act == plan.ActClockRate {
+		d.restoreClocks(u.set)
+		return
+	}
+	d.do(u.act, &Step{}, u, 0)
+}
+
+func (d *directed) restoreClocks(set uint64) {
+	for i, rate := range d.rates {
+		if set>>i&1 != 0 && rate != 0 {
+			d.w.hosts[i].setRate(rate)
+			d.rates[i] = 0
+		}
+	}
+}
+
+// heal restores the clocks, resumes paused processes and does no further steps. The world
+// heals links and disks, and starts the replicas that are down.
+func (d *directed) heal() {
+	d.stopped = true
+	if len(d.w.scenario.Schedule) == 0 {
+		return
+	}
+	d.restoreClocks(^uint64(0))
+	for i := range d.w.hosts {
+		if h := &d.w.hosts[i]; h.paused {
+			h.resume()
+			d.w.touched(i)
+		}
+	}
+}

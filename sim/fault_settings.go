@@ -1,0 +1,157 @@
+package sim
+
+import (
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// settings changes what replicas were configured with. A change of timeouts has two rounds. In the first, every replica is told the new
+// ones; those that start in the meantime still read the old ones, and have to be told. Then the new ones are what replicas read at their
+// start, and in the second round each is told that all others know them.
+type settings struct {
+	w       *world
+	details choice.Stream
+	times   choice.Stream
+	next    timing
+	round   int      // of the change under way; zero: there is none
+	told    []uint32 // by position: the incarnation that was told in this round
+	healed  bool
+}
+
+func (s *settings) begin() {
+	w := s.w
+	s.details = w.stream("settings/detail", 0, 0)
+	s.times = w.stream("settings/time", 0, 0)
+	s.told = make([]uint32, len(w.hosts))
+	if w.scenario.Settings.EveryNanos != 0 {
+		w.queue.push(s.pause(), eventSettings, 0, 0)
+	}
+}
+
+func (s *settings) handle(e event) {
+	if e.kind == eventSettings {
+		s.move()
+	} else {
+		s.configure(&s.w.hosts[e.who], e.arg)
+	}
+}
+
+func (s *settings) pause() uint64 {
+	return s.w.now + s.w.scenario.Settings.EveryNanos/8*uint64(1+s.w.source.Choose(s.times, 16))
+}
+
+// move handles an eventSettings: one replica is told something.
+func (s *settings) move() {
+	w := s.w
+	if s.round == 0 && s.healed {
+		return
+	}
+	s.advance()
+	if s.round == 1 && s.next != w.timeouts && w.source.Chance(w.stream("settings/back", 0, 0), 1, 8) {
+		s.next = w.timeouts // somebody has thought better of it
+		clear(s.told)
+	}
+	for k, from := 0, w.source.Choose(s.details, w.installed); k < w.installed; k++ {
+		i := (from + k) % w.installed
+		if h := &w.hosts[i]; h.replica != nil && (s.round == 0 || s.told[i] != h.incarnation) {
+			w.queue.push(w.now, eventConfigure, uint8(i), h.incarnation)
+			break
+		}
+	}
+	w.queue.push(s.pause(), eventSettings, 0, 0)
+}
+
+// advance goes on to the next round when every replica runs and was told.
+func (s *settings) advance() {
+	w := s.w
+	other := timing{w.scenario.Settings.ElectionTicks, w.scenario.Settings.HeartbeatTicks}
+	if other.election == 0 {
+		return
+	}
+	for i := range w.hosts[:w.installed] {
+		if h := &w.hosts[i]; s.round != 0 && !h.retired && (h.replica == nil || s.told[i] != h.incarnation) {
+			return
+		}
+	}
+	clear(s.told)
+	switch s.round {
+	case 0:
+		s.round = 1
+		if s.next = other; w.timeouts == other {
+			s.next = timing{w.scenario.ElectionTicks, w.scenario.HeartbeatTicks}
+		}
+	case 1:
+		s.round, w.timeouts = 2, s.next
+	case 2:
+		s.round = 0
+		w.mark(check.MarkTimeoutsChanged)
+	}
+}
+
+// configure tells a replica new limits, and the timeouts of the round.
+func (s *settings) configure(h *host, incarnation uint32) {
+	if h.incarnation != incarnation || h.replica.Halted() != nil {
+		return
+	}
+	now := h.replica.Settings()
+	now.Limits = s.limits()
+	if s.round != 0 {
+		now.ElectionTicks, now.HeartbeatTicks, now.Everywhere = s.next.election, s.next.heartbeat, s.round == 2
+		s.told[h.index] = h.incarnation
+	}
+	h.w.emit(TraceSettings, h.index, uint64(now.ElectionTicks), uint64(now.HeartbeatTicks), flag(now.Everywhere), uint64(now.Limits.Reads))
+	if err := h.replica.Configure(now); err != nil {
+		h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf("it refuses %+v: %v", now, err))
+		return
+	}
+	if wrong := now; h.w.source.Choose(s.details, 8) == 1 {
+		wrong.ElectionTicks, wrong.Everywhere = now.ElectionTicks+1, true
+		if h.replica.Configure(wrong) == nil || h.replica.Settings().ElectionTicks != now.ElectionTicks {
+			h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf("it accepts %+v, which not every replica can have been told", wrong))
+		}
+	}
+	h.w.mark(check.MarkLimitsChanged)
+	h.configured.told = timing{now.ElectionTicks, now.HeartbeatTicks}
+	if now.Everywhere {
+		h.configured.agreed = h.configured.told
+	}
+	h.monitor.reconfigured()
+}
+
+// limits draws limits: those of the scenario, or smaller and larger ones while there are faults. Entries stay as large as they may be.
+func (s *settings) limits() core.Limits {
+	l := core.Limits(s.w.scenario.Limits)
+	if s.healed {
+		return l
+	}
+	draw := func(lo, hi uint64) uint64 { return s.w.source.ChooseLog(s.details, lo, hi) }
+	switch s.w.source.Choose(s.details, 6) {
+	case 1:
+		l.Reads = uint32(draw(1, 64))
+	case 2:
+		l.InflightMessages, l.InflightBytes = uint32(draw(1, 64)), draw(256, 1<<20)
+	case 3:
+		l.UnappliedBytes, l.ApplyBytes = draw(512, 1<<20), draw(64, 64<<10)
+	case 4:
+		l.TrailingBytes = draw(64, 64<<10)
+	case 5:
+		l.MessageBytes, l.ChunkBytes = draw(64, 64<<10), uint32(draw(128, 64<<10))
+	}
+	return l
+}
+
+// heal has every replica told the limits of the scenario. A change of timeouts that is under way goes on to its end.
+func (s *settings) heal() {
+	s.healed = true
+	if s.w.scenario.Settings.EveryNanos == 0 {
+		return
+	}
+	for i := range s.w.hosts {
+		if h := &s.w.hosts[i]; h.replica != nil {
+			s.w.queue.push(s.w.now, eventConfigure, uint8(i), h.incarnation)
+		}
+	}
+}

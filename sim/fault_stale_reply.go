@@ -1,0 +1,48 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+)
+
+// What comes too late must change nothing: a report that the replica has had already, and an answer to a process that has ended. Most such
+// answers are told by a number that only grows. But the requests for a read index are counted from one again by each process, so an old
+// answer does harm only if it meets a request of the same number. That is rare, so the network sees to it.
+
+// staleReplies delivers the ReadIndex response for one process to the next process on the same host.
+type staleReplies struct {
+	past []pastAnswer // by host
+}
+
+// A pastAnswer is the response to the first ReadIndex request of a process.
+type pastAnswer struct {
+	bytes       []byte
+	from        uint8
+	incarnation uint32
+}
+
+// sawDelivery implements messageObserver. It keeps the response to a first request.
+func (s *staleReplies) sawDelivery(h *host, m *core.Message, p *packet) {
+	if r := &m.ReadIndexResponse; m.Kind == core.KindReadIndexResponse && r.ID.Counter == 1 && r.Refused == core.RefusedNone {
+		past := &s.past[h.index]
+		*past = pastAnswer{append(past.bytes[:0], p.bytes...), p.from, h.incarnation}
+	}
+}
+
+// meetAnswer has the answer to an earlier process arrive now, as a duplicate that was on its way for long.
+func (s *staleReplies) sawSend(h *host, m *core.Message) {
+	w, past := h.w, &s.past[h.index]
+	if m.Kind != core.KindReadIndex || m.ReadIndex.ID.Counter != 1 || len(past.bytes) == 0 || past.incarnation == h.incarnation ||
+		w.phase != phaseFaults {
+		return
+	}
+	slot := w.packets.take()
+	p := &w.packets.slots[slot]
+	p.bytes = append(p.bytes[:0], past.bytes...)
+	p.kind, p.from = packetMessage, past.from
+	w.queue.push(w.now, eventPacket, uint8(h.index), slot)
+	if w.sink != nil {
+		w.tellReleased(&netsim.Released{Packet: netsim.Packet{To: netsim.End(h.index), Handle: uint64(slot)}, Delivery: netsim.Delivery{At: w.now, Copy: true}})
+	}
+	past.bytes = past.bytes[:0]
+}

@@ -1,0 +1,129 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// heal ends all faults, as far as the scenario allows. From here on links lose nothing
+// and take less than half a heartbeat interval, clocks agree within a tenth, disks and
+// state machines answer within a tick, and all replicas but a minority run. A disk that
+// is slow for the whole run stays slow: the cluster has to recover all the same. Replicas
+// that are left down, and links that are left cut, stay so for good.
+func (w *world) heal() {
+	s := w.scenario
+	w.enter(phaseHealed)
+	w.monitor.healing()
+	latency := max(heartbeatNanos(s)/2, 2)
+	for _, d := range w.faults.toHeal {
+		d.heal()
+	}
+	w.release(w.network.Heal(w.now, latency, nil))
+	w.queue.hasten(eventPacket, w.now+latency) // stragglers too
+	for i := range w.hosts {
+		w.hosts[i].heal()
+	}
+	w.saveNanos, w.restoreNanos = min(w.saveNanos, s.TickNanos), min(w.restoreNanos, s.TickNanos)
+	w.queue.hasten(eventSave, w.now+w.saveNanos) // those under way too
+	w.startAll()
+	w.leaveCut()
+	// A command may have to wait for two writes of a slow disk, the one under way and its
+	// own, at the leader or at a follower. A client with less patience would never get an
+	// answer.
+	w.timeoutNanos = max(min(w.timeoutNanos, 2*electionNanos(s)), 4*s.SlowDisk.SyncNanos)
+	for i := range w.clients {
+		c := &w.clients[i]
+		c.reach = 1<<len(w.hosts) - 1
+		for h := range c.conns {
+			if c.conns[h].Heal(w.now, latency) {
+				c.tellCut(h)
+			}
+		}
+		c.deadline = min(c.deadline, w.now+w.timeoutNanos)
+		if c.state == clientIdle {
+			c.wake(w.now + uint64(i)*s.TickNanos)
+		}
+	}
+}
+
+// heal ends the faults of both devices of a host. Work under way takes no longer than any
+// work after it.
+func (h *host) heal() {
+	w := h.w
+	d, a := &h.disk, &h.applier
+	d.device.heal(w.scenario.TickNanos)
+	a.heal(w.scenario.TickNanos)
+	h.writes.failing = false
+	if h.replica == nil {
+		return
+	}
+	if h.writes.syncing != h.writes.synced {
+		d.plan(h, eventDisk, d.takes(w, 0))
+	}
+	if h.work.busy {
+		a.plan(h, eventTask, a.takes(w, 0))
+	}
+}
+
+// startAll starts all replicas that are down, and stops the minority that is to stay
+// down.
+func (w *world) startAll() {
+	set := w.machines()
+	var order []int
+	for i := range w.hosts {
+		if set>>i&1 != 0 {
+			order = append(order, i)
+		}
+	}
+	leave := min(w.scenario.LeaveDown, (len(order)-1)/2)
+	if leave > 0 {
+		choice.Shuffle(w.source, w.stream("leave-down", 0, 0), order)
+	}
+	// After changes of members, a minority of the machines may be more than a minority of
+	// the voters.
+	standings := w.checker.Standings()
+	for _, i := range order {
+		standings[i].Up = !w.hosts[i].out && !w.hosts[i].lost
+	}
+	for k, i := range order {
+		h := &w.hosts[i]
+		if k < leave && standings[i].Up {
+			standings[i].Up = false
+			if !check.MayStall(standings, check.AllLinks(len(w.hosts))) {
+				h.stop(downCrash)
+				continue
+			}
+			standings[i].Up = true
+		}
+		h.start()
+		w.touched(i)
+	}
+}
+
+// leaveCut leaves some links cut for good, if the scenario says so and the cluster can
+// still make progress.
+func (w *world) leaveCut() {
+	n := len(w.hosts)
+	w.links = check.AllLinks(n)
+	if w.scenario.LeaveCut == "" {
+		return
+	}
+	st := w.stream("leave-cut", 0, 0)
+	var m netsim.Matrix
+	for shape := range netsim.Shapes {
+		if shape.String() == w.scenario.LeaveCut {
+			m = shape.Draw(w.source, st, w.installed)
+		}
+	}
+	l := check.AllLinks(n)
+	for i := range m {
+		l[i] &= m[i] | ^uint64(0)<<len(m)
+	}
+	if m == nil || check.MayStall(w.checker.Standings(), l) {
+		return
+	}
+	w.links = l
+	w.network.Partition(m)
+	w.tell(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true, Detail: linksText(m) + ", for good"})
+}

@@ -1,0 +1,78 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// newTestWorld is a world as Run makes it, before anything has happened.
+func newTestWorld(t *testing.T, o *Options) *world {
+	t.Helper()
+	w := &world{options: o, result: &Result{Seed: o.Seed}}
+	w.build()
+	return w
+}
+
+// quietWorld is a world without faults, some time after its start.
+func quietWorld(t *testing.T, seed uint64, change func(*Scenario)) (*world, *[]TraceEvent) {
+	t.Helper()
+	s := Bench()
+	s.Faults = 0
+	if change != nil {
+		change(&s)
+	}
+	var events []TraceEvent
+	w := newTestWorld(t, &Options{Seed: seed, Scenario: &s, Trace: func(e *TraceEvent) { events = append(events, *e) }})
+	w.startHosts()
+	w.runUntil(1e9)
+	if w.failure != nil {
+		t.Fatalf("%+v", *w.failure)
+	}
+	if w.leader() < 0 {
+		t.Fatal("no leader within a second without faults")
+	}
+	return w, &events
+}
+
+// calm is a scenario in which nothing goes wrong but for what the operator
+// does, and the operator asks for these.
+func calm(kinds ...plan.Request) Scenario {
+	s := Bench()
+	s.Faults = 0
+	s.FaultNanos = 10e9
+	s.Spares = 6
+	s.Operator = OperatorScenario{EveryNanos: 150e6, Requests: make([]uint32, plan.OpCount), Repeat: 20, Anywhere: 10, Conditional: 30, Retire: 50}
+	for _, k := range kinds {
+		s.Operator.Requests[k] = 4
+	}
+	return s
+}
+
+// passes runs a scenario with a few seeds, wants these marks of all runs
+// together, and returns all of them.
+func passes(t *testing.T, s Scenario, want ...check.Mark) (marks check.Marks) {
+	t.Helper()
+	for seed := range uint64(6) {
+		r := Run(&Options{Seed: seed, Scenario: &s})
+		if r.Verdict != Passed {
+			t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
+		}
+		marks.Add(&r.Marks)
+	}
+	for _, m := range want {
+		if marks[m] == 0 {
+			t.Errorf("never reached: %v", m)
+		}
+	}
+	return marks
+}
+
+// These give tests the implementations behind the engine's interfaces.
+
+func (w *world) nemesis() *nemesis        { return w.faults.owner[eventMove].(*nemesis) }
+func (w *world) operator() *operator      { return w.faults.owner[eventOperate].(*operator) }
+func (w *world) loss() *loss              { return w.faults.owner[eventLoss].(*loss) }
+func (w *world) cluster() *clusterMonitor { return w.monitor.(*clusterMonitor) }
+func (h *host) checks() *replicaMonitor   { return h.monitor.(*replicaMonitor) }

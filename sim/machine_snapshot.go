@@ -1,0 +1,138 @@
+package sim
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// Snapshot implements replica.StateMachine. Those of two replicas in the same state differ, as they may: the chunks of
+// one must not be mixed with those of the other.
+func (m *tracedMachine) Snapshot() io.WriterTo {
+	own := m.machine.Snapshot()
+	s := own
+	if m.h.w.scenario.StateElsewhere {
+		s = elsewhere{m.h.w, m.task.Snapshot.EntryID, s}
+	} else {
+		s = named{s, byte(m.h.index)}
+	}
+	if n := m.h.w.scenario.HugeBytes; n > 0 {
+		s = huge{s, m.h.w, n}
+	}
+	m.snapshots++
+	return closing{s, own, m}
+}
+
+// Restore implements replica.StateMachine.
+func (m *tracedMachine) Restore(r io.Reader) error {
+	if m.task.Snapshot.IsZero() {
+		m.renew()
+		return nil
+	}
+	if m.h.w.scenario.HugeBytes > 0 {
+		var front [8]byte
+		if _, err := io.ReadFull(r, front[:]); err != nil {
+			return err
+		}
+		if _, err := io.CopyN(io.Discard, r, int64(binary.LittleEndian.Uint64(front[:]))); err != nil {
+			return err
+		}
+	}
+	if m.h.w.scenario.StateElsewhere {
+		r = bytes.NewReader(m.h.w.states[m.task.Snapshot.EntryID])
+	} else if _, err := io.CopyN(io.Discard, r, 1); err != nil {
+		return err
+	}
+	return m.machine.Restore(r)
+}
+
+// closing is a snapshot that has to be closed, and then closes the state machine's own, if that has to be.
+type closing struct {
+	io.WriterTo
+	own     io.WriterTo
+	machine *tracedMachine
+}
+
+// Close implements io.Closer.
+func (s closing) Close() error {
+	s.machine.snapshots--
+	if c, ok := s.own.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// named is a snapshot with the name of its replica in front: those of the same state need not have the same bytes.
+type named struct {
+	io.WriterTo
+	name byte
+}
+
+// WriteTo implements io.WriterTo.
+func (s named) WriteTo(w io.Writer) (int64, error) {
+	if n, err := w.Write([]byte{s.name}); err != nil {
+		return int64(n), err
+	}
+	n, err := s.WriterTo.WriteTo(w)
+	return 1 + n, err
+}
+
+// elsewhere is a snapshot without bytes. A state machine may have its state at a place that all replicas share, and then the position of
+// a snapshot says which state it is. With Scenario.StateElsewhere the world is that place.
+type elsewhere struct {
+	w     *world
+	at    core.EntryID
+	state io.WriterTo
+}
+
+// WriteTo implements io.WriterTo.
+func (e elsewhere) WriteTo(io.Writer) (int64, error) {
+	var b bytes.Buffer
+	_, err := e.state.WriteTo(&b)
+	e.w.states[e.at] = b.Bytes()
+	return 0, err
+}
+
+// hugeBytes is the size from which a snapshot counts as huge.
+const hugeBytes = 64 << 10
+
+// huge is a snapshot that is filled up to a multiple of so many bytes, with meaningless ones in front. Their number comes first.
+type huge struct {
+	io.WriterTo
+	w     *world
+	bytes uint64
+}
+
+// WriteTo implements io.WriterTo.
+func (s huge) WriteTo(w io.Writer) (int64, error) {
+	var state bytes.Buffer
+	if _, err := s.WriterTo.WriteTo(&state); err != nil {
+		return 0, err
+	}
+	n := s.bytes - (8+uint64(state.Len()))%s.bytes
+	all := int64(0)
+	for _, b := range [...][]byte{binary.LittleEndian.AppendUint64(nil, n), s.w.filler(n), state.Bytes()} {
+		n, err := w.Write(b)
+		if all += int64(n); err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// noiseBytes is how many bytes of a huge snapshot cannot be compressed.
+const noiseBytes = 256 << 10
+
+// filler returns n bytes that nobody may change: noise, and then zeros.
+func (w *world) filler(n uint64) []byte {
+	if uint64(len(w.front)) < n {
+		w.front = make([]byte, n)
+		for i := 0; i+8 <= min(len(w.front), noiseBytes); i += 8 {
+			binary.LittleEndian.PutUint64(w.front[i:], digest.Finish(uint64(i)+1))
+		}
+	}
+	return w.front[:n]
+}

@@ -1,0 +1,16 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// Replicas restart from snapshots without bytes, and send them to others.
+func TestStateElsewhere(t *testing.T) {
+	s := Bench()
+	s.StateElsewhere, s.SnapshotBytes, s.Limits.TrailingBytes, s.FaultNanos = true, 4<<10, 0, 5e9
+	passes(t, s, check.MarkSnapshotTaken, check.MarkSnapshotInstalled)
+	s.HugeBytes = hugeBytes
+	passes(t, s, check.MarkSnapshotHuge)
+}

@@ -1,0 +1,110 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
+)
+
+// A clusterMonitor is the runMonitor. It holds what the checks of all replicas share.
+type clusterMonitor struct {
+	*world
+
+	ledger  ledger
+	origins []origin         // by operation
+	applied []appliedCommand // in log order
+	repeats int              // how many of applied were retries without an effect
+	logTime logTime
+
+	invariants invariants
+	recovery   check.Recovery
+	steady     steadyLeader
+	spending   spending
+	drilled    drilled
+
+	trials     trials
+	frames     trial.Connection
+	framesFrom int // the host whose messages are written to frames
+}
+
+func newClusterMonitor(w *world) *clusterMonitor {
+	cm := &clusterMonitor{world: w}
+	cm.clockChanged(0)
+	cm.framesFrom = w.source.Choose(w.stream("frames/from", 0, 0), w.scenario.Replicas)
+	w.checker = check.New(checkerWorld{cm})
+	if w.options.ChecksOff || w.options.ClientsOnly {
+		w.checker.Off()
+	}
+	cm.trials.begin(w)
+	cm.newInvariants()
+	return cm
+}
+
+func (cm *clusterMonitor) expect(operations int) {
+	cm.checker.Grow(operations)
+	cm.origins = make([]origin, 0, operations)
+	cm.applied = make([]appliedCommand, 0, operations)
+	cm.ledger.grow(operations)
+}
+
+func (cm *clusterMonitor) afterEvent(host int) { cm.checker.AfterEvent(host) }
+
+func (cm *clusterMonitor) checkView() { cm.checkInvariants(false) }
+
+func (cm *clusterMonitor) transmitted(from int, m *core.Message, encoded []byte, arrivals []netsim.Delivery) {
+	if from == cm.framesFrom {
+		cm.frames.Put(encoded)
+	}
+	if cm.spending.on {
+		cm.spending.sent(from, int(m.To)-1, m, arrivals)
+	}
+}
+
+func (cm *clusterMonitor) healing() { cm.recovery = check.Recovery{HealedAt: cm.now} }
+
+// finish checks that the replicas have converged on a state with everything acknowledged, unless their disks have lost
+// too much for that, that each could restart, and that the clients' history is linearizable.
+func (cm *clusterMonitor) finish() {
+	reach := uint64(0)
+	if leader, standings := cm.checker.Leader(), cm.checker.Standings(); leader >= 0 && !check.MayStall(standings, cm.links) {
+		reach = check.WithinReach(standings, cm.links, leader)
+	}
+	cm.checker.AtEnd(reach)
+	cm.checkInvariants(true)
+	cm.recount()
+	cm.hosts[cm.framesFrom].failIf(PropertyFrames, cm.frames.Check(cm.source))
+	if cm.failure == nil {
+		cm.checkStartsAgain()
+	}
+	if cm.failure == nil {
+		cm.judge()
+		cm.maybeTryState()
+	}
+}
+
+// recount has each replica, and each state machine that can, compare what it counts with what there is: a count that is off by a little
+// with each request stops a cluster only after a long time.
+func (cm *clusterMonitor) recount() {
+	for i := range cm.hosts {
+		h := &cm.hosts[i]
+		if h.replica == nil {
+			continue
+		}
+		err := h.replica.CheckInvariants()
+		if m, ok := h.machine.machine.(interface{ CheckInvariants() error }); ok && err == nil {
+			err = m.CheckInvariants()
+		}
+		if err != nil {
+			cm.failAt(Safety, i, check.PropertyInvariants, err.Error())
+		}
+	}
+}
+
+// drilled is what has come of a drill: who was told of the address that a member was given, and whether a barrier was passed.
+type drilled struct {
+	id      core.ReplicaID
+	address string
+	told    uint64 // replicas, as bits
+	passed  bool
+}

@@ -1,0 +1,347 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A replicaMonitor is the hostMonitor of one host. It feeds the checker of package check, and does the checks that need
+// more than the protocol state: that the replica does what it is asked, in time, and reports the truth about it. This
+// file has the calls from the engine, and the other monitor_*.go files have the checks, by subject.
+type replicaMonitor struct {
+	*host
+	cluster *clusterMonitor
+	observed
+}
+
+// observed is what a monitor knows of the current process. Times are in ticks of the host's clock.
+type observed struct {
+	announced core.EntryID // the configuration that the replica last reported to its host
+
+	did  uint64 // counts the replica's messages and writes
+	gave uint64 // counts its tasks and answers
+	seen uint64 // did+gave at the end of the previous event
+	vain uint64 // counts wake-ups at which the replica had nothing to do
+
+	saveErr error // the error of the last SaveFailed call
+
+	// transferTag is the tag of an unanswered transfer or resignation, or zero. It was requested at transferAt.
+	transferTag, transferAt uint64
+
+	// campaigned records when the last pre-vote began, and how many random timeouts the replica had drawn by then.
+	campaigned struct{ at, number uint64 }
+
+	reads     readWaits
+	readsWait bool // reads were waiting when the current ticks became due
+	refusal   refusal
+}
+
+func (mon *replicaMonitor) fail(p check.Property, format string, args ...any) {
+	mon.w.failAt(Safety, mon.index, p, fmt.Sprintf(format, args...))
+}
+
+func (mon *replicaMonitor) beforeStart() {
+	mon.observed = observed{}
+	mon.maybeTryDisk()
+}
+
+func (mon *replicaMonitor) afterStart() {
+	mon.announced = mon.replica.Core().SoftState().Configuration
+	mon.cluster.spending.on = false
+	mon.w.checker.OnRestart(mon.index)
+	mon.w.checker.OnKept(mon.index, mon.machine.applied)
+}
+
+func (mon *replicaMonitor) afterStop(lostWrites bool) {
+	if lostWrites {
+		mon.w.checker.OnPowerLoss(mon.index)
+	} else {
+		mon.w.checker.OnCrash(mon.index)
+	}
+}
+
+func (mon *replicaMonitor) ticksDue(n uint64) {
+	// A user's layer may hold answers back, so the time that reads wait says nothing about the replica.
+	if mon.readsWait = mon.reads.out > mon.reads.queried && mon.layer == nil; mon.readsWait {
+		mon.reads.look(mon.replica.Core(), mon.clock.delivered-n)
+	}
+	if mon.w.scenario.Sleepy && n > 1 {
+		mon.checkSleep(n)
+	}
+}
+
+func (mon *replicaMonitor) passTicks(n uint64, jitter uint32, withJitter bool) {
+	mon.tick(uint32(min(n, 1<<30)), jitter, withJitter)
+	if mon.readsWait {
+		mon.reads.check(mon.host)
+	}
+	if mon.transferTag != 0 {
+		mon.checkTransferAnswered()
+	}
+}
+
+func (mon *replicaMonitor) passMessage(m *core.Message) {
+	if mon.cluster.trials.due(m.Kind) {
+		mon.maybeTryCore(m)
+	}
+	mon.w.checker.OnReceive(mon.index, m)
+	mon.react(m)
+}
+
+func (mon *replicaMonitor) passRead(tag uint64, q *request) {
+	byLease, query := q.reading == readByLease, q.bytes // an immediate answer clears q
+	mon.noteRead(q)
+	before := mon.room()
+	mon.refusal = refusal{tag: tag}
+	mon.read(tag, q)
+	if byLease {
+		mon.w.checker.OnLease(mon.index, &q.asked, mon.w.scenario.LeaseDriftPPM)
+	}
+	mon.checkRead(&before, query)
+}
+
+func (mon *replicaMonitor) noteRead(q *request) {
+	q.asked = mon.w.checker.OnRead(mon.index, q.reading == readByLease)
+	q.ticks = mon.clock.delivered
+	mon.reads.noteRead(q.ticks)
+}
+
+func (mon *replicaMonitor) commandArrived() { mon.w.checker.OnPropose(mon.index) }
+
+// passProposals also records which entries the proposals became. Those that were not refused at once are in the log,
+// in order.
+func (mon *replicaMonitor) passProposals(proposals []core.Proposal) {
+	before := mon.room()
+	mon.refusal = refusal{tag: proposals[0].Tag}
+	mon.proposing = true
+	mon.replica.ProposeBatch(proposals)
+	mon.proposing = false
+	mon.endTurn() // a layer may be holding refusals back
+	mon.checkProposed(&before, proposals[0].Data)
+
+	var s core.Status
+	mon.replica.Core().ReadStatus(&s)
+	last := before.last
+	for i := range proposals {
+		if _, q := mon.w.requests.find(proposals[i].Tag); q != nil {
+			last++
+			mon.cluster.ledger.add(core.EntryID{Term: s.Term, Index: last}, q.op, mon.cluster.allowed())
+		}
+	}
+	if last != s.Last.Index {
+		mon.fail(PropertyAccepted, "the accepted proposals end at index %d, but the log ends at %d", last, s.Last.Index)
+	}
+}
+
+func (mon *replicaMonitor) passAdmin(tag uint64, q *request) {
+	checker := mon.w.checker
+	checker.OnRequest(mon.index, q.operator.change.Operations)
+	switch q.operator.ask {
+	case plan.OpResign:
+		checker.OnResign(mon.index)
+	case plan.OpBarrier:
+		mon.noteRead(q)
+	}
+	mon.administer(tag, &q.operator)
+	checker.OnRequested(mon.index)
+	if q.out && (q.operator.ask == plan.OpTransfer || q.operator.ask == plan.OpResign) {
+		mon.transferTag, mon.transferAt = tag, mon.clock.delivered
+	}
+}
+
+// repeatCompletionOneIn is the number of writes after which one completion is reported again, out of order.
+const repeatCompletionOneIn = 256
+
+// passCompleted sometimes repeats the previous completion after the new one, which must change nothing.
+func (mon *replicaMonitor) passCompleted(previous uint64) {
+	seq := mon.writes.told
+	mon.w.checker.OnCompleted(mon.index, seq)
+	mon.reads.releasing = true
+	mon.replica.Completed(seq, nil)
+	mon.reads.releasing = false
+	if previous/repeatCompletionOneIn == seq/repeatCompletionOneIn || mon.replica.Halted() != nil {
+		return
+	}
+	mon.replica.Completed(previous, nil)
+	if err := mon.replica.CheckInvariants(); err != nil {
+		mon.fail(check.PropertyInvariants, "after it was notified again that write %d is durable: %v", previous, err)
+	}
+}
+
+// passSaved checks that the replica has closed the snapshot, and that it reports a failed save at once.
+func (mon *replicaMonitor) passSaved(t *replica.Task) {
+	err := t.Err() // Applied returns the task to the replica
+	if n := mon.machine.snapshots; n != 0 {
+		mon.fail(PropertyPromises, "it has saved a snapshot, and %d of its state machine are not closed", n)
+	}
+	mon.saveErr = nil
+	mon.replica.Applied(t)
+	if !errors.Is(mon.saveErr, err) && mon.replica.Halted() == nil {
+		mon.fail(check.PropertyTrueEvents, "a snapshot was saved with the error %v, but its host was told: %v", err, mon.saveErr)
+	}
+}
+
+func (mon *replicaMonitor) passSnapshotRequest() {
+	mon.w.checker.OnTakeSnapshot(mon.index)
+	mon.replica.TakeSnapshot()
+}
+
+// checkNotHalted fails the run if the replica does something although it has halted.
+func (mon *replicaMonitor) checkNotHalted(what string) {
+	if mon.lingers {
+		mon.w.failAt(Safety, mon.index, PropertyHalted, what)
+	}
+}
+
+// Send implements replica.Host.
+func (mon *replicaMonitor) Send(m *core.Message) {
+	mon.did++
+	mon.checkNotHalted("it sends a message")
+	if mon.layer == nil { // otherwise sentToLayer has seen m
+		mon.w.checker.OnSend(mon.index, m)
+	}
+	if m.Kind == core.KindReadIndex {
+		mon.reads.noteRequest(m, mon.clock.delivered)
+	}
+	mon.host.Send(m)
+}
+
+func (mon *replicaMonitor) sentToLayer(m *core.Message) { mon.w.checker.OnSend(mon.index, m) }
+
+// Submit implements replica.Host.
+func (mon *replicaMonitor) Submit(wr *replica.Write) {
+	mon.did++
+	mon.checkNotHalted("it writes")
+	mon.host.Submit(wr)
+	mon.w.checker.OnSubmit(mon.index, wr)
+}
+
+// Apply implements replica.Host.
+func (mon *replicaMonitor) Apply(t *replica.Task) {
+	mon.gave++
+	mon.checkNotHalted("it has something to apply")
+	mon.w.checker.OnTask(mon.index, t)
+	mon.reads.noteQueries(t)
+	mon.host.Apply(t)
+}
+
+// Answer implements replica.Host.
+func (mon *replicaMonitor) Answer(a *replica.Answer) {
+	_, q := mon.requestFor(a)
+	if q == nil {
+		mon.host.Answer(a) // fails the run
+		return
+	}
+	mon.gave++
+	mon.checkOutcome(q, a)
+	if a.Kind == replica.AnswerApplied {
+		mon.cluster.spending.checkTimely(mon.host, q)
+	}
+	mon.refusal.note(a)
+	if a.Read {
+		mon.reads.noteAnswer(a)
+	}
+	if q.operator.ask == plan.OpNone || q.read {
+		mon.w.checker.OnAnswer(mon.index, a, q.bytes, q.asked)
+	} else {
+		mon.w.checker.OnAnswered(mon.index, a)
+	}
+	if q.operator.ask == plan.OpNone {
+		mon.host.Answer(a)
+		return
+	}
+	admin := q.operator // the host clears q
+	mon.host.Answer(a)
+	mon.checkAdminAnswer(&admin, a)
+}
+
+// Members implements replica.Host.
+func (mon *replicaMonitor) Members(c *core.Configuration) {
+	mon.w.checker.OnMembers(mon.index, c)
+	// The founding configuration has the same EntryID as the empty one.
+	if c.EntryID == mon.announced && len(mon.members.Voters) > 0 {
+		mon.fail(check.PropertyTrueEvents, "it reports the members of configuration %v to its host again", c.EntryID)
+	}
+	mon.announced = c.EntryID
+	if d := &mon.cluster.drilled; d.id != 0 && c.Member(d.id).Address == d.address {
+		d.told |= 1 << mon.index
+	}
+	mon.host.Members(c)
+}
+
+// Event implements replica.Host.
+func (mon *replicaMonitor) Event(e core.Event) {
+	mon.host.Event(e)
+	mon.w.checker.OnEvent(mon.index, e)
+	switch {
+	case e.Kind == core.EventDiskStalled:
+		mon.cluster.noteStalledDisk(mon.host)
+	case e.Kind == core.EventEntriesMissing && !mon.w.hosts[e.Replica-1].torn:
+		mon.fail(check.PropertyTrueEvents, "replica %d reports that replica %d misses entries, but its disk has lost nothing",
+			mon.id, e.Replica)
+	}
+}
+
+// SaveFailed implements replica.Host.
+func (mon *replicaMonitor) SaveFailed(err error, ticks uint64) {
+	mon.saveErr = err
+	mon.host.SaveFailed(err, ticks)
+	mon.w.checker.OnSaveFailed(mon.index, ticks)
+}
+
+func (mon *replicaMonitor) snapshotRejected(s *core.Snapshot) {
+	mon.w.checker.OnSnapshotFailed(mon.index, s)
+}
+
+func (mon *replicaMonitor) applied(e *core.Entry, time uint64, reply []byte) {
+	m := mon.machine.machine
+	mon.cluster.noteApplied(mon.host, e, time)
+	mon.failIf(PropertySessions, mon.w.inspector.CheckApplied(m))
+	mon.w.checker.OnApply(mon.index, e.Index, time, e, reply, m.Digest())
+}
+
+// ranTask is called after a task that has successfully applied entries or restored a snapshot.
+func (mon *replicaMonitor) ranTask(t *replica.Task) {
+	w, m := mon.w, &mon.machine
+	if t.Kind == replica.TaskApply {
+		op, err := w.inspector.Watch(m.machine, m.applied.Index, w.now)
+		if mon.failIf(PropertyWatch, err); op >= 0 {
+			mon.cluster.returned(op, origin{uint8(mon.index), m.restored, m.applied.Index})
+		}
+	} else if w.failure == nil {
+		w.checker.OnInstall(mon.index, t.Snapshot)
+	}
+}
+
+func (mon *replicaMonitor) halted(e *replica.HaltError) { mon.w.checker.OnError(mon.index, e) }
+
+func (mon *replicaMonitor) idle(s core.SoftState) {
+	switch r := mon.replica; {
+	case r.Leader() != s.Leader:
+		mon.fail(check.PropertyTrueEvents, "it says that replica %d leads, but follows replica %d", r.Leader(), s.Leader)
+	case len(mon.members.Voters) == 0 && len(r.Core().Configuration().Voters) > 0:
+		mon.fail(check.PropertyTrueEvents, "it has learnt who the members are, and its host knows of none")
+	case mon.announced != s.Configuration:
+		mon.fail(check.PropertyTrueEvents, "it last reported the members of configuration %v to its host, but not those of %v",
+			mon.announced, s.Configuration)
+	}
+	before, now := mon.role, role{s.Role, s.Term, s.Leader}
+	if now == before {
+		return
+	}
+	if now.electedSince(before) {
+		mon.checkHeartbeatDue()
+	} else if now.role == core.RolePreCandidate && before.role != core.RolePreCandidate {
+		mon.checkFreshTimeout()
+	}
+	if before.role == core.RoleLeader {
+		mon.cluster.noteStoppedLeading(mon.host, mon.successor)
+	}
+}
+
+func (mon *replicaMonitor) reconfigured() { mon.checkHeartbeatDue() }

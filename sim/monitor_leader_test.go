@@ -1,0 +1,97 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// healedOffice is a healed world of three whose leader is settled.
+func healedOffice(t *testing.T) (*world, *host) {
+	t.Helper()
+	s := Bench()
+	s.Faults, s.FaultNanos, s.Links.BytesPerSecond = 0, 1e9, 0
+	o := &Options{Seed: 1, Scenario: &s}
+	w := newTestWorld(t, o)
+	w.startHosts()
+	w.runUntil(s.FaultNanos)
+	w.heal()
+	for range 6 * s.ElectionTicks {
+		w.runUntil(w.now + s.TickNanos)
+		w.cluster().observeSteadyLeader()
+	}
+	if w.failure != nil || !w.cluster().steady.settled {
+		t.Fatalf("nobody is settled: %+v, %+v", w.cluster().steady, w.failure)
+	}
+	return w, &w.hosts[w.cluster().steady.leader]
+}
+
+// A leader that goes unasked, or takes its disk for dead, is a violation;
+// one that was asked to go is none, nor is a replica that holds no office.
+func TestOfficeIsKept(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		wrong bool
+		do    func(w *world, leader *host)
+	}{
+		{"it steps down", true, func(w *world, l *host) { w.cluster().noteStoppedLeading(l, 0) }},
+		{"it takes its disk for dead", true, func(w *world, l *host) { l.monitor.Event(core.Event{Kind: core.EventDiskStalled, Replica: l.id}) }},
+		{"it hands over", false, func(w *world, l *host) { w.cluster().noteStoppedLeading(l, l.id%3+1) }},
+		{"it has resigned", false, func(w *world, l *host) {
+			w.checker.OnResign(l.index)
+			w.cluster().noteStoppedLeading(l, 0)
+		}},
+		{"a follower takes its disk for dead", false, func(w *world, l *host) { w.cluster().noteStalledDisk(&w.hosts[(l.index+1)%3]) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w, l := healedOffice(t)
+			tt.do(w, l)
+			if got := w.failure != nil && w.failure.Property == PropertyLeaderKept.Name; got != tt.wrong {
+				t.Errorf("a violation: %v, want %v; %+v", got, tt.wrong, w.failure)
+			}
+		})
+	}
+}
+
+// Where a leader may be lost for another reason, nobody is settled.
+func TestOfficeIsNotDemanded(t *testing.T) {
+	for name, spoil := range map[string]func(w *world, s *Scenario, l *host){
+		"narrow links":           func(_ *world, s *Scenario, _ *host) { s.Links.BytesPerSecond = 1 << 20 },
+		"links that stay cut":    func(_ *world, s *Scenario, _ *host) { s.LeaveCut = "ring" },
+		"rare heartbeats":        func(_ *world, s *Scenario, _ *host) { s.HeartbeatTicks = s.ElectionTicks - 1 },
+		"a disk as good as dead": func(_ *world, s *Scenario, _ *host) { s.SlowDisk.SyncNanos = 5 * electionNanos(s) },
+		"a disk that was lost":   func(_ *world, _ *Scenario, l *host) { l.lost = true },
+		"a follower elsewhere":   func(w *world, _ *Scenario, l *host) { w.hosts[(l.index+1)%3].role.leader = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, l := healedOffice(t)
+			if spoil(w, w.scenario, l); w.cluster().followedByAll(l.index) {
+				t.Error("it is held to its office")
+			}
+		})
+	}
+}
+
+// A disk that takes longer than an election timeout for each write, forever, costs
+// nobody the office: not its own replica, and not the leader that it follows.
+func TestOfficeIsKeptWithASlowDisk(t *testing.T) {
+	for name, priorities := range map[string][]uint8{"of the leader": {0, 3}, "of the follower": {3, 0}} {
+		t.Run(name, func(t *testing.T) {
+			s := Bench()
+			s.Faults, s.FaultNanos, s.Links.BytesPerSecond, s.Traffic.RatePerSecond = 0, 5e9, 0, 2
+			s.Replicas, s.Priorities = 2, priorities
+			s.SlowDisk = SlowDiskScenario{Replica: 2, SyncNanos: 2 * electionNanos(&s)}
+			w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})
+			w.startHosts()
+			w.runUntil(s.FaultNanos)
+			w.heal()
+			for w.failure == nil && w.now < s.FaultNanos+30e9 {
+				w.runUntil(w.now + s.TickNanos)
+				w.cluster().observeSteadyLeader()
+			}
+			if w.failure != nil || !w.cluster().steady.settled || priorities[w.cluster().steady.leader] == 0 {
+				t.Errorf("nobody leads for two election timeouts, or not for good: %+v, %+v", w.cluster().steady, w.failure)
+			}
+		})
+	}
+}

@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// Clients repeat what was refused for want of room. So a replica that refuses too much, or what it will never accept, is not noticed by
+// what they see. But each such refusal has a condition (core.RefusalReason, core.Limits), which is easily looked at.
+
+// refusal is what became of a request that a replica may refuse at once.
+type refusal struct {
+	tag    uint64
+	reason core.RefusalReason // none: it was not refused
+}
+
+func (r *refusal) note(a *replica.Answer) {
+	if a.Tag == r.tag && a.Kind == replica.AnswerRefused {
+		r.reason = a.Reason
+	}
+}
+
+// room is how much room a replica has, before a request.
+type room struct {
+	limits    core.Limits
+	unapplied uint64
+	reads     int        // that wait there, of peers too
+	last      core.Index // of its log
+}
+
+func (mon *replicaMonitor) room() room {
+	c := mon.replica.Core()
+	var s core.Status
+	c.ReadStatus(&s)
+	return room{c.Settings().Limits, c.UnappliedBytes(), max(mon.reads.out-mon.reads.queried, s.ReadsWaiting), s.Last.Index}
+}
+
+// checkProposed fails the run if a command was refused although there was room, or accepted without.
+func (mon *replicaMonitor) checkProposed(before *room, command []byte) {
+	l, e := &before.limits, core.Entry{Data: command}
+	large := uint64(len(command)) > l.EntryBytes
+	// What waits may exceed the limit by one command, or there could be some that no leader ever accepts.
+	full := before.unapplied > 0 && before.unapplied+e.Bytes() > l.UnappliedBytes
+	switch got := mon.refusal.reason; {
+	case got == core.RefusedTooLarge && !large, got == core.RefusedUnappliedFull && !full, got == core.RefusedNone && (large || full):
+		mon.fail(PropertyRoom, "a command of %d bytes was answered: %v; %d bytes were waiting, and its limits are %+v", len(command), got, before.unapplied, *l)
+	}
+}
+
+// checkRead fails the run if a read was refused although there was room for another.
+func (mon *replicaMonitor) checkRead(before *room, query []byte) {
+	if mon.refusal.reason != core.RefusedReadsFull {
+		return
+	}
+	bytes := uint64(len(query))
+	for i := range mon.w.requests.slots {
+		if q := &mon.w.requests.slots[i]; q.out && q.read && int(q.host) == mon.index {
+			bytes += uint64(len(q.bytes))
+		}
+	}
+	if l := &before.limits; before.reads == 0 || before.reads < int(l.Reads) && bytes <= l.UnappliedBytes {
+		mon.fail(PropertyRoom, "a query of %d bytes was refused as one too many, but only %d others were waiting, of %d bytes; its limits are %+v",
+			len(query), before.reads, bytes-uint64(len(query)), before.limits)
+	}
+}

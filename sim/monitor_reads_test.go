@@ -1,0 +1,32 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A follower that hears its leader, and is not heard by it, refuses a read in time. Had it been asked a few ticks earlier, that would be
+// too late, and a violation.
+func TestReadsAreRefusedInTime(t *testing.T) {
+	for _, earlier := range []uint64{0, 3} {
+		w, _ := quietWorld(t, 1, func(s *Scenario) { s.Traffic.RatePerSecond = 1 })
+		leader := w.leader()
+		h := &w.hosts[(leader+1)%len(w.hosts)]
+		links := netsim.TwoSides(len(w.hosts), 0)
+		links[h.index] &^= 1 << leader
+		w.network.Partition(links)
+		w.operator().send(plan.OpBarrier, h.index, core.Change{}, 0)
+		w.runUntil(w.now + 2*w.scenario.TickNanos)
+		if h.checks().reads.out != 1 {
+			t.Fatalf("%d reads wait", h.checks().reads.out)
+		}
+		h.checks().reads.asked -= earlier
+		w.runUntil(w.now + 3*electionNanos(w.scenario))
+		if late := w.failure != nil && w.failure.Property == PropertyReadsRefused.Name; late != (earlier > 0) || !late && h.checks().reads.out != 0 {
+			t.Errorf("asked %d ticks earlier: %d reads wait, and %+v", earlier, h.checks().reads.out, w.failure)
+		}
+	}
+}

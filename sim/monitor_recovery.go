@@ -1,0 +1,133 @@
+package sim
+
+import (
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// recover runs the healed cluster until it has recovered, and fails the run if that takes
+// too long.
+func (cm *clusterMonitor) awaitRecovery() {
+	p := cm.pace()
+	bound := p.BoundNanos()
+	cm.result.RecoveryBoundTicks = p.Ticks(bound)
+	deadline := cm.now + min(bound, never/4)
+	for !cm.over() && cm.now < deadline {
+		cm.runUntil(min(cm.now+cm.scenario.TickNanos, deadline))
+		cm.recovery.Observe(cm.checker, cm.links, cm.now, cm.probeAnswered, cm.settled())
+		cm.observeSteadyLeader()
+		if cm.recovery.Done() && cm.quiet() {
+			cm.result.RecoveryTicks = p.Ticks(cm.recovery.Nanos())
+			return
+		}
+	}
+	if cm.over() || check.MayStall(cm.checker.Standings(), cm.links) {
+		return
+	}
+	missing := cm.recovery.Missing()
+	if cm.recovery.Done() {
+		missing = "a client was not answered"
+	}
+	cm.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended at %s",
+		missing, p.Ticks(bound), secondsText(cm.recovery.HealedAt)))
+}
+
+// settled reports whether the leader has nothing left to finish: no joint or uncommitted
+// configuration, no transfer, and no planned promotion of a learner within its reach. It
+// also has to be a voter itself, or about to become one.
+func (cm *clusterMonitor) settled() bool {
+	l := cm.leader()
+	if l < 0 {
+		return false
+	}
+	raft := cm.hosts[l].replica.Core()
+	st, c := raft.Status(), raft.Configuration()
+	if st.Successor != 0 || st.Commit < c.Index || c.IsJoint() || !c.Votes(st.ID) && !c.Promotes(st.ID) {
+		return false
+	}
+	promotes := false
+	for _, op := range c.Planned {
+		if op.Kind == confchange.Promote {
+			if !cm.inTouch(l, op.ID) {
+				return true // the whole plan waits for this replica forever
+			}
+			promotes = true
+		}
+	}
+	if !promotes {
+		return true
+	}
+	next := c.Enter()
+	silent := 0
+	for _, id := range next.Voters {
+		if !cm.inTouch(l, id) {
+			silent++
+		}
+	}
+	// The leader does not enter a configuration in which nothing could be committed.
+	return 2*silent >= len(next.Voters)
+}
+
+// inTouch reports whether a replica exchanges messages with the leader, and counts.
+func (cm *clusterMonitor) inTouch(leader int, id core.ReplicaID) bool {
+	h := &cm.hosts[int(id)-1]
+	return h.index == leader || h.replica != nil && !h.lost && cm.links.Both(leader, h.index)
+}
+
+// quiet reports whether no client waits and no replica owes an answer.
+func (cm *clusterMonitor) quiet() bool {
+	for i := range cm.clients {
+		if cm.clients[i].state != clientIdle {
+			return false
+		}
+	}
+	for i := range cm.requests.slots {
+		if cm.requests.slots[i].out {
+			return false
+		}
+	}
+	return true
+}
+
+// pace returns how fast the healed cluster can work. Data that a replica lacks moves as
+// fast as the slowest of these allows: the link, or one window of appends or one chunk of
+// a snapshot per round trip.
+func (cm *clusterMonitor) pace() *check.Pace {
+	s := cm.scenario
+	p := &check.Pace{ElectionTicks: s.ElectionTicks, TickNanos: s.TickNanos, SlowestTickNanos: s.TickNanos, SyncNanos: s.SlowDisk.SyncNanos}
+	owed := uint64(0)
+	for i := range cm.hosts {
+		h := &cm.hosts[i]
+		if h.clock.rate != 0 {
+			p.SlowestTickNanos = max(p.SlowestTickNanos, mulDiv(s.TickNanos, plan.ClockExact, h.clock.rate))
+		}
+		d := h.disk.memory.Durable()
+		bytes := d.Snapshot.Size
+		if h.replica != nil {
+			c := h.replica.Core()
+			st := c.Status()
+			for j := st.First; j <= st.Last.Index; j++ {
+				if e, ok := c.Entry(j); ok {
+					bytes += e.Bytes()
+				}
+			}
+		}
+		owed = max(owed, bytes)
+	}
+	// A snapshot that is still to be taken may be just as huge.
+	p.OwedBytes = owed + s.HugeBytes
+	// A round trip, with a sync and a task at either end, and with one write of the slow
+	// disk if there is one: each chunk of a snapshot waits for the previous one.
+	trip := heartbeatNanos(s) + 4*s.TickNanos + p.SyncNanos
+	l := &s.Limits
+	window := min(l.InflightBytes, uint64(l.InflightMessages)*l.MessageBytes, uint64(l.ChunkBytes), l.ApplyBytes)
+	p.BytesPerSecond = max(mulDiv(max(window, 64), 1e9, trip), 1)
+	if b := s.Links.BytesPerSecond; b != 0 {
+		p.BytesPerSecond = min(p.BytesPerSecond, b)
+	}
+	return p
+}

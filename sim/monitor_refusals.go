@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A client that gets a refusal acts on it: it looks for the leader where it says, waits, or gives up. So each answer is compared with the state of the
+// replica that gives it. A reason that depends on what others have said, or on timers, is held to what must be so at least: a transfer finds no
+// target only if no voter that the leader counts on is in touch. Want of room is in limits.go.
+
+// checkOutcome fails the run if an answer names another leader than the replica knows, or a reason that does not hold.
+func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
+	ask := q.operator.ask
+	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) || mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
+		return
+	}
+	raft := mon.replica.Core()
+	s := raft.SoftState()
+	want := s.Leader
+	if a.Reason == core.RefusedTransferring {
+		want = s.Successor
+	}
+	wrong := ""
+	if a.Leader != want {
+		wrong = fmt.Sprintf("replica %d leads or is to lead (0: none), but it knows of replica %d", a.Leader, want)
+	} else if a.Kind == replica.AnswerRefused {
+		if wrong = mon.unfounded(q, a.Reason); wrong != "" {
+			wrong = fmt.Sprintf("%q, but %s", a.Reason, wrong)
+		}
+	}
+	switch leads := s.Role == core.RoleLeader && mon.role.role == core.RoleLeader && raft.Status().Term == mon.role.term; {
+	case a.Kind == replica.AnswerUnknown && leads && !mon.machine.broken:
+		wrong = "nobody knows what becomes of the request, though it has led all the time"
+	case a.Kind == replica.AnswerApplied && ask == plan.OpCampaign && s.Role == core.RoleFollower:
+		wrong = "it says that it campaigns, but it follows"
+	}
+	if wrong != "" {
+		mon.fail(PropertyOutcome, "it answers (%v): %s", a.Kind, wrong)
+	}
+}
+
+// unfounded returns why a reason does not hold, or "".
+func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) string {
+	raft := mon.replica.Core()
+	st := raft.Status()
+	leads := st.Role == core.RoleLeader
+	says := func(untrue bool, why string) string {
+		if untrue {
+			return why
+		}
+		return ""
+	}
+	if !q.mayGet(reason) {
+		return "such a request is never refused for that"
+	}
+	switch reason {
+	case core.RefusedTimeout:
+		return says(!mon.timedOut(), "no read has waited for two election timeouts")
+	case core.RefusedNotLeader:
+		return says(leads && !q.read, "it leads") // the leader that a read was sent on to may have said it
+	case core.RefusedNoLeader:
+		return says(st.Leader != 0, "it knows one")
+	case core.RefusedDiskStalled:
+		return says(st.Commit == st.Last.Index || mon.writes.told == mon.writes.submitted, "nothing waits for its disk")
+	case core.RefusedTermNotOpen:
+		term, _, _ := raft.Position(st.Commit)
+		return says(term == st.Term, "it has committed an entry of its term")
+	case core.RefusedNoTarget:
+		return mon.fitVoter(q.operator.target)
+	case core.RefusedNotVoter:
+		c := raft.Configuration()
+		// It may be installing a snapshot, or still remember a write that took long.
+		return says(c.Votes(mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost && st.Missing == (core.EntryID{}) &&
+			mon.writes.told == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
+	}
+	return mon.unfoundedChange(&q.operator.change, reason)
+}
+
+// mayGet reports whether such a request may be refused for this reason at all: the second column of docs/promises.md.
+func (q *request) mayGet(reason core.RefusalReason) bool {
+	var may []core.RefusalReason
+	switch ask := q.operator.ask; {
+	case q.read:
+		may = []core.RefusalReason{core.RefusedNoLeader, core.RefusedNotLeader, core.RefusedReadsFull, core.RefusedLeadershipLost, core.RefusedTimeout, core.RefusedTooLarge}
+	case ask == plan.OpNone:
+		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedTooLarge, core.RefusedUnappliedFull, core.RefusedDiskStalled}
+	case ask == plan.OpTransfer:
+		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedNoTarget, core.RefusedLeadershipLost, core.RefusedTransferAborted}
+	case ask == plan.OpCampaign:
+		may = []core.RefusalReason{core.RefusedNotVoter, core.RefusedLeaderHeard}
+	case ask == plan.OpResign:
+		may = []core.RefusalReason{core.RefusedTransferring}
+	default:
+		return reason == core.RefusedNotLeader || reason == core.RefusedTransferring || reason >= core.RefusedTermNotOpen && reason != core.RefusedDiskStalled
+	}
+	return slices.Contains(may, reason)
+}
+
+// fitVoter returns why there is somebody to transfer leadership to, or "".
+func (mon *replicaMonitor) fitVoter(only core.ReplicaID) (why string) {
+	c, least := mon.replica.Core().Configuration(), min(mon.configured.told.election, mon.configured.agreed.election)
+	mon.replica.Core().Peers(func(p *progress.Progress) {
+		if p.ID != mon.id && (only == 0 || p.ID == only) && slices.Contains(c.Voters, p.ID) &&
+			p.QuietTicks < least && p.State == progress.Replicate && !p.Unfit && !p.Lost {
+			why = fmt.Sprintf("replica %d is a voter, in touch and fit", p.ID)
+		}
+	})
+	return why
+}
+
+// unfoundedChange is unfounded for the reasons that concern only changes of members.
+func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.RefusalReason) string {
+	raft := mon.replica.Core()
+	c, st := raft.Configuration(), raft.SoftState()
+	some := func(is func(core.Operation) bool) bool { return slices.ContainsFunc(change.Operations, is) }
+	adds := func(op core.Operation) bool {
+		return op.Kind == confchange.AddVoter || op.Kind == confchange.AddLearner
+	}
+	holds := true
+	switch reason {
+	case core.RefusedChangePending:
+		holds = c.Index > st.Commit || c.IsJoint()
+	case core.RefusedConfigurationMoved:
+		holds = change.IfSet && change.If != c.EntryID
+	case core.RefusedNoChange:
+		holds = !some(adds)
+	case core.RefusedUsedID:
+		holds = some(func(op core.Operation) bool { return adds(op) && op.ID <= c.HighestID() })
+	case core.RefusedFarID:
+		holds = some(func(op core.Operation) bool { return adds(op) && op.ID > c.HighestID()+confchange.IDLeapMax })
+	case core.RefusedNoMember:
+		holds = some(func(op core.Operation) bool {
+			return !adds(op) && !c.Has(op.ID) || op.Kind == confchange.Promote && !learns(&c, op.ID) || op.Kind == confchange.Demote && !c.Votes(op.ID) && !c.Promotes(op.ID)
+		})
+	case core.RefusedTwice:
+		seen := map[core.ReplicaID]bool{}
+		holds = some(func(op core.Operation) bool {
+			again := seen[op.ID]
+			seen[op.ID] = true
+			return again
+		})
+	case core.RefusedNoVoters:
+		holds = some(func(op core.Operation) bool { return op.Kind == confchange.Remove || op.Kind == confchange.Demote })
+	case core.RefusedQuorumSilent:
+		silent, least := false, min(mon.configured.told.election, mon.configured.agreed.election)
+		raft.Peers(func(p *progress.Progress) { silent = silent || p.QuietTicks >= least || p.Missing || p.Lost })
+		holds = silent || some(adds)
+	}
+	if holds {
+		return ""
+	}
+	return fmt.Sprintf("%s does not say so, with %s in effect (committed: %t)", changeText(change), c.EntryID, c.Index <= st.Commit)
+}
+
+func learns(c *core.Configuration, id core.ReplicaID) bool { return c.Has(id) && !c.Votes(id) }
+
+// checkAdminAnswer checks the answer to an administrative request.
+func (mon *replicaMonitor) checkAdminAnswer(q *operatorPart, a *replica.Answer) {
+	if q.late && (a.Kind != replica.AnswerRefused || a.Reason != core.RefusedHalted) {
+		mon.fail(PropertyHalted, "it answers a request that came later: %v, %v", a.Kind, a.Reason)
+	}
+	switch done := a.Kind == replica.AnswerApplied; {
+	case q.ask == plan.OpTransfer && done && (a.Leader == 0 || q.target != 0 && a.Leader != q.target):
+		mon.fail(PropertyTransferAnswered,
+			"a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)", q.target, a.Leader)
+	case q.ask == plan.OpTransfer && done:
+		mon.w.checker.OnTransferred(mon.index, a.Leader, q.term)
+	case q.ask == plan.OpTransfer && a.Kind == replica.AnswerUnknown:
+		mon.fail(PropertyTransferAnswered, "a transfer was answered with an unknown outcome")
+	case q.ask == plan.OpResign && done:
+		mon.w.checker.OnResigned(mon.index)
+		if q.led && a.Leader != 0 {
+			mon.w.mark(check.MarkResigned)
+		}
+	case q.ask == plan.OpBarrier && done:
+		mon.cluster.drilled.passed = true
+	case q.ask == plan.OpInvalid && a.Kind != replica.AnswerRefused:
+		mon.fail(PropertyRefusal, "an invalid change was not refused, but answered: %v", a.Kind)
+	}
+}

@@ -1,0 +1,43 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+)
+
+// What a leader tells its host or a client is compared with what is so.
+func TestUntrueAnswers(t *testing.T) {
+	refuse := func(reason core.RefusalReason, leader core.ReplicaID) func(*host) {
+		return func(h *host) {
+			h.checks().checkOutcome(&request{read: reason == core.RefusedReadsFull}, &replica.Answer{Kind: replica.AnswerRefused, Reason: reason, Leader: leader})
+		}
+	}
+	leader := func() core.ReplicaID {
+		w, _ := quietWorld(t, 1, nil)
+		return core.ReplicaID(w.leader() + 1)
+	}()
+	for _, tt := range []struct {
+		name     string
+		property check.Property
+		do       func(*host)
+	}{
+		{"another leader", PropertyOutcome, refuse(core.RefusedReadsFull, leader%3+1)},
+		{"the leader does not lead", PropertyOutcome, refuse(core.RefusedNotLeader, leader)},
+		{"nobody to transfer to", PropertyOutcome, refuse(core.RefusedNoTarget, leader)},
+		{"no member to remove", PropertyOutcome, refuse(core.RefusedNoMember, leader)},
+		{"a reason that is never one for a command", PropertyOutcome, refuse(core.RefusedLeaderHeard, leader)},
+		{"a reason that holds", check.Property{}, refuse(core.RefusedReadsFull, leader)},
+		{"members that it has told", check.PropertyTrueEvents, func(h *host) { h.monitor.Members(&h.members) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w, _ := quietWorld(t, 1, nil)
+			tt.do(&w.hosts[w.leader()])
+			if got := w.failure; got == nil && tt.property.Name != "" || got != nil && got.Property != tt.property.Name {
+				t.Errorf("%+v, want %q", got, tt.property.Name)
+			}
+		})
+	}
+}

@@ -1,0 +1,123 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
+)
+
+// Some errors would end a run, or leave it nothing to demand: a host that reports nonsense, a directory that fails in the middle of a
+// start, an engine that changes a value. They happen in trials. A trial takes a copy of a core, a disk or a store as the run has left it,
+// lets the error happen there, and throws the copy away. So it meets states that no test would think of, and the run, with its trace
+// hash, is the same without it.
+
+// trials decides when there is one.
+type trials struct {
+	// word is all that the tape has of them, and seeds their dice; zero: the run has none.
+	word     uint64
+	messages [core.KindTimeoutNow + 1]uint64 // delivered so far, by kind
+	starts   uint64
+	disks    int // that were tried
+}
+
+// diskTrialsMax bounds the number of disk trials in a run. With it and trial.BytesMax, trials take a few percent of a
+// hunt's time.
+const diskTrialsMax = 2
+
+func (t *trials) begin(w *world) {
+	if t.word = w.source.ChooseRange(w.stream("trial", 0, 0), 0, 1<<16-1); w.options.ChecksOff || w.options.ClientsOnly {
+		t.word = 0
+	}
+}
+
+// dice returns those of one trial. They do not depend on other trials, so a run that is made smaller keeps them.
+func (t *trials) dice(name string, n uint64) *trial.Rand {
+	d := trial.Rand(digest.Word(digest.String(t.word, name), n))
+	return &d
+}
+
+// trialProperties maps the subject of a trial to the property that its failure violates.
+var trialProperties = [trial.Subjects]*check.Property{
+	trial.Forgeries: &PropertyForgeries, trial.Codec: &PropertyCodec, trial.Mistakes: &PropertyMistakes,
+	trial.Guarantees: &PropertyPromises, trial.Refusal: &PropertyRefusal, trial.Inspection: &PropertyInspection,
+	trial.FileErrors: &PropertyFileErrors, trial.Storage: &PropertyStorage, trial.Rescue: &PropertyRescue,
+	trial.SameStore: &PropertyStore,
+}
+
+// due counts a message, and reports whether its receiver is to be tried: that of one message of each kind in a run.
+func (t *trials) due(kind core.MessageKind) bool {
+	t.messages[kind]++
+	return t.messages[kind] == 1<<(t.word%8)
+}
+
+// maybeTryCore tries the core that is about to receive m.
+func (mon *replicaMonitor) maybeTryCore(m *core.Message) {
+	t := &mon.cluster.trials
+	if t.word == 0 || mon.replica.Halted() != nil {
+		return
+	}
+	state := trial.Host{
+		Idle: mon.writes.told == mon.writes.submitted && mon.layer == nil, BusyTicks: mon.writes.busyTicksMax, Resigned: mon.resigned,
+	}
+	tried(mon.host, trial.Core(mon.replica.Core(), m, state, t.dice("core", uint64(m.Kind))))
+}
+
+// maybeTryDisk tries the disk on which a process is about to start: seldom, unless it is damaged.
+func (mon *replicaMonitor) maybeTryDisk() {
+	t, disk := &mon.cluster.trials, mon.disk.log
+	if t.word == 0 || t.disks == diskTrialsMax || disk == nil || disk.Files.Used() > trial.BytesMax {
+		return
+	}
+	t.starts++
+	d := t.dice("disk", t.starts)
+	if !d.OneIn(32) && !mon.disk.spoilt && !(mon.torn && d.OneIn(2)) {
+		return
+	}
+	t.disks++
+	tried(mon.host, trial.Disk(disk, d))
+}
+
+// maybeTryState tries what one replica holds at the end of a run.
+func (cm *clusterMonitor) maybeTryState() {
+	d := cm.trials.dice("state", 0)
+	h := &cm.hosts[d.Index(cm.installed)]
+	if cm.trials.word == 0 || h.replica == nil || cm.failure != nil {
+		return
+	}
+	if d.OneIn(2) {
+		tried(h, trial.Startup(h.config(), h.disk.memory, d))
+	} else if m := cm.inspector.Store(h.machine.machine); m != nil {
+		tried(h, trial.Store(m, cm.history.Operations(), d))
+	}
+}
+
+// tried fails the run if a trial has failed.
+func tried(h *host, f trial.Failure) {
+	if f.Err != nil {
+		h.w.failAt(Safety, h.index, *trialProperties[f.Subject], "in a trial on a copy: "+f.Err.Error())
+	}
+}
+
+// checkStartsAgain checks, at the end of a run, that every replica could restart from its
+// disk, whether its process runs or not, and again after it has heard lies. The trials use
+// copies of the disk.
+func (cm *clusterMonitor) checkStartsAgain() {
+	for i := range cm.hosts {
+		h := &cm.hosts[i]
+		if !h.joined || h.retired || h.out {
+			continue
+		}
+		if d := h.disk.log; d != nil && !h.disk.spoilt {
+			if _, err := d.OnCopy().Open(); err != nil {
+				cm.failAt(Safety, i, PropertyStartsAgain, "the files of the replica cannot be opened: "+err.Error())
+				return
+			}
+		}
+		liar, d := h.id%core.ReplicaID(len(cm.hosts))+1, trial.Rand(digest.Word(cm.hash, uint64(i)))
+		if err := trial.Restart(h.config(), h.disk.memory, liar, d, &cm.result.Marks); err != nil {
+			h.failIf(PropertyStartsAgain, err)
+			return
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// An attentive host finds a machine that has moved at the address that it was told, and after the change at no other.
+func TestAttentiveHostsFollowAddresses(t *testing.T) {
+	w, _ := quietWorld(t, 1, func(s *Scenario) { s.Attentive = true })
+	l := w.leader()
+	to := (l + 1) % 3
+	old := w.hosts[l].members
+	w.operator().send(plan.OpUpdate, l, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: w.hosts[to].id}}}, 0)
+	w.runUntil(w.now + 1e9)
+	h := &w.hosts[l]
+	if w.failure != nil || len(w.hosts[to].places) != 1 || h.members.Member(w.hosts[to].id).Address != w.hosts[to].places[0] {
+		t.Fatalf("%+v, %v, %v", w.failure, w.hosts[to].places, h.members.Members)
+	}
+	if h.callers = 0; !h.finds(to) {
+		t.Error("it does not find it at its new address")
+	}
+	if h.members = old; h.finds(to) {
+		t.Error("it finds it at its old address")
+	}
+	if h.callers = 1 << to; !h.finds(to) {
+		t.Error("it has a connection, and does not use it")
+	}
+}

@@ -1,0 +1,57 @@
+package sim
+
+// This is the only file that knows both the engine and the fault drivers, monitors and drills.
+
+// The events of fault drivers.
+const (
+	eventConfigure = eventHostDriver // a replica gets new settings
+
+	eventMove      = eventDriver + iota - 1 // the nemesis makes its next move
+	eventEnd                                // a fault of the nemesis ends
+	eventOperate                            // the operator makes its next move
+	eventShutDown                           // the operator stops a process, to restart it
+	eventRetire                             // the operator decommissions a removed replica
+	eventDirect                             // a step of the schedule is due
+	eventDirectEnd                          // the effect of a step ends
+	eventMishap                             // the next rare fault is due
+	eventSettings                           // the settings of some replica are to change
+	eventLoss                               // a disk loss enters its next stage
+)
+
+// wire connects the monitors, the fault drivers and the drill to a world that has its hosts and its network.
+func (w *world) wire() {
+	cluster := newClusterMonitor(w)
+	w.monitor = cluster
+	for i := range w.hosts {
+		w.hosts[i].monitor = &replicaMonitor{host: &w.hosts[i], cluster: cluster}
+	}
+
+	operator := &operator{w: w}
+	settings := &settings{w: w}
+	nemesis := &nemesis{w: w, operator: operator}
+	loss := &loss{w: w, operator: operator, nemesis: nemesis}
+	rare := &mishap{w: w, loss: loss}
+	schedule := &directed{w: w, operator: operator, nemesis: nemesis}
+	w.faults = faultDrivers{
+		beforeStart: []faultDriver{settings},
+		afterStart:  []faultDriver{nemesis, rare, loss, operator, schedule},
+		toHeal:      []faultDriver{nemesis, rare, loss, operator, settings, schedule},
+		owner: [eventKinds]faultDriver{
+			eventMove: nemesis, eventEnd: nemesis,
+			eventOperate: operator, eventShutDown: operator, eventRetire: operator,
+			eventDirect: schedule, eventDirectEnd: schedule,
+			eventSettings: settings, eventConfigure: settings,
+			eventMishap: rare, eventLoss: loss,
+		},
+		ambushers: []ambusher{nemesis, operator},
+		writes:    []writeObserver{nemesis, operator, rare},
+		events:    []eventObserver{operator, loss},
+		answers:   []answerObserver{operator},
+		errors:    []errorHandler{nemesis, rare, loss},
+	}
+	if w.scenario.Faults.Has(FaultStraggle) {
+		w.faults.messages = []messageObserver{&staleReplies{past: make([]pastAnswer, len(w.hosts))}}
+	}
+
+	w.drill = (&driller{clusterMonitor: cluster, operator: operator, settings: settings}).run
+}
