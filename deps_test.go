@@ -46,6 +46,8 @@ core, internal/choice < sim/internal/plan
 sim/internal/plan, netsim < sim/scenario
 sim/internal/plan, replica, linearizability < sim/workload
 sim/scenario, sim/workload, sim/check < sim/internal/kvload < sim
+sim/internal/plan < sim/internal/simclock < sim
+replica, netsim < sim/internal/show < sim
 wal < sim/internal/simdisk
 sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim
 campaign/pool < campaign

@@ -103,6 +103,10 @@ type (
 	Sessions   = workload.Sessions
 	Revisions  = workload.Revisions
 	Choices    = workload.Choices
+	Invariants = workload.Invariants
+	Invariant  = workload.Invariant
+	View       = workload.View
+	Observed   = workload.Observed
 )
 
 // A Source makes every random decision of a run. netsim.Seeded returns one for a seed.

@@ -25,14 +25,14 @@ import (
 
 // client is one client of the cluster.
 type client struct {
-	w       *world
-	index   int
-	caller  Caller
-	choices Choices
-	pace    choice.Stream
-	manner  choice.Stream // how reads are asked for
-	conns   []netsim.Conn // by replica
-	reach   uint64        // replicas that it can reach, as bits
+	w         *world
+	index     int
+	caller    Caller
+	choices   Choices
+	pace      choice.Stream
+	readKinds choice.Stream // how reads are asked for
+	conns     []netsim.Conn // by replica
+	reach     uint64        // replicas that it can reach, as bits
 
 	state  clientState
 	wakeAt uint32 // the valid wake event; earlier ones are ignored
@@ -103,7 +103,7 @@ func (w *world) newClients() {
 			return
 		}
 		c.pace = w.stream("client/pace", i, 0)
-		c.manner = w.stream("client/manner", i, 0)
+		c.readKinds = w.stream("client/manner", i, 0)
 		c.reach = 1<<len(w.hosts) - 1
 		c.target = i % s.Replicas
 		c.round = c.target
@@ -193,9 +193,9 @@ func (c *client) begin() {
 	c.reading = readConfirmed
 	switch {
 	case !c.read:
-	case t.LeaseReads != 0 && w.source.Chance(c.manner, uint32(t.LeaseReads), 100):
+	case t.LeaseReads != 0 && w.source.Chance(c.readKinds, uint32(t.LeaseReads), 100):
 		c.reading = readByLease
-	case t.Barriers != 0 && w.source.Chance(c.manner, uint32(t.Barriers), 100):
+	case t.Barriers != 0 && w.source.Chance(c.readKinds, uint32(t.Barriers), 100):
 		c.reading = readBarrier
 	}
 	c.ask()
@@ -212,7 +212,7 @@ func (c *client) next(probe bool) Operation {
 	c.w.inspector.AllowLarge(c.index, large)
 	o := c.caller.Next(c.scratch[:0])
 	for tries := 0; probe && o.Read && tries < offersMax; tries++ {
-		c.hears(nil)
+		c.notifyCaller(nil)
 		o = c.caller.Next(c.scratch[:0])
 	}
 	return o
@@ -242,14 +242,14 @@ func (c *client) ask() {
 	w.emit(TraceAttempt, c.target, uint64(c.index), uint64(c.op), uint64(c.tries), 0)
 	if c.reach>>c.target&1 == 0 {
 		if w.sink != nil {
-			w.tellLost(c.target, fmt.Sprintf("request of c%d, which cannot reach this replica", c.index))
+			w.traceLost(c.target, fmt.Sprintf("request of c%d, which cannot reach this replica", c.index))
 		}
 		return // nothing comes back, not even a refusal; nothing was done either
 	}
 	if h.replica == nil {
 		// The process is down, and its machine refuses the connection at once.
 		c.askElsewhere(0)
-		c.again(true)
+		c.retry(true)
 		return
 	}
 	conn := &c.conns[c.target]
@@ -272,10 +272,10 @@ func (c *client) ask() {
 		w.queue.push(at, eventPacket, uint8(c.target), p)
 	}
 	if sent == netsim.SentThenCut || sent == netsim.SentCut {
-		c.tellCut(c.target)
+		c.scheduleCutNotice(c.target)
 	}
 	if sent == netsim.SentCut && w.sink != nil {
-		w.tellLost(c.target, fmt.Sprintf("request of c%d, whose connection is cut", c.index))
+		w.traceLost(c.target, fmt.Sprintf("request of c%d, whose connection is cut", c.index))
 	}
 }
 
@@ -302,7 +302,7 @@ func (c *client) askElsewhere(leader core.ReplicaID) {
 
 // again retries the operation, after a pause if wait is set, or gives it up after too
 // many tries.
-func (c *client) again(wait bool) {
+func (c *client) retry(wait bool) {
 	w := c.w
 	if c.probe && w.probeAnswered || !c.probe && c.tries >= w.scenario.Traffic.RetriesMax {
 		c.giveUp()
@@ -336,7 +336,7 @@ func (c *client) giveUp() {
 		w.history.Refuse(c.op, w.now)
 	}
 	w.emit(TraceReturn, -1, uint64(c.index), uint64(c.op), uint64(outcome), 0)
-	c.hears(nil)
+	c.notifyCaller(nil)
 	c.end()
 }
 
@@ -350,14 +350,14 @@ func (c *client) end() {
 	}
 	step := c.interval()
 	c.due += step/2 + step*uint64(w.source.Choose(c.pace, choice.AlternativesMax))/choice.AlternativesMax
-	if w.now > c.due+patienceNanos {
-		c.due = w.now - patienceNanos
+	if w.now > c.due+catchUpNanosMax {
+		c.due = w.now - catchUpNanosMax
 	}
 	c.wake(c.due)
 }
 
 // patienceNanos is the most lost time that a client makes up for.
-const patienceNanos = 2e9
+const catchUpNanosMax = 2e9
 
 // receive handles an eventReply.
 func (c *client) receive(slot uint32) {
@@ -382,14 +382,14 @@ func (c *client) receive(slot uint32) {
 			c.refusedBy |= 1 << host
 		}
 		c.askElsewhere(a.leader)
-		c.again(c.target+1 != int(a.leader))
+		c.retry(c.target+1 != int(a.leader))
 	}
 	w.packets.release(slot)
 }
 
 // hears tells the caller how its operation ended, and reports whether the outcome is
 // known.
-func (c *client) hears(reply []byte) bool {
+func (c *client) notifyCaller(reply []byte) bool {
 	if l, ok := c.caller.(Listener); ok {
 		return l.Done(reply)
 	}
@@ -403,7 +403,7 @@ func (c *client) answered(host int, a *reply, bytes []byte) {
 		w.mark(check.MarkRefusedThenApplied)
 	}
 	outcome := linearizability.OutcomeUnknown
-	if c.hears(bytes) {
+	if c.notifyCaller(bytes) {
 		outcome = linearizability.OutcomeKnown
 		if c.read {
 			w.history.Read(c.op, uint64(a.index))
@@ -425,18 +425,18 @@ func (c *client) answered(host int, a *reply, bytes []byte) {
 // cut cuts the connection to a replica, if there is one.
 func (c *client) cut(host int) {
 	if c.conns[host].Cut(c.w.now) {
-		c.tellCut(host)
+		c.scheduleCutNotice(host)
 	}
 }
 
 // tellCut schedules when the client learns that its connection to host was cut.
-func (c *client) tellCut(host int) {
+func (c *client) scheduleCutNotice(host int) {
 	conn := &c.conns[host]
 	c.w.queue.push(max(conn.Told(netsim.Client), c.w.now), eventCut, uint8(c.index), conn.Epoch()<<8|uint32(host))
 }
 
 // heardCut handles an eventCut.
-func (c *client) heardCut(arg uint32) {
+func (c *client) handleCut(arg uint32) {
 	host, epoch := int(arg&255), arg>>8
 	if c.state != clientWaiting || c.asked != host || c.epoch&(1<<24-1) != epoch {
 		return
@@ -444,7 +444,7 @@ func (c *client) heardCut(arg uint32) {
 	c.w.emit(TraceCut, -1, uint64(c.index), uint64(c.op), 0, 0)
 	c.uncertain = true
 	c.askElsewhere(0)
-	c.again(false)
+	c.retry(false)
 }
 
 // setReach cuts the connections to replicas that are out of reach.
@@ -466,7 +466,7 @@ func (w *world) sweep() {
 		if c := &w.clients[i]; c.state == clientWaiting && w.now >= c.deadline {
 			c.uncertain = true
 			c.askElsewhere(0)
-			c.again(false)
+			c.retry(false)
 		}
 	}
 	w.queue.push(w.now+w.sweepNanos(), eventSweep, 0, 0)

@@ -13,7 +13,7 @@ import (
 // disk is the storage of a replica.
 type disk struct {
 	device
-	*twin
+	*shadowedStorage
 	// Until savesFailUntil no snapshot can be saved. If unreadable, the snapshot that is
 	// to be restored cannot be read.
 	savesFailUntil uint64
@@ -26,7 +26,7 @@ type disk struct {
 //
 //	told <= synced <= syncing <= appended
 type writes struct {
-	told     uint64 // the replica knows that these are durable
+	reported uint64 // the replica knows that these are durable
 	synced   uint64
 	syncing  uint64 // equal to synced: no sync is under way
 	appended uint64
@@ -44,8 +44,8 @@ type writes struct {
 // append takes a write. It is not durable before a sync. If the disk has no room, the write waits, and
 // with it those that follow.
 func (d *disk) append(h *host, wr *replica.Write) {
-	if h.writes.told == h.writes.submitted {
-		h.writes.busySince = h.clock.delivered
+	if h.writes.reported == h.writes.submitted {
+		h.writes.busySince = h.clock.Delivered
 	}
 	h.writes.submitted++
 	if next := h.writes.submitted; wr.Seq != next {

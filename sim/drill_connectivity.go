@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // Partial connectivity: some links between replicas are cut for good, in one direction or
@@ -272,7 +273,7 @@ func (p *prober) partition(m netsim.Matrix) {
 	for i, row := range m {
 		rows |= row << (8 * i)
 	}
-	p.w.emitFault(-1, uint64(FaultMatrix), 0, rows, 0, false, linksText(m)+" for good")
+	p.w.emitFault(-1, uint64(FaultMatrix), 0, rows, 0, false, show.Links(m)+" for good")
 }
 
 func (p *prober) tickFor(nanos uint64) { p.tickUntil(p.w.now+nanos, func() bool { return false }) }

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // A driller runs the drill of a scenario: it asks the recovered cluster for one thing, which must happen in time. While
@@ -38,7 +39,7 @@ func (d *driller) run() {
 		return
 	}
 	// A cluster that is calm may still be unable to commit anything, because nobody has asked it to.
-	if d.await(6, d.calm) && !check.MayStall(d.checker.Standings(), d.links) {
+	if d.await(6, d.stable) && !check.MayStall(d.checker.Standings(), d.links) {
 		d.try(kind)
 	}
 	if !d.over() {
@@ -63,7 +64,7 @@ func (d *driller) try(kind plan.Drill) {
 	if kind == plan.DrillPriority {
 		timeouts = preferTimeouts
 	}
-	for try := 1; d.calm(); try++ {
+	for try := 1; d.stable(); try++ {
 		leader := d.leader()
 		what, done := d.beginDrill(kind, leader, fmt.Sprint("drill.", try))
 		if done == nil {
@@ -85,7 +86,7 @@ func (d *driller) try(kind plan.Drill) {
 }
 
 // calm reports whether all replicas follow a leader that has nothing left to finish.
-func (d *driller) calm() bool {
+func (d *driller) stable() bool {
 	l := d.leader()
 	return l >= 0 && d.followedByAll(l) && d.settled()
 }
@@ -117,7 +118,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 		// next one has to wait for that.
 		for k := range 8 {
 			_, told := d.beginDrill(plan.DrillUpdate, leader, fmt.Sprint(address, ".", k))
-			if !d.await(drillTimeouts, func() bool { return told() && d.calm() }) {
+			if !d.await(drillTimeouts, func() bool { return told() && d.stable() }) {
 				return "", nil
 			}
 		}
@@ -128,7 +129,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 			return fmt.Sprintf("replica %d has a higher priority", other), d.prefer(leader, other)
 		}
 		if d.source.Chance(d.stream("drill/in-vain", 0, 0), 1, 2) {
-			d.transferInVain(leader, other)
+			d.failTransfer(leader, other)
 		}
 		if d.scenario.ElectionTicks%2 == 0 {
 			d.beginDrill(plan.DrillUpdate, leader, address) // the target lacks an entry, and has to get it first
@@ -141,7 +142,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 		return "it was asked to change its address, and tell all members", func() bool {
 			missing := 0
 			c.Each(func(id core.ReplicaID) {
-				if o := &d.hosts[id-1]; o.replica != nil && d.drilled.told>>o.index&1 == 0 {
+				if o := &d.hosts[id-1]; o.replica != nil && d.drilled.announcedTo>>o.index&1 == 0 {
 					missing++
 				}
 			})
@@ -171,25 +172,25 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 	}
 	cut := netsim.TwoSides(len(d.hosts), 1<<leader)
 	d.network.Partition(cut)
-	d.emitFault(leader, uint64(FaultIsolate), 0, 1<<leader, 0, false, replicaText(uint64(h.id)))
+	d.emitFault(leader, uint64(FaultIsolate), 0, 1<<leader, 0, false, show.Replica(uint64(h.id)))
 	return "it was cut off, another replica was to lead, and it was to notice", func() bool { return led() && h.role.role != core.RoleLeader }
 }
 
 // transferInVain has a leader hand over to a replica that does not hear it. It has to give that up and to go on, but its lease is void: the replica may
 // have been asked.
-func (d *driller) transferInVain(leader int, to core.ReplicaID) {
+func (d *driller) failTransfer(leader int, to core.ReplicaID) {
 	standings := d.checker.Standings()
 	standings[to-1].Up = false
 	if check.MayStall(standings, d.links) {
 		return
 	}
 	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<(to-1)))
-	d.emitFault(int(to)-1, uint64(FaultIsolate), 0, 1<<(to-1), 0, false, replicaText(uint64(to)))
+	d.emitFault(int(to)-1, uint64(FaultIsolate), 0, 1<<(to-1), 0, false, show.Replica(uint64(to)))
 	d.operator.send(plan.OpTransfer, leader, core.Change{}, to)
 	d.await(drillTimeouts, func() bool { return false })
 	d.network.Partition(nil)
 	d.await(1, func() bool { return false }) // until the leader has heard it again
-	d.await(electTimeouts, d.calm)
+	d.await(electTimeouts, d.stable)
 }
 
 // endDrill undoes what a drill has done to the leader.
@@ -232,7 +233,7 @@ func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 		if d.hosts[id-1].role.role == core.RoleLeader {
 			return true
 		}
-		d.runUntil(max(d.now, l.clock.next-1))
+		d.runUntil(max(d.now, l.clock.Next-1))
 		whole := updates == 0
 		l.replica.Core().Peers(func(p *progress.Progress) {
 			whole = whole || p.ID == id && p.Match == l.replica.Core().Status().Last.Index
@@ -260,7 +261,7 @@ func (d *driller) checkDue(leader int) {
 	now, c := raft.Status().Clock, raft.Configuration()
 	for i := range d.hosts {
 		h := &d.hosts[i]
-		justStarted := h.clock.delivered-h.begun < uint64(d.scenario.ElectionTicks)
+		justStarted := h.clock.Delivered-h.begun < uint64(d.scenario.ElectionTicks)
 		if h.replica == nil || justStarted || !c.Has(h.id) || d.over() {
 			continue
 		}

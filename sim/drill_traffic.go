@@ -8,21 +8,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // heartbeats returns how many heartbeats a leader may have sent to each replica in so many of its ticks.
 func (h *host) heartbeats(ticks uint64) uint64 {
-	return ticks/uint64(min(h.configured.told.heartbeat, h.configured.agreed.heartbeat)) + 2
+	return ticks/uint64(min(h.configured.own.heartbeat, h.configured.agreed.heartbeat)) + 2
 }
 
 // count does one of the two drills, or that of deadlines.
 func (d *driller) count(kind plan.Drill) {
-	if d.scenario.Limits.UnappliedBytes < drillRoomBytes {
+	if d.scenario.Limits.UnappliedBytes < drillBytes {
 		return // a follower without room takes entries later
 	}
 	d.network.Order() // a message that was overtaken may be sent again
 	for range drillTries {
-		if !d.await(electTimeouts, func() bool { return d.calm() && d.settings.round == 0 }) {
+		if !d.await(electTimeouts, func() bool { return d.stable() && d.settings.round == 0 }) {
 			return // recovery tells why
 		}
 		done := false
@@ -34,7 +35,7 @@ func (d *driller) count(kind plan.Drill) {
 		case plan.DrillExpire:
 			done = d.drillExpire(d.leader())
 		}
-		if d.spending.on = false; done && !d.over() {
+		if d.traffic.on = false; done && !d.over() {
 			d.mark(check.MarkDrilled)
 			return
 		}
@@ -68,7 +69,7 @@ func (d *driller) operate(client, at int) bool {
 const (
 	calmWrites = 6
 	// drillRoomBytes is more than all clients together write in a drill.
-	drillRoomBytes = 1 << 20
+	drillBytes = 1 << 20
 )
 
 // starts counts how often processes have started.
@@ -81,7 +82,7 @@ func (d *driller) starts() (n uint64) {
 
 // drillCalm has the cluster do nothing, and then one write after another. It reports false if the leader did not stay.
 func (d *driller) drillCalm(leader int) bool {
-	h, s := &d.hosts[leader], &d.spending
+	h, s := &d.hosts[leader], &d.traffic
 	c := h.replica.Core().Configuration()
 	starts := d.starts()
 	if !d.stays(leader, 2) || d.starts() != starts {
@@ -89,11 +90,11 @@ func (d *driller) drillCalm(leader int) bool {
 	}
 	d.checkDue(leader)
 	s.begin(d.world, h)
-	ticks, last := h.clock.delivered, h.replica.Core().Status().Last.Index
+	ticks, last := h.clock.Delivered, h.replica.Core().Status().Last.Index
 	if !d.stays(leader, 2) {
 		return false
 	}
-	d.checkSpending(leader, &c, h.clock.delivered-ticks, last)
+	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
 	c.Each(func(id core.ReplicaID) {
 		if at := int(id) - 1; d.hosts[at].replica != nil && !d.over() {
 			d.drilled.passed = false
@@ -105,7 +106,7 @@ func (d *driller) drillCalm(leader int) bool {
 		return false
 	}
 	s.begin(d.world, h)
-	ticks, last = h.clock.delivered, h.replica.Core().Status().Last.Index
+	ticks, last = h.clock.Delivered, h.replica.Core().Status().Last.Index
 	for i := range calmWrites {
 		if d.over() || !d.operate(i%len(d.clients), leader) {
 			return false
@@ -114,27 +115,27 @@ func (d *driller) drillCalm(leader int) bool {
 	if d.leader() != leader || !s.on {
 		return false
 	}
-	d.checkSpending(leader, &c, h.clock.delivered-ticks, last)
+	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
 	return true
 }
 
 // checkSpending: a leader sends each member a heartbeat in each interval, and each entry after last, and is answered each time. Twice as
 // much is still right: an implementation may well repeat the last entry to ask whether the logs match.
-func (d *driller) checkSpending(leader int, c *core.Configuration, ticks uint64, last core.Index) {
+func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, last core.Index) {
 	h := &d.hosts[leader]
-	if !d.spending.on || h.replica.Core().Status().Successor != 0 { // a voter of higher priority takes over
+	if !d.traffic.on || h.replica.Core().Status().Successor != 0 { // a voter of higher priority takes over
 		return
 	}
 	entries := 2 * uint64(h.replica.Core().Status().Last.Index-last)
 	beats := 2 * h.heartbeats(ticks)
 	// So much was not answered yet when the count began: an entry, and heartbeats.
-	early := 2 + 2*d.spending.wayNanos/(d.scenario.TickNanos*uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks()))
+	early := 2 + 2*d.traffic.wayNanos/(d.scenario.TickNanos*uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks()))
 	c.Each(func(id core.ReplicaID) {
 		to := int(id) - 1
 		if to == leader || d.hosts[to].replica == nil || d.over() {
 			return
 		}
-		out, back := d.spending.link(leader, to), d.spending.link(to, leader)
+		out, back := d.traffic.link(leader, to), d.traffic.link(to, leader)
 		if _, _, kept := h.replica.Core().Position(last); !kept && out.chunks > 0 {
 			return // a snapshot was taken before the entries reached this replica, and the log keeps no tail
 		}
@@ -174,7 +175,7 @@ func (d *driller) drillCatchUp(leader int) bool {
 	}
 	receiving := d.sendsSnapshot(leader, away)
 	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<away))
-	d.emitFault(away, uint64(FaultIsolate), 0, 1<<away, 0, false, replicaText(uint64(d.hosts[away].id)))
+	d.emitFault(away, uint64(FaultIsolate), 0, 1<<away, 0, false, show.Replica(uint64(d.hosts[away].id)))
 	defer d.network.Partition(nil)
 	d.steady = steadyLeader{} // it may lose its leadership
 	if away == leader {
@@ -214,21 +215,21 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	}
 	h := &d.hosts[leader]
 	from, to := h.replica.Core(), d.hosts[away].replica.Core()
-	first, terms, last, known := parting(from, to)
+	first, terms, last, known := divergence(from, to)
 	known = known && !receiving && !d.sendsSnapshot(leader, away)
-	ticks := h.clock.delivered
+	ticks := h.clock.Delivered
 	term := h.role.term
 	d.network.Partition(nil)
-	d.spending.begin(d.world, h)
-	caught := func() bool { return d.leader() != leader || to.Status().Last.Index >= last && d.calm() }
-	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.spending.on {
+	d.traffic.begin(d.world, h)
+	caught := func() bool { return d.leader() != leader || to.Status().Last.Index >= last && d.stable() }
+	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.traffic.on {
 		return false // recovery tells if it never comes back
 	}
 	end := from.Status().Last.Index
-	out, back := d.spending.link(leader, away), d.spending.link(away, leader)
+	out, back := d.traffic.link(leader, away), d.traffic.link(away, leader)
 	missing := uint64(end - first)
 	page := min(d.scenario.Limits.MessageBytes, d.scenario.Limits.InflightBytes)
-	beats := h.heartbeats(h.clock.delivered - ticks)
+	beats := h.heartbeats(h.clock.Delivered - ticks)
 	if _, _, kept := from.Position(first); !known || !kept {
 		return true // it needs a snapshot
 	}
@@ -251,7 +252,7 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 
 // parting returns the last index at which a log agrees with that of a leader, how many terms it has after that which the leader's has not,
 // and where the leader's ends. It reports false if the leader's log does not go back that far.
-func parting(from, to *core.Raft) (at core.Index, terms uint64, last core.Index, known bool) {
+func divergence(from, to *core.Raft) (at core.Index, terms uint64, last core.Index, known bool) {
 	st := to.Status()
 	last = from.Status().Last.Index
 	previous := core.Term(0)

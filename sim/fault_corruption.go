@@ -1,11 +1,9 @@
 package sim
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -29,7 +27,7 @@ import (
 // closed the log before.
 
 // damage stops the process of a replica, and damages its disk.
-func (m *mishap) damage(v int, kind FaultKind) {
+func (m *rareFaults) damage(v int, kind FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
 	if h.replica == nil || h.disk.log == nil || h.disk.log.Files.Room > 0 || m.loss.stage != lossOver && v == m.loss.victim {
@@ -42,107 +40,26 @@ func (m *mishap) damage(v int, kind FaultKind) {
 	} else {
 		h.stop(downPower)
 	}
-	w.queue.push(w.now+m.while(), eventStart, uint8(v), h.incarnation)
+	w.queue.push(w.now+m.duration(), eventStart, uint8(v), h.incarnation)
 	if w.failure != nil {
 		return
 	}
 	for _, k := range []FaultKind{kind, FaultDiskSector} {
 		files := h.disk.log.Files.Clone()
-		m.spoil(files, k)
-		if m.bears(h, files, unsynced, k) {
+		simdisk.Corrupt(w.source, files, simdisk.Corruption(k-FaultDiskSector), m.victims)
+		if m.acceptDamage(h, files, unsynced, k) {
 			w.fault(kind)
-			w.emitFault(v, uint64(kind), 0, 1<<v, 0, false, replicaText(uint64(v)+1))
+			w.emitFault(v, uint64(kind), 0, 1<<v, 0, false, show.Replica(uint64(v)+1))
 			return
 		}
 	}
 }
 
-// spoil changes sectors of files.
-func (m *mishap) spoil(files *vfs.Mem, kind FaultKind) {
-	names, _ := files.Names()
-	if kind != FaultDiskSector && m.takeAway(files, names) {
-		return
-	}
-	if kind == FaultDiskSectors && m.spoilLate(files) {
-		return
-	}
-	if kind != FaultDiskSector {
-		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "log-") })
-	}
-	choose := func(n int) int { return int(m.w.source.ChooseRange(m.victims, 0, uint64(n)-1)) }
-	at := choose(len(names))
-	data, _ := files.Read(names[at])
-	if len(data) == 0 {
-		return
-	}
-	first := choose((len(data) + vfs.SectorBytes - 1) / vfs.SectorBytes)
-	count := 1
-	switch kind {
-	case FaultDiskSectors:
-		count = 2 + choose(15)
-	case FaultDiskTail:
-		count = len(data)/vfs.SectorBytes + 1
-		for _, name := range names[at+1:] {
-			later, _ := files.Read(name)
-			files.Put(name, make([]byte, len(later)))
-		}
-	}
-	b := data[first*vfs.SectorBytes : min((first+count)*vfs.SectorBytes, len(data))]
-	switch choose(3) {
-	case 0:
-		clear(b)
-	case 1:
-		for i := range b {
-			b[i] = byte(i*i>>3 + first)
-		}
-	default:
-		for i := choose(min(len(b), vfs.SectorBytes)); i < len(b); i += vfs.SectorBytes {
-			b[i] ^= 1 << choose(8)
-		}
-	}
-	files.Put(names[at], data)
-}
-
-// spoilLate may damage one of the last frames of the log, and no other: whether it was durable, only those after it can say.
-func (m *mishap) spoilLate(files *vfs.Mem) bool {
-	st := m.w.stream("damage/late", 0, 0)
-	if !m.w.source.Chance(st, 1, 2) {
-		return false
-	}
-	late := simdisk.Frames(files)
-	if late = late[max(0, len(late)-4):]; len(late) == 0 {
-		return false
-	}
-	f := &late[m.w.source.ChooseRange(st, 0, uint64(len(late))-1)]
-	data, _ := files.Read(f.File)
-	clear(data[f.Offset:min(f.Offset+f.Bytes, int64(len(data)))])
-	files.Put(f.File, data)
-	return true
-}
-
-// takeAway may remove one of the files, or its end, and reports whether it did. A replica that has lost the founding
-// members waits until a leader tells it who they are, and check.MayStall does not know of that; so it keeps them.
-func (m *mishap) takeAway(files *vfs.Mem, names []string) bool {
-	st := m.w.stream("damage/file", 0, 0)
-	if !m.w.source.Chance(st, 1, 6) {
-		return false
-	}
-	name := names[m.w.source.ChooseRange(st, 0, uint64(len(names))-1)]
-	if name == "founding" {
-		return false
-	}
-	if data, _ := files.Read(name); len(data) > 0 && m.w.source.Chance(st, 1, 2) {
-		files.Put(name, data[:m.w.source.ChooseRange(st, 0, uint64(len(data))-1)])
-		return true
-	}
-	return files.Remove(name) == nil && files.Sync() == nil
-}
-
 // bears reports whether the damaged files may be those of h from now on, and has its memory hold what is left. unsynced
 // is the memory from before the power loss: what has survived that by chance may be lost without a word. A storage that
 // loses anything else to a single damaged sector, and does not say so, fails the run.
-func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind FaultKind) bool {
-	w, t := m.w, h.disk.twin
+func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Memory, kind FaultKind) bool {
+	w, t := m.w, h.disk.shadowedStorage
 	before, err := t.memory.Clone().Open()
 	if err != nil {
 		_ = t.fail("no replica can open what was written to the storage: %v", err)
@@ -201,7 +118,7 @@ func (m *mishap) bears(h *host, files *vfs.Mem, unsynced *replica.Memory, kind F
 }
 
 // sawWrite fills a disk just when a large snapshot begins to arrive there: otherwise that hardly ever meets.
-func (m *mishap) sawWrite(h *host, wr *replica.Write) {
+func (m *rareFaults) sawWrite(h *host, wr *replica.Write) {
 	if wr.ChunkSet && wr.Chunk.Offset == 0 && wr.Chunk.Snapshot.Size >= hugeBytes && !m.stopped &&
 		m.w.scenario.Faults.Has(FaultDiskFull) && m.w.source.Chance(m.victims, 1, 2) {
 		m.fill(h.index)
@@ -209,15 +126,15 @@ func (m *mishap) sawWrite(h *host, wr *replica.Write) {
 }
 
 // fill leaves little room on a disk for a while. What the replica writes waits, or fails if it is a snapshot.
-func (m *mishap) fill(v int) {
+func (m *rareFaults) fill(v int) {
 	w := m.w
 	d := &w.hosts[v].disk
 	if d.log == nil || d.log.Files.Room > 0 {
 		return
 	}
-	nanos := m.while()
+	nanos := m.duration()
 	d.fullUntil = w.now + nanos
 	d.log.Files.Room = d.log.Files.Used() + int64(w.source.ChooseLog(m.victims, 1, 64<<10))
 	w.fault(FaultDiskFull)
-	w.emitFault(v, uint64(FaultDiskFull), 0, 1<<v, nanos, false, replicaText(uint64(v)+1)+", for "+secondsText(nanos))
+	w.emitFault(v, uint64(FaultDiskFull), 0, 1<<v, nanos, false, show.Replica(uint64(v)+1)+", for "+show.Seconds(nanos))
 }

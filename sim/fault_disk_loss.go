@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -33,15 +34,15 @@ const noticedWithin = 4
 type lossStage uint8
 
 const (
-	lossToCome  lossStage = iota // a backup is to be made
-	lossToFall                   // the disk is to be lost
-	lossToStart                  // the replica may start, once it is safe
-	lossStarted                  // the loss is to be noticed, and the replica removed
+	lossToCome   lossStage = iota // a backup is to be made
+	lossToStrike                  // the disk is to be lost
+	lossToStart                   // the replica may start, once it is safe
+	lossStarted                   // the loss is to be noticed, and the replica removed
 	lossOver
 )
 
 // loss is the loss of a run, if it has one.
-type loss struct {
+type diskLoss struct {
 	w        *world
 	operator *operator
 	nemesis  *nemesis
@@ -57,14 +58,14 @@ type loss struct {
 	// noticed.
 	leader  int
 	term    core.Term
-	calm    int
+	chances int
 	ticks   uint64 // of the leader, at the last look
 	noticed bool
 	damaged bool // the victim has told the leader that it misses entries
 	stays   int  // for how many more election timeouts the operator does not get to removing the victim
 }
 
-func (l *loss) begin() {
+func (l *diskLoss) begin() {
 	w := l.w
 	l.victim, l.leader = -1, -1
 	l.stage = lossOver
@@ -92,10 +93,10 @@ func (l *loss) begin() {
 	l.later(w.scenario.FaultNanos / 64 * uint64(1+w.source.Choose(l.st, 32)))
 }
 
-func (l *loss) later(nanos uint64) { l.w.queue.push(l.w.now+max(nanos, 1), eventLoss, 0, 0) }
+func (l *diskLoss) later(nanos uint64) { l.w.queue.push(l.w.now+max(nanos, 1), eventLoss, 0, 0) }
 
 // move handles an eventLoss.
-func (l *loss) handle(event) {
+func (l *diskLoss) handle(event) {
 	w := l.w
 	if l.stage == lossOver {
 		return
@@ -107,11 +108,11 @@ func (l *loss) handle(event) {
 		l.victim = nth(set, w.source.Choose(l.st, bits.OnesCount64(set)))
 		if h := &w.hosts[l.victim]; h.replica != nil {
 			l.backup = h.disk.log.Files.Durable()
-			l.stage = lossToFall
+			l.stage = lossToStrike
 		}
 		l.later(timeout * uint64(1+w.source.Choose(l.st, 64)))
-	case lossToFall:
-		l.fall()
+	case lossToStrike:
+		l.strike()
 		l.later(timeout)
 	case lossToStart:
 		l.start()
@@ -131,7 +132,7 @@ func (l *loss) handle(event) {
 
 // fall ends the victim's process. A damaged disk has to be refused by a start at once; in
 // the other cases the replica stays down until start.
-func (l *loss) fall() {
+func (l *diskLoss) strike() {
 	w := l.w
 	h := &w.hosts[l.victim]
 	if h.replica == nil || h.retired {
@@ -142,10 +143,10 @@ func (l *loss) fall() {
 	l.before = h.disk.memory.Durable()
 	if l.kind == FaultDiskDamaged {
 		h.disk.log.CorruptVote()
-		h.disk.spoilt = true
+		h.disk.corrupt = true
 		l.stage = lossStarted
 		w.fault(l.kind)
-		w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, replicaText(uint64(l.victim)+1))
+		w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, show.Replica(uint64(l.victim)+1))
 		h.start()
 		if w.failure == nil && !h.out {
 			w.failAt(Safety, l.victim, PropertyDamage, "the replica started on a damaged disk")
@@ -157,7 +158,7 @@ func (l *loss) fall() {
 }
 
 // handleError implements errorHandler. It is correct for the victim to refuse to start on its corrupt disk.
-func (l *loss) handleError(h *host, op failedOp, err error) bool {
+func (l *diskLoss) handleError(h *host, op failedOp, err error) bool {
 	if op != failedStart || l.kind != FaultDiskDamaged || h.index != l.victim || l.stage != lossStarted ||
 		!errors.Is(err, replica.ErrCorrupt) {
 		return false
@@ -168,17 +169,17 @@ func (l *loss) handleError(h *host, op failedOp, err error) bool {
 }
 
 // sawEvent implements eventObserver.
-func (l *loss) sawEvent(h *host, e core.Event) {
+func (l *diskLoss) sawEvent(h *host, e core.Event) {
 	switch e.Kind {
 	case core.EventDiskLost:
-		l.told(h, e.Replica)
+		l.sawLossReport(h, e.Replica)
 	case core.EventEntriesMissing:
-		l.toldMissing(h, e.Replica)
+		l.sawMissingReport(h, e.Replica)
 	}
 }
 
 // start empties the disk or rolls it back, and starts the victim on it, if that is safe.
-func (l *loss) start() {
+func (l *diskLoss) start() {
 	w := l.w
 	h := &w.hosts[l.victim]
 	if w.network.Clogged() || !w.checker.MayForget(l.victim, &l.before) {
@@ -197,7 +198,7 @@ func (l *loss) start() {
 	}
 	l.purge()
 	w.fault(l.kind)
-	w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, replicaText(uint64(l.victim)+1))
+	w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, show.Replica(uint64(l.victim)+1))
 	if backup == nil {
 		w.mark(check.MarkDiskWiped)
 	} else {
@@ -222,7 +223,7 @@ func (l *loss) start() {
 }
 
 // purge drops all messages that are on their way from the victim or to it.
-func (l *loss) purge() {
+func (l *diskLoss) purge() {
 	w := l.w
 	w.queue.remove(func(e *event) bool {
 		if e.kind != eventPacket {
@@ -253,7 +254,7 @@ func (l *loss) purge() {
 }
 
 // told handles the report of replica h that replica id has lost its disk.
-func (l *loss) told(h *host, id core.ReplicaID) {
+func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
 	if i := int(id) - 1; i != l.victim || !l.w.hosts[i].lost {
 		l.w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
 		return
@@ -264,12 +265,12 @@ func (l *loss) told(h *host, id core.ReplicaID) {
 }
 
 // toldMissing handles the report of replica h that replica id misses entries.
-func (l *loss) toldMissing(h *host, id core.ReplicaID) {
+func (l *diskLoss) sawMissingReport(h *host, id core.ReplicaID) {
 	l.damaged = l.damaged || h.index == l.leader && int(id)-1 == l.victim
 }
 
 // watch fails the run if the leader does not notice the loss in time.
-func (l *loss) watch() {
+func (l *diskLoss) watch() {
 	w := l.w
 	if l.noticed || l.leader < 0 {
 		return
@@ -283,13 +284,13 @@ func (l *loss) watch() {
 		l.leader = -1 // the victim is no longer a member
 		return
 	}
-	if l.calm++; !l.answerable(leader, h) {
-		l.calm = 0
+	if l.chances++; !l.answerable(leader, h) {
+		l.chances = 0
 	}
-	l.ticks = leader.clock.delivered
-	if l.calm > noticedWithin && l.damaged {
+	l.ticks = leader.clock.Delivered
+	if l.chances > noticedWithin && l.damaged {
 		l.leader = -1 // it cannot tell a loss from that: see core/lost.go
-	} else if l.calm > noticedWithin {
+	} else if l.chances > noticedWithin {
 		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(
 			"replica %d leads term %d, and did not notice within %d election timeouts that replica %d has lost entries that it had acknowledged",
 			leader.id, l.term, noticedWithin, h.id))
@@ -297,19 +298,19 @@ func (l *loss) watch() {
 }
 
 // answerable reports whether the leader can have sent a heartbeat since the last look, and the victim can answer it.
-func (l *loss) answerable(leader, victim *host) bool {
+func (l *diskLoss) answerable(leader, victim *host) bool {
 	w := l.w
 	if l.nemesis.partition != 0 || w.network.Clogged() || leader.paused || victim.replica == nil || victim.paused {
 		return false
 	}
 	// The victim has forgotten the leader's term, and says nothing before its disk has that again.
 	s := victim.replica.Core().Status()
-	return s.DurableTerm >= s.Term && leader.clock.delivered-l.ticks >= uint64(w.scenario.HeartbeatTicks)
+	return s.DurableTerm >= s.Term && leader.clock.Delivered-l.ticks >= uint64(w.scenario.HeartbeatTicks)
 }
 
 // remove has the operator remove the victim, and takes its machine away once that is
 // committed.
-func (l *loss) remove() {
+func (l *diskLoss) remove() {
 	w := l.w
 	at := w.leader()
 	if at < 0 || w.failure != nil {
@@ -333,4 +334,4 @@ func (l *loss) remove() {
 }
 
 // heal leaves things as they are: a replica that has not started stays down.
-func (l *loss) heal() { l.stage = lossOver }
+func (l *diskLoss) heal() { l.stage = lossOver }

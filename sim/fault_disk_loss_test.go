@@ -14,7 +14,7 @@ func TestLossThatLooksLikeDamage(t *testing.T) {
 		l.leader = w.leader()
 		l.victim, l.term = (l.leader+1)%s.Replicas, w.hosts[l.leader].role.term
 		if damaged {
-			l.toldMissing(&w.hosts[l.leader], w.hosts[l.victim].id)
+			l.sawMissingReport(&w.hosts[l.leader], w.hosts[l.victim].id)
 		}
 		for range 2 * noticedWithin {
 			w.runUntil(w.now + electionNanos(&s))

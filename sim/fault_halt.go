@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // A replica halts when its disk fails, or a snapshot cannot be read. Its process ends, and starts again later. Half of them
@@ -20,7 +21,7 @@ func (h *host) linger() {
 		return
 	}
 	h.lingers = true
-	for h.work.tasks.len() > 0 && w.failure == nil {
+	for len(h.work.tasks) > 0 && w.failure == nil {
 		h.runTask()
 	}
 	h.replica.ProposeBatch(h.batch)
@@ -28,8 +29,8 @@ func (h *host) linger() {
 	for _, kind := range []plan.Request{plan.OpBarrier, plan.OpTransfer, plan.OpUpdate} {
 		slot := w.requests.take()
 		q := &w.requests.slots[slot]
-		q.operator.ask, q.operator.late, q.host, q.incarnation, q.read = kind, true, uint8(h.index), h.incarnation, kind == plan.OpBarrier
-		h.operatorRequest(slot)
+		q.admin.kind, q.admin.late, q.host, q.incarnation, q.read = kind, true, uint8(h.index), h.incarnation, kind == plan.OpBarrier
+		h.receiveAdmin(slot)
 	}
 	h.replica.Tick(uint32(w.scenario.ElectionTicks), 0, false)
 	h.replica.Completed(h.writes.appended, nil) // a report that comes late
@@ -56,9 +57,9 @@ func (n *nemesis) handleError(h *host, op failedOp, _ error) bool {
 		return true
 	}
 	w.fault(FaultDiskFail)
-	w.tell(TraceEvent{
+	w.publish(TraceEvent{
 		Kind: TraceFault, Replica: h.index, Words: [4]uint64{uint64(FaultDiskFail)},
-		Detail: replicaText(uint64(h.id)) + ", a sync failed",
+		Detail: show.Replica(uint64(h.id)) + ", a sync failed",
 	})
 	h.linger()
 	why := downPower
@@ -72,7 +73,7 @@ func (n *nemesis) handleError(h *host, op failedOp, _ error) bool {
 
 // handleError implements errorHandler for the errors of FaultRestoreFail. The replica must halt with that error. Its
 // process then exits, and restarts later.
-func (m *mishap) handleError(h *host, op failedOp, err error) bool {
+func (m *rareFaults) handleError(h *host, op failedOp, err error) bool {
 	w, why := m.w, replica.HaltStateMachine
 	switch op {
 	case failedStep:
@@ -99,6 +100,6 @@ func (m *mishap) handleError(h *host, op failedOp, err error) bool {
 	}
 	h.linger()
 	h.stop(downCrash)
-	w.queue.push(w.now+m.while(), eventStart, uint8(h.index), h.incarnation)
+	w.queue.push(w.now+m.duration(), eventStart, uint8(h.index), h.incarnation)
 	return true
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // nemesis begins and ends faults. At each move it draws a fault, and begins it at once or
@@ -210,7 +211,7 @@ func (n *nemesis) slot(kind FaultKind, host int, nanos uint64) uint32 {
 // words than its name; they are in what.
 func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) uint32 {
 	if host >= 0 {
-		what = strings.TrimSuffix(replicaText(uint64(host)+1)+", "+what, ", ")
+		what = strings.TrimSuffix(show.Replica(uint64(host)+1)+", "+what, ", ")
 	}
 	var slot uint32
 	if k := len(n.free); k > 0 {
@@ -223,7 +224,7 @@ func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) u
 	n.faults[slot] = fault{kind: kind, used: true, host: int8(host), what: what}
 	n.w.queue.push(n.w.now+nanos, eventEnd, 0, slot)
 	if nanos > 0 {
-		what += ", for " + secondsText(nanos)
+		what += ", for " + show.Seconds(nanos)
 	}
 	n.w.emitFault(host, uint64(kind), uint64(slot), 0, nanos, true, what)
 	n.w.fault(kind)
@@ -245,7 +246,7 @@ func (n *nemesis) kill(kind FaultKind, set uint64, why downReason) {
 	}
 	if hit != 0 {
 		w.fault(kind)
-		w.emitFault(-1, uint64(kind), 0, set, 0, false, setText(hit))
+		w.emitFault(-1, uint64(kind), 0, set, 0, false, show.Set(hit))
 	}
 }
 
@@ -290,7 +291,7 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 			w.mark(check.MarkClockJump)
 		}
 		w.fault(kind)
-		w.emitFault(v, uint64(kind), 0, nanos, 0, false, replicaText(uint64(v)+1)+", ahead by "+secondsText(nanos))
+		w.emitFault(v, uint64(kind), 0, nanos, 0, false, show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 		h.jump(nanos)
 		return
 	}
@@ -307,7 +308,7 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 		percent = w.source.ChooseRange(n.times, 10, 90)
 	}
 	f := &n.faults[n.slotFor(kind, v, nanos, fmt.Sprintf("at %d %%", percent))]
-	f.rate = h.clock.rate
+	f.rate = h.clock.Rate
 	h.setRate(f.rate * percent / 100)
 }
 

@@ -73,8 +73,8 @@ func TestHealUndoesEverything(t *testing.T) {
 				t.Errorf("seed %d: replica %d will not lead", seed, h.id)
 			case h.paused:
 				t.Errorf("seed %d: replica %d is paused", seed, h.id)
-			case h.clock.rate < plan.ClockExact*95/100 || h.clock.rate > plan.ClockExact*105/100:
-				t.Errorf("seed %d: the clock of replica %d runs at %d", seed, h.id, h.clock.rate)
+			case h.clock.Rate < plan.ClockExact*95/100 || h.clock.Rate > plan.ClockExact*105/100:
+				t.Errorf("seed %d: the clock of replica %d runs at %d", seed, h.id, h.clock.Rate)
 			}
 			// A disk that is slow for the whole run stays so.
 			most := w.scenario.TickNanos + h.disk.leastNanos
@@ -144,13 +144,4 @@ func (q *queue) has(kind eventKind, who int, arg uint32, until uint64) bool {
 		}
 	}
 	return false
-}
-
-// A fault that lasts for microseconds is not told as one that does not last at all.
-func TestShortFaultHasALength(t *testing.T) {
-	for nanos, want := range map[uint64]string{0: "0.000 s", 999_999: "less than 0.001 s", 1e6: "0.001 s", 1_500e6: "1.500 s"} {
-		if got := secondsText(nanos); got != want {
-			t.Errorf("%d ns: %q, want %q", nanos, got, want)
-		}
-	}
 }

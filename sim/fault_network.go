@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // setRules puts the packet faults of the scenario into effect.
@@ -66,7 +67,7 @@ func (n *nemesis) part(kind FaultKind, chosen int) {
 		m = netsim.ShapeAny.Draw(w.source, n.victims, size)
 	}
 	nanos := n.duration()
-	n.partition = n.slotFor(kind, -1, nanos, linksText(m)) + 1
+	n.partition = n.slotFor(kind, -1, nanos, show.Links(m)) + 1
 	w.network.Partition(m)
 	n.partClients(m)
 }
@@ -124,7 +125,7 @@ func (n *nemesis) swizzle() {
 		}
 	}
 	plan := netsim.DrawSwizzle(n.w.source, n.victims, n.w.installed)
-	what := endsText(plan.Clog) + " clogged one after another, released in the order " + endsText(plan.Unclog)
+	what := show.Ends(plan.Clog) + " clogged one after another, released in the order " + show.Ends(plan.Unclog)
 	n.faults[n.slotFor(FaultSwizzle, -1, 0, what)].plan = plan
 }
 

@@ -92,7 +92,7 @@ func (o *operator) pause() uint64 {
 
 // while draws a time up to eight election timeouts, with each order of magnitude equally
 // likely.
-func (o *operator) while() uint64 {
+func (o *operator) delay() uint64 {
 	timeout := max(electionNanos(o.w.scenario), 8)
 	return o.w.source.ChooseLog(o.times, timeout/8, timeout*8)
 }
@@ -192,23 +192,23 @@ func (o *operator) send(kind plan.Request, at int, change core.Change, target co
 	o.address(&change)
 	slot := w.requests.take()
 	q := &w.requests.slots[slot]
-	q.operator.ask, q.host, q.incarnation = kind, uint8(at), h.incarnation
-	q.operator.change, q.operator.target, q.read = change, target, kind == plan.OpBarrier
+	q.admin.kind, q.host, q.incarnation = kind, uint8(at), h.incarnation
+	q.admin.change, q.admin.target, q.read = change, target, kind == plan.OpBarrier
 	w.queue.push(w.now, eventAdmin, uint8(at), slot)
 	if kind == plan.OpResign {
 		// It is shut down when it has answered, or when that takes too long.
 		h.resigned = true
-		w.queue.push(w.now+o.while(), eventShutDown, uint8(at), h.incarnation)
+		w.queue.push(w.now+o.delay(), eventShutDown, uint8(at), h.incarnation)
 	}
 }
 
 // sawAnswer implements answerObserver.
-func (o *operator) sawAnswer(h *host, q *operatorPart, a *replica.Answer) {
+func (o *operator) sawAnswer(h *host, q *adminRequest, a *replica.Answer) {
 	if a.Kind == replica.AnswerApplied {
 		o.moved(&q.change)
 	}
 	// A replica that has resigned is shut down now, or at the time that send has scheduled.
-	if q.ask == plan.OpResign && o.w.source.Chance(o.times, 1, 2) {
+	if q.kind == plan.OpResign && o.w.source.Chance(o.times, 1, 2) {
 		o.w.queue.push(o.w.now, eventShutDown, uint8(h.index), h.incarnation)
 	}
 }
@@ -217,13 +217,13 @@ func (o *operator) sawAnswer(h *host, q *operatorPart, a *replica.Answer) {
 func (o *operator) sawEvent(h *host, e core.Event) {
 	o.act(h, e)
 	if e.Kind == core.EventRemoved {
-		o.heardRemoved(int(e.Replica) - 1)
+		o.sawRemoved(int(e.Replica) - 1)
 	}
 }
 
 // heardRemoved handles the report that the removal of the replica at position i is
 // committed.
-func (o *operator) heardRemoved(i int) {
+func (o *operator) sawRemoved(i int) {
 	w := o.w
 	if i >= len(w.hosts) || o.removed>>i&1 != 0 || o.stopped {
 		return
@@ -232,7 +232,7 @@ func (o *operator) heardRemoved(i int) {
 	if w.source.Chance(o.details, uint32(w.scenario.Operator.Retire), 100) {
 		at := w.now
 		if w.source.Choose(o.details, 2) == 1 {
-			at += o.while()
+			at += o.delay()
 		}
 		w.queue.push(at, eventRetire, uint8(i), 0)
 	}
@@ -257,7 +257,7 @@ func (o *operator) shutDown(i int, incarnation uint32) {
 		return
 	}
 	h.stop(downOrderly)
-	o.w.queue.push(o.w.now+o.while(), eventStart, uint8(i), h.incarnation)
+	o.w.queue.push(o.w.now+o.delay(), eventStart, uint8(i), h.incarnation)
 }
 
 // end stops the operator. Processes that were asked to resign are shut down; the world

@@ -99,7 +99,7 @@ func (o *operator) operations(kind plan.Request, at int, c *core.Configuration) 
 			}
 		}
 	case plan.OpInvalid:
-		return o.wrong(c)
+		return o.invalidChange(c)
 	}
 	if few && w.source.Choose(o.details, 4) != 1 && !keepsVoters(ops) {
 		return nil
@@ -124,7 +124,7 @@ func keepsVoters(ops []core.Operation) bool {
 
 // wrong returns a change that a leader has to refuse. It is asked for on the condition
 // that the leader's configuration is still c.
-func (o *operator) wrong(c *core.Configuration) []core.Operation {
+func (o *operator) invalidChange(c *core.Configuration) []core.Operation {
 	nobody := core.ReplicaID(len(o.w.hosts) + 1)
 	switch o.w.source.Choose(o.details, 11) {
 	case 1:
@@ -177,7 +177,7 @@ func (o *operator) install(i int) {
 	}
 	w.installed = i + 1
 	if w.source.Choose(o.details, 4) == 1 {
-		w.queue.push(w.now+o.while(), eventStart, uint8(i), 0)
+		w.queue.push(w.now+o.delay(), eventStart, uint8(i), 0)
 		return
 	}
 	w.restart(i, 0)
@@ -247,7 +247,7 @@ func (o *operator) address(change *core.Change) {
 				o.updates++
 				op.Address = fmt.Sprintf("m%d.%d", op.ID, o.updates)
 			}
-			if p := &o.w.hosts[k].places; !slices.Contains(*p, op.Address) {
+			if p := &o.w.hosts[k].addresses; !slices.Contains(*p, op.Address) {
 				*p = append(*p, op.Address)
 			}
 		}
@@ -258,7 +258,7 @@ func (o *operator) address(change *core.Change) {
 func (o *operator) moved(change *core.Change) {
 	for i := range change.Operations {
 		if op := &change.Operations[i]; moves(op) && o.w.scenario.Attentive {
-			p := &o.w.hosts[op.ID-1].places
+			p := &o.w.hosts[op.ID-1].addresses
 			*p = (*p)[max(slices.Index(*p, op.Address), 0):]
 		}
 	}

@@ -227,7 +227,7 @@ func TestWrongChangesOfAReplicaWithoutMembers(t *testing.T) {
 	w.startHosts()
 	founders := w.hosts[0].replica.Core().Configuration()
 	for range 200 {
-		if ops := w.operator().wrong(&core.Configuration{}); ops != nil {
+		if ops := w.operator().invalidChange(&core.Configuration{}); ops != nil {
 			if _, err := founders.Begin(ops); err == nil {
 				t.Fatalf("the founders may accept %v", ops)
 			}

@@ -20,7 +20,7 @@ import (
 // step that names one of these roles waits until there is a leader.
 
 // directed does the steps of a schedule.
-type directed struct {
+type scheduler struct {
 	w        *world
 	operator *operator
 	nemesis  *nemesis
@@ -40,7 +40,7 @@ type undoing struct {
 	incoming bool // links: from peers to set
 }
 
-func (d *directed) begin() {
+func (d *scheduler) begin() {
 	w := d.w
 	d.rates = make([]uint64, len(w.hosts))
 	for i := range w.scenario.Schedule {
@@ -48,7 +48,7 @@ func (d *directed) begin() {
 	}
 }
 
-func (d *directed) handle(e event) {
+func (d *scheduler) handle(e event) {
 	if e.kind == eventDirect {
 		d.step(int(e.arg))
 	} else {
@@ -57,7 +57,7 @@ func (d *directed) handle(e event) {
 }
 
 // step handles an eventDirect.
-func (d *directed) step(i int) {
+func (d *scheduler) step(i int) {
 	w := d.w
 	if d.stopped {
 		return
@@ -90,7 +90,7 @@ func (d *directed) step(i int) {
 
 // who returns the replicas with these names, as bits. It is not ok if a name needs a
 // leader and there is none.
-func (d *directed) who(names []string) (set uint64, ok bool) {
+func (d *scheduler) who(names []string) (set uint64, ok bool) {
 	w := d.w
 	for _, name := range names {
 		leader := w.leader()
@@ -112,7 +112,7 @@ func (d *directed) who(names []string) (set uint64, ok bool) {
 }
 
 // do carries out an action.
-func (d *directed) do(a plan.Action, p *Step, u *undoing, target uint64) {
+func (d *scheduler) do(a plan.Action, p *Step, u *undoing, target uint64) {
 	w := d.w
 	w.emit(TraceDirected, -1, uint64(u.step), uint64(a), u.set, u.peers)
 	switch {
@@ -131,7 +131,7 @@ func (d *directed) do(a plan.Action, p *Step, u *undoing, target uint64) {
 }
 
 // doTo carries out an action on one replica.
-func (d *directed) doTo(h *host, a plan.Action, p *Step, target uint64) {
+func (d *scheduler) doTo(h *host, a plan.Action, p *Step, target uint64) {
 	w := d.w
 	switch a {
 	case plan.ActCrash:
@@ -162,7 +162,7 @@ func (d *directed) doTo(h *host, a plan.Action, p *Step, target uint64) {
 		h.applier.stalledUntil = max(h.applier.stalledUntil, w.now+p.ForNanos)
 	case plan.ActClockRate:
 		if d.rates[h.index] == 0 {
-			d.rates[h.index] = h.clock.rate
+			d.rates[h.index] = h.clock.Rate
 		}
 		h.setRate(p.RatePPM)
 	case plan.ActClockJump:
@@ -182,7 +182,7 @@ func (d *directed) doTo(h *host, a plan.Action, p *Step, target uint64) {
 
 // link closes or opens links, and replaces any partition of the nemesis by all that are
 // closed.
-func (d *directed) link(u *undoing, closed bool) {
+func (d *scheduler) link(u *undoing, closed bool) {
 	w := d.w
 	each := func(from, to uint64) {
 		for i := range w.hosts {
@@ -217,7 +217,7 @@ func (d *directed) link(u *undoing, closed bool) {
 
 // change asks the leader for one change with an operation for each of these replicas. A
 // replica to be added is installed first: it starts at once, with no configuration.
-func (d *directed) change(kind confchange.OperationKind, set uint64) {
+func (d *scheduler) change(kind confchange.OperationKind, set uint64) {
 	w := d.w
 	var c core.Change
 	for i := range w.hosts {
@@ -237,7 +237,7 @@ func (d *directed) change(kind confchange.OperationKind, set uint64) {
 }
 
 // end handles an eventDirectEnd.
-func (d *directed) end(i int) {
+func (d *scheduler) end(i int) {
 	if d.stopped {
 		return
 	}
@@ -249,7 +249,7 @@ func (d *directed) end(i int) {
 	d.do(u.act, &Step{}, u, 0)
 }
 
-func (d *directed) restoreClocks(set uint64) {
+func (d *scheduler) restoreClocks(set uint64) {
 	for i, rate := range d.rates {
 		if set>>i&1 != 0 && rate != 0 {
 			d.w.hosts[i].setRate(rate)
@@ -260,7 +260,7 @@ func (d *directed) restoreClocks(set uint64) {
 
 // heal restores the clocks, resumes paused processes and does no further steps. The world
 // heals links and disks, and starts the replicas that are down.
-func (d *directed) heal() {
+func (d *scheduler) heal() {
 	d.stopped = true
 	if len(d.w.scenario.Schedule) == 0 {
 		return

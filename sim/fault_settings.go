@@ -12,20 +12,20 @@ import (
 // ones; those that start in the meantime still read the old ones, and have to be told. Then the new ones are what replicas read at their
 // start, and in the second round each is told that all others know them.
 type settings struct {
-	w       *world
-	details choice.Stream
-	times   choice.Stream
-	next    timing
-	round   int      // of the change under way; zero: there is none
-	told    []uint32 // by position: the incarnation that was told in this round
-	healed  bool
+	w        *world
+	details  choice.Stream
+	times    choice.Stream
+	next     timing
+	round    int      // of the change under way; zero: there is none
+	notified []uint32 // by position: the incarnation that was told in this round
+	healed   bool
 }
 
 func (s *settings) begin() {
 	w := s.w
 	s.details = w.stream("settings/detail", 0, 0)
 	s.times = w.stream("settings/time", 0, 0)
-	s.told = make([]uint32, len(w.hosts))
+	s.notified = make([]uint32, len(w.hosts))
 	if w.scenario.Settings.EveryNanos != 0 {
 		w.queue.push(s.pause(), eventSettings, 0, 0)
 	}
@@ -52,11 +52,11 @@ func (s *settings) move() {
 	s.advance()
 	if s.round == 1 && s.next != w.timeouts && w.source.Chance(w.stream("settings/back", 0, 0), 1, 8) {
 		s.next = w.timeouts // somebody has thought better of it
-		clear(s.told)
+		clear(s.notified)
 	}
 	for k, from := 0, w.source.Choose(s.details, w.installed); k < w.installed; k++ {
 		i := (from + k) % w.installed
-		if h := &w.hosts[i]; h.replica != nil && (s.round == 0 || s.told[i] != h.incarnation) {
+		if h := &w.hosts[i]; h.replica != nil && (s.round == 0 || s.notified[i] != h.incarnation) {
 			w.queue.push(w.now, eventConfigure, uint8(i), h.incarnation)
 			break
 		}
@@ -72,11 +72,11 @@ func (s *settings) advance() {
 		return
 	}
 	for i := range w.hosts[:w.installed] {
-		if h := &w.hosts[i]; s.round != 0 && !h.retired && (h.replica == nil || s.told[i] != h.incarnation) {
+		if h := &w.hosts[i]; s.round != 0 && !h.retired && (h.replica == nil || s.notified[i] != h.incarnation) {
 			return
 		}
 	}
-	clear(s.told)
+	clear(s.notified)
 	switch s.round {
 	case 0:
 		s.round = 1
@@ -100,7 +100,7 @@ func (s *settings) configure(h *host, incarnation uint32) {
 	now.Limits = s.limits()
 	if s.round != 0 {
 		now.ElectionTicks, now.HeartbeatTicks, now.Everywhere = s.next.election, s.next.heartbeat, s.round == 2
-		s.told[h.index] = h.incarnation
+		s.notified[h.index] = h.incarnation
 	}
 	h.w.emit(TraceSettings, h.index, uint64(now.ElectionTicks), uint64(now.HeartbeatTicks), flag(now.Everywhere), uint64(now.Limits.Reads))
 	if err := h.replica.Configure(now); err != nil {
@@ -114,9 +114,9 @@ func (s *settings) configure(h *host, incarnation uint32) {
 		}
 	}
 	h.w.mark(check.MarkLimitsChanged)
-	h.configured.told = timing{now.ElectionTicks, now.HeartbeatTicks}
+	h.configured.own = timing{now.ElectionTicks, now.HeartbeatTicks}
 	if now.Everywhere {
-		h.configured.agreed = h.configured.told
+		h.configured.agreed = h.configured.own
 	}
 	h.monitor.reconfigured()
 }

@@ -42,7 +42,7 @@ func (s *staleReplies) sawSend(h *host, m *core.Message) {
 	p.kind, p.from = packetMessage, past.from
 	w.queue.push(w.now, eventPacket, uint8(h.index), slot)
 	if w.sink != nil {
-		w.tellReleased(&netsim.Released{Packet: netsim.Packet{To: netsim.End(h.index), Handle: uint64(slot)}, Delivery: netsim.Delivery{At: w.now, Copy: true}})
+		w.traceReleased(&netsim.Released{Packet: netsim.Packet{To: netsim.End(h.index), Handle: uint64(slot)}, Delivery: netsim.Delivery{At: w.now, Copy: true}})
 	}
 	past.bytes = past.bytes[:0]
 }

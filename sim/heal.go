@@ -4,6 +4,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // heal ends all faults, as far as the scenario allows. From here on links lose nothing
@@ -37,7 +38,7 @@ func (w *world) heal() {
 		c.reach = 1<<len(w.hosts) - 1
 		for h := range c.conns {
 			if c.conns[h].Heal(w.now, latency) {
-				c.tellCut(h)
+				c.scheduleCutNotice(h)
 			}
 		}
 		c.deadline = min(c.deadline, w.now+w.timeoutNanos)
@@ -125,5 +126,5 @@ func (w *world) leaveCut() {
 	}
 	w.links = l
 	w.network.Partition(m)
-	w.tell(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true, Detail: linksText(m) + ", for good"})
+	w.publish(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true, Detail: show.Links(m) + ", for good"})
 }

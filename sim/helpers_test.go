@@ -73,6 +73,6 @@ func passes(t *testing.T, s Scenario, want ...check.Mark) (marks check.Marks) {
 
 func (w *world) nemesis() *nemesis        { return w.faults.owner[eventMove].(*nemesis) }
 func (w *world) operator() *operator      { return w.faults.owner[eventOperate].(*operator) }
-func (w *world) loss() *loss              { return w.faults.owner[eventLoss].(*loss) }
+func (w *world) loss() *diskLoss          { return w.faults.owner[eventLoss].(*diskLoss) }
 func (w *world) cluster() *clusterMonitor { return w.monitor.(*clusterMonitor) }
 func (h *host) checks() *replicaMonitor   { return h.monitor.(*replicaMonitor) }

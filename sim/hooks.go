@@ -53,7 +53,7 @@ type (
 
 	// An answerObserver sees the answer to each administrative request.
 	answerObserver interface {
-		sawAnswer(h *host, q *operatorPart, a *replica.Answer)
+		sawAnswer(h *host, q *adminRequest, a *replica.Answer)
 	}
 
 	// An errorHandler decides what becomes of a process after an error. It reports whether the error is one that it is

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -11,6 +12,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
 )
 
 // host is one machine of the cluster: a disk that survives, and a process that
@@ -20,7 +23,7 @@ type host struct {
 	index int
 	id    core.ReplicaID
 
-	clock    clock
+	clock    simclock.Clock
 	jitter   choice.Stream
 	timeouts uint64 // random numbers of election timeouts, so far
 	disk     disk
@@ -34,13 +37,13 @@ type host struct {
 	down  downReason // why the last process ended
 	kept  kept       // what that process left to the next
 
-	retired bool // it was taken away for good
-	out     bool // its disk is gone, or no process may start on it
-	lost    bool // it has started on a disk that has forgotten what it promised
-	torn    bool // its disk has lost entries, and knew it
-	joined  bool // it knows of a configuration that it is a member of
-	places  places
-	monitor hostMonitor
+	retired   bool // it was taken away for good
+	out       bool // its disk is gone, or no process may start on it
+	lost      bool // it has started on a disk that has forgotten what it promised
+	torn      bool // its disk has lost entries, and knew it
+	joined    bool // it knows of a configuration that it is a member of
+	addresses addresses
+	monitor   hostMonitor
 
 	process
 }
@@ -119,11 +122,11 @@ func (w *world) newHosts() {
 		if i < s.Replicas {
 			members = founding
 			h.joined = true
-			h.places = places{w.foundingAddress(h.id)}
+			h.addresses = addresses{w.foundingAddress(h.id)}
 		}
-		h.disk.twin = newTwin(h, members)
+		h.disk.shadowedStorage = newShadowedStorage(h, members)
 		h.applier = device{DiskScenario: s.Applier, stream: w.stream("apply", i, 0)}
-		h.clock = newClock(s.TickNanos, w.drift(i), 0)
+		h.clock = simclock.New(s.TickNanos, w.drift(i), 0)
 	}
 
 }
@@ -156,7 +159,7 @@ func (h *host) start() {
 	config := h.config()
 	config.Jitter = h.drawJitter()
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied}
-	r, err := replica.New(config, options, storage{h.disk.twin, h}, h.layered())
+	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.layered())
 	if errors.Is(err, replica.ErrFull) {
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
 		return
@@ -170,8 +173,8 @@ func (h *host) start() {
 	h.replica, h.members = r, r.Core().Configuration()
 	w.viewChanged = true
 	// No ticks are owed for the time during which the process was down.
-	h.clock.deliver(h.clock.owed(w.now))
-	h.begun = h.clock.delivered
+	h.clock.Deliver(h.clock.Pending(w.now))
+	h.begun = h.clock.Delivered
 	h.planTick()
 	s := r.Core().Status()
 	if s.DurableTerm < s.Term { // it waits for a write from its first tick on, however late that comes
@@ -253,7 +256,7 @@ func (h *host) resume() {
 	w := h.w
 	h.paused = false
 	w.emit(TracePause, h.index, 0, 0, 0, 0)
-	h.tickOwed()
+	h.deliverDueTicks()
 	h.planTick()
 	for _, e := range h.waiting {
 		w.queue.push(w.now, e.kind, e.who, e.arg)
@@ -265,14 +268,14 @@ func (h *host) resume() {
 
 // setRate changes how fast the clock goes.
 func (h *host) setRate(rate uint64) {
-	h.clock.setRate(h.w.now, rate)
+	h.clock.SetRate(h.w.now, rate)
 	h.w.monitor.clockChanged(0)
 	h.planTick()
 }
 
 // jump puts the clock forward.
 func (h *host) jump(nanos uint64) {
-	h.clock.jump(h.w.now, nanos)
+	h.clock.Jump(h.w.now, nanos)
 	h.w.monitor.clockChanged(nanos)
 	h.planTick()
 }
@@ -280,7 +283,7 @@ func (h *host) jump(nanos uint64) {
 // planTick schedules the next tick, and cancels the previous plan.
 func (h *host) planTick() {
 	h.timer++
-	if h.replica != nil && !h.paused && h.clock.next != never {
+	if h.replica != nil && !h.paused && h.clock.Next != never {
 		h.wakes, h.slept = h.nextWake(), h.sleeps()
 		h.w.queue.push(max(h.wakes, h.w.now), eventTick, uint8(h.index), h.timer)
 	}
@@ -313,20 +316,20 @@ func (h *host) admit(e *event) bool {
 }
 
 // tickOwed delivers the ticks that the clock owes, before anything else.
-func (h *host) tickOwed() {
-	if h.w.now >= h.clock.next {
+func (h *host) deliverDueTicks() {
+	if h.w.now >= h.clock.Next {
 		h.deliverTicks()
 	}
 }
 
 func (h *host) deliverTicks() {
 	w := h.w
-	n := h.clock.owed(w.now)
+	n := h.clock.Pending(w.now)
 	if n == 0 {
-		h.clock.plan()
+		h.clock.Plan()
 		return
 	}
-	h.clock.deliver(n)
+	h.clock.Deliver(n)
 	h.monitor.ticksDue(n)
 	jitter, brought := uint32(0), h.replica.WantJitter()
 	word := uint64(0)
@@ -368,8 +371,8 @@ func (h *host) dispatch(e *event) {
 		// The tick itself has been delivered with those owed.
 		if h.w.scenario.Sleepy {
 			h.wakes = 0 // see sleep
-		} else if h.clock.next != never {
-			h.w.queue.push(max(h.clock.next, h.w.now), eventTick, e.who, e.arg)
+		} else if h.clock.Next != never {
+			h.w.queue.push(max(h.clock.Next, h.w.now), eventTick, e.who, e.arg)
 		}
 	case eventPacket:
 		h.receive(e.arg, e.at)
@@ -383,7 +386,8 @@ func (h *host) dispatch(e *event) {
 		h.work.busy = false
 		h.runTask()
 	case eventSave:
-		t := h.work.saves.pop()
+		t := h.work.saves[0]
+		h.work.saves = slices.Delete(h.work.saves, 0, 1)
 		h.traceTask(t)
 		t.Run(&h.machine)
 		if t.Err() == nil && h.disk.saveFailed {
@@ -395,7 +399,7 @@ func (h *host) dispatch(e *event) {
 		h.propose(h.batch)
 		h.batch = h.batch[:0]
 	case eventAdmin:
-		h.operatorRequest(e.arg)
+		h.receiveAdmin(e.arg)
 	case eventSnapshot:
 		h.monitor.passSnapshotRequest()
 	default:
@@ -408,15 +412,15 @@ func (h *host) dispatch(e *event) {
 func (h *host) drain() {
 	for h.replica != nil && h.w.failure == nil {
 		switch {
-		case h.writes.told < h.writes.synced:
-			before := h.writes.told
-			h.writes.told = h.writes.synced
-			h.writes.busyTicksMax = max(h.writes.busyTicksMax, h.clock.delivered-h.writes.busySince)
+		case h.writes.reported < h.writes.synced:
+			before := h.writes.reported
+			h.writes.reported = h.writes.synced
+			h.writes.busyTicksMax = max(h.writes.busyTicksMax, h.clock.Delivered-h.writes.busySince)
 			h.monitor.passCompleted(before)
 		case h.writes.failed:
 			h.reportSyncError()
 		case h.writes.syncing == h.writes.synced && h.writes.appended != h.writes.synced && h.disk.startSync(h):
-		case !h.work.busy && h.work.tasks.len() > 0 && h.startTask():
+		case !h.work.busy && len(h.work.tasks) > 0 && h.startTask():
 			h.runTask()
 		case h.layer != nil && h.endTurn():
 		default:
@@ -503,11 +507,11 @@ func (h *host) Submit(wr *replica.Write) {
 // Apply implements replica.Host.
 func (h *host) Apply(t *replica.Task) {
 	if t.Kind == replica.TaskSave {
-		h.work.saves.push(t)
+		h.work.saves = append(h.work.saves, t)
 		h.w.queue.push(h.w.now+h.w.saveNanos, eventSave, uint8(h.index), h.incarnation)
 		return
 	}
-	h.work.tasks.push(t)
+	h.work.tasks = append(h.work.tasks, t)
 }
 
 // Answer implements replica.Host.
@@ -518,8 +522,8 @@ func (h *host) Answer(a *replica.Answer) {
 		w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf("tag %#x got an answer (%v), but no request with this tag is waiting for one", a.Tag, a.Kind))
 		return
 	}
-	if q.operator.ask != plan.OpNone {
-		h.answerAdmin(&q.operator, a)
+	if q.admin.kind != plan.OpNone {
+		h.answerAdmin(&q.admin, a)
 		w.forgetRequest(slot)
 		return
 	}
@@ -528,7 +532,7 @@ func (h *host) Answer(a *replica.Answer) {
 		answer = h.machine.machine.Query(q.bytes, nil)
 	}
 	w.emitWith(TraceAnswer, h.index, uint64(q.client), uint64(q.op), uint64(a.Kind), uint64(a.Index),
-		func() string { return refusalText(a) })
+		func() string { return show.Refusal(a) })
 	c := &w.clients[q.client]
 	conn := &c.conns[h.index]
 	leaves := false
@@ -543,11 +547,11 @@ func (h *host) Answer(a *replica.Answer) {
 			w.queue.push(at, eventReply, uint8(c.index), p)
 		}
 		if sent == netsim.SentThenCut || sent == netsim.SentCut {
-			c.tellCut(h.index)
+			c.scheduleCutNotice(h.index)
 		}
 	}
 	if !leaves && w.sink != nil {
-		w.tellLost(h.index, fmt.Sprintf("answer to c%d, whose connection is cut", q.client))
+		w.traceLost(h.index, fmt.Sprintf("answer to c%d, whose connection is cut", q.client))
 	}
 	w.forgetRequest(slot)
 }
@@ -603,7 +607,7 @@ func (h *host) failIf(p check.Property, err error) {
 type timing struct{ election, heartbeat uint32 }
 
 // configured is the timeouts that a replica knows, by what it was told.
-type configured struct{ told, agreed timing }
+type configured struct{ own, agreed timing }
 
 // diskStalled reports whether the replica has reported that its disk is stalled, and nothing in its log has become durable since.
 func (h *host) diskStalled() bool { return h.stalled == 1+h.replica.Core().Status().Persisted }
@@ -611,9 +615,9 @@ func (h *host) diskStalled() bool { return h.stalled == 1+h.replica.Core().Statu
 // nextWake returns when the process next does something by itself: with each tick, or only when its replica has something to do.
 func (h *host) nextWake() uint64 {
 	if !h.sleeps() {
-		return h.clock.next
+		return h.clock.Next
 	}
-	return h.clock.due(max(uint64(h.replica.NextDeadline()), 1))
+	return h.clock.Due(max(uint64(h.replica.NextDeadline()), 1))
 }
 
 // sleeps reports whether the process leaves it to its replica when it wakes. If its disk is full, it looks for room with each tick.
@@ -628,3 +632,36 @@ func (h *host) sleep() {
 		h.planTick()
 	}
 }
+
+// drift draws the rate of a clock without faults.
+func (w *world) drift(i int) uint64 {
+	if i < len(w.scenario.Rates) {
+		return w.scenario.Rates[i]
+	}
+	ppm := uint64(w.scenario.DriftPPM)
+	if ppm == 0 {
+		return plan.ClockExact
+	}
+	st := w.stream("drift", i, 0)
+	if w.scenario.LeaseDriftPPM != 0 && w.source.Chance(w.stream("drift/most", i, 0), 1, 2) {
+		// Reads by lease rely on the bound on drift, so half of these clocks go to its
+		// limit.
+		if w.source.Chance(st, 1, 2) {
+			return plan.ClockExact - ppm
+		}
+		return plan.ClockExact + ppm
+	}
+	if w.source.Chance(st, 1, 2) {
+		return plan.ClockExact - w.source.ChooseRange(st, 0, ppm)
+	}
+	return plan.ClockExact + w.source.ChooseRange(st, 0, ppm)
+}
+
+// never is a time that no run reaches.
+const never = simclock.Never
+
+// electionNanos returns the minimum election timeout of s.
+func electionNanos(s *Scenario) uint64 { return uint64(s.ElectionTicks) * s.TickNanos }
+
+// heartbeatNanos returns the heartbeat interval of s.
+func heartbeatNanos(s *Scenario) uint64 { return uint64(s.HeartbeatTicks) * s.TickNanos }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -75,7 +76,7 @@ type kept struct {
 
 // startTask starts the first task, and reports whether it takes no time and may run now.
 func (h *host) startTask() bool {
-	next := h.work.tasks.front()
+	next := h.work.tasks[0]
 	t := h.applier.takes(h.w, next.Bytes())
 	h.w.workNanos = max(h.w.workNanos, t)
 	if next.Kind == replica.TaskRestore {
@@ -91,7 +92,8 @@ func (h *host) startTask() bool {
 
 // runTask runs the first task and reports it.
 func (h *host) runTask() {
-	t := h.work.tasks.pop()
+	t := h.work.tasks[0]
+	h.work.tasks = slices.Delete(h.work.tasks, 0, 1)
 	h.machine.task, h.machine.at = t, 0
 	kind := t.Kind
 	fails := h.machine.failing && (kind == replica.TaskApply || kind == replica.TaskQuery)
@@ -142,31 +144,9 @@ func (h *host) traceTask(t *replica.Task) {
 
 // work is the pending work of a state machine.
 type work struct {
-	tasks ring // to be done in order; the first may be under way
-	busy  bool // the first one ends with an event
-	saves ring // snapshots being saved, beside the others
-}
-
-// ring is a queue of tasks.
-type ring struct {
-	tasks []*replica.Task
-	head  int
-}
-
-func (r *ring) len() int { return len(r.tasks) - r.head }
-
-func (r *ring) push(t *replica.Task) { r.tasks = append(r.tasks, t) }
-
-func (r *ring) front() *replica.Task { return r.tasks[r.head] }
-
-func (r *ring) pop() *replica.Task {
-	t := r.tasks[r.head]
-	r.tasks[r.head] = nil
-	r.head++
-	if r.head == len(r.tasks) {
-		r.tasks, r.head = r.tasks[:0], 0
-	}
-	return t
+	tasks []*replica.Task // to be done in order; the first may be under way
+	busy  bool            // the first one ends with an event
+	saves []*replica.Task // snapshots being saved, beside the others
 }
 
 // Due implements replica.Timed, for a state machine that does.
@@ -204,7 +184,7 @@ const givenBytes = "\xa5\x5agiven\xa5"
 
 // replyRoom is the room for a reply at first. Only for a reply that fits can taken tell
 // whether it was appended in place.
-const replyRoom = 512
+const replyCapacity = 512
 
 // replies gives a state machine an array of its own to append to.
 type replies struct{ array []byte }
@@ -212,7 +192,7 @@ type replies struct{ array []byte }
 // given returns what a state machine is to append to.
 func (r *replies) given() []byte {
 	if r.array == nil {
-		r.array = make([]byte, 0, len(givenBytes)+replyRoom)
+		r.array = make([]byte, 0, len(givenBytes)+replyCapacity)
 	}
 	return append(r.array[:0], givenBytes...)
 }

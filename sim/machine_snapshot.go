@@ -15,7 +15,7 @@ func (m *tracedMachine) Snapshot() io.WriterTo {
 	own := m.machine.Snapshot()
 	s := own
 	if m.h.w.scenario.StateElsewhere {
-		s = elsewhere{m.h.w, m.task.Snapshot.EntryID, s}
+		s = externalSnapshot{m.h.w, m.task.Snapshot.EntryID, s}
 	} else {
 		s = named{s, byte(m.h.index)}
 	}
@@ -82,14 +82,14 @@ func (s named) WriteTo(w io.Writer) (int64, error) {
 
 // elsewhere is a snapshot without bytes. A state machine may have its state at a place that all replicas share, and then the position of
 // a snapshot says which state it is. With Scenario.StateElsewhere the world is that place.
-type elsewhere struct {
+type externalSnapshot struct {
 	w     *world
 	at    core.EntryID
 	state io.WriterTo
 }
 
 // WriteTo implements io.WriterTo.
-func (e elsewhere) WriteTo(io.Writer) (int64, error) {
+func (e externalSnapshot) WriteTo(io.Writer) (int64, error) {
 	var b bytes.Buffer
 	_, err := e.state.WriteTo(&b)
 	e.w.states[e.at] = b.Bytes()
@@ -128,11 +128,11 @@ const noiseBytes = 256 << 10
 
 // filler returns n bytes that nobody may change: noise, and then zeros.
 func (w *world) filler(n uint64) []byte {
-	if uint64(len(w.front)) < n {
-		w.front = make([]byte, n)
-		for i := 0; i+8 <= min(len(w.front), noiseBytes); i += 8 {
-			binary.LittleEndian.PutUint64(w.front[i:], digest.Finish(uint64(i)+1))
+	if uint64(len(w.padding)) < n {
+		w.padding = make([]byte, n)
+		for i := 0; i+8 <= min(len(w.padding), noiseBytes); i += 8 {
+			binary.LittleEndian.PutUint64(w.padding[i:], digest.Finish(uint64(i)+1))
 		}
 	}
-	return w.front[:n]
+	return w.padding[:n]
 }

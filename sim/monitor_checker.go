@@ -49,10 +49,10 @@ func (v checkerWorld) LeaseDrift() (ppm uint32, ok bool) {
 
 func (v checkerWorld) LeaseTicks(i int) uint32 {
 	h := &v.w.hosts[i].configured
-	return min(h.told.election, h.agreed.election)
+	return min(h.own.election, h.agreed.election)
 }
 
-func (v checkerWorld) Ticks(i int) uint64 { return v.w.hosts[i].clock.delivered }
+func (v checkerWorld) Ticks(i int) uint64 { return v.w.hosts[i].clock.Delivered }
 
 func (v checkerWorld) Core(i int) check.Core { return v.w.hosts[i].replica.Core() }
 

@@ -20,7 +20,7 @@ type clusterMonitor struct {
 	invariants invariants
 	recovery   check.Recovery
 	steady     steadyLeader
-	spending   spending
+	traffic    traffic
 	drilled    drilled
 
 	trials     trials
@@ -56,8 +56,8 @@ func (cm *clusterMonitor) transmitted(from int, m *core.Message, encoded []byte,
 	if from == cm.framesFrom {
 		cm.frames.Put(encoded)
 	}
-	if cm.spending.on {
-		cm.spending.sent(from, int(m.To)-1, m, arrivals)
+	if cm.traffic.on {
+		cm.traffic.sent(from, int(m.To)-1, m, arrivals)
 	}
 }
 
@@ -72,20 +72,20 @@ func (cm *clusterMonitor) finish() {
 	}
 	cm.checker.AtEnd(reach)
 	cm.checkInvariants(true)
-	cm.recount()
+	cm.checkCounters()
 	cm.hosts[cm.framesFrom].failIf(PropertyFrames, cm.frames.Check(cm.source))
 	if cm.failure == nil {
 		cm.checkStartsAgain()
 	}
 	if cm.failure == nil {
-		cm.judge()
+		cm.checkHistory()
 		cm.maybeTryState()
 	}
 }
 
 // recount has each replica, and each state machine that can, compare what it counts with what there is: a count that is off by a little
 // with each request stops a cluster only after a long time.
-func (cm *clusterMonitor) recount() {
+func (cm *clusterMonitor) checkCounters() {
 	for i := range cm.hosts {
 		h := &cm.hosts[i]
 		if h.replica == nil {
@@ -103,8 +103,8 @@ func (cm *clusterMonitor) recount() {
 
 // drilled is what has come of a drill: who was told of the address that a member was given, and whether a barrier was passed.
 type drilled struct {
-	id      core.ReplicaID
-	address string
-	told    uint64 // replicas, as bits
-	passed  bool
+	id          core.ReplicaID
+	address     string
+	announcedTo uint64 // replicas, as bits
+	passed      bool
 }

@@ -2,11 +2,11 @@ package sim
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // Which replica gave an answer, and from which state. A history of clients does not say
@@ -122,13 +122,13 @@ func (cm *clusterMonitor) differenceText(h *host, index core.Index) (text string
 			text = ""
 		}
 	}()
-	here, anew, again := printed(h.machine.machine), cm.appliedAnew(index), cm.appliedAnew(index)
+	here, anew, again := show.State(h.machine.machine), cm.appliedAnew(index), cm.appliedAnew(index)
 	switch {
 	case anew != again:
-		a, b := around(anew, again)
+		a, b := show.Difference(anew, again)
 		return fmt.Sprintf("\ntwo new state machines, given the same commands, differ:\n  one has:        %s\n  the other has:  %s", a, b)
 	case here != anew:
-		a, b := around(here, anew)
+		a, b := show.Difference(here, anew)
 		return fmt.Sprintf("\nits state machine has:                    %s\na new one, given the same commands, has:  %s", a, b)
 	}
 	return ""
@@ -143,34 +143,5 @@ func (cm *clusterMonitor) appliedAnew(index core.Index) string {
 		}
 		m.Apply(uint64(c.index), c.time, cm.history.Op(c.op).Input, nil)
 	}
-	return printed(m)
-}
-
-var address = regexp.MustCompile(`0x[0-9a-f]{8,}`)
-
-// printed returns a state machine as text, without the addresses in it: they differ in
-// each run.
-func printed(m any) string { return address.ReplaceAllString(fmt.Sprintf("%+v", m), "(pointer)") }
-
-// around returns the parts of two texts where they begin to differ.
-func around(a, b string) (string, string) {
-	at := 0
-	for at < min(len(a), len(b)) && a[at] == b[at] {
-		at++
-	}
-	part := func(text string) string {
-		from, to := max(0, at-40), min(len(text), at+60)
-		for from > 0 && text[from-1] != ' ' {
-			from--
-		}
-		part := strings.ToValidUTF8(text[from:to], "")
-		if from > 0 {
-			part = "… " + part
-		}
-		if to < len(text) {
-			part += " …"
-		}
-		return part
-	}
-	return part(a), part(b)
+	return show.State(m)
 }

@@ -22,7 +22,7 @@ type proposed struct {
 	op     linearizability.OpID
 	before int32 // another proposal of the same index, + 1
 	// allowed is what world.allowed returned then.
-	allowed uint64
+	logTimeBound uint64
 }
 
 // grow makes room for n proposals.
@@ -84,7 +84,7 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 		cm.failAt(Safety, h.index, PropertyRequested, fmt.Sprintf("entry %v, %s, was applied, but no client asked for it", e.EntryID, cm.describe(e.Data, nil)))
 		return
 	}
-	cm.checkLogTime(h, e, p.allowed)
+	cm.checkLogTime(h, e, p.logTimeBound)
 	op := p.op
 	c := appliedCommand{index: e.Index, time: time, op: op}
 	if cm.revisions != nil {
@@ -105,7 +105,7 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 // acknowledged, unless disks have lost too much for it to go on, and what clients saw is
 // linearizable. The points of the operations prove the latter. For small histories a search
 // that does not know the points has to agree; if it takes too long, the proof stands alone.
-func (cm *clusterMonitor) judge() {
+func (cm *clusterMonitor) checkHistory() {
 	judge := linearizability.NewChecker(cm.model)
 	r, err := judge.Points(&cm.history)
 	if err == nil && r.Verdict == linearizability.Ok && cm.scenario.Small {
@@ -120,7 +120,7 @@ func (cm *clusterMonitor) judge() {
 		cm.fail(Panic, PropertyModel, err.Error())
 	case r.Verdict == linearizability.Illegal:
 		cm.fail(Linearizability, PropertyLinearizability, r.Violation.Text+cm.originText(&r.Violation))
-		cm.failure.From, cm.failure.To = cm.stretch(&r.Violation)
+		cm.failure.From, cm.failure.To = cm.timeSpan(&r.Violation)
 	case r.Verdict != linearizability.Ok:
 		cm.fail(Unknown, PropertyLinearizability, fmt.Sprintf("no verdict after %d steps of the model", r.Steps))
 	}
@@ -129,7 +129,7 @@ func (cm *clusterMonitor) judge() {
 
 // stretch returns the time from the first call to the last return of the operations that
 // a violation is about, or the whole run if it is about none.
-func (cm *clusterMonitor) stretch(v *linearizability.Violation) (from, to uint64) {
+func (cm *clusterMonitor) timeSpan(v *linearizability.Violation) (from, to uint64) {
 	from, to = never, 0
 	for _, id := range [...]linearizability.OpID{v.First, v.Second} {
 		if id >= 0 {

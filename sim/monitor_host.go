@@ -23,10 +23,10 @@ type replicaMonitor struct {
 type observed struct {
 	announced core.EntryID // the configuration that the replica last reported to its host
 
-	did  uint64 // counts the replica's messages and writes
-	gave uint64 // counts its tasks and answers
-	seen uint64 // did+gave at the end of the previous event
-	vain uint64 // counts wake-ups at which the replica had nothing to do
+	outputs   uint64 // counts the replica's messages and writes
+	results   uint64 // counts its tasks and answers
+	seen      uint64 // did+gave at the end of the previous event
+	idleWakes uint64 // counts wake-ups at which the replica had nothing to do
 
 	saveErr error // the error of the last SaveFailed call
 
@@ -52,7 +52,7 @@ func (mon *replicaMonitor) beforeStart() {
 
 func (mon *replicaMonitor) afterStart() {
 	mon.announced = mon.replica.Core().SoftState().Configuration
-	mon.cluster.spending.on = false
+	mon.cluster.traffic.on = false
 	mon.w.checker.OnRestart(mon.index)
 	mon.w.checker.OnKept(mon.index, mon.machine.applied)
 }
@@ -68,7 +68,7 @@ func (mon *replicaMonitor) afterStop(lostWrites bool) {
 func (mon *replicaMonitor) ticksDue(n uint64) {
 	// A user's layer may hold answers back, so the time that reads wait says nothing about the replica.
 	if mon.readsWait = mon.reads.out > mon.reads.queried && mon.layer == nil; mon.readsWait {
-		mon.reads.look(mon.replica.Core(), mon.clock.delivered-n)
+		mon.reads.look(mon.replica.Core(), mon.clock.Delivered-n)
 	}
 	if mon.w.scenario.Sleepy && n > 1 {
 		mon.checkSleep(n)
@@ -96,7 +96,7 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 	byLease, query := q.reading == readByLease, q.bytes // an immediate answer clears q
 	mon.noteRead(q)
-	before := mon.room()
+	before := mon.usage()
 	mon.refusal = refusal{tag: tag}
 	mon.read(tag, q)
 	if byLease {
@@ -107,7 +107,7 @@ func (mon *replicaMonitor) passRead(tag uint64, q *request) {
 
 func (mon *replicaMonitor) noteRead(q *request) {
 	q.asked = mon.w.checker.OnRead(mon.index, q.reading == readByLease)
-	q.ticks = mon.clock.delivered
+	q.ticks = mon.clock.Delivered
 	mon.reads.noteRead(q.ticks)
 }
 
@@ -116,7 +116,7 @@ func (mon *replicaMonitor) commandArrived() { mon.w.checker.OnPropose(mon.index)
 // passProposals also records which entries the proposals became. Those that were not refused at once are in the log,
 // in order.
 func (mon *replicaMonitor) passProposals(proposals []core.Proposal) {
-	before := mon.room()
+	before := mon.usage()
 	mon.refusal = refusal{tag: proposals[0].Tag}
 	mon.proposing = true
 	mon.replica.ProposeBatch(proposals)
@@ -130,7 +130,7 @@ func (mon *replicaMonitor) passProposals(proposals []core.Proposal) {
 	for i := range proposals {
 		if _, q := mon.w.requests.find(proposals[i].Tag); q != nil {
 			last++
-			mon.cluster.ledger.add(core.EntryID{Term: s.Term, Index: last}, q.op, mon.cluster.allowed())
+			mon.cluster.ledger.add(core.EntryID{Term: s.Term, Index: last}, q.op, mon.cluster.logTimeBound())
 		}
 	}
 	if last != s.Last.Index {
@@ -140,17 +140,17 @@ func (mon *replicaMonitor) passProposals(proposals []core.Proposal) {
 
 func (mon *replicaMonitor) passAdmin(tag uint64, q *request) {
 	checker := mon.w.checker
-	checker.OnRequest(mon.index, q.operator.change.Operations)
-	switch q.operator.ask {
+	checker.OnRequest(mon.index, q.admin.change.Operations)
+	switch q.admin.kind {
 	case plan.OpResign:
 		checker.OnResign(mon.index)
 	case plan.OpBarrier:
 		mon.noteRead(q)
 	}
-	mon.administer(tag, &q.operator)
+	mon.administer(tag, &q.admin)
 	checker.OnRequested(mon.index)
-	if q.out && (q.operator.ask == plan.OpTransfer || q.operator.ask == plan.OpResign) {
-		mon.transferTag, mon.transferAt = tag, mon.clock.delivered
+	if q.out && (q.admin.kind == plan.OpTransfer || q.admin.kind == plan.OpResign) {
+		mon.transferTag, mon.transferAt = tag, mon.clock.Delivered
 	}
 }
 
@@ -159,7 +159,7 @@ const repeatCompletionOneIn = 256
 
 // passCompleted sometimes repeats the previous completion after the new one, which must change nothing.
 func (mon *replicaMonitor) passCompleted(previous uint64) {
-	seq := mon.writes.told
+	seq := mon.writes.reported
 	mon.w.checker.OnCompleted(mon.index, seq)
 	mon.reads.releasing = true
 	mon.replica.Completed(seq, nil)
@@ -200,13 +200,13 @@ func (mon *replicaMonitor) checkNotHalted(what string) {
 
 // Send implements replica.Host.
 func (mon *replicaMonitor) Send(m *core.Message) {
-	mon.did++
+	mon.outputs++
 	mon.checkNotHalted("it sends a message")
 	if mon.layer == nil { // otherwise sentToLayer has seen m
 		mon.w.checker.OnSend(mon.index, m)
 	}
 	if m.Kind == core.KindReadIndex {
-		mon.reads.noteRequest(m, mon.clock.delivered)
+		mon.reads.noteRequest(m, mon.clock.Delivered)
 	}
 	mon.host.Send(m)
 }
@@ -215,7 +215,7 @@ func (mon *replicaMonitor) sentToLayer(m *core.Message) { mon.w.checker.OnSend(m
 
 // Submit implements replica.Host.
 func (mon *replicaMonitor) Submit(wr *replica.Write) {
-	mon.did++
+	mon.outputs++
 	mon.checkNotHalted("it writes")
 	mon.host.Submit(wr)
 	mon.w.checker.OnSubmit(mon.index, wr)
@@ -223,7 +223,7 @@ func (mon *replicaMonitor) Submit(wr *replica.Write) {
 
 // Apply implements replica.Host.
 func (mon *replicaMonitor) Apply(t *replica.Task) {
-	mon.gave++
+	mon.results++
 	mon.checkNotHalted("it has something to apply")
 	mon.w.checker.OnTask(mon.index, t)
 	mon.reads.noteQueries(t)
@@ -237,25 +237,25 @@ func (mon *replicaMonitor) Answer(a *replica.Answer) {
 		mon.host.Answer(a) // fails the run
 		return
 	}
-	mon.gave++
+	mon.results++
 	mon.checkOutcome(q, a)
 	if a.Kind == replica.AnswerApplied {
-		mon.cluster.spending.checkTimely(mon.host, q)
+		mon.cluster.traffic.checkTimely(mon.host, q)
 	}
 	mon.refusal.note(a)
 	if a.Read {
 		mon.reads.noteAnswer(a)
 	}
-	if q.operator.ask == plan.OpNone || q.read {
+	if q.admin.kind == plan.OpNone || q.read {
 		mon.w.checker.OnAnswer(mon.index, a, q.bytes, q.asked)
 	} else {
 		mon.w.checker.OnAnswered(mon.index, a)
 	}
-	if q.operator.ask == plan.OpNone {
+	if q.admin.kind == plan.OpNone {
 		mon.host.Answer(a)
 		return
 	}
-	admin := q.operator // the host clears q
+	admin := q.admin // the host clears q
 	mon.host.Answer(a)
 	mon.checkAdminAnswer(&admin, a)
 }
@@ -269,7 +269,7 @@ func (mon *replicaMonitor) Members(c *core.Configuration) {
 	}
 	mon.announced = c.EntryID
 	if d := &mon.cluster.drilled; d.id != 0 && c.Member(d.id).Address == d.address {
-		d.told |= 1 << mon.index
+		d.announcedTo |= 1 << mon.index
 	}
 	mon.host.Members(c)
 }

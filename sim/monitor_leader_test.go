@@ -7,7 +7,7 @@ import (
 )
 
 // healedOffice is a healed world of three whose leader is settled.
-func healedOffice(t *testing.T) (*world, *host) {
+func healedWorld(t *testing.T) (*world, *host) {
 	t.Helper()
 	s := Bench()
 	s.Faults, s.FaultNanos, s.Links.BytesPerSecond = 0, 1e9, 0
@@ -44,7 +44,7 @@ func TestOfficeIsKept(t *testing.T) {
 		{"a follower takes its disk for dead", false, func(w *world, l *host) { w.cluster().noteStalledDisk(&w.hosts[(l.index+1)%3]) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w, l := healedOffice(t)
+			w, l := healedWorld(t)
 			tt.do(w, l)
 			if got := w.failure != nil && w.failure.Property == PropertyLeaderKept.Name; got != tt.wrong {
 				t.Errorf("a violation: %v, want %v; %+v", got, tt.wrong, w.failure)
@@ -64,7 +64,7 @@ func TestOfficeIsNotDemanded(t *testing.T) {
 		"a follower elsewhere":   func(w *world, _ *Scenario, l *host) { w.hosts[(l.index+1)%3].role.leader = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, l := healedOffice(t)
+			w, l := healedWorld(t)
 			if spoil(w, w.scenario, l); w.cluster().followedByAll(l.index) {
 				t.Error("it is held to its office")
 			}

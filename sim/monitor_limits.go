@@ -21,22 +21,22 @@ func (r *refusal) note(a *replica.Answer) {
 }
 
 // room is how much room a replica has, before a request.
-type room struct {
+type usage struct {
 	limits    core.Limits
 	unapplied uint64
 	reads     int        // that wait there, of peers too
 	last      core.Index // of its log
 }
 
-func (mon *replicaMonitor) room() room {
+func (mon *replicaMonitor) usage() usage {
 	c := mon.replica.Core()
 	var s core.Status
 	c.ReadStatus(&s)
-	return room{c.Settings().Limits, c.UnappliedBytes(), max(mon.reads.out-mon.reads.queried, s.ReadsWaiting), s.Last.Index}
+	return usage{c.Settings().Limits, c.UnappliedBytes(), max(mon.reads.out-mon.reads.queried, s.ReadsWaiting), s.Last.Index}
 }
 
 // checkProposed fails the run if a command was refused although there was room, or accepted without.
-func (mon *replicaMonitor) checkProposed(before *room, command []byte) {
+func (mon *replicaMonitor) checkProposed(before *usage, command []byte) {
 	l, e := &before.limits, core.Entry{Data: command}
 	large := uint64(len(command)) > l.EntryBytes
 	// What waits may exceed the limit by one command, or there could be some that no leader ever accepts.
@@ -48,7 +48,7 @@ func (mon *replicaMonitor) checkProposed(before *room, command []byte) {
 }
 
 // checkRead fails the run if a read was refused although there was room for another.
-func (mon *replicaMonitor) checkRead(before *room, query []byte) {
+func (mon *replicaMonitor) checkRead(before *usage, query []byte) {
 	if mon.refusal.reason != core.RefusedReadsFull {
 		return
 	}

@@ -29,7 +29,7 @@ func TestRoom(t *testing.T) {
 		s := Bench()
 		h := &newTestWorld(t, &Options{Seed: 1, Scenario: &s}).hosts[0]
 		h.checks().refusal.reason = c.reason
-		h.checks().checkProposed(&room{limits: core.Limits{EntryBytes: c.entry, UnappliedBytes: c.unapplied}, unapplied: c.waiting}, command)
+		h.checks().checkProposed(&usage{limits: core.Limits{EntryBytes: c.entry, UnappliedBytes: c.unapplied}, unapplied: c.waiting}, command)
 		if got := h.w.failure != nil; got != c.wrong {
 			t.Errorf("case %d: %+v", i, h.w.failure)
 		}

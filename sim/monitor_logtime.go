@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
 )
 
 // Log time is the only clock of a state machine, and what clients are promised by it, such as that a key lives for a minute, is only as
@@ -13,7 +14,7 @@ import (
 
 // logTime compares the log times of committed entries with how far the clocks have gone in between.
 type logTime struct {
-	fastest clock // goes as fast as the fastest clock at any moment, and leaps with each
+	fastest simclock.Clock // goes as fast as the fastest clock at any moment, and leaps with each
 	// least is by how much log time was ahead of what was allowed when an entry was proposed, in nanoseconds: the least of all entries.
 	least int64
 	known bool
@@ -23,25 +24,25 @@ type logTime struct {
 func (cm *clusterMonitor) clockChanged(leap uint64) {
 	rate := uint64(0)
 	for i := range cm.hosts {
-		rate = max(rate, cm.hosts[i].clock.rate)
+		rate = max(rate, cm.hosts[i].clock.Rate)
 	}
 	c := &cm.logTime.fastest
-	if c.tickNanos == 0 {
-		*c = newClock(cm.scenario.TickNanos, rate, cm.now)
+	if c.TickNanos == 0 {
+		*c = simclock.New(cm.scenario.TickNanos, rate, cm.now)
 	}
-	c.setRate(cm.now, rate)
-	c.jump(cm.now, leap)
+	c.SetRate(cm.now, rate)
+	c.Jump(cm.now, leap)
 }
 
 // allowed returns how far log time may have gone by now, in nanoseconds since the start.
-func (cm *clusterMonitor) allowed() uint64 {
-	return cm.logTime.fastest.read(cm.now) + uint64(cm.result.LeaderChanges)*cm.scenario.TickNanos
+func (cm *clusterMonitor) logTimeBound() uint64 {
+	return cm.logTime.fastest.Read(cm.now) + uint64(cm.result.LeaderChanges)*cm.scenario.TickNanos
 }
 
 // checkLogTime checks an entry that is applied for the first time; allowed is what allowed returned when it was proposed, or 0.
 func (cm *clusterMonitor) checkLogTime(h *host, e *core.Entry, allowed uint64) {
 	l, tick := &cm.logTime, cm.scenario.TickNanos
-	now := cm.allowed()
+	now := cm.logTimeBound()
 	if e.Term > h.role.term {
 		now += tick // it has been elected in this very event, which is not counted yet
 	}

@@ -33,7 +33,7 @@ type readWaits struct {
 
 // timedOut reports whether a read has waited there for as long as it may. Others that wait behind it are refused with it.
 func (mon *replicaMonitor) timedOut() bool {
-	now, least := mon.clock.delivered, 2*uint64(min(mon.configured.told.election, mon.configured.agreed.election))
+	now, least := mon.clock.Delivered, 2*uint64(min(mon.configured.own.election, mon.configured.agreed.election))
 	if mon.layer != nil || mon.reads.refused == now {
 		return true
 	}
@@ -99,7 +99,7 @@ func (r *readWaits) look(raft *core.Raft, now uint64) {
 // check fails the run if reads have waited for too long, after some ticks.
 func (r *readWaits) check(h *host) {
 	s := h.replica.Core().Status()
-	now, told, agreed := h.clock.delivered, uint64(h.configured.told.election), uint64(h.configured.agreed.election)
+	now, told, agreed := h.clock.Delivered, uint64(h.configured.own.election), uint64(h.configured.agreed.election)
 	if s.ReadsWaiting == 0 {
 		r.asked = now
 	}

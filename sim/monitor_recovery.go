@@ -7,6 +7,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
 )
 
 // recover runs the healed cluster until it has recovered, and fails the run if that takes
@@ -33,7 +35,7 @@ func (cm *clusterMonitor) awaitRecovery() {
 		missing = "a client was not answered"
 	}
 	cm.fail(Liveness, PropertyRecovery, fmt.Sprintf("%s within %d ticks after the faults had ended at %s",
-		missing, p.Ticks(bound), secondsText(cm.recovery.HealedAt)))
+		missing, p.Ticks(bound), show.Seconds(cm.recovery.HealedAt)))
 }
 
 // settled reports whether the leader has nothing left to finish: no joint or uncommitted
@@ -102,8 +104,8 @@ func (cm *clusterMonitor) pace() *check.Pace {
 	owed := uint64(0)
 	for i := range cm.hosts {
 		h := &cm.hosts[i]
-		if h.clock.rate != 0 {
-			p.SlowestTickNanos = max(p.SlowestTickNanos, mulDiv(s.TickNanos, plan.ClockExact, h.clock.rate))
+		if h.clock.Rate != 0 {
+			p.SlowestTickNanos = max(p.SlowestTickNanos, simclock.MulDiv(s.TickNanos, plan.ClockExact, h.clock.Rate))
 		}
 		d := h.disk.memory.Durable()
 		bytes := d.Snapshot.Size
@@ -125,7 +127,7 @@ func (cm *clusterMonitor) pace() *check.Pace {
 	trip := heartbeatNanos(s) + 4*s.TickNanos + p.SyncNanos
 	l := &s.Limits
 	window := min(l.InflightBytes, uint64(l.InflightMessages)*l.MessageBytes, uint64(l.ChunkBytes), l.ApplyBytes)
-	p.BytesPerSecond = max(mulDiv(max(window, 64), 1e9, trip), 1)
+	p.BytesPerSecond = max(simclock.MulDiv(max(window, 64), 1e9, trip), 1)
 	if b := s.Links.BytesPerSecond; b != 0 {
 		p.BytesPerSecond = min(p.BytesPerSecond, b)
 	}

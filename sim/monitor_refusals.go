@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // A client that gets a refusal acts on it: it looks for the leader where it says, waits, or gives up. So each answer is compared with the state of the
@@ -18,7 +19,7 @@ import (
 
 // checkOutcome fails the run if an answer names another leader than the replica knows, or a reason that does not hold.
 func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
-	ask := q.operator.ask
+	ask := q.admin.kind
 	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) || mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
 		return
 	}
@@ -69,25 +70,25 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedNoLeader:
 		return says(st.Leader != 0, "it knows one")
 	case core.RefusedDiskStalled:
-		return says(st.Commit == st.Last.Index || mon.writes.told == mon.writes.submitted, "nothing waits for its disk")
+		return says(st.Commit == st.Last.Index || mon.writes.reported == mon.writes.submitted, "nothing waits for its disk")
 	case core.RefusedTermNotOpen:
 		term, _, _ := raft.Position(st.Commit)
 		return says(term == st.Term, "it has committed an entry of its term")
 	case core.RefusedNoTarget:
-		return mon.fitVoter(q.operator.target)
+		return mon.fitVoter(q.admin.target)
 	case core.RefusedNotVoter:
 		c := raft.Configuration()
 		// It may be installing a snapshot, or still remember a write that took long.
 		return says(c.Votes(mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost && st.Missing == (core.EntryID{}) &&
-			mon.writes.told == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
+			mon.writes.reported == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
 	}
-	return mon.unfoundedChange(&q.operator.change, reason)
+	return mon.unfoundedChange(&q.admin.change, reason)
 }
 
 // mayGet reports whether such a request may be refused for this reason at all: the second column of docs/promises.md.
 func (q *request) mayGet(reason core.RefusalReason) bool {
 	var may []core.RefusalReason
-	switch ask := q.operator.ask; {
+	switch ask := q.admin.kind; {
 	case q.read:
 		may = []core.RefusalReason{core.RefusedNoLeader, core.RefusedNotLeader, core.RefusedReadsFull, core.RefusedLeadershipLost, core.RefusedTimeout, core.RefusedTooLarge}
 	case ask == plan.OpNone:
@@ -106,7 +107,7 @@ func (q *request) mayGet(reason core.RefusalReason) bool {
 
 // fitVoter returns why there is somebody to transfer leadership to, or "".
 func (mon *replicaMonitor) fitVoter(only core.ReplicaID) (why string) {
-	c, least := mon.replica.Core().Configuration(), min(mon.configured.told.election, mon.configured.agreed.election)
+	c, least := mon.replica.Core().Configuration(), min(mon.configured.own.election, mon.configured.agreed.election)
 	mon.replica.Core().Peers(func(p *progress.Progress) {
 		if p.ID != mon.id && (only == 0 || p.ID == only) && slices.Contains(c.Voters, p.ID) &&
 			p.QuietTicks < least && p.State == progress.Replicate && !p.Unfit && !p.Lost {
@@ -150,39 +151,39 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 	case core.RefusedNoVoters:
 		holds = some(func(op core.Operation) bool { return op.Kind == confchange.Remove || op.Kind == confchange.Demote })
 	case core.RefusedQuorumSilent:
-		silent, least := false, min(mon.configured.told.election, mon.configured.agreed.election)
+		silent, least := false, min(mon.configured.own.election, mon.configured.agreed.election)
 		raft.Peers(func(p *progress.Progress) { silent = silent || p.QuietTicks >= least || p.Missing || p.Lost })
 		holds = silent || some(adds)
 	}
 	if holds {
 		return ""
 	}
-	return fmt.Sprintf("%s does not say so, with %s in effect (committed: %t)", changeText(change), c.EntryID, c.Index <= st.Commit)
+	return fmt.Sprintf("%s does not say so, with %s in effect (committed: %t)", show.Change(change), c.EntryID, c.Index <= st.Commit)
 }
 
 func learns(c *core.Configuration, id core.ReplicaID) bool { return c.Has(id) && !c.Votes(id) }
 
 // checkAdminAnswer checks the answer to an administrative request.
-func (mon *replicaMonitor) checkAdminAnswer(q *operatorPart, a *replica.Answer) {
+func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) {
 	if q.late && (a.Kind != replica.AnswerRefused || a.Reason != core.RefusedHalted) {
 		mon.fail(PropertyHalted, "it answers a request that came later: %v, %v", a.Kind, a.Reason)
 	}
 	switch done := a.Kind == replica.AnswerApplied; {
-	case q.ask == plan.OpTransfer && done && (a.Leader == 0 || q.target != 0 && a.Leader != q.target):
+	case q.kind == plan.OpTransfer && done && (a.Leader == 0 || q.target != 0 && a.Leader != q.target):
 		mon.fail(PropertyTransferAnswered,
 			"a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)", q.target, a.Leader)
-	case q.ask == plan.OpTransfer && done:
+	case q.kind == plan.OpTransfer && done:
 		mon.w.checker.OnTransferred(mon.index, a.Leader, q.term)
-	case q.ask == plan.OpTransfer && a.Kind == replica.AnswerUnknown:
+	case q.kind == plan.OpTransfer && a.Kind == replica.AnswerUnknown:
 		mon.fail(PropertyTransferAnswered, "a transfer was answered with an unknown outcome")
-	case q.ask == plan.OpResign && done:
+	case q.kind == plan.OpResign && done:
 		mon.w.checker.OnResigned(mon.index)
 		if q.led && a.Leader != 0 {
 			mon.w.mark(check.MarkResigned)
 		}
-	case q.ask == plan.OpBarrier && done:
+	case q.kind == plan.OpBarrier && done:
 		mon.cluster.drilled.passed = true
-	case q.ask == plan.OpInvalid && a.Kind != replica.AnswerRefused:
+	case q.kind == plan.OpInvalid && a.Kind != replica.AnswerRefused:
 		mon.fail(PropertyRefusal, "an invalid change was not refused, but answered: %v", a.Kind)
 	}
 }

@@ -14,24 +14,24 @@ import (
 // shorter than the heartbeat interval. While its disk is stalled, a leader looks for another one with each tick.
 func (mon *replicaMonitor) sleeping() {
 	a, s := &mon.observed, mon.w.scenario
-	if mon.slept && mon.wakes == 0 && mon.clock.next != never && a.did+a.gave == a.seen && mon.replica != nil && !mon.diskStalled() {
-		a.vain++
+	if mon.slept && mon.wakes == 0 && mon.clock.Next != never && a.outputs+a.results == a.seen && mon.replica != nil && !mon.diskStalled() {
+		a.idleWakes++
 		beat := uint64(cmp.Or(s.Settings.HeartbeatTicks, s.HeartbeatTicks))
-		if ticks := mon.clock.delivered - mon.begun; a.vain > vainWakes+ticks/beat {
-			mon.fail(PropertyDeadline, "in %d ticks its host has woken %d times at the deadline that it was told, and there was nothing to do", ticks, a.vain)
+		if ticks := mon.clock.Delivered - mon.begun; a.idleWakes > idleWakesMax+ticks/beat {
+			mon.fail(PropertyDeadline, "in %d ticks its host has woken %d times at the deadline that it was told, and there was nothing to do", ticks, a.idleWakes)
 		}
 	}
-	a.seen = a.did + a.gave
+	a.seen = a.outputs + a.results
 }
 
 // vainWakes is how many wakes for nothing are allowed in addition to one for each heartbeat.
-const vainWakes = 16
+const idleWakesMax = 16
 
 // checkHeartbeatDue fails the run if a leader would be silent for longer than its host has configured. It is enough to look when a replica
 // is elected and when it gets new settings: at no other time does it learn how long to wait.
 func (mon *replicaMonitor) checkHeartbeatDue() {
 	// Replicas that were not told yet may campaign after a shorter silence.
-	beat := min(mon.configured.told.heartbeat, mon.configured.agreed.heartbeat)
+	beat := min(mon.configured.own.heartbeat, mon.configured.agreed.heartbeat)
 	if next := mon.replica.NextDeadline(); mon.replica.Core().SoftState().Role == core.RoleLeader && next > beat {
 		mon.fail(PropertyDeadline, "it leads, and does nothing for %d ticks, though some replicas may expect a heartbeat every %d", next, beat)
 	}
@@ -60,8 +60,8 @@ func (mon *replicaMonitor) checkSleep(n uint64) {
 func (mon *replicaMonitor) tick(n, jitter uint32, brought bool) {
 	a := &mon.observed
 	if mon.w.scenario.Sleepy && n > 1 && (mon.reads.out > 0 || mon.disk.saveFailed) && n <= mon.replica.NextDeadline() {
-		gave := a.gave
-		if mon.replica.Tick(n-1, jitter, brought); a.gave != gave {
+		gave := a.results
+		if mon.replica.Tick(n-1, jitter, brought); a.results != gave {
 			mon.fail(PropertyDeadline, "told %d ticks of quiet or more, and has answered or begun something within %d", n, n-1)
 		}
 		n, jitter, brought = 1, 0, false
@@ -71,7 +71,7 @@ func (mon *replicaMonitor) tick(n, jitter uint32, brought bool) {
 
 // checkFreshTimeout: for each election timeout a replica asks for a random number. Those who wait equally long campaign at the same time, again and again.
 func (mon *replicaMonitor) checkFreshTimeout() {
-	now := mon.clock.delivered
+	now := mon.clock.Delivered
 	if mon.campaigned.number == mon.timeouts && now-mon.campaigned.at >= uint64(mon.w.scenario.ElectionTicks) {
 		mon.fail(PropertyFreshTimeouts, "it campaigns at its tick %d as at tick %d, and has asked for no random number in between", now, mon.campaigned.at)
 	}
@@ -80,10 +80,10 @@ func (mon *replicaMonitor) checkFreshTimeout() {
 
 // checkTransferAnswered fails the run if a transfer or resignation has not been answered within an election timeout.
 func (mon *replicaMonitor) checkTransferAnswered() {
-	waited := mon.clock.delivered - mon.transferAt
+	waited := mon.clock.Delivered - mon.transferAt
 	if _, q := mon.w.requests.find(mon.transferTag); q == nil {
 		mon.transferTag = 0
 	} else if waited >= uint64(mon.w.scenario.ElectionTicks) {
-		mon.fail(PropertyTransferAnswered, "it was asked for a %v %d ticks ago, and has not answered", q.operator.ask, waited)
+		mon.fail(PropertyTransferAnswered, "it was asked for a %v %d ticks ago, and has not answered", q.admin.kind, waited)
 	}
 }

@@ -12,17 +12,17 @@ import (
 // missed. What they may need is known, because links, disks and clocks are well.
 
 // spending counts messages between replicas, and notes how long things take.
-type spending struct {
+type traffic struct {
 	w     *world
 	on    bool // until a replica starts, which then needs more than others
 	hosts int
-	term  core.Term      // of the leader, which is to stay
-	links []linkSpending // by sender, then receiver
+	term  core.Term     // of the leader, which is to stay
+	links []linkTraffic // by sender, then receiver
 	// wayNanos is the longest that a message was on its way, and workNanos the longest that a disk or a state machine took.
 	wayNanos uint64
 }
 
-type linkSpending struct {
+type linkTraffic struct {
 	appends, chunks uint64 // messages; an append may be a heartbeat
 	pages           uint64 // appends with entries
 	entries, bytes  uint64 // in them
@@ -31,15 +31,15 @@ type linkSpending struct {
 }
 
 // begin begins to count.
-func (s *spending) begin(w *world, leader *host) {
+func (s *traffic) begin(w *world, leader *host) {
 	w.workNanos = 0
-	*s = spending{w: w, on: true, term: leader.role.term, hosts: len(w.hosts), links: make([]linkSpending, len(w.hosts)*len(w.hosts))}
+	*s = traffic{w: w, on: true, term: leader.role.term, hosts: len(w.hosts), links: make([]linkTraffic, len(w.hosts)*len(w.hosts))}
 }
 
-func (s *spending) link(from, to int) *linkSpending { return &s.links[from*s.hosts+to] }
+func (s *traffic) link(from, to int) *linkTraffic { return &s.links[from*s.hosts+to] }
 
 // sent counts a message.
-func (s *spending) sent(from, to int, m *core.Message, arrives []netsim.Delivery) {
+func (s *traffic) sent(from, to int, m *core.Message, arrives []netsim.Delivery) {
 	for i := range arrives {
 		s.wayNanos = max(s.wayNanos, arrives[i].At-s.w.now)
 	}
@@ -69,7 +69,7 @@ func (s *spending) sent(from, to int, m *core.Message, arrives []netsim.Delivery
 
 // checkTimely: a write takes a round trip, in which disks write once, and then the state machine. A read takes a round trip, or two if
 // a round is out, and one more if a follower is asked. A disk or state machine may have to end what it is doing first.
-func (s *spending) checkTimely(h *host, q *request) {
+func (s *traffic) checkTimely(h *host, q *request) {
 	if !s.on || s.w.over() || h.role.term != s.term {
 		return
 	}

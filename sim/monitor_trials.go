@@ -58,7 +58,7 @@ func (mon *replicaMonitor) maybeTryCore(m *core.Message) {
 		return
 	}
 	state := trial.Host{
-		Idle: mon.writes.told == mon.writes.submitted && mon.layer == nil, BusyTicks: mon.writes.busyTicksMax, Resigned: mon.resigned,
+		Idle: mon.writes.reported == mon.writes.submitted && mon.layer == nil, BusyTicks: mon.writes.busyTicksMax, Resigned: mon.resigned,
 	}
 	tried(mon.host, trial.Core(mon.replica.Core(), m, state, t.dice("core", uint64(m.Kind))))
 }
@@ -71,7 +71,7 @@ func (mon *replicaMonitor) maybeTryDisk() {
 	}
 	t.starts++
 	d := t.dice("disk", t.starts)
-	if !d.OneIn(32) && !mon.disk.spoilt && !(mon.torn && d.OneIn(2)) {
+	if !d.OneIn(32) && !mon.disk.corrupt && !(mon.torn && d.OneIn(2)) {
 		return
 	}
 	t.disks++
@@ -108,7 +108,7 @@ func (cm *clusterMonitor) checkStartsAgain() {
 		if !h.joined || h.retired || h.out {
 			continue
 		}
-		if d := h.disk.log; d != nil && !h.disk.spoilt {
+		if d := h.disk.log; d != nil && !h.disk.corrupt {
 			if _, err := d.OnCopy().Open(); err != nil {
 				cm.failAt(Safety, i, PropertyStartsAgain, "the files of the replica cannot be opened: "+err.Error())
 				return

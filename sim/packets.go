@@ -70,9 +70,9 @@ func (h *host) Send(m *core.Message) {
 	for _, d := range w.faults.messages {
 		d.sawSend(h, m)
 	}
-	if !h.finds(to) {
+	if !h.canReach(to) {
 		if w.sink != nil {
-			w.tellLost(h.index, fmt.Sprintf("%v to r%d, which cannot be reached where this host looks for it", m.Kind, m.To))
+			w.traceLost(h.index, fmt.Sprintf("%v to r%d, which cannot be reached where this host looks for it", m.Kind, m.To))
 		}
 		return
 	}
@@ -85,7 +85,7 @@ func (h *host) Send(m *core.Message) {
 		From: netsim.End(h.index), To: netsim.End(to), Kind: uint8(m.Kind), Size: uint32(len(p.bytes)), Handle: uint64(slot),
 	}, out)
 	if w.sink != nil {
-		w.tellSent(h.index, m, out[:n])
+		w.traceSent(h.index, m, out[:n])
 	}
 	w.monitor.transmitted(h.index, m, p.bytes, out[:n])
 	switch {
@@ -101,7 +101,7 @@ func (w *world) release(out []netsim.Released) {
 	for i := range out {
 		r := &out[i]
 		if w.sink != nil {
-			w.tellReleased(r)
+			w.traceReleased(r)
 		}
 		w.deliverLater(uint32(r.Handle), uint8(r.To), []netsim.Delivery{r.Delivery})
 	}
@@ -150,7 +150,7 @@ func (h *host) receive(slot uint32, at uint64) {
 		w.fold(TraceDeliver, h.index, uint64(m.From), uint64(m.Kind), uint64(m.Term),
 			uint64(sum[0])|uint64(sum[1])<<8|uint64(sum[2])<<16|uint64(sum[3])<<24)
 		if w.sink != nil {
-			w.tell(TraceEvent{Kind: TraceDeliver, Replica: h.index, Words: [4]uint64{uint64(m.From)}, Message: m})
+			w.publish(TraceEvent{Kind: TraceDeliver, Replica: h.index, Words: [4]uint64{uint64(m.From)}, Message: m})
 		}
 		for _, d := range w.faults.messages {
 			d.sawDelivery(h, m, p)
@@ -184,7 +184,7 @@ func (w *world) drop(e *event) {
 // change is committed. So he can move a machine without a moment at which the others cannot find it.
 
 // places are the addresses at which a machine can be reached, in the order in which they were asked for.
-type places []string
+type addresses []string
 
 // foundingAddress is the address of a founding member, if hosts act on addresses.
 func (w *world) foundingAddress(id core.ReplicaID) string {
@@ -196,10 +196,10 @@ func (w *world) foundingAddress(id core.ReplicaID) string {
 
 // finds reports whether this host has a way to send to another: an address that is right, or else a connection that the other has opened. Without
 // the latter, a replica that lags could not answer a leader that has moved, and would never get the entry that says where to.
-func (h *host) finds(to int) bool {
+func (h *host) canReach(to int) bool {
 	if !h.w.scenario.Attentive {
 		return true
 	}
 	other := &h.w.hosts[to]
-	return h.callers>>to&1 != 0 || slices.Contains(other.places, h.members.Member(other.id).Address)
+	return h.callers>>to&1 != 0 || slices.Contains(other.addresses, h.members.Member(other.id).Address)
 }

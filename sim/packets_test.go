@@ -17,16 +17,16 @@ func TestAttentiveHostsFollowAddresses(t *testing.T) {
 	w.operator().send(plan.OpUpdate, l, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: w.hosts[to].id}}}, 0)
 	w.runUntil(w.now + 1e9)
 	h := &w.hosts[l]
-	if w.failure != nil || len(w.hosts[to].places) != 1 || h.members.Member(w.hosts[to].id).Address != w.hosts[to].places[0] {
-		t.Fatalf("%+v, %v, %v", w.failure, w.hosts[to].places, h.members.Members)
+	if w.failure != nil || len(w.hosts[to].addresses) != 1 || h.members.Member(w.hosts[to].id).Address != w.hosts[to].addresses[0] {
+		t.Fatalf("%+v, %v, %v", w.failure, w.hosts[to].addresses, h.members.Members)
 	}
-	if h.callers = 0; !h.finds(to) {
+	if h.callers = 0; !h.canReach(to) {
 		t.Error("it does not find it at its new address")
 	}
-	if h.members = old; h.finds(to) {
+	if h.members = old; h.canReach(to) {
 		t.Error("it finds it at its old address")
 	}
-	if h.callers = 1 << to; !h.finds(to) {
+	if h.callers = 1 << to; !h.canReach(to) {
 		t.Error("it has a connection, and does not use it")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // request is a request on its way to a replica, or waiting there for its answer.
@@ -26,12 +27,12 @@ type request struct {
 	ticks       uint64            // of a read: the replica's, then
 	asked       check.PendingRead // of a read: how things were when it was asked
 	reading     reading
-	operator    operatorPart // zero: it is a client's
+	admin       adminRequest // zero: it is a client's
 }
 
 // operatorPart is what only a request of the operator has.
-type operatorPart struct {
-	ask    plan.Request
+type adminRequest struct {
+	kind   plan.Request
 	change core.Change
 	target core.ReplicaID
 	led    bool // the replica led when it was asked
@@ -111,7 +112,7 @@ func (h *host) request(slot uint32, at uint64) {
 	q := &w.requests.slots[r]
 	if !arrives || q.incarnation != h.incarnation {
 		if w.sink != nil {
-			w.tellLost(h.index, fmt.Sprintf("request of c%d, whose connection was cut on its way", from))
+			w.traceLost(h.index, fmt.Sprintf("request of c%d, whose connection was cut on its way", from))
 		}
 		w.forgetRequest(r)
 		return
@@ -161,7 +162,7 @@ func (h *host) propose(proposals []core.Proposal) {
 }
 
 // operatorRequest passes a request of the operator to the replica.
-func (h *host) operatorRequest(slot uint32) {
+func (h *host) receiveAdmin(slot uint32) {
 	w := h.w
 	q := &w.requests.slots[slot]
 	if q.incarnation != h.incarnation {
@@ -169,16 +170,16 @@ func (h *host) operatorRequest(slot uint32) {
 		return
 	}
 	was := h.replica.Core().SoftState()
-	q.out, q.since, q.operator.led, q.operator.term = true, w.now, was.Role == core.RoleLeader, was.Term
+	q.out, q.since, q.admin.led, q.admin.term = true, w.now, was.Role == core.RoleLeader, was.Term
 	tag := w.requests.tag(slot)
-	w.emitWith(TraceAsk, h.index, uint64(q.operator.ask), tag, uint64(q.operator.target), uint64(len(q.operator.change.Operations)),
-		func() string { return changeText(&q.operator.change) })
+	w.emitWith(TraceAsk, h.index, uint64(q.admin.kind), tag, uint64(q.admin.target), uint64(len(q.admin.change.Operations)),
+		func() string { return show.Change(&q.admin.change) })
 	h.monitor.passAdmin(tag, q)
 }
 
 // administer calls the replica's method for an administrative request.
-func (h *host) administer(tag uint64, q *operatorPart) {
-	switch q.ask {
+func (h *host) administer(tag uint64, q *adminRequest) {
+	switch q.kind {
 	case plan.OpTransfer:
 		h.replica.Transfer(tag, q.target)
 	case plan.OpCampaign:
@@ -202,15 +203,15 @@ func (h *host) requestFor(a *replica.Answer) (slot uint32, q *request) {
 }
 
 // answerAdmin handles the answer to an administrative request.
-func (h *host) answerAdmin(q *operatorPart, a *replica.Answer) {
+func (h *host) answerAdmin(q *adminRequest, a *replica.Answer) {
 	what := uint64(a.Index)
 	switch {
 	case a.Kind == replica.AnswerRefused:
 		what = uint64(a.Reason)
-	case q.ask >= plan.OpTransfer:
+	case q.kind >= plan.OpTransfer:
 		what = uint64(a.Leader)
 	}
-	h.w.emit(TraceAnswered, h.index, uint64(q.ask), a.Tag, uint64(a.Kind), what)
+	h.w.emit(TraceAnswered, h.index, uint64(q.kind), a.Tag, uint64(a.Kind), what)
 	for _, d := range h.w.faults.answers {
 		d.sawAnswer(h, q, a)
 	}

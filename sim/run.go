@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"path"
 	"runtime/debug"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
 // Options say what to run.
@@ -167,7 +167,7 @@ func (w *world) guard(run func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			w.failure, w.sink = nil, nil // it may be the listener that panicked
-			w.failAt(Panic, w.working(), PropertyNoPanic, panicText(p, debug.Stack()))
+			w.failAt(Panic, w.working(), PropertyNoPanic, show.Panic(p, debug.Stack()))
 		}
 	}()
 	run()
@@ -331,7 +331,7 @@ func (w *world) conclude() *Result {
 	r.SimulatedNanos = w.now
 	r.TraceHash = digest.Finish(w.hash)
 	if w.failure != nil {
-		r.Story = w.story.lines(w.failure.To)
+		r.Story = w.timeline.lines(w.failure.To)
 	}
 	if w.network != nil {
 		counts := w.network.Counts()
@@ -378,42 +378,6 @@ var packetFaultOf = [...]struct {
 	{FaultLoss, netsim.FaultLoss}, {FaultDuplicate, netsim.FaultDuplicate}, {FaultReorder, netsim.FaultReorder},
 	{FaultStraggle, netsim.FaultStraggle}, {FaultCorrupt, netsim.FaultCorrupt},
 	{FaultClientCut, netsim.FaultConnCut}, {FaultClientDelay, netsim.FaultConnDelay},
-}
-
-// panicText returns what a panic said and where it came from: one line for each call,
-// beginning with the call that panicked. stack is that of debug.Stack, taken where the
-// panic was recovered. The calls of the recovery are left out, so that a state machine
-// that panicked is at the top.
-func panicText(value any, stack []byte) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%v\n", value)
-	for _, call := range panicCalls(string(stack)) {
-		fmt.Fprintln(&b, call)
-	}
-	return b.String()
-}
-
-// panicCalls returns the calls of a stack, each with its file, from the one that panicked
-// on.
-func panicCalls(stack string) []string {
-	lines := strings.Split(strings.TrimRight(stack, "\n"), "\n")
-	var calls []string
-	for i := 1; i+1 < len(lines); i += 2 { // the first line names the goroutine
-		function, at := lines[i], strings.TrimSpace(lines[i+1])
-		if strings.HasPrefix(function, "panic(") {
-			calls = calls[:0] // all above is the recovery
-			continue
-		}
-		if len(calls) == 0 && strings.HasPrefix(function, "runtime.") {
-			continue // how the runtime panics
-		}
-		at, _, _ = strings.Cut(at, " +0x")
-		if cut := strings.LastIndexByte(function, '('); cut > 0 {
-			function = function[:cut]
-		}
-		calls = append(calls, fmt.Sprintf("  %s at %s", path.Base(function), at))
-	}
-	return calls
 }
 
 // working returns the replica whose state machine is at work, or -1.

@@ -35,26 +35,26 @@ type Disk interface {
 }
 
 // twin is the storage on a Disk, and the memory beside it.
-type twin struct {
-	h      *host
-	disk   Disk
-	log    *simdisk.Disk   // the disk, unless the user has brought one
-	own    replica.Storage // of this process
-	memory *replica.Memory
-	losses choice.Stream    // decides what a power loss takes
-	cut    bool             // the process has ended, and it is not known yet which writes survived
-	closed bool             // the process has closed it, and no other has opened it since
-	scarce bool             // there was little room for the snapshot that is being received
-	spoilt bool             // no start may find anything on this disk
-	tries  int              // starts that found no room
-	heard  []byte           // memory for the stream of a snapshot
-	chores simdisk.IOBudget // of this process
+type shadowedStorage struct {
+	h              *host
+	disk           Disk
+	log            *simdisk.Disk   // the disk, unless the user has brought one
+	own            replica.Storage // of this process
+	memory         *replica.Memory
+	losses         choice.Stream    // decides what a power loss takes
+	cut            bool             // the process has ended, and it is not known yet which writes survived
+	closed         bool             // the process has closed it, and no other has opened it since
+	lowSpace       bool             // there was little room for the snapshot that is being received
+	corrupt        bool             // no start may find anything on this disk
+	tries          int              // starts that found no room
+	snapshotBuffer []byte           // memory for the stream of a snapshot
+	ioBudget       simdisk.IOBudget // of this process
 }
 
 // newTwin makes the disk of a host, and the memory beside it.
-func newTwin(h *host, founding core.Configuration) *twin {
+func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	w := h.w
-	t := &twin{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
+	t := &shadowedStorage{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
 	if w.options.Disk == nil {
 		t.log = simdisk.New(h.index, founding, w.scenario.SegmentBytes, w.scenario.BigBlocks)
 		t.disk = t.log
@@ -64,14 +64,14 @@ func newTwin(h *host, founding core.Configuration) *twin {
 	return t
 }
 
-func (t *twin) fail(format string, args ...any) error {
+func (t *shadowedStorage) fail(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
 	t.h.w.failAt(Safety, t.h.index, PropertyStorage, err.Error())
 	return err
 }
 
 // Open implements replica.Storage.
-func (t *twin) Open() (replica.Opened, error) {
+func (t *shadowedStorage) Open() (replica.Opened, error) {
 	var found replica.Opened
 	var err error
 	t.closed = false
@@ -83,7 +83,7 @@ func (t *twin) Open() (replica.Opened, error) {
 		t.h.w.misuse(PropertyDisk, fmt.Sprintf("%T.Start returns nil", t.disk))
 		return replica.Opened{}, fmt.Errorf("sim: no storage")
 	}
-	if err != nil && (t.spoilt || t.log != nil && t.log.Files.Room > 0 && errors.Is(err, replica.ErrFull)) {
+	if err != nil && (t.corrupt || t.log != nil && t.log.Files.Room > 0 && errors.Is(err, replica.ErrFull)) {
 		t.tries++
 		return found, err
 	}
@@ -121,14 +121,14 @@ func (t *twin) Open() (replica.Opened, error) {
 		return found, t.fail("the storage opens with %s%s; want what was written and not lost: %s", simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&want.State))
 	}
 	if t.log != nil {
-		t.chores.Begin(t.log, t.own.(*wal.Log), &found.State)
+		t.ioBudget.Begin(t.log, t.own.(*wal.Log), &found.State)
 	}
 	return found, nil
 }
 
 // survived has the memory lose what the disk has lost, or fails the run if the end of a process
 // may not leave the disk in this state. It reports whether anything was lost.
-func (t *twin) survived(found *replica.Opened) (lost bool, err error) {
+func (t *shadowedStorage) survived(found *replica.Opened) (lost bool, err error) {
 	logs, hards := t.memory.Unsynced()
 	keepLogs, keepHard, ok := simdisk.Survivors(t.memory, &found.State)
 	if !ok {
@@ -150,7 +150,7 @@ func (t *twin) survived(found *replica.Opened) (lost bool, err error) {
 
 // ends ends the process that has the storage, and reports whether anything was lost. On somebody else's disk that shows
 // only at the next start.
-func (t *twin) ends(w *world, power bool) bool {
+func (t *shadowedStorage) ends(w *world, power bool) bool {
 	if logs, hards := t.memory.Unsynced(); !power && logs+hards == 0 {
 		return false
 	}
@@ -174,7 +174,7 @@ func (t *twin) ends(w *world, power bool) bool {
 
 // close has a process that ends in good order close its storage, unless a sync has failed. All that was appended is durable
 // then, and no damage to it can be taken for a write that was cut short.
-func (t *twin) close(h *host) {
+func (t *shadowedStorage) close(h *host) {
 	l, ok := t.own.(*wal.Log)
 	if !ok || h.writes.failing || h.writes.failed {
 		return
@@ -191,7 +191,7 @@ func (t *twin) close(h *host) {
 
 // beginSync has the process end while it syncs its last writes: after some of the writes and syncs of files that this takes,
 // or before the first.
-func (t *twin) beginSync(w *world) {
+func (t *shadowedStorage) beginSync(w *world) {
 	if logs, hards := t.memory.Unsynced(); t.log == nil || logs+hards == 0 {
 		return
 	}
@@ -214,7 +214,7 @@ func (t *twin) beginSync(w *world) {
 	files.Fault = nil
 }
 
-func (t *twin) losePower(w *world) {
+func (t *shadowedStorage) losePower(w *world) {
 	t.disk.PowerLoss(func(n int) int {
 		if n <= 1 {
 			return 0
@@ -224,7 +224,7 @@ func (t *twin) losePower(w *world) {
 }
 
 // adopt has the memory hold what own, which was opened on this disk or on a copy, has found.
-func (t *twin) adopt(own replica.Storage, found *replica.Opened) error {
+func (t *shadowedStorage) adopt(own replica.Storage, found *replica.Opened) error {
 	data, err := simdisk.SnapshotBytes(own, &found.State.Snapshot)
 	if err == nil {
 		t.memory.Replace(found, data)
@@ -234,7 +234,7 @@ func (t *twin) adopt(own replica.Storage, found *replica.Opened) error {
 
 // rollBack puts the disk back to a backup; nil: to an empty one. The boot number goes back too, unless
 // keepBoot.
-func (t *twin) rollBack(backup *vfs.Mem, keepBoot bool) {
+func (t *shadowedStorage) rollBack(backup *vfs.Mem, keepBoot bool) {
 	boot := core.Boot(0)
 	if keepBoot {
 		if o, err := t.log.OnCopy().Open(); err == nil {
@@ -254,24 +254,24 @@ func (t *twin) rollBack(backup *vfs.Mem, keepBoot bool) {
 }
 
 // Append implements replica.Storage. The disk may have no room, and then nothing has happened.
-func (t *twin) Append(wr *replica.Write) error {
+func (t *shadowedStorage) Append(wr *replica.Write) error {
 	err := t.own.Append(wr)
 	full := t.log != nil && t.log.Files.Room > 0
 	if full && errors.Is(err, replica.ErrFull) {
-		t.chores.NoteFull()
+		t.ioBudget.NoteFull()
 		return err
 	}
 	if wr.ChunkSet {
-		t.scarce = full || t.scarce && wr.Chunk.Offset > 0
+		t.lowSpace = full || t.lowSpace && wr.Chunk.Offset > 0
 	}
 	failed := wr.SnapshotFailed
-	if failed && !t.scarce {
+	if failed && !t.lowSpace {
 		t.h.w.failAt(Safety, t.h.index, PropertyWholeSnapshot, fmt.Sprintf("the last chunk of snapshot %v has come, and the digest is another", wr.Chunk.Snapshot.EntryID))
 		return nil
 	}
 	wr.SnapshotFailed = false
 	w := wr
-	if failed && t.scarce { // there was no room for the snapshot
+	if failed && t.lowSpace { // there was no room for the snapshot
 		without := *wr
 		without.ChunkSet, w = false, &without
 	}
@@ -286,17 +286,17 @@ func (t *twin) Append(wr *replica.Write) error {
 	if err != nil {
 		return t.fail("the storage does not accept write %d: %v", wr.Seq, err)
 	}
-	t.chores.Note(wr)
+	t.ioBudget.Note(wr)
 	return nil
 }
 
 // Sync implements replica.Storage.
-func (t *twin) Sync(upto uint64) error {
+func (t *shadowedStorage) Sync(upto uint64) error {
 	if err := t.own.Sync(upto); err != nil {
 		return t.fail("the storage does not sync up to write %d: %v", upto, err)
 	}
 	if t.log != nil {
-		excessIO, leftovers := t.chores.Check(t.log, t.own.(*wal.Log), t.memory)
+		excessIO, leftovers := t.ioBudget.Check(t.log, t.own.(*wal.Log), t.memory)
 		t.h.failIf(PropertyDiskWork, excessIO)
 		t.h.failIf(PropertyLeftovers, leftovers)
 	}
@@ -305,7 +305,7 @@ func (t *twin) Sync(upto uint64) error {
 
 // failSync is Sync while no file can be synced, and reports whether the storage says so. One that does not has to keep
 // what it calls durable. A user's Disk is not asked: see there.
-func (t *twin) failSync(upto uint64) bool {
+func (t *shadowedStorage) failSync(upto uint64) bool {
 	if t.log == nil {
 		return true
 	}
@@ -322,16 +322,16 @@ func (t *twin) failSync(upto uint64) bool {
 }
 
 // SaveSnapshot implements replica.Storage.
-func (t *twin) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
+func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	same := *s
-	from := &stream{from: src, heard: t.heard[:0]} // it can be read only once
+	from := &streamRecorder{from: src, copied: t.snapshotBuffer[:0]} // it can be read only once
 	err := t.own.SaveSnapshot(s, from)
-	t.heard = from.heard
-	t.chores.NoteSave(uint64(len(from.heard)))
+	t.snapshotBuffer = from.copied
+	t.ioBudget.NoteSave(uint64(len(from.copied)))
 	if err != nil {
 		_ = t.memory.SaveSnapshot(&same, cutOff{}) // it has none either
 	} else {
-		_ = t.memory.SaveSnapshot(&same, simdisk.Bytes(from.heard))
+		_ = t.memory.SaveSnapshot(&same, simdisk.Bytes(from.copied))
 	}
 	switch {
 	case err == nil && s.Size == same.Size && s.Checksum == same.Checksum:
@@ -347,16 +347,16 @@ func (t *twin) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 
 // stream passes a stream on, keeps what it has heard, and knows whether the stream has failed by itself, and
 // not because of the writer.
-type stream struct {
+type streamRecorder struct {
 	from   io.WriterTo
 	to     io.Writer
-	heard  []byte
+	copied []byte
 	broken bool // the writer
 	failed bool
 }
 
 // WriteTo implements io.WriterTo.
-func (s *stream) WriteTo(w io.Writer) (int64, error) {
+func (s *streamRecorder) WriteTo(w io.Writer) (int64, error) {
 	s.to = w
 	n, err := s.from.WriteTo(s)
 	s.failed = err != nil && !s.broken
@@ -364,20 +364,22 @@ func (s *stream) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Write implements io.Writer.
-func (s *stream) Write(b []byte) (int, error) {
-	s.heard = append(s.heard, b...)
+func (s *streamRecorder) Write(b []byte) (int, error) {
+	s.copied = append(s.copied, b...)
 	n, err := s.to.Write(b)
 	s.broken = s.broken || err != nil
 	return n, err
 }
 
 // ReadSnapshot implements replica.Storage.
-func (t *twin) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error) {
+func (t *shadowedStorage) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error) {
 	return t.own.ReadSnapshot(s, offset, p)
 }
 
 // OpenSnapshot implements replica.Storage.
-func (t *twin) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) { return t.own.OpenSnapshot(s) }
+func (t *shadowedStorage) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) {
+	return t.own.OpenSnapshot(s)
+}
 
 // repaired marks what a storage has found damaged at a start.
 func (w *world) repaired(found *replica.Opened) {

@@ -37,8 +37,8 @@ func TestFilesAreWatched(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, _ := quietWorld(t, 1, nil)
-			d := w.hosts[w.leader()].disk.twin
-			d.chores.NoteSave(0) // the next check then lists the files
+			d := w.hosts[w.leader()].disk.shadowedStorage
+			d.ioBudget.NoteSave(0) // the next check then lists the files
 			c.does(d.log.Files)
 			w.runUntil(w.now + 1e9)
 			if w.failure == nil || w.failure.Property != c.property.Name {

@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -147,23 +148,23 @@ func (e *TraceEvent) Field(name string) uint64 {
 // emit adds what happened to the hash, and passes it to the listener.
 func (w *world) emit(kind TraceKind, replica int, a, b, c, d uint64) {
 	w.fold(kind, replica, a, b, c, d)
-	if w.sink != nil || inStory(kind, a) {
-		w.tell(TraceEvent{Kind: kind, Replica: replica, Words: [4]uint64{a, b, c, d}})
+	if w.sink != nil || inTimeline(kind, a) {
+		w.publish(TraceEvent{Kind: kind, Replica: replica, Words: [4]uint64{a, b, c, d}})
 	}
 }
 
 // emitWith is emit with a Detail, which is made only if it is needed.
 func (w *world) emitWith(kind TraceKind, replica int, a, b, c, d uint64, detail func() string) {
 	w.fold(kind, replica, a, b, c, d)
-	if w.sink != nil || inStory(kind, a) {
-		w.tell(TraceEvent{Kind: kind, Replica: replica, Words: [4]uint64{a, b, c, d}, Detail: detail()})
+	if w.sink != nil || inTimeline(kind, a) {
+		w.publish(TraceEvent{Kind: kind, Replica: replica, Words: [4]uint64{a, b, c, d}, Detail: detail()})
 	}
 }
 
 // emitFault is emit for a fault. lasts is TraceEvent.Lasts.
 func (w *world) emitFault(replica int, a, b, c, d uint64, lasts bool, what string) {
 	w.fold(TraceFault, replica, a, b, c, d)
-	w.tell(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{a, b, c, d}, Lasts: lasts, Detail: what})
+	w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{a, b, c, d}, Lasts: lasts, Detail: what})
 }
 
 func (w *world) fold(kind TraceKind, replica int, a, b, c, d uint64) {
@@ -175,49 +176,49 @@ func (w *world) fold(kind TraceKind, replica int, a, b, c, d uint64) {
 }
 
 // tell passes an event to the listener, and keeps it if it belongs to the story.
-func (w *world) tell(e TraceEvent) {
+func (w *world) publish(e TraceEvent) {
 	e.Step, e.At = w.steps, w.now
 	if e.Replica >= 0 {
-		e.Tick = w.hosts[e.Replica].clock.delivered
+		e.Tick = w.hosts[e.Replica].clock.Delivered
 	}
-	if inStory(e.Kind, e.Words[0]) {
-		w.story.add(&e)
+	if inTimeline(e.Kind, e.Words[0]) {
+		w.timeline.add(&e)
 	}
 	if w.sink != nil {
-		w.heard = e
+		w.published = e
 		if e.Replica >= 0 && w.hosts[e.Replica].replica != nil {
-			w.heard.Core = w.hosts[e.Replica].replica.Core()
+			w.published.Core = w.hosts[e.Replica].replica.Core()
 		}
-		w.sink(&w.heard)
+		w.sink(&w.published)
 	}
 }
 
 // tellSent reports what becomes of a message that a replica has just sent: when it
 // arrives, or that the network holds it or has lost it.
-func (w *world) tellSent(from int, m *core.Message, arrivals []netsim.Delivery) {
+func (w *world) traceSent(from int, m *core.Message, arrivals []netsim.Delivery) {
 	e := TraceEvent{Kind: TraceSend, Replica: from, Words: [4]uint64{uint64(m.To)}, Message: m}
 	switch {
 	case len(arrivals) > 0:
-		e.Detail = arrivalsText(arrivals)
+		e.Detail = show.Arrivals(arrivals)
 	case w.network.Holds():
 		e.Kind = TraceHeld
 	default:
 		e.Kind, e.Detail = TraceLost, w.network.Lost().String()
 	}
-	w.tell(e)
+	w.publish(e)
 }
 
 // tellReleased reports that a clog let go of a packet.
-func (w *world) tellReleased(r *netsim.Released) {
+func (w *world) traceReleased(r *netsim.Released) {
 	p := &w.packets.slots[r.Handle]
 	e := TraceEvent{
 		Kind: TraceRelease, Replica: int(p.from), Words: [4]uint64{uint64(r.To) + 1},
-		Detail: arrivalsText([]netsim.Delivery{r.Delivery}),
+		Detail: show.Arrivals([]netsim.Delivery{r.Delivery}),
 	}
 	if wire.DecodeMessage(p.bytes, &w.shown) == nil {
 		e.Message = &w.shown
 	}
-	w.tell(e)
+	w.publish(e)
 }
 
 // emitUnheard is emit for a packet that arrives at a replica that is down.
@@ -227,35 +228,19 @@ func (w *world) emitUnheard(at int, p *packet) {
 		return
 	}
 	if p.kind == packetRequest {
-		w.tellLost(at, fmt.Sprintf("request of c%d: the replica is down", p.from))
+		w.traceLost(at, fmt.Sprintf("request of c%d: the replica is down", p.from))
 		return
 	}
 	e := TraceEvent{Kind: TraceUnheard, Replica: at, Words: [4]uint64{uint64(p.from) + 1, uint64(len(p.bytes))}}
 	if wire.DecodeMessage(p.bytes, &w.shown) == nil {
 		e.Message = &w.shown
 	}
-	w.tell(e)
+	w.publish(e)
 }
 
 // tellLost reports that a request or an answer between a client and a replica is lost.
-func (w *world) tellLost(at int, what string) {
-	w.tell(TraceEvent{Kind: TraceLost, Replica: at, Detail: what})
-}
-
-// arrivalsText says when a packet arrives, and in what state.
-func arrivalsText(arrivals []netsim.Delivery) string {
-	var b strings.Builder
-	for i := range arrivals {
-		d := &arrivals[i]
-		if i > 0 {
-			b.WriteString(" and ")
-		}
-		fmt.Fprintf(&b, "arrives at %d.%06d", d.At/1e9, d.At%1e9/1e3)
-		if d.Damage.Mask != 0 {
-			b.WriteString(" damaged")
-		}
-	}
-	return b.String()
+func (w *world) traceLost(at int, what string) {
+	w.publish(TraceEvent{Kind: TraceLost, Replica: at, Detail: what})
 }
 
 // word returns the value of field i, for people.
@@ -263,11 +248,11 @@ func (e *TraceEvent) word(i int) any {
 	v := e.Words[i]
 	switch traceFields[e.Kind].fields[i] {
 	case "from", "to", "leader", "target", "about":
-		return replicaText(v)
+		return show.Replica(v)
 	case "do":
-		return nameOf(Actions[:], v)
+		return show.Name(Actions[:], v)
 	case "voters", "outgoing", "learners", "replicas", "peers":
-		return setText(v)
+		return show.Set(v)
 	case "event":
 		return core.EventKind(v).String()
 	case "request":
@@ -285,9 +270,9 @@ func (e *TraceEvent) word(i int) any {
 	case "outcome":
 		return linearizability.Outcome(v).String()
 	case "fault":
-		return nameOf(FaultNames[:], v)
+		return show.Name(FaultNames[:], v)
 	case "why":
-		return nameOf(downNames[:], v)
+		return show.Name(downNames[:], v)
 	case "phase":
 		return phase(v).String()
 	case "verdict":
@@ -310,101 +295,9 @@ func (e *TraceEvent) whatAnswered() any {
 	case replica.AnswerKind(e.Words[2]) == replica.AnswerRefused:
 		return core.RefusalReason(v).String()
 	case plan.Request(e.Words[0]) >= plan.OpTransfer:
-		return replicaText(v)
+		return show.Replica(v)
 	}
 	return v
-}
-
-func replicaText(id uint64) string {
-	if id == 0 {
-		return "none"
-	}
-	return fmt.Sprintf("r%d", id)
-}
-
-// setText returns a set of replicas, given as bits by position, as text.
-func setText(set uint64) string {
-	var b strings.Builder
-	for i := range 64 {
-		if set>>i&1 != 0 {
-			if b.Len() > 0 {
-				b.WriteByte('+')
-			}
-			fmt.Fprintf(&b, "r%d", i+1)
-		}
-	}
-	if b.Len() == 0 {
-		return "none"
-	}
-	return b.String()
-}
-
-// linksText returns which links are open: the sides, if all replicas on a side hear each
-// other and no others, or else which replicas each one reaches.
-func linksText(m netsim.Matrix) string {
-	var sides, links []string
-	seen, parted := uint64(0), true
-	for i, row := range m {
-		if seen>>i&1 == 0 {
-			sides = append(sides, setText(row))
-		}
-		for j := range m {
-			if row>>j&1 != 0 && m[j] != row {
-				parted = false
-			}
-		}
-		seen |= row
-		links = append(links, fmt.Sprintf("r%d reaches %s", i+1, setText(row&^(1<<i))))
-	}
-	if parted {
-		return strings.Join(sides, " | ")
-	}
-	return strings.Join(links, ", ")
-}
-
-// refusalText returns why a request was refused, and which replica to try instead.
-func refusalText(a *replica.Answer) string {
-	if a.Kind != replica.AnswerRefused {
-		return ""
-	}
-	text := a.Reason.String()
-	if a.Leader != 0 {
-		text += ", try " + replicaText(uint64(a.Leader))
-	}
-	return text
-}
-
-// changeText returns what a change asks for.
-func changeText(c *core.Change) string {
-	var texts []string
-	for _, op := range c.Operations {
-		texts = append(texts, fmt.Sprintf("%v r%d", op.Kind, op.ID))
-	}
-	return strings.Join(texts, ", ")
-}
-
-// endsText returns replicas in the given order.
-func endsText(ends []netsim.End) string {
-	var texts []string
-	for _, e := range ends {
-		texts = append(texts, fmt.Sprintf("r%d", e+1))
-	}
-	return strings.Join(texts, " ")
-}
-
-// secondsText returns a length of virtual time, in which what is less than a millisecond does not look like nothing.
-func secondsText(nanos uint64) string {
-	if 0 < nanos && nanos < 1e6 {
-		return "less than 0.001 s"
-	}
-	return fmt.Sprintf("%d.%03d s", nanos/1e9, nanos/1e6%1e3)
-}
-
-func nameOf(names []string, v uint64) string {
-	if v < uint64(len(names)) && names[v] != "" {
-		return names[v]
-	}
-	return fmt.Sprint(v)
 }
 
 // Render returns the event as one line of text.
@@ -493,45 +386,45 @@ func (e *TraceEvent) messageText() string {
 
 // story keeps the events that people ask about first: faults, restarts, restores,
 // elections. If there are more than storyMax of them, it keeps the last.
-type story struct {
+type timeline struct {
 	events []TraceEvent
 	next   int // the number of all so far
 }
 
 const (
-	storyMax   = 4096
-	storyKinds = 1<<TraceRole | 1<<TraceStart | 1<<TraceDown | 1<<TracePause |
+	timelineMax   = 4096
+	timelineKinds = 1<<TraceRole | 1<<TraceStart | 1<<TraceDown | 1<<TracePause |
 		1<<TraceFault | 1<<TraceFaultEnd | 1<<TraceMembers | 1<<TraceTold | 1<<TraceAsk | 1<<TraceAnswered | 1<<TraceSettings |
 		1<<TracePhase | 1<<TraceFailure | 1<<TraceDirected
 
 	// How many events are shown up to the failure, and after it.
-	storyBefore = 48
-	storyAfter  = 16
+	timelineBefore = 48
+	timelineAfter  = 16
 )
 
 // inStory reports whether an event with that first word belongs to the story. Of the work
 // of state machines only restores do: a state machine may be wrong after one.
-func inStory(kind TraceKind, first uint64) bool {
-	return storyKinds>>kind&1 != 0 || kind == TraceTask && first == uint64(replica.TaskRestore)
+func inTimeline(kind TraceKind, first uint64) bool {
+	return timelineKinds>>kind&1 != 0 || kind == TraceTask && first == uint64(replica.TaskRestore)
 }
 
-func (s *story) add(e *TraceEvent) {
-	if len(s.events) < storyMax {
+func (s *timeline) add(e *TraceEvent) {
+	if len(s.events) < timelineMax {
 		s.events = append(s.events, *e)
 	} else {
-		s.events[s.next%storyMax] = *e
+		s.events[s.next%timelineMax] = *e
 	}
 	s.next++
 }
 
 // lines returns the last events up to the time at and the first after it, in their order,
 // as text.
-func (s *story) lines(at uint64) []string {
-	first := max(0, s.next-storyMax)
-	event := func(i int) *TraceEvent { return &s.events[i%storyMax] }
+func (s *timeline) lines(at uint64) []string {
+	first := max(0, s.next-timelineMax)
+	event := func(i int) *TraceEvent { return &s.events[i%timelineMax] }
 	after := first + sort.Search(s.next-first, func(i int) bool { return event(first+i).At > at })
 	var out []string
-	for i := max(first, after-storyBefore); i < min(s.next, after+storyAfter); i++ {
+	for i := max(first, after-timelineBefore); i < min(s.next, after+timelineAfter); i++ {
 		out = append(out, event(i).Render())
 	}
 	return out

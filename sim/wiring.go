@@ -13,7 +13,7 @@ const (
 	eventRetire                             // the operator decommissions a removed replica
 	eventDirect                             // a step of the schedule is due
 	eventDirectEnd                          // the effect of a step ends
-	eventMishap                             // the next rare fault is due
+	eventRareFault                          // the next rare fault is due
 	eventSettings                           // the settings of some replica are to change
 	eventLoss                               // a disk loss enters its next stage
 )
@@ -29,9 +29,9 @@ func (w *world) wire() {
 	operator := &operator{w: w}
 	settings := &settings{w: w}
 	nemesis := &nemesis{w: w, operator: operator}
-	loss := &loss{w: w, operator: operator, nemesis: nemesis}
-	rare := &mishap{w: w, loss: loss}
-	schedule := &directed{w: w, operator: operator, nemesis: nemesis}
+	loss := &diskLoss{w: w, operator: operator, nemesis: nemesis}
+	rare := &rareFaults{w: w, loss: loss}
+	schedule := &scheduler{w: w, operator: operator, nemesis: nemesis}
 	w.faults = faultDrivers{
 		beforeStart: []faultDriver{settings},
 		afterStart:  []faultDriver{nemesis, rare, loss, operator, schedule},
@@ -41,7 +41,7 @@ func (w *world) wire() {
 			eventOperate: operator, eventShutDown: operator, eventRetire: operator,
 			eventDirect: schedule, eventDirectEnd: schedule,
 			eventSettings: settings, eventConfigure: settings,
-			eventMishap: rare, eventLoss: loss,
+			eventRareFault: rare, eventLoss: loss,
 		},
 		ambushers: []ambusher{nemesis, operator},
 		writes:    []writeObserver{nemesis, operator, rare},

@@ -38,7 +38,7 @@ type world struct {
 	decoder   wire.Decoder
 
 	states      map[core.EntryID][]byte // the shared snapshot store of Scenario.StateElsewhere
-	front       []byte                  // the padding of huge snapshots
+	padding     []byte                  // the padding of huge snapshots
 	restored    []restored
 	ownCommands map[string]bool // commands that a leader may propose by itself; see replica.Timed
 
@@ -68,11 +68,11 @@ type world struct {
 	failure *Failure
 	result  *Result
 
-	hash  uint64
-	sink  func(*TraceEvent)
-	heard TraceEvent   // the event being passed to sink
-	shown core.Message // its message, if that had to be decoded again
-	story story
+	hash      uint64
+	sink      func(*TraceEvent)
+	published TraceEvent   // the event being passed to sink
+	shown     core.Message // its message, if that had to be decoded again
+	timeline  timeline
 }
 
 // phase is how far a run has come.
@@ -105,7 +105,7 @@ func (w *world) step() bool {
 		if !h.admit(&e) {
 			return true
 		}
-		h.tickOwed()
+		h.deliverDueTicks()
 		h.dispatch(&e)
 		h.drain()
 		if w.scenario.Sleepy {
@@ -136,7 +136,7 @@ func (w *world) dispatch(e *event) {
 	case eventReply:
 		w.clients[e.who].receive(e.arg)
 	case eventCut:
-		w.clients[e.who].heardCut(e.arg)
+		w.clients[e.who].handleCut(e.arg)
 	case eventSweep:
 		w.sweep()
 	case eventStart:
@@ -182,7 +182,7 @@ func (w *world) failAt(v Verdict, replica int, p check.Property, detail string) 
 		Replica:  replica,
 	}
 	if replica >= 0 && replica < len(w.hosts) {
-		w.failure.Tick = w.hosts[replica].clock.delivered
+		w.failure.Tick = w.hosts[replica].clock.Delivered
 	}
 	w.failure.From, w.failure.To = w.now, w.now
 	w.emitWith(TraceFailure, replica, uint64(v), 0, 0, 0, func() string { return p.Name + ": " + detail })

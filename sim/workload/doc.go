@@ -5,7 +5,8 @@
 // Callers take every random decision from [Choices], so that a seed determines the run.
 //
 // The other interfaces are optional. Implement [Listener] in a Caller to see the replies. Implement [Sessions], and
-// preferably [Revisions], in a Workload whose state machine deduplicates retried commands.
+// preferably [Revisions], in a Workload whose state machine deduplicates retried commands. Implement [Invariants]
+// to check properties of your own after every event.
 //
 // Pass the workload in sim.Options.Workload, or to simtest. Package sim has aliases for the names of this package.
 package workload

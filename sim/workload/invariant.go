@@ -1,4 +1,4 @@
-package sim
+package workload
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"

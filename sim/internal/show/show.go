@@ -1,0 +1,119 @@
+// Package show formats replicas, links, requests, panics and state machines for traces and failure messages.
+package show
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+func Replica(id uint64) string {
+	if id == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("r%d", id)
+}
+
+// setText returns a set of replicas, given as bits by position, as text.
+func Set(set uint64) string {
+	var b strings.Builder
+	for i := range 64 {
+		if set>>i&1 != 0 {
+			if b.Len() > 0 {
+				b.WriteByte('+')
+			}
+			fmt.Fprintf(&b, "r%d", i+1)
+		}
+	}
+	if b.Len() == 0 {
+		return "none"
+	}
+	return b.String()
+}
+
+// endsText returns replicas in the given order.
+func Ends(ends []netsim.End) string {
+	var texts []string
+	for _, e := range ends {
+		texts = append(texts, fmt.Sprintf("r%d", e+1))
+	}
+	return strings.Join(texts, " ")
+}
+
+// linksText returns which links are open: the sides, if all replicas on a side hear each
+// other and no others, or else which replicas each one reaches.
+func Links(m netsim.Matrix) string {
+	var sides, links []string
+	seen, parted := uint64(0), true
+	for i, row := range m {
+		if seen>>i&1 == 0 {
+			sides = append(sides, Set(row))
+		}
+		for j := range m {
+			if row>>j&1 != 0 && m[j] != row {
+				parted = false
+			}
+		}
+		seen |= row
+		links = append(links, fmt.Sprintf("r%d reaches %s", i+1, Set(row&^(1<<i))))
+	}
+	if parted {
+		return strings.Join(sides, " | ")
+	}
+	return strings.Join(links, ", ")
+}
+
+// arrivalsText says when a packet arrives, and in what state.
+func Arrivals(arrivals []netsim.Delivery) string {
+	var b strings.Builder
+	for i := range arrivals {
+		d := &arrivals[i]
+		if i > 0 {
+			b.WriteString(" and ")
+		}
+		fmt.Fprintf(&b, "arrives at %d.%06d", d.At/1e9, d.At%1e9/1e3)
+		if d.Damage.Mask != 0 {
+			b.WriteString(" damaged")
+		}
+	}
+	return b.String()
+}
+
+// refusalText returns why a request was refused, and which replica to try instead.
+func Refusal(a *replica.Answer) string {
+	if a.Kind != replica.AnswerRefused {
+		return ""
+	}
+	text := a.Reason.String()
+	if a.Leader != 0 {
+		text += ", try " + Replica(uint64(a.Leader))
+	}
+	return text
+}
+
+// changeText returns what a change asks for.
+func Change(c *core.Change) string {
+	var texts []string
+	for _, op := range c.Operations {
+		texts = append(texts, fmt.Sprintf("%v r%d", op.Kind, op.ID))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// secondsText returns a length of virtual time, in which what is less than a millisecond does not look like nothing.
+func Seconds(nanos uint64) string {
+	if 0 < nanos && nanos < 1e6 {
+		return "less than 0.001 s"
+	}
+	return fmt.Sprintf("%d.%03d s", nanos/1e9, nanos/1e6%1e3)
+}
+
+func Name(names []string, v uint64) string {
+	if v < uint64(len(names)) && names[v] != "" {
+		return names[v]
+	}
+	return fmt.Sprint(v)
+}

@@ -1,0 +1,36 @@
+package show
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+var address = regexp.MustCompile(`0x[0-9a-f]{8,}`)
+
+// printed returns a state machine as text, without the addresses in it: they differ in
+// each run.
+func State(m any) string { return address.ReplaceAllString(fmt.Sprintf("%+v", m), "(pointer)") }
+
+// around returns the parts of two texts where they begin to differ.
+func Difference(a, b string) (string, string) {
+	at := 0
+	for at < min(len(a), len(b)) && a[at] == b[at] {
+		at++
+	}
+	part := func(text string) string {
+		from, to := max(0, at-40), min(len(text), at+60)
+		for from > 0 && text[from-1] != ' ' {
+			from--
+		}
+		part := strings.ToValidUTF8(text[from:to], "")
+		if from > 0 {
+			part = "… " + part
+		}
+		if to < len(text) {
+			part += " …"
+		}
+		return part
+	}
+	return part(a), part(b)
+}
