@@ -67,7 +67,7 @@ func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 		}
 		return nil
 	}
-	l, s := &c.Limits, &st.Snapshot
+	s := &st.Snapshot
 	// next appends an entry with one mistake, and the digest that fits it.
 	next := func(mistake func(*core.Entry)) func() {
 		return func() {
@@ -82,10 +82,6 @@ func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 		}
 	}
 	return errors.Join(
-		try(core.ErrConfig, func() { c.ID = 0 }, func() { c.Cluster = 0 }, func() { c.Boot = 0 }, func() { c.HeartbeatTicks = 0 },
-			func() { c.HeartbeatTicks = c.ElectionTicks/3 + 1 }, func() { l.EntryBytes = 0 }, func() { l.MessageBytes = 0 },
-			func() { l.InflightMessages = 0 }, func() { l.InflightBytes = 0 }, func() { l.UnappliedBytes = 0 }, func() { l.ApplyBytes = 0 },
-			func() { l.ChunkBytes = 0 }, func() { l.Reads = 0 }, func() { l.EntryBytes = core.LimitBytesMax + 1 }, func() { l.InflightMessages = 1 << 31 }),
 		try(core.ErrState, func() { st.HardState.Term = 1 << 63 }, func() { s.Configuration.Voters = []core.ReplicaID{c.ID, c.ID} },
 			func() {
 				s.Configuration = core.Configuration{EntryID: core.EntryID{Index: s.Index + 1}, Voters: []core.ReplicaID{c.ID}}

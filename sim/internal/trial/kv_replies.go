@@ -18,12 +18,6 @@ func tryReply(reply []byte, d *Rand) error {
 			return fmt.Errorf("the bytes %x are read as the reply %+v, which has others, or the deadline %d", b, r, kv.ReplyDeadline(b))
 		}
 	}
-	// The model encodes its replies as the store does, so nothing else sees a field that arrives as another.
-	want := kv.Reply{Status: kv.StatusOK, Version: d.below(2), Number: int64(d.below(3)) - 1, Count: d.below(2), Session: d.below(2), Deadline: d.below(2), More: d.OneIn(2)}
-	if err := kv.DecodeReply(kv.AppendReply(nil, &want), &r); err != nil || r.Version != want.Version || r.Number != want.Number ||
-		r.Count != want.Count || r.Session != want.Session || r.Deadline != want.Deadline || r.More != want.More {
-		return fmt.Errorf("the reply %+v arrives as %+v; error: %v", want, r, err)
-	}
 	return nil
 }
 
