@@ -2,23 +2,20 @@ package netsim
 
 import "github.com/seaworthy-raft/seaworthy/internal/choice"
 
-// A clogged link accepts packets and holds them at its far end, with their fates drawn and
-// their latency running, until it is unclogged. Packets whose time has passed then arrive at
-// once, in the order sent, and the rest at their own time. A clog loses nothing, unless it
-// would have to hold more than the link's QueueBytes. It does not hold packets that were on
-// their way before.
+// A clogged link accepts packets and holds them at its far end until it is unclogged. Their fates are drawn and their
+// latency runs as usual. On release, packets whose time has passed arrive at once, in the order sent, and the others at
+// their own time. A clog loses nothing, unless it would have to hold more than the link's QueueBytes. It does not hold
+// packets that were already in flight.
 //
-// A link can be clogged by itself, through its sender and through its receiver; it is open when
-// it is none of these.
+// A link can be clogged by itself, through its sender, and through its receiver. It is open when none of these applies.
 
-// Released is a packet that was held, with its arrival.
+// A Released is a packet that a clog has held, with its arrival.
 type Released struct {
 	Packet
 	Delivery
 }
 
-// heldLeast is the least that a held packet counts for in QueueBytes, however small it is:
-// about the memory that it takes here.
+// heldLeast is the minimum size that a held packet counts for in QueueBytes: about the memory that it takes here.
 const heldLeast = 64 // bytes
 
 // held is an element of a link's list, or of the free list.
@@ -64,8 +61,8 @@ func (n *Network) Clogged() bool {
 	return false
 }
 
-// Swizzle is a plan to clog ends one after another and to unclog them in a different order. In
-// between, some links are open again while others of the same ends are not.
+// A Swizzle is a plan to clog ends one after another, and to unclog them in a different order. In between, some links
+// are open again while others of the same ends are not.
 type Swizzle struct {
 	Clog, Unclog []End
 }
@@ -87,8 +84,8 @@ func (n *Network) unclog(now uint64, l *link, why closed, out []Released) []Rele
 	return n.release(now, l, out)
 }
 
-// hold keeps the deliveries of a packet and reports whether there was room for the packet. If
-// there is none for the first delivery, the copy is dropped too.
+// hold keeps the deliveries of a packet, and reports whether the packet fit. If the first delivery does not fit, the
+// copy is dropped too.
 func (n *Network) hold(l *link, p Packet, deliveries []Delivery) (kept bool) {
 	size := uint64(max(p.Size, heldLeast))
 	for i, d := range deliveries {

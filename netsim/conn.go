@@ -6,13 +6,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 )
 
-// Clients use connections instead of packets. What one side sends arrives in order, once and
-// undamaged, or not at all: the only faults are delays and cuts. Both sides learn of a cut,
-// each at its own time. Of the data that is on its way at a cut,
+// Clients use connections instead of packets. What one side sends arrives in order, once and intact, or not at all: the
+// only faults are delays and cuts. Each side learns of a cut at its own time. Of the data in flight at a cut,
 //
-//   - either all still arrives, and each side learns of the cut after the last of it. So a
-//     request may be carried out although its sender never gets the reply;
-//   - or nothing that would have arrived after the cut does.
+//   - either all still arrives, and each side learns of the cut after the last of it, so that a request may be executed
+//     although its sender never gets the reply;
+//   - or nothing arrives that was due after the cut.
 
 // Side is one of the two ends of a connection.
 type Side uint8
@@ -25,20 +24,20 @@ const (
 // Other returns the other side.
 func (s Side) Other() Side { return 1 - s }
 
-// ConnRule is how a connection behaves.
+// A ConnRule describes how a connection behaves.
 type ConnRule struct {
 	Base, Jitter uint64 // latency, as in Link
 
 	// Relative frequencies of what happens to each piece of data. All 0 means always on time.
 	OnTime, Delayed, Cut uint32
 
-	// Delay is the longest extra delay of a piece of data, ns. Each doubling from 1 ms up is
-	// equally likely. Later data arrives after it.
+	// Delay is the longest extra delay of a piece of data, in nanoseconds. Each doubling from 1 ms up is equally
+	// likely. Later data arrives after it.
 	Delay uint64
 }
 
-// Conn is a connection between one client and one server that can be opened again after a cut.
-// Copy it only before it is used.
+// A Conn is a connection between one client and one server, which can be reopened after a cut. It must not be copied
+// after first use.
 type Conn struct {
 	src    *Source
 	counts *Counts
@@ -70,12 +69,12 @@ type Sent uint8
 const (
 	SentOK      Sent = iota // it arrives, unless the connection is cut first
 	SentThenCut             // the connection is cut; what was sent so far arrives
-	SentCut                 // the connection is cut, and neither this piece nor others on the way arrive
+	SentCut                 // the connection is cut, and this piece and all others in flight are lost
 	SentClosed              // the connection was closed already
 )
 
-// NewConn returns a closed connection. client and server name its streams. counts, which may be
-// those of a Network, counts its faults.
+// NewConn returns a closed connection. client and server name its decision streams. Its faults are counted in counts,
+// which may be those of a Network.
 func NewConn(src *Source, counts *Counts, client, server uint64) Conn {
 	return Conn{
 		src:    src,
@@ -116,9 +115,9 @@ func (c *Conn) IsOpen() bool { return c.open }
 // Epoch returns the epoch of the last Open.
 func (c *Conn) Epoch() uint32 { return c.epoch }
 
-// Send sends a piece of data from one side and returns when it is due at the other. At that
-// time the world must ask Arrives whether it does arrive. After SentThenCut and SentCut the
-// world must schedule Told for both sides.
+// Send sends a piece of data from one side, and returns when it is due at the other. At that time the caller must ask
+// Arrives whether it does arrive. After SentThenCut and SentCut, the caller must notify both sides at the times that
+// Told returns.
 func (c *Conn) Send(now uint64, from Side) (at uint64, s Sent) {
 	if !c.open {
 		return 0, SentClosed
@@ -142,8 +141,8 @@ func (c *Conn) Send(now uint64, from Side) (at uint64, s Sent) {
 	return c.arrive(from.Other(), at), SentOK
 }
 
-// Cut cuts the connection and draws whether data on its way still arrives. It reports false if
-// the connection was not open. After true the world must schedule Told for both sides.
+// Cut cuts the connection, and draws whether the data in flight still arrives. It reports false if the connection was
+// not open. Otherwise the caller must notify both sides at the times that Told returns.
 func (c *Conn) Cut(now uint64) bool {
 	if !c.open {
 		return false
@@ -159,16 +158,15 @@ func (c *Conn) Cut(now uint64) bool {
 // Told returns when a side learns of the last cut.
 func (c *Conn) Told(side Side) uint64 { return c.told[side] }
 
-// Arrives reports whether data that was sent in the given epoch and is due at this time does
-// arrive. The world asks when that time has come.
+// Arrives reports whether data that was sent in the given epoch, and is due at the given time, does arrive. Call it
+// when that time has come.
 func (c *Conn) Arrives(epoch uint32, at uint64) bool {
 	return c.epoch-epoch < epochsKept && at <= c.goneAfter[epoch%epochsKept]
 }
 
-// Heal makes the connection perfect from now on: never cut or delayed, with a latency of less
-// than latencyMax, at least 1. If a delayed piece of data would still arrive later than that,
-// new data could not both be fast and stay in order; so Heal cuts the connection and returns
-// true, as Cut does.
+// Heal makes the connection reliable from now on: it is never cut or delayed, and its latency is less than latencyMax,
+// which must be at least 1. If delayed data would still arrive later than that, new data could not be both fast and in
+// order, so Heal cuts the connection and returns true, as Cut does.
 func (c *Conn) Heal(now, latencyMax uint64) bool {
 	if latencyMax == 0 {
 		panic("netsim: Heal with latencyMax 0")

@@ -51,8 +51,8 @@ func TestPerfectConnTakesNoFateDecisions(t *testing.T) {
 	}
 }
 
-// Both sides hear of a cut; then nothing goes until it is opened again. What
-// was on its way arrives before the cut is told, or is gone.
+// Both sides learn of a cut, and nothing is sent until the connection is reopened. Data in flight arrives before the
+// notice, or not at all.
 func TestCutIsToldToBoth(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(200) {

@@ -6,8 +6,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
-// Three ends in a network that takes 1 to 3 ms, until end 2 is parted from the others.
-// Who uses it keeps the clock, and delivers a packet when its time has come.
+// Three ends in a network with a latency of 1 to 3 ms, until end 2 is partitioned from the others. The caller keeps the
+// clock, and delivers each packet at its time.
 func Example() {
 	n := netsim.New(netsim.Seeded(7), netsim.Link{Base: 1e6, Jitter: 2e6}, 3)
 	send := func(now uint64, from, to netsim.End) {

@@ -8,7 +8,7 @@ const (
 	FaultDuplicate              // delivered twice
 	FaultReorder                // delayed, so that others may overtake
 	FaultStraggle               // delayed by up to Rule.Straggle
-	FaultCorrupt                // damaged
+	FaultCorrupt                // corrupted
 	FaultPartition              // lost, because the partition has no such link
 	FaultClog                   // held back
 	FaultBandwidth              // had to wait for previous packets

@@ -2,14 +2,13 @@ package netsim
 
 import "math/bits"
 
-// Permanent partitions, as directed graphs: all that exist, and what each still makes possible.
+// This file treats permanent partitions as directed graphs: it enumerates them, and classifies what each still allows.
 
-// Digraphs returns the directed graphs on n ends, at most five. Of graphs that differ only in
-// the names of the ends it returns one: the first in the order of their bits. The position of a
-// graph in the slice is its number and never changes.
+// Digraphs returns all directed graphs on n ends, up to isomorphism. n is at most 5. The position of a graph in the
+// slice is its number, which never changes.
 //
-// A graph is a word with one bit for each ordered pair of ends. The first graph found of each
-// kind is the least of all its renamings; the others are marked as seen.
+// A graph is encoded as a word with one bit for each ordered pair of ends, and each isomorphism class is represented by
+// its smallest word.
 func Digraphs(n int) []Matrix {
 	if n < 1 || n > 5 {
 		panic("netsim: graphs of one to five ends only")

@@ -1,17 +1,13 @@
-// Package netsim carries packets between ends, whatever they contain, and injects network
-// faults. It has no clock: virtual time comes in with each call, and the result is the time at
-// which a packet arrives. The world schedules the arrival.
+// Package netsim simulates an unreliable network. It decides whether and when packets arrive, whatever they contain,
+// and injects loss, duplication, reordering, corruption, partitions and limited bandwidth.
 //
-//	rule.go        the fault model, and what can happen to a single packet
-//	link.go        how long a packet takes without faults
-//	partition.go   who can reach whom: sets of directed links, and their shapes
-//	graphs.go      all directed graphs on a few ends, and what each makes possible
-//	clog.go        links that hold their packets back, and release them
-//	conn.go        connections of clients: ordered, delayed or cut
-//	fault.go       counts of the faults injected
+// A [Network] connects numbered ends by directed links. A [Link] sets latency and bandwidth, a [Rule] the faults of
+// single packets, and a [Matrix] a partition. A clogged link holds its packets back until it is released. A [Conn]
+// models a client's TCP connection, which keeps its order but may be delayed or cut.
 //
-// All times are virtual nanoseconds. All decisions are drawn from internal/choice. Each link
-// has streams of its own, so what happens on one link does not change the decisions on another.
+// The package has no clock and no event queue. Each call takes the current virtual time, in nanoseconds, and returns
+// the time at which a packet arrives; the caller schedules that arrival. All random decisions come from a [Source].
+// Each link has its own decision streams, so what happens on one link does not change the decisions on another.
 package netsim
 
 import (
@@ -20,15 +16,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 )
 
-// End is one of the ends of a network, numbered from 0.
+// An End is an endpoint of a network. Ends are numbered from 0.
 type End uint8
 
 // EndsMax is the largest number of ends: one row of a Matrix is a 64-bit word.
 const EndsMax = 64
 
-// Packet is what the network needs to know about a packet. Handle belongs to the sender, and
-// comes back with packets that were held. Kind, below 64, is for rules that cover only some
-// packets.
+// A Packet is what the network needs to know about a packet. Handle is for the sender's own use, and is returned with
+// packets that were held. Kind must be below 64, and lets a rule cover only some packets.
 type Packet struct {
 	From, To End
 	Kind     uint8
@@ -43,9 +38,9 @@ type Delivery struct {
 	Damage Damage
 }
 
-// Network is the links between some ends. A packet for which Send has returned a Delivery is no
-// longer affected by the network: if it was sent before a partition or a heal, it still arrives
-// at the time of its Delivery, which may be tens of seconds later.
+// A Network is the set of links between some ends. Once Send has returned a Delivery for a packet, nothing in the
+// network affects it any more: even after a partition or a heal, it arrives at that time, which may be tens of seconds
+// later.
 type Network struct {
 	src    *Source
 	ends   int
@@ -107,9 +102,8 @@ func (n *Network) Partition(open Matrix) {
 	}
 }
 
-// Send gives a packet to its link and fills in when it arrives: never, once, or twice. It
-// returns the number of deliveries. If there is none, Holds reports whether the packet may
-// still come later.
+// Send gives a packet to its link, and stores its arrivals in out. It returns their number, from 0 to 2. If there are
+// none, Holds reports whether the packet may still arrive later.
 func (n *Network) Send(now uint64, p Packet, out *[2]Delivery) int {
 	if int(p.To) >= n.ends {
 		n.badEnd(p.To)
@@ -161,24 +155,22 @@ func (n *Network) Send(now uint64, p Packet, out *[2]Delivery) int {
 	return count
 }
 
-// Holds reports whether a clog holds the packet of the last Send, which had no delivery.
-// Unclog, UnclogEnd or Heal will release the packet, and until then its Handle stays in use. If
-// the packet was duplicated, its copy is released right after it, unless there was no room for
-// the copy.
+// Holds reports whether a clog holds the packet of the last Send, which had no delivery. Unclog, UnclogEnd or Heal will
+// release the packet, and until then its Handle stays in use. If the packet was duplicated, its copy is released right
+// after it, unless the copy did not fit.
 func (n *Network) Holds() bool { return n.holds }
 
 // Lost returns why the packet of the last Send, which had no delivery and is not held, was
 // lost: FaultPartition, FaultLoss or FaultOverflow.
 func (n *Network) Lost() Fault { return n.lost }
 
-// Heal makes the links perfect for packets sent from now on: none is lost, duplicated, damaged
-// or late, and each takes less than latencyMax, at least 1, plus the time it waits for
-// bandwidth. The bandwidth stays, but its queue is no longer bounded, because a replica that
-// catches up may need more bytes than the queue held. On an Ordered link, new packets may
-// overtake those sent before Heal.
+// Heal makes the links reliable for packets sent from now on. None is lost, duplicated, corrupted or late, and each
+// takes less than latencyMax, which must be at least 1, plus the time that it waits for bandwidth. The bandwidth limit
+// stays, but its queue becomes unbounded, because a replica that catches up may need more bytes than the queue held. On
+// an Ordered link, new packets may overtake those sent before Heal.
 //
-// Held packets are appended to out as by Unclog, each with an arrival before now+latencyMax.
-// Rules, links and partitions may be set again later.
+// Held packets are appended to out as by Unclog, each with an arrival before now+latencyMax. Rules, links and
+// partitions may be set again later.
 func (n *Network) Heal(now, latencyMax uint64, out []Released) []Released {
 	if latencyMax == 0 {
 		panic("netsim: Heal with latencyMax 0")
@@ -198,7 +190,7 @@ func (n *Network) Heal(now, latencyMax uint64, out []Released) []Released {
 	return out
 }
 
-// Order keeps packets of the same link in their order from now on, as a connection of TCP does.
+// Order keeps the packets of each link in order from now on, as TCP does.
 func (n *Network) Order() {
 	for i := range n.links {
 		n.links[i].Ordered = true

@@ -36,7 +36,7 @@ func openLinks(n *Network) Matrix {
 	return m
 }
 
-// owed is how long, from now, the link needs for the bytes it was given.
+// owed is the time that the link still needs for the bytes that it was given.
 func owed(n *Network, now uint64, from, to End) uint64 {
 	return max(n.link(from, to).freeAt, now) - now
 }
@@ -397,7 +397,7 @@ func TestHealMakesPerfectLinks(t *testing.T) {
 		for i := range uint64(500) {
 			now += 50_000
 			out := send(t, n, now, Packet{From: End(i % 5), To: End(i / 5 % 5), Size: 5000})
-			// 5 µs for its own bytes, and as much for what is owed from before.
+			// 5 µs for its own bytes, and as much for the backlog.
 			if len(out) != 1 || out[0].At >= now+latencyMax+10_000 || out[0].Damage != (Damage{}) {
 				t.Fatalf("seed %d: sent at %d, %+v", seed, now, out)
 			}

@@ -6,28 +6,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 )
 
-// The fault model. The network is unreliable but not malicious. It does at most one of these to
-// a packet:
+// The fault model. The network is unreliable but not malicious. It does at most one of these to a packet:
 //
 //   - lose it;
-//   - deliver it twice, but never more often. The copy arrives between a microsecond and Straggle after
-//     the first, with each doubling of that delay equally likely: right after it, or a term later;
+//   - deliver it twice, but never more often. The copy arrives between a microsecond and Straggle after the original,
+//     with each doubling of that delay equally likely, so it may come immediately or a term later;
 //   - delay it by up to Reorder, so that it arrives after some that were sent later;
-//   - make it a straggler, which arrives when nothing waits for it any more: up to Straggle later, which
-//     may be tens of seconds, no matter what has happened in the meantime;
-//   - damage between one and eight bits of one byte. The receiver has to notice when it decodes the
-//     packet.
+//   - make it a straggler, which arrives up to Straggle later. That may be tens of seconds, whatever has happened in
+//     the meantime;
+//   - flip between one and eight bits of one byte. The receiver must detect that when it decodes the packet.
 //
-// In addition, all packets of a link may be affected by a partition (partition.go), a clog
-// (clog.go), or a lack of bandwidth or queue space (link.go). A packet passes these in order: a
-// partition loses it, a full queue drops it, it waits for bandwidth, its fate is drawn, latency
-// is added, a clog holds it.
+// In addition, all packets of a link may be affected by a partition (partition.go), a clog (clog.go), or a lack of
+// bandwidth or queue space (link.go). A packet passes these stages in order: a partition loses it, a full queue drops
+// it, it waits for bandwidth, its fate is drawn, latency is added, and a clog holds it.
 //
-// The network never invents a packet, delivers one to any end but its To, damages more than one
-// byte of a packet, or tells either end what it did.
-//
-// The fate is one decision, drawn first for every packet that a rule covers; the delay or the
-// damage is drawn only if the fate needs it.
+// The network never invents a packet, delivers one to the wrong end, corrupts more than one byte of it, or notifies
+// either end of a fault. The fate is one decision, drawn first for every packet that a rule covers. The delay or the
+// corruption is drawn only if the fate needs it.
 
 // Fate is what happens to a packet.
 type Fate uint8
@@ -46,14 +41,14 @@ type Weights struct {
 	OnTime, Lost, Duplicated, Reordered, Straggling, Corrupted uint32
 }
 
-// Rule describes faults: it covers some packets, and gives a verdict on each of them.
+// A Rule describes packet faults: which packets it covers, and how likely each fate is for them.
 type Rule struct {
 	Links Matrix // the links that it covers; nil covers none
 	Kinds uint64 // bit k for packets of kind k; 0 is all kinds
 
 	Weights  Weights // not all 0
-	Reorder  uint64  // longest delay of a reordered packet, ns
-	Straggle uint64  // longest delay of a straggler or a copy, ns
+	Reorder  uint64  // the longest delay of a reordered packet, in nanoseconds
+	Straggle uint64  // the longest delay of a straggler or a copy, in nanoseconds
 }
 
 // Verdict is what a rule decides for one packet.
@@ -64,13 +59,13 @@ type Verdict struct {
 	Damage   Damage
 }
 
-// Damage is a change of one byte on the way. The zero value changes nothing.
+// A Damage is the corruption of one byte in flight. The zero value changes nothing.
 type Damage struct {
 	Offset uint32 // of the byte, less than the packet's size
 	Mask   uint8  // bits to flip
 }
 
-// Do damages b, the bytes of the packet.
+// Do applies the damage to b, the bytes of the packet.
 func (d Damage) Do(b []byte) {
 	if d.Mask != 0 {
 		b[d.Offset] ^= d.Mask

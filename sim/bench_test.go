@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// BenchmarkSimulation runs the scenario Bench, each time from another seed, and
-// reports simulated seconds and deliveries per second. It counts only if the
-// clients got their answers.
+// BenchmarkSimulation runs the scenario Bench with a new seed each time, and reports simulated seconds and deliveries
+// per second. It fails if too few client operations are acknowledged.
 func BenchmarkSimulation(b *testing.B) {
 	benchmarkSimulation(b, false)
 }
@@ -55,14 +54,14 @@ func benchmarkSimulation(b *testing.B, checksOff bool) {
 	b.ReportMetric(float64(events)/real, "events/s")
 	b.ReportMetric(perSecond, "acked/sim-s")
 	b.ReportMetric(float64(leaders)/float64(b.N), "leaders/op")
-	// One run alone may have a bad day: of 120 seeds one in forty stays below.
+	// A single run may be unlucky: of 120 seeds, one in forty stays below.
 	if b.N >= 8 && perSecond < 90 {
 		b.Errorf("%.1f operations acknowledged per simulated second, want 90", perSecond)
 	}
 }
 
-// cpuNanos is what this process has used of all processors, its garbage
-// collection included: on a busy machine it says more than the clock.
+// cpuNanos returns the CPU time of this process, including garbage collection. On a busy machine it is more meaningful
+// than wall time.
 func cpuNanos() int64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {

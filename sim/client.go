@@ -13,15 +13,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// A client has one operation under way at a time, over a connection to one replica. If it
-// gets no answer in time, or learns that its connection was cut, it does not know the
-// outcome of the operation and asks another replica:
+// A client has one operation in flight at a time, on a connection to one replica. If it times out or learns that the
+// connection was cut, the outcome is unknown, and it retries at another replica:
 //
-//   - A read, or a command of a session, is repeated as the same operation.
-//   - Any other command becomes a new operation with the same content. The first stays
-//     unknown: it may still take effect.
-//   - A client knows that an operation did not happen only if every replica that it asked
-//     refused it.
+//   - A read, or a command in a session, is retried as the same operation.
+//   - Any other command is retried as a new operation with the same content. The first one stays unknown, because it
+//     may still take effect.
+//   - A client knows that an operation had no effect only if every replica that it asked refused it.
 
 // client is one client of the cluster.
 type client struct {
@@ -30,17 +28,17 @@ type client struct {
 	caller    Caller
 	choices   Choices
 	pace      choice.Stream
-	readKinds choice.Stream // how reads are asked for
+	readKinds choice.Stream // decides how reads are requested
 	conns     []netsim.Conn // by replica
-	reach     uint64        // replicas that it can reach, as bits
+	reach     uint64        // the replicas that it can reach, as a bit set
 
 	state  clientState
-	wakeAt uint32 // the valid wake event; earlier ones are ignored
+	wakeAt uint32 // identifies the valid wake event; earlier ones are ignored
 	due    uint64 // when the next operation is to begin
-	target int    // the replica that it asks
-	round  int    // the last replica that it chose in turn
+	target int    // the replica to ask next
+	round  int    // the last replica chosen in round-robin order
 
-	// The operation under way.
+	// The operation in flight.
 	op        linearizability.OpID
 	bytes     []byte
 	read      bool
@@ -48,12 +46,12 @@ type client struct {
 	probe     bool
 	reading   reading
 	uncertain bool   // a request may still take effect
-	refusedBy uint64 // replicas that refused it, as bits
+	refusedBy uint64 // the replicas that refused it, as a bit set
 	tries     int
-	// The request under way.
-	asked    int // the replica
+	// The request in flight.
+	asked    int // the replica that was asked
 	epoch    uint32
-	serial   uint32 // of its request
+	serial   uint32 // identifies the request
 	deadline uint64
 
 	scratch []byte
@@ -63,22 +61,22 @@ type clientState uint8
 
 const (
 	clientIdle    clientState = iota // between two operations
-	clientWaiting                    // for an answer
-	clientBackoff                    // before it tries again
+	clientWaiting                    // waiting for an answer
+	clientBackoff                    // waiting to retry
 )
 
-// reading is how a read is asked for.
+// A reading says how a read is requested.
 type reading uint8
 
 const (
-	readConfirmed reading = iota // by replica.Read
-	readByLease                  // by replica.ReadLease
+	readConfirmed reading = iota // with replica.Read
+	readByLease                  // with replica.ReadLease
 	// readBarrier waits for replica.Barrier and then queries that replica's state machine
 	// directly, as users of barriers do.
 	readBarrier
 )
 
-// reply is an answer on its way to a client.
+// A reply is an answer in flight to a client.
 type reply struct {
 	kind   replica.AnswerKind
 	op     linearizability.OpID
@@ -116,8 +114,7 @@ func (w *world) newClients() {
 		c.wake(c.due)
 	}
 	w.queue.push(w.sweepNanos(), eventSweep, 0, 0)
-	// Make room for all operations that the clients would begin, if they are few enough. Some
-	// come after the faults.
+	// Reserve memory for the expected operations, unless there are too many. A few more follow after the faults.
 	n := s.FaultNanos / w.clients[0].interval() * uint64(len(w.clients))
 	if n += n/32 + 16; s.Traffic.OperationsMax == 0 && n < operationsExpectedMax {
 		w.history.Grow(int(n))
@@ -149,7 +146,7 @@ func (c *client) interval() uint64 {
 	return max(uint64(t.Clients)*1e9/max(t.RatePerSecond, 1), 1000)
 }
 
-// wake plans the client's next move.
+// wake schedules the client's next action.
 func (c *client) wake(at uint64) {
 	c.wakeAt++
 	c.w.queue.push(max(at, c.w.now), eventWake, uint8(c.index), c.wakeAt)
@@ -165,12 +162,12 @@ func (c *client) awake() {
 	}
 }
 
-// begin begins the client's next operation, unless the run has had enough of them.
+// begin starts the client's next operation, unless the run has reached its limit of operations.
 func (c *client) begin() {
 	w := c.w
 	probe := w.phase == phaseHealed
 	if probe && w.probeAnswered {
-		return // enough is known
+		return // one answer proves recovery
 	}
 	t := &w.scenario.Traffic
 	if !probe && (t.OperationsMax != 0 && w.history.Len() >= t.OperationsMax ||
@@ -201,8 +198,8 @@ func (c *client) begin() {
 	c.ask()
 }
 
-// next asks the caller for an operation. A probe has to show that the log makes progress,
-// so it is a command; only a client that never writes probes with a read.
+// next asks the caller for an operation. A probe must show that the log makes progress, so it is a command, unless the
+// caller never produces one.
 func (c *client) next(probe bool) Operation {
 	// Large commands would delay heartbeats on a link of limited bandwidth, and distort the timing of a probe.
 	large := uint64(0)
@@ -218,10 +215,10 @@ func (c *client) next(probe bool) Operation {
 	return o
 }
 
-// offersMax is how often a client is asked again for a command.
+// offersMax bounds how often a caller is asked again for a command.
 const offersMax = 1000
 
-// call records that an operation begins.
+// call records the start of an operation in the history.
 func (c *client) call() {
 	w := c.w
 	c.uncertain, c.refusedBy = false, 0
@@ -244,7 +241,7 @@ func (c *client) ask() {
 		if w.sink != nil {
 			w.traceLost(c.target, fmt.Sprintf("request of c%d, which cannot reach this replica", c.index))
 		}
-		return // nothing comes back, not even a refusal; nothing was done either
+		return // the request has no effect, and the client gets no response
 	}
 	if h.replica == nil {
 		// The process is down, and its machine refuses the connection at once.
@@ -279,9 +276,9 @@ func (c *client) ask() {
 	}
 }
 
-// askElsewhere chooses the next replica to ask: the reported leader, or the next replica
-// in turn. Every fourth try ignores the reported leader: two replicas that are cut off
-// may name each other forever, and removed replicas may all name another removed one.
+// askElsewhere chooses the next replica to ask: the reported leader, or the next one in round-robin order. Every fourth
+// attempt ignores the reported leader, because two partitioned replicas may name each other forever, and removed
+// replicas may all name another removed one.
 func (c *client) askElsewhere(leader core.ReplicaID) {
 	set := c.w.machines()
 	if i := int(leader) - 1; i >= 0 && i != c.asked && c.tries%4 != 3 && set>>i&1 != 0 {
@@ -300,8 +297,7 @@ func (c *client) askElsewhere(leader core.ReplicaID) {
 	c.target = c.round
 }
 
-// again retries the operation, after a pause if wait is set, or gives it up after too
-// many tries.
+// retry retries the operation, after a backoff if wait is set, or gives up after too many attempts.
 func (c *client) retry(wait bool) {
 	w := c.w
 	if c.probe && w.probeAnswered || !c.probe && c.tries >= w.scenario.Traffic.RetriesMax {
@@ -340,7 +336,7 @@ func (c *client) giveUp() {
 	c.end()
 }
 
-// end plans the next operation. A client that was held up makes up for lost time.
+// end schedules the next operation. A client that was delayed catches up on its schedule.
 func (c *client) end() {
 	w := c.w
 	c.state = clientIdle
@@ -356,7 +352,7 @@ func (c *client) end() {
 	c.wake(c.due)
 }
 
-// patienceNanos is the most lost time that a client makes up for.
+// catchUpNanosMax bounds the delay that a client catches up on.
 const catchUpNanosMax = 2e9
 
 // receive handles an eventReply.
@@ -372,7 +368,7 @@ func (c *client) receive(slot uint32) {
 	w.result.Deliveries++
 	switch {
 	case c.state == clientIdle || a.op != c.op:
-		// An answer to an operation that it gave up.
+		// The client has already given up on this operation.
 	case a.kind == replica.AnswerApplied:
 		c.answered(host, a, p.bytes)
 	case c.state == clientWaiting && a.serial == c.serial:
@@ -387,8 +383,7 @@ func (c *client) receive(slot uint32) {
 	w.packets.release(slot)
 }
 
-// hears tells the caller how its operation ended, and reports whether the outcome is
-// known.
+// notifyCaller passes the reply to the caller, and reports whether the outcome of the operation is known.
 func (c *client) notifyCaller(reply []byte) bool {
 	if l, ok := c.caller.(Listener); ok {
 		return l.Done(reply)
@@ -429,13 +424,13 @@ func (c *client) cut(host int) {
 	}
 }
 
-// tellCut schedules when the client learns that its connection to host was cut.
+// scheduleCutNotice schedules the event at which the client learns that its connection to host was cut.
 func (c *client) scheduleCutNotice(host int) {
 	conn := &c.conns[host]
 	c.w.queue.push(max(conn.Told(netsim.Client), c.w.now), eventCut, uint8(c.index), conn.Epoch()<<8|uint32(host))
 }
 
-// heardCut handles an eventCut.
+// handleCut handles an eventCut.
 func (c *client) handleCut(arg uint32) {
 	host, epoch := int(arg&255), arg>>8
 	if c.state != clientWaiting || c.asked != host || c.epoch&(1<<24-1) != epoch {
@@ -447,7 +442,7 @@ func (c *client) handleCut(arg uint32) {
 	c.retry(false)
 }
 
-// setReach cuts the connections to replicas that are out of reach.
+// setReach sets which replicas the client can reach, and cuts its connections to the others.
 func (c *client) setReach(reach uint64) {
 	c.reach = reach
 	for h := range c.conns {
@@ -475,20 +470,20 @@ func (w *world) sweep() {
 	}
 }
 
-// origin is where the answer to an operation came from.
+// An origin says where the answer to an operation came from.
 type origin struct {
 	host     uint8
-	restored int32      // as tracedMachine.restored
-	index    core.Index // the entry that was answered, or the last one that the state had in it
+	restored int32      // see tracedMachine.restored
+	index    core.Index // the command's entry or, for a read, the last entry in the state
 }
 
-// arena allocates the bytes of commands in blocks, so that a small command does not cost
-// an allocation. The garbage collector frees a block when nothing refers to it.
+// An arena allocates the bytes of commands in blocks, so that a small command does not cost an allocation. The garbage
+// collector frees a block when nothing refers to it.
 type arena struct{ free []byte }
 
 const arenaBlockBytes = 64 << 10
 
-// take returns n bytes that nothing else uses, with no capacity beyond them.
+// take returns n fresh bytes, with no capacity beyond them.
 func (a *arena) take(n int) []byte {
 	if n > len(a.free) {
 		if n > arenaBlockBytes/8 {

@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// Bytes of an arena are nobody else's.
+// Slices from an arena do not overlap.
 func TestArenaDoesNotShare(t *testing.T) {
 	var a arena
 	var kept [][]byte

@@ -12,8 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// counter is a state machine of somebody else: a command of n bytes adds n,
-// and everybody is told the sum.
+// counter is a user's state machine: a command of n bytes adds n, and the reply is the sum.
 type counter struct{ sum uint64 }
 
 func (c *counter) tell(reply []byte) []byte { return binary.BigEndian.AppendUint64(reply, c.sum) }
@@ -82,7 +81,7 @@ func TestCounter(t *testing.T) {
 	}
 }
 
-// forgetful loses every seventh command, but tells the client otherwise.
+// forgetful drops every seventh command, but acknowledges it.
 type forgetful struct {
 	counter
 	commands int
@@ -117,7 +116,7 @@ func TestForgetfulCounterIsFound(t *testing.T) {
 	t.Error("a state machine that forgets commands passed 30 seeds")
 }
 
-// A client that only ever reads is no obstacle to a recovery.
+// A client that only reads does not prevent a recovery.
 func TestWorkloadThatOnlyReads(t *testing.T) {
 	w := newOwn()
 	w.asks(sim.Operation{Read: true})
@@ -141,7 +140,7 @@ func (l *leaky) Apply(index, time uint64, command, reply []byte) []byte {
 	return binary.BigEndian.AppendUint64(reply, l.commands)
 }
 
-// What is left out of a snapshot is told with the snapshot that left it out.
+// If a snapshot omits state, the failure names that snapshot.
 func TestStateOutsideOfSnapshotsIsFound(t *testing.T) {
 	w := newOwn()
 	w.machine = func() replica.StateMachine { return &leaky{} }

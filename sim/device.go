@@ -2,37 +2,36 @@ package sim
 
 import "github.com/seaworthy-raft/seaworthy/internal/choice"
 
-// The fault model of a replica's devices. The disk itself is replica.Memory, which
-// defines what a power loss may leave; this file defines how long things take.
+// This file defines how long a replica's devices take. What a power loss may leave of a disk is defined by
+// replica.Memory.
 //
-// Writes are appended at once and made durable by a sync, one at a time: what is appended
-// during a sync waits for the next, as on a real disk. So at any moment a write may be
-// durable and known to be durable; durable but not known to be, because the completion
-// waits for a paused process; being synced; or only appended. A sync takes the scenario's
-// time, and sometimes many times as long. While a fault lasts, every sync takes many
-// times as long, or none completes until a stall is over. One disk may be slow forever. A
-// sync never completes too early. It may fail: what is not durable by then may be lost as
-// in a power loss, the process has to end, and nothing that it says afterwards can be
-// relied on.
+// Writes are appended at once and become durable with a sync. Only one sync is in flight, so what is appended during a
+// sync waits for the next one, as on a real disk. At any moment, a write is therefore in one of four states: appended;
+// being synced; durable without the replica knowing, because the process is paused; or known to be durable.
 //
-// The state machine is slow and stalls in the same ways, independently of the disk. It is
-// part of the process, and is gone when the process ends.
+// A sync takes the time that the scenario gives, and occasionally many times as long. During a fault, every sync is
+// many times slower, or none completes until the stall ends. One disk may be slow for the whole run. A sync never
+// completes early, but it may fail. Whatever is not durable then may be lost as in a power loss, the process must exit,
+// and nothing that it sends afterwards can be trusted.
+//
+// The state machine is slowed and stalled in the same ways, independently of the disk. It is part of the process, and
+// ends with it.
 
-// device is a disk or a state machine that does one piece of work after another.
+// A device is a disk or a state machine. It does one piece of work at a time.
 type device struct {
 	DiskScenario
 	stream choice.Stream
-	// serial counts the pieces of work; the end of an earlier one is ignored.
+	// serial numbers the pieces of work. The completion event of an earlier one is ignored.
 	serial uint32
 	// Faults.
 	slowUntil    uint64
 	slowFactor   uint64
 	stalledUntil uint64
-	// leastNanos is the least time that any work takes, during the faults and after them.
+	// leastNanos is the minimum duration of any work, during the faults and after them.
 	leastNanos uint64
 }
 
-// takes draws how many nanoseconds a piece of work of so many bytes takes from now on.
+// takes draws the duration, in nanoseconds, of a piece of work of the given size that starts now.
 func (d *device) takes(w *world, bytes uint64) uint64 {
 	t := d.BaseNanos + d.NanosPerByte*bytes
 	if d.Slow != 0 && w.source.Chance(d.stream, d.Slow, 10_000) {
@@ -47,7 +46,7 @@ func (d *device) takes(w *world, bytes uint64) uint64 {
 	return max(t, d.leastNanos)
 }
 
-// plan schedules the end of the work under way, so many nanoseconds from now.
+// plan schedules the completion of the current work, nanos from now.
 func (d *device) plan(h *host, kind eventKind, nanos uint64) {
 	d.serial++
 	h.w.queue.push(h.w.now+nanos, kind, uint8(h.index), d.serial)
@@ -56,8 +55,8 @@ func (d *device) plan(h *host, kind eventKind, nanos uint64) {
 // stalled reports whether the device is stalled, so that no work completes.
 func (d *device) stalled(w *world) bool { return w.now < d.stalledUntil }
 
-// heal ends the faults. From then on nothing takes longer than most nanoseconds, except
-// on a disk that is slow for the whole run.
+// heal ends the device's faults. Work then takes at most most nanoseconds, except on a disk that is slow for the whole
+// run.
 func (d *device) heal(most uint64) {
 	d.slowUntil, d.stalledUntil = 0, 0
 	d.Slow = 0

@@ -10,39 +10,38 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// disk is the storage of a replica.
+// A disk is the storage of a replica, with its timing and its injected errors.
 type disk struct {
 	device
 	*shadowedStorage
-	// Until savesFailUntil no snapshot can be saved. If unreadable, the snapshot that is
-	// to be restored cannot be read.
+	// Saving a snapshot fails until savesFailUntil.
 	savesFailUntil uint64
-	fullUntil      uint64 // there is little room
+	fullUntil      uint64 // the disk is nearly full until then
 	unreadable     bool
-	saveFailed     bool // the last one could not be saved
+	saveFailed     bool // the last snapshot save failed
 }
 
-// writes tracks the writes that a process has given to its disk, by Seq:
+// writes tracks the writes that a process has submitted to its disk, by Seq:
 //
-//	told <= synced <= syncing <= appended
+//	reported <= synced <= syncing <= appended
 type writes struct {
-	reported uint64 // the replica knows that these are durable
+	reported uint64 // the replica has been notified that these are durable
 	synced   uint64
-	syncing  uint64 // equal to synced: no sync is under way
+	syncing  uint64 // equal to synced if no sync is in flight
 	appended uint64
 	bytes    uint64 // appended since the last sync began
-	// submitted is the last write that the replica has handed over, and waiting are those after appended, for which
-	// there was no room.
+	// submitted is the replica's last write. waiting holds the writes after appended, for which the disk had no space.
 	submitted uint64
 	waiting   []*replica.Write
 	failing   bool // the next sync fails
-	failed    bool // the sync under way has ended with an error
-	// Since its tick busySince the replica has had writes that it does not know to be durable; busyTicksMax is the longest such time.
+	failed    bool // the sync in flight has failed
+	// The replica has been waiting for writes to complete since its tick busySince. busyTicksMax is the longest such
+	// wait.
 	busySince, busyTicksMax uint64
 }
 
-// append takes a write. It is not durable before a sync. If the disk has no room, the write waits, and
-// with it those that follow.
+// append accepts a write, which becomes durable with the next sync. If the disk is full, the write waits, and so do all
+// later ones.
 func (d *disk) append(h *host, wr *replica.Write) {
 	if h.writes.reported == h.writes.submitted {
 		h.writes.busySince = h.clock.Delivered
@@ -60,7 +59,7 @@ func (d *disk) append(h *host, wr *replica.Write) {
 	}
 }
 
-// take appends a write to the log, if there is room.
+// take appends a write to the log, unless the disk is full.
 func (d *disk) take(h *host, wr *replica.Write) error {
 	if err := d.Append(wr); err != nil {
 		return err
@@ -73,8 +72,8 @@ func (d *disk) take(h *host, wr *replica.Write) error {
 	return nil
 }
 
-// startSync begins a sync of all that is appended; none may be under way. It reports
-// whether the sync has already ended.
+// startSync starts a sync of everything appended; no other sync may be in flight. It reports whether the sync has
+// already completed.
 func (d *disk) startSync(h *host) bool {
 	h.writes.syncing = h.writes.appended
 	t := d.takes(h.w, h.writes.bytes)
@@ -88,8 +87,8 @@ func (d *disk) startSync(h *host) bool {
 	return false
 }
 
-// endSync makes durable what is being synced. If the process is paused, its disk goes on
-// and the completion waits.
+// endSync completes the sync in flight. If the process is paused, the writes still become durable, and the replica is
+// notified later.
 func (d *disk) endSync(h *host) {
 	if h.writes.failing && d.failSync(h.writes.syncing) {
 		h.writes.failing, h.writes.failed = false, true
@@ -116,7 +115,7 @@ func (h *host) reportSyncError() {
 	h.w.faults.handleError(h, failedSync, errSync)
 }
 
-// retry appends the writes for which there was no room, once there is. It is called with each tick.
+// retry appends the writes that are waiting for disk space, once there is some. It is called on each tick.
 func (d *disk) retry(h *host) {
 	if d.log == nil || d.log.Files.Room == 0 && len(h.writes.waiting) == 0 {
 		return
@@ -135,7 +134,7 @@ func (d *disk) retry(h *host) {
 	}
 }
 
-// storage is the disk of a replica, with the faults of saving and reading snapshots.
+// storage injects errors into saving and reading snapshots.
 type storage struct {
 	replica.Storage
 	h *host
@@ -166,8 +165,8 @@ func (s storage) OpenSnapshot(snap *core.Snapshot) (io.ReadCloser, error) {
 	return s.Storage.OpenSnapshot(snap)
 }
 
-// ReadSnapshot implements replica.Storage. A step with proposals can read everything: if the replica halted then, the
-// simulator could not tell which entries they became.
+// ReadSnapshot implements replica.Storage. It never fails during ProposeBatch: if the replica halted then, the
+// simulator could not tell which entries the proposals became.
 func (s storage) ReadSnapshot(snap *core.Snapshot, offset uint64, p []byte) (int, error) {
 	if s.h.unsendable && !s.h.proposing {
 		return 0, errUnreadable
@@ -175,7 +174,7 @@ func (s storage) ReadSnapshot(snap *core.Snapshot, offset uint64, p []byte) (int
 	return s.Storage.ReadSnapshot(snap, offset, p)
 }
 
-// cutOff is a stream that ends too early, because there is no space left.
+// cutOff is a snapshot stream that fails after a few bytes, as if the disk were full.
 type cutOff struct{}
 
 func (cutOff) WriteTo(w io.Writer) (int64, error) {
@@ -183,7 +182,7 @@ func (cutOff) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), errNoSpace
 }
 
-// cannotRead is a stream that cannot be read.
+// cannotRead is a reader that always fails.
 type cannotRead struct{}
 
 func (cannotRead) Read([]byte) (int, error) { return 0, errUnreadable }

@@ -11,40 +11,34 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// Partial connectivity: some links between replicas are cut for good, in one direction or
-// in both, and nothing else goes wrong. If all replicas of some majority hear each other,
-// a leader has to commit and to keep committing, whatever the replicas outside that
-// majority send. The same holds if only one replica hears a majority and is heard by it,
-// as long as no replica in that majority has a more up-to-date log: see
-// check.MayStall.
+// In a partial connectivity run, some links between replicas are cut permanently, in one direction or both, and nothing
+// else goes wrong. If some majority is fully connected, a leader must commit and keep committing, whatever the other
+// replicas send. The same holds if only one replica is connected to a majority, as long as no replica of that majority
+// has a more up-to-date log; see check.MayStall.
 //
-// The links are cut after a leader has committed something, or from the start. From then
-// on the run measures one command after another: every replica that leads is given the
-// command until it is committed, and the next command follows after a pause. In some runs
-// the pauses are short, so that no stall goes unnoticed. In others they are long: the
-// replicas that are cut off then miss no entries, could be elected, and are the greater
-// threat to the leader.
+// The links are cut either from the start or after a leader has committed something. The run then times one command
+// after another: each is given to every leader until it is committed, and the next follows after a pause. In some runs
+// the pauses are short, so that no stall goes unnoticed. In others they are long, so that the replicas that are cut off
+// miss no entries, remain electable, and are a greater threat to the leader.
 
-// Connectivity describes a run with partial connectivity.
+// A Connectivity describes a run in which some links are cut permanently and nothing else fails. The run checks that
+// the cluster keeps committing whenever some electable replica is connected to a majority.
 type Connectivity struct {
-	// Graph holds the links that stay open, by vertex. The seed decides which replica is
-	// at which vertex, but the replica that leads when the links change is at vertex
-	// Leader.
+	// Graph holds the links that stay open, by vertex. The seed decides which replica is at which vertex, except that
+	// the replica that leads when the links are cut is at vertex Leader.
 	Graph netsim.Matrix
-	// Leader is the vertex of the leader; -1: the links are cut from the start.
+	// Leader is the vertex of the leader, or -1 to cut the links from the start.
 	Leader int
-	// Behind holds the vertices, as bits, of replicas that are cut off for a while before
-	// the links change, so that they lack what is committed by then. They are at most a
-	// minority, without Leader.
+	// Behind is a bit set of vertices whose replicas are isolated for a while before the links are cut, so that they
+	// lack committed entries. It must be a minority, and must not include Leader.
 	Behind uint64
 	Seed   uint64
-	// Trace, if not nil, receives everything that happens.
+	// Trace, if not nil, is called for every trace event.
 	Trace func(*TraceEvent)
 }
 
-// DrawConnectivity returns the run of a graph with a seed; seeds are numbered from 1. In
-// one of four runs the links are cut from the start. In the others each vertex leads in
-// turn, and in every other round some replicas lack a part of the log.
+// DrawConnectivity returns the run of a graph for a seed, counting from 1. Every fourth seed cuts the links from the
+// start. In the others each vertex leads in turn, and in every second round some replicas are behind.
 func DrawConnectivity(graph netsim.Matrix, seed uint64) Connectivity {
 	n := uint64(len(graph))
 	c := Connectivity{Graph: graph, Leader: -1, Seed: seed}
@@ -65,44 +59,40 @@ func DrawConnectivity(graph netsim.Matrix, seed uint64) Connectivity {
 	return c
 }
 
-// RunOf returns the run of this case with a seed.
+// RunOf returns the run of this case for a seed.
 func (k *ConnectivityCase) RunOf(seed uint64) Connectivity {
 	return Connectivity{Graph: k.Graph, Leader: k.Leader, Behind: k.Behind, Seed: seed}
 }
 
 const (
-	// ConnectivityElectionTicks is the shortest election timeout of these runs. It is
-	// much longer than a message takes, as it should be.
+	// ConnectivityElectionTicks is the minimum election timeout of these runs. It is much longer than a message takes.
 	ConnectivityElectionTicks = 30
-	// ConnectivityTimeouts is how long a command may wait, in upper election timeouts.
-	// All graphs with twenty seeds each stay below 2.4.
+	// ConnectivityTimeouts is how long a command may wait, in maximum election timeouts. With twenty seeds each, all
+	// graphs stay below 2.4.
 	ConnectivityTimeouts = 4
-	// connectivityWindow is how long a run goes on after the first commit, in upper
-	// election timeouts. It exceeds ConnectivityTimeouts, so that a later command can
-	// take too long.
+	// connectivityWindow is how long a run continues after the first commit, in maximum election timeouts. It exceeds
+	// ConnectivityTimeouts, so that a later command can be found to take too long.
 	connectivityWindow = 6
 	// connectivityPause is the short pause between two commands, in ticks.
 	connectivityPause = 10
 )
 
-// ConnectivityResult is the outcome of a run.
+// A ConnectivityResult is the outcome of a [Connectivity] run.
 type ConnectivityResult struct {
-	// Result is that of any run; its scenario is the one that was drawn.
+	// Result is as for any other run. Its Scenario is the one that was drawn.
 	Result
 	// Order is the position of the replica at each vertex.
 	Order []int
-	// Live reports whether the cluster had to make progress: at the end of the run, some
-	// replica could still be elected by a majority that it hears and that hears it.
+	// Live reports whether the cluster had to make progress: at the end of the run, some replica could still be elected
+	// by a majority to which it is connected in both directions.
 	Live bool
-	// FirstTicks is how long the first command after the links changed waited to be
-	// committed; zero: it never was. The command was due when the links changed or, with
-	// long pauses, one pause later.
+	// FirstTicks is how long the first command after the cut waited to be committed, or zero if it never was. That
+	// command was due at the cut or, with long pauses, one pause later.
 	FirstTicks uint64
 	// WaitTicks is the longest that a later command waited, up to the end of the
 	// run.
 	WaitTicks uint64
-	// Elections counts the elections won after the links changed, and LaterElections
-	// those won after the first command was committed.
+	// Elections counts the elections won after the cut, and LaterElections those won after the first commit.
 	Elections, LaterElections int
 }
 
@@ -120,7 +110,7 @@ func (c *Connectivity) run(w *world, r *ConnectivityResult) {
 	s := c.scenario(w.source)
 	w.options.Scenario, w.options.Source = &s, w.source
 	w.build()
-	w.clients[0].wakeAt++ // it only provides the commands, and sends no requests
+	w.clients[0].wakeAt++ // the client only generates commands, and sends no requests
 	p := prober{w: w, result: r, out: make([]probe, len(w.hosts)), leader: -1}
 	p.pauseNanos = connectivityPause * s.TickNanos
 	if d := (plan.Drawer{Source: w.source}); d.Chance("pause/long", 1, 2) {
@@ -156,26 +146,26 @@ func (c *Connectivity) scenario(src *choice.Source) Scenario {
 	return s
 }
 
-// prober gives commands to leaders and notes when they are committed.
+// A prober gives commands to leaders, and measures when they are committed.
 type prober struct {
 	w          *world
 	result     *ConnectivityResult
 	pauseNanos uint64
-	out        []probe // by position: the last command that the leader there was given
+	out        []probe // by position: the last command that the replica was given as leader
 	// due is when the current command is first to be given to a leader.
 	due uint64
-	// changed: the links have changed. Nothing is measured before that.
+	// changed is set once the links are cut. Nothing is measured before that.
 	changed bool
-	leader  int // the last one to commit a command; -1: none yet
+	leader  int // the last replica to commit a command, or -1
 }
 
-// probe is a command in a leader's log.
+// A probe is a command in a leader's log.
 type probe struct {
-	id  core.EntryID // zero: none
-	due uint64       // identifies the command, as prober.due
+	id  core.EntryID // zero if there is none
+	due uint64       // identifies the command; see prober.due
 }
 
-// run does all phases of a run.
+// run executes all phases of a run.
 func (p *prober) run(c *Connectivity) {
 	w := p.w
 	n := len(w.hosts)
@@ -223,14 +213,14 @@ func (p *prober) judge(m netsim.Matrix) {
 	case r.FirstTicks == 0 && r.Live:
 		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: nothing was committed within %d ticks", m, most))
 	case r.FirstTicks == 0 && m.Class() == netsim.GraphMajority:
-		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: a majority hear each other, but none of them can be elected", m))
+		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: a majority is fully connected, but none of them can be elected", m))
 	case r.FirstTicks > most || r.WaitTicks > most:
 		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf(
 			"links %v: the first command waited %d ticks and the slowest later one %d; the bound is %d", m, r.FirstTicks, r.WaitTicks, most))
 	}
 }
 
-// upperNanos is the upper election timeout.
+// upperNanos returns the maximum election timeout.
 func (p *prober) upperNanos() uint64 { return 2 * electionNanos(p.w.scenario) }
 
 // lead waits for a leader that commits, puts it at vertex c.Leader, and cuts off the
@@ -259,7 +249,7 @@ func (p *prober) lead(c *Connectivity, order []int) bool {
 			side |= c.Behind >> v & 1 << i
 		}
 		p.partition(netsim.TwoSides(len(order), side))
-		p.due = w.now // something has to be committed that they miss
+		p.due = w.now // commit something that they miss
 		p.tickFor(w.source.ChooseRange(st, upper/2, upper))
 	}
 	return !w.over()
@@ -273,12 +263,12 @@ func (p *prober) partition(m netsim.Matrix) {
 	for i, row := range m {
 		rows |= row << (8 * i)
 	}
-	p.w.emitFault(-1, uint64(FaultMatrix), 0, rows, 0, false, show.Links(m)+" for good")
+	p.w.emitFault(-1, uint64(FaultMatrix), 0, rows, 0, false, show.Links(m)+", permanently")
 }
 
 func (p *prober) tickFor(nanos uint64) { p.tickUntil(p.w.now+nanos, func() bool { return false }) }
 
-// tickUntil lets time pass, tick by tick, up to a deadline or until done returns true.
+// tickUntil advances time tick by tick, until the deadline or until done returns true.
 func (p *prober) tickUntil(deadline uint64, done func() bool) {
 	w := p.w
 	for w.now < deadline && !w.over() && !done() {
@@ -346,13 +336,13 @@ func (p *prober) waitedTicks() uint64 {
 	return (p.w.now - min(p.due, p.w.now) + tick - 1) / tick
 }
 
-// ConnectivityCase is a named graph: a situation that real clusters have met.
+// A ConnectivityCase is a named graph: a situation that real clusters have met.
 type ConnectivityCase struct {
 	Name  string
 	About string
 	Graph netsim.Matrix
-	// Leader is the vertex that led before the links changed. The vertices in Behind, as
-	// bits, lack some of what was committed by then.
+	// Leader is the vertex that leads before the links are cut. Behind is a bit set of vertices that lack some of the
+	// entries committed by then.
 	Leader int
 	Behind uint64
 	// Live reports whether the cluster has to make progress.
@@ -364,7 +354,7 @@ type ConnectivityCase struct {
 // lost one direction of their links.
 func ConnectivityCases() []ConnectivityCase {
 	const three, five = 3, 5
-	// without is the complete graph except for some links.
+	// without returns the complete graph minus some links.
 	without := func(n int, pairs ...[2]int) netsim.Matrix {
 		m := netsim.All(n)
 		for _, p := range pairs {
@@ -387,19 +377,19 @@ func ConnectivityCases() []ConnectivityCase {
 		return netsim.Chain(n, order)
 	}
 	return []ConnectivityCase{
-		{"quorum-loss", "all hear one replica only, which does not lead", star, 1, 0, true},
-		{"constrained-election", "the leader is cut off, the others hear one replica only", apart, 2, 0, true},
-		{"constrained-election-behind", "the same, and that one lacks what is committed", apart, 2, 1 << 0, false},
+		{"quorum-loss", "all replicas are connected to only one, which is not the leader", star, 1, 0, true},
+		{"constrained-election", "the leader is cut off, and the others are connected to only one replica", apart, 2, 0, true},
+		{"constrained-election-behind", "the same, and that replica lacks committed entries", apart, 2, 1 << 0, false},
 		{"chained", "three in a chain, the leader at one end", chain(three), 0, 0, true},
 		{"chained-five", "five in a chain, the leader at one end", chain(five), 0, 0, true},
-		{"switch", "one of three and the leader do not hear each other", without(three, [2]int{0, 1}, [2]int{1, 0}), 0, 0, true},
-		{"switch-unheard", "one of three hears the leader, which does not hear it", without(three, [2]int{1, 0}), 0, 0, true},
-		{"switch-deaf", "one of three does not hear the leader, which hears it", without(three, [2]int{0, 1}), 0, 0, true},
-		{"switch-five", "one of five and the leader do not hear each other", without(five, [2]int{0, 1}, [2]int{1, 0}), 0, 0, true},
-		{"leader-partly", "the leader is left with one follower, which has all others", partly, 0, 0, true},
-		{"leader-mute", "the leader hears everyone, and nobody hears it",
+		{"switch", "the link between the leader and one of three is cut", without(three, [2]int{0, 1}, [2]int{1, 0}), 0, 0, true},
+		{"switch-unheard", "one of three receives from the leader, but cannot send to it", without(three, [2]int{1, 0}), 0, 0, true},
+		{"switch-deaf", "one of three sends to the leader, but cannot receive from it", without(three, [2]int{0, 1}), 0, 0, true},
+		{"switch-five", "the link between the leader and one of five is cut", without(five, [2]int{0, 1}, [2]int{1, 0}), 0, 0, true},
+		{"leader-partly", "the leader reaches only one follower, which reaches all others", partly, 0, 0, true},
+		{"leader-mute", "the leader can receive, but not send",
 			without(five, [2]int{0, 1}, [2]int{0, 2}, [2]int{0, 3}, [2]int{0, 4}), 0, 0, true},
-		{"leader-deaf", "everyone hears the leader, which hears nobody",
+		{"leader-deaf", "the leader can send, but not receive",
 			without(five, [2]int{1, 0}, [2]int{2, 0}, [2]int{3, 0}, [2]int{4, 0}), 0, 0, true},
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
-// In twenty seeds each of five leads three times before the links change.
+// In twenty seeds, each of five vertices is the leader three times.
 func TestEachLeadsInItsTurn(t *testing.T) {
 	led := map[int]int{}
 	for seed := uint64(1); seed <= 20; seed++ {
@@ -24,7 +24,7 @@ func TestEachLeadsInItsTurn(t *testing.T) {
 }
 
 func TestConnectivityCases(t *testing.T) {
-	// These leave the leader a majority, so that nobody may depose it.
+	// These cases leave the leader a majority, so it must not be deposed.
 	keep := []string{"chained", "switch", "switch-unheard", "switch-deaf", "switch-five"}
 	cases := ConnectivityCases()
 	for i := range cases {
@@ -50,7 +50,7 @@ func TestConnectivityCases(t *testing.T) {
 
 func TestConnectivityOfThree(t *testing.T) { testConnectivity(t, 3, 1, 20) }
 
-// All of them are for simrun connectivity.
+// This tests a sample of the graphs; simrun connectivity tests all.
 func TestConnectivityOfFive(t *testing.T) { testConnectivity(t, 5, 97, 2) }
 
 func testConnectivity(t *testing.T, size, every int, seeds uint64) {

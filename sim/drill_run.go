@@ -22,23 +22,24 @@ type driller struct {
 	settings *settings
 }
 
-// drillTimeouts is how many election timeouts a drill may take. What is asked for is asked for drillTries times, because something else
-// may come in between, such as a transfer to a voter of higher priority. An election may take electTimeouts: votes may split.
+// A drill may take drillTimeouts election timeouts. A request is tried drillTries times, because something else may
+// intervene, such as a transfer to a voter of higher priority. An election may take electTimeouts, because votes may
+// split.
 const (
 	drillTimeouts = 2
 	drillTries    = 3
 	electTimeouts = 20
 )
 
-// drill does the drill of the scenario, and lets the cluster recover from it.
+// run runs the scenario's drill, and lets the cluster recover from it.
 func (d *driller) run() {
 	s := d.scenario
 	kind := plan.Drill(slices.Index(plan.DrillNames[:], s.Drill))
-	// In some clusters something may take more time than messages and disks usually do.
+	// In these scenarios, messages or disks may take too long for the drills' time bounds.
 	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 || s.Beyond || s.LeaveCut != "" {
 		return
 	}
-	// A cluster that is calm may still be unable to commit anything, because nobody has asked it to.
+	// A cluster can look stable and still be unable to commit, if it has not been asked to.
 	if d.await(6, d.stable) && !check.MayStall(d.checker.Standings(), d.links) {
 		d.try(kind)
 	}
@@ -50,13 +51,13 @@ func (d *driller) run() {
 	}
 }
 
-// try does a drill until it succeeds once, and fails the run if it does not.
+// try repeats a drill until it succeeds, and fails the run if it does not.
 func (d *driller) try(kind plan.Drill) {
 	if kind >= plan.DrillCalm {
 		d.count(kind)
 		return
 	}
-	d.steady = steadyLeader{} // it will lose its leadership
+	d.steady = steadyLeader{} // the leader is about to lose its leadership
 	timeouts, tries := uint64(drillTimeouts), drillTries
 	if kind >= plan.DrillStop {
 		timeouts, tries = electTimeouts, 1
@@ -85,13 +86,14 @@ func (d *driller) try(kind plan.Drill) {
 	}
 }
 
-// calm reports whether all replicas follow a leader that has nothing left to finish.
+// stable reports whether all replicas follow a leader that has nothing left to finish.
 func (d *driller) stable() bool {
 	l := d.leader()
 	return l >= 0 && d.followedByAll(l) && d.settled()
 }
 
-// await runs the world until done, and reports false if that takes more than so many election timeouts or the run is over.
+// await runs the world until done returns true. It reports false if that takes more than the given number of election
+// timeouts, or if the run is over.
 func (d *driller) await(timeouts uint64, done func() bool) bool {
 	deadline := d.now + timeouts*electionNanos(d.scenario)
 	for !d.over() {
@@ -106,7 +108,8 @@ func (d *driller) await(timeouts uint64, done func() bool) bool {
 	return false
 }
 
-// beginDrill begins a drill, and returns what was asked for and whether it is done; nil: there is nothing to ask for in this cluster.
+// beginDrill starts a drill. It returns a description of the request, and a function that reports whether it is done.
+// done is nil if the drill is not possible in this cluster.
 func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what string, done func() bool) {
 	h := &d.hosts[leader]
 	c := h.replica.Core().Configuration()
@@ -114,8 +117,8 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 	led := func() bool { l := d.leader(); return l >= 0 && l != leader && d.hosts[l].role.term > h.role.term }
 	switch kind {
 	case plan.DrillTransfer, plan.DrillPriority:
-		// A replica whose disk was slow does not take over before some writes were quick. All may be told of a change before it is committed, and the
-		// next one has to wait for that.
+		// A replica whose disk was slow does not take over until some writes have been fast. All members may report a
+		// change before it is committed, and the next change must wait for the commit.
 		for k := range 8 {
 			_, told := d.beginDrill(plan.DrillUpdate, leader, fmt.Sprint(address, ".", k))
 			if !d.await(drillTimeouts, func() bool { return told() && d.stable() }) {
@@ -132,14 +135,14 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 			d.failTransfer(leader, other)
 		}
 		if d.scenario.ElectionTicks%2 == 0 {
-			d.beginDrill(plan.DrillUpdate, leader, address) // the target lacks an entry, and has to get it first
+			d.beginDrill(plan.DrillUpdate, leader, address) // the target then lacks an entry, and must get it first
 		}
 		d.operator.send(plan.OpTransfer, leader, core.Change{}, other)
 		return fmt.Sprintf("it was asked to transfer leadership to replica %d", other), func() bool { return d.hosts[other-1].role.role == core.RoleLeader }
 	case plan.DrillUpdate:
 		d.drilled = drilled{id: h.id, address: address}
 		d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: h.id, Address: address}}}, 0)
-		return "it was asked to change its address, and tell all members", func() bool {
+		return "it was asked to change its address, which all members had to report", func() bool {
 			missing := 0
 			c.Each(func(id core.ReplicaID) {
 				if o := &d.hosts[id-1]; o.replica != nil && d.drilled.announcedTo>>o.index&1 == 0 {
@@ -176,8 +179,8 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 	return "it was cut off, another replica was to lead, and it was to notice", func() bool { return led() && h.role.role != core.RoleLeader }
 }
 
-// transferInVain has a leader hand over to a replica that does not hear it. It has to give that up and to go on, but its lease is void: the replica may
-// have been asked.
+// failTransfer makes a leader transfer to an unreachable replica. The leader must abort the transfer and continue, but
+// its lease is void, because the target may have received TimeoutNow.
 func (d *driller) failTransfer(leader int, to core.ReplicaID) {
 	standings := d.checker.Standings()
 	standings[to-1].Up = false
@@ -189,7 +192,7 @@ func (d *driller) failTransfer(leader int, to core.ReplicaID) {
 	d.operator.send(plan.OpTransfer, leader, core.Change{}, to)
 	d.await(drillTimeouts, func() bool { return false })
 	d.network.Partition(nil)
-	d.await(1, func() bool { return false }) // until the leader has heard it again
+	d.await(1, func() bool { return false }) // until the leader is in contact with it again
 	d.await(electTimeouts, d.stable)
 }
 
@@ -205,7 +208,7 @@ func (d *driller) endDrill(kind plan.Drill, leader int) {
 	}
 }
 
-// otherVoter draws a voter other than id that runs; zero: there is none.
+// otherVoter draws a running voter other than id. It returns zero if there is none.
 func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.ReplicaID {
 	var set uint64
 	for _, v := range c.Voters {
@@ -219,14 +222,15 @@ func (d *driller) otherVoter(c *core.Configuration, id core.ReplicaID) core.Repl
 	return core.ReplicaID(nth(set, d.source.Choose(d.stream("drill/target", 0, 0), bits.OnesCount64(set))))
 }
 
-// Leadership goes to a voter of higher priority once it has all that is committed, also under load, when it never has the whole log
-// (docs/promises.md). Nobody asks for that, and the cluster does without. So a drill gives a voter the highest priority, and the leader
-// another entry just before each tick at which that voter would have the whole log.
+// Leadership must move to a voter of higher priority once that voter has all committed entries, even under load, when
+// it never has the whole log. No client requests that, and the cluster works without it. So a drill gives one voter the
+// highest priority, and gives the leader another entry just before each tick at which that voter would have the whole
+// log.
 
-// preferTimeouts is how many election timeouts that may take: 8 after the election, and a transfer.
+// preferTimeouts is how many election timeouts that may take: 8 after the election, plus a transfer.
 const preferTimeouts = 12
 
-// prefer gives a voter the highest priority, and returns whether it leads.
+// prefer gives a voter the highest priority, and returns a function that reports whether it leads.
 func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 	l, updates := &d.hosts[leader], 0
 	return func() bool {
@@ -247,15 +251,17 @@ func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 	}
 }
 
-// mayPrefer reports whether no leader of this cluster has had a voter to prefer: after an attempt in vain, the next one takes long.
+// mayPrefer reports whether no leader in this scenario can have had a voter to prefer. After a failed attempt, a leader
+// waits long before the next.
 func mayPrefer(s *Scenario) bool {
 	return len(s.Priorities) == 0 && (len(s.Operator.Requests) <= int(plan.OpUpdate) || s.Operator.Requests[plan.OpUpdate] == 0)
 }
 
-// lateTimeouts is how many election timeouts after its deadline a key may still be seen in calm weather.
+// lateTimeouts is how many election timeouts past its deadline a key may exist in a fault-free cluster.
 const lateTimeouts = 1
 
-// checkDue: in a cluster that has been calm for longer than that, no member has a key that should have expired.
+// checkDue checks that no member has a key that should have expired. The cluster must have been fault-free for more
+// than lateTimeouts.
 func (d *driller) checkDue(leader int) {
 	raft := d.hosts[leader].replica.Core()
 	now, c := raft.Status().Clock, raft.Configuration()
@@ -266,13 +272,13 @@ func (d *driller) checkDue(leader int) {
 			continue
 		}
 		if due, command := h.machine.Due(); command != nil && due+lateTimeouts*uint64(d.scenario.ElectionTicks) < now {
-			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf("in calm weather it still has a key with the deadline %d, and the clock of the leader shows %d", due, now))
+			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf("without faults, it still has a key with the deadline %d, and the clock of the leader shows %d", due, now))
 		}
 	}
 }
 
-// drillExpire has a client set a key for a while, and nobody do anything after that: then it has to go. It reports false if the leader
-// did not stay.
+// drillExpire has a client write a key with a time to live, and checks that it expires in an otherwise idle cluster. It
+// reports false if the leader changed.
 func (d *driller) drillExpire(leader int) bool {
 	if !d.inspector.Expires() {
 		return true

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Every kind of drill takes place, and a cluster that is well passes it.
+// Every kind of drill runs, and a healthy cluster passes it.
 func TestDrills(t *testing.T) {
 	s := Bench()
 	s.Faults, s.FaultNanos = 0, 2e9

@@ -11,20 +11,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// heartbeats returns how many heartbeats a leader may have sent to each replica in so many of its ticks.
+// heartbeats returns the most heartbeats that a leader can have sent to each replica in the given number of ticks.
 func (h *host) heartbeats(ticks uint64) uint64 {
 	return ticks/uint64(min(h.configured.own.heartbeat, h.configured.agreed.heartbeat)) + 2
 }
 
-// count does one of the two drills, or that of deadlines.
+// count runs one of the two drills that count messages, or the expiry drill.
 func (d *driller) count(kind plan.Drill) {
 	if d.scenario.Limits.UnappliedBytes < drillBytes {
-		return // a follower without room takes entries later
+		return // a follower at its limit accepts entries later
 	}
-	d.network.Order() // a message that was overtaken may be sent again
+	d.network.Order() // a reordered message may be sent again
 	for range drillTries {
 		if !d.await(electTimeouts, func() bool { return d.stable() && d.settings.round == 0 }) {
-			return // recovery tells why
+			return // the recovery check reports why
 		}
 		done := false
 		switch kind {
@@ -48,15 +48,15 @@ func (d *driller) stays(leader int, timeouts uint64) bool {
 	return !d.await(timeouts, func() bool { return d.leader() != leader || d.hosts[leader].role.term != term }) && !d.over()
 }
 
-// operate has a client do one operation that changes something, at a replica or wherever it likes (at < 0), and reports whether it was
-// answered.
+// operate has a client send one command to the replica at position at, or to any replica if at is negative. It reports
+// whether the command was answered.
 func (d *driller) operate(client, at int) bool {
 	c := &d.clients[client]
 	if c.state != clientIdle {
 		return false
 	}
 	for i := range d.clients {
-		d.clients[i].wakeAt++ // the others wait for their turn
+		d.clients[i].wakeAt++ // cancel the other clients' next operations
 	}
 	if at >= 0 {
 		c.target = at
@@ -68,11 +68,11 @@ func (d *driller) operate(client, at int) bool {
 
 const (
 	calmWrites = 6
-	// drillRoomBytes is more than all clients together write in a drill.
+	// drillBytes is more than all clients together write in a drill.
 	drillBytes = 1 << 20
 )
 
-// starts counts how often processes have started.
+// starts returns a number that grows whenever a process starts or stops.
 func (d *driller) starts() (n uint64) {
 	for i := range d.hosts {
 		n += uint64(d.hosts[i].incarnation)
@@ -80,7 +80,7 @@ func (d *driller) starts() (n uint64) {
 	return n
 }
 
-// drillCalm has the cluster do nothing, and then one write after another. It reports false if the leader did not stay.
+// drillCalm leaves the cluster idle, and then sends one write after another. It reports false if the leader changed.
 func (d *driller) drillCalm(leader int) bool {
 	h, s := &d.hosts[leader], &d.traffic
 	c := h.replica.Core().Configuration()
@@ -119,16 +119,17 @@ func (d *driller) drillCalm(leader int) bool {
 	return true
 }
 
-// checkSpending: a leader sends each member a heartbeat in each interval, and each entry after last, and is answered each time. Twice as
-// much is still right: an implementation may well repeat the last entry to ask whether the logs match.
+// checkTraffic checks that the leader has sent each member one heartbeat per interval and each entry after last, and
+// has received one response to each. Twice as much is accepted, because an implementation may repeat the last entry to
+// check that the logs match.
 func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, last core.Index) {
 	h := &d.hosts[leader]
-	if !d.traffic.on || h.replica.Core().Status().Successor != 0 { // a voter of higher priority takes over
+	if !d.traffic.on || h.replica.Core().Status().Successor != 0 { // a voter of higher priority is taking over
 		return
 	}
 	entries := 2 * uint64(h.replica.Core().Status().Last.Index-last)
 	beats := 2 * h.heartbeats(ticks)
-	// So much was not answered yet when the count began: an entry, and heartbeats.
+	// One entry and some heartbeats may have been unanswered when counting began.
 	early := 2 + 2*d.traffic.wayNanos/(d.scenario.TickNanos*uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks()))
 	c.Each(func(id core.ReplicaID) {
 		to := int(id) - 1
@@ -151,12 +152,13 @@ func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, 
 			what = fmt.Sprintf("%d appends, and was answered %d times", out.appends, back.appends+back.others)
 		}
 		if what != "" {
-			d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf("in calm weather it sent replica %d %s, where %d for new entries and %d heartbeats were enough", id, what, entries, beats))
+			d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf("without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough", id, what, entries, beats))
 		}
 	})
 }
 
-// drillCatchUp cuts off a replica, has the others write, and lets it come back. It reports false if something else came in between.
+// drillCatchUp isolates a replica, has the others commit writes, and reconnects it. It reports false if something else
+// intervened.
 func (d *driller) drillCatchUp(leader int) bool {
 	st := d.stream("drill/catch-up", 0, 0)
 	c := d.hosts[leader].replica.Core().Configuration()
@@ -177,9 +179,9 @@ func (d *driller) drillCatchUp(leader int) bool {
 	d.network.Partition(netsim.TwoSides(len(d.hosts), 1<<away))
 	d.emitFault(away, uint64(FaultIsolate), 0, 1<<away, 0, false, show.Replica(uint64(d.hosts[away].id)))
 	defer d.network.Partition(nil)
-	d.steady = steadyLeader{} // it may lose its leadership
+	d.steady = steadyLeader{} // the leader may lose its leadership
 	if away == leader {
-		// What it is asked now stays in its log, and is in the way later.
+		// These commands stay in the old leader's log, and conflict with later entries.
 		for i := range d.clients {
 			d.probeAnswered = false
 			d.clients[i].target = leader
@@ -198,7 +200,7 @@ func (d *driller) drillCatchUp(leader int) bool {
 	return d.checkCatchUp(away, receiving)
 }
 
-// sendsSnapshot reports whether a leader has a snapshot on its way to a replica.
+// sendsSnapshot reports whether a leader is sending a snapshot to a replica.
 func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
 	d.hosts[leader].replica.Core().Peers(func(p *progress.Progress) {
 		sends = sends || p.ID == d.hosts[to].id && p.State == progress.Snapshot
@@ -206,8 +208,8 @@ func (d *driller) sendsSnapshot(leader, to int) (sends bool) {
 	return sends
 }
 
-// checkCatchUp lets a replica come back, and counts what it gets: what it lacks, and little more. If it was receiving a snapshot when
-// it was cut off, it may have all of that without the leader knowing.
+// checkCatchUp reconnects a replica, and checks that it is sent little more than it lacks. If it was receiving a
+// snapshot when it was cut off, it may have all of it without the leader knowing.
 func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	leader := d.leader()
 	if leader < 0 || leader == away {
@@ -223,7 +225,7 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	d.traffic.begin(d.world, h)
 	caught := func() bool { return d.leader() != leader || to.Status().Last.Index >= last && d.stable() }
 	if !d.await(electTimeouts, caught) || d.leader() != leader || h.role.term != term || !d.traffic.on {
-		return false // recovery tells if it never comes back
+		return false // the recovery check reports a replica that never catches up
 	}
 	end := from.Status().Last.Index
 	out, back := d.traffic.link(leader, away), d.traffic.link(away, leader)
@@ -237,7 +239,7 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	switch {
 	case out.chunks > 0:
 		what = fmt.Sprintf("%d chunks of a snapshot", out.chunks)
-	case out.entries > 2*missing+out.entries/max(out.pages, 1)*2+2: // twice, as in checkSpending
+	case out.entries > 2*missing+out.entries/max(out.pages, 1)*2+2: // twice the minimum, as in checkTraffic
 		what = fmt.Sprintf("%d entries", out.entries)
 	case out.pages > 3*out.bytes/max(page, 1)+4:
 		what = fmt.Sprintf("%d appends with %d entries of %d bytes in all", out.pages, out.entries, out.bytes)
@@ -250,8 +252,9 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 	return true
 }
 
-// parting returns the last index at which a log agrees with that of a leader, how many terms it has after that which the leader's has not,
-// and where the leader's ends. It reports false if the leader's log does not go back that far.
+// divergence compares the log of to with that of the leader from. It returns the last index at which they agree, the
+// number of conflicting terms in to after that, and the leader's last index. known is false if a log does not reach
+// back that far.
 func divergence(from, to *core.Raft) (at core.Index, terms uint64, last core.Index, known bool) {
 	st := to.Status()
 	last = from.Status().Last.Index

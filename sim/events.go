@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// eventKind is what an event does. Those before eventWake go to a replica: they are
-// dropped if it is down, and wait while its process is paused.
+// An eventKind says what an event does. Kinds below eventWake are addressed to a host: they are dropped if its process
+// is down, and queued while it is paused.
 type eventKind uint8
 
 const (
@@ -34,12 +34,11 @@ const (
 	eventKinds = 32
 )
 
-// event is something that will happen. Its meaning of arg depends on the kind:
-// a slot of a packet or fault, or the incarnation of the replica that asked
-// for it.
+// An event is something scheduled to happen. The meaning of arg depends on the kind: it is the slot of a packet or a
+// fault, or the incarnation of the process that scheduled the event.
 type event struct {
 	at   uint64 // nanoseconds
-	seq  uint64 // events of one time happen in the order in which they were made
+	seq  uint64 // events with the same time happen in the order in which they were scheduled
 	arg  uint32
 	kind eventKind
 	who  uint8 // replica or client
@@ -49,12 +48,12 @@ func (e *event) earlier(o *event) bool {
 	return e.at < o.at || e.at == o.at && e.seq < o.seq
 }
 
-// queue holds the events to come. Nearly always they are few, and a new one belongs close to the
-// front: the next ones are a list in order, into which it is put with a few moves. All that come later
-// are a heap, so that many are no trouble either.
+// A queue holds the future events. Usually there are few, and a new one belongs near the front, so the next events are
+// kept in a sorted slice, where an insertion takes a few moves. Later events are kept in a heap, so that a large number
+// of them stays cheap.
 type queue struct {
-	near []event // the next one is the last, and none is later than any of far
-	far  []event // a heap in which each parent has four children; empty if near is
+	near []event // sorted with the next event last; none is later than any event in far
+	far  []event // a 4-ary heap; empty if near is empty
 	seq  uint64
 }
 
@@ -97,7 +96,7 @@ func (q *queue) pop(e *event) bool {
 	return true
 }
 
-// put adds e to the heap, where it rises from the bottom.
+// put adds e to the heap.
 func (q *queue) put(e event) {
 	i := len(q.far)
 	q.far = append(q.far, e)
@@ -112,7 +111,7 @@ func (q *queue) put(e event) {
 	q.far[i] = e
 }
 
-// take takes the first event of the heap, and lets the last one sink into the hole.
+// take removes and returns the earliest event of the heap.
 func (q *queue) take() event {
 	n := len(q.far) - 1
 	first, e := q.far[0], q.far[n]
@@ -141,16 +140,16 @@ func (q *queue) take() event {
 	return first
 }
 
-// fill makes the queue of these events.
+// fill replaces the contents of the queue with events.
 func (q *queue) fill(events []event) {
 	slices.SortFunc(events, func(a, b event) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) })
 	n := min(len(events), nearMax)
-	q.near, q.far = slices.Clone(events[:n]), events[n:] // what is in order is a heap
+	q.near, q.far = slices.Clone(events[:n]), events[n:] // a sorted slice is a valid heap
 	slices.Reverse(q.near)
 }
 
-// hasten moves events of a kind that are due after the time until forward to it. They
-// then happen in the order in which they were made.
+// hasten reschedules to the time until all events of a kind that are due later. They then happen in the order in which
+// they were scheduled.
 func (q *queue) hasten(kind eventKind, until uint64) {
 	events := append(q.far, q.near...)
 	for i := range events {
@@ -161,7 +160,7 @@ func (q *queue) hasten(kind eventKind, until uint64) {
 	q.fill(events)
 }
 
-// remove takes out the events for which drop says so.
+// remove removes the events for which drop returns true.
 func (q *queue) remove(drop func(e *event) bool) {
 	q.fill(slices.DeleteFunc(append(q.far, q.near...), func(e event) bool { return drop(&e) }))
 }

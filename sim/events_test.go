@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// Events come in the order of their times, and those of one time in the order
-// in which they were made.
+// Events are ordered by time, and then by the order in which they were scheduled.
 func TestQueueIsInOrder(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var q queue
@@ -14,7 +13,7 @@ func TestQueueIsInOrder(t *testing.T) {
 	taken, made := 0, 0
 	for made < 5000 || taken < made {
 		if made < 5000 && (made == taken || r.IntN(3) > 0) {
-			// Never before what was taken: the world makes no event in the past.
+			// The world never schedules an event in the past.
 			q.push(last.at+r.Uint64N(20), eventKind(r.IntN(3)), uint8(r.IntN(5)), uint32(made))
 			made++
 			continue
@@ -35,8 +34,7 @@ func TestQueueIsInOrder(t *testing.T) {
 	}
 }
 
-// Hastening leaves no event of that kind behind, moves no other, and keeps all
-// in order.
+// hasten moves every event of the kind, moves no other, and preserves the order.
 func TestQueueHastens(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	var q queue

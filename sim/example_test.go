@@ -12,9 +12,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// request is what clients ask of a ticket office: to reserve, cancel or see a seat.
+// A request asks a ticket office to reserve, cancel or see a seat.
 type request struct {
-	Client, Serial int // clients count from 1, and so do the requests of each
+	Client, Serial int // both count from 1
 	Verb           string
 	Seat           int
 }
@@ -24,15 +24,15 @@ func parseRequest(b []byte) (r request, err error) {
 	return r, err
 }
 
-// office is a state machine that carries out each command once, however often it comes.
+// office is a state machine that executes each command once, however often it is retried.
 type office struct {
 	Holders  map[int]int // by seat
 	Last     map[int]answer
 	Changes  uint64
-	repeated bool // the last command was
+	repeated bool // the last command was a retry
 }
 
-// answer is the last one that a client got.
+// An answer is the last reply that a client got.
 type answer struct {
 	Serial int
 	Reply  string
@@ -130,8 +130,8 @@ func (officeWorkload) Caller(n int, c *sim.Choices) sim.Caller {
 	})
 }
 
-// A state machine of your own, with sessions, in a simulated cluster. In a test of yours,
-// simtest.Seeds does the same for many seeds.
+// This example runs a custom state machine with sessions in a simulated cluster. In a test, simtest.Seeds does the same
+// for many seeds.
 func Example_stateMachine() {
 	for seed := uint64(1); seed <= 3; seed++ {
 		r := sim.Run(&sim.Options{Seed: seed, Workload: func() sim.Workload { return officeWorkload{} }})

@@ -8,25 +8,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// Damage to what is durable. It falls on a replica that has lost power, and shows when the replica starts
-// again:
+// Corruption of durable data hits a replica that is down, and shows when it restarts:
 //
-//	disk-sector    a sector is zero, garbage, or has one other bit. Every storage has to find
-//	               out, and ours rebuilds the sector, or does without.
-//	disk-sectors   several sectors in a row, in the log
-//	disk-tail      all that follows some place of the log
+//	disk-sector   One sector is zeroed, overwritten, or has a bit flipped. Every storage must detect
+//	              that; package wal rebuilds the sector, or does without it.
+//	disk-sectors  Several consecutive sectors of the log are corrupt.
+//	disk-tail     The log is corrupt from some point on.
 //
-// The second and third kind may take away a whole file instead, or its end, as the repair of a file system does.
+// The last two may instead remove or truncate a whole file, as fsck does.
 //
-// There is a budget: the others must still be able to send again what is lost, and a leader to be elected
-// (check.MayStall). What would go beyond that is a single sector instead, unless the scenario says Beyond: then a
-// cluster may stop for good, but must not lie.
+// The damage is limited: the peers must still have what is lost, and a leader must still be electable (see
+// check.MayStall). Damage beyond that is replaced by a single sector, unless Scenario.Beyond is set. The cluster may
+// then stall permanently, but must not give wrong answers.
 //
-// The last frames of a log are left alone by the second and third kind where a storage cannot know that they
-// were durable: package wal says how many bytes those are, and its tests count them. There are none if the process has
-// closed the log before.
+// The last two kinds spare the final frames of a log if the storage cannot know that they were durable. Package wal
+// documents and tests how many bytes that is; after a clean shutdown there are none.
 
-// damage stops the process of a replica, and damages its disk.
+// damage stops a replica's process and corrupts its disk.
 func (m *rareFaults) damage(v int, kind FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
@@ -36,7 +34,7 @@ func (m *rareFaults) damage(v int, kind FaultKind) {
 	unsynced := h.disk.memory.Clone()
 	if w.source.Chance(w.stream("damage/closed", 0, 0), 1, 4) {
 		h.stop(downOrderly)
-		unsynced = h.disk.memory.Clone() // all is synced now
+		unsynced = h.disk.memory.Clone() // everything is synced now
 	} else {
 		h.stop(downPower)
 	}
@@ -55,9 +53,9 @@ func (m *rareFaults) damage(v int, kind FaultKind) {
 	}
 }
 
-// bears reports whether the damaged files may be those of h from now on, and has its memory hold what is left. unsynced
-// is the memory from before the power loss: what has survived that by chance may be lost without a word. A storage that
-// loses anything else to a single damaged sector, and does not say so, fails the run.
+// acceptDamage decides whether h can be given the corrupt files. If so, it installs them, updates the shadow, and
+// returns true. unsynced is the shadow from before the power loss: writes that survived it by chance may be lost
+// silently. A storage that silently loses anything else to a single bad sector fails the run.
 func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Memory, kind FaultKind) bool {
 	w, t := m.w, h.disk.shadowedStorage
 	before, err := t.memory.Clone().Open()
@@ -95,7 +93,7 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
 		return false
 	default:
-		return false // the last frames
+		return false // the damage is in the final frames
 	}
 	if !w.scenario.Beyond {
 		standings := w.checker.Standings()
@@ -117,7 +115,8 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 	return true
 }
 
-// sawWrite fills a disk just when a large snapshot begins to arrive there: otherwise that hardly ever meets.
+// sawWrite implements writeObserver. It fills a disk just as a large snapshot begins to arrive, because the two would
+// hardly ever coincide by chance.
 func (m *rareFaults) sawWrite(h *host, wr *replica.Write) {
 	if wr.ChunkSet && wr.Chunk.Offset == 0 && wr.Chunk.Snapshot.Size >= hugeBytes && !m.stopped &&
 		m.w.scenario.Faults.Has(FaultDiskFull) && m.w.source.Chance(m.victims, 1, 2) {
@@ -125,7 +124,7 @@ func (m *rareFaults) sawWrite(h *host, wr *replica.Write) {
 	}
 }
 
-// fill leaves little room on a disk for a while. What the replica writes waits, or fails if it is a snapshot.
+// fill makes a disk nearly full for a while. Log writes then wait, and snapshot writes fail.
 func (m *rareFaults) fill(v int) {
 	w := m.w
 	d := &w.hosts[v].disk

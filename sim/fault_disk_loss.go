@@ -17,31 +17,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// A loss is a fault that no storage can hide: the disk of one replica is emptied, rolled
-// back to a backup of itself, or damaged in one byte. The first two break the assumption
-// of Raft that a replica keeps its promises, so the operator has to remove the replica. A
-// damaged disk is refused at the start, and the replica stays down until it is removed.
-// At most one replica is lost in a run.
+// A disk loss is a fault that no storage can mask: the disk of one replica is wiped, rolled back to a backup, or
+// corrupted in its vote. The first two break Raft's assumption that a replica remembers its votes and entries, so the
+// operator must remove the replica. In the third case the replica refuses to start, and stays down until it is removed.
+// A run loses at most one disk.
 //
-// A replica that has forgotten something starts only when none of its promises matters
-// any more, which check.Checker.MayForget decides, and when no message from it or to it
-// is on its way. Until then it is down. Afterwards it is like a replica that was merely
-// slow for so long.
+// A replica that has forgotten something restarts only when its earlier votes and acknowledgements no longer matter,
+// which check.Checker.MayForget decides, and no message from or to it is in flight. From then on it looks like a
+// replica that has merely been slow.
 
-// noticedWithin is how many election timeouts in a row, in which it could have, the leader may take to notice a loss.
+// noticedWithin is the number of consecutive election timeouts in which a leader that can reach the victim must notice
+// the loss.
 const noticedWithin = 4
 
 type lossStage uint8
 
 const (
-	lossToCome   lossStage = iota // a backup is to be made
+	lossToCome   lossStage = iota // a backup is to be taken
 	lossToStrike                  // the disk is to be lost
 	lossToStart                   // the replica may start, once it is safe
 	lossStarted                   // the loss is to be noticed, and the replica removed
 	lossOver
 )
 
-// loss is the loss of a run, if it has one.
+// diskLoss is the driver of scenario.DiskLossFaults.
 type diskLoss struct {
 	w        *world
 	operator *operator
@@ -51,18 +50,17 @@ type diskLoss struct {
 	stage    lossStage
 	victim   int
 	backup   *vfs.Mem
-	before   replica.Durable // what its disk held, before it was lost
+	before   replica.Durable // what the victim's disk held before the loss
 
-	// leader is the replica that led in term when the victim started, and has to notice
-	// the loss; -1: none. calm is for how many election timeouts in a row it could have
-	// noticed.
+	// leader is the replica that led in term when the victim restarted, and must notice the loss, or -1. chances counts
+	// the consecutive election timeouts in which it could have noticed.
 	leader  int
 	term    core.Term
 	chances int
-	ticks   uint64 // of the leader, at the last look
+	ticks   uint64 // the leader's ticks at the last check
 	noticed bool
-	damaged bool // the victim has told the leader that it misses entries
-	stays   int  // for how many more election timeouts the operator does not get to removing the victim
+	damaged bool // the victim has reported missing entries to the leader
+	stays   int  // election timeouts left until the operator removes the victim
 }
 
 func (l *diskLoss) begin() {
@@ -82,7 +80,7 @@ func (l *diskLoss) begin() {
 	case w.options.ChecksOff || w.options.ClientsOnly:
 		return // only the checker can tell when it is safe
 	case w.options.Disk != nil:
-		return // the simulator cannot reach what is on somebody else's disk
+		return // the simulator cannot change the contents of a user's disk
 	}
 	// The benign choice is no loss.
 	c := w.source.Choose(l.st, len(kinds)+1)
@@ -95,7 +93,7 @@ func (l *diskLoss) begin() {
 
 func (l *diskLoss) later(nanos uint64) { l.w.queue.push(l.w.now+max(nanos, 1), eventLoss, 0, 0) }
 
-// move handles an eventLoss.
+// handle implements faultDriver. It advances the loss to its next stage.
 func (l *diskLoss) handle(event) {
 	w := l.w
 	if l.stage == lossOver {
@@ -120,7 +118,7 @@ func (l *diskLoss) handle(event) {
 	case lossStarted:
 		// The leader gets time to notice the loss before the victim is removed.
 		if l.watch(); !l.noticed && l.leader >= 0 {
-			// not yet
+			// Keep waiting.
 		} else if l.stays > 0 {
 			l.stays--
 		} else {
@@ -130,8 +128,8 @@ func (l *diskLoss) handle(event) {
 	}
 }
 
-// fall ends the victim's process. A damaged disk has to be refused by a start at once; in
-// the other cases the replica stays down until start.
+// strike ends the victim's process. A corrupt disk must be refused by an immediate restart; in the other cases the
+// replica stays down until start.
 func (l *diskLoss) strike() {
 	w := l.w
 	h := &w.hosts[l.victim]
@@ -178,7 +176,7 @@ func (l *diskLoss) sawEvent(h *host, e core.Event) {
 	}
 }
 
-// start empties the disk or rolls it back, and starts the victim on it, if that is safe.
+// start wipes or rolls back the disk and restarts the victim, if that is safe.
 func (l *diskLoss) start() {
 	w := l.w
 	h := &w.hosts[l.victim]
@@ -222,7 +220,7 @@ func (l *diskLoss) start() {
 	w.touched(l.victim)
 }
 
-// purge drops all messages that are on their way from the victim or to it.
+// purge drops all messages in flight from or to the victim.
 func (l *diskLoss) purge() {
 	w := l.w
 	w.queue.remove(func(e *event) bool {
@@ -253,7 +251,7 @@ func (l *diskLoss) purge() {
 	}
 }
 
-// told handles the report of replica h that replica id has lost its disk.
+// sawLossReport handles the report of replica h that replica id has lost its disk.
 func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
 	if i := int(id) - 1; i != l.victim || !l.w.hosts[i].lost {
 		l.w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
@@ -264,7 +262,7 @@ func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
 	}
 }
 
-// toldMissing handles the report of replica h that replica id misses entries.
+// sawMissingReport handles the report of replica h that replica id is missing entries.
 func (l *diskLoss) sawMissingReport(h *host, id core.ReplicaID) {
 	l.damaged = l.damaged || h.index == l.leader && int(id)-1 == l.victim
 }
@@ -289,7 +287,7 @@ func (l *diskLoss) watch() {
 	}
 	l.ticks = leader.clock.Delivered
 	if l.chances > noticedWithin && l.damaged {
-		l.leader = -1 // it cannot tell a loss from that: see core/lost.go
+		l.leader = -1 // missing entries hide a loss from the leader; see core/lost.go
 	} else if l.chances > noticedWithin {
 		w.failAt(Safety, l.leader, PropertyDiskLostNoticed, fmt.Sprintf(
 			"replica %d leads term %d, and did not notice within %d election timeouts that replica %d has lost entries that it had acknowledged",
@@ -297,19 +295,18 @@ func (l *diskLoss) watch() {
 	}
 }
 
-// answerable reports whether the leader can have sent a heartbeat since the last look, and the victim can answer it.
+// answerable reports whether the leader can have sent a heartbeat since the last check, and the victim can answer it.
 func (l *diskLoss) answerable(leader, victim *host) bool {
 	w := l.w
 	if l.nemesis.partition != 0 || w.network.Clogged() || leader.paused || victim.replica == nil || victim.paused {
 		return false
 	}
-	// The victim has forgotten the leader's term, and says nothing before its disk has that again.
+	// The victim has forgotten the leader's term, and sends nothing until that term is durable again.
 	s := victim.replica.Core().Status()
 	return s.DurableTerm >= s.Term && leader.clock.Delivered-l.ticks >= uint64(w.scenario.HeartbeatTicks)
 }
 
-// remove has the operator remove the victim, and takes its machine away once that is
-// committed.
+// remove has the operator remove the victim, and decommissions its machine once that is committed.
 func (l *diskLoss) remove() {
 	w := l.w
 	at := w.leader()
@@ -333,5 +330,5 @@ func (l *diskLoss) remove() {
 	l.stage = lossOver
 }
 
-// heal leaves things as they are: a replica that has not started stays down.
+// heal implements faultDriver. A victim that has not restarted stays down.
 func (l *diskLoss) heal() { l.stage = lossOver }

@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// A leader has to notice a lost disk, unless its replica says that it misses entries: that explains all that it lacks.
+// A leader must notice a lost disk, unless the replica has reported missing entries, which explains what it lacks.
 func TestLossThatLooksLikeDamage(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		s := calm()

@@ -10,11 +10,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// A replica halts when its disk fails, or a snapshot cannot be read. Its process ends, and starts again later. Half of them
-// go on for a moment before that, as with a host that looks at Replica.Halted a little late: what was under way is
-// reported, and callers still ask. Each gets an answer, and nothing else leaves the replica any more.
+// A replica halts when its disk fails or a snapshot cannot be read. Its process then exits, and restarts later. Half of
+// these processes linger for a moment first, like a host that checks Replica.Halted a little late: work in flight
+// completes, and callers keep asking. Each request must get an answer, and the replica must do nothing else.
 
-// linger has the process of a replica that has halted go on for a moment, or not.
+// linger sometimes keeps using a replica that has halted.
 func (h *host) linger() {
 	w := h.w
 	if w.failure != nil || h.layer != nil || !w.source.Chance(w.stream("halted", h.index, 0), 1, 2) {
@@ -33,7 +33,7 @@ func (h *host) linger() {
 		h.receiveAdmin(slot)
 	}
 	h.replica.Tick(uint32(w.scenario.ElectionTicks), 0, false)
-	h.replica.Completed(h.writes.appended, nil) // a report that comes late
+	h.replica.Completed(h.writes.appended, nil) // a late completion
 	if h.replica.TakeSnapshot() {
 		w.failAt(Safety, h.index, PropertyHalted, "it takes a snapshot")
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// A process whose replica has halted may go on for a moment, and then it refuses what it is asked.
+// A process may linger after its replica has halted, and the replica then refuses all requests.
 func TestHaltedReplicasAnswer(t *testing.T) {
 	asked := 0
 	for seed := range uint64(20) {
@@ -35,10 +35,10 @@ func TestHaltedReplicasAnswer(t *testing.T) {
 	}
 }
 
-// A replica that does something after it has halted is found.
+// A replica that acts after it has halted is detected.
 func TestHaltedReplicaThatGoesOnIsFound(t *testing.T) {
 	w, _ := quietWorld(t, 1, nil)
-	w.hosts[w.leader()].lingers = true // it has not halted, and does its work
+	w.hosts[w.leader()].lingers = true // the replica has not halted, so it keeps working
 	w.runUntil(w.now + 1e9)
 	if w.failure == nil || w.failure.Property != PropertyHalted.Name {
 		t.Errorf("%+v", w.failure)

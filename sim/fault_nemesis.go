@@ -12,9 +12,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// nemesis begins and ends faults. At each move it draws a fault, and begins it at once or
-// waits for the moment at which it does the most harm. It undoes all of them when the
-// cluster heals.
+// The nemesis starts and ends most faults. At each move it draws a fault, and either starts it at once or waits for a
+// trigger at which it does the most harm.
 type nemesis struct {
 	w        *world
 	operator *operator
@@ -22,33 +21,33 @@ type nemesis struct {
 	victims  choice.Stream
 	times    choice.Stream
 	odds     *choice.Weights
-	kinds    []FaultKind // by position in odds; the first is none
+	kinds    []FaultKind // by position in odds; the first means none
 	stopped  bool
 
 	faults []fault
 	free   []uint32
 
-	// The partition in effect, as the fault that it belongs to.
-	partition uint32 // slot + 1; zero: none
+	// partition identifies the fault that owns the current partition.
+	partition uint32 // its slot + 1, or zero
 	released  []netsim.Released
 
-	cascade int // moves to follow at once
+	cascade int // the number of moves that are to follow in quick succession
 
 	triggerWait
-	ambush FaultKind // the fault that waits for its moment
+	ambush FaultKind // the fault that waits for its trigger
 }
 
-// fault is a fault that lasts for a while.
+// A fault is an active fault that has a duration.
 type fault struct {
 	kind FaultKind
 	used bool
-	host int8 // the replica concerned, or -1
-	at   int  // swizzle and depose: how far the plan has come
+	host int8 // the affected replica, or -1
+	at   int  // for swizzle and depose: the next step of the plan
 	plan netsim.Swizzle
-	rate uint64 // of a clock, before the fault
-	// Clog: the link.
+	rate uint64 // for a clock fault: the previous rate
+	// For a clog: the link.
 	from, to netsim.End
-	what     string // what it hits and how, for the trace
+	what     string // a description for the trace
 }
 
 func (n *nemesis) begin() {
@@ -79,11 +78,11 @@ func (n *nemesis) handle(e event) {
 	}
 }
 
-// pause returns when the next move comes.
+// pause returns the time of the next move.
 func (n *nemesis) pause() uint64 {
 	s := n.w.scenario
 	if n.cascade > 0 {
-		// Within an election timeout or two, while the cluster still reels.
+		// Strike again within two election timeouts, before the cluster has recovered.
 		n.cascade--
 		return n.w.now + electionNanos(s)/8*uint64(1+n.w.source.Choose(n.times, 16))
 	}
@@ -119,13 +118,13 @@ func (n *nemesis) move() {
 	w.queue.push(n.pause(), eventMove, 0, 0)
 }
 
-// armTrigger has the fault wait for a moment that is drawn.
+// armTrigger makes the fault wait for a random trigger.
 func (n *nemesis) armTrigger(kind FaultKind) {
 	n.ambush = kind
 	n.arm(n.w, n.moves, allTriggers[:])
 }
 
-// fire begins the fault whose moment has come, between two events.
+// fire implements ambusher. It starts the fault whose trigger has occurred.
 func (n *nemesis) fire() {
 	if !n.pending {
 		return
@@ -134,7 +133,7 @@ func (n *nemesis) fire() {
 	n.start(n.ambush, n.chosen)
 }
 
-// start begins a fault. chosen is the replica at which a trigger has fired, or -1.
+// start starts a fault. chosen is the replica at which its trigger occurred, or -1.
 func (n *nemesis) start(kind FaultKind, chosen int) {
 	w := n.w
 	switch kind {
@@ -168,7 +167,7 @@ func (n *nemesis) start(kind FaultKind, chosen int) {
 	}
 }
 
-// victim draws a replica: the one at which a trigger has fired, the leader, or any.
+// victim draws a replica: the one at which the trigger occurred, the leader, or any.
 func (n *nemesis) victim(chosen int) int {
 	w := n.w
 	c := w.source.Choose(n.victims, 8)
@@ -182,8 +181,7 @@ func (n *nemesis) victim(chosen int) int {
 	return nth(set, w.source.Choose(n.victims, bits.OnesCount64(set)))
 }
 
-// some draws a set of voters of the given size, mostly with the chosen replica or the
-// leader in it.
+// some draws a set of voters of the given size, which usually includes the chosen replica or the leader.
 func (n *nemesis) some(chosen, size int) uint64 {
 	w := n.w
 	size = max(size, 1)
@@ -202,13 +200,12 @@ func (n *nemesis) some(chosen, size int) uint64 {
 	return set
 }
 
-// slot records a fault of one replica that lasts, and schedules its end.
+// slot records a fault of one replica, and schedules its end.
 func (n *nemesis) slot(kind FaultKind, host int, nanos uint64) uint32 {
 	return n.slotFor(kind, host, nanos, "")
 }
 
-// slotFor is slot for a fault that does not hit just one replica, or that needs more
-// words than its name; they are in what.
+// slotFor is like slot, for a fault that hits several replicas or needs the description what.
 func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) uint32 {
 	if host >= 0 {
 		what = strings.TrimSuffix(show.Replica(uint64(host)+1)+", "+what, ", ")
@@ -231,7 +228,7 @@ func (n *nemesis) slotFor(kind FaultKind, host int, nanos uint64, what string) u
 	return slot
 }
 
-// kill ends processes, all at one instant, and plans when each comes back.
+// kill ends the processes in set at the same instant, and schedules their restarts.
 func (n *nemesis) kill(kind FaultKind, set uint64, why downReason) {
 	w := n.w
 	hit := uint64(0)
@@ -297,7 +294,7 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 	}
 	for i := range n.faults {
 		if f := &n.faults[i]; f.used && int(f.host) == v && f.rate != 0 {
-			return // one at a time
+			return // a clock has one fault at a time
 		}
 	}
 	nanos, percent := n.duration(), uint64(0)
@@ -355,7 +352,7 @@ func (n *nemesis) undo(f *fault, slot uint32) {
 	n.free = append(n.free, slot)
 }
 
-// heal ends all faults, and begins no more.
+// heal implements faultDriver.
 func (n *nemesis) heal() {
 	n.stopped = true
 	n.disarm()
@@ -366,7 +363,7 @@ func (n *nemesis) heal() {
 	}
 }
 
-// faultWeights are how often, relative to each other, the nemesis begins faults.
+// faultWeights are the relative frequencies with which the nemesis starts faults.
 var faultWeights = [FaultCount]uint32{
 	FaultSplit: 5, FaultIsolate: 6, FaultOneWay: 3, FaultBridge: 3, FaultRing: 2, FaultMatrix: 3,
 	FaultClog: 3, FaultSwizzle: 2, FaultDepose: 6,

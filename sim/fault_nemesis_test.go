@@ -8,8 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Each kind of fault, alone, happens, does no harm that the cluster cannot
-// stand, and is undone in the end.
+// Each kind of fault occurs when it is enabled alone, is survivable, and is undone at the end.
 func TestEachFaultAlone(t *testing.T) {
 	for kind := range FaultCount {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -20,7 +19,7 @@ func TestEachFaultAlone(t *testing.T) {
 				s.FaultNanos = 5e9
 				s.SnapshotBytes = 8 << 10
 				if scenario.DiskLossFaults.Has(kind) {
-					s.FaultNanos = 30e9 // one in a run, and only when it is safe
+					s.FaultNanos = 30e9 // a run has one, and only when it is safe
 				}
 				s.Faults = FaultSet(0).With(kind)
 				s.Nemesis = NemesisScenario{EveryNanos: 300e6, DurationNanos: 600e6, Cascade: 20, Ambush: 40}
@@ -30,8 +29,7 @@ func TestEachFaultAlone(t *testing.T) {
 				}
 				happened += r.Faults[kind]
 				for other, n := range r.Faults {
-					// Who gives up on an answer closes its connection, and so does a machine
-					// that goes down.
+					// A client that gives up closes its connection, and so does a machine that goes down.
 					if n != 0 && FaultKind(other) != kind && FaultKind(other) != FaultClientCut {
 						t.Errorf("seed %d: %v hit %d times, though it is off", seed, FaultKind(other), n)
 					}
@@ -44,8 +42,7 @@ func TestEachFaultAlone(t *testing.T) {
 	}
 }
 
-// A world that has healed has nothing wrong with it any more, but for what the
-// scenario leaves down or cut.
+// After healing, no fault remains except the replicas and links that the scenario leaves down.
 func TestHealUndoesEverything(t *testing.T) {
 	for seed := range uint64(40) {
 		w := newTestWorld(t, &Options{Seed: seed})
@@ -83,7 +80,7 @@ func TestHealUndoesEverything(t *testing.T) {
 					t.Errorf("seed %d: a device of replica %d takes %d ns", seed, h.id, n)
 				}
 			}
-			// What was under way ends within a tick too.
+			// Work in progress also completes within a tick.
 			if h.writes.syncing != h.writes.synced && !w.queue.has(eventDisk, i, h.disk.serial, w.now+most) {
 				t.Errorf("seed %d: the disk of replica %d does not answer within a tick", seed, h.id)
 			}
@@ -105,7 +102,7 @@ func TestHealUndoesEverything(t *testing.T) {
 	}
 }
 
-// An ambush strikes at its moment, not before, and only once.
+// An ambush strikes at its trigger, not before, and only once.
 func TestAmbushWaitsForItsMoment(t *testing.T) {
 	s := Bench()
 	s.Faults = FaultSet(0).With(FaultCrash)
@@ -136,7 +133,7 @@ func TestAmbushWaitsForItsMoment(t *testing.T) {
 
 func (l *ledger) entriesLen() int { return len(l.entries) }
 
-// has says whether such an event is to come by the time until.
+// has reports whether such an event is scheduled by the time until.
 func (q *queue) has(kind eventKind, who int, arg uint32, until uint64) bool {
 	for _, e := range append(q.near, q.far...) {
 		if e.kind == kind && int(e.who) == who && e.arg == arg && e.at <= until {

@@ -38,8 +38,7 @@ func (w *world) setRules() {
 	})
 }
 
-// part begins a partition, which replaces the previous one, and decides on which side
-// each client is.
+// part starts a partition, which replaces the previous one, and decides on which side each client is.
 func (n *nemesis) part(kind FaultKind, chosen int) {
 	w := n.w
 	size := w.installed // a replica that is installed later is on all sides
@@ -52,7 +51,7 @@ func (n *nemesis) part(kind FaultKind, chosen int) {
 		// With the leader on the smaller side, logs diverge.
 		m = netsim.TwoSides(size, n.some(chosen, 1+w.source.Choose(n.victims, max(voters-1, 1))))
 	case FaultOneWay:
-		// Replicas that are heard and do not hear, or hear and are not heard.
+		// Choose replicas that can send but not receive, or the reverse.
 		side := n.some(chosen, 1+w.source.Choose(n.victims, max(voters-1, 1)))
 		if all := uint64(1)<<size - 1; side != all && w.source.Chance(n.victims, 1, 2) {
 			side = all &^ side
@@ -147,9 +146,9 @@ func (n *nemesis) swizzleOn(f *fault, slot uint32) bool {
 	return false
 }
 
-// depose cuts a leader off, so that the others elect a new one, and sends clients to the old
-// one, to provoke stale reads. What its peers had answered before the cut reaches it bit by
-// bit, so that it believes for as long as possible that it is still followed.
+// depose cuts off a leader, so that the others elect a new one, and sends clients to the old one to provoke stale
+// reads. Responses that its peers sent before the cut keep trickling in, so that it believes for as long as possible
+// that it has a quorum.
 func (n *nemesis) depose(chosen int) {
 	w := n.w
 	leader := w.leader()
@@ -175,12 +174,12 @@ func (n *nemesis) depose(chosen int) {
 	}
 }
 
-// eighths draws a time up to so many eighths of the least election timeout.
+// eighths draws a duration of at most the given number of eighths of the minimum election timeout.
 func (n *nemesis) eighths(most uint64) uint64 {
 	return electionNanos(n.w.scenario) * most / 256 * uint64(1+n.w.source.Choose(n.times, 32))
 }
 
-// deposeSteps is how many steps the plan of depose has: about four election timeouts.
+// deposeSteps is the number of steps in a depose, which lasts about four election timeouts.
 const deposeSteps = 12
 
 // continueDepose does the next step of the plan, and reports whether it was the last.
@@ -196,7 +195,7 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 	if f.at++; f.at == deposeSteps {
 		return true
 	}
-	// It may be asked to resign while the others elect another one, and then has to say which.
+	// The leader may be asked to resign while the others elect a successor. Its answer must then name the right one.
 	if w.scenario.Operator.EveryNanos != 0 && w.hosts[f.host].role.role == core.RoleLeader && w.source.Chance(w.stream("depose/resign", 0, 0), 1, 8) {
 		n.operator.send(plan.OpResign, int(f.host), core.Change{}, 0)
 	}
@@ -215,8 +214,7 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 	return false
 }
 
-// unclogLeader releases what a leader's peers have sent it, with delays if late is set,
-// so that it arrives bit by bit.
+// unclogLeader releases what a leader's peers have sent it. With late, each packet gets a random delay.
 func (n *nemesis) unclogLeader(leader netsim.End, late bool) {
 	w := n.w
 	n.released = n.released[:0]

@@ -10,38 +10,35 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// The operator changes the members of the cluster and transfers leadership, at bad
-// moments and with incomplete knowledge. It asks any replica, repeats requests before
-// they are answered, and asks for invalid changes. It makes full use of what an operator
-// may rely on:
+// The operator changes the membership and transfers leadership, at bad moments and with incomplete knowledge. It asks
+// any replica, repeats requests before they are answered, and requests invalid changes. It makes full use of what an
+// operator may rely on:
 //
-//   - A spare replica is installed with an empty disk when its addition is requested, or
-//     some time later. Its id is one more than the highest id that the replica asked
-//     knows of. If the request comes to nothing, the next one uses the same id, and the
-//     same machine with its disk.
-//   - A replica may be taken away for good, with its disk, once its removal is known to
-//     be committed. Until then, every machine comes back.
-//   - A replica that was asked to resign is started again.
+//   - A spare is installed with an empty disk when its addition is requested, or some time later. Its ID is one more
+//     than the highest ID that the asked replica knows. If the request fails, the next one reuses that ID, and the same
+//     machine with its disk.
+//   - A replica may be decommissioned, with its disk, once its removal is known to be committed. Until then, every
+//     machine comes back.
+//   - A replica that was asked to resign is restarted.
 
-// votersMost is how many voters the operator wants at most.
+// votersMost is the largest number of voters that the operator asks for.
 const votersMost = 7
 
-// operator makes one request after another, at once or at the moment at which it does the
-// most harm. Whatever is unfinished when the faults end, the cluster has to finish by
-// itself.
+// operator is the driver that sends administrative requests, either at once or at a trigger. Whatever is unfinished
+// when the faults end, the cluster must finish by itself.
 type operator struct {
 	w       *world
 	moves   choice.Stream
 	details choice.Stream
 	times   choice.Stream
 	odds    *choice.Weights
-	kinds   []plan.Request // by position in odds; the first is none
+	kinds   []plan.Request // by position in odds; the first means none
 	stopped bool
 
 	triggerWait
-	ambush plan.Request // the request that waits for its moment
+	ambush plan.Request // the request that waits for its trigger
 
-	removed uint64 // replicas known to be removed, as bits
+	removed uint64 // the replicas known to be removed, as a bit set
 	updates int
 	seen    core.EntryID // the configuration that the previous request was made for
 }
@@ -78,20 +75,19 @@ func (o *operator) handle(e event) {
 	}
 }
 
-// operatorTriggers are the moments that its requests may wait for; above all the one at
-// which a new leader has committed nothing yet.
+// operatorTriggers are the triggers that a request may wait for. The most valuable one, a new leader that has committed
+// nothing yet, is listed twice.
 var operatorTriggers = [...]trigger{
 	triggerLeader, triggerMembers, triggerJoint, triggerCommitted, triggerTransfer, triggerTimeoutNow,
 	triggerCandidate, triggerLeader, triggerTruncate, triggerPublish, triggerInstall, triggerUnsynced,
 }
 
-// pause returns when the next move comes.
+// pause returns the time of the next move.
 func (o *operator) pause() uint64 {
 	return o.w.now + o.w.scenario.Operator.EveryNanos/8*uint64(1+o.w.source.Choose(o.times, 16))
 }
 
-// while draws a time up to eight election timeouts, with each order of magnitude equally
-// likely.
+// delay draws a duration of up to eight election timeouts, with each order of magnitude equally likely.
 func (o *operator) delay() uint64 {
 	timeout := max(electionNanos(o.w.scenario), 8)
 	return o.w.source.ChooseLog(o.times, timeout/8, timeout*8)
@@ -118,7 +114,7 @@ func (o *operator) move() {
 	w.queue.push(o.pause(), eventOperate, 0, 0)
 }
 
-// fire makes the request whose moment has come, between two events.
+// fire implements ambusher. It sends the request whose trigger has occurred.
 func (o *operator) fire() {
 	if o.pending {
 		o.pending = false
@@ -126,8 +122,8 @@ func (o *operator) fire() {
 	}
 }
 
-// addressee returns the replica to ask: mostly the leader, or the replica at which a
-// trigger has fired. It returns -1 if that replica is down.
+// addressee returns the replica to ask, usually the leader or the one at which the trigger occurred. It returns -1 if
+// that replica is down.
 func (o *operator) addressee(kind plan.Request, chosen int) int {
 	w := o.w
 	anywhere := w.source.Chance(o.moves, uint32(w.scenario.Operator.Anywhere), 100)
@@ -145,7 +141,7 @@ func (o *operator) addressee(kind plan.Request, chosen int) int {
 	return at
 }
 
-// ask makes a request of this kind and sends it, perhaps more than once.
+// ask builds a request of this kind and sends it, possibly more than once.
 func (o *operator) ask(kind plan.Request, chosen int) {
 	w := o.w
 	at := o.addressee(kind, chosen)
@@ -182,7 +178,7 @@ func (o *operator) ask(kind plan.Request, chosen int) {
 	}
 }
 
-// send gives a request to the process that runs now.
+// send sends a request to the current process of the host at position at.
 func (o *operator) send(kind plan.Request, at int, change core.Change, target core.ReplicaID) {
 	w := o.w
 	h := &w.hosts[at]
@@ -196,7 +192,7 @@ func (o *operator) send(kind plan.Request, at int, change core.Change, target co
 	q.admin.change, q.admin.target, q.read = change, target, kind == plan.OpBarrier
 	w.queue.push(w.now, eventAdmin, uint8(at), slot)
 	if kind == plan.OpResign {
-		// It is shut down when it has answered, or when that takes too long.
+		// The process is shut down when it has answered, or when that takes too long.
 		h.resigned = true
 		w.queue.push(w.now+o.delay(), eventShutDown, uint8(at), h.incarnation)
 	}
@@ -221,8 +217,7 @@ func (o *operator) sawEvent(h *host, e core.Event) {
 	}
 }
 
-// heardRemoved handles the report that the removal of the replica at position i is
-// committed.
+// sawRemoved handles the report that the removal of the replica at position i is committed.
 func (o *operator) sawRemoved(i int) {
 	w := o.w
 	if i >= len(w.hosts) || o.removed>>i&1 != 0 || o.stopped {
@@ -249,8 +244,7 @@ func (o *operator) retire(i int) {
 	h.retired = true
 }
 
-// shutDown handles an eventShutDown: the process ends in good order, and starts again
-// later.
+// shutDown handles an eventShutDown: the process exits cleanly, and restarts later.
 func (o *operator) shutDown(i int, incarnation uint32) {
 	h := &o.w.hosts[i]
 	if o.stopped || h.replica == nil || h.incarnation != incarnation {
@@ -260,8 +254,8 @@ func (o *operator) shutDown(i int, incarnation uint32) {
 	o.w.queue.push(o.w.now+o.delay(), eventStart, uint8(i), h.incarnation)
 }
 
-// end stops the operator. Processes that were asked to resign are shut down; the world
-// then starts every replica that is down.
+// heal implements faultDriver. It shuts down the processes that were asked to resign; the world then starts every
+// replica that is down.
 func (o *operator) heal() {
 	o.stopped = true
 	o.disarm()
@@ -272,7 +266,7 @@ func (o *operator) heal() {
 	}
 }
 
-// act has an attentive host, or its operator, act on an event.
+// act lets the host or its operator react to an event, if the scenario is Attentive.
 func (o *operator) act(h *host, e core.Event) {
 	w := h.w
 	if !w.scenario.Attentive || w.phase != phaseFaults {

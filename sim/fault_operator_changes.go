@@ -11,8 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// operations returns the operations of a change to the configuration c; nil: there is
-// nothing to ask for.
+// operations draws the operations of a change to the configuration c. It returns nil if there is nothing to request.
 func (o *operator) operations(kind plan.Request, at int, c *core.Configuration) []core.Operation {
 	w := o.w
 	var ops []core.Operation
@@ -122,15 +121,14 @@ func keepsVoters(ops []core.Operation) bool {
 	return true
 }
 
-// wrong returns a change that a leader has to refuse. It is asked for on the condition
-// that the leader's configuration is still c.
+// invalidChange returns a change that a leader must refuse, provided that its configuration is still c.
 func (o *operator) invalidChange(c *core.Configuration) []core.Operation {
 	nobody := core.ReplicaID(len(o.w.hosts) + 1)
 	switch o.w.source.Choose(o.details, 11) {
 	case 1:
 		return []core.Operation{{Kind: confchange.Remove, ID: nobody}}
 	case 2:
-		return []core.Operation{{Kind: confchange.AddVoter, ID: 1}} // id 1 was used before, and no id is used twice
+		return []core.Operation{{Kind: confchange.AddVoter, ID: 1}} // ID 1 has been used, and IDs are never reused
 	case 3:
 		return []core.Operation{{Kind: confchange.Promote, ID: nobody}, {Kind: confchange.Promote, ID: nobody}}
 	case 4:
@@ -145,7 +143,7 @@ func (o *operator) invalidChange(c *core.Configuration) []core.Operation {
 	case 6:
 		return []core.Operation{{Kind: confchange.AddLearner}}
 	case 7:
-		// If c has no members, the founders meet the condition too: no entry names either.
+		// If c has no members, the founding configuration meets the condition too, because both have the zero EntryID.
 		highest := max(c.HighestID(), core.ReplicaID(o.w.scenario.Replicas))
 		return []core.Operation{{Kind: confchange.AddLearner, ID: highest + confchange.IDLeapMax + 1}}
 	case 8:
@@ -169,7 +167,7 @@ func (o *operator) mayInstall(i int) bool {
 	return i < len(o.w.hosts) && !o.w.hosts[i].retired
 }
 
-// install starts the machine at position i, now or later, unless it was installed before.
+// install starts the machine at position i, now or later, unless it is already installed.
 func (o *operator) install(i int) {
 	w := o.w
 	if i < w.installed {
@@ -214,7 +212,7 @@ func (o *operator) target(at int) core.ReplicaID {
 	c := w.hosts[at].replica.Core().Configuration()
 	switch w.source.Choose(o.details, 9) {
 	default:
-		return 0 // the most suitable one
+		return 0 // let the leader choose
 	case 1, 2, 3:
 		return o.anyOf(c.Voters)
 	case 4, 5: // the voter whose log is shortest
@@ -235,14 +233,15 @@ func (o *operator) target(at int) core.ReplicaID {
 	}
 }
 
-// address gives an address to each member that a change adds or updates without one, and opens them all.
+// address assigns an address to each member that a change adds or updates without one, and makes the members reachable
+// at their new addresses.
 func (o *operator) address(change *core.Change) {
 	if !o.w.scenario.Attentive {
 		return
 	}
 	for i := range change.Operations {
 		op := &change.Operations[i]
-		if k := op.ID - 1; moves(op) && k < core.ReplicaID(len(o.w.hosts)) { // a wrong id may have more bits than an int
+		if k := op.ID - 1; moves(op) && k < core.ReplicaID(len(o.w.hosts)) { // an invalid ID may not fit in an int
 			if op.Address == "" {
 				o.updates++
 				op.Address = fmt.Sprintf("m%d.%d", op.ID, o.updates)
@@ -254,7 +253,7 @@ func (o *operator) address(change *core.Change) {
 	}
 }
 
-// moved closes the addresses that were replaced by a change that is committed.
+// moved retires the addresses that a committed change has replaced.
 func (o *operator) moved(change *core.Change) {
 	for i := range change.Operations {
 		if op := &change.Operations[i]; moves(op) && o.w.scenario.Attentive {

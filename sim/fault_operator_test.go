@@ -10,8 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Members come and go, one by one and several at once, through learners and
-// joint configurations; the leader is among those who go.
+// Members are added and removed, singly and in groups, through learners and joint configurations. That includes the
+// leader.
 func TestMembersAlone(t *testing.T) {
 	marks := passes(t, calm(plan.MemberRequests[:]...),
 		check.MarkConfigurationAppended, check.MarkReplicaJoined, check.MarkLearnerAdded, check.MarkLearnerPromoted, check.MarkLearnerDemoted,
@@ -22,8 +22,7 @@ func TestMembersAlone(t *testing.T) {
 	}
 }
 
-// Leadership is transferred to the replica that is named, and an attempt comes to nothing
-// where it cannot.
+// Leadership is transferred to the named replica, and an impossible transfer is aborted.
 func TestTransfersAlone(t *testing.T) {
 	s := calm(plan.TransferRequests[:]...)
 	s.Spares = 0
@@ -32,15 +31,15 @@ func TestTransfersAlone(t *testing.T) {
 	if marks[check.MarkConfigurationAppended] != 0 {
 		t.Error("members changed")
 	}
-	// A target that is gone takes nothing over.
+	// An unreachable target does not take over.
 	s.Faults = s.Faults.With(FaultPause, FaultIsolate, FaultLoss)
 	s.Nemesis = NemesisScenario{EveryNanos: 300e6, DurationNanos: 300e6}
 	s.Operator.Ambush = 30
 	passes(t, s, check.MarkTransferAborted, check.MarkVoteOverStickiness)
 }
 
-// Reads by lease are answered without a round of contact, by leaders that are
-// cut off too, and clients never see the difference.
+// Lease reads are answered without a heartbeat round, even by leaders that are cut off, and clients never see the
+// difference.
 func TestLeasesAlone(t *testing.T) {
 	s := calm()
 	s.Spares, s.Operator = 0, OperatorScenario{}
@@ -74,8 +73,8 @@ func TestPrioritiesAlone(t *testing.T) {
 	}
 }
 
-// Every request of the operator is answered exactly once, unless the process
-// ends first; and there are never more voters than it wants, or none.
+// Every administrative request is answered exactly once, unless the process ends first, and the number of voters stays
+// within bounds.
 func TestOperatorIsAnsweredOnce(t *testing.T) {
 	answers := 0
 	for seed := range uint64(30) {
@@ -114,8 +113,8 @@ func TestOperatorIsAnsweredOnce(t *testing.T) {
 	}
 }
 
-// A replica that was taken away does not come back, one that was asked to
-// resign does, and so does one that was added and not started in time.
+// A decommissioned replica does not come back. One that was asked to resign does, and so does one that was added but
+// not yet started.
 func TestOperatorsMachines(t *testing.T) {
 	s := calm()
 	s.Operator = OperatorScenario{}
@@ -149,8 +148,7 @@ func TestOperatorsMachines(t *testing.T) {
 	}
 }
 
-// A client that is told of one that is down by one that knows no better gets to
-// all the others all the same.
+// A client reaches every replica even if the leader hints form a cycle.
 func TestClientsGetOutOfCircles(t *testing.T) {
 	w := newTestWorld(t, &Options{Scenario: &Scenario{Replicas: 5, TickNanos: 1e6, ElectionTicks: 10, HeartbeatTicks: 1,
 		Limits: LimitScenario(core.DefaultLimits()), Traffic: TrafficScenario{Clients: 1, RatePerSecond: 1, TimeoutNanos: 1e9}}})
@@ -171,7 +169,7 @@ func TestClientsGetOutOfCircles(t *testing.T) {
 			}
 		}
 	}
-	// Who is not there is not asked.
+	// A machine that does not exist is not asked.
 	w.hosts[1].retired = true
 	c := &w.clients[0]
 	c.tries, c.asked = 0, 0
@@ -220,7 +218,8 @@ func TestNoOperatorOnAnEmptyTape(t *testing.T) {
 	}
 }
 
-// What is wrong for a replica without members is wrong for the founders too: no entry names either, so the condition does not tell them apart.
+// A change that is invalid for a replica without members is invalid for the founders too. Both configurations have the
+// zero EntryID, so the change's condition cannot distinguish them.
 func TestWrongChangesOfAReplicaWithoutMembers(t *testing.T) {
 	s := calm(plan.OpInvalid)
 	w := newTestWorld(t, &Options{Seed: 1, Scenario: &s})

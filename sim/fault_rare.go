@@ -9,26 +9,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Mishaps are rare faults. They are independent of the nemesis, and do not change its
-// decisions.
+// Rare faults are independent of the nemesis, and do not change its decisions.
 //
-//	save-fail     for a while no snapshot can be saved, on one replica or on all.
-//	              That costs nothing but space for the log.
-//	restore-fail  a snapshot cannot be read when it is to be restored, or sent to a
-//	              peer, or the state machine fails. The process has to end and report the
-//	              error; it starts again later, and then all is well.
-//	clock-leap    a clock goes forward by hours, as after a machine was suspended.
-//	disk-full     there is hardly any room on the disk of one replica.
-//	disk-sector, disk-sectors, disk-tail   see damage.go
+//	save-fail     For a while, one replica or all cannot save snapshots. That may only cost log space.
+//	restore-fail  A snapshot cannot be read for a restore or for a peer, or the state machine fails. The
+//	              replica must halt with that error. Its process restarts later, without the fault.
+//	clock-leap    A clock jumps ahead by hours, as when a machine was suspended.
+//	disk-full     The disk of one replica is nearly full.
+//
+// fault_corruption.go describes disk-sector, disk-sectors and disk-tail.
 
-// mishap begins one mishap after another.
+// rareFaults is the driver of scenario.RareFaults.
 type rareFaults struct {
 	w       *world
 	loss    *diskLoss
 	moves   choice.Stream
 	victims choice.Stream
 	times   choice.Stream
-	kinds   []FaultKind // the first is none
+	kinds   []FaultKind // the first means none
 	stopped bool
 }
 
@@ -48,12 +46,12 @@ func (m *rareFaults) begin() {
 	}
 }
 
-// pause returns when the next mishap comes: half as often as the nemesis moves.
+// pause returns the time of the next rare fault. They are half as frequent as the moves of the nemesis.
 func (m *rareFaults) pause() uint64 {
 	return m.w.now + m.w.scenario.Nemesis.EveryNanos/4*uint64(1+m.w.source.Choose(m.times, 16))
 }
 
-// move is what comes of an eventMishap.
+// handle implements faultDriver.
 func (m *rareFaults) handle(event) {
 	w := m.w
 	if m.stopped {
@@ -76,13 +74,13 @@ func (m *rareFaults) handle(event) {
 	w.queue.push(m.pause(), eventRareFault, 0, 0)
 }
 
-// while draws how long a mishap lasts: up to four times the longest fault of the nemesis.
+// duration draws how long a rare fault lasts: up to four times the longest fault of the nemesis.
 func (m *rareFaults) duration() uint64 {
 	least := max(electionNanos(m.w.scenario), 1)
 	return m.w.source.ChooseLog(m.times, least, max(m.w.scenario.Nemesis.DurationNanos, least)*4)
 }
 
-// failSaves has saving snapshots fail for a while, at one replica or at all of them.
+// failSaves makes snapshot saves fail for a while, at one replica or at all.
 func (m *rareFaults) failSaves(v int) {
 	w := m.w
 	set := uint64(1) << v
@@ -100,7 +98,7 @@ func (m *rareFaults) failSaves(v int) {
 	w.emitFault(v, uint64(FaultSaveFail), 0, set, nanos, false, show.Set(set)+", for "+show.Seconds(nanos))
 }
 
-// failRestore has one replica restart on a snapshot that it cannot read, or its state machine fail.
+// failRestore makes the snapshot of one replica unreadable, or makes its state machine fail.
 func (m *rareFaults) failRestore(v int) {
 	w := m.w
 	h := &w.hosts[v]
@@ -125,7 +123,7 @@ func (m *rareFaults) failRestore(v int) {
 	w.queue.push(w.now+m.duration(), eventStart, uint8(v), h.incarnation)
 }
 
-// leap puts the clock of a replica forward by one hour to a hundred hours.
+// leap advances the clock of a replica by 1 to 100 hours.
 func (m *rareFaults) leap(v int) {
 	const hour = 3600e9
 	w := m.w
@@ -137,7 +135,7 @@ func (m *rareFaults) leap(v int) {
 	w.hosts[v].jump(nanos)
 }
 
-// heal ends all of them.
+// heal implements faultDriver.
 func (m *rareFaults) heal() {
 	m.stopped = true
 	for i := range m.w.hosts {

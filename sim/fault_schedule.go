@@ -10,27 +10,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// A schedule is a list of faults and changes written by hand: cut this replica after five
-// seconds, then crash that one. It is part of a scenario, in addition to what the nemesis
-// and the operator do, and mostly instead of them. Whatever it leaves open (what a power
-// loss takes, which replica a client asks) is decided by the seed.
-//
-// Replicas are named "r1", "r2" and so on, "all", or by their role when the step is done:
-// "leader" is the replica that leads in the highest term, "followers" are all others. A
-// step that names one of these roles waits until there is a leader.
+// This file executes Scenario.Schedule, the faults and changes that the user has listed. scenario.Step describes them.
 
-// directed does the steps of a schedule.
+// scheduler is the driver that executes Scenario.Schedule.
 type scheduler struct {
 	w        *world
 	operator *operator
 	nemesis  *nemesis
 	stopped  bool
-	closed   [64]uint64 // by replica: the peers that it does not reach, as bits
-	rates    []uint64   // of the clocks, before a step changed them; zero: none did
+	closed   [64]uint64 // by replica: the peers that it cannot reach, as a bit set
+	rates    []uint64   // by replica: the clock rate before a step changed it, or zero
 	undo     []undoing
 }
 
-// undoing is a step that ends after a while.
+// An undoing ends the effect of a step.
 type undoing struct {
 	step     int
 	act      plan.Action
@@ -65,7 +58,7 @@ func (d *scheduler) step(i int) {
 	p := &w.scenario.Schedule[i]
 	a, err := plan.ActionNamed(p.Do)
 	if err != nil {
-		panic("sim: " + err.Error()) // Check refuses such a name
+		panic("sim: " + err.Error()) // Scenario.Check rejects such a name
 	}
 	set, ok1 := d.who(p.Replicas)
 	peers, ok2 := d.who(p.Peers)
@@ -88,8 +81,7 @@ func (d *scheduler) step(i int) {
 	}
 }
 
-// who returns the replicas with these names, as bits. It is not ok if a name needs a
-// leader and there is none.
+// who returns the named replicas as a bit set. It reports false if a name refers to the leader and there is none.
 func (d *scheduler) who(names []string) (set uint64, ok bool) {
 	w := d.w
 	for _, name := range names {
@@ -180,8 +172,7 @@ func (d *scheduler) doTo(h *host, a plan.Action, p *Step, target uint64) {
 	}
 }
 
-// link closes or opens links, and replaces any partition of the nemesis by all that are
-// closed.
+// link cuts or reconnects links. The schedule's cuts replace any partition of the nemesis.
 func (d *scheduler) link(u *undoing, closed bool) {
 	w := d.w
 	each := func(from, to uint64) {
@@ -215,8 +206,8 @@ func (d *scheduler) link(u *undoing, closed bool) {
 	w.network.Partition(netsim.FromRows(rows))
 }
 
-// change asks the leader for one change with an operation for each of these replicas. A
-// replica to be added is installed first: it starts at once, with no configuration.
+// change asks the leader for one membership change, with an operation for each replica in set. A replica to be added is
+// first installed, and starts at once with no configuration.
 func (d *scheduler) change(kind confchange.OperationKind, set uint64) {
 	w := d.w
 	var c core.Change
@@ -258,8 +249,8 @@ func (d *scheduler) restoreClocks(set uint64) {
 	}
 }
 
-// heal restores the clocks, resumes paused processes and does no further steps. The world
-// heals links and disks, and starts the replicas that are down.
+// heal implements faultDriver. It restores the clocks and resumes paused processes; the world heals links and disks,
+// and starts the replicas that are down.
 func (d *scheduler) heal() {
 	d.stopped = true
 	if len(d.w.scenario.Schedule) == 0 {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// runScenario runs what is written, and returns the trace with its result.
+// runScenario runs a scenario given in JSON, and returns its result and trace.
 func runScenario(t *testing.T, text string) (*Result, []TraceEvent) {
 	t.Helper()
 	s, err := ParseScenario([]byte(text))
@@ -20,7 +20,7 @@ func runScenario(t *testing.T, text string) (*Result, []TraceEvent) {
 	return r, trace
 }
 
-// What is written by hand is done at its time, to whom it names, and ends.
+// Each step of a schedule runs at its time, affects the replicas that it names, and ends.
 func TestSchedule(t *testing.T) {
 	r, trace := runScenario(t, `{
 		"replicas": 5, "fault_nanos": 12000000000,
@@ -60,7 +60,7 @@ func TestSchedule(t *testing.T) {
 func TestScheduleCutsLinks(t *testing.T) {
 	for _, c := range []struct {
 		do          string
-		heard, told bool // r3 hears others, others hear r3
+		heard, told bool // r3 receives from the others; the others receive from r3
 	}{{"cut", false, false}, {"cut-out", true, false}, {"cut-in", false, true}} {
 		_, trace := runScenario(t, `{
 			"fault_nanos": 9000000000,
@@ -86,7 +86,7 @@ func TestScheduleCutsLinks(t *testing.T) {
 	}
 }
 
-// Members and leadership are asked for, devices and clocks misbehave.
+// A schedule can request membership changes and transfers, and disturb devices and clocks.
 func TestScheduleAsks(t *testing.T) {
 	r, trace := runScenario(t, `{
 		"spares": 2, "fault_nanos": 15000000000,

@@ -8,16 +8,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// settings changes what replicas were configured with. A change of timeouts has two rounds. In the first, every replica is told the new
-// ones; those that start in the meantime still read the old ones, and have to be told. Then the new ones are what replicas read at their
-// start, and in the second round each is told that all others know them.
+// settings is the driver that reconfigures running replicas. A change of timeouts takes two rounds. In the first, every
+// replica gets the new timeouts; one that restarts meanwhile reads the old ones, and must get the new ones again. After
+// that, replicas start with the new timeouts, and the second round notifies each that all the others have them.
 type settings struct {
 	w        *world
 	details  choice.Stream
 	times    choice.Stream
 	next     timing
-	round    int      // of the change under way; zero: there is none
-	notified []uint32 // by position: the incarnation that was told in this round
+	round    int      // of the change in progress, or zero
+	notified []uint32 // by position: the incarnation that was notified in this round
 	healed   bool
 }
 
@@ -43,7 +43,7 @@ func (s *settings) pause() uint64 {
 	return s.w.now + s.w.scenario.Settings.EveryNanos/8*uint64(1+s.w.source.Choose(s.times, 16))
 }
 
-// move handles an eventSettings: one replica is told something.
+// move handles an eventSettings: it picks one replica to reconfigure.
 func (s *settings) move() {
 	w := s.w
 	if s.round == 0 && s.healed {
@@ -51,7 +51,7 @@ func (s *settings) move() {
 	}
 	s.advance()
 	if s.round == 1 && s.next != w.timeouts && w.source.Chance(w.stream("settings/back", 0, 0), 1, 8) {
-		s.next = w.timeouts // somebody has thought better of it
+		s.next = w.timeouts // the change is taken back
 		clear(s.notified)
 	}
 	for k, from := 0, w.source.Choose(s.details, w.installed); k < w.installed; k++ {
@@ -64,7 +64,7 @@ func (s *settings) move() {
 	w.queue.push(s.pause(), eventSettings, 0, 0)
 }
 
-// advance goes on to the next round when every replica runs and was told.
+// advance moves to the next round once every replica is up and has been notified.
 func (s *settings) advance() {
 	w := s.w
 	other := timing{w.scenario.Settings.ElectionTicks, w.scenario.Settings.HeartbeatTicks}
@@ -91,7 +91,7 @@ func (s *settings) advance() {
 	}
 }
 
-// configure tells a replica new limits, and the timeouts of the round.
+// configure gives a replica new limits, and the timeouts of the current round.
 func (s *settings) configure(h *host, incarnation uint32) {
 	if h.incarnation != incarnation || h.replica.Halted() != nil {
 		return
@@ -110,7 +110,7 @@ func (s *settings) configure(h *host, incarnation uint32) {
 	if wrong := now; h.w.source.Choose(s.details, 8) == 1 {
 		wrong.ElectionTicks, wrong.Everywhere = now.ElectionTicks+1, true
 		if h.replica.Configure(wrong) == nil || h.replica.Settings().ElectionTicks != now.ElectionTicks {
-			h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf("it accepts %+v, which not every replica can have been told", wrong))
+			h.w.failAt(Safety, h.index, PropertySettings, fmt.Sprintf("it accepts %+v, which not every replica can have received", wrong))
 		}
 	}
 	h.w.mark(check.MarkLimitsChanged)
@@ -121,7 +121,7 @@ func (s *settings) configure(h *host, incarnation uint32) {
 	h.monitor.reconfigured()
 }
 
-// limits draws limits: those of the scenario, or smaller and larger ones while there are faults. Entries stay as large as they may be.
+// limits draws limits: the scenario's or, during the faults, smaller or larger ones. EntryBytes never changes.
 func (s *settings) limits() core.Limits {
 	l := core.Limits(s.w.scenario.Limits)
 	if s.healed {
@@ -143,7 +143,8 @@ func (s *settings) limits() core.Limits {
 	return l
 }
 
-// heal has every replica told the limits of the scenario. A change of timeouts that is under way goes on to its end.
+// heal implements faultDriver. It gives every replica the scenario's limits. A change of timeouts that is in progress
+// runs to completion.
 func (s *settings) heal() {
 	s.healed = true
 	if s.w.scenario.Settings.EveryNanos == 0 {

@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// Timeouts change in two rounds while clients read by lease, and limits at any moment; also with replicas that come and go.
+// Timeouts change in two rounds during lease reads, and limits at any moment, also while replicas crash and restart.
 func TestSettingsChange(t *testing.T) {
 	s := calm()
 	s.ElectionTicks, s.HeartbeatTicks = 30, 3

@@ -5,9 +5,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
-// What comes too late must change nothing: a report that the replica has had already, and an answer to a process that has ended. Most such
-// answers are told by a number that only grows. But the requests for a read index are counted from one again by each process, so an old
-// answer does harm only if it meets a request of the same number. That is rare, so the network sees to it.
+// A response meant for an earlier process must have no effect. Most are recognised by a number that only grows, but
+// each process numbers its ReadIndex requests from one. An old response can therefore do harm only if it meets a
+// request with the same number. That hardly ever happens by chance, so this driver arranges it.
 
 // staleReplies delivers the ReadIndex response for one process to the next process on the same host.
 type staleReplies struct {
@@ -29,7 +29,8 @@ func (s *staleReplies) sawDelivery(h *host, m *core.Message, p *packet) {
 	}
 }
 
-// meetAnswer has the answer to an earlier process arrive now, as a duplicate that was on its way for long.
+// sawSend implements messageObserver. When a process sends its first ReadIndex request, the response to an earlier
+// process arrives, as a long-delayed duplicate.
 func (s *staleReplies) sawSend(h *host, m *core.Message) {
 	w, past := h.w, &s.past[h.index]
 	if m.Kind != core.KindReadIndex || m.ReadIndex.ID.Counter != 1 || len(past.bytes) == 0 || past.incarnation == h.incarnation ||

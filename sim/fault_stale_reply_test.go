@@ -7,13 +7,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// The first request of a process for a read index meets the answer to that of the process before.
+// The first ReadIndex request of a process meets the response that was meant for the previous process.
 func TestAnswersToEarlierProcesses(t *testing.T) {
 	s := Plain()
 	s.Faults = s.Faults.With(FaultStraggle)
 	s.Nemesis.EveryNanos = 1e12
 	s.Traffic.FollowerReads, s.Traffic.RatePerSecond = 0, 1
-	var boots []uint64 // of the processes that are answered
+	var boots []uint64 // the boot numbers in the responses
 	w := newTestWorld(t, &Options{Seed: 1, Scenario: &s, Trace: func(e *TraceEvent) {
 		if e.Kind == TraceDeliver && e.Message.Kind == core.KindReadIndexResponse {
 			boots = append(boots, uint64(e.Message.ReadIndexResponse.ID.Boot))

@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// allTriggers are those that a fault may wait for.
+// allTriggers lists the triggers that a fault may wait for.
 var allTriggers = func() (all [triggerCount - 1]trigger) {
 	for i := range all {
 		all[i] = trigger(i + 1)
@@ -17,15 +17,15 @@ var allTriggers = func() (all [triggerCount - 1]trigger) {
 	return all
 }()
 
-// triggerWait waits for the moment of a trigger.
+// A triggerWait waits for a trigger. Drivers embed it to implement ambusher and writeObserver.
 type triggerWait struct {
 	armed     trigger
 	countdown int
-	pending   bool // the moment has come
-	chosen    int  // the replica at which it has come
+	pending   bool // the trigger has occurred
+	chosen    int  // the replica at which it occurred
 }
 
-// arm draws the moment to wait for.
+// arm draws a trigger from moments, and how many of its occurrences to skip.
 func (a *triggerWait) arm(w *world, st choice.Stream, moments []trigger) {
 	a.armed = moments[w.source.Choose(st, len(moments))]
 	a.countdown = w.source.Choose(st, 8)
@@ -37,8 +37,8 @@ func (a *triggerWait) arm(w *world, st choice.Stream, moments []trigger) {
 // disarm stops waiting.
 func (a *triggerWait) disarm() { a.armed, a.pending = triggerNone, false }
 
-// saw notes that a moment has come at a replica. Nothing is done yet, because the replica
-// is in the middle of a step.
+// saw records that a trigger has occurred at a replica. The driver acts later, because the replica is in the middle of
+// a step.
 func (a *triggerWait) saw(t trigger, h *host) {
 	if a.armed != t {
 		return
@@ -52,7 +52,7 @@ func (a *triggerWait) saw(t trigger, h *host) {
 	a.chosen = h.index
 }
 
-// sawWrite checks whether what a replica writes is the moment waited for.
+// sawWrite checks whether a write is the awaited trigger.
 func (a *triggerWait) sawWrite(h *host, wr *replica.Write) {
 	is := false
 	switch a.armed {
@@ -86,8 +86,7 @@ func (a *triggerWait) sawWrite(h *host, wr *replica.Write) {
 	}
 }
 
-// bringsMembers reports whether a write has a configuration in it; with joint, a joint
-// one.
+// bringsMembers reports whether a write contains a configuration or, if joint is set, a joint configuration.
 func bringsMembers(wr *replica.Write, joint bool) bool {
 	for i := range wr.Entries {
 		if e := &wr.Entries[i]; e.Kind == core.EntryConfiguration {

@@ -7,11 +7,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// heal ends all faults, as far as the scenario allows. From here on links lose nothing
-// and take less than half a heartbeat interval, clocks agree within a tenth, disks and
-// state machines answer within a tick, and all replicas but a minority run. A disk that
-// is slow for the whole run stays slow: the cluster has to recover all the same. Replicas
-// that are left down, and links that are left cut, stay so for good.
+// heal ends all faults, as far as the scenario allows. From then on, links lose nothing and take less than half a
+// heartbeat interval, clocks agree within 10 %, disks and state machines respond within a tick, and a majority of
+// replicas is up. A disk that is slow for the whole run stays slow, and the cluster must recover regardless. Replicas
+// that are left down and links that are left cut stay so permanently.
 func (w *world) heal() {
 	s := w.scenario
 	w.enter(phaseHealed)
@@ -21,17 +20,16 @@ func (w *world) heal() {
 		d.heal()
 	}
 	w.release(w.network.Heal(w.now, latency, nil))
-	w.queue.hasten(eventPacket, w.now+latency) // stragglers too
+	w.queue.hasten(eventPacket, w.now+latency) // including stragglers
 	for i := range w.hosts {
 		w.hosts[i].heal()
 	}
 	w.saveNanos, w.restoreNanos = min(w.saveNanos, s.TickNanos), min(w.restoreNanos, s.TickNanos)
-	w.queue.hasten(eventSave, w.now+w.saveNanos) // those under way too
+	w.queue.hasten(eventSave, w.now+w.saveNanos) // including saves in progress
 	w.startAll()
 	w.leaveCut()
-	// A command may have to wait for two writes of a slow disk, the one under way and its
-	// own, at the leader or at a follower. A client with less patience would never get an
-	// answer.
+	// A command may have to wait for two writes of a slow disk, the one in flight and its own, at the leader or at a
+	// follower. A client with a shorter timeout would never get an answer.
 	w.timeoutNanos = max(min(w.timeoutNanos, 2*electionNanos(s)), 4*s.SlowDisk.SyncNanos)
 	for i := range w.clients {
 		c := &w.clients[i]
@@ -48,8 +46,7 @@ func (w *world) heal() {
 	}
 }
 
-// heal ends the faults of both devices of a host. Work under way takes no longer than any
-// work after it.
+// heal ends the faults of the host's disk and state machine, including their effect on work in progress.
 func (h *host) heal() {
 	w := h.w
 	d, a := &h.disk, &h.applier
@@ -81,8 +78,7 @@ func (w *world) startAll() {
 	if leave > 0 {
 		choice.Shuffle(w.source, w.stream("leave-down", 0, 0), order)
 	}
-	// After changes of members, a minority of the machines may be more than a minority of
-	// the voters.
+	// After membership changes, a minority of the machines may be a majority of the voters.
 	standings := w.checker.Standings()
 	for _, i := range order {
 		standings[i].Up = !w.hosts[i].out && !w.hosts[i].lost
@@ -102,8 +98,7 @@ func (w *world) startAll() {
 	}
 }
 
-// leaveCut leaves some links cut for good, if the scenario says so and the cluster can
-// still make progress.
+// leaveCut cuts some links permanently, if the scenario asks for it and the cluster can still make progress.
 func (w *world) leaveCut() {
 	n := len(w.hosts)
 	w.links = check.AllLinks(n)
@@ -126,5 +121,5 @@ func (w *world) leaveCut() {
 	}
 	w.links = l
 	w.network.Partition(m)
-	w.publish(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true, Detail: show.Links(m) + ", for good"})
+	w.publish(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true, Detail: show.Links(m) + ", permanently"})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// newTestWorld is a world as Run makes it, before anything has happened.
+// newTestWorld returns a world as Run builds it, before its first event.
 func newTestWorld(t *testing.T, o *Options) *world {
 	t.Helper()
 	w := &world{options: o, result: &Result{Seed: o.Seed}}
@@ -15,7 +15,7 @@ func newTestWorld(t *testing.T, o *Options) *world {
 	return w
 }
 
-// quietWorld is a world without faults, some time after its start.
+// quietWorld returns a fault-free world that has run for a second, and its trace.
 func quietWorld(t *testing.T, seed uint64, change func(*Scenario)) (*world, *[]TraceEvent) {
 	t.Helper()
 	s := Bench()
@@ -36,8 +36,7 @@ func quietWorld(t *testing.T, seed uint64, change func(*Scenario)) (*world, *[]T
 	return w, &events
 }
 
-// calm is a scenario in which nothing goes wrong but for what the operator
-// does, and the operator asks for these.
+// calm returns a fault-free scenario in which the operator sends the given kinds of request.
 func calm(kinds ...plan.Request) Scenario {
 	s := Bench()
 	s.Faults = 0
@@ -50,8 +49,8 @@ func calm(kinds ...plan.Request) Scenario {
 	return s
 }
 
-// passes runs a scenario with a few seeds, wants these marks of all runs
-// together, and returns all of them.
+// passes runs a scenario with a few seeds, checks that together they reach the wanted coverage marks, and returns all
+// their marks.
 func passes(t *testing.T, s Scenario, want ...check.Mark) (marks check.Marks) {
 	t.Helper()
 	for seed := range uint64(6) {

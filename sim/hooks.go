@@ -100,26 +100,26 @@ func (f *faultDrivers) handleError(h *host, op failedOp, err error) bool {
 	return slices.ContainsFunc(f.errors, func(d errorHandler) bool { return d.handleError(h, op, err) })
 }
 
-// trigger is a moment at which a fault does the most harm.
+// A trigger is a moment at which a fault or a request does the most harm.
 type trigger uint8
 
 const (
 	triggerNone       trigger = iota
-	triggerProposal           // a replica got a client's command
-	triggerEntries            // a replica writes entries that it was sent
+	triggerProposal           // a replica accepted a client's command
+	triggerEntries            // a follower writes entries
 	triggerVote               // a replica writes a vote
 	triggerCandidate          // a replica became a candidate
 	triggerLeader             // a replica became the leader
 	triggerTruncate           // a replica replaces the end of its log
-	triggerChunk              // a replica writes a piece of a snapshot
-	triggerInstall            // a replica writes the last piece of a snapshot
+	triggerChunk              // a replica writes a chunk of a snapshot
+	triggerInstall            // a replica writes the last chunk of a snapshot
 	triggerPublish            // a replica publishes a snapshot of its own
-	triggerUnsynced           // a majority has writes that are not synced
+	triggerUnsynced           // a majority has unsynced writes
 	triggerMembers            // a replica writes a configuration
 	triggerJoint              // a replica writes a joint configuration
 	triggerCommitted          // a leader has committed a configuration
 	triggerTransfer           // a leader begins a transfer
-	triggerTimeoutNow         // a leader tells the target of a transfer to campaign
+	triggerTimeoutNow         // a leader sends TimeoutNow
 	triggerCount
 )
 

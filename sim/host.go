@@ -16,8 +16,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
 )
 
-// host is one machine of the cluster: a disk that survives, and a process that
-// may not, with the replica in it. It is the replica's Host.
+// A host is one machine of the cluster: a disk, which survives crashes, and a process that runs the replica. It
+// implements replica.Host.
 type host struct {
 	w     *world
 	index int
@@ -25,72 +25,72 @@ type host struct {
 
 	clock    simclock.Clock
 	jitter   choice.Stream
-	timeouts uint64 // random numbers of election timeouts, so far
+	timeouts uint64 // counts the random election timeouts drawn so far
 	disk     disk
-	applier  device // on which the state machine works
+	applier  device // runs the tasks of the state machine
 
-	// incarnation counts the processes; an event for an earlier process is ignored.
+	// incarnation changes whenever a process starts or stops. Events for an earlier incarnation are ignored.
 	incarnation uint32
-	// timer counts the plans for the next tick; the event of an earlier plan is ignored.
+	// timer changes whenever the next tick is rescheduled. Tick events with an earlier value are ignored.
 	timer uint32
-	wakes uint64     // when that is
+	wakes uint64     // when the next tick event is due
 	down  downReason // why the last process ended
-	kept  kept       // what that process left to the next
+	kept  kept       // the state machine that the last process left to the next
 
-	retired   bool // it was taken away for good
-	out       bool // its disk is gone, or no process may start on it
-	lost      bool // it has started on a disk that has forgotten what it promised
-	torn      bool // its disk has lost entries, and knew it
-	joined    bool // it knows of a configuration that it is a member of
+	retired   bool // the machine was decommissioned
+	out       bool // no process may start, because the disk is lost
+	lost      bool // a process has started on a disk that was wiped or rolled back
+	torn      bool // the disk has lost entries, and the log has detected it
+	joined    bool // the replica has seen a configuration that includes it
 	addresses addresses
 	monitor   hostMonitor
 
 	process
 }
 
-// process is the state that ends with the process on a host. The next start replaces all
-// of it; until then it shows how things were at the end.
+// process is the state of a host that ends with its process. The next start replaces all of it; until then it shows the
+// state at the time of the exit.
 type process struct {
-	replica *replica.Replica // nil: the process is down
-	layer   *layer           // in front of this host, or nil
+	replica *replica.Replica // nil while the process is down
+	layer   *layer           // the user's layer, or nil
 	machine tracedMachine
 	writes  writes
 	work    work
 
 	paused  bool
-	waiting []event // what came while it was paused, in order
+	waiting []event // the events that arrived during the pause, in order
 
-	batch []core.Proposal // gathered, for eventBatch
+	batch []core.Proposal // proposals waiting for eventBatch
 	one   [1]core.Proposal
 
-	// As last seen: the replica's role, its latest configuration, whether it knows that
-	// this is committed, and the target of its transfer.
+	// The replica's state at the end of its last turn: its role, its latest configuration, whether it knows that
+	// configuration to be committed, and the target of its leadership transfer.
 	role          role
 	configuration core.EntryID
 	committed     bool
 	successor     core.ReplicaID
-	members       core.Configuration // the same, with addresses
-	callers       uint64             // the replicas from which it has a connection, as bits by position
+	members       core.Configuration // the configuration that the replica last reported
+	callers       uint64             // the peers that have opened a connection to this process, as a bit set
 
-	resigned   bool // it was asked to resign
-	unsendable bool // its snapshot cannot be read when a peer needs it
-	proposing  bool // the replica is being given proposals
-	lingers    bool // the replica has halted, and the process goes on for a moment
-	// stalled is zero until its disk is reported as stalled, and then 1 + the last entry that was durable.
+	resigned   bool // the replica was asked to resign
+	unsendable bool // reading the snapshot for a peer fails
+	proposing  bool // a call to ProposeBatch is in progress
+	lingers    bool // the replica has halted, and the process has not exited yet
+	// stalled is zero until the replica reports its disk as stalled, and then 1 + the last durable index.
 	stalled    core.Index
 	begun      uint64 // the host's ticks when the process started
 	configured configured
 	slept      bool // the process sleeps until the deadline that its replica has reported
 }
 
-// role is a replica's role as others see it.
+// A role is a replica's role, term and leader.
 type role struct {
 	role   core.Role
 	term   core.Term
 	leader core.ReplicaID
 }
 
-// downReason is why a process ended.
+// A downReason says why a process ended.
 type downReason uint8
 
 const (
@@ -103,8 +103,8 @@ const (
 
 var downNames = [...]string{"not started", "crash", "power loss", "shut down", "taken away"}
 
-// newHosts makes the machines with empty disks, and starts none. Spare replicas have no
-// configuration, and are not installed before the operator adds them.
+// newHosts creates the hosts with empty disks, without starting them. Spares have no configuration, and are not
+// installed until the operator adds them.
 func (w *world) newHosts() {
 	s := w.scenario
 	founding := w.founding()
@@ -139,8 +139,8 @@ func (h *host) config() core.Config {
 	}
 }
 
-// start starts a process on what the disk holds. It does nothing if one runs already, or
-// if the machine must stay down.
+// start starts a process from the contents of the disk. It does nothing if a process is running or the host must stay
+// down.
 func (h *host) start() {
 	w := h.w
 	if h.replica != nil || h.retired || h.out {
@@ -172,12 +172,12 @@ func (h *host) start() {
 	}
 	h.replica, h.members = r, r.Core().Configuration()
 	w.viewChanged = true
-	// No ticks are owed for the time during which the process was down.
+	// The new process gets no ticks for the time that the host was down.
 	h.clock.Deliver(h.clock.Pending(w.now))
 	h.begun = h.clock.Delivered
 	h.planTick()
 	s := r.Core().Status()
-	if s.DurableTerm < s.Term { // it waits for a write from its first tick on, however late that comes
+	if s.DurableTerm < s.Term { // it waits for a write from its first tick on, however late that tick comes
 		h.writes.busyTicksMax = never
 	}
 	w.emit(TraceStart, h.index, uint64(h.incarnation), uint64(s.Last.Index), uint64(s.Term), uint64(s.Snapshot.Index))
@@ -200,7 +200,7 @@ func (w *world) restart(who int, incarnation uint32) {
 	}
 }
 
-// stop ends the process. What it has appended and not synced may be lost, and more likely so if power is lost too.
+// stop ends the process. Writes that were appended but not synced may be lost, especially in a power loss.
 func (h *host) stop(why downReason) {
 	w := h.w
 	if h.replica == nil {
@@ -236,8 +236,7 @@ func (h *host) stop(why downReason) {
 	w.emit(TraceDown, h.index, uint64(why), lost, 0, 0)
 }
 
-// pause stops the process for a while, as a debugger or a long garbage collection does.
-// Its disk and its clock go on.
+// pause suspends the process, as a debugger or a long garbage collection does. Its disk and clock keep running.
 func (h *host) pause() {
 	if h.replica == nil || h.paused {
 		return
@@ -247,8 +246,7 @@ func (h *host) pause() {
 	h.w.emit(TracePause, h.index, 1, 0, 0, 0)
 }
 
-// resume lets the process go on. It gets all owed ticks at once, and then everything that
-// arrived in the meantime.
+// resume ends a pause. The replica gets all missed ticks at once, and then everything that arrived in the meantime.
 func (h *host) resume() {
 	if !h.paused {
 		return
@@ -266,21 +264,21 @@ func (h *host) resume() {
 	w.noteRole(h)
 }
 
-// setRate changes how fast the clock goes.
+// setRate changes the rate of the clock.
 func (h *host) setRate(rate uint64) {
 	h.clock.SetRate(h.w.now, rate)
 	h.w.monitor.clockChanged(0)
 	h.planTick()
 }
 
-// jump puts the clock forward.
+// jump advances the clock.
 func (h *host) jump(nanos uint64) {
 	h.clock.Jump(h.w.now, nanos)
 	h.w.monitor.clockChanged(nanos)
 	h.planTick()
 }
 
-// planTick schedules the next tick, and cancels the previous plan.
+// planTick schedules the next tick event, and cancels the previous one.
 func (h *host) planTick() {
 	h.timer++
 	if h.replica != nil && !h.paused && h.clock.Next != never {
@@ -315,7 +313,7 @@ func (h *host) admit(e *event) bool {
 	return true
 }
 
-// tickOwed delivers the ticks that the clock owes, before anything else.
+// deliverDueTicks delivers the ticks that have passed. It is called before any other input.
 func (h *host) deliverDueTicks() {
 	if h.w.now >= h.clock.Next {
 		h.deliverTicks()
@@ -345,13 +343,14 @@ func (h *host) deliverTicks() {
 	h.monitor.passTicks(n, jitter, brought)
 }
 
-// drawJitter draws the random number of an election timeout. The benign choice is a
-// number of the replica's own, and a new one each time. If it stayed the same, two voters
-// with equal timeouts and equal links would campaign together forever; and there may be
-// more replicas than ticks in a timeout, so they cannot all have different ones. A healed
-// cluster always gets the benign choice: a protocol that owes its progress to chance can
-// be held to a bound only if no choice is made against it, and a fuzzer's input goes on
-// after the heal.
+// drawJitter draws the random number for an election timeout.
+//
+// The benign choice yields a number that is specific to the replica and different each time. If it were constant, two
+// voters with equal timeouts and equal links would split the vote forever; and there may be more replicas than ticks in
+// a timeout, so they cannot all have distinct constants.
+//
+// A healed cluster always gets the benign choice. A protocol whose progress depends on chance can be held to a time
+// bound only if the choices are not adversarial, and a fuzzer's input continues after healing.
 func (h *host) drawJitter() uint32 {
 	h.timeouts++
 	own := uint32(digest.Finish(digest.Word(digest.Word(0, uint64(h.index)), h.timeouts)))
@@ -368,9 +367,9 @@ func (h *host) drawJitter() uint32 {
 func (h *host) dispatch(e *event) {
 	switch e.kind {
 	case eventTick:
-		// The tick itself has been delivered with those owed.
+		// deliverDueTicks has already delivered the tick.
 		if h.w.scenario.Sleepy {
-			h.wakes = 0 // see sleep
+			h.wakes = 0 // makes sleep schedule the next one
 		} else if h.clock.Next != never {
 			h.w.queue.push(max(h.clock.Next, h.w.now), eventTick, e.who, e.arg)
 		}
@@ -407,8 +406,8 @@ func (h *host) dispatch(e *event) {
 	}
 }
 
-// drain does all work of the replica that takes no time, until none is left, and starts
-// the work that takes time. The replica is never called from within one of its own calls.
+// drain does all of the replica's work that takes no virtual time, and starts the work that does. It ensures that the
+// replica is never re-entered from one of its own calls.
 func (h *host) drain() {
 	for h.replica != nil && h.w.failure == nil {
 		switch {
@@ -433,7 +432,7 @@ func (h *host) drain() {
 	}
 }
 
-// noteRole notes what has changed about a replica's role, configuration and transfer.
+// noteRole records changes in a replica's role, configuration and transfer at the end of its turn.
 func (w *world) noteRole(h *host) {
 	if h.replica == nil {
 		return
@@ -472,7 +471,7 @@ func (r role) electedSince(before role) bool {
 	return r.role == core.RoleLeader && (before.role != core.RoleLeader || before.term != r.term)
 }
 
-// noteMembers notes how far a change or a transfer has come.
+// noteMembers records the progress of a membership change or a transfer, and announces their triggers.
 func (h *host) noteMembers(s *core.SoftState) {
 	committed := s.Commit >= s.Configuration.Index
 	if committed && s.Role == core.RoleLeader && (!h.committed || s.Configuration.Index > h.configuration.Index) {
@@ -588,7 +587,7 @@ func (h *host) Event(e core.Event) {
 // SaveFailed implements replica.Host.
 func (h *host) SaveFailed(error, uint64) { h.w.mark(check.MarkSaveFailed) }
 
-// bitsOf returns a set of replicas as bits by position.
+// bitsOf converts replica IDs to a bit set by position.
 func bitsOf(set []core.ReplicaID) (b uint64) {
 	for _, id := range set {
 		b |= 1 << (id - 1)
@@ -603,16 +602,17 @@ func (h *host) failIf(p check.Property, err error) {
 	}
 }
 
-// timing is what all replicas have in common, except during a change.
+// A timing is a pair of timeouts, in ticks. All replicas have the same one, except during a change.
 type timing struct{ election, heartbeat uint32 }
 
-// configured is the timeouts that a replica knows, by what it was told.
+// configured holds the timeouts that a replica was last given, and those that it knows all replicas to have.
 type configured struct{ own, agreed timing }
 
-// diskStalled reports whether the replica has reported that its disk is stalled, and nothing in its log has become durable since.
+// diskStalled reports whether the replica has reported that its disk is stalled, and nothing in its log has become
+// durable since.
 func (h *host) diskStalled() bool { return h.stalled == 1+h.replica.Core().Status().Persisted }
 
-// nextWake returns when the process next does something by itself: with each tick, or only when its replica has something to do.
+// nextWake returns when the process next wakes by itself: at the next tick, or at its replica's deadline.
 func (h *host) nextWake() uint64 {
 	if !h.sleeps() {
 		return h.clock.Next
@@ -620,12 +620,13 @@ func (h *host) nextWake() uint64 {
 	return h.clock.Due(max(uint64(h.replica.NextDeadline()), 1))
 }
 
-// sleeps reports whether the process leaves it to its replica when it wakes. If its disk is full, it looks for room with each tick.
+// sleeps reports whether the process sleeps until its replica's deadline. With a full disk, it wakes on each tick to
+// retry its writes.
 func (h *host) sleeps() bool {
 	return h.w.scenario.Sleepy && len(h.writes.waiting) == 0 && (h.disk.log == nil || h.disk.log.Files.Room == 0)
 }
 
-// sleep plans anew if the replica has another deadline after an event than before.
+// sleep reschedules the next tick if an event has changed the replica's deadline.
 func (h *host) sleep() {
 	h.monitor.sleeping()
 	if h.replica != nil && !h.paused && h.nextWake() != h.wakes {
@@ -644,8 +645,7 @@ func (w *world) drift(i int) uint64 {
 	}
 	st := w.stream("drift", i, 0)
 	if w.scenario.LeaseDriftPPM != 0 && w.source.Chance(w.stream("drift/most", i, 0), 1, 2) {
-		// Reads by lease rely on the bound on drift, so half of these clocks go to its
-		// limit.
+		// Lease reads rely on the drift bound, so half of these clocks run exactly at it.
 		if w.source.Chance(st, 1, 2) {
 			return plan.ClockExact - ppm
 		}

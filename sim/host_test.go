@@ -10,8 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// A paused process hears nothing; when it goes on, it first learns of all the
-// time that has passed, as one tick, and then of all that came meanwhile.
+// A paused process receives nothing. When it resumes, it first gets all missed ticks in one call, and then everything
+// that arrived meanwhile.
 func TestPauseOwesOneTick(t *testing.T) {
 	w, events := quietWorld(t, 1, nil)
 	h := &w.hosts[w.leader()]
@@ -48,7 +48,7 @@ func TestPauseOwesOneTick(t *testing.T) {
 	}
 }
 
-// The ticks that a clock owes come before anything else.
+// Pending ticks are delivered before any other input.
 func TestTicksComeFirst(t *testing.T) {
 	w, events := quietWorld(t, 2, nil)
 	h := &w.hosts[0]
@@ -63,8 +63,7 @@ func TestTicksComeFirst(t *testing.T) {
 	}
 }
 
-// What a process had synced is there when it starts again, after a crash as after a power loss. What
-// it was about to sync may be there or not.
+// Synced writes survive a crash and a power loss. Unsynced ones may or may not.
 func TestRestartFindsTheDisk(t *testing.T) {
 	for _, why := range []downReason{downCrash, downPower} {
 		kept, lost := 0, 0
@@ -98,8 +97,7 @@ func TestRestartFindsTheDisk(t *testing.T) {
 	}
 }
 
-// Answers of a process that is gone reach nobody, and requests to it are not
-// answered by the next one.
+// The requests of a process end with it; the next process does not answer them.
 func TestRequestsDieWithTheProcess(t *testing.T) {
 	w, _ := quietWorld(t, 3, func(s *Scenario) { s.Disk.BaseNanos = 20e6 })
 	h := &w.hosts[w.leader()]
@@ -120,7 +118,7 @@ func TestRequestsDieWithTheProcess(t *testing.T) {
 	}
 }
 
-// with counts the requests that a replica has and has not answered.
+// with counts the unanswered requests at a host.
 func (r *requests) with(host int) int {
 	n := 0
 	for i := range r.slots {
@@ -162,8 +160,8 @@ func TestWithoutFaults(t *testing.T) {
 	}
 }
 
-// A history that its points prove is not in doubt because a search that does
-// without them takes too long; the result says so.
+// A history that its log positions prove linearizable passes even if the exhaustive search gives up, and the result
+// reports that.
 func TestSecondJudgeGivesUp(t *testing.T) {
 	cut := 0
 	for seed := uint64(1); seed <= 40 && (cut == 0 || !testing.Short()); seed++ {
@@ -183,7 +181,7 @@ func TestSecondJudgeGivesUp(t *testing.T) {
 	}
 }
 
-// Every event has a text and a form in JSON, with the same words in both.
+// Every trace event has a text form and a JSON form, with the same fields.
 func TestTraceIsReadable(t *testing.T) {
 	seen := map[TraceKind]bool{}
 	for seed := range uint64(6) {

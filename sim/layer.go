@@ -9,38 +9,38 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// Layer is the part of somebody's own replica.Host that Options.Host puts between a replica and
-// the simulator: what it does with the duties that the replica gives it. It gets the calls of the
-// replica, and passes them on to next, at once or in Flush. The other half of a Host, when a tick, a
-// message, a completed write or a finished task comes to the replica, is what the seed decides.
+// A Layer is the part of your own replica.Host that handles the replica's output. [Options.Host] inserts it between a
+// replica and the simulator: it receives the replica's calls, and passes them on to next, either at once or in Flush.
+// The simulator remains responsible for the input, that is, for when ticks, messages, completed writes and finished
+// tasks reach the replica.
 //
-// Every write, task and answer is passed on once, by the end of the turn, and writes in their order.
-// Messages may be left out, as they may be lost, but not changed, nor kept for a later turn.
+// A layer must pass on every write, task and answer exactly once by the end of the turn, and the writes in order. It
+// may drop messages, as a network may, but must not change them or keep them for a later turn. Otherwise the run fails
+// with [PropertyDuties].
 //
-// A layer ends with its process. It has one thread and no clock: it must call next from within its
-// own calls, and use no goroutines. If one layer wraps another, it has to call the Flush of the other.
+// A layer ends with its process. It must call next only from within its own methods, and must not use goroutines or a
+// clock. A layer that wraps another must call the other's Flush.
 type Layer interface {
 	replica.Host
-	// Flush ends a turn: the replica has nothing more to do for now. A Host without Flush is a layer
-	// too, and passes on everything at once.
+	// Flush is called at the end of a turn, when the replica has nothing more to do. A replica.Host without Flush can
+	// also serve as a layer, if it passes on every call at once.
 	Flush()
 }
 
-// layer is a user's Host in front of a host. It knows what the replica has asked for, and what was
-// passed on.
+// layer wraps a user's Host, and counts the calls that the replica makes to it.
 type layer struct {
 	replica.Host // the user's
 	h            *host
-	flush        func() // or nil
+	flush        func() // nil if the user's Host has no Flush
 	asked        duties
 	passed       duties
-	sent         map[uint64]bool // digests of the replica's messages of this turn
+	sent         map[uint64]bool // digests of the messages that the replica has sent in this turn
 	bytes        []byte
 }
 
 type duties struct{ writes, tasks, answers int }
 
-// layered returns the Host that a new process gets: h, or the user's layer in front of it.
+// layered returns the Host for a new process: the monitor, or the user's layer in front of it.
 func (h *host) layered() replica.Host {
 	if h.w.options.Host == nil {
 		return h.monitor
@@ -56,7 +56,7 @@ func (h *host) layered() replica.Host {
 	return h.layer
 }
 
-// Send implements replica.Host. The replica is judged by what it sends, not by what becomes of it.
+// Send implements replica.Host. The replica is checked by what it sends, not by what the layer passes on.
 func (l *layer) Send(m *core.Message) {
 	l.h.monitor.sentToLayer(m)
 	l.sent[l.digest(m)] = true
@@ -123,7 +123,7 @@ func (o layerOutput) Answer(a *replica.Answer) {
 	o.Host.Answer(a)
 }
 
-// endTurn has the layer pass on what it keeps, and reports whether that has made work.
+// endTurn flushes the layer, and reports whether that passed anything on.
 func (h *host) endTurn() bool {
 	l := h.layer
 	if l == nil || l.flush == nil {
@@ -134,7 +134,7 @@ func (h *host) endTurn() bool {
 	return l.passed != before
 }
 
-// checkTurn checks that the layer has kept nothing.
+// checkTurn checks that the layer has passed everything on.
 func (h *host) checkTurn() {
 	l := h.layer
 	clear(l.sent)

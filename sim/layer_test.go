@@ -7,8 +7,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// gatherer is the sending half of a Host with an event loop: it gathers what the replica wants,
-// and passes it on at the end of the turn, writes first. fault is what it does wrong.
+// A gatherer is the output half of a Host with an event loop. It batches the replica's calls, and passes them on at the
+// end of the turn, writes first. fault names a bug to simulate.
 type gatherer struct {
 	replica.Host
 	fault    string
@@ -58,7 +58,7 @@ func (g *gatherer) Flush() {
 	g.writes, g.messages = g.writes[:0], g.messages[:0]
 }
 
-// A part of somebody's own Host runs in the simulator, which finds what it does wrong.
+// A user's layer runs in the simulator, which detects its bugs.
 func TestOwnHost(t *testing.T) {
 	for _, tt := range []struct{ fault, want string }{
 		{"", ""},

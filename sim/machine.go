@@ -10,20 +10,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// tracedMachine is a state machine whose work the world observes.
+// A tracedMachine wraps the workload's state machine, so that the simulator can observe its work and make it fail.
 type tracedMachine struct {
 	h       *host
 	machine replica.StateMachine
-	applied core.EntryID // the last entry, at the end of the last task
-	// restored is 1 + the position in world.restored of the snapshot that its state began
-	// with; zero: it began as a new state machine.
+	applied core.EntryID // the last entry of the last finished task
+	// restored is 1 + the position in world.restored of the snapshot that the state came from, or zero if the state
+	// machine started empty.
 	restored  int32
-	task      *replica.Task // being run
-	at        int           // of its entries, the next one to be applied
+	task      *replica.Task // the task in progress, or nil
+	at        int           // the position in task.Entries of the next entry to apply
 	replies   replies
-	snapshots int  // that are not closed
-	failing   bool // with the next task that changes or reads the state
-	broken    bool // it has failed
+	snapshots int  // counts the snapshots that have not been closed
+	failing   bool // the next apply or query task will fail
+	broken    bool // a task has failed
 }
 
 // failingMachine is a state machine that has just failed.
@@ -34,7 +34,7 @@ var errMachine = errors.New("sim: the state machine has failed")
 // Err implements replica.Fallible.
 func (failingMachine) Err() error { return errMachine }
 
-// renew starts over with a new state machine. It reports false if the workload has none.
+// renew replaces the state machine with an empty one. It reports false if the workload returns nil.
 func (m *tracedMachine) renew() bool {
 	w := m.h.w
 	m.machine, m.applied, m.restored = w.workload.Machine(), core.EntryID{}, 0
@@ -65,10 +65,10 @@ func (m *tracedMachine) Query(query, reply []byte) []byte {
 // Digest implements replica.StateMachine.
 func (m *tracedMachine) Digest() uint64 { return m.machine.Digest() }
 
-// kept is the state machine of a process that has ended, if it keeps its state
-// itself. The next process goes on with it.
+// kept is the state machine of a process that has ended, in a scenario with KeepsState. The next process resumes with
+// it.
 type kept struct {
-	machine replica.StateMachine // nil: none
+	machine replica.StateMachine // nil if there is none
 	applied core.EntryID
 	// restored is tracedMachine.restored.
 	restored int32
@@ -90,7 +90,7 @@ func (h *host) startTask() bool {
 	return false
 }
 
-// runTask runs the first task and reports it.
+// runTask runs the first task, and reports its completion to the replica.
 func (h *host) runTask() {
 	t := h.work.tasks[0]
 	h.work.tasks = slices.Delete(h.work.tasks, 0, 1)
@@ -122,7 +122,7 @@ func (h *host) runTask() {
 	h.replica.Applied(t)
 	switch {
 	case err == nil || h.lingers:
-	case kind == replica.TaskRestore && h.disk.unreadable: // or it has halted for another reason
+	case kind == replica.TaskRestore && h.disk.unreadable: // otherwise the replica has halted for another reason
 		h.disk.unreadable = false
 		h.w.faults.handleError(h, failedRestore, err)
 	case fails:
@@ -144,12 +144,12 @@ func (h *host) traceTask(t *replica.Task) {
 
 // work is the pending work of a state machine.
 type work struct {
-	tasks []*replica.Task // to be done in order; the first may be under way
-	busy  bool            // the first one ends with an event
-	saves []*replica.Task // snapshots being saved, beside the others
+	tasks []*replica.Task // run in order; the first may be in progress
+	busy  bool            // an eventTask is scheduled for the first task
+	saves []*replica.Task // snapshot saves, which run concurrently with tasks
 }
 
-// Due implements replica.Timed, for a state machine that does.
+// Due implements replica.Timed, if the workload's state machine does.
 func (m *tracedMachine) Due() (time uint64, command []byte) {
 	if timed, ok := m.machine.(replica.Timed); ok {
 		time, command = timed.Due()
@@ -166,30 +166,29 @@ type restored struct {
 	snapshot core.EntryID
 }
 
-// noteRestored records that the state machine has begun anew from a snapshot.
+// noteRestored records that the state machine has been restored from a snapshot.
 func (m *tracedMachine) noteRestored(snapshot core.EntryID) {
 	w := m.h.w
 	w.restored = append(w.restored, restored{w.now, snapshot})
 	m.restored = int32(len(w.restored))
 }
 
-// A state machine appends its reply to those of others (replica.StateMachine). If it
-// returns a slice of its own, or writes over what it was given, it garbles the other
-// replies, and the failure would look like one of the protocol. So the simulator does not
-// give it other replies to append to, but bytes that no reply begins with, and notices
-// when they are gone.
+// A state machine must append its reply to the buffer that it is given (see replica.StateMachine). If it returns
+// another slice or overwrites the buffer, it corrupts the replies of other commands, which would look like a protocol
+// bug. So the simulator passes it a buffer with a sentinel instead of other replies, and checks the sentinel
+// afterwards.
 
-// givenBytes is what a state machine has to append to.
+// givenBytes is the sentinel.
 const givenBytes = "\xa5\x5agiven\xa5"
 
-// replyRoom is the room for a reply at first. Only for a reply that fits can taken tell
-// whether it was appended in place.
+// replyCapacity is the initial capacity for a reply. Only if the reply fits can taken tell whether it was appended in
+// place.
 const replyCapacity = 512
 
-// replies gives a state machine an array of its own to append to.
+// replies holds the buffer that a state machine appends to.
 type replies struct{ array []byte }
 
-// given returns what a state machine is to append to.
+// given returns the buffer, with the sentinel in it.
 func (r *replies) given() []byte {
 	if r.array == nil {
 		r.array = make([]byte, 0, len(givenBytes)+replyCapacity)
@@ -197,22 +196,21 @@ func (r *replies) given() []byte {
 	return append(r.array[:0], givenBytes...)
 }
 
-// taken returns the reply in what the state machine returned, or says what is wrong with
-// that.
+// taken extracts the reply from what the state machine returned, or says what is wrong with it.
 func (r *replies) taken(got []byte) (reply []byte, wrong string) {
 	switch {
 	case !bytes.HasPrefix(got, []byte(givenBytes)):
 		return nil, fmt.Sprintf("was given %q to append to, and returned %.64q, which does not begin with that", givenBytes, got)
-	case len(got) > cap(r.array): // there was no room: next time there is
+	case len(got) > cap(r.array): // the reply did not fit; the next one will
 		r.array = make([]byte, 0, 2*len(got))
 	case &got[0] != &r.array[:1][0]:
-		return nil, "returned a slice of its own, although the slice it was given had room for the reply"
+		return nil, "returned a slice of its own, although the slice it was given had capacity for the reply"
 	}
 	return got[len(givenBytes):], ""
 }
 
-// appended returns reply with what the state machine has appended, according to its
-// result got. If got is wrong, the run ends with a failure that names the state machine.
+// appended appends to reply what the state machine has appended in got. If got is wrong, it fails the run with a
+// message that names the state machine.
 func (m *tracedMachine) appended(method string, reply, got []byte) []byte {
 	own, wrong := m.replies.taken(got)
 	if wrong != "" {

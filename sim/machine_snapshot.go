@@ -9,8 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
-// Snapshot implements replica.StateMachine. Those of two replicas in the same state differ, as they may: the chunks of
-// one must not be mixed with those of the other.
+// Snapshot implements replica.StateMachine. Two replicas in the same state produce different bytes, which is allowed,
+// and exposes a replica that mixes chunks from different senders.
 func (m *tracedMachine) Snapshot() io.WriterTo {
 	own := m.machine.Snapshot()
 	s := own
@@ -49,7 +49,8 @@ func (m *tracedMachine) Restore(r io.Reader) error {
 	return m.machine.Restore(r)
 }
 
-// closing is a snapshot that has to be closed, and then closes the state machine's own, if that has to be.
+// closing wraps a snapshot to count whether it is closed. It also closes the state machine's own snapshot, if that is
+// an io.Closer.
 type closing struct {
 	io.WriterTo
 	own     io.WriterTo
@@ -65,7 +66,7 @@ func (s closing) Close() error {
 	return nil
 }
 
-// named is a snapshot with the name of its replica in front: those of the same state need not have the same bytes.
+// named prefixes a snapshot with the position of its replica.
 type named struct {
 	io.WriterTo
 	name byte
@@ -80,8 +81,8 @@ func (s named) WriteTo(w io.Writer) (int64, error) {
 	return 1 + n, err
 }
 
-// elsewhere is a snapshot without bytes. A state machine may have its state at a place that all replicas share, and then the position of
-// a snapshot says which state it is. With Scenario.StateElsewhere the world is that place.
+// An externalSnapshot writes no bytes. It models a state machine whose state is in a store that all replicas share, so
+// that a snapshot's position alone identifies the state. With Scenario.StateElsewhere, world.states is that store.
 type externalSnapshot struct {
 	w     *world
 	at    core.EntryID
@@ -99,7 +100,7 @@ func (e externalSnapshot) WriteTo(io.Writer) (int64, error) {
 // hugeBytes is the size from which a snapshot counts as huge.
 const hugeBytes = 64 << 10
 
-// huge is a snapshot that is filled up to a multiple of so many bytes, with meaningless ones in front. Their number comes first.
+// huge pads a snapshot at the front to a multiple of bytes. The first eight bytes give the length of the padding.
 type huge struct {
 	io.WriterTo
 	w     *world
@@ -123,10 +124,10 @@ func (s huge) WriteTo(w io.Writer) (int64, error) {
 	return all, nil
 }
 
-// noiseBytes is how many bytes of a huge snapshot cannot be compressed.
+// noiseBytes is the number of incompressible bytes in a huge snapshot.
 const noiseBytes = 256 << 10
 
-// filler returns n bytes that nobody may change: noise, and then zeros.
+// filler returns n bytes of padding: noise, followed by zeros. The caller must not modify them.
 func (w *world) filler(n uint64) []byte {
 	if uint64(len(w.padding)) < n {
 		w.padding = make([]byte, n)

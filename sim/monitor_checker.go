@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// checkerWorld is the world as the checker sees it.
+// checkerWorld implements the interface through which package check sees the cluster.
 type checkerWorld struct{ w *clusterMonitor }
 
 func (v checkerWorld) Fail(i int, p check.Property, detail string) {
@@ -42,7 +42,7 @@ func (v checkerWorld) HeartbeatTicks() uint32 {
 
 func (v checkerWorld) LeaseDrift() (ppm uint32, ok bool) {
 	w, s := v.w, v.w.scenario
-	// A lease looks back as far as an election timeout. Once the faults have ended for longer, clocks go as they should.
+	// A lease reaches back at most one election timeout, so the drift bound holds again soon after the faults end.
 	right := s.Faults&scenario.ClockFaults == 0 || w.phase == phaseHealed && w.now > w.recovery.HealedAt+2*electionNanos(s)
 	return cmp.Or(s.LeaseDriftPPM, plan.TrueDriftPPM(s.DriftPPM)), right && len(s.Rates) == 0
 }

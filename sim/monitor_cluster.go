@@ -83,8 +83,8 @@ func (cm *clusterMonitor) finish() {
 	}
 }
 
-// recount has each replica, and each state machine that can, compare what it counts with what there is: a count that is off by a little
-// with each request stops a cluster only after a long time.
+// checkCounters has each replica, and each state machine that can, compare its counters with its actual contents. A
+// counter that is slightly off with each request would otherwise stall a cluster only after a long time.
 func (cm *clusterMonitor) checkCounters() {
 	for i := range cm.hosts {
 		h := &cm.hosts[i]
@@ -101,10 +101,11 @@ func (cm *clusterMonitor) checkCounters() {
 	}
 }
 
-// drilled is what has come of a drill: who was told of the address that a member was given, and whether a barrier was passed.
+// drilled records the progress of a drill: which replicas have reported the new address of member id, and whether a
+// barrier was passed.
 type drilled struct {
 	id          core.ReplicaID
 	address     string
-	announcedTo uint64 // replicas, as bits
+	announcedTo uint64 // a bit set of replicas
 	passed      bool
 }

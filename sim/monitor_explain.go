@@ -9,10 +9,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// Which replica gave an answer, and from which state. A history of clients does not say
-// so, and it is the first question about a wrong answer.
+// This file explains failures. The first questions about a wrong answer are which replica gave it and from which state,
+// and the clients' history does not say.
 
-// noteOrigin records where the answer to an operation came from.
+// returned records where the answer to an operation came from.
 func (cm *clusterMonitor) returned(op linearizability.OpID, o origin) {
 	for len(cm.origins) <= int(op) {
 		cm.origins = append(cm.origins, origin{})
@@ -20,12 +20,11 @@ func (cm *clusterMonitor) returned(op linearizability.OpID, o origin) {
 	cm.origins[op] = o
 }
 
-// originText says where the answer that a violation is about came from. It is empty if
-// there was no answer.
+// originText says where the answer in a violation came from. It is empty if there was no answer.
 func (cm *clusterMonitor) originText(v *linearizability.Violation) string {
 	id := v.First
 	if v.Kind == linearizability.ViolationOrder {
-		id = v.Second // the first has a right answer, which the second does not know of
+		id = v.Second // the first answer is correct, and the second does not reflect it
 	}
 	if id < 0 || int(id) >= len(cm.origins) {
 		return ""
@@ -50,8 +49,7 @@ func (cm *clusterMonitor) originText(v *linearizability.Violation) string {
 	return text
 }
 
-// beginningText says how the state of a state machine began; position is
-// tracedMachine.restored.
+// beginningText says whether a state machine started empty or from a snapshot. position is tracedMachine.restored.
 func (cm *clusterMonitor) beginningText(position int32) string {
 	if position == 0 {
 		return "Its state machine had applied all entries itself, from the first one on"
@@ -60,22 +58,21 @@ func (cm *clusterMonitor) beginningText(position int32) string {
 	return fmt.Sprintf("Its state machine was restored from the snapshot of entry %v at %d.%09d s", r.snapshot, r.at/1e9, r.at%1e9)
 }
 
-// appliedCommand is a command, recorded when the first state machine applies it.
+// An appliedCommand is recorded when the first state machine applies a command.
 type appliedCommand struct {
 	index core.Index
 	time  uint64
 	op    linearizability.OpID
-	// revision is that of the state machine after the command, if the workload has
-	// Revisions.
+	// revision is the state machine's revision after the command, if the workload implements Revisions.
 	revision uint64
 }
 
-// betweenMax is how many commands twiceText shows.
+// betweenMax bounds the commands that twiceText lists.
 const betweenMax = 5
 
-// twiceText describes a command that was applied as a new one twice, the second time as the
-// entry at again, which is the last one applied: what it changed each time, and what else of
-// the same client was applied in between.
+// twiceText describes a command that took effect twice, the second time in the entry at index again, which is the last
+// one applied. It says what the command changed each time, and which commands of the same client were applied in
+// between.
 func (cm *clusterMonitor) twiceText(op linearizability.OpID, again uint64) string {
 	o := cm.history.Op(op)
 	text := fmt.Sprintf("operation %d of c%d, %s, was sent more than once, and became entries %s. "+
@@ -113,9 +110,8 @@ func (cm *clusterMonitor) twiceText(op linearizability.OpID, again uint64) strin
 	return text + fmt.Sprintf("\n%d other commands of this client were applied in between:%s", n, between)
 }
 
-// differenceText shows where the state of h's state machine, which has applied everything
-// up to index, differs from that of a new one that is given the same commands. It is
-// empty if they print alike, or cannot be printed.
+// differenceText shows how the state machine of h, which has applied all entries up to index, differs from a new one
+// that is given the same commands. It is empty if the two print alike or cannot be printed.
 func (cm *clusterMonitor) differenceText(h *host, index core.Index) (text string) {
 	defer func() {
 		if recover() != nil {
@@ -134,7 +130,7 @@ func (cm *clusterMonitor) differenceText(h *host, index core.Index) (text string
 	return ""
 }
 
-// appliedAnew returns, as text, a new state machine after all commands up to index.
+// appliedAnew applies all commands up to index to a new state machine, and prints it.
 func (cm *clusterMonitor) appliedAnew(index core.Index) string {
 	m := cm.workload.Machine()
 	for _, c := range cm.applied {

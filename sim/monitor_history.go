@@ -9,10 +9,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// ledger maps every entry that was ever proposed, by EntryID, to its operation. Several
-// entries of different terms may have had the same index; at most one of them is applied.
+// A ledger maps every entry that was ever proposed, by EntryID, to its operation. Entries of different terms may have
+// the same index; at most one of them is applied.
 type ledger struct {
-	heads   []int32 // by index: the last proposal put there, + 1
+	heads   []int32 // by index: 1 + the position in entries of the latest proposal there
 	entries []proposed
 	applied core.Index // the highest index that any replica has applied
 }
@@ -20,12 +20,12 @@ type ledger struct {
 type proposed struct {
 	id     core.EntryID
 	op     linearizability.OpID
-	before int32 // another proposal of the same index, + 1
-	// allowed is what world.allowed returned then.
+	before int32 // 1 + the position of the previous proposal at the same index
+	// logTimeBound is the result of clusterMonitor.logTimeBound at the time of the proposal.
 	logTimeBound uint64
 }
 
-// grow makes room for n proposals.
+// grow reserves memory for n proposals.
 func (l *ledger) grow(n int) {
 	l.heads, l.entries = make([]int32, 0, n), make([]proposed, 0, n)
 }
@@ -51,8 +51,7 @@ func (l *ledger) find(id core.EntryID) *proposed {
 	return nil
 }
 
-// attempts returns, as text, the entries that an operation became: one for each time that
-// a leader accepted it.
+// attempts lists the entries that an operation became: one for each time that a leader accepted it.
 func (l *ledger) attempts(op linearizability.OpID) string {
 	var ids []string
 	for i := range l.entries {
@@ -63,8 +62,7 @@ func (l *ledger) attempts(op linearizability.OpID) string {
 	return strings.Join(ids, ", ")
 }
 
-// noteApplied records where an operation took effect, when its entry is
-// applied for the first time.
+// noteApplied records where an operation took effect, when the first replica applies its entry.
 func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 	if e.Index <= cm.ledger.applied {
 		return
@@ -101,10 +99,9 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 	}
 }
 
-// judge does the final checks: the cluster has one state that contains everything
-// acknowledged, unless disks have lost too much for it to go on, and what clients saw is
-// linearizable. The points of the operations prove the latter. For small histories a search
-// that does not know the points has to agree; if it takes too long, the proof stands alone.
+// checkHistory checks that the clients' history is linearizable. The log positions of the operations prove that in
+// linear time. For a small history, a search that ignores the positions must agree; if that search takes too long, the
+// proof stands alone.
 func (cm *clusterMonitor) checkHistory() {
 	judge := linearizability.NewChecker(cm.model)
 	r, err := judge.Points(&cm.history)
@@ -127,8 +124,8 @@ func (cm *clusterMonitor) checkHistory() {
 
 }
 
-// stretch returns the time from the first call to the last return of the operations that
-// a violation is about, or the whole run if it is about none.
+// timeSpan returns the time from the first call to the last return of the operations in a violation, or the whole run
+// if the violation names none.
 func (cm *clusterMonitor) timeSpan(v *linearizability.Violation) (from, to uint64) {
 	from, to = never, 0
 	for _, id := range [...]linearizability.OpID{v.First, v.Second} {

@@ -182,7 +182,7 @@ func (mon *replicaMonitor) passSaved(t *replica.Task) {
 	mon.saveErr = nil
 	mon.replica.Applied(t)
 	if !errors.Is(mon.saveErr, err) && mon.replica.Halted() == nil {
-		mon.fail(check.PropertyTrueEvents, "a snapshot was saved with the error %v, but its host was told: %v", err, mon.saveErr)
+		mon.fail(check.PropertyTrueEvents, "a snapshot was saved with the error %v, but it reported to its host: %v", err, mon.saveErr)
 	}
 }
 
@@ -282,7 +282,7 @@ func (mon *replicaMonitor) Event(e core.Event) {
 	case e.Kind == core.EventDiskStalled:
 		mon.cluster.noteStalledDisk(mon.host)
 	case e.Kind == core.EventEntriesMissing && !mon.w.hosts[e.Replica-1].torn:
-		mon.fail(check.PropertyTrueEvents, "replica %d reports that replica %d misses entries, but its disk has lost nothing",
+		mon.fail(check.PropertyTrueEvents, "replica %d reports that replica %d is missing entries, but its disk has lost nothing",
 			mon.id, e.Replica)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// invariants are the invariants of the workload, and the view that they get.
+// invariants holds the workload's invariants, and the View that is reused for them.
 type invariants struct {
 	all  []Invariant
 	view View
@@ -35,7 +35,7 @@ func (cm *clusterMonitor) newInvariants() {
 	cm.invariants.all = all
 }
 
-// checkInvariants checks the invariants if what they see has changed, or at the end.
+// checkInvariants checks the workload's invariants. end becomes View.End.
 func (cm *clusterMonitor) checkInvariants(end bool) {
 	n := &cm.invariants
 	if len(n.all) == 0 || cm.failure != nil {

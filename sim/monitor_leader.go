@@ -6,18 +6,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// steadyLeader is the leader that a healed cluster has to keep. It is settled when all
-// replicas that run have followed it for two election timeouts, in a term that is durable
-// on their disks. From then on heartbeats are answered without waiting for a disk, so
-// neither side can lose contact with the other.
+// A steadyLeader is the leader that a healed cluster must keep. It is settled once all running replicas have followed
+// it for two election timeouts, in a term that is durable on their disks. From then on heartbeats are answered without
+// waiting for a disk, so neither side can lose contact with the other.
 type steadyLeader struct {
 	leader  int
-	term    core.Term // zero: no replica leads in this way
+	term    core.Term // zero if there is no such leader
 	since   uint64    // nanoseconds
 	settled bool
 }
 
-// observeSteadyLeader is called once in a tick. It looks only until a leader is settled.
+// observeSteadyLeader is called once per tick. It does nothing once a leader is settled.
 func (cm *clusterMonitor) observeSteadyLeader() {
 	o := &cm.steady
 	if o.settled {
@@ -34,11 +33,9 @@ func (cm *clusterMonitor) observeSteadyLeader() {
 	o.settled = cm.now-o.since >= 2*electionNanos(cm.scenario)
 }
 
-// followedByAll reports whether all replicas that run follow l, so that only its own
-// disk, or that of a follower, could cost l its leadership. It is false where there may
-// be other causes: a link is cut or narrow, so that a snapshot may hold up heartbeats; a
-// disk may be as slow as one that is dead (see core.EventDiskStalled); or heartbeats are
-// so rare that one may be late.
+// followedByAll reports whether all running replicas follow l, so that only a disk could cost l its leadership. It is
+// false in scenarios with other possible causes: a link is cut, or so slow that a snapshot may delay heartbeats; a disk
+// is slow enough to count as stalled (see core.EventDiskStalled); or heartbeats are so rare that one may be late.
 func (cm *clusterMonitor) followedByAll(l int) bool {
 	s := cm.scenario
 	if s.Links.BytesPerSecond != 0 || s.LeaveCut != "" || 2*s.HeartbeatTicks > s.ElectionTicks ||
@@ -59,8 +56,7 @@ func (cm *clusterMonitor) followedByAll(l int) bool {
 	return true
 }
 
-// noteStoppedLeading notes that h no longer leads. successor is the target of the
-// transfer that was under way there, or zero.
+// noteStoppedLeading records that h is no longer the leader. successor is the target of its transfer, or zero.
 func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) {
 	o := &cm.steady
 	if !o.settled || h.index != o.leader {
@@ -75,7 +71,7 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 	}
 }
 
-// noteStalledDisk notes that h reports its disk as stalled.
+// noteStalledDisk records that h has reported its disk as stalled.
 func (cm *clusterMonitor) noteStalledDisk(h *host) {
 	if o := &cm.steady; o.settled && h.index == o.leader {
 		cm.failAt(Liveness, h.index, PropertyLeaderKept, "the leader took its slow disk for a stalled one, and transfers leadership")

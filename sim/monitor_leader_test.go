@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// healedOffice is a healed world of three whose leader is settled.
+// healedWorld returns a healed cluster of three, and its settled leader.
 func healedWorld(t *testing.T) (*world, *host) {
 	t.Helper()
 	s := Bench()
@@ -26,8 +26,8 @@ func healedWorld(t *testing.T) (*world, *host) {
 	return w, &w.hosts[w.cluster().steady.leader]
 }
 
-// A leader that goes unasked, or takes its disk for dead, is a violation;
-// one that was asked to go is none, nor is a replica that holds no office.
+// It is a violation if a settled leader steps down unasked or reports its disk as stalled. It is not if the leader was
+// asked to, or if a follower does.
 func TestOfficeIsKept(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -53,7 +53,7 @@ func TestOfficeIsKept(t *testing.T) {
 	}
 }
 
-// Where a leader may be lost for another reason, nobody is settled.
+// No leader is settled in a scenario in which it may be lost for another reason.
 func TestOfficeIsNotDemanded(t *testing.T) {
 	for name, spoil := range map[string]func(w *world, s *Scenario, l *host){
 		"narrow links":           func(_ *world, s *Scenario, _ *host) { s.Links.BytesPerSecond = 1 << 20 },
@@ -72,8 +72,8 @@ func TestOfficeIsNotDemanded(t *testing.T) {
 	}
 }
 
-// A disk that takes longer than an election timeout for each write, forever, costs
-// nobody the office: not its own replica, and not the leader that it follows.
+// A disk that always takes longer than an election timeout per write causes no leader change, whether it is the
+// leader's or a follower's.
 func TestOfficeIsKeptWithASlowDisk(t *testing.T) {
 	for name, priorities := range map[string][]uint8{"of the leader": {0, 3}, "of the follower": {3, 0}} {
 		t.Run(name, func(t *testing.T) {

@@ -5,13 +5,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// Clients repeat what was refused for want of room. So a replica that refuses too much, or what it will never accept, is not noticed by
-// what they see. But each such refusal has a condition (core.RefusalReason, core.Limits), which is easily looked at.
+// Clients retry requests that were refused for lack of capacity, so their history does not reveal a replica that
+// refuses too much. But each such refusal has a condition (see core.RefusalReason and core.Limits) that is easy to
+// check.
 
-// refusal is what became of a request that a replica may refuse at once.
+// A refusal records whether the replica refused the current request immediately.
 type refusal struct {
 	tag    uint64
-	reason core.RefusalReason // none: it was not refused
+	reason core.RefusalReason // RefusedNone if it did not
 }
 
 func (r *refusal) note(a *replica.Answer) {
@@ -20,12 +21,12 @@ func (r *refusal) note(a *replica.Answer) {
 	}
 }
 
-// room is how much room a replica has, before a request.
+// usage is how much of its limits a replica was using before a request.
 type usage struct {
 	limits    core.Limits
 	unapplied uint64
-	reads     int        // that wait there, of peers too
-	last      core.Index // of its log
+	reads     int        // waiting reads, including those of peers
+	last      core.Index // the last index of its log
 }
 
 func (mon *replicaMonitor) usage() usage {
@@ -35,11 +36,11 @@ func (mon *replicaMonitor) usage() usage {
 	return usage{c.Settings().Limits, c.UnappliedBytes(), max(mon.reads.out-mon.reads.queried, s.ReadsWaiting), s.Last.Index}
 }
 
-// checkProposed fails the run if a command was refused although there was room, or accepted without.
+// checkProposed fails the run if a command was refused within the limits, or accepted beyond them.
 func (mon *replicaMonitor) checkProposed(before *usage, command []byte) {
 	l, e := &before.limits, core.Entry{Data: command}
 	large := uint64(len(command)) > l.EntryBytes
-	// What waits may exceed the limit by one command, or there could be some that no leader ever accepts.
+	// The backlog may exceed the limit by one command; otherwise no leader would ever accept a large one.
 	full := before.unapplied > 0 && before.unapplied+e.Bytes() > l.UnappliedBytes
 	switch got := mon.refusal.reason; {
 	case got == core.RefusedTooLarge && !large, got == core.RefusedUnappliedFull && !full, got == core.RefusedNone && (large || full):
@@ -47,7 +48,7 @@ func (mon *replicaMonitor) checkProposed(before *usage, command []byte) {
 	}
 }
 
-// checkRead fails the run if a read was refused although there was room for another.
+// checkRead fails the run if a read was refused within the limits.
 func (mon *replicaMonitor) checkRead(before *usage, query []byte) {
 	if mon.refusal.reason != core.RefusedReadsFull {
 		return

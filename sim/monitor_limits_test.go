@@ -6,12 +6,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// What is refused for want of room, and what is not, is compared with how much there was.
+// Refusals and acceptances are checked against the replica's limits.
 func TestRoom(t *testing.T) {
 	command := make([]byte, 100)
 	size := (&core.Entry{Data: command}).Bytes()
 	for i, c := range []struct {
-		entry, unapplied, waiting uint64 // limits, and bytes that wait
+		entry, unapplied, waiting uint64 // two limits, and the unapplied bytes
 		reason                    core.RefusalReason
 		wrong                     bool
 	}{
@@ -19,7 +19,7 @@ func TestRoom(t *testing.T) {
 		{100, size + 1, 1, core.RefusedUnappliedFull, true},
 		{100, size, 1, core.RefusedUnappliedFull, false},
 		{100, size, 1, core.RefusedNone, true},
-		{100, 1, 0, core.RefusedNone, false}, // there is always room for one
+		{100, 1, 0, core.RefusedNone, false}, // one command is always accepted
 		{100, 1, 0, core.RefusedUnappliedFull, true},
 		{100, size, 0, core.RefusedTooLarge, true},
 		{99, size, 0, core.RefusedTooLarge, false},

@@ -5,10 +5,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// What a message calls for is done in the step that brings it, in any weather. If it is not, a heartbeat or a client's retry makes up for
-// it, later, and the cluster is only slower.
+// A replica must react to a message in the step that delivers it, with or without faults. If it does not, a heartbeat
+// or a client's retry hides the bug, and the cluster is merely slower.
 
-// react gives a message to the replica, and looks at what it has done about it.
+// react passes a message to the replica, and checks its reaction.
 func (mon *replicaMonitor) react(m *core.Message) {
 	r := mon.replica.Core()
 	waiting, unapplied := 0, uint64(0)
@@ -31,7 +31,7 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	}
 }
 
-// readsAnsweredBy returns how many reads wait for the leader if m is its answer for some of them, and otherwise zero.
+// readsAnsweredBy returns the number of reads that wait for the leader if m answers some of them, and otherwise zero.
 func (mon *replicaMonitor) readsAnsweredBy(m *core.Message) int {
 	if mon.layer != nil || m.ReadIndexResponse.ID != mon.reads.request {
 		return 0
@@ -43,8 +43,8 @@ func (mon *replicaMonitor) readsAnsweredBy(m *core.Message) int {
 	return s.ReadsWaiting
 }
 
-// unappliedMax returns how many bytes may wait to be applied after an append; zero: any number. A follower whose state machine has nothing to do takes all
-// entries, because they may need it to be committed.
+// unappliedMax returns how many unapplied bytes the replica may hold after an append, or zero if there is no limit. A
+// follower with nothing to apply accepts all entries, because they may need its acknowledgement to commit.
 func (mon *replicaMonitor) unappliedMax() uint64 {
 	r := mon.replica.Core()
 	if s := r.Status(); s.Commit <= s.Applied {
@@ -53,7 +53,8 @@ func (mon *replicaMonitor) unappliedMax() uint64 {
 	return max(r.UnappliedBytes(), r.Settings().Limits.UnappliedBytes)
 }
 
-// checkProbes: a leader whose append was rejected has a probe on its way, if its log has the place to try next.
+// checkProbes checks that a leader whose append was rejected has sent a probe, if its log still has the next position
+// to try.
 func (mon *replicaMonitor) checkProbes(m *core.Message) {
 	r := mon.replica.Core()
 	s := r.Status()

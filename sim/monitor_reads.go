@@ -7,31 +7,34 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// A read that cannot be answered is refused in time, so that its client can ask another replica. Nobody else would notice if it were
-// not: clients have a patience of their own. A read waits at two places for 2 T of the replica's ticks at most, where T is its election
-// timeout (docs/promises.md): at a follower for the leader's read index, and then for a state machine that has applied all that it has
-// to see. Both are seen from outside: by the requests that the follower sends, and by the reads that the state machine gets.
+// A read that cannot be answered must be refused in time, so that its client can try another replica. The history would
+// not reveal a violation, because clients have their own timeouts. A read may wait for up to two election timeouts in
+// each of two places: at a follower for the leader's read index, and then for the state machine to catch up. The
+// monitor sees both from outside, in the follower's requests and in the queries that the state machine gets.
 
-// readWaits are the reads that a process has not answered, and since when, in its ticks, some have waited.
+// readWaits tracks the unanswered reads of a process. Times are in the replica's ticks.
 type readWaits struct {
-	out     int // all of them
-	queried int // those that the state machine has got
-	// request is the latest request for a read index. The first read that waits for one does so since asked at the latest.
+	out     int // all unanswered reads
+	queried int // those that were handed to the state machine
+	// request is the latest ReadIndex request. The oldest read that waits for a read index has done so since asked, or
+	// longer.
 	request core.ReadID
 	asked   uint64
 	term    core.Term
-	// sure is the term in which request is known to be the one that is out; zero: none. That is not known of one that is sent while the
-	// replica is releasing what has waited for the disk: later ones may have overtaken it, or have been dropped.
+	// sure is the term in which request is known to be the outstanding one, or zero. That is not known for a request
+	// sent while the replica is releasing messages that waited for the disk, because later ones may have overtaken it
+	// or been dropped.
 	sure      core.Term
 	releasing bool
-	// stuck: there are reads that have their read index and are not with the state machine, and none has left them since.
+	// stuck is true if some reads have their read index and wait for the state machine, and no read has left that group
+	// since the tick since.
 	stuck bool
 	since uint64
-	// refused is when reads were refused last because one had waited for too long.
+	// refused is when reads were last refused with a timeout.
 	refused uint64
 }
 
-// timedOut reports whether a read has waited there for as long as it may. Others that wait behind it are refused with it.
+// timedOut reports whether a read has waited for the maximum time. The reads queued behind it are refused with it.
 func (mon *replicaMonitor) timedOut() bool {
 	now, least := mon.clock.Delivered, 2*uint64(min(mon.configured.own.election, mon.configured.agreed.election))
 	if mon.layer != nil || mon.reads.refused == now {
@@ -46,7 +49,7 @@ func (mon *replicaMonitor) timedOut() bool {
 	return false
 }
 
-// noteRead notes that the replica is asked for a read.
+// noteRead records that the replica has received a read.
 func (r *readWaits) noteRead(now uint64) {
 	if r.out == r.queried {
 		r.asked = now
@@ -54,7 +57,7 @@ func (r *readWaits) noteRead(now uint64) {
 	r.out++
 }
 
-// noteRequest notes that a follower asks for a read index.
+// noteRequest records that a follower has sent a ReadIndex request.
 func (r *readWaits) noteRequest(m *core.Message, now uint64) {
 	if id := m.ReadIndex.ID; id != r.request {
 		r.request, r.asked = id, now
@@ -64,14 +67,14 @@ func (r *readWaits) noteRequest(m *core.Message, now uint64) {
 	}
 }
 
-// noteQueries notes that the state machine has got reads.
+// noteQueries records that reads were handed to the state machine.
 func (r *readWaits) noteQueries(t *replica.Task) {
 	if t.Kind == replica.TaskQuery {
 		r.queried, r.stuck = t.Queries(), false
 	}
 }
 
-// noteAnswer notes that a read was answered.
+// noteAnswer records that a read was answered.
 func (r *readWaits) noteAnswer(a *replica.Answer) {
 	r.out--
 	switch {
@@ -82,12 +85,12 @@ func (r *readWaits) noteAnswer(a *replica.Answer) {
 	}
 }
 
-// look notes how long reads have waited, before the next ticks. Followers' requests are counted as if they were reads, so it may overlook
-// some.
+// look updates the waiting times before ticks are delivered. Requests of followers count as reads, so it may overlook
+// some waiting reads.
 func (r *readWaits) look(raft *core.Raft, now uint64) {
 	s := raft.Status()
 	if s.Term != r.term {
-		r.term, r.asked = s.Term, now // a request has to wait until the term is durable
+		r.term, r.asked = s.Term, now // a request must wait until the term is durable
 	}
 	stuck := r.out-r.queried > s.ReadsWaiting
 	if stuck && !r.stuck {
@@ -96,7 +99,7 @@ func (r *readWaits) look(raft *core.Raft, now uint64) {
 	r.stuck = stuck
 }
 
-// check fails the run if reads have waited for too long, after some ticks.
+// check fails the run if reads have waited too long. It is called after ticks are delivered.
 func (r *readWaits) check(h *host) {
 	s := h.replica.Core().Status()
 	now, told, agreed := h.clock.Delivered, uint64(h.configured.own.election), uint64(h.configured.agreed.election)

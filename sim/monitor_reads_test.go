@@ -8,8 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// A follower that hears its leader, and is not heard by it, refuses a read in time. Had it been asked a few ticks earlier, that would be
-// too late, and a violation.
+// A follower that receives from its leader but cannot send to it refuses a read in time. If the read had arrived a few
+// ticks earlier, the refusal would be too late, and a violation.
 func TestReadsAreRefusedInTime(t *testing.T) {
 	for _, earlier := range []uint64{0, 3} {
 		w, _ := quietWorld(t, 1, func(s *Scenario) { s.Traffic.RatePerSecond = 1 })

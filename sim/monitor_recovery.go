@@ -11,8 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
 )
 
-// recover runs the healed cluster until it has recovered, and fails the run if that takes
-// too long.
+// awaitRecovery runs the healed cluster until it has recovered, and fails the run if that takes too long.
 func (cm *clusterMonitor) awaitRecovery() {
 	p := cm.pace()
 	bound := p.BoundNanos()
@@ -38,9 +37,8 @@ func (cm *clusterMonitor) awaitRecovery() {
 		missing, p.Ticks(bound), show.Seconds(cm.recovery.HealedAt)))
 }
 
-// settled reports whether the leader has nothing left to finish: no joint or uncommitted
-// configuration, no transfer, and no planned promotion of a learner within its reach. It
-// also has to be a voter itself, or about to become one.
+// settled reports whether the leader has nothing left to finish: no joint or uncommitted configuration, no transfer,
+// and no planned promotion of a reachable learner. The leader must also be a voter, or about to become one.
 func (cm *clusterMonitor) settled() bool {
 	l := cm.leader()
 	if l < 0 {
@@ -74,13 +72,13 @@ func (cm *clusterMonitor) settled() bool {
 	return 2*silent >= len(next.Voters)
 }
 
-// inTouch reports whether a replica exchanges messages with the leader, and counts.
+// inTouch reports whether a replica can exchange messages with the leader, and has not lost its disk.
 func (cm *clusterMonitor) inTouch(leader int, id core.ReplicaID) bool {
 	h := &cm.hosts[int(id)-1]
 	return h.index == leader || h.replica != nil && !h.lost && cm.links.Both(leader, h.index)
 }
 
-// quiet reports whether no client waits and no replica owes an answer.
+// quiet reports whether all clients are idle and all requests have been answered.
 func (cm *clusterMonitor) quiet() bool {
 	for i := range cm.clients {
 		if cm.clients[i].state != clientIdle {
@@ -95,9 +93,8 @@ func (cm *clusterMonitor) quiet() bool {
 	return true
 }
 
-// pace returns how fast the healed cluster can work. Data that a replica lacks moves as
-// fast as the slowest of these allows: the link, or one window of appends or one chunk of
-// a snapshot per round trip.
+// pace returns the speed at which the healed cluster can work. Data that a replica lacks moves at the lower of two
+// rates: the link's bandwidth, and one append window or snapshot chunk per round trip.
 func (cm *clusterMonitor) pace() *check.Pace {
 	s := cm.scenario
 	p := &check.Pace{ElectionTicks: s.ElectionTicks, TickNanos: s.TickNanos, SlowestTickNanos: s.TickNanos, SyncNanos: s.SlowDisk.SyncNanos}
@@ -120,10 +117,10 @@ func (cm *clusterMonitor) pace() *check.Pace {
 		}
 		owed = max(owed, bytes)
 	}
-	// A snapshot that is still to be taken may be just as huge.
+	// A snapshot that has yet to be taken may be padded too.
 	p.OwedBytes = owed + s.HugeBytes
-	// A round trip, with a sync and a task at either end, and with one write of the slow
-	// disk if there is one: each chunk of a snapshot waits for the previous one.
+	// A round trip includes a sync and a task at either end, and one write of the slow disk if there is one, because
+	// each chunk of a snapshot waits for the previous one.
 	trip := heartbeatNanos(s) + 4*s.TickNanos + p.SyncNanos
 	l := &s.Limits
 	window := min(l.InflightBytes, uint64(l.InflightMessages)*l.MessageBytes, uint64(l.ChunkBytes), l.ApplyBytes)

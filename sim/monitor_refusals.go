@@ -13,11 +13,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// A client that gets a refusal acts on it: it looks for the leader where it says, waits, or gives up. So each answer is compared with the state of the
-// replica that gives it. A reason that depends on what others have said, or on timers, is held to what must be so at least: a transfer finds no
-// target only if no voter that the leader counts on is in touch. Want of room is in limits.go.
+// A client acts on a refusal: it follows the leader hint, backs off, or gives up. So each answer is compared with the
+// state of the replica that gives it. A reason that depends on timers or on other replicas is checked against a
+// necessary condition: for example, a transfer may find no target only if no suitable voter is in contact.
+// monitor_limits.go checks refusals for lack of capacity.
 
-// checkOutcome fails the run if an answer names another leader than the replica knows, or a reason that does not hold.
+// checkOutcome fails the run if an answer names a leader other than the one that the replica knows, or gives a reason
+// that does not hold.
 func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	ask := q.admin.kind
 	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) || mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
@@ -39,7 +41,7 @@ func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	}
 	switch leads := s.Role == core.RoleLeader && mon.role.role == core.RoleLeader && raft.Status().Term == mon.role.term; {
 	case a.Kind == replica.AnswerUnknown && leads && !mon.machine.broken:
-		wrong = "nobody knows what becomes of the request, though it has led all the time"
+		wrong = "the outcome is unknown, although it has led all the time"
 	case a.Kind == replica.AnswerApplied && ask == plan.OpCampaign && s.Role == core.RoleFollower:
 		wrong = "it says that it campaigns, but it follows"
 	}
@@ -66,7 +68,7 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedTimeout:
 		return says(!mon.timedOut(), "no read has waited for two election timeouts")
 	case core.RefusedNotLeader:
-		return says(leads && !q.read, "it leads") // the leader that a read was sent on to may have said it
+		return says(leads && !q.read, "it leads") // a forwarded read may have been refused by the previous leader
 	case core.RefusedNoLeader:
 		return says(st.Leader != 0, "it knows one")
 	case core.RefusedDiskStalled:
@@ -78,14 +80,14 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 		return mon.fitVoter(q.admin.target)
 	case core.RefusedNotVoter:
 		c := raft.Configuration()
-		// It may be installing a snapshot, or still remember a write that took long.
+		// The replica may be installing a snapshot, or may still remember a slow write.
 		return says(c.Votes(mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost && st.Missing == (core.EntryID{}) &&
 			mon.writes.reported == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
 	}
 	return mon.unfoundedChange(&q.admin.change, reason)
 }
 
-// mayGet reports whether such a request may be refused for this reason at all: the second column of docs/promises.md.
+// mayGet reports whether this kind of request may ever be refused for this reason.
 func (q *request) mayGet(reason core.RefusalReason) bool {
 	var may []core.RefusalReason
 	switch ask := q.admin.kind; {
@@ -105,7 +107,7 @@ func (q *request) mayGet(reason core.RefusalReason) bool {
 	return slices.Contains(may, reason)
 }
 
-// fitVoter returns why there is somebody to transfer leadership to, or "".
+// fitVoter returns a description of a voter that leadership could be transferred to, or "".
 func (mon *replicaMonitor) fitVoter(only core.ReplicaID) (why string) {
 	c, least := mon.replica.Core().Configuration(), min(mon.configured.own.election, mon.configured.agreed.election)
 	mon.replica.Core().Peers(func(p *progress.Progress) {
@@ -117,7 +119,7 @@ func (mon *replicaMonitor) fitVoter(only core.ReplicaID) (why string) {
 	return why
 }
 
-// unfoundedChange is unfounded for the reasons that concern only changes of members.
+// unfoundedChange is like unfounded, for the reasons that apply only to membership changes.
 func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.RefusalReason) string {
 	raft := mon.replica.Core()
 	c, st := raft.Configuration(), raft.SoftState()

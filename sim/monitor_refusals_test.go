@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// What a leader tells its host or a client is compared with what is so.
+// A leader's answers and reports are compared with its actual state.
 func TestUntrueAnswers(t *testing.T) {
 	refuse := func(reason core.RefusalReason, leader core.ReplicaID) func(*host) {
 		return func(h *host) {

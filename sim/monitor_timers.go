@@ -6,39 +6,40 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// A process may sleep until its replica has something to do by itself. With Scenario.Sleepy it does so, as that of a server does,
-// and a replica that says too late a deadline misses what it owes. Most of that something else makes up for: a client, a peer, another
-// replica's timeout. So what the replica would have done, had it been woken with each tick, is tried out on a copy.
+// With Scenario.Sleepy, a process sleeps until its replica's next deadline, as a server does. A replica that reports
+// too late a deadline misses work, but a client, a peer or another replica's timeout usually hides that. So the monitor
+// checks on a copy what the replica would have done if it had been woken on each tick.
 
-// countWake fails the run if the replica has its host wake again and again for nothing. A timer that is reset when it fires may do so, and none is
-// shorter than the heartbeat interval. While its disk is stalled, a leader looks for another one with each tick.
+// sleeping fails the run if the replica keeps waking its host with nothing to do. A timer that is reset when it fires
+// may do that, but none is shorter than the heartbeat interval. A leader with a stalled disk is exempt, because it
+// looks for a successor on each tick.
 func (mon *replicaMonitor) sleeping() {
 	a, s := &mon.observed, mon.w.scenario
 	if mon.slept && mon.wakes == 0 && mon.clock.Next != never && a.outputs+a.results == a.seen && mon.replica != nil && !mon.diskStalled() {
 		a.idleWakes++
 		beat := uint64(cmp.Or(s.Settings.HeartbeatTicks, s.HeartbeatTicks))
 		if ticks := mon.clock.Delivered - mon.begun; a.idleWakes > idleWakesMax+ticks/beat {
-			mon.fail(PropertyDeadline, "in %d ticks its host has woken %d times at the deadline that it was told, and there was nothing to do", ticks, a.idleWakes)
+			mon.fail(PropertyDeadline, "in %d ticks its host has woken %d times at the deadline that it reported, and there was nothing to do", ticks, a.idleWakes)
 		}
 	}
 	a.seen = a.outputs + a.results
 }
 
-// vainWakes is how many wakes for nothing are allowed in addition to one for each heartbeat.
+// idleWakesMax is the number of idle wake-ups that are allowed in addition to one per heartbeat interval.
 const idleWakesMax = 16
 
-// checkHeartbeatDue fails the run if a leader would be silent for longer than its host has configured. It is enough to look when a replica
-// is elected and when it gets new settings: at no other time does it learn how long to wait.
+// checkHeartbeatDue fails the run if a leader would be silent for longer than the configured heartbeat interval. It is
+// enough to check after an election and after new settings, the only times at which the interval can change.
 func (mon *replicaMonitor) checkHeartbeatDue() {
-	// Replicas that were not told yet may campaign after a shorter silence.
+	// Replicas that do not have the new settings yet may campaign after a shorter silence.
 	beat := min(mon.configured.own.heartbeat, mon.configured.agreed.heartbeat)
 	if next := mon.replica.NextDeadline(); mon.replica.Core().SoftState().Role == core.RoleLeader && next > beat {
 		mon.fail(PropertyDeadline, "it leads, and does nothing for %d ticks, though some replicas may expect a heartbeat every %d", next, beat)
 	}
 }
 
-// checkSleep fails the run if the replica would have done something before the last of n ticks that it has slept through, though it
-// had told a later deadline.
+// checkSleep fails the run if the replica would have acted before the last of the n ticks that it slept through,
+// although it had reported a later deadline.
 func (mon *replicaMonitor) checkSleep(n uint64) {
 	if n > uint64(mon.replica.NextDeadline()) || mon.replica.Halted() != nil {
 		return
@@ -50,26 +51,28 @@ func (mon *replicaMonitor) checkSleep(n uint64) {
 		return
 	}
 	if now != r.SoftState() || len(out.Messages)+len(out.Held) > 0 {
-		mon.fail(PropertyDeadline, "told %d ticks of quiet, and within %d it would have sent %d messages and been %v",
+		mon.fail(PropertyDeadline, "it reported a deadline in %d ticks, but within %d it would have sent %d messages and been %v",
 			mon.replica.NextDeadline(), n-1, len(out.Messages)+len(out.Held), now.Role)
 	}
 }
 
-// tick passes n ticks on to the replica. Its own timers, for reads and for saves to be tried again, cannot be tried out on a copy. While one may
-// be running, the last of the ticks that it has slept through comes by itself, and those before it have to change nothing.
+// tick passes n ticks to the replica. The replica's own timers, for reads and for save retries, cannot be checked on a
+// copy. While one may be running, tick therefore delivers the last tick separately, and checks that the earlier ones
+// have no effect.
 func (mon *replicaMonitor) tick(n, jitter uint32, brought bool) {
 	a := &mon.observed
 	if mon.w.scenario.Sleepy && n > 1 && (mon.reads.out > 0 || mon.disk.saveFailed) && n <= mon.replica.NextDeadline() {
 		gave := a.results
 		if mon.replica.Tick(n-1, jitter, brought); a.results != gave {
-			mon.fail(PropertyDeadline, "told %d ticks of quiet or more, and has answered or begun something within %d", n, n-1)
+			mon.fail(PropertyDeadline, "it reported a deadline in %d ticks or more, but answered or began something within %d", n, n-1)
 		}
 		n, jitter, brought = 1, 0, false
 	}
 	mon.replica.Tick(n, jitter, brought)
 }
 
-// checkFreshTimeout: for each election timeout a replica asks for a random number. Those who wait equally long campaign at the same time, again and again.
+// checkFreshTimeout checks that the replica asks for a new random number for each election timeout. Replicas that
+// always wait equally long would split the vote again and again.
 func (mon *replicaMonitor) checkFreshTimeout() {
 	now := mon.clock.Delivered
 	if mon.campaigned.number == mon.timeouts && now-mon.campaigned.at >= uint64(mon.w.scenario.ElectionTicks) {

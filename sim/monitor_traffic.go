@@ -7,30 +7,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
-// A cluster that does twice as much as it has to, or only with the next heartbeat, is as correct as any other. So two drills count
-// what replicas send while nothing is wrong, and how long they take: one with a write at a time, one while a replica gets what it has
-// missed. What they may need is known, because links, disks and clocks are well.
+// A cluster that sends twice as much as necessary, or makes progress only with the next heartbeat, is still correct. So
+// two drills count the messages of a fault-free cluster and time its requests: one during single writes, and one while
+// a replica catches up. Because links, disks and clocks are healthy, the budget is known.
 
-// spending counts messages between replicas, and notes how long things take.
+// traffic counts the messages between replicas, and measures their latency.
 type traffic struct {
 	w     *world
-	on    bool // until a replica starts, which then needs more than others
+	on    bool // cleared when a replica starts, because it then needs more messages
 	hosts int
-	term  core.Term     // of the leader, which is to stay
+	term  core.Term     // the term of the leader, which must not change
 	links []linkTraffic // by sender, then receiver
-	// wayNanos is the longest that a message was on its way, and workNanos the longest that a disk or a state machine took.
+	// wayNanos is the longest time that a message was in flight.
 	wayNanos uint64
 }
 
 type linkTraffic struct {
-	appends, chunks uint64 // messages; an append may be a heartbeat
+	appends, chunks uint64 // messages; appends include heartbeats
 	pages           uint64 // appends with entries
-	entries, bytes  uint64 // in them
+	entries, bytes  uint64 // in those appends
 	rejections      uint64
 	others          uint64
 }
 
-// begin begins to count.
+// begin resets the counts and starts counting.
 func (s *traffic) begin(w *world, leader *host) {
 	w.workNanos = 0
 	*s = traffic{w: w, on: true, term: leader.role.term, hosts: len(w.hosts), links: make([]linkTraffic, len(w.hosts)*len(w.hosts))}
@@ -61,14 +61,15 @@ func (s *traffic) sent(from, to int, m *core.Message, arrives []netsim.Delivery)
 		l.appends++
 	case core.KindInstallSnapshot:
 		l.chunks++
-	case core.KindTimeoutNow: // to a voter of higher priority
+	case core.KindTimeoutNow: // leadership moves to a voter of higher priority
 	default:
 		l.others++
 	}
 }
 
-// checkTimely: a write takes a round trip, in which disks write once, and then the state machine. A read takes a round trip, or two if
-// a round is out, and one more if a follower is asked. A disk or state machine may have to end what it is doing first.
+// checkTimely checks the latency of a request. A write takes one round trip, one disk write, and then the state
+// machine. A read takes one round trip, a second if a heartbeat round is already in flight, and one more at a follower.
+// A disk or state machine may first have to finish its current work.
 func (s *traffic) checkTimely(h *host, q *request) {
 	if !s.on || s.w.over() || h.role.term != s.term {
 		return
@@ -81,10 +82,10 @@ func (s *traffic) checkTimely(h *host, q *request) {
 		}
 	}
 	if !q.read && s.w.scenario.Limits.InflightMessages == 1 {
-		ways += 2 // an entry that the leader proposes itself, when a key expires, may be on its way
+		ways += 2 // the leader's own entry for an expiring key may be in flight
 	}
 	if took := s.w.now - q.since; took > ways*s.wayNanos+works*s.w.workNanos+s.w.scenario.BatchNanos {
-		s.w.failAt(Liveness, h.index, PropertyPromises, fmt.Sprintf("in calm weather %s took it %d ns, although no message took more than %d ns, and no disk or state machine more than %d ns",
+		s.w.failAt(Liveness, h.index, PropertyPromises, fmt.Sprintf("without faults, %s took %d ns, although no message took more than %d ns, and no disk or state machine more than %d ns",
 			what, took, s.wayNanos, s.w.workNanos))
 	}
 }

@@ -7,18 +7,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/trial"
 )
 
-// Some errors would end a run, or leave it nothing to demand: a host that reports nonsense, a directory that fails in the middle of a
-// start, an engine that changes a value. They happen in trials. A trial takes a copy of a core, a disk or a store as the run has left it,
-// lets the error happen there, and throws the copy away. So it meets states that no test would think of, and the run, with its trace
-// hash, is the same without it.
+// This file decides when to run the trials of package trial, which inject errors into copies of a run's state.
 
-// trials decides when there is one.
+// trials holds the state of that decision.
 type trials struct {
-	// word is all that the tape has of them, and seeds their dice; zero: the run has none.
+	// word is the only decision about trials on the tape, and seeds their random numbers. Zero disables trials.
 	word     uint64
 	messages [core.KindTimeoutNow + 1]uint64 // delivered so far, by kind
 	starts   uint64
-	disks    int // that were tried
+	disks    int // counts the disk trials so far
 }
 
 // diskTrialsMax bounds the number of disk trials in a run. With it and trial.BytesMax, trials take a few percent of a
@@ -31,7 +28,7 @@ func (t *trials) begin(w *world) {
 	}
 }
 
-// dice returns those of one trial. They do not depend on other trials, so a run that is made smaller keeps them.
+// dice returns the generator for one trial. It does not depend on other trials, so a shrunk run keeps the same choices.
 func (t *trials) dice(name string, n uint64) *trial.Rand {
 	d := trial.Rand(digest.Word(digest.String(t.word, name), n))
 	return &d
@@ -45,13 +42,14 @@ var trialProperties = [trial.Subjects]*check.Property{
 	trial.SameStore: &PropertyStore,
 }
 
-// due counts a message, and reports whether its receiver is to be tried: that of one message of each kind in a run.
+// due counts a message, and reports whether to run trials on its receiver. That happens for one message of each kind
+// per run.
 func (t *trials) due(kind core.MessageKind) bool {
 	t.messages[kind]++
 	return t.messages[kind] == 1<<(t.word%8)
 }
 
-// maybeTryCore tries the core that is about to receive m.
+// maybeTryCore runs trials on the core that is about to receive m.
 func (mon *replicaMonitor) maybeTryCore(m *core.Message) {
 	t := &mon.cluster.trials
 	if t.word == 0 || mon.replica.Halted() != nil {
@@ -63,7 +61,8 @@ func (mon *replicaMonitor) maybeTryCore(m *core.Message) {
 	tried(mon.host, trial.Core(mon.replica.Core(), m, state, t.dice("core", uint64(m.Kind))))
 }
 
-// maybeTryDisk tries the disk on which a process is about to start: seldom, unless it is damaged.
+// maybeTryDisk occasionally runs trials on the disk from which a process is about to start, and more often if the disk
+// is damaged.
 func (mon *replicaMonitor) maybeTryDisk() {
 	t, disk := &mon.cluster.trials, mon.disk.log
 	if t.word == 0 || t.disks == diskTrialsMax || disk == nil || disk.Files.Used() > trial.BytesMax {
@@ -78,7 +77,7 @@ func (mon *replicaMonitor) maybeTryDisk() {
 	tried(mon.host, trial.Disk(disk, d))
 }
 
-// maybeTryState tries what one replica holds at the end of a run.
+// maybeTryState runs trials on the state of one replica at the end of a run.
 func (cm *clusterMonitor) maybeTryState() {
 	d := cm.trials.dice("state", 0)
 	h := &cm.hosts[d.Index(cm.installed)]
@@ -99,9 +98,8 @@ func tried(h *host, f trial.Failure) {
 	}
 }
 
-// checkStartsAgain checks, at the end of a run, that every replica could restart from its
-// disk, whether its process runs or not, and again after it has heard lies. The trials use
-// copies of the disk.
+// checkStartsAgain checks, at the end of a run, that every replica could restart from a copy of its disk, whether or
+// not its process is running.
 func (cm *clusterMonitor) checkStartsAgain() {
 	for i := range cm.hosts {
 		h := &cm.hosts[i]

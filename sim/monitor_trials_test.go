@@ -2,8 +2,7 @@ package sim
 
 import "testing"
 
-// A disk from which a replica could not start is a violation, whether its process
-// still runs or not.
+// A disk from which a replica could not start is a violation, whether or not its process is running.
 func TestCanStartAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		wrong bool

@@ -15,7 +15,7 @@ import (
 // Code that is not the simulator's: what it may get wrong, and what it may
 // bring along.
 
-// own is a workload of somebody else, of which anything can be replaced.
+// own is a user's workload, any part of which can be replaced.
 type own struct {
 	counterWorkload
 	model      linearizability.Model
@@ -40,7 +40,7 @@ func (w *own) asks(o sim.Operation) {
 	w.caller = func(*sim.Choices) sim.Caller { return sim.CallerFunc(func([]byte) sim.Operation { return o }) }
 }
 
-// What cannot be run is no violation of anything: it is said by name.
+// Options that cannot be run give the verdict Misuse, with the name of the option.
 func TestMisuse(t *testing.T) {
 	bad := sim.Bench()
 	bad.HeartbeatTicks = bad.ElectionTicks
@@ -152,7 +152,7 @@ func (f *faulty) Apply(index, time uint64, command, reply []byte) []byte {
 	return f.counter.Apply(index, time, command, reply)
 }
 
-// Who panics is at the top of what is shown, and at which replica is said.
+// The function that panicked comes first in the failure, which also names the replica.
 func TestPanicShowsWhosePanicItIs(t *testing.T) {
 	bench := sim.Bench()
 	w := newOwn()
@@ -171,7 +171,7 @@ func TestPanicShowsWhosePanicItIs(t *testing.T) {
 	}
 }
 
-// ownDisk is somebody else's disk: here a Memory, and what is wrong with it.
+// ownDisk is a user's disk: a replica.Memory with an optional bug.
 type ownDisk struct {
 	memory *replica.Memory
 	wrong  string
@@ -214,8 +214,7 @@ func runOnDisks(seed uint64, wrong string) *sim.Result {
 	}})
 }
 
-// A disk of somebody else's takes the place of the simulator's, loses power as
-// it likes, and what is wrong with it is found.
+// A user's disk replaces the simulator's and simulates its own power losses, and its bugs are detected.
 func TestOwnDisk(t *testing.T) {
 	for _, wrong := range []string{"", "keeps nothing"} { // which is right
 		lost := 0
@@ -245,7 +244,7 @@ func TestOwnDisk(t *testing.T) {
 	}
 }
 
-// What the simulator does to its own disks, it does not do to a copy of somebody else's.
+// The simulator does not inject its own disk faults into a user's disk.
 func TestOwnDiskLosesNothingElse(t *testing.T) {
 	s := sim.Bench()
 	s.Faults = sim.FaultSet(0).With(sim.FaultDiskWiped, sim.FaultDiskRolledBack, sim.FaultDiskDamaged)

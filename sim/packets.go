@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// packets holds the packets on their way, in slots that are reused.
+// packets holds the packets in flight, in reusable slots.
 type packets struct {
 	slots []packet
 	free  []uint32
@@ -20,16 +20,16 @@ type packet struct {
 	kind    packetKind
 	damaged bool
 	from    uint8 // replica or client
-	answer  reply // packetReply
+	answer  reply // for packetReply
 	request uint32
-	epoch   uint32 // of the connection, packetRequest and packetReply
+	epoch   uint32 // of the connection, for packetRequest and packetReply
 }
 
 type packetKind uint8
 
 const (
 	packetMessage packetKind = iota // between replicas
-	packetRequest                   // of a client
+	packetRequest                   // from a client
 	packetReply                     // to a client
 )
 
@@ -55,8 +55,7 @@ func (p *packets) release(slot uint32) {
 	p.free = append(p.free, slot)
 }
 
-// Send implements replica.Host: the message becomes bytes, and the network
-// says when and how often they arrive.
+// Send implements replica.Host. It encodes the message, and the network decides when and how often it arrives.
 func (h *host) Send(m *core.Message) {
 	w := h.w
 	to := int(m.To) - 1
@@ -91,12 +90,12 @@ func (h *host) Send(m *core.Message) {
 	switch {
 	case n > 0:
 		w.deliverLater(slot, uint8(to), out[:n])
-	case !w.network.Holds(): // it is lost
+	case !w.network.Holds(): // the packet is lost
 		w.packets.release(slot)
 	}
 }
 
-// release sends on what the network held back.
+// release schedules the delivery of packets that the network had held back.
 func (w *world) release(out []netsim.Released) {
 	for i := range out {
 		r := &out[i]
@@ -107,7 +106,7 @@ func (w *world) release(out []netsim.Released) {
 	}
 }
 
-// deliverLater schedules the arrivals of a packet. A duplicate has bytes of its own.
+// deliverLater schedules the arrivals of a packet. A duplicate gets its own copy of the bytes.
 func (w *world) deliverLater(slot uint32, to uint8, out []netsim.Delivery) {
 	for i := range out {
 		d := &out[i]
@@ -126,7 +125,7 @@ func (w *world) deliverLater(slot uint32, to uint8, out []netsim.Delivery) {
 	}
 }
 
-// receive takes a packet off the network.
+// receive handles the arrival of a packet.
 func (h *host) receive(slot uint32, at uint64) {
 	w := h.w
 	p := &w.packets.slots[slot]
@@ -160,7 +159,7 @@ func (h *host) receive(slot uint32, at uint64) {
 	w.packets.release(slot)
 }
 
-// drop forgets an event whose process is gone.
+// drop frees the resources of an event whose process is gone.
 func (w *world) drop(e *event) {
 	switch e.kind {
 	case eventPacket:
@@ -173,20 +172,21 @@ func (w *world) drop(e *event) {
 	}
 }
 
-// With Scenario.Attentive hosts act on what their replicas tell them, and know nothing else:
+// With Scenario.Attentive, hosts act on what their replicas report, and know nothing else:
 //
-//   - A message goes to the address that the replica has told for its receiver. If there is none, or nobody answers there, it goes over a connection
-//     that the receiver has opened, if it has. Package server does the same.
-//   - A process whose replica was removed ends for good. One whose disk has stalled may start again.
-//   - An operator who hears that a leader transfers its leadership of its own accord may ask for the same.
+//   - A message goes to the address that the replica has reported for its receiver. If that address is missing or
+//     outdated, the message uses a connection that the receiver has opened, if there is one. Package server does the
+//     same.
+//   - A process whose replica was removed exits permanently. One whose disk has stalled may be restarted.
+//   - When a leader starts a transfer by itself, the operator may request the same.
 //
-// A machine can be reached at an address from the moment on at which the operator asks for it, and at the ones before until he is told that the
-// change is committed. So he can move a machine without a moment at which the others cannot find it.
+// A machine is reachable at a new address as soon as the operator requests it, and at its old ones until the operator
+// learns that the change is committed. So a machine can move without ever being unreachable.
 
-// places are the addresses at which a machine can be reached, in the order in which they were asked for.
+// addresses lists where a machine can be reached, in the order in which the operator requested them.
 type addresses []string
 
-// foundingAddress is the address of a founding member, if hosts act on addresses.
+// foundingAddress returns the address of a founding member. It is empty unless the scenario is Attentive.
 func (w *world) foundingAddress(id core.ReplicaID) string {
 	if !w.scenario.Attentive {
 		return ""
@@ -194,8 +194,9 @@ func (w *world) foundingAddress(id core.ReplicaID) string {
 	return fmt.Sprintf("m%d", id)
 }
 
-// finds reports whether this host has a way to send to another: an address that is right, or else a connection that the other has opened. Without
-// the latter, a replica that lags could not answer a leader that has moved, and would never get the entry that says where to.
+// canReach reports whether this host can send to another, either at a current address or on a connection that the other
+// has opened. Without the latter, a lagging replica could not answer a leader that has moved, and would never get the
+// entry with the new address.
 func (h *host) canReach(to int) bool {
 	if !h.w.scenario.Attentive {
 		return true

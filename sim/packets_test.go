@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// An attentive host finds a machine that has moved at the address that it was told, and after the change at no other.
+// With Attentive, a host reaches a machine that has moved at its reported address, and no longer at the old one.
 func TestAttentiveHostsFollowAddresses(t *testing.T) {
 	w, _ := quietWorld(t, 1, func(s *Scenario) { s.Attentive = true })
 	l := w.leader()

@@ -7,12 +7,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Promises of the core that need disks and clients to be seen; the others are in
-// core/promises_test.go.
+// These tests cover guarantees of the core that need disks and clients. The others are in core/promises_test.go.
 
-// The disk of a leader stands still, for longer than one that is merely slow. Within
-// an election timeout of noticing it hands over, another one answers the clients, and
-// leadership does not come back, neither during the stall nor after it.
+// A leader's disk stalls for longer than a merely slow one would. The leader must transfer leadership within an
+// election timeout of noticing, its successor must answer the clients, and leadership must not return during or after
+// the stall.
 func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 	for seed := range uint64(20) {
 		s := calm()
@@ -27,8 +26,8 @@ func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 		timeout := uint64(s.ElectionTicks) * s.TickNanos
 		stall := &w.hosts[old].disk.device.stalledUntil
 		*stall = w.now + 30*timeout
-		// It notices when nothing was durable for ten timeouts, and has two to hand
-		// over. Its successor needs one round of votes, on disks that work.
+		// The leader notices after ten timeouts without a durable write, and has two more for the transfer. Its
+		// successor needs one round of votes, on healthy disks.
 		w.runUntil(w.now + 12*timeout)
 		next := w.leader()
 		if next < 0 || next == old {
@@ -50,9 +49,8 @@ func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
 	}
 }
 
-// Reads by lease while leadership is handed over all the time, leaders
-// are cut off and started again, and clocks differ by just what the bound
-// says. porcupine finds no read stale.
+// No lease read is stale while leadership is constantly transferred, leaders are cut off and restarted, and clocks
+// drift by exactly the bound.
 func TestLeaseReadsAreNeverStale(t *testing.T) {
 	s := calm(plan.OpTransfer, plan.OpResign, plan.OpAddVoter, plan.OpRemoveLeader)
 	s.Faults = s.Faults.With(FaultIsolate, FaultDepose, FaultCrash, FaultPause)

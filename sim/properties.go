@@ -2,23 +2,24 @@ package sim
 
 import "github.com/seaworthy-raft/seaworthy/sim/check"
 
-// What a run demands in addition to the properties of package check: of the code around a
-// replica, of disks and workloads, and of the cluster as clients see it.
+// The properties that a run checks in addition to those of package check. They concern the code around a replica,
+// disks, workloads, and the cluster as its clients see it. [Failure.Property] holds the Name of the one that was
+// violated.
 var (
 	PropertyLinearizability = check.Property{Name: "Linearizability",
-		Meaning: "Clients see what one copy of the data would show them if it took one command at a time, each between its call and its return."}
+		Meaning: "Each operation appears to take effect atomically on a single copy of the data, between its call and its return."}
 	PropertyRecovery = check.Property{Name: "Recovery",
 		Meaning: "Once the faults have ended, the cluster elects a leader, answers clients and converges within a bounded time."}
 	PropertyLeaderKept = check.Property{Name: "Leader Kept",
-		Meaning: "In a healed cluster, a leader that all replicas hear keeps leading, however slow disks are, unless it was asked to stop."}
+		Meaning: "In a healed cluster, a leader that all replicas follow keeps leading, however slow disks are, unless it was asked to stop."}
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",
-		Meaning: "Each election timeout rests on a new random number."}
+		Meaning: "Each election timeout is based on a new random number."}
 	PropertyPromises = check.Property{Name: "Promises Kept",
-		Meaning: "Replicas do what they are asked for, and in time: docs/promises.md."}
+		Meaning: "Replicas do what they are asked to, within the documented time."}
 	PropertyWaste = check.Property{Name: "No Waste",
-		Meaning: "While nothing is wrong, replicas send each other no more than their work needs."}
+		Meaning: "Without faults, replicas send no more messages than their work needs."}
 	PropertyPartialConnectivity = check.Property{Name: "Partial Connectivity",
-		Meaning: "As long as a majority and some replica that it could elect hear each other, a leader commits within a few election timeouts."}
+		Meaning: "As long as some electable replica is connected to a majority, a leader commits within a few election timeouts."}
 	PropertyLivelock = check.Property{Name: "Livelock",
 		Meaning: "The cluster does not keep itself busy without making progress."}
 	PropertyNoPanic = check.Property{Name: "No Panic",
@@ -38,26 +39,26 @@ var (
 	PropertyTransferAnswered = check.Property{Name: "Transfer Answered",
 		Meaning: "When a transfer is answered as done, its target leads. The outcome of a transfer is never unknown, and it comes within an election timeout."}
 	PropertyRoom = check.Property{Name: "Room",
-		Meaning: "A command or read is refused for want of room only if there is none, and never if nothing else waits."}
+		Meaning: "A command or read is refused for lack of capacity only at a limit, and never if nothing else is waiting."}
 	PropertyOutcome = check.Property{Name: "True Outcomes",
 		Meaning: "A request is refused only for a reason that holds, and its answer names the leader that the replica knows."}
 	PropertyRefusal = check.Property{Name: "Refusal",
-		Meaning: "An invalid change of members is refused."}
+		Meaning: "An invalid membership change is refused."}
 	PropertySettings = check.Property{Name: "Settings",
 		Meaning: "Limits and timeouts can be changed at any moment in the order that core.Settings asks for, and in no other."}
 
 	PropertySessions = check.Property{Name: "Sessions Kept",
-		Meaning: "A session lives until it has had no command for longer than its store promises, is closed, or has to make room."}
+		Meaning: "A session lives until it has been idle for longer than its limit, is closed, or is evicted."}
 	PropertyWatch = check.Property{Name: "Watches",
-		Meaning: "Who watches the store hears of every change once and in order, whichever replicas tell him, or that some are gone."}
+		Meaning: "A watcher receives every change once and in order, from whichever replicas, or learns that some were compacted."}
 	PropertyExpiry = check.Property{Name: "Keys Expire",
-		Meaning: "In calm weather a key is gone soon after its deadline, also if nobody asks for anything."}
+		Meaning: "Without faults, a key is removed soon after its deadline, even in an idle cluster."}
 	PropertyLogTime = check.Property{Name: "Log Time",
 		Meaning: "Log time goes no faster than the fastest clock, whichever replica leads."}
 	PropertyReadsRefused = check.Property{Name: "Reads Refused",
 		Meaning: "A read that a replica cannot answer is refused in time."}
 	PropertyDeadline = check.Property{Name: "Deadline",
-		Meaning: "A replica does nothing by itself before the deadline that it tells its host, and that of a leader is no later than its next heartbeat."}
+		Meaning: "A replica does nothing by itself before the deadline that it reports, and a leader's deadline is no later than its next heartbeat."}
 
 	// Messages as bytes.
 	PropertyAddressee = check.Property{Name: "Addressee",
@@ -65,9 +66,9 @@ var (
 	PropertyCodec = check.Property{Name: "Codec",
 		Meaning: "Every message that a replica sends can be decoded by the others."}
 	PropertyFrames = check.Property{Name: "Frames",
-		Meaning: "A connection brings whole messages in their order, however its bytes are cut, and says why it cannot go on."}
+		Meaning: "A connection delivers whole messages in order, however its bytes are split, and reports why it ends."}
 	PropertyCorruption = check.Property{Name: "Corruption",
-		Meaning: "A message that was damaged on its way is detected and dropped."}
+		Meaning: "A message that was corrupted in flight is detected and dropped."}
 
 	// Disks and restarts.
 	PropertyStartsAgain = check.Property{Name: "Can Start Again",
@@ -85,39 +86,39 @@ var (
 	PropertyHalted = check.Property{Name: "Halted",
 		Meaning: "A replica that has halted sends, writes and applies nothing more, and refuses what it is asked."}
 	PropertyWholeSnapshot = check.Property{Name: "Whole Snapshot",
-		Meaning: "What a replica puts together from the chunks that it accepts is the snapshot that a leader has."}
+		Meaning: "The chunks that a replica accepts add up to a leader's snapshot."}
 	PropertyStorage = check.Property{Name: "Storage",
 		Meaning: "A disk accepts what it is given, keeps what was synced, and opens in a state that replica.Storage allows."}
 	PropertyDiskWork = check.Property{Name: "Disk Work",
-		Meaning: "A log writes and syncs its files no more often than the writes need that it is given."}
+		Meaning: "A log does no more file writes and syncs than its input requires."}
 	PropertyLeftovers = check.Property{Name: "No Leftovers",
-		Meaning: "On a disk there are no files but those that its replica needs."}
+		Meaning: "A disk holds only the files that its replica needs."}
 
-	// What trials demand.
+	// What trials check, on copies of a run's state.
 	PropertyForgeries = check.Property{Name: "Forgeries Rejected",
 		Meaning: "A message that no replica could have sent is rejected, and changes nothing."}
 	PropertyMistakes = check.Property{Name: "Mistakes Named",
-		Meaning: "A core that its host tells something impossible does not start, or halts, and says why."}
+		Meaning: "Given impossible input by its host, a core refuses to start or halts, and says why."}
 	PropertyFileErrors = check.Property{Name: "File Errors",
-		Meaning: "Whichever call of a file fails, the log reports it, writes nothing more, and loses nothing by it."}
+		Meaning: "Whichever file operation fails, the log reports it, stops writing, and loses nothing."}
 	PropertyInspection = check.Property{Name: "True Inspection",
-		Meaning: "What waldump says of a directory is what a start finds there."}
+		Meaning: "What waldump reports about a directory is what recovery finds there."}
 	PropertyRescue = check.Property{Name: "Rescue",
 		Meaning: "A member that is rescued leads alone, and commits all that it had."}
 	PropertyStore = check.Property{Name: "Same Store",
 		Meaning: "The store answers alike however its keys are kept and its commands are written, and reports an engine or a snapshot that fails."}
 
-	// What the user of the simulator brings.
+	// What the simulator requires of the user's code.
 	PropertyReplies = check.Property{Name: "Replies",
 		Meaning: "A state machine appends its reply to the bytes it is given, and does not change them."}
 	PropertyModel = check.Property{Name: "Model",
-		Meaning: "The model of the state machine can judge every operation."}
+		Meaning: "The model of the state machine can check every operation."}
 	PropertyOptions = check.Property{Name: "Options",
 		Meaning: "The options name known features, or a scenario within its bounds."}
 	PropertyWorkload = check.Property{Name: "Workload",
 		Meaning: "A workload has a state machine, callers and a model."}
 	PropertyOperation = check.Property{Name: "Operation",
-		Meaning: "Clients ask only for operations that the simulator can judge."}
+		Meaning: "Clients ask only for operations that the simulator can check."}
 	PropertyDuties = check.Property{Name: "Duties Passed On",
 		Meaning: "A user's Host passes on every write, task and answer of its replica by the end of a turn, and messages unchanged or not at all."}
 	PropertyHost = check.Property{Name: "Host",

@@ -11,36 +11,36 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// request is a request on its way to a replica, or waiting there for its answer.
+// A request is in flight to a replica, or waits there for its answer.
 type request struct {
 	client      uint8
 	host        uint8
 	read        bool
-	out         bool // with the replica, to be answered
+	out         bool // the replica has it, and must answer
 	used        bool
 	epoch       uint32
-	incarnation uint32 // of the process it was sent to
+	incarnation uint32 // of the process that it was sent to
 	serial      uint32
 	op          linearizability.OpID
 	bytes       []byte
-	since       uint64            // when the replica was asked
-	ticks       uint64            // of a read: the replica's, then
-	asked       check.PendingRead // of a read: how things were when it was asked
+	since       uint64            // when the replica received it
+	ticks       uint64            // for a read: the replica's ticks at that time
+	asked       check.PendingRead // for a read: the checker's state at that time
 	reading     reading
-	admin       adminRequest // zero: it is a client's
+	admin       adminRequest // zero for a client's request
 }
 
-// operatorPart is what only a request of the operator has.
+// adminRequest holds the fields of an administrative request, such as a membership change or a transfer.
 type adminRequest struct {
 	kind   plan.Request
 	change core.Change
 	target core.ReplicaID
-	led    bool // the replica led when it was asked
+	led    bool // the replica was the leader when it received the request
 	term   core.Term
-	late   bool // the replica had halted before
+	late   bool // the replica had already halted
 }
 
-// requests holds requests in slots that are reused. A tag is a slot and a serial.
+// requests holds requests in reusable slots. A request's tag consists of its slot and a serial number.
 type requests struct {
 	slots []request
 	free  []uint32
@@ -67,7 +67,7 @@ func (r *requests) tag(slot uint32) uint64 {
 	return uint64(r.slots[slot].serial)<<32 | uint64(slot)
 }
 
-// find returns the request with this tag if it waits for its answer, or nil.
+// find returns the request with this tag, or nil if no such request is waiting for an answer.
 func (r *requests) find(tag uint64) (uint32, *request) {
 	slot := uint32(tag)
 	if int(slot) >= len(r.slots) {
@@ -88,8 +88,7 @@ func (w *world) forgetRequest(slot uint32) {
 	}
 }
 
-// abandonRequests forgets the requests that a process has not answered when it ends, and
-// cuts its connections.
+// abandonRequests drops the unanswered requests of a process that has ended, and cuts its connections.
 func (w *world) abandonRequests(host int) {
 	for slot := range w.requests.slots {
 		if q := &w.requests.slots[slot]; q.out && int(q.host) == host {
@@ -138,7 +137,7 @@ func (h *host) request(slot uint32, at uint64) {
 	}
 }
 
-// read passes a read to the replica.
+// read calls the replica's method for a read.
 func (h *host) read(tag uint64, q *request) {
 	switch q.reading {
 	case readByLease:
@@ -161,7 +160,7 @@ func (h *host) propose(proposals []core.Proposal) {
 	}
 }
 
-// operatorRequest passes a request of the operator to the replica.
+// receiveAdmin handles an eventAdmin.
 func (h *host) receiveAdmin(slot uint32) {
 	w := h.w
 	q := &w.requests.slots[slot]

@@ -18,55 +18,56 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// Options say what to run.
+// Options configure one run. The zero value runs seed 0 of the built-in kv workload, with a random scenario.
 type Options struct {
 	Seed uint64
-	// Focus names features that must be on, as ParseFocus reads them; empty: any may be.
+	// Focus restricts the random scenario to the listed features, in the syntax of [ParseFocus]. It cannot be combined
+	// with Scenario.
 	Focus string
-	// Scenario, if not nil, is run instead of a drawn one.
+	// Scenario, if not nil, is run instead of a random scenario. The seed still makes all decisions during the run.
 	Scenario *Scenario
-	// Source makes the decisions; nil: they follow from the seed, and are not recorded.
+	// Source, if not nil, makes the run's decisions instead of Seed, for example to record or replay them.
 	Source *Source
-	// Workload returns the state machine and what clients do with it; nil: the store kv.
+	// Workload returns the state machine under test and its clients. It is called once per run. If it is nil, the run
+	// tests the store of package kv.
 	Workload func() Workload
-	// Engine returns a new engine for the store of one process of a replica; nil: in memory. It does not count with a Workload.
+	// Engine returns a new storage engine for the kv store of one replica process. If it is nil, the store keeps its
+	// keys in memory. Engine is ignored if Workload is set.
 	Engine func() kv.Engine
-	// Disk returns an empty disk for a replica, as replica.NewMemory does for a cluster
-	// with these founding members; nil: the simulator's own disks.
+	// Disk returns an empty disk for one replica of a cluster with the given founding members, as replica.NewMemory
+	// does. If it is nil, replicas use package wal on a simulated file system.
 	Disk func(founding core.Configuration) Disk
-	// Host puts a part of your own replica.Host in front of the simulator's, for each process
-	// of a replica; nil: none. See Layer.
+	// Host wraps the simulator's replica.Host in your own, once per replica process. It may be nil. See [Layer].
 	Host func(id core.ReplicaID, next replica.Host) replica.Host
-	// Trace, if not nil, receives everything that happens. The event is valid only during
-	// the call.
+	// Trace, if not nil, is called for every trace event. The event is valid only during the call.
 	Trace func(*TraceEvent)
-	// Until stops the run before this step; zero: the whole run.
+	// Until, if not zero, stops the run before the step with this number.
 	Until uint64
-	// ChecksOff turns the checks off, to measure what they cost.
+	// ChecksOff disables the checks, to measure their cost. The run ends with the fault phase.
 	ChecksOff bool
-	// ClientsOnly judges a run only by what the clients saw: replicas and messages are
-	// not checked, and the run ends with the faults.
+	// ClientsOnly checks nothing but the clients' history, as a black-box test would. The run ends with the fault
+	// phase.
 	ClientsOnly bool
-	// KeepHistory fills in Result.History even if the run passed.
+	// KeepHistory sets Result.History even if the run passes.
 	KeepHistory bool
-	// MaxNanos and MaxDecisions, unless zero, end the faults early: after so
-	// much virtual time, and soon after so many decisions.
+	// MaxNanos and MaxDecisions, if not zero, end the fault phase early: after that much virtual time, or soon after
+	// that many decisions.
 	MaxNanos, MaxDecisions uint64
 
-	searchSteps uint64 // of the second judge; zero: linearizability.WholeStepsMax
+	searchSteps uint64 // bounds the search in small histories; zero means linearizability.WholeStepsMax
 }
 
-// Verdict is how a run ended.
+// A Verdict says how a run ended.
 type Verdict uint8
 
 const (
 	Passed          Verdict = iota
-	Safety                  // something happened that never may
-	Linearizability         // clients saw what one copy could not have shown them
-	Liveness                // a healed cluster did not recover in time
-	Panic                   // the program failed
-	Unknown                 // the check of the history gave up, which it never does if it has points
-	Misuse                  // the run could not be done as asked, which says nothing about the cluster
+	Safety                  // a safety property or an invariant was violated
+	Linearizability         // the clients' history is not linearizable
+	Liveness                // the healed cluster did not recover, or did not do something in time
+	Panic                   // the code under test, or the simulator, panicked
+	Unknown                 // the linearizability check gave up; this cannot happen if every operation has a log position
+	Misuse                  // the options or the workload are invalid; this says nothing about the cluster
 )
 
 var verdictNames = [...]string{"passed", "safety", "linearizability", "liveness", "panic", "unknown", "misuse"}
@@ -78,75 +79,77 @@ func (v Verdict) String() string {
 	return "invalid"
 }
 
-// ExitCode returns the exit code of a process that did only this run.
+// ExitCode returns the exit code of simrun for this verdict: 0 for Passed, 1 for Safety and Linearizability, 2 for
+// Misuse, 3 for Liveness, 4 for Panic and 6 for Unknown.
 func (v Verdict) ExitCode() int {
 	return [...]int{Passed: 0, Safety: 1, Linearizability: 1, Liveness: 3, Panic: 4, Unknown: 6, Misuse: 2}[v]
 }
 
-// Failure is the first thing that went wrong.
+// A Failure describes the first violation of a run.
 type Failure struct {
-	Property string // what was violated
-	Meaning  string // what the property demands, in a sentence; empty for an invariant of the workload
+	Property string // the name of the violated property
+	Meaning  string // what the property requires; empty for an invariant of the workload
 	Detail   string // what happened instead
 	Step     uint64
-	At       uint64 // virtual time, nanoseconds
-	Tick     uint64 // by the clock of the replica
-	Replica  int    // position, from 0; -1: none in particular
-	// From and To are the span of virtual time in which it went wrong. It ends at At,
-	// unless the failure was found later, as in a history of clients.
+	At       uint64 // virtual time in nanoseconds
+	Tick     uint64 // the time on the replica's clock
+	Replica  int    // the replica's position (its ID minus 1), or -1 if no particular replica is at fault
+	// From and To bound the virtual time at which things went wrong. To equals At, unless the failure was detected
+	// later, as a linearizability violation is.
 	From, To uint64
 }
 
-// Result is the outcome of a run.
+// A Result is the outcome of a run.
 type Result struct {
 	Seed     uint64
 	Scenario Scenario
 	Verdict  Verdict
-	Failure  *Failure // nil if it passed
+	Failure  *Failure // nil if the run passed
 
 	TraceHash uint64
 	Tally
 
-	History *linearizability.History // if it failed, or was asked for
+	History *linearizability.History // set if the run failed, or with Options.KeepHistory
 	Model   linearizability.Model
-	Tape    *Tape // if the source recorded
+	Tape    *Tape // set if Options.Source records its decisions
 	Drift   *Drift
-	// Unasked is how many of Scenario.Decisions the run has not come to.
+	// Unasked is the number of Scenario.Decisions that the run did not reach.
 	Unasked int
-	// Story lists, if the run failed, the faults, restarts and elections up to the
-	// failure, and some that followed, one line each.
+	// Story is the timeline of a failed run: the last faults, restarts and elections before the failure and a few after
+	// it, one per line.
 	Story []string
 }
 
-// Tally holds the counts of a run.
+// A Tally holds the statistics of a run.
 type Tally struct {
-	Steps          uint64 // events taken
-	Deliveries     uint64 // messages and client packets handed to their receivers
+	Steps          uint64 // events processed
+	Deliveries     uint64 // messages and client packets delivered
 	SimulatedNanos uint64
 
 	Marks              check.Marks
-	Faults             [FaultCount]uint64 // by kind; those of packets count packets
-	LeaderChanges      int                // the first election included
+	Faults             [FaultCount]uint64 // by kind; packet faults are counted per packet
+	LeaderChanges      int                // including the first election
 	SnapshotsInstalled int
-	UnsyncedLost       int // power scenario.DiskLossFaults that took something
+	UnsyncedLost       int // power losses that lost unsynced writes
 
 	Operations   int
 	Acknowledged int
 	UnknownOps   int
-	// SearchCut reports whether the search for any valid order of a small history was
-	// given up (see judge).
+	// SearchCut reports that the exhaustive linearizability search of a small history ran out of steps. The history was
+	// still proved linearizable by its log positions.
 	SearchCut bool
 
-	// RecoveryTicks is how long the healed cluster took to recover, and
-	// RecoveryBoundTicks how long it was allowed to take; zero if the run did not get
-	// that far.
+	// RecoveryTicks is how long the healed cluster took to recover, and RecoveryBoundTicks how long it was allowed to
+	// take. Both are zero if the run did not get that far.
 	RecoveryTicks      uint64
 	RecoveryBoundTicks uint64
 }
 
-// Run runs one simulation. It does not panic: a panic inside becomes the verdict Panic.
-// Options that cannot be run give the verdict Misuse, and the failure says which option
-// is wrong, and how.
+// Run runs one simulation and returns its result, which is never nil. The same options and the same code give the same
+// result on every machine. Runs share no state, so several may execute concurrently.
+//
+// Run does not panic: a panic inside the run gives the verdict Panic. Invalid options give the verdict Misuse, and
+// Result.Failure names the option.
 func Run(o *Options) *Result {
 	w := &world{options: o, result: &Result{Seed: o.Seed}}
 	w.guard(func() {
@@ -161,20 +164,19 @@ func Run(o *Options) *Result {
 	return w.conclude()
 }
 
-// guard does a run, and turns a panic inside into its verdict, so that one seed cannot
-// end the process and with it the other seeds.
+// guard calls run and turns a panic into a verdict, so that one seed cannot end a process that is running many.
 func (w *world) guard(run func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			w.failure, w.sink = nil, nil // it may be the listener that panicked
+			w.failure, w.sink = nil, nil // the trace callback may be what panicked
 			w.failAt(Panic, w.working(), PropertyNoPanic, show.Panic(p, debug.Stack()))
 		}
 	}()
 	run()
 }
 
-// Check returns an error if the options cannot be run: the focus has an unknown feature
-// or comes with a scenario, or the scenario is out of its bounds.
+// Check returns an error if the options are invalid: Focus names an unknown feature or is combined with Scenario, or a
+// field of Scenario is out of range.
 func (o *Options) Check() error {
 	if _, err := ParseFocus(o.Focus); err != nil {
 		return err
@@ -191,7 +193,7 @@ func (o *Options) Check() error {
 	return nil
 }
 
-// build makes the world of a scenario.
+// build creates the world for the options.
 func (w *world) build() {
 	o := w.options
 	w.source = o.Source
@@ -202,11 +204,11 @@ func (w *world) build() {
 	if o.Scenario != nil {
 		*s = *o.Scenario
 	} else {
-		focus, _ := ParseFocus(o.Focus) // as Check has seen
+		focus, _ := ParseFocus(o.Focus) // Check has validated it
 		*s = Draw(w.source, focus)
 	}
 	if s.Decisions != nil {
-		tape, _ := plan.Tape(len(s.Decisions), func(i int) plan.Decision { return plan.Decision(s.Decisions[i]) }) // as Check has seen
+		tape, _ := plan.Tape(len(s.Decisions), func(i int) plan.Decision { return plan.Decision(s.Decisions[i]) }) // Check has validated it
 		w.source, s.Decisions = choice.Replay(tape), nil
 	}
 	if o.MaxNanos != 0 {
@@ -237,7 +239,7 @@ func (w *world) build() {
 	w.newClients()
 }
 
-// newNetwork makes the links, each with its own latency.
+// newNetwork creates the links, and draws a base latency for each.
 func (w *world) newNetwork() {
 	s := w.scenario
 	l := netsim.Link{
@@ -255,7 +257,7 @@ func (w *world) newNetwork() {
 	}
 }
 
-// run does all phases of a run.
+// run executes all phases of a run.
 func (w *world) run() {
 	w.startHosts()
 	w.runUntil(w.scenario.FaultNanos)
@@ -277,8 +279,7 @@ func (w *world) run() {
 	w.monitor.finish()
 }
 
-// startHosts begins the first phase: it starts the replicas and everything that disturbs
-// them.
+// startHosts begins the fault phase: it starts the replicas and the fault drivers.
 func (w *world) startHosts() {
 	w.enter(phaseFaults)
 	for _, d := range w.faults.beforeStart {
@@ -293,8 +294,7 @@ func (w *world) startHosts() {
 	}
 }
 
-// over reports whether the run ends here: a violation was found, or Options.Until was
-// reached.
+// over reports whether the run has failed or has reached Options.Until.
 func (w *world) over() bool { return w.failure != nil || w.stopped() }
 
 func (w *world) enter(p phase) {
@@ -302,9 +302,8 @@ func (w *world) enter(p phase) {
 	w.emit(TracePhase, -1, uint64(p), 0, 0, 0)
 }
 
-// describe returns, as text for people, what a client asked and, unless output is nil,
-// what it was answered. The text is the model's if it has one, and that of a user may
-// panic.
+// describe formats an operation and, unless output is nil, its reply. It uses the model's description if there is one,
+// and survives a panic in a user's model.
 func (w *world) describe(input, output []byte) (text string) {
 	defer func() {
 		if recover() != nil {
@@ -355,7 +354,8 @@ func (w *world) conclude() *Result {
 	return r
 }
 
-// Directed returns a scenario that makes this run with any seed, unless Options.MaxDecisions has ended its faults. The run must have a Tape.
+// Directed returns a scenario that reproduces this run with any seed, unless Options.MaxDecisions ended its faults
+// early. It panics if r.Tape is nil.
 func (r *Result) Directed() Scenario {
 	s := r.Scenario
 	s.Decisions = []Decision{}
@@ -370,7 +370,7 @@ func (r *Result) Directed() Scenario {
 	return s
 }
 
-// packetFaultOf maps them to the names under which the network counts them.
+// packetFaultOf maps each packet fault to the counter that the network keeps for it.
 var packetFaultOf = [...]struct {
 	kind    FaultKind
 	counted netsim.Fault
@@ -380,7 +380,7 @@ var packetFaultOf = [...]struct {
 	{FaultClientCut, netsim.FaultConnCut}, {FaultClientDelay, netsim.FaultConnDelay},
 }
 
-// working returns the replica whose state machine is at work, or -1.
+// working returns the position of the replica whose state machine is running a task, or -1.
 func (w *world) working() int {
 	for i := range w.hosts {
 		if w.hosts[i].machine.task != nil {

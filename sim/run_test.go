@@ -10,8 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
 )
 
-// Runs get to where it becomes interesting: leaders change, snapshots are
-// installed, unsynced writes are lost, and clients are busy all the while.
+// Runs reach interesting states: leaders change, snapshots are installed, unsynced writes are lost, and clients stay
+// busy.
 func TestRunsGetSomewhere(t *testing.T) {
 	seeds := uint64(60)
 	if testing.Short() {
@@ -54,8 +54,7 @@ func TestRunsGetSomewhere(t *testing.T) {
 	}
 }
 
-// A violation becomes a verdict, and so does a panic: with the step, the
-// history, and the story.
+// A panic becomes a verdict, with the step, the history and the timeline.
 func TestPanicIsAVerdict(t *testing.T) {
 	r := Run(&Options{Seed: 1, Trace: func(e *TraceEvent) {
 		if e.Step >= 500 {
@@ -70,8 +69,7 @@ func TestPanicIsAVerdict(t *testing.T) {
 	}
 }
 
-// Bounds on time and decisions end the faults early, and the rest of the run
-// follows as always.
+// Limits on time and decisions end the faults early, and the rest of the run proceeds as usual.
 func TestBoundsEndTheFaultsEarly(t *testing.T) {
 	s := Bench()
 	r := Run(&Options{Seed: 1, Scenario: &s, MaxNanos: 2e9})
@@ -97,7 +95,7 @@ func BenchmarkFuzzedRun(b *testing.B) {
 	}
 }
 
-// A world that does ever more at one instant is stopped, and that is a verdict.
+// A run that generates ever more events at one instant is stopped with a verdict.
 func TestLivelockIsFound(t *testing.T) {
 	s := Bench()
 	s.Nemesis.EveryNanos, s.Nemesis.Cascade = 0, 0 // move after move, and no time between them
@@ -107,14 +105,12 @@ func TestLivelockIsFound(t *testing.T) {
 	}
 }
 
-// credulous is a store that takes every retry for a new command when it is
-// asked.
+// credulous is a workload that reports every retry as a new command.
 type credulous struct{ *kvload.Workload }
 
 func (credulous) Repeated(replica.StateMachine) bool { return false }
 
-// Who applies a command twice is told which, whose, and how it got into the log
-// so often.
+// The failure for a command that is applied twice names the command, its client, and its entries.
 func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 	for seed := uint64(1); seed <= 60; seed++ {
 		focus, err := ParseFocus("X")
@@ -136,7 +132,7 @@ func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 	t.Error("no seed has a command that is tried again")
 }
 
-// A cluster recovers from its drill too, but the time and the bound that are told are both those after the faults.
+// A cluster also recovers from its drill, but the reported time and bound are those of the recovery from the faults.
 func TestRecoveryIsToldWithItsOwnBound(t *testing.T) {
 	for seed := range uint64(4) {
 		s := Plain()

@@ -9,8 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// What is drawn may be run: from any seed, with any focus, and the scenarios
-// that are written down in the code.
+// Check accepts every drawn scenario, for any seed and focus, and the scenarios defined in the code.
 func TestCheckPassesWhatIsDrawn(t *testing.T) {
 	for _, focus := range []string{"", "DRLPACUKZYSVXQHMGE", "Q", "M", "S", "V", "Y", "A", "K", "G"} {
 		features, err := ParseFocus(focus)
@@ -39,8 +38,7 @@ func TestCheckPassesWhatIsDrawn(t *testing.T) {
 	}
 }
 
-// checked is a field that Check knows, set through JSON as a file would, to what
-// is just allowed and to what is just not.
+// checked is a scenario field, with JSON values just inside and just outside its range.
 type checked struct {
 	field   string
 	allowed []string
@@ -119,7 +117,7 @@ var checkedFields = []checked{
 	{"leave_cut", []string{`""`, `"ring"`}, []string{`"circle"`}},
 }
 
-// with is a scenario that has every kind of trouble, with one field set.
+// with returns a scenario that has every kind of fault, with the field set to value.
 func (c *checked) with(t *testing.T, value string) Scenario {
 	t.Helper()
 	s := Bench()
@@ -140,14 +138,14 @@ func (c *checked) with(t *testing.T, value string) Scenario {
 	return s
 }
 
-// What Check refuses, it refuses by name.
+// An error from Check names the field.
 func TestCheckNamesTheField(t *testing.T) {
 	for _, c := range checkedFields {
 		for _, value := range c.refused {
 			s := c.with(t, value)
 			name := c.field
 			if strings.HasPrefix(name, "limits.") {
-				name = "limits" // core says more
+				name = "limits" // the error of package core has the details
 			}
 			if err := s.Check(); err == nil || !strings.Contains(err.Error(), name) {
 				t.Errorf("%s of %s: %v", c.field, value, err)
@@ -156,8 +154,7 @@ func TestCheckNamesTheField(t *testing.T) {
 	}
 }
 
-// What Check lets through, a world can be made of: it may do badly, but nothing
-// panics.
+// A scenario that passes Check may fail its run, but does not panic.
 func TestWhatCheckPassesDoesNotPanic(t *testing.T) {
 	for _, c := range checkedFields {
 		for _, value := range c.allowed {

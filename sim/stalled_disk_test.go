@@ -8,8 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// The disk of the leader stalls, for good: another replica leads within an election timeout, clients are
-// answered, and leadership stays where it is.
+// When the leader's disk stalls permanently, another replica leads within an election timeout, clients are answered,
+// and leadership stays there.
 func TestStalledLeaderIsReplacedInTime(t *testing.T) {
 	seeds := 200
 	if testing.Short() {

@@ -16,42 +16,43 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// Disk is a disk that the user brings instead of the simulator's, which is a logDisk. It has the same
-// interface as the disks that replica/storagetest tests, and is tested for the same.
-// Time, slowness, stalls and failing syncs are still simulated: when a sync fails, the
-// storage is not asked for it, and a power loss follows. The faults disk-wiped,
-// disk-rolled-back and disk-damaged do not happen: the simulator cannot reach what is on it.
+// A Disk is your own storage, which [Options.Disk] substitutes for the simulator's write-ahead log. It is the interface
+// that package replica/storagetest tests, and the simulator holds it to the same rules.
 //
-// Beside each Disk runs a replica.Memory that is given the same writes. At each start it
-// tells whether the state found is one that replica.Storage allows. The property Storage
-// is what a disk has to keep.
+// The simulator gives every write to a replica.Memory as well. At each start it compares the two, and fails the run
+// with [PropertyStorage] if replica.Storage does not allow the state that your storage has recovered.
+//
+// Latency, slowdowns, stalls and failed syncs are still simulated. A failed sync does not reach your storage, and is
+// followed by a power loss. Faults that change or fill the disk's files, such as disk-wiped, disk-rolled-back and
+// disk-damaged, do not occur.
 type Disk interface {
-	// Start returns the storage, not yet opened, as a new process finds it. The storage
-	// of the previous process is not used again: that process has crashed.
+	// Start returns an unopened storage, as a new process would find it. The previous process has crashed, and its
+	// storage is not used again.
 	Start() replica.Storage
-	// PowerLoss takes away some of what was not synced; taking nothing is right too.
-	// Where there is a choice, choose(n) makes it, from 0 to n-1. The next call is Start.
+	// PowerLoss discards some of the unsynced data, or none. It must make every random decision with choose(n), which
+	// returns a value from 0 to n-1. The next call is Start.
 	PowerLoss(choose func(n int) int)
 }
 
-// twin is the storage on a Disk, and the memory beside it.
+// A shadowedStorage is the storage on a Disk, shadowed by a replica.Memory that receives the same writes and says what
+// the storage must contain.
 type shadowedStorage struct {
 	h              *host
 	disk           Disk
-	log            *simdisk.Disk   // the disk, unless the user has brought one
-	own            replica.Storage // of this process
+	log            *simdisk.Disk   // the same as disk, or nil if that is the user's
+	own            replica.Storage // of the current process
 	memory         *replica.Memory
-	losses         choice.Stream    // decides what a power loss takes
-	cut            bool             // the process has ended, and it is not known yet which writes survived
-	closed         bool             // the process has closed it, and no other has opened it since
-	lowSpace       bool             // there was little room for the snapshot that is being received
-	corrupt        bool             // no start may find anything on this disk
-	tries          int              // starts that found no room
-	snapshotBuffer []byte           // memory for the stream of a snapshot
-	ioBudget       simdisk.IOBudget // of this process
+	losses         choice.Stream    // decides what a power loss discards
+	cut            bool             // the process has ended, and which writes survived is not known yet
+	closed         bool             // the storage was closed cleanly, and has not been opened since
+	lowSpace       bool             // the disk was nearly full while the current snapshot was being received
+	corrupt        bool             // the disk is corrupt, so opening it must fail
+	tries          int              // counts starts that failed because the disk was full
+	snapshotBuffer []byte           // reused for the copy of each saved snapshot
+	ioBudget       simdisk.IOBudget // of the current process
 }
 
-// newTwin makes the disk of a host, and the memory beside it.
+// newShadowedStorage creates the disk of a host and its shadow.
 func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	w := h.w
 	t := &shadowedStorage{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
@@ -108,7 +109,7 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 		}
 	}
 	want, err := t.memory.Open()
-	for ; t.tries > 0 && want.Boot < found.Boot; t.tries-- { // a start that came to nothing may count
+	for ; t.tries > 0 && want.Boot < found.Boot; t.tries-- { // a failed start may have used a boot number
 		want, err = t.memory.Open()
 	}
 	t.tries = 0
@@ -126,8 +127,8 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 	return found, nil
 }
 
-// survived has the memory lose what the disk has lost, or fails the run if the end of a process
-// may not leave the disk in this state. It reports whether anything was lost.
+// survived makes the shadow lose the writes that the disk has lost, and reports whether there were any. It fails the
+// run if no crash can leave the disk in the state found.
 func (t *shadowedStorage) survived(found *replica.Opened) (lost bool, err error) {
 	logs, hards := t.memory.Unsynced()
 	keepLogs, keepHard, ok := simdisk.Survivors(t.memory, &found.State)
@@ -148,8 +149,8 @@ func (t *shadowedStorage) survived(found *replica.Opened) (lost bool, err error)
 	return keepLogs < logs || keepHard < hards, nil
 }
 
-// ends ends the process that has the storage, and reports whether anything was lost. On somebody else's disk that shows
-// only at the next start.
+// ends simulates the end of the process that owns the storage, and reports whether writes were lost. With a user's
+// disk, that is known only at the next start.
 func (t *shadowedStorage) ends(w *world, power bool) bool {
 	if logs, hards := t.memory.Unsynced(); !power && logs+hards == 0 {
 		return false
@@ -172,8 +173,8 @@ func (t *shadowedStorage) ends(w *world, power bool) bool {
 	return lost
 }
 
-// close has a process that ends in good order close its storage, unless a sync has failed. All that was appended is durable
-// then, and no damage to it can be taken for a write that was cut short.
+// close closes the storage in a clean shutdown, unless a sync has failed. Everything appended is then durable, so
+// recovery cannot mistake corruption for a torn write.
 func (t *shadowedStorage) close(h *host) {
 	l, ok := t.own.(*wal.Log)
 	if !ok || h.writes.failing || h.writes.failed {
@@ -189,8 +190,7 @@ func (t *shadowedStorage) close(h *host) {
 	t.closed = true
 }
 
-// beginSync has the process end while it syncs its last writes: after some of the writes and syncs of files that this takes,
-// or before the first.
+// beginSync makes the process end in the middle of syncing its last writes, after a random number of file operations.
 func (t *shadowedStorage) beginSync(w *world) {
 	if logs, hards := t.memory.Unsynced(); t.log == nil || logs+hards == 0 {
 		return
@@ -210,7 +210,7 @@ func (t *shadowedStorage) beginSync(w *world) {
 		left--
 		return vfs.FaultNone
 	}
-	_ = t.own.Sync(t.h.writes.appended) // nobody hears of it
+	_ = t.own.Sync(t.h.writes.appended) // the replica never learns the result
 	files.Fault = nil
 }
 
@@ -223,7 +223,7 @@ func (t *shadowedStorage) losePower(w *world) {
 	})
 }
 
-// adopt has the memory hold what own, which was opened on this disk or on a copy, has found.
+// adopt replaces the contents of the shadow with what own has found. own was opened on this disk or on a copy of it.
 func (t *shadowedStorage) adopt(own replica.Storage, found *replica.Opened) error {
 	data, err := simdisk.SnapshotBytes(own, &found.State.Snapshot)
 	if err == nil {
@@ -232,8 +232,8 @@ func (t *shadowedStorage) adopt(own replica.Storage, found *replica.Opened) erro
 	return err
 }
 
-// rollBack puts the disk back to a backup; nil: to an empty one. The boot number goes back too, unless
-// keepBoot.
+// rollBack restores the disk from a backup, or wipes it if backup is nil. The boot number is rolled back too, unless
+// keepBoot is set.
 func (t *shadowedStorage) rollBack(backup *vfs.Mem, keepBoot bool) {
 	boot := core.Boot(0)
 	if keepBoot {
@@ -253,7 +253,7 @@ func (t *shadowedStorage) rollBack(backup *vfs.Mem, keepBoot bool) {
 	t.cut = false
 }
 
-// Append implements replica.Storage. The disk may have no room, and then nothing has happened.
+// Append implements replica.Storage. If the disk is full, it returns replica.ErrFull and has no effect.
 func (t *shadowedStorage) Append(wr *replica.Write) error {
 	err := t.own.Append(wr)
 	full := t.log != nil && t.log.Files.Room > 0
@@ -271,7 +271,7 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 	}
 	wr.SnapshotFailed = false
 	w := wr
-	if failed && t.lowSpace { // there was no room for the snapshot
+	if failed && t.lowSpace { // the snapshot did not fit on the disk
 		without := *wr
 		without.ChunkSet, w = false, &without
 	}
@@ -303,8 +303,8 @@ func (t *shadowedStorage) Sync(upto uint64) error {
 	return nil
 }
 
-// failSync is Sync while no file can be synced, and reports whether the storage says so. One that does not has to keep
-// what it calls durable. A user's Disk is not asked: see there.
+// failSync calls Sync while every fsync fails, and reports whether the storage returns an error. A storage that does
+// not must keep the writes that it has declared durable. A user's Disk is not called.
 func (t *shadowedStorage) failSync(upto uint64) bool {
 	if t.log == nil {
 		return true
@@ -324,12 +324,12 @@ func (t *shadowedStorage) failSync(upto uint64) bool {
 // SaveSnapshot implements replica.Storage.
 func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	same := *s
-	from := &streamRecorder{from: src, copied: t.snapshotBuffer[:0]} // it can be read only once
+	from := &streamRecorder{from: src, copied: t.snapshotBuffer[:0]} // src can be read only once
 	err := t.own.SaveSnapshot(s, from)
 	t.snapshotBuffer = from.copied
 	t.ioBudget.NoteSave(uint64(len(from.copied)))
 	if err != nil {
-		_ = t.memory.SaveSnapshot(&same, cutOff{}) // it has none either
+		_ = t.memory.SaveSnapshot(&same, cutOff{}) // the shadow must not have the snapshot either
 	} else {
 		_ = t.memory.SaveSnapshot(&same, simdisk.Bytes(from.copied))
 	}
@@ -345,13 +345,12 @@ func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error 
 	return t.fail("the storage does not save a snapshot of %v: %v", s.EntryID, err)
 }
 
-// stream passes a stream on, keeps what it has heard, and knows whether the stream has failed by itself, and
-// not because of the writer.
+// A streamRecorder forwards a stream and keeps a copy. It distinguishes a failure of the stream from one of the writer.
 type streamRecorder struct {
 	from   io.WriterTo
 	to     io.Writer
 	copied []byte
-	broken bool // the writer
+	broken bool // the writer has failed
 	failed bool
 }
 
@@ -381,7 +380,7 @@ func (t *shadowedStorage) OpenSnapshot(s *core.Snapshot) (io.ReadCloser, error) 
 	return t.own.OpenSnapshot(s)
 }
 
-// repaired marks what a storage has found damaged at a start.
+// repaired counts coverage marks for the corruption that a start has found.
 func (w *world) repaired(found *replica.Opened) {
 	for _, r := range found.Repairs {
 		switch r.Kind {

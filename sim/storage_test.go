@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// A log that leaves files, or does more to them than it must, is found at one of the next syncs.
+// A log that leaks files or exceeds its I/O budget is detected at one of the next syncs.
 func TestFilesAreWatched(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -8,10 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 )
 
-// TestRecoveryWhateverTimeoutsAreChosen: a cluster without a fault, of equal
-// replicas on equal links, recovers from any choice of election timeouts:
-// those of a tape that has ended, and those of a fuzzer's input that goes on
-// after the heal and gives all the same one.
+// A fault-free cluster of identical replicas on identical links recovers from any choice of election timeouts: those of
+// an exhausted tape, and those of a fuzzer's input that continues after healing and gives every replica the same one.
 func TestRecoveryWhateverTimeoutsAreChosen(t *testing.T) {
 	for _, size := range [...]struct{ replicas, spares int }{{1, 0}, {2, 0}, {3, 0}, {4, 8}, {5, 20}, {6, 6}, {7, 56}} {
 		for _, decision := range [...]byte{0, 1, 9, 10, 100} {
@@ -25,8 +23,8 @@ func TestRecoveryWhateverTimeoutsAreChosen(t *testing.T) {
 	}
 }
 
-// TestFailureFreeTapeElects: what a tape leaves open is benign, and a cluster
-// must not spend such a run in split votes: it has a leader before the heal.
+// Decisions that a tape leaves open are benign, so such a run must not be spent in split votes: it has a leader before
+// the faults end.
 func TestFailureFreeTapeElects(t *testing.T) {
 	for replicas := 1; replicas <= 7; replicas++ {
 		s := equalReplicas(replicas, 6)
@@ -38,8 +36,7 @@ func TestFailureFreeTapeElects(t *testing.T) {
 	}
 }
 
-// equalReplicas is a scenario in which nothing tells one replica from another:
-// no fault, and every link as fast as every other.
+// equalReplicas returns a fault-free scenario in which all replicas and links are identical.
 func equalReplicas(replicas, spares int) Scenario {
 	return Scenario{
 		Replicas: replicas, Spares: spares,

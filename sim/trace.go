@@ -17,54 +17,52 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// A run is identified by the hash of its trace: a few fixed words for each thing that
-// happens, folded in order. Text is made only for a listener. What follows from the rest,
-// such as that a message left and was lost on its way, goes only to the listener, and is
-// not in the hash.
+// A run is identified by its trace hash, into which each event folds a few fixed words. Text is produced only for
+// Options.Trace. Events that follow from others, such as the loss of a message in flight, go only to Options.Trace and
+// are not hashed.
 
-// TraceKind says what happened, and what the four words of a TraceEvent mean.
+// A TraceKind says what happened, and thereby what the four words of a [TraceEvent] mean.
 type TraceKind uint8
 
 const (
-	TraceTick     TraceKind = iota // ticks delivered to a replica
+	TraceTick     TraceKind = iota // a replica received ticks
 	TraceDeliver                   // a message arrived
-	TraceDamaged                   // a damaged packet arrived and was dropped
+	TraceDamaged                   // a corrupt packet arrived and was dropped
 	TraceUnheard                   // a packet arrived at a replica that is down
 	TraceSubmit                    // a write was appended
 	TraceDurable                   // writes became durable
-	TraceTask                      // the state machine did a piece of work
-	TraceRole                      // role, term or leader changed
+	TraceTask                      // the state machine finished a task
+	TraceRole                      // a replica's role, term or leader changed
 	TraceStart                     // a replica started
 	TraceDown                      // a replica went down
-	TracePause                     // a process stopped for a while, or went on
+	TracePause                     // a process was paused or resumed
 	TraceFault                     // a fault began
 	TraceFaultEnd                  // a fault ended
 	TraceCall                      // a client began an operation
 	TraceAttempt                   // a client sent a request
 	TraceRequest                   // a request arrived at a replica
 	TraceAnswer                    // a replica answered
-	TraceReturn                    // a client got an answer that ends the operation
-	TraceGiveUp                    // a client gave up
-	TraceCut                       // a client heard that its connection was cut
-	TraceMembers                   // the latest configuration in a replica's log has changed
-	TraceTold                      // a replica reported a core.Event, which an operator may want to know
-	TraceAsk                       // a request of the operator arrived
-	TraceAnswered                  // a replica answered a request of the operator
-	TraceSettings                  // a replica was told new limits and timeouts
+	TraceReturn                    // a client's operation ended
+	TraceGiveUp                    // a client gave up on an attempt
+	TraceCut                       // a client learned that its connection was cut
+	TraceMembers                   // the latest configuration in a replica's log changed
+	TraceTold                      // a replica reported a core.Event
+	TraceAsk                       // an administrative request arrived
+	TraceAnswered                  // a replica answered an administrative request
+	TraceSettings                  // a replica received new limits and timeouts
 	TracePhase                     // the run entered its next phase
 	TraceFailure                   // a violation was found
-	TraceDirected                  // a step of the schedule was done, or ended
+	TraceDirected                  // a step of the schedule began or ended
 
-	// For the listener only, and not in the hash.
-	TraceSend    // a message left, and will arrive
-	TraceHeld    // a message left, and a clog holds it
-	TraceRelease // a clog let go of a message
-	TraceLost    // a message, request or answer will not arrive
+	// The following kinds are not part of the trace hash.
+	TraceSend    // a message was sent, and will arrive
+	TraceHeld    // a message was sent, and a clogged link holds it
+	TraceRelease // a clogged link released a message
+	TraceLost    // a message, request or answer was lost
 	traceKinds
 )
 
-// traceFields names the words of each kind, as the JSON has them. An empty
-// name is a word that is not used.
+// traceFields gives the JSON names of each kind and of its words. An unused word has an empty name.
 var traceFields = [traceKinds]struct {
 	name   string
 	fields [4]string
@@ -103,8 +101,7 @@ var traceFields = [traceKinds]struct {
 	TraceLost:     {"lost", [4]string{"to"}},
 }
 
-// forProgramsOnly reports whether a field tells a person nothing: JSON has it, and text
-// does not.
+// forProgramsOnly reports whether a field appears only in JSON, and not in text.
 func forProgramsOnly(field string) bool { return field == "slot" || field == "tag" || field == "nanos" }
 
 func (k TraceKind) String() string {
@@ -114,24 +111,24 @@ func (k TraceKind) String() string {
 	return "unknown"
 }
 
-// TraceEvent is one thing that happened.
+// A TraceEvent is one thing that happened in a run.
 type TraceEvent struct {
-	Step    uint64 // the number of the event in which it happened
-	At      uint64 // virtual time, nanoseconds
-	Tick    uint64 // ticks by the clock of the replica
-	Replica int    // position, from 0; -1: none
+	Step    uint64 // the number of the simulator step in which it happened
+	At      uint64 // virtual time in nanoseconds
+	Tick    uint64 // the time on the replica's clock
+	Replica int    // the replica's position (its ID minus 1), or -1
 	Kind    TraceKind
 	Words   [4]uint64
-	// Lasts reports whether a fault goes on until its TraceFaultEnd.
+	// Lasts reports whether a fault lasts until its TraceFaultEnd.
 	Lasts bool
-	// Message is the message that was sent, held, released, lost, delivered or unheard,
-	// or nil. It is valid only during the call.
+	// Message is the message that was sent, held, released, lost or delivered, or that reached a replica that is down.
+	// It may be nil, and is valid only during the call.
 	Message *core.Message
-	// Detail says what the words do not: which replicas a fault hits and how, what a
-	// client asks for, when a message arrives or why it is lost.
+	// Detail adds text for people: which replicas a fault hits and how, what a client asks for, when a message arrives
+	// or why it is lost.
 	Detail string
-	// Core is the core of the replica, or nil if its process does not run. It is only to be
-	// looked at, and goes on changing after the call.
+	// Core is the replica's core, or nil if its process is down. It must not be modified, and it keeps changing after
+	// the call.
 	Core *core.Raft
 }
 
@@ -145,7 +142,7 @@ func (e *TraceEvent) Field(name string) uint64 {
 	return e.Words[i]
 }
 
-// emit adds what happened to the hash, and passes it to the listener.
+// emit folds an event into the trace hash, and publishes it.
 func (w *world) emit(kind TraceKind, replica int, a, b, c, d uint64) {
 	w.fold(kind, replica, a, b, c, d)
 	if w.sink != nil || inTimeline(kind, a) {
@@ -153,7 +150,7 @@ func (w *world) emit(kind TraceKind, replica int, a, b, c, d uint64) {
 	}
 }
 
-// emitWith is emit with a Detail, which is made only if it is needed.
+// emitWith is like emit, with a Detail that is computed only if it is needed.
 func (w *world) emitWith(kind TraceKind, replica int, a, b, c, d uint64, detail func() string) {
 	w.fold(kind, replica, a, b, c, d)
 	if w.sink != nil || inTimeline(kind, a) {
@@ -161,7 +158,7 @@ func (w *world) emitWith(kind TraceKind, replica int, a, b, c, d uint64, detail 
 	}
 }
 
-// emitFault is emit for a fault. lasts is TraceEvent.Lasts.
+// emitFault emits a TraceFault. lasts becomes TraceEvent.Lasts.
 func (w *world) emitFault(replica int, a, b, c, d uint64, lasts bool, what string) {
 	w.fold(TraceFault, replica, a, b, c, d)
 	w.publish(TraceEvent{Kind: TraceFault, Replica: replica, Words: [4]uint64{a, b, c, d}, Lasts: lasts, Detail: what})
@@ -175,7 +172,7 @@ func (w *world) fold(kind TraceKind, replica int, a, b, c, d uint64) {
 	w.hash = digest.Word(h, d)
 }
 
-// tell passes an event to the listener, and keeps it if it belongs to the story.
+// publish passes an event to Options.Trace, and keeps it if it belongs in the timeline. It does not affect the hash.
 func (w *world) publish(e TraceEvent) {
 	e.Step, e.At = w.steps, w.now
 	if e.Replica >= 0 {
@@ -193,8 +190,7 @@ func (w *world) publish(e TraceEvent) {
 	}
 }
 
-// tellSent reports what becomes of a message that a replica has just sent: when it
-// arrives, or that the network holds it or has lost it.
+// traceSent publishes the fate of a message that was just sent: it will arrive, is held back, or is lost.
 func (w *world) traceSent(from int, m *core.Message, arrivals []netsim.Delivery) {
 	e := TraceEvent{Kind: TraceSend, Replica: from, Words: [4]uint64{uint64(m.To)}, Message: m}
 	switch {
@@ -208,7 +204,7 @@ func (w *world) traceSent(from int, m *core.Message, arrivals []netsim.Delivery)
 	w.publish(e)
 }
 
-// tellReleased reports that a clog let go of a packet.
+// traceReleased publishes that a clogged link has released a packet.
 func (w *world) traceReleased(r *netsim.Released) {
 	p := &w.packets.slots[r.Handle]
 	e := TraceEvent{
@@ -221,7 +217,7 @@ func (w *world) traceReleased(r *netsim.Released) {
 	w.publish(e)
 }
 
-// emitUnheard is emit for a packet that arrives at a replica that is down.
+// emitUnheard emits the arrival of a packet at a replica that is down.
 func (w *world) emitUnheard(at int, p *packet) {
 	w.fold(TraceUnheard, at, uint64(p.from)+1, uint64(len(p.bytes)), 0, 0)
 	if w.sink == nil {
@@ -238,12 +234,12 @@ func (w *world) emitUnheard(at int, p *packet) {
 	w.publish(e)
 }
 
-// tellLost reports that a request or an answer between a client and a replica is lost.
+// traceLost publishes the loss of a request or an answer between a client and a replica.
 func (w *world) traceLost(at int, what string) {
 	w.publish(TraceEvent{Kind: TraceLost, Replica: at, Detail: what})
 }
 
-// word returns the value of field i, for people.
+// word returns the value of field i in readable form.
 func (e *TraceEvent) word(i int) any {
 	v := e.Words[i]
 	switch traceFields[e.Kind].fields[i] {
@@ -285,8 +281,8 @@ func (e *TraceEvent) word(i int) any {
 	return v
 }
 
-// whatAnswered returns what the operator was answered: the reason for a refusal, the
-// leader, or the index of the configuration.
+// whatAnswered returns the content of an administrative answer: the reason for a refusal, the leader, or the index of
+// the configuration.
 func (e *TraceEvent) whatAnswered() any {
 	v := e.Words[3]
 	switch {
@@ -314,13 +310,13 @@ func (e *TraceEvent) Render() string {
 	return b.String()
 }
 
-// has reports whether field i, which has that name, has a value. Only "to" may have none:
-// a lost request or answer of a client goes to no replica.
+// has reports whether field i, with the given name, has a value. Only "to" may lack one, in a lost request or answer of
+// a client.
 func (e *TraceEvent) has(name string, i int) bool {
 	return name != "" && (name != "to" || e.Words[i] != 0)
 }
 
-// Text is Render without the step, the time and the replica.
+// Text is like Render, without the step, the time and the replica.
 func (e *TraceEvent) Text() string {
 	b := []byte(e.Kind.String())
 	for i, f := range traceFields[e.Kind].fields {
@@ -337,7 +333,7 @@ func (e *TraceEvent) Text() string {
 	return string(b)
 }
 
-// MarshalJSON writes the event as one object, with its words under their names.
+// MarshalJSON encodes the event as one object, with each word under its field name.
 func (e *TraceEvent) MarshalJSON() ([]byte, error) {
 	b := fmt.Appendf(nil, `{"step":%d,"at_nanos":%d`, e.Step, e.At)
 	if e.Replica >= 0 {
@@ -384,11 +380,11 @@ func (e *TraceEvent) messageText() string {
 	return e.Message.String()
 }
 
-// story keeps the events that people ask about first: faults, restarts, restores,
-// elections. If there are more than storyMax of them, it keeps the last.
+// A timeline keeps the events that are most useful for explaining a failure: faults, restarts, restores and elections.
+// It keeps the last timelineMax of them.
 type timeline struct {
 	events []TraceEvent
-	next   int // the number of all so far
+	next   int // counts all events added
 }
 
 const (
@@ -397,13 +393,13 @@ const (
 		1<<TraceFault | 1<<TraceFaultEnd | 1<<TraceMembers | 1<<TraceTold | 1<<TraceAsk | 1<<TraceAnswered | 1<<TraceSettings |
 		1<<TracePhase | 1<<TraceFailure | 1<<TraceDirected
 
-	// How many events are shown up to the failure, and after it.
+	// The number of events shown before and after the failure.
 	timelineBefore = 48
 	timelineAfter  = 16
 )
 
-// inStory reports whether an event with that first word belongs to the story. Of the work
-// of state machines only restores do: a state machine may be wrong after one.
+// inTimeline reports whether an event with the given first word belongs in the timeline. Restores are the only tasks
+// that do, because a wrong state often begins with one.
 func inTimeline(kind TraceKind, first uint64) bool {
 	return timelineKinds>>kind&1 != 0 || kind == TraceTask && first == uint64(replica.TaskRestore)
 }
@@ -417,8 +413,7 @@ func (s *timeline) add(e *TraceEvent) {
 	s.next++
 }
 
-// lines returns the last events up to the time at and the first after it, in their order,
-// as text.
+// lines renders the last events up to the time at and the first ones after it, in order.
 func (s *timeline) lines(at uint64) []string {
 	first := max(0, s.next-timelineMax)
 	event := func(i int) *TraceEvent { return &s.events[i%timelineMax] }

@@ -133,8 +133,7 @@ func TestTraceTellsEverything(t *testing.T) {
 	}
 }
 
-// What clients saw is judged when all is over. The story is about the time when
-// they saw it.
+// The history is checked at the end of the run, but the timeline covers the time of the offending operations.
 func TestStoryIsAboutWhatIsWrong(t *testing.T) {
 	workload := func() sim.Workload {
 		return counterWorkload{func() replica.StateMachine { return &forgetful{} }}

@@ -49,10 +49,10 @@ func (opaqueWorkload) Watch(replica.StateMachine, core.Index, uint64) (lineariza
 	return -1, nil
 }
 
-// Mistakes in the code around a state machine. They say nothing about the cluster, but
-// most of them would look like a violation if they were not caught here.
+// The following checks catch mistakes in the user's workload. These say nothing about the cluster, but most would look
+// like a violation if they were not caught here.
 
-// misuse ends a run that cannot be done as the user wants it.
+// misuse ends the run with the verdict Misuse.
 func (w *world) misuse(what check.Property, detail string) { w.fail(Misuse, what, detail) }
 
 // checkWorkload checks that there is a workload, and that it has a model.
@@ -66,7 +66,7 @@ func (w *world) checkWorkload() {
 	}
 }
 
-// checkOperation checks that client c may ask for o, and ends the run if not.
+// checkOperation ends the run if o is not a valid operation for this workload.
 func (c *client) checkOperation(o *Operation) {
 	w := c.w
 	what := ""

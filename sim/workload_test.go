@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
 )
 
-// Sessions that end a tick too late, or too early, are a violation, although all replicas agree.
+// Sessions that expire a tick early or late are a violation, although all replicas agree.
 func TestSessionsEndInTime(t *testing.T) {
 	for _, early := range []int{-1, 0, 1} {
 		found := false
@@ -27,7 +27,7 @@ func TestSessionsEndInTime(t *testing.T) {
 	}
 }
 
-// What somebody knows by watching is in the history, as the answers of one client more, so the model judges it.
+// The watcher's reads are in the history, as those of an extra client, so the model checks them.
 func TestWatchIsJudged(t *testing.T) {
 	s := Bench()
 	s.Traffic.WatchBytes = 1 << 16

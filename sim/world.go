@@ -11,9 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// world is one simulated cluster with its clients, its network, its disks and its faults,
-// on one thread. Everything happens in events, one after another; the time is that of the
-// current event.
+// A world is one simulated cluster with its clients, network, disks and faults. It runs on one goroutine and processes
+// one event at a time; the current time is that of the current event.
 type world struct {
 	options   *Options
 	scenario  *Scenario
@@ -75,7 +74,7 @@ type world struct {
 	timeline  timeline
 }
 
-// phase is how far a run has come.
+// A phase says how far a run has come.
 type phase uint8
 
 const (
@@ -86,8 +85,8 @@ const (
 
 func (p phase) String() string { return [...]string{"faults", "healed", "end"}[p] }
 
-// step takes the next event and reports whether there was one. An event goes to one
-// replica, or to the world outside the replicas.
+// step processes the next event and reports whether there was one. An event is addressed either to a host or to the
+// world.
 func (w *world) step() bool {
 	var e event
 	if !w.queue.pop(&e) {
@@ -126,7 +125,7 @@ func (w *world) step() bool {
 	return true
 }
 
-// dispatch passes on an event that is not a replica's.
+// dispatch handles an event that is not addressed to a host.
 func (w *world) dispatch(e *event) {
 	switch e.kind {
 	case eventWake:
@@ -146,7 +145,7 @@ func (w *world) dispatch(e *event) {
 	}
 }
 
-// runUntil takes all events before the time until.
+// runUntil processes all events before the time until.
 func (w *world) runUntil(until uint64) {
 	for w.failure == nil && !w.stopped() && !w.faultsCutShort && w.queue.before(until) {
 		w.step()
@@ -161,13 +160,12 @@ func (w *world) stopped() bool {
 	return w.options.Until != 0 && w.steps+1 >= w.options.Until
 }
 
-// fail records a violation. Only the first one counts: later ones may be mere
-// consequences.
+// fail records a violation. Only the first one is kept, because later ones may be its consequences.
 func (w *world) fail(v Verdict, p check.Property, detail string) {
 	w.failAt(v, -1, p, detail)
 }
 
-// failAt is fail with the replica concerned.
+// failAt is like fail, and names the replica at fault.
 func (w *world) failAt(v Verdict, replica int, p check.Property, detail string) {
 	if w.failure != nil {
 		return
@@ -188,16 +186,14 @@ func (w *world) failAt(v Verdict, replica int, p check.Property, detail string) 
 	w.emitWith(TraceFailure, replica, uint64(v), 0, 0, 0, func() string { return p.Name + ": " + detail })
 }
 
-// touched has the checker look at a replica that an event, or something else, may have
-// changed.
+// touched has the monitor check a replica whose state may have changed.
 func (w *world) touched(i int) {
 	if w.failure == nil {
 		w.monitor.afterEvent(i)
 	}
 }
 
-// machines returns the replicas that exist, as bits by position: from when they are
-// installed until they are taken away.
+// machines returns the hosts that are installed and not decommissioned, as a bit set by position.
 func (w *world) machines() uint64 {
 	set := uint64(0)
 	for i := range w.installed {
@@ -208,8 +204,7 @@ func (w *world) machines() uint64 {
 	return set
 }
 
-// electorate returns the voters among the machines, as the leader sees them; without a
-// leader, all machines.
+// electorate returns the machines that the leader considers voters, or all machines if there is no leader.
 func (w *world) electorate() uint64 {
 	set := w.machines()
 	if l := w.leader(); l >= 0 {
@@ -225,7 +220,7 @@ func (w *world) electorate() uint64 {
 	return set
 }
 
-// leader returns the replica that leads in the highest term, or -1.
+// leader returns the position of the leader with the highest term, or -1.
 func (w *world) leader() int {
 	best, term := -1, core.Term(0)
 	for i := range w.hosts {
@@ -236,7 +231,7 @@ func (w *world) leader() int {
 	return best
 }
 
-// nth returns the member of a set that has k others before it.
+// nth returns the position of the k-th set bit, counting from 0.
 func nth(set uint64, k int) int {
 	for range k {
 		set &= set - 1
@@ -265,13 +260,13 @@ func (w *world) mark(m check.Mark) { w.result.Marks[m]++ }
 // fault counts a fault that had an effect.
 func (w *world) fault(k FaultKind) { w.result.Faults[k]++ }
 
-// stream returns the stream of decisions with that name.
+// stream returns the decision stream with that name.
 func (w *world) stream(name string, a, b int) choice.Stream {
 	return w.source.Stream(name, uint64(a), uint64(b))
 }
 
-// livelock checks that time goes on: a cluster that does more and more at one instant, or
-// within one second, is stuck, however busy it looks.
+// livelock checks that virtual time advances. A cluster that generates ever more events within one second is stuck,
+// however busy it looks.
 type livelock struct {
 	second uint64
 	events uint64
@@ -281,7 +276,7 @@ type livelock struct {
 // would make a run hang.
 const eventsPerSecondMax = 1_000_000
 
-// count counts an event, and returns how many there were in this second.
+// count counts an event, and returns the number of events in the current second.
 func (l *livelock) count(now uint64) uint64 {
 	if now >= l.second {
 		l.second, l.events = now+1e9, 0

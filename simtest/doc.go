@@ -1,31 +1,43 @@
-// Package simtest runs the simulator in go test: for the tests of this module, and for
-// those of your own state machine.
+// Package simtest runs deterministic simulation tests of a Raft state machine under go test.
+//
+// Each seed simulates a whole cluster that runs your state machine, injects faults such as partitions, crashes and
+// power losses, and checks that the replicas agree and that the clients' history is linearizable. A run takes a
+// fraction of a second, and the same seed always gives the same run.
+//
+// # Getting started
+//
+// Implement [sim.Workload], which supplies your state machine, a generator of client operations, and a model of the
+// correct replies. Then write one test:
 //
 //	func TestSeeds(t *testing.T) {
 //		simtest.Seeds(t, simtest.Config{Workload: newWorkload})
 //	}
 //
-// runs a few seeds as subtests. Any seed can be run by its name, even if it is not
-// among those:
+// This runs 50 seeds as parallel subtests. The directory simtest/example has a complete lock service in one file, which
+// you can copy. With the zero [Config], Seeds tests the built-in key-value store.
+//
+// # When a seed fails
+//
+// The test prints the violated property, the faults and elections that led up to it, a shrunk version of the run, and
+// the command that reproduces it. You can run any seed by name, even one outside the configured range:
 //
 //	go test -run 'TestSeeds/seed=12345$'
 //
-// A seed that fails reports what was violated, what happened before, and the command
-// that repeats it, and with go test -artifacts it leaves a folder that explains it.
-// These environment variables apply to all packages of go test ./..., unlike the flags
-// of a test:
+// With go test -artifacts, a failing seed also leaves a directory with its trace and an HTML report.
 //
-//	SEAWORTHY_SEEDS      how many seeds each test runs
-//	SEAWORTHY_BASE       the first of them
-//	SEAWORTHY_ARTIFACTS  the folder for the folders of failing seeds
+// # Environment variables
 //
-// FuzzSchedule lets go test -fuzz choose everything that goes wrong. Regressions
-// repeats the runs in a folder that once broke something, and checks that they still
-// reach the same situations. Scenarios and Programs are generators for
-// pgregory.net/rapid.
+// Unlike test flags, these apply to every package in go test ./...:
 //
-//	seeds.go    Config, Seeds, ScenarioFile; tally.go gathers what fails
-//	fuzz.go     FuzzSchedule
-//	regressions.go  Regressions
-//	generate.go Scenarios, Programs
+//	SEAWORTHY_SEEDS      the number of seeds that each test runs
+//	SEAWORTHY_BASE       the first seed
+//	SEAWORTHY_ARTIFACTS  the directory under which failing seeds leave their files
+//
+// # Other ways to test
+//
+//   - [ScenarioFile] loads a fixed scenario, for example one with a schedule of specific faults.
+//   - [FuzzSchedule] lets go test -fuzz choose the faults, guided by code coverage.
+//   - [Regressions] replays saved runs that once failed.
+//   - [Scenarios] and [Programs] are generators for property tests with pgregory.net/rapid.
+//   - [Config.Disk] and [Config.Host] put your own storage or host code into the simulation.
 package simtest

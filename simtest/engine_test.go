@@ -11,8 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Whole clusters whose stores are in files do the same, event for event, as with stores in memory. An engine that fails, or answers otherwise,
-// would show.
+// Whole clusters whose stores are in files do the same, event for event, as with stores in memory. An engine that
+// fails, or answers otherwise, would show.
 func TestStoresInFiles(t *testing.T) {
 	if testing.Short() {
 		t.Skip("each seed makes many files")

@@ -6,8 +6,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
-// A test that runs the store that comes with the simulator. For a state machine of your
-// own set Config.Workload: the example of package sim has one, with its clients and model.
+// This test runs the built-in kv store. To test your own state machine, set Config.Workload; the example of package sim
+// shows one, with its clients and model.
 func ExampleSeeds() {
 	_ = func(t *testing.T) { // func TestStore(t *testing.T)
 		simtest.Seeds(t, simtest.Config{Seeds: 100, Focus: "partition,power"})
@@ -15,8 +15,7 @@ func ExampleSeeds() {
 	// Output:
 }
 
-// A fuzz target whose input is what goes wrong: the fuzzer looks for schedules that reach
-// new code.
+// In this fuzz target the input decides which faults occur, so the fuzzer searches for schedules that reach new code.
 func ExampleFuzzSchedule() {
 	_ = func(f *testing.F) { // func FuzzStore(f *testing.F)
 		simtest.FuzzSchedule(f, simtest.Config{})

@@ -8,23 +8,22 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Bounds of one fuzzed run. They keep runs so short that a worker does a few hundred per
-// second, and inputs so short that the fuzzer makes progress by changing them. With the
-// recovery after the faults, a run stays within five seconds of virtual time.
+// Bounds of one fuzzed run. They keep runs short enough for a worker to do a few hundred per second, and inputs short
+// enough for mutations to be effective. Including the recovery, a run stays within five seconds of virtual time.
 const (
-	fuzzNanosMax     = 3e9 // of faults, in virtual time
+	fuzzNanosMax     = 3e9 // the length of the fault phase
 	fuzzDecisionsMax = 500
-	fuzzSeeds        = 8 // in the corpus from the start
+	fuzzSeeds        = 8 // runs in the initial corpus
 )
 
-// FuzzSchedule fuzzes the decisions of a run: each byte of the input is one decision, in
-// the order in which they are made; after the last byte nothing more goes wrong. The fuzzer
-// sees the coverage, and so reaches corners that seeds reach only by chance. What it finds
-// is kept in testdata/fuzz, as always, and, if artifacts are kept, also written as a folder
-// that simrun replays. The next go test without -short tells the story of a smaller run for
-// each kind of failure. Seeds and Base of c are not used.
+// FuzzSchedule fuzzes the random decisions of a run. Each byte of the input is one decision, in the order in which they
+// are made, and no more faults occur after the last byte. Because the fuzzer is guided by coverage, it reaches edge
+// cases that seeds reach only by chance. c.Seeds and c.Base are ignored.
 //
 //	func FuzzSchedule(f *testing.F) { simtest.FuzzSchedule(f, simtest.Config{}) }
+//
+// A failing input is saved in testdata/fuzz as usual. If artifacts are enabled, the run is also written to a directory
+// that simrun can replay. The next go test without -short prints a shrunk run for each kind of failure.
 func FuzzSchedule(f *testing.F, c Config) {
 	f.Helper()
 	pkg := callerPackage()
@@ -50,8 +49,8 @@ func FuzzSchedule(f *testing.F, c Config) {
 		}
 		t.Error(failureText(out))
 		switch {
-		case flagIsOn("test.fuzzworker"): // it is killed if an input takes ten seconds
-			t.Log("that command also makes the run smaller, and tells its story")
+		case flagIsOn("test.fuzzworker"): // a worker is killed if one input takes ten seconds
+			t.Log("that command also shrinks the run, and prints its timeline")
 		case !told[out.Fingerprint()] && !testing.Short():
 			told[out.Fingerprint()] = true
 			t.Log(smaller(t, out, run()))

@@ -10,9 +10,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Scenarios generates the scenarios that seeds draw, with the same probabilities. rapid
-// makes every single decision, so that a failing scenario shrinks to a calm one. focus
-// names features, as Config.Focus does; Scenarios panics if there is no such feature.
+// Scenarios returns a generator of the scenarios that seeds draw, with the same probabilities. rapid makes every
+// decision, so a failing scenario shrinks towards one without faults. focus is as in [Config]. Scenarios panics if
+// focus is invalid.
 func Scenarios(focus string) *rapid.Generator[sim.Scenario] {
 	features, err := sim.ParseFocus(focus)
 	if err != nil {
@@ -23,9 +23,8 @@ func Scenarios(focus string) *rapid.Generator[sim.Scenario] {
 	})
 }
 
-// evenByte returns a byte, with every value equally likely. rapid prefers small numbers and
-// short slices, but those are the calm decisions: a scenario made of them has no faults.
-// Single bits are drawn evenly.
+// evenByte returns a uniformly distributed byte. rapid prefers small numbers, which are the benign decisions, so a
+// scenario made of them would have no faults. Single bits, however, are drawn uniformly.
 func evenByte(t *rapid.T) byte {
 	b := byte(0)
 	for range 8 {
@@ -39,7 +38,7 @@ func evenByte(t *rapid.T) byte {
 
 var bit = rapid.Bool()
 
-// Request is one step of a client program.
+// A Request is one step of a client program.
 type Request struct {
 	// Ticks is how far log time advances before the request.
 	Ticks   uint64
@@ -48,9 +47,9 @@ type Request struct {
 	Retry bool
 }
 
-// Programs generates requests that a few clients might send to kv, one after another, on so
-// few keys that they affect each other: every kind of command, with and without sessions,
-// some of them repeated.
+// Programs returns a generator of request sequences for a kv store. A sequence has every kind of command, with and
+// without sessions, and some retries. It uses so few keys that the commands interact. Apply its requests in order,
+// starting at log index 1.
 func Programs() *rapid.Generator[[]Request] {
 	return rapid.Custom(func(t *rapid.T) []Request {
 		p := programmer{t: t}
@@ -62,9 +61,8 @@ func Programs() *rapid.Generator[[]Request] {
 	})
 }
 
-// programmer writes one program. It knows which sessions its program opens,
-// because a session's id is the index of its registration and the program's
-// requests are applied from index 1 on.
+// A programmer generates one program. It knows which sessions the program opens, because a session's ID is the index of
+// its registration, and requests are applied from index 1 on.
 type programmer struct {
 	t        *rapid.T
 	program  []Request

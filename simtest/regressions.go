@@ -16,14 +16,13 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// regression is a run that once broke something: a file of testdata/seeds. It is a seed, or
-// a tape with the scenario that it belongs to. When the code changes, the run may change
-// too. If it no longer reaches the marks that made it worth keeping, it tests nothing any
-// more, and must be replaced or deleted.
+// A regression is a run that once failed, stored in a JSON file as a seed, or as a tape with its scenario. When the
+// code changes, the run may change too. If it no longer reaches the coverage marks that made it worth keeping, it tests
+// nothing, and must be replaced or deleted.
 type regression struct {
-	// Broke says in one line what it broke.
+	// Broke describes the original failure in one line.
 	Broke string `json:"broke"`
-	// Marks lists the marks that the run must still reach.
+	// Marks lists the coverage marks that the run must still reach.
 	Marks []string `json:"marks"`
 
 	campaign.Repro
@@ -81,10 +80,12 @@ func (k *regression) missing(m *check.Marks) []string {
 	return names
 }
 
-// Regressions repeats every run that is kept in dir, as a subtest. A run fails if it breaks
-// something again, or no longer reaches its marks. Runs are of kv. Each has a JSON file like
-// those in testdata/seeds of this module: "broke" says what it once broke, "marks" names the
-// marks that it must reach, and the rest is a repro.json, or a part of one.
+// Regressions replays each run saved in dir as a subtest, with the built-in kv workload. A subtest fails if its run
+// fails again, or if it no longer reaches the situations that it was saved for.
+//
+// Each run is a JSON file with the fields of a repro.json, or some of them, and two more: "broke" describes the
+// original failure in one line, and "marks" lists the coverage marks (see check.Mark) that the run must reach. The
+// directory testdata/seeds of this module has examples.
 func Regressions(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.json"))

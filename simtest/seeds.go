@@ -27,30 +27,28 @@ const (
 // seedsMax bounds how many subtests one test has.
 const seedsMax = 1_000_000
 
-// Config says which runs a test makes. The zero Config tests kv, with the default seeds.
+// A Config says which runs a test makes. The zero Config tests the store of package kv with 50 seeds.
 type Config struct {
-	// Seeds is the number of seeds; 0 means 50. With -short there are at most 5. The
-	// environment variable SEAWORTHY_SEEDS takes precedence over both.
+	// Seeds is the number of seeds. Zero means 50, and -short limits it to 5. The environment variable SEAWORTHY_SEEDS
+	// overrides both.
 	Seeds uint64
-	// Base is the first seed; 0 means 1. The environment variable SEAWORTHY_BASE
-	// takes precedence.
+	// Base is the first seed. Zero means 1. The environment variable SEAWORTHY_BASE overrides it.
 	Base uint64
-	// FailuresMax is the number of failing seeds after which the others are skipped; 0
-	// means campaign.FailuresMax.
+	// FailuresMax is the number of failing seeds after which the remaining ones are skipped. Zero means
+	// campaign.FailuresMax.
 	FailuresMax int
-	// Focus names features that every scenario must have, such as "partition,power";
-	// sim.Features lists them, and "-members" leaves one out.
+	// Focus lists features that every scenario must have, such as "partition,power". A minus excludes a feature, as in
+	// "-members". [sim.Features] lists them all.
 	Focus string
-	// Scenario, if not nil, is run with every seed, in place of one drawn from the seed.
-	// Focus must then be empty. ScenarioFile reads a scenario.
+	// Scenario, if not nil, is run with every seed instead of a random scenario. Focus must then be empty. See
+	// [ScenarioFile] and [sim.Plain].
 	Scenario *sim.Scenario
-	// Workload drives a state machine other than kv; nil means kv. It is called once for each
-	// run, from several goroutines, and returns a new Workload each time.
+	// Workload returns your state machine with its clients and model. It is called once per run, from several
+	// goroutines, and must return a new value each time. If it is nil, the test runs the store of package kv.
 	Workload func() sim.Workload
-	// Disk makes the disk of each replica; nil means the simulator's. See sim.Options.
+	// Disk, if not nil, returns your own storage for one replica. See [sim.Disk].
 	Disk func(founding core.Configuration) sim.Disk
-	// Host puts a part of your own replica.Host between each replica and the simulator; nil
-	// means none. See sim.Layer.
+	// Host, if not nil, inserts your own replica.Host between each replica and the simulator. See [sim.Layer].
 	Host func(id core.ReplicaID, next replica.Host) replica.Host
 }
 
@@ -59,7 +57,7 @@ func (c *Config) options() *sim.Options {
 	return &sim.Options{Focus: c.Focus, Scenario: c.Scenario, Workload: c.Workload, Disk: c.Disk, Host: c.Host}
 }
 
-// check returns an error if the Config is wrong, whichever seeds it runs.
+// check returns an error if the Config is invalid for any seed.
 func (c *Config) check() error {
 	if c.FailuresMax < 0 {
 		return fmt.Errorf("simtest: stop after %d failures: must be at least 1, or 0 for the default of %d", c.FailuresMax, campaign.FailuresMax)
@@ -70,8 +68,8 @@ func (c *Config) check() error {
 	return nil
 }
 
-// ScenarioFile reads a scenario that was written by hand: see sim.ParseScenario, and
-// docs/testing-your-own.md for an example.
+// ScenarioFile reads a scenario from a JSON file, in the format of [sim.ParseScenario]. It fails the test if the file
+// is missing or invalid.
 func ScenarioFile(t testing.TB, name string) *sim.Scenario {
 	t.Helper()
 	text, err := os.ReadFile(name)
@@ -85,9 +83,9 @@ func ScenarioFile(t testing.TB, name string) *sim.Scenario {
 	return s
 }
 
-// Seeds runs seeds as parallel subtests, each named "seed=" and its number. The first
-// failure of each property is reported in full, later ones in one line; the test ends with
-// a list of all failures by property.
+// Seeds runs one simulation per seed, as parallel subtests named "seed=N". The first failure of each kind is reported
+// in full and, without -short, shrunk. Later ones get one line each, and the test ends with a summary by property. An
+// invalid Config fails the test at once.
 func Seeds(t *testing.T, c Config) {
 	t.Helper()
 	pkg := callerPackage()
@@ -125,16 +123,17 @@ func Seeds(t *testing.T, c Config) {
 					t.Log(smaller(t, out, c.recording(seed)))
 				}
 			} else if out.Drift != "" {
-				// Not an error: the very fix that the scenario was kept for may have changed the questions.
+				// This is not an error: the fix that the scenario was kept for may have changed the sequence of
+				// decisions.
 				t.Skipf("the run passes, but is not the one that the scenario's decisions were made for: %s", out.Drift)
 			} else if out.Unasked > 0 {
-				t.Logf("the run has not come to %d of the scenario's decisions", out.Unasked)
+				t.Logf("the run did not reach %d of the scenario's decisions", out.Unasked)
 			}
 		})
 	}
 }
 
-// seedRange is n seeds from first on; n is not 0, and no seed is beyond the largest.
+// A seedRange is n seeds starting at first. n is not 0, and the range does not overflow.
 type seedRange struct{ first, n uint64 }
 
 // seeds returns the seeds to run if -run names none.
@@ -171,8 +170,8 @@ func (c *Config) seeds(getenv func(string) string, short bool) (seedRange, error
 	return r, nil
 }
 
-// artifacts returns the folder in which a test leaves its files, or "" if they are not
-// wanted: without -artifacts, the files of a test are deleted when it ends.
+// artifacts returns the directory for a test's files, or "" if they are not wanted. Without -artifacts, go test would
+// delete them when the test ends.
 func artifacts(t *testing.T) string {
 	if dir := os.Getenv("SEAWORTHY_ARTIFACTS"); dir != "" {
 		return filepath.Join(dir, strings.Map(plainRune, t.Name()))
@@ -206,9 +205,8 @@ func runPattern() string {
 
 var seedElement = regexp.MustCompile(`^\^?\(?seed=(0[xX][0-9a-fA-F]+|[0-9]+)\)?\$?$`)
 
-// seedNamed returns the seed that the pattern of -run names below the test of the given
-// name, as in TestSeeds/seed=42. (As a regular expression the pattern matches seed=420 too,
-// but the exact seed is what people mean by it.)
+// seedNamed returns the seed that the -run pattern selects below the given test, as in TestSeeds/seed=42. As a regular
+// expression the pattern also matches seed=420, but users mean the exact seed.
 func seedNamed(pattern, test string) (uint64, bool) {
 	elements := strings.Split(pattern, "/")
 	depth := strings.Count(test, "/") + 1

@@ -95,8 +95,7 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// Failures are told in full once for each property, and no more seeds are begun
-// when there are enough.
+// The first failure of each property is reported in full, and no more seeds start once enough have failed.
 func TestTally(t *testing.T) {
 	fails := func(seed uint64, property string) *campaign.Outcome {
 		return campaign.OutcomeOf(&sim.Result{
@@ -156,7 +155,7 @@ func TestSeedsOfAScenario(t *testing.T) {
 	}})
 }
 
-// memoryDisk is somebody else's disk.
+// memoryDisk is a user's disk.
 type memoryDisk struct{ *replica.Memory }
 
 func (d memoryDisk) Start() replica.Storage { return d.Memory }
@@ -241,7 +240,8 @@ func TestReadRegression(t *testing.T) {
 	}
 }
 
-// A repro.json with two more fields is a kept run, and the same one, whether or not it says that its scenario was given, as that of a small run is.
+// A repro.json with two more fields is a kept run, and the same one, whether or not it says that its scenario was
+// given, as that of a small run is.
 func TestKeptRunIsTheRecordedOne(t *testing.T) {
 	scenario, dir := sim.Bench(), t.TempDir()
 	run := func() *sim.Options {

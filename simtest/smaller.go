@@ -15,14 +15,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// smallerRuns is how many attempts are made to find a smaller run that fails in the same way.
+// smallerRuns is the number of attempts to find a smaller run that fails in the same way.
 const smallerRuns = 300
 
-// smaller tells the story of a smaller run that fails as out did, and leaves its folder in that of out, if there is one. run repeats out, with a
-// fresh source that records. It returns "" if that does not fail again.
+// smaller shrinks the failing run out, and returns the timeline of the result. If out has a directory, the shrunk run
+// is written into it. run must reproduce out with a fresh recording source; smaller returns "" if it does not.
 func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 	ctx := t.Context()
-	if end, ok := t.Deadline(); ok { // what was found must be told before the test is ended
+	if end, ok := t.Deadline(); ok { // leave time to report the result before go test times out
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
 		defer cancel()
@@ -35,7 +35,7 @@ func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
 	small := shrink.Run(ctx, failed, o)
 	told := campaign.OutcomeOf(small, "")
-	told.Command = out.Command // simrun does not have this workload: it repeats the run that this came from
+	told.Command = out.Command // simrun lacks this workload, so name the command of the original run
 	campaign.Tell(told, o.Again(small))
 	text := fmt.Sprintf("the same with %s, of %d:\n  %s\n", shrink.SizeText(small), failed.Tape.Faults(), strings.Join(told.Story, "\n  "))
 	if ctx.Err() != nil {

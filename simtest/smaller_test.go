@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// A failure of somebody's own state machine is told once more with little else.
+// A failure of a user's state machine is reported again in shrunk form.
 func TestFailureIsMadeSmaller(t *testing.T) {
 	c := Config{Workload: faulty.Counter}
 	o := campaign.Options{Workload: c.Workload, Dir: t.TempDir()}
@@ -44,7 +44,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 	t.Fatal("no seed fails")
 }
 
-// What is left of a fuzzer's run has fewer decisions, and its folder has the limits that it needs to be repeated.
+// A shrunk fuzzer run has fewer decisions, and its directory records the limits that are needed to replay it.
 func TestFailureOfAFuzzerIsMadeSmaller(t *testing.T) {
 	c := Config{Workload: faulty.Counter}
 	for seed := range uint64(1000) {

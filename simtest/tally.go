@@ -10,7 +10,7 @@ import (
 
 // tally collects the failures of one test, whose subtests run in parallel.
 type tally struct {
-	most int // failures after which no more seeds are run
+	most int // the number of failures after which no more seeds are run
 
 	mu     sync.Mutex
 	failed []*campaign.Outcome

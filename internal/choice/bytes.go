@@ -1,12 +1,11 @@
 package choice
 
-// FromBytes returns a source that takes its decisions from the bytes of b, one byte each,
-// in the order in which they are asked for, whatever the stream: it turns a fuzzer's input
-// into a run. Decisions with a single alternative take no byte. After the last byte, or
-// after limit bytes, all decisions are benign. b is not copied and must not change.
+// FromBytes returns a source that turns a fuzzer's input into a run. Each decision consumes the next byte of b,
+// whatever its stream, unless it has only one alternative. After the last byte, or after limit bytes, all decisions are
+// benign. b is not copied and must not change.
 //
-// Low bytes are calm: 0 gives alternative 0, and only the highest bytes make a Chance true,
-// about as many as its probability, but at least one.
+// Low bytes are benign: 0 gives alternative 0, and only the highest byte values make a Chance true, in proportion to
+// its probability, but always at least one value.
 func FromBytes(b []byte, limit int) *Source {
 	s := New(0)
 	s.mode = fuzzing
@@ -14,11 +13,8 @@ func FromBytes(b []byte, limit int) *Source {
 	return s
 }
 
-// FromGenerator returns a source that takes its decisions from the bytes that next
-// returns, as FromBytes does from its input, for as long as there are decisions: it
-// turns a generator of bytes into one of runs. If all bytes are equally likely, the
-// decisions are as likely as with a seed, except for a rare Chance, which comes true at
-// least once in 256.
+// FromGenerator is like FromBytes, but calls next for each byte, without a limit. If next is uniform, decisions are as
+// likely as with a seed, except that a rare Chance is true at least once in 256.
 func FromGenerator(next func() byte) *Source {
 	s := New(0)
 	s.mode = fuzzing
@@ -26,9 +22,9 @@ func FromGenerator(next func() byte) *Source {
 	return s
 }
 
-// Bytes returns the input with which FromBytes takes the decisions taken so far, cut after
-// limit bytes and after the last decision that is not benign. It brings a known failure
-// into a fuzzer's corpus. In hunting mode it is empty.
+// Bytes returns the input with which FromBytes repeats the decisions made so far, truncated to limit bytes and after
+// the last decision that is not benign. Use it to add a known failure to a fuzzer's corpus. It is empty for a source
+// from New.
 func (s *Source) Bytes(limit int) []byte {
 	var b []byte
 	end := 0

@@ -1,24 +1,20 @@
-// Package choice makes every decision of a simulated run: which packet is lost, how long a
-// timeout is, which replica crashes and when. Because a run takes all its decisions from
-// here, it can be repeated from its seed, recorded on a tape, replayed from the tape, and
-// made smaller by editing the tape.
+// Package choice makes every random decision of a simulated run: which packet is lost, how long a timeout is, which
+// replica crashes and when. Because a run takes all its decisions from here, it can be repeated from its seed, recorded
+// on a tape, replayed from the tape, and shrunk by editing the tape.
 //
-// Rules for code that takes decisions:
+// Code that makes decisions follows these rules:
 //
-//   - Alternative 0 is the benign one: no fault, the shortest delay, the first of the list.
-//     So a tape full of zeros is the calmest run, and a decision that a replay does not
-//     find on its tape can safely be 0.
-//   - Each place that decides has its own stream, named by what it decides and for whom
-//     ("net/fate", from, to). A value depends only on seed, stream and occurrence: not on
-//     the order in which streams were made, nor on decisions in other streams. So a new
-//     stream changes no other; a new decision in an existing stream changes those that
-//     follow in it.
-//   - A rare event is a Chance, stored as 0 or 1. Its details (how long, how many) are
-//     drawn only if it came true, so that a quiet run has a short tape.
-//   - A decision has at most 256 alternatives. A wide range takes two decisions, coarse and
-//     fine: ChooseRange if all values matter equally, ChooseLog if each order of magnitude
-//     does, as with durations.
-//   - Integers only. Floating point may be rounded differently on other machines.
+//   - Alternative 0 is the benign one: no fault, the shortest delay, the first of the list. So a tape of zeros is a run
+//     without faults, and a decision that a replay does not find on its tape can safely be 0.
+//   - Each call site has its own stream, named by what it decides and for whom ("net/fate", from, to). A value depends
+//     only on the seed, the stream and the occurrence, and not on the order in which streams were created or on
+//     decisions in other streams. So a new stream changes no other, and a new decision in an existing stream changes
+//     only those that follow it there.
+//   - A rare event is a Chance, stored as 0 or 1. Its details, such as a duration, are drawn only if it occurs, so that
+//     a quiet run has a short tape.
+//   - A decision has at most 256 alternatives. A wide range takes two decisions, coarse and fine. Use ChooseRange if
+//     all values matter equally, and ChooseLog if each order of magnitude does, as with durations.
+//   - Use only integers. Floating point may round differently on other machines.
 //
 // A Source is not safe for concurrent use; each run has its own.
 package choice
@@ -32,8 +28,8 @@ import (
 // AlternativesMax is the largest number of alternatives of one decision.
 const AlternativesMax = 256
 
-// Stream is a handle for one sequence of decisions. It belongs to the Source that made it.
-// The zero Stream belongs to none, and using it panics.
+// A Stream is a handle for one sequence of decisions. It is valid only with the Source that created it. Using the zero
+// Stream panics.
 type Stream uint32
 
 // Name identifies a stream across runs: what is decided, and for whom.
@@ -62,7 +58,7 @@ type stream struct {
 	next uint64 // occurrence of the next decision, from 0
 }
 
-// Source takes the decisions of one run.
+// A Source makes the decisions of one run.
 type Source struct {
 	mode    mode
 	streams []stream // by Stream - 1
@@ -83,7 +79,7 @@ type record struct {
 	stream       Stream
 	alternatives uint16
 	value        uint8
-	fuzz         uint8 // the byte that makes FromBytes take the same decision
+	fuzz         uint8 // the byte that makes FromBytes repeat this decision
 }
 
 // New returns a source for hunting: it draws values from the seed and records nothing.
@@ -102,8 +98,8 @@ func NewRecording(seed uint64) *Source {
 // Seed returns the seed that New or NewRecording was given, otherwise 0.
 func (s *Source) Seed() uint64 { return s.seed }
 
-// Stream returns the handle for a name, the same one each time. Keep it: looking it up
-// costs more than a decision.
+// Stream returns the handle for a name, which is the same each time. Keep the handle, because a lookup costs more than
+// a decision.
 func (s *Source) Stream(name string, a, b uint64) Stream {
 	id := Name{name, a, b}
 	if st, ok := s.handles[id]; ok {
@@ -123,9 +119,8 @@ func (s *Source) Stream(name string, a, b uint64) Stream {
 // NameOf returns the name of a stream.
 func (s *Source) NameOf(st Stream) Name { return s.names[st-1] }
 
-// Chance returns true num times out of den, which must not be 0. It is a decision between
-// two alternatives, 0 for false, or with only one alternative if num is 0. Even if num
-// equals den, a tape or fuzz input may make it false.
+// Chance returns true with probability num/den. It panics if den is 0. The decision has two alternatives, 0 for false,
+// or only one if num is 0. Even if num equals den, a tape or a fuzzer's input may make it false.
 func (s *Source) Chance(st Stream, num, den uint32) bool {
 	if den == 0 {
 		panic("choice: chance out of 0")

@@ -39,8 +39,8 @@ const (
 	tapeMagic   = "swtape"
 	tapeVersion = 1
 
-	// Bounds of a tape that is read. Memory grows only as bytes arrive: at
-	// most about 25 KB per byte of input, and never above 600 MB.
+	// Bounds on a tape that is decoded. Memory grows only as bytes arrive: by at most about 25 KB per byte of input,
+	// and never above 600 MB.
 	streamsMax   = 1 << 16
 	nameMax      = 64 // bytes
 	decisionsMax = 1 << 24
@@ -49,7 +49,7 @@ const (
 	maxUint64 = 1<<64 - 1
 )
 
-// ErrTape is the error for bytes that are not a tape, wrapped with what is wrong.
+// ErrTape is wrapped by the errors for bytes that are not a valid tape.
 var ErrTape = errors.New("choice: not a tape")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -140,8 +140,8 @@ func (t *Tape) appendBody(b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// UnmarshalBinary reads what MarshalBinary wrote. For anything else it returns an ErrTape
-// and leaves t unchanged.
+// UnmarshalBinary decodes the result of MarshalBinary. For any other input it returns an ErrTape and leaves t
+// unchanged.
 func (t *Tape) UnmarshalBinary(b []byte) error {
 	const head = len(tapeMagic) + 1
 	switch {

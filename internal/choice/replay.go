@@ -2,17 +2,16 @@ package choice
 
 import "fmt"
 
-// Replay returns a source that takes its decisions from a tape. A decision finds its value
-// by stream and occurrence, but only if it has as many alternatives as on the tape;
-// otherwise it is benign. The tape is copied.
+// Replay returns a source that reads its decisions from a copy of t. A decision finds its value by stream and
+// occurrence, provided that it has as many alternatives as on the tape; otherwise it is benign.
 //
-// On a complete tape the order of the decisions is checked too. The first decision that is
-// not the next one on the tape is the drift: from there on the run differs from the
-// recorded one. On a tape from which decisions were deleted, only a change in the number of
-// alternatives can be noticed.
+// On a complete tape the order of the decisions is checked too. The first decision that is not the next one on the tape
+// is the drift, from which on the run differs from the recorded one. On a tape from which decisions were deleted, only
+// a change in the number of alternatives can be detected.
 func Replay(t *Tape) *Source { return Branch(t, int(^uint(0)>>1), 0) }
 
-// Branch returns a source that follows a tape for so many decisions, and then draws from the seed, as NewRecording does.
+// Branch returns a source that follows a tape for the given number of decisions, and then draws from the seed, as
+// NewRecording does.
 func Branch(t *Tape, decisions int, seed uint64) *Source {
 	s := New(seed)
 	s.mode = replaying
@@ -21,7 +20,8 @@ func Branch(t *Tape, decisions int, seed uint64) *Source {
 	return s
 }
 
-// elsewhere reports whether the next decision comes from a tape or from bytes, and leaves the tape where it ends.
+// elsewhere reports whether the next decision comes from a tape or from bytes. At the end of a branch's tape, it
+// switches the source to its seed.
 func (s *Source) elsewhere() bool {
 	if s.mode == replaying && len(s.log) >= s.replay.end {
 		s.mode = recording
@@ -29,15 +29,15 @@ func (s *Source) elsewhere() bool {
 	return s.mode > recording
 }
 
-// Drift is the first decision of a replay that does not fit its tape.
+// A Drift is the first decision of a replay that does not match its tape.
 type Drift struct {
 	Decision     uint64 // its number in the run, from 0
 	Stream       Name
 	Occurrence   uint64 // in its stream, from 0
 	Alternatives int
 
-	// What the tape has in this place. End means that the tape has ended; the other fields
-	// are then zero.
+	// The decision that the tape has at this position. End means that the tape has ended; the other fields are then
+	// zero.
 	End                  bool
 	Expected             Name
 	ExpectedOccurrence   uint64
@@ -54,7 +54,7 @@ func (d Drift) String() string {
 		at, d.Expected, d.ExpectedOccurrence, d.ExpectedAlternatives)
 }
 
-// Drift returns the place where a replay first left its tape, if it did.
+// Drift returns the first decision at which a replay has left its tape, if there is one.
 func (s *Source) Drift() (Drift, bool) { return s.replay.drift, s.replay.drifted }
 
 // Unused returns how many decisions of the tape a replay has not taken so far. If it is not

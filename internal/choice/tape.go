@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// Tape records a run as its decisions, in the order in which they were taken. It can be
-// stored, replayed, and edited to find out which parts of the run matter: a decision keeps
-// its value when others are removed.
+// A Tape records the decisions of a run, in order. It can be stored, replayed, and edited to find out which parts of
+// the run matter: a decision keeps its value when others are removed.
 type Tape struct {
 	streams []Name
 	entries []entry // occurrences of one stream rise
@@ -24,7 +23,7 @@ type entry struct {
 	value        uint8  // less than alternatives
 }
 
-// Decision is one line of a tape.
+// A Decision is one entry of a tape.
 type Decision struct {
 	Stream       Name
 	Occurrence   uint64 // in its stream, from 0
@@ -32,9 +31,8 @@ type Decision struct {
 	Value        int // 0 is benign
 }
 
-// Tape returns the decisions taken so far, wherever their values came from: after a replay
-// that drifted, it is the tape of the run that actually happened. In hunting mode nothing
-// is recorded, and Tape returns nil.
+// Tape returns the decisions made so far, wherever their values came from. After a replay that drifted, that is the
+// tape of the run that actually happened. A source from New records nothing, and returns nil.
 func (s *Source) Tape() *Tape {
 	if s.mode == hunting {
 		return nil
@@ -54,7 +52,8 @@ func (s *Source) Tape() *Tape {
 	return t
 }
 
-// TapeOf returns a tape with these decisions, on which all others are benign. Those of one stream must be in their order.
+// TapeOf returns a tape with these decisions, on which all others are benign. The decisions of each stream must be in
+// order.
 func TapeOf(decisions []Decision) (*Tape, error) {
 	t, numbers := &Tape{}, map[Name]uint32{}
 	var next []uint64 // occurrence, by stream
@@ -137,8 +136,8 @@ func (t *Tape) Skip(i, j int, of func(Name) bool) {
 	t.entries, t.complete = kept, false
 }
 
-// Narrow takes an alternative away from the decisions of some streams that have so many. Those that took it become benign, and
-// what comes after it moves up.
+// Narrow removes the alternative gone from those decisions of the selected streams that have the given number of
+// alternatives. Decisions that chose it become benign, and higher values are decremented.
 func (t *Tape) Narrow(alternatives, gone int, of func(Name) bool) {
 	for i := range t.entries {
 		e := &t.entries[i]

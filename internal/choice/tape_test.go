@@ -301,7 +301,7 @@ func TestDeleteBenignKeepsTheRun(t *testing.T) {
 	}
 }
 
-// What was decided after some skipped decisions comes earlier; other streams go on as before.
+// Decisions after the skipped ones move up, and other streams are unaffected.
 func TestSkip(t *testing.T) {
 	decide := func(s *Source) (one, other []int) {
 		a, b := s.Stream("a", 0, 0), s.Stream("b", 0, 0)

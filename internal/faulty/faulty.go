@@ -1,4 +1,4 @@
-// Package faulty has a state machine with a bug, for tests of what is done with failing runs.
+// Package faulty provides a state machine with a bug, for testing how failing runs are reported and shrunk.
 package faulty
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Counter returns a workload for a counter of commands, whose snapshots lose the last one if their number is odd.
+// Counter returns a workload that counts commands. Its snapshots lose the last command if the count is odd.
 func Counter() sim.Workload { return counting{} }
 
 type counter struct{ n uint64 }

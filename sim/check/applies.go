@@ -27,9 +27,8 @@ func (c *Checker) observeApplied(i int, st *core.Status) *violation {
 	return nil
 }
 
-// checkApply: a command that a state machine has applied is the one committed at that
-// index, and none was skipped or applied twice; its reply, and the state after it, are
-// the same as on every other replica.
+// checkApply checks that an applied command is the one committed at that index, that none was skipped or applied twice,
+// and that its reply and the resulting state are the same on every replica.
 func (c *Checker) checkApply(i int, index core.Index, time uint64, e *core.Entry, reply []byte, state uint64) *violation {
 	r := &c.replicas[i]
 	if index > c.top() {
@@ -79,8 +78,8 @@ func (c *Checker) keepReply(reply []byte) uint32 {
 	return at
 }
 
-// differs explains why applying e had another result on replica i than on the replicas
-// that applied it before, although the digests of their states were the same.
+// differs explains why applying e had a different result on replica i than on the replicas that applied it earlier,
+// although their state digests were equal.
 func (c *Checker) differs(i int, e *core.Entry, reply []byte, answer, state uint64) *violation {
 	if again := c.view.State(i); again != state {
 		return c.violation(i, PropertySameState, "Digest returned %#x and then %#x for one state, after entry %d: it depends on something besides the state, "+
@@ -123,10 +122,9 @@ func (c *Checker) firstApplied(i int, index core.Index, command []byte) *violati
 // for.
 const repeatsWithin = 4096
 
-// findOrigin finds the entry that the one at index repeats: the last one with the same
-// command that was carried out. If both gave the same reply, the repeat was answered from
-// the session table. Otherwise, or if no such entry is found, its session was gone or had
-// moved on to later commands.
+// findOrigin finds the entry that the one at index duplicates: the last executed entry with the same command. If both
+// gave the same reply, the duplicate was answered from the session table. Otherwise, or if there is no such entry, its
+// session had expired or had moved on to later commands.
 func (c *Checker) findOrigin(index core.Index) {
 	k := &c.committed[index]
 	k.gone = true
@@ -196,9 +194,8 @@ func (c *Checker) checkState(i int, at core.EntryID, verb string) *violation {
 	return nil
 }
 
-// checkAnswer: a proposal is answered with the reply of the very entry that holds it, and
-// a read from a state that includes everything that was committed anywhere when it was
-// asked (dissertation §6.4).
+// checkAnswer checks that a proposal is answered with the reply of its own entry, and a read from a state that includes
+// everything committed anywhere when the read arrived (dissertation §6.4).
 func (c *Checker) checkAnswer(i int, a *replica.Answer, request []byte, asked PendingRead) *violation {
 	c.coverage.answer(c, i, a)
 	if a.Read && a.Kind == replica.AnswerRefused {
@@ -216,7 +213,7 @@ func (c *Checker) checkAnswer(i int, a *replica.Answer, request []byte, asked Pe
 			return v
 		}
 	case a.Index > c.top() || !c.committed[a.Index].applied || c.committed[a.Index].kind != core.EntryCommand:
-		return c.violation(i, PropertyAnswers, "it tells a client that its command was applied at index %d, where no command was applied", a.Index)
+		return c.violation(i, PropertyAnswers, "it acknowledges a command as applied at index %d, where no command was applied", a.Index)
 	default:
 		k := &c.committed[a.Index]
 		if command, reply := digest.Bytes(0, request), digest.Bytes(0, a.Reply); k.command != command || k.reply != reply {
@@ -228,9 +225,8 @@ func (c *Checker) checkAnswer(i int, a *replica.Answer, request []byte, asked Pe
 	return nil
 }
 
-// checkAtEnd: at the end of a run, everything that was acknowledged is committed and on a
-// majority of the disks. The members within reach (as bits by position) have applied all
-// of it, and have the same state.
+// checkAtEnd checks that everything acknowledged is committed and on a majority of the disks, and that the members in
+// the bit set reach have applied all of it and have the same state.
 func (c *Checker) checkAtEnd(reach uint64) *violation {
 	if c.acknowledged > c.top() {
 		return c.violation(-1, PropertyAcknowledgedStays, "index %d was acknowledged to a client, but only entries up to %d are committed", c.acknowledged, c.top())

@@ -10,47 +10,45 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// View is the cluster as the checker sees it. Replicas are numbered from 0 to Size()-1;
-// replica i has the ID i+1.
+// A View is the cluster as the checker sees it. Replicas are identified by their position, from 0 to Size()-1; replica
+// i has the ID i+1.
 type View interface {
-	// Fail reports a violation by replica i, or by no particular replica (-1). It is
-	// called at most once.
+	// Fail reports a violation by replica i, or by no particular replica if i is -1. It is called at most once.
 	Fail(i int, p Property, detail string)
-	// Mark counts a situation that was reached.
+	// Mark counts a coverage mark.
 	Mark(m Mark)
-	// Founding is the configuration that the cluster was founded with.
+	// Founding returns the cluster's initial configuration.
 	Founding() core.Configuration
-	// Size is the number of replicas that can ever exist.
+	// Size returns the number of replicas that can ever exist.
 	Size() int
-	// ElectionTicks is the shortest election timeout, in ticks: the least and the most that replicas are configured with in this
-	// run.
+	// ElectionTicks returns the smallest and the largest minimum election timeout that replicas are configured with in
+	// this run.
 	ElectionTicks() (least, most uint32)
-	// HeartbeatTicks is the shortest interval of heartbeats in this run, in ticks.
+	// HeartbeatTicks returns the shortest heartbeat interval in this run.
 	HeartbeatTicks() uint32
-	// LeaseDrift is how far clocks can be from one another, in parts per million; false: without bound, so there are no leases.
+	// LeaseDrift returns the bound on the drift between any two clocks, in parts per million. If ok is false there is
+	// no bound, and leases are not checked.
 	LeaseDrift() (ppm uint32, ok bool)
-	// LeaseTicks is the election timeout that all followers of replica i are known to promise, by what it was told.
+	// LeaseTicks returns the election timeout that replica i, given its settings, knows all its followers to honour.
 	LeaseTicks(i int) uint32
-	// Ticks is how many ticks replica i has been given.
+	// Ticks returns the number of ticks that replica i has received.
 	Ticks(i int) uint64
-	// Core is the core of replica i, which is running. It stays the same until the
-	// replica goes down.
+	// Core returns the core of replica i, which is running. It must stay the same until the replica goes down.
 	Core(i int) Core
-	// Disk is the disk of replica i, the same for the whole run.
+	// Disk returns the disk of replica i, which must stay the same for the whole run.
 	Disk(i int) Disk
-	// State is the digest of replica i's state machine.
+	// State returns the digest of replica i's state machine.
 	State(i int) uint64
-	// Revision counts the commands that have changed the state machine of replica i; ok
-	// is false if the state machine does not count them.
+	// Revision returns the number of commands that have changed the state machine of replica i. ok is false if the
+	// state machine does not count them.
 	Revision(i int) (n uint64, ok bool)
-	// Repeated reports whether the last command given to the state machine of replica i
-	// had no effect, because the state machine had already applied it or no longer knows
-	// its session.
+	// Repeated reports whether the state machine of replica i skipped its last command, because it had already applied
+	// it or no longer knows its session.
 	Repeated(i int) bool
-	// SnapshotBytes is how many bytes of entries a replica applies between two snapshots of its own; zero: it takes none.
+	// SnapshotBytes returns how many bytes of entries a replica applies between its own snapshots, or zero if it takes
+	// none.
 	SnapshotBytes() uint64
-	// Installed reports whether replica i exists: it was added to the cluster's machines
-	// and has not been taken away since.
+	// Installed reports whether the machine of replica i has been added to the cluster and not decommissioned.
 	Installed(i int) bool
 }
 
@@ -74,14 +72,14 @@ type Disk interface {
 	DurableEntry(core.Index) (core.EntryID, uint64, bool)
 }
 
-// Checker checks each replica after every event that touched it, each message before it
-// is sent, and each entry when it is applied. It compares with its previous observation
-// and its history, so a check costs as much as has changed. After the first violation it
-// checks nothing more: what follows may be nonsense.
+// A Checker checks each replica after every event that touched it, each message before it is sent, and each entry when
+// it is applied. It compares with its previous observation and its history, so the cost of a check is proportional to
+// what has changed. It stops at the first violation, because what follows may be meaningless. It is not safe for
+// concurrent use.
 type Checker struct {
 	view     View
 	replicas []replicaState
-	off      bool // it checks nothing any more
+	off      bool // set by Off and by the first violation
 	looks    uint64
 	status   core.Status // of the replica that is being observed
 
@@ -95,8 +93,8 @@ type Checker struct {
 	replies []byte
 	// revision is View.Revision as of the last entry that was applied for the first time.
 	revision     uint64
-	acknowledged core.Index // the highest index that a client was told of
-	led          core.Term  // the highest term that was ever led
+	acknowledged core.Index // the highest index acknowledged to a client
+	led          core.Term  // the highest term that has had a leader
 
 	configurations          configurationHistory
 	committedConfigurations []int32 // positions in configurations, in the order of their entries
@@ -106,9 +104,9 @@ type Checker struct {
 
 	// Scratch for checkPeers: the leader being checked, and a peer of it that is not a
 	// member.
-	peersOf  int
-	stranger core.ReplicaID
-	peerLook func(*progress.Progress)
+	peersOf   int
+	nonMember core.ReplicaID
+	peerLook  func(*progress.Progress)
 
 	late rejection
 
@@ -119,58 +117,54 @@ type Checker struct {
 type replicaState struct {
 	id   core.ReplicaID
 	disk Disk
-	core Core // nil: it is down
+	core Core // nil while it is down
 
-	// What it has promised; this survives restarts.
+	// What it has sent to others. This survives restarts.
 	sentTerm core.Term // the highest term in a message that it has sent
 	votes    []uint8   // by term: 1 + position of the replica to which it sent its vote
 
-	// lost: its disk has lost what it promised; memberless: and who the founding members
-	// are.
+	// lost is set if its disk has lost votes or entries, and memberless if it has lost the founding members too.
 	lost, memberless bool
 
 	incarnation
 }
 
-// incarnation is what the checker knows of one process of a replica: its state at the
-// last observation, and what is under way. A restart replaces it whole; until then it
-// says how things were when the process ended.
+// incarnation is what the checker knows of one process of a replica: its state at the last observation, and what is in
+// progress. A restart replaces all of it; until then it shows the state at the time of the exit.
 type incarnation struct {
 	st core.Status
 	// digests are the chain digests of its log, by index, valid from First-1 to Last.
 	digests []uint64
-	// configurations are those in its log, in order, as positions in the history. The
-	// first is the one in effect where the log begins; the last one is in effect now.
-	// lastSeen is what the last one was at the previous observation; reconfigured: they
-	// have changed since.
+	// configurations lists those in its log, in order, as positions in the history. The first is in effect where the
+	// log begins, and the last is in effect now. lastSeen is the last one at the previous observation, and reconfigured
+	// is set if the list has changed since.
 	configurations []int32
 	lastSeen       int32
 	reconfigured   bool
-	leaseAt        uint64 // its ticks when its lease was last looked at
+	leaseAt        uint64 // its ticks at the last check of its lease
 
 	durableTerm core.Term  // at least this is durable
 	applied     core.Index // by its state machine
 	state       uint64     // digest of its state machine after that command
 
-	// As leader. following: the replicas that it may replicate to, as bits by position:
-	// all members since it was elected. suspect: a replica that is not a member has sent
-	// it a message. electedAt: its clock when it was elected. sentTick: the latest tick
-	// of its leadership in a message that it has sent.
+	// As leader. following is the bit set of replicas that it may replicate to: all members since its election. suspect
+	// is set if a non-member has sent it a message. electedAt is its clock at its election, and sentTick the latest
+	// tick of its leadership in a message that it has sent.
 	following uint64
 	suspect   bool
 	electedAt uint64
 	sentTick  uint64
 	contact   quorumContact
 
-	// A transfer of leadership. transferFrom: its clock when the current transfer began;
-	// aborted: it has reported since that this transfer was given up. resigning: it was
-	// told to resign; resigned: it has reported that it did.
+	// Leadership transfer. transferFrom is its clock when the current transfer began, and aborted is set if it has
+	// since reported that transfer as aborted. resigning is set once it is asked to resign, and resigned once it
+	// reports that it has.
 	transferFrom        uint64
 	aborted             bool
 	resigning, resigned bool
 
 	// As follower and voter.
-	heard      heard
+	heard      leaderContact
 	stickiness stickiness
 	forwarded  forwardedReads
 
@@ -178,20 +172,18 @@ type incarnation struct {
 	sendings sendings
 	audience audience
 
-	// In the current event: a read that is being handed to it; the newer term that it has
-	// just heard of, and must adopt; the leader of an older term that it has just heard,
-	// and must answer; and the vote request that it has no reason to reject.
+	// In the current event: the read that it is receiving; a newer term that it must adopt; a stale leader that it must
+	// answer; and a vote request that it has no reason to reject.
 	incoming   incomingRead
 	newer      core.Term
-	owesAnswer expectedReply
-	owesVote   expectedReply
+	mustAnswer expectedReply
+	mustVote   expectedReply
 
-	telling telling
+	reports reports
 }
 
-// invariantEvery: the core checks its own invariants once in this many observations, and
-// whenever its role, term or configuration has changed. This costs about as much as all
-// other checks of an event together.
+// The core checks its own invariants once in invariantEvery observations, and whenever its role, term or configuration
+// has changed. That costs about as much as all other checks of an event together.
 const invariantEvery = 16
 
 // New returns a Checker for the cluster behind v. No replica has started yet.
@@ -221,7 +213,7 @@ func New(v View) *Checker {
 	return c
 }
 
-// Grow makes room for n more committed entries.
+// Grow reserves memory for n more committed entries.
 func (c *Checker) Grow(n int) {
 	c.committed = slices.Grow(c.committed, n)
 	c.entries.first = slices.Grow(c.entries.first, n)
@@ -233,7 +225,7 @@ func (c *Checker) Grow(n int) {
 
 // position is the position of the replica with that ID, or -1.
 func (c *Checker) position(id core.ReplicaID) int {
-	if i := id - 1; i < core.ReplicaID(len(c.replicas)) { // which may have more bits than an int
+	if i := id - 1; i < core.ReplicaID(len(c.replicas)) { // an ID may not fit in an int
 		return int(i)
 	}
 	return -1
@@ -266,7 +258,7 @@ func (c *Checker) report(v *violation) {
 	}
 }
 
-// checkAfterEvent checks replica i, and demands the answers that it owed in this event.
+// checkAfterEvent checks replica i, including the responses that this event required of it.
 func (c *Checker) checkAfterEvent(i int) *violation {
 	r := &c.replicas[i]
 	if r.core == nil {
@@ -275,7 +267,7 @@ func (c *Checker) checkAfterEvent(i int) *violation {
 	if v := c.observe(i); v != nil {
 		return v
 	}
-	// Most events leave most checks nothing to do, and to call them all the same takes a fiftieth of a run.
+	// Most checks have nothing to do in most events, and calling them anyway would take 2 % of a run.
 	if r.upkeep.asked = false; r.upkeep.pending() {
 		if v := c.checkUpkeep(i); v != nil {
 			return v
@@ -284,20 +276,20 @@ func (c *Checker) checkAfterEvent(i int) *violation {
 	if r.sendings.from = -1; r.sendings.streams != 0 {
 		c.observeSendings(i)
 	}
-	r.telling.ended, r.telling.seen = 0, c.view.Ticks(i)
+	r.reports.ended, r.reports.seen = 0, c.view.Ticks(i)
 	if r.st.Role == core.RoleLeader {
-		if v := c.checkLeader(i, r.telling.seen); v != nil {
+		if v := c.checkLeader(i, r.reports.seen); v != nil {
 			return v
 		}
 	}
-	r.owesVote = expectedReply{}
-	if len(r.telling.owed) == 0 && !r.telling.damaged && !c.late.late && r.newer == 0 && r.owesAnswer.to == 0 {
+	r.mustVote = expectedReply{}
+	if len(r.reports.expected) == 0 && !r.reports.damaged && !c.late.late && r.newer == 0 && r.mustAnswer.to == 0 {
 		return nil
 	}
-	return c.checkOwed(i)
+	return c.checkRequired(i)
 }
 
-// checkLeader checks what a leader has to do as time passes; now is its tick.
+// checkLeader checks a leader's duties over time. now is its current tick.
 func (c *Checker) checkLeader(i int, now uint64) (v *violation) {
 	r := &c.replicas[i]
 	if r.st.Successor != 0 {
@@ -312,9 +304,9 @@ func (c *Checker) checkLeader(i int, now uint64) (v *violation) {
 	return v
 }
 
-// checkOwed checks what replica i had to do in this very event.
-func (c *Checker) checkOwed(i int) *violation {
-	if v := c.checkTold(i); v != nil {
+// checkRequired checks what replica i was required to do in this event.
+func (c *Checker) checkRequired(i int) *violation {
+	if v := c.checkReported(i); v != nil {
 		return v
 	}
 	if c.late.late {
@@ -374,13 +366,13 @@ func (c *Checker) observe(i int) *violation {
 		}
 	}
 	if st.Commit != r.st.Commit {
-		c.oweMembers(i, st)
+		c.expectMembers(i, st)
 	}
 	if st.Successor|r.st.Successor != 0 || st.Missing != r.st.Missing || st.Lost {
-		c.observeTelling(i, st)
+		c.observeReports(i, st)
 	}
 	if st.Persisted > r.st.Persisted || st.DurableTerm != r.st.DurableTerm || st.DurableVote != r.st.DurableVote {
-		r.telling.movedAt, r.telling.stalled = r.telling.seen, false
+		r.reports.movedAt, r.reports.stalled = r.reports.seen, false
 	}
 	if st.Applied != r.st.Applied {
 		if v := c.observeApplied(i, st); v != nil {
@@ -423,8 +415,7 @@ func (c *Checker) observe(i int) *violation {
 	return nil
 }
 
-// checkRestart: replica i has started from its disk, which must hold everything that the
-// replica has ever promised.
+// checkRestart checks that replica i has started from a disk that holds every term and vote that it has ever sent.
 func (c *Checker) checkRestart(i int) *violation {
 	r := &c.replicas[i]
 	r.core = c.view.Core(i)
@@ -458,7 +449,7 @@ func (c *Checker) checkRestart(i int) *violation {
 	c.coverage.restarted(c, i, &st)
 	r.incarnation = c.newIncarnation(i, &st, chain)
 	v := c.observe(i)
-	r.telling.owed = r.telling.owed[:0] // what was committed before the start was told before
+	r.reports.expected = r.reports.expected[:0] // what was committed before the start has already been reported
 	return v
 }
 
@@ -486,7 +477,7 @@ func (c *Checker) newIncarnation(i int, st *core.Status, chain uint64) incarnati
 		reconfigured:   true,
 		contact:        quorumContact{reached: make([]uint64, n), sent: make([]uint64, n), requests: make([]followerRead, n)},
 		stickiness:     stickiness{since: now, votes: make([]voteRequest, n), preVotes: make([]voteRequest, n)},
-		telling:        telling{owed: old.telling.owed[:0], seen: now, movedAt: now},
+		reports:        reports{expected: old.reports.expected[:0], seen: now, movedAt: now},
 		sendings:       sendings{to: make([]sending, n), from: -1},
 		audience:       audience{heard: make([]uint64, n), sent: make([]uint64, n)},
 	}
@@ -506,8 +497,8 @@ func (c *Checker) down(i int, power bool) {
 	r.st.Role, r.st.Leader = core.RoleFollower, 0
 }
 
-// checkError: a replica accepts every message that another replica sent and that arrived
-// undamaged, and does not halt. No simulated fault excuses either.
+// checkError checks that a replica accepts every intact message from another replica, and does not halt. No simulated
+// fault excuses either.
 func (c *Checker) checkError(i int, err error) *violation {
 	switch {
 	case err == nil:

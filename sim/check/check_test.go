@@ -950,8 +950,8 @@ func TestCheckerFires(t *testing.T) {
 	}
 }
 
-// An acknowledgement that waited while its sender moved on to a later term, whose leader
-// replaced the acknowledged entries, is no violation: no leader can use it any more.
+// An acknowledgement may wait while its sender moves on to a later term, whose leader replaces the acknowledged
+// entries. That is not a violation, because no leader can use it any more.
 func TestCheckerLatePromise(t *testing.T) {
 	w := settled(t, 5)
 	w.command(0, "x")
@@ -976,9 +976,8 @@ func TestCheckerDownInNewTerm(t *testing.T) {
 	w.silent()
 }
 
-// A leader that is elected late, by votes of a term that others have left already, lacks
-// entries that they have committed since. That is no violation: it will learn of the
-// later term.
+// A leader that is elected late, with votes from a term that the others have already left, lacks the entries that they
+// have committed since. That is not a violation: it will learn of the later term.
 func TestCheckerLateLeader(t *testing.T) {
 	w := settled(t, 5)
 	late := w.cores[4]

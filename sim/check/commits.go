@@ -21,7 +21,7 @@ func (c *Checker) observeCommit(i int, st *core.Status, kept core.Index) *violat
 		case st.Role == core.RoleLeader:
 			term = st.Term
 		case r.st.Role == core.RoleLeader:
-			term = r.st.Term // it has stepped down since
+			term = r.st.Term // it has stepped down in the meantime
 		default:
 			return c.violation(i, PropertyLeadersCommit, "its commit index is %d, but no leader has committed beyond %d",
 				st.Commit, c.top())
@@ -167,8 +167,7 @@ func (c *Checker) durableOnQuorum(j core.Index) bool {
 	})
 }
 
-// guards reports whether the disk of replica k has lost that entry, and the replica, which knows it, votes for
-// nobody who lacks it.
+// guards reports whether replica k has lost that entry, knows it, and therefore votes for no candidate that lacks it.
 func (c *Checker) guards(k int, id core.EntryID) bool {
 	missing := c.replicas[k].disk.Durable().HardState.Missing
 	return missing != (core.EntryID{}) && missing.UpToDate(id)

@@ -55,7 +55,7 @@ func (c *Checker) truncateConfigurations(i int, base, kept core.Index) {
 	n := len(r.configurations)
 	if kept < base {
 		c.coverage.configurationsReplaced(c, i, base)
-		c.oweOwnRemoval(i, base)
+		c.expectOwnRemoval(i, base)
 		r.configurations = append(r.configurations[:0], c.firstConfiguration(i, base))
 	} else {
 		for n > 1 && c.configurations[r.configurations[n-1]].id.Index > kept {
@@ -87,8 +87,8 @@ func (c *Checker) readConfiguration(i int, st *core.Status, id core.EntryID) *vi
 		if v := c.checkOneStep(i, st, before, &next); v != nil {
 			return v
 		}
-		next.outcome = c.after(before, r.telling.operations)
-		r.telling.operations = nil // further configurations follow from this one
+		next.outcome = c.after(before, r.reports.operations)
+		r.reports.operations = nil // further configurations follow from this one
 		if v := c.checkOutcome(i, &next); v != nil {
 			return v
 		}
@@ -132,7 +132,8 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 		return c.violation(i, PropertyOneStep, "it appended the configuration %v after %v, which is not committed: its commit index is %d",
 			next.id, before.id, st.Commit)
 	}
-	// In its first round of catching up it has got at least what was there when its promotion was planned. One that is down may have lost it since.
+	// In its first catch-up round a learner has received at least the log as of when its promotion was planned. One
+	// that is down may have lost that since.
 	for _, id := range without(next.conf.Voters, before.conf.Voters) {
 		k := c.position(id)
 		if k < 0 || k == i || c.replicas[k].core == nil {
@@ -145,7 +146,8 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 	return nil
 }
 
-// plannedAt returns since which entry the log of replica i plans to make a learner a voter; zero: it has been one before, and has caught up then.
+// plannedAt returns the entry since which the log of replica i plans to promote a learner. It returns zero if the
+// learner has been a voter before, and so has caught up already.
 func (c *Checker) plannedAt(i int, id core.ReplicaID) (at core.Index) {
 	for _, p := range slices.Backward(c.replicas[i].configurations) {
 		switch r := &c.configurations[p]; {
@@ -207,17 +209,17 @@ func (c *Checker) checkConfiguration(i int) *violation {
 func (c *Checker) checkPeers(i int) *violation {
 	r := &c.replicas[i]
 	r.suspect = false
-	c.peersOf, c.stranger = i, 0
+	c.peersOf, c.nonMember = i, 0
 	r.core.Peers(c.peerLook)
-	if c.stranger != 0 {
+	if c.nonMember != 0 {
 		return c.violation(i, PropertyMembersOnly, "it replicates to replica %d, which has not been a member at any time since this leader was elected in term %d: %s",
-			c.stranger, r.st.Term, members(c.configuration(i)))
+			c.nonMember, r.st.Term, members(c.configuration(i)))
 	}
 	return nil
 }
 
-// checkFarewells: a leader takes leave of a replica that was removed: when it has told it so, or if it has been silent for long. If it did not, it
-// would have one peer more for each machine that is replaced.
+// checkFarewells checks that a leader drops a removed replica once it has notified it, or after a long silence.
+// Otherwise it would keep one more peer for each machine that is replaced.
 func (c *Checker) checkFarewells(i int) *violation {
 	r := &c.replicas[i]
 	if r.st.Role != core.RoleLeader {
@@ -236,13 +238,13 @@ func (c *Checker) checkFarewells(i int) *violation {
 	return nil
 }
 
-// observePeer looks at one peer for checkPeers, and for checkTold.
+// observePeer examines one peer for checkPeers and checkReported.
 func (c *Checker) observePeer(p *progress.Progress) {
 	if k := c.position(p.ID); k != c.peersOf && (k < 0 || c.replicas[c.peersOf].following>>k&1 == 0) {
-		c.stranger = p.ID
+		c.nonMember = p.ID
 	}
 	if p.Lost || p.Missing {
-		c.replicas[c.peersOf].telling.damaged = true
+		c.replicas[c.peersOf].reports.damaged = true
 	}
 }
 
@@ -260,7 +262,7 @@ func (c *Checker) checkMember(i int, m *core.Message) *violation {
 // effect at its index.
 func (c *Checker) checkSnapshotConfiguration(i int, s *core.Snapshot, verb string) *violation {
 	if s.IsZero() {
-		return nil // no snapshot: a state machine starts again from nothing
+		return nil // no snapshot: the state machine restarts empty
 	}
 	if want := &c.configurations[c.committedConfiguration(s.Index)].conf; !sameConfiguration(&s.Configuration, want) {
 		return c.violation(i, PropertySnapshotMembers, "it %s a snapshot up to %v with %s, but in effect there was %s",
@@ -269,13 +271,13 @@ func (c *Checker) checkSnapshotConfiguration(i int, s *core.Snapshot, verb strin
 	return nil
 }
 
-// checkMembers: the configuration that a replica tells its host is the one that it uses.
+// checkMembers checks that the configuration that a replica reports to its host is the one that it uses.
 func (c *Checker) checkMembers(i int, conf *core.Configuration) *violation {
 	if c.replicas[i].core == nil {
 		return nil
 	}
 	if got := c.replicas[i].core.Configuration(); !sameConfiguration(&got, conf) {
-		return c.violation(i, PropertyConfiguration, "it tells its host of %s, but uses %s", members(conf), members(&got))
+		return c.violation(i, PropertyConfiguration, "it reports %s to its host, but uses %s", members(conf), members(&got))
 	}
 	return nil
 }

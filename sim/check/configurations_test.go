@@ -86,9 +86,8 @@ func TestMemberWithoutMachine(t *testing.T) {
 	w.silent()
 }
 
-// A replica that hears a leader may still vote for the target of that leader's transfer
-// and, once an election timeout has passed, for any candidate. A leader that has stepped
-// down may vote at once.
+// A replica with a current leader may still vote for that leader's transfer target and, after an election timeout, for
+// any candidate. A leader that has stepped down may vote at once.
 func TestLoyalVoters(t *testing.T) {
 	for name, votes := range map[string]func(w *fakeWorld){
 		"the leader wants it":  func(w *fakeWorld) { w.takeOver() },

@@ -8,9 +8,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// coverage finds the marks that can be seen in replicas and messages. It checks no rules.
-// The checker calls it before updating its own state, so both the old and the new state
-// are available.
+// coverage detects the coverage marks that are visible in replicas and messages. It checks nothing. The checker calls
+// it before updating its own state, so both the old and the new state are available.
 type coverage struct {
 	view     View
 	replicas []replicaCoverage // by replica
@@ -31,13 +30,11 @@ type replicaCoverage struct {
 	stalled  bool // it has reported that its disk has stalled
 	noPower  bool // it went down because power was lost
 	preAsked uint64
-	// The latest candidate that asked for its vote or pre-vote, and whether that
-	// candidate's log was good enough, so that only a leader that it hears, or a vote
-	// already given, is a reason to reject.
+	// The latest candidate that asked for its vote or pre-vote, and whether that candidate's log was good enough. If
+	// so, only a current leader or an earlier vote is a reason to reject.
 	asker  core.ReplicaID
 	worthy bool
-	// The latest candidate that asked for its vote as the target of a transfer by the
-	// leader that it follows.
+	// The latest candidate that asked for its vote as the transfer target of its own leader.
 	sticky core.ReplicaID
 	// The last index of its log if it takes all of the append that it has just received
 	// in wantTerm.

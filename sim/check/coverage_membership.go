@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// The marks about members, transfers of leadership, and leases.
+// This file detects the coverage marks for membership, leadership transfer and leases.
 
 // configurationAppended: leader i has appended next after before.
 func (l *coverage) configurationAppended(c *Checker, i int, st *core.Status, before, next *configurationRecord) {

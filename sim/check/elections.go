@@ -49,15 +49,16 @@ func (c *Checker) observeTerm(i int, st *core.Status) *violation {
 	return nil
 }
 
-// checkPatience: a replica campaigns on its own only if it has heard no leader for an election timeout (dissertation §3.4).
+// checkPatience checks that a replica campaigns on its own only after an election timeout without a message from a
+// leader (dissertation §3.4).
 func (c *Checker) checkPatience(i int) *violation {
 	r := &c.replicas[i]
 	least, _ := c.view.ElectionTicks()
 	quiet := c.view.Ticks(i) - r.stickiness.since
-	if quiet >= uint64(least) || r.stickiness.free || r.telling.asked || len(c.configuration(i).Voters) == 1 {
+	if quiet >= uint64(least) || r.stickiness.free || r.reports.asked || len(c.configuration(i).Voters) == 1 {
 		return nil
 	}
-	return c.violation(i, PropertyStickiness, "it campaigns, but %d ticks ago it has heard a leader; want an election timeout of at least %d", quiet, least)
+	return c.violation(i, PropertyStickiness, "it campaigns, but %d ticks ago it received a message from a leader; want an election timeout of at least %d", quiet, least)
 }
 
 // checkElectionSafety: at most one leader can be elected in a given term, ever
@@ -86,7 +87,7 @@ func (c *Checker) checkFollowed(i int, term core.Term, leader core.ReplicaID) *v
 
 func (c *Checker) leaderName(p termRecord) string {
 	if p.leader == 0 {
-		return "nobody"
+		return "no replica"
 	}
 	return fmt.Sprintf("replica %d", c.replicas[p.leader-1].id)
 }
@@ -99,18 +100,17 @@ func (c *Checker) startedLeading(i int, st *core.Status) {
 	c.led = max(c.led, st.Term)
 }
 
-// stickiness decides when a replica may vote, given when it last heard a leader.
+// stickiness decides when a replica may vote, given its last contact with a leader.
 type stickiness struct {
-	since uint64 // its ticks when it last heard a leader, or when it started
+	since uint64 // its ticks at the last message from a leader, or at its start
 	free  bool   // it has led and stepped down since, so it may vote at once
-	// The latest vote and pre-vote requests of each replica, by position. The response
-	// may wait for the disk, and a leader may be heard in the meantime.
+	// The latest vote and pre-vote requests of each replica, by position. The response may wait for the disk, and a
+	// leader's message may arrive in the meantime.
 	votes, preVotes []voteRequest
 }
 
-// voteRequest holds, for one candidate, the latest term in which it asked for a vote, in
-// which it asked while the voter was free to vote for it, and in which its log was as up
-// to date as the voter's.
+// A voteRequest holds three terms for one candidate: the latest in which it asked for a vote, the latest in which the
+// voter was free to grant it, and the latest in which its log was as up to date as the voter's.
 type voteRequest struct {
 	asked, free, worthy core.Term
 }
@@ -153,11 +153,9 @@ func (c *Checker) checkRequestVote(i int, m *core.Message) *violation {
 	return nil
 }
 
-// noteVoteRequest records whether replica i may vote for the candidate that asks. It is
-// free to if it does not lead and has neither heard a leader nor started within an
-// election timeout, or if the leader transfers its leadership to the candidate; the
-// candidate's log must be at least as up to date as its own. A vote already given may be
-// given again.
+// noteVoteRequest records whether replica i may vote for the candidate. It may if it does not lead and has neither
+// received a leader's message nor started within an election timeout, or if the leader is transferring to the
+// candidate. The candidate's log must be at least as up to date as its own. A vote already given may be given again.
 func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	if v := c.observe(i); v != nil { // it may have stepped down in this very event
 		return v
@@ -184,7 +182,7 @@ func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	// are counted.
 	open := v.For > st.Term || !v.Pre && v.For == st.Term && st.Vote == 0
 	if again || open && worthy && !leads && (v.Transfer || quiet >= 2*uint64(most)) {
-		r.owesVote = expectedReply{to: m.From, term: v.For, pre: v.Pre}
+		r.mustVote = expectedReply{to: m.From, term: v.For, pre: v.Pre}
 	}
 	return nil
 }
@@ -232,11 +230,10 @@ func (c *Checker) checkAsked(i int, st *core.Status) *violation {
 	return nil
 }
 
-// checkStickiness: a replica that has heard a leader within an election timeout, or has
-// just started and may have heard one before, votes only for the target of that leader's
-// transfer (dissertation §4.2.3); leases rely on this (§6.4.1). The same holds for a
-// leader. And no replica gives a vote (§3.6.1) or a pre-vote (§9.6) to a candidate whose
-// log is less up to date than its own.
+// checkStickiness checks that a replica that has received a leader's message within an election timeout, or has just
+// started and may have received one, votes only for that leader's transfer target (dissertation §4.2.3). Leases rely on
+// this (§6.4.1). The same holds for a leader. No replica may give a vote (§3.6.1) or a pre-vote (§9.6) to a candidate
+// whose log is less up to date than its own.
 func (c *Checker) checkStickiness(i int, m *core.Message) *violation {
 	v, k := &m.RequestVoteResponse, c.position(m.To)
 	least, _ := c.view.ElectionTicks()
@@ -248,7 +245,7 @@ func (c *Checker) checkStickiness(i int, m *core.Message) *violation {
 	case p.asked < v.For:
 		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but was not asked for it", m.To, v.For, v.Pre)
 	case p.free < v.For:
-		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but when it was asked, it led, or had heard a leader or started less than %d ticks before",
+		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but when it was asked, it led, or had received a leader's message or started less than %d ticks before",
 			m.To, v.For, v.Pre, least)
 	case p.worthy < v.For:
 		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but its own log, which ends in %v, was more up to date when it was asked",
@@ -263,13 +260,13 @@ func (c *Checker) checkRefusal(i int, m *core.Message) *violation {
 	r, v := &c.replicas[i], &m.RequestVoteResponse
 	switch {
 	case r.core.Status().Lost:
-		// It was told that its disk is lost, and does not vote.
+		// It has been notified that its disk is lost, and does not vote.
 	case r.core.Status().Missing != (core.EntryID{}):
 		// It may have acknowledged entries that the candidate lacks, and that it has lost itself.
 	case !v.Pre && m.Term == v.For && v.For < core.Term(len(r.votes)) && r.votes[v.For] != 0 && int(r.votes[v.For])-1 == c.position(m.To):
 		return c.violation(i, PropertyTrueMessages, "it rejects the request of replica %d for its vote in term %d, but has already given it that vote", m.To, v.For)
-	case r.owesVote == expectedReply{to: m.To, term: v.For, pre: v.Pre}:
-		return c.violation(i, PropertyTrueMessages, "it rejects the request of replica %d for its vote in term %d (pre-vote: %t) without cause: it does not lead, has heard no leader for two election timeouts (or the leader transfers to that replica), can still give that vote, and its log, which ends in %v, is no more up to date",
+	case r.mustVote == expectedReply{to: m.To, term: v.For, pre: v.Pre}:
+		return c.violation(i, PropertyTrueMessages, "it rejects the request of replica %d for its vote in term %d (pre-vote: %t) without cause: it does not lead, has received no leader's message for two election timeouts (or the leader transfers to that replica), can still give that vote, and its log, which ends in %v, is no more up to date",
 			m.To, v.For, v.Pre, r.st.Last)
 	}
 	return nil
@@ -333,10 +330,9 @@ func (c *Checker) mayCampaign(i int, commit core.Index) bool {
 	return false
 }
 
-// checkCampaigns: a replica campaigns only if it is a voter, or a learner to be promoted,
-// in its latest configuration, or in an earlier one as long as it does not know that a
-// later one is committed (dissertation §4.2.2). So no other learner leads, and no replica
-// that knows that it was removed.
+// checkCampaigns checks that a replica campaigns only if it is a voter, or a learner to be promoted, in its latest
+// configuration, or in an earlier one while it does not know that a later one is committed (dissertation §4.2.2). So no
+// other learner can lead, nor can a replica that knows that it was removed.
 func (c *Checker) checkCampaigns(i int, st *core.Status) *violation {
 	if c.mayCampaign(i, st.Commit) {
 		return nil
@@ -345,10 +341,9 @@ func (c *Checker) checkCampaigns(i int, st *core.Status) *violation {
 		st.Role, st.Term, members(c.configuration(i)), st.Commit)
 }
 
-// checkNewerTerm: a replica that hears of a newer term becomes a follower in it, whatever
-// its role was (dissertation §3.3). Two messages are exempt: vote requests, which a
-// replica that hears a leader ignores, and TimeoutNow, which makes its receiver a
-// candidate.
+// checkNewerTerm checks that a replica that sees a newer term becomes a follower in it, whatever its role was
+// (dissertation §3.3). Two messages are exempt: vote requests, which a replica with a current leader ignores, and
+// TimeoutNow, which makes its receiver a candidate.
 func (c *Checker) checkNewerTerm(i int) *violation {
 	r := &c.replicas[i]
 	newer := r.newer
@@ -359,13 +354,13 @@ func (c *Checker) checkNewerTerm(i int) *violation {
 	return nil
 }
 
-// checkStaleLeaderInformed: a replica that hears the leader of an older term answers at
-// once with the newer term, so that the old leader steps down (dissertation §3.3).
+// checkStaleLeaderInformed checks that a replica answers a leader of an older term at once with the newer term, so that
+// the old leader steps down (dissertation §3.3).
 func (c *Checker) checkStaleLeaderInformed(i int) *violation {
 	r := &c.replicas[i]
-	if o := r.owesAnswer; o.to != 0 {
-		r.owesAnswer = expectedReply{}
-		return c.violation(i, PropertyStaleLeadersInformed, "it has heard replica %d, which leads term %d, but has not told it of the newer term %d", o.to, o.term, r.st.Term)
+	if o := r.mustAnswer; o.to != 0 {
+		r.mustAnswer = expectedReply{}
+		return c.violation(i, PropertyStaleLeadersInformed, "it has received a message from replica %d, which leads term %d, but has not answered with the newer term %d", o.to, o.term, r.st.Term)
 	}
 	return nil
 }

@@ -8,58 +8,60 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// A replica tells its host what an operator would like to know (core.Event): each thing once, by the end of the event in which it has happened,
-// and only what is true. Most of it follows from what the checker sees anyway: what a replica knows to be committed, to whom it transfers its
-// leadership, and what its disk has lost. That is owed. The rest (a disk that stands still, a wait for nothing) depends on timers, and only has to be
-// true.
+// A replica reports to its host what an operator would like to know (core.Event). It must report each thing once, by
+// the end of the event in which it happened, and must report only what is true. Most reports follow from what the
+// checker sees anyway: what a replica knows to be committed, its transfer target, and what its disk has lost. These are
+// required. The others, such as a stalled disk, depend on timers and only have to be true.
 
-// telling is what a replica has told its host since it started, and what it still has to tell in the current event.
-type telling struct {
-	owed []core.Event
-	// asked: a request about members or leadership is being handed to it, with these operations. A transfer that begins now may be its host's wish.
+// reports tracks what a replica has reported since it started, and what it must still report in the current event.
+type reports struct {
+	expected []core.Event
+	// asked is set while the replica receives a request about membership or leadership, with these operations. A
+	// transfer that begins now may have been requested.
 	asked      bool
 	operations []core.Operation
 	// ended is the target of a transfer that has ended in this event.
 	ended core.ReplicaID
 
-	// seen are its ticks at the end of the previous event. What has become durable since may have done so at once.
+	// seen is its clock at the end of the previous event. Whatever has become durable since may have done so
+	// immediately.
 	seen uint64
-	// Its ticks when something last became durable, at the earliest, and when it reported its disk as stalled; stalled: it has, and nothing has become durable
-	// since.
+	// movedAt is the earliest tick at which something can last have become durable, and stalledAt the tick at which it
+	// reported its disk as stalled. stalled is set if nothing has become durable since that report.
 	movedAt, stalledAt uint64
 	stalled            bool
 
-	// preferredAt is when it last handed over leadership to preferred, which has a higher priority.
+	// preferredAt is when it last transferred leadership to preferred, which has a higher priority.
 	preferredAt uint64
 	preferred   core.ReplicaID
 
-	waits bool // it has told why it waits
+	waits bool // it has reported why it waits
 
-	// As leader of term: the replicas whose disks it has reported as lost, as bits by position, and by position the boots that it has reported to
-	// miss entries. damaged: it was seen to treat a peer as one or the other.
+	// As leader of term: the bit set of replicas whose disks it has reported as lost, and by position the boots that it
+	// has reported as missing entries. damaged is set once it is seen to treat a peer as either.
 	damaged bool
 	term    core.Term
 	lost    uint64
 	missing []core.Boot
 }
 
-// owe: the replica has to tell this before the event is over.
-func (t *telling) owe(kind core.EventKind, about core.ReplicaID) {
-	t.owed = append(t.owed, core.Event{Kind: kind, Replica: about})
+// expect records that the replica must report this before the event ends.
+func (t *reports) expect(kind core.EventKind, about core.ReplicaID) {
+	t.expected = append(t.expected, core.Event{Kind: kind, Replica: about})
 }
 
-// settle reports whether e was owed, and takes it off the list.
-func (t *telling) settle(e core.Event) bool {
-	n := slices.Index(t.owed, e)
+// settle reports whether e was expected, and removes it from the list.
+func (t *reports) settle(e core.Event) bool {
+	n := slices.Index(t.expected, e)
 	if n >= 0 {
-		t.owed = slices.Delete(t.owed, n, n+1)
+		t.expected = slices.Delete(t.expected, n, n+1)
 	}
 	return n >= 0
 }
 
-// oweMembers: replica i has learnt that more of its log is committed. It tells which learners have become voters with that, and who is no longer a
-// member.
-func (c *Checker) oweMembers(i int, st *core.Status) {
+// expectMembers is called when replica i has learned that more of its log is committed. It must report which learners
+// have thereby become voters, and which members were removed.
+func (c *Checker) expectMembers(i int, st *core.Status) {
 	r := &c.replicas[i]
 	for n := len(r.configurations) - 1; n > 0; n-- {
 		next := &c.configurations[r.configurations[n]]
@@ -71,19 +73,20 @@ func (c *Checker) oweMembers(i int, st *core.Status) {
 		}
 		before := &c.configurations[r.configurations[n-1]]
 		for _, id := range shared(next.conf.Voters, before.conf.Learners) {
-			r.telling.owe(core.EventPromoted, id)
+			r.reports.expect(core.EventPromoted, id)
 		}
 		for k := range c.replicas {
 			if before.members&^next.members>>k&1 != 0 {
-				r.telling.owe(core.EventRemoved, c.replicas[k].id)
+				r.reports.expect(core.EventRemoved, c.replicas[k].id)
 			}
 		}
 	}
 }
 
-// oweOwnRemoval: a snapshot is about to replace the whole log of replica i, up to base. If it was a member as far as it knew, and is none any more,
-// it tells its own removal. The log that would tell of the others is gone.
-func (c *Checker) oweOwnRemoval(i int, base core.Index) {
+// expectOwnRemoval is called when a snapshot is about to replace the whole log of replica i, up to base. If the replica
+// considered itself a member and no longer is one, it must report its own removal. It cannot report other removals,
+// because those entries are gone.
+func (c *Checker) expectOwnRemoval(i int, base core.Index) {
 	r := &c.replicas[i]
 	n := len(r.configurations) - 1
 	for n > 0 && c.configurations[r.configurations[n]].id.Index > r.st.Commit {
@@ -91,33 +94,33 @@ func (c *Checker) oweOwnRemoval(i int, base core.Index) {
 	}
 	known := c.configurations[r.configurations[n]].members | c.record(i).members
 	if known&^c.configurations[c.committedConfiguration(base)].members>>i&1 != 0 {
-		r.telling.owe(core.EventRemoved, r.id)
+		r.reports.expect(core.EventRemoved, r.id)
 	}
 }
 
-// observeTelling notes what replica i has to tell of its transfers and its disk.
-func (c *Checker) observeTelling(i int, st *core.Status) {
+// observeReports records what replica i must report about its transfers and its disk.
+func (c *Checker) observeReports(i int, st *core.Status) {
 	r := &c.replicas[i]
-	t, old := &r.telling, &r.st
+	t, old := &r.reports, &r.st
 	if to := old.Successor; to != 0 && st.Successor != to {
 		t.ended = to
 		if old.Role == core.RoleLeader && st.Role == core.RoleLeader && st.Term == old.Term && !t.asked {
-			t.owe(core.EventTransferAborted, to)
+			t.expect(core.EventTransferAborted, to)
 		}
 	}
 	// It may have given up one transfer and begun another to the same replica, or stepped down since.
 	if to := st.Successor; to != 0 && (to != old.Successor || r.aborted) && !t.asked && !r.resigning {
-		t.owe(core.EventTransfer, to)
+		t.expect(core.EventTransfer, to)
 	}
 	if st.Missing != old.Missing && st.Missing == (core.EntryID{}) {
-		t.owe(core.EventEntriesFound, r.id)
+		t.expect(core.EventEntriesFound, r.id)
 	}
 	if st.Lost && !old.Lost {
-		t.owe(core.EventDiskLost, r.id)
+		t.expect(core.EventDiskLost, r.id)
 	}
 }
 
-// checkEvent: what a replica tells is true, and it has not told it before.
+// checkEvent checks that a report is true, and not a repetition.
 func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	r := &c.replicas[i]
 	if r.core == nil {
@@ -126,7 +129,7 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	if v := c.observe(i); v != nil { // it has happened in this very event
 		return v
 	}
-	t, now := &r.telling, c.view.Ticks(i)
+	t, now := &r.reports, c.view.Ticks(i)
 	least, most := c.view.ElectionTicks()
 	wrong := ""
 	switch own := e.Replica == r.id; {
@@ -134,30 +137,30 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	case e.Kind == core.EventTransfer && (t.asked || r.resigning) && r.st.Successor == e.Replica:
 	case e.Kind == core.EventTransferAborted && (t.ended == e.Replica || r.st.Successor == e.Replica && !r.aborted):
 	case e.Kind == core.EventDiskStalled && own:
-		// With other timeouts it may have to wait anew.
+		// After a change of timeouts it may have to wait again.
 		if now-t.movedAt < uint64(least) {
 			wrong = "something has become durable less than an election timeout ago"
 		} else if least == most && t.stalled && now-t.stalledAt < uint64(least) {
-			wrong = "it has told that before, and nothing has become durable since"
+			wrong = "it has reported that before, and nothing has become durable since"
 		}
 		t.stalled, t.stalledAt = true, now
 	case e.Kind == core.EventMembersUnknown && own:
 		if t.waits || len(c.configuration(i).Voters) > 0 {
-			wrong = "it has told that before, or knows them: " + members(c.configuration(i))
+			wrong = "it has reported that before, or knows them: " + members(c.configuration(i))
 		}
 		t.waits = true
 	case e.Kind == core.EventEntriesMissing && own:
 		if t.waits || r.st.Missing == (core.EntryID{}) {
-			wrong = "it has told that before, or misses none"
+			wrong = "it has reported that before, or is missing none"
 		}
 		t.waits = true
 	case (e.Kind == core.EventDiskLost || e.Kind == core.EventEntriesMissing) && int(c.terms.at(r.st.Term).leader) == i+1:
-		wrong = c.tellsOfPeer(i, e)
+		wrong = c.notePeerReport(i, e)
 	default:
-		wrong = "that has not happened since it last told so"
+		wrong = "that has not happened since it last reported it"
 	}
 	if wrong != "" {
-		return c.violation(i, PropertyTrueEvents, "it tells its host %q about replica %d, but %s", e.Kind, e.Replica, wrong)
+		return c.violation(i, PropertyTrueEvents, "it reports %q about replica %d, but %s", e.Kind, e.Replica, wrong)
 	}
 	if e.Kind == core.EventTransferAborted {
 		r.aborted, t.ended = r.st.Successor == e.Replica, 0 // then it has begun another one to the same replica
@@ -169,10 +172,10 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 	return nil
 }
 
-// handsBack notes that leader i transfers leadership to a voter of higher priority, which nobody has asked for. If such a voter keeps losing it
-// again, that happens less and less often: first after 8 election timeouts, then after 16. It returns what is wrong with it, or "".
+// handsBack records that leader i transfers leadership, unasked, to a voter of higher priority. If that voter keeps
+// losing it, the leader must back off: first for 8 election timeouts, then for 16. It returns what is wrong, or "".
 func (c *Checker) handsBack(i int, e core.Event, now, least uint64) string {
-	t, conf := &c.replicas[i].telling, c.configuration(i)
+	t, conf := &c.replicas[i].reports, c.configuration(i)
 	id := c.replicas[i].id
 	if e.Kind != core.EventTransfer || t.stalled || !conf.Votes(id) || conf.Member(e.Replica).Priority <= conf.Member(id).Priority {
 		return ""
@@ -185,13 +188,13 @@ func (c *Checker) handsBack(i int, e core.Event, now, least uint64) string {
 	return ""
 }
 
-// tellsOfPeer notes what a leader tells about the disk of a peer, and returns what is wrong with it, or "".
-func (c *Checker) tellsOfPeer(i int, e core.Event) (wrong string) {
+// notePeerReport records a leader's report about the disk of a peer, and returns what is wrong with it, or "".
+func (c *Checker) notePeerReport(i int, e core.Event) (wrong string) {
 	r, k := &c.replicas[i], c.position(e.Replica)
 	if r.st.Role != core.RoleLeader {
 		return "" // it has stepped down since, in the same event
 	}
-	t := r.telling.of(r.st.Term, len(c.replicas))
+	t := r.reports.of(r.st.Term, len(c.replicas))
 	if c.configuration(i).Has(e.Replica) { // one that was removed may have been dropped since, in the same event
 		wrong = "it does not treat that replica so"
 	}
@@ -201,13 +204,13 @@ func (c *Checker) tellsOfPeer(i int, e core.Event) (wrong string) {
 		case e.Kind == core.EventDiskLost && p.Lost:
 			wrong = ""
 			if t.lost>>k&1 != 0 {
-				wrong = "it has told that before, in this term"
+				wrong = "it has reported that before, in this term"
 			}
 			t.lost |= 1 << k
 		case e.Kind == core.EventEntriesMissing && p.Missing:
 			wrong = ""
 			if t.missing[k] == p.MissingBoot {
-				wrong = "it has told that before, and that replica has not started again since"
+				wrong = "it has reported that before, and that replica has not started again since"
 			}
 			t.missing[k] = p.MissingBoot
 		}
@@ -215,8 +218,8 @@ func (c *Checker) tellsOfPeer(i int, e core.Event) (wrong string) {
 	return wrong
 }
 
-// of returns t for the leader of a term, who begins anew.
-func (t *telling) of(term core.Term, replicas int) *telling {
+// of returns t for the leader of a term, reset if the term is new.
+func (t *reports) of(term core.Term, replicas int) *reports {
 	if t.term != term {
 		t.term, t.lost = term, 0
 		t.missing = append(t.missing[:0], make([]core.Boot, replicas)...)
@@ -224,34 +227,34 @@ func (t *telling) of(term core.Term, replicas int) *telling {
 	return t
 }
 
-// checkToldOfPeers: leader i has told its host of each peer that it treats as one whose disk has lost something.
-func (c *Checker) checkToldOfPeers(i int) *violation {
+// checkPeersReported checks that leader i has reported each peer that it treats as having lost data.
+func (c *Checker) checkPeersReported(i int) *violation {
 	r, untold := &c.replicas[i], core.ReplicaID(0)
 	if r.st.Role != core.RoleLeader {
 		return nil
 	}
-	t := r.telling.of(r.st.Term, len(c.replicas))
+	t := r.reports.of(r.st.Term, len(c.replicas))
 	r.core.Peers(func(p *progress.Progress) {
 		if k := c.position(p.ID); p.Lost && t.lost>>k&1 == 0 || p.Missing && t.missing[k] != p.MissingBoot {
 			untold = p.ID
 		}
 	})
 	if untold != 0 {
-		return c.violation(i, PropertyTrueEvents, "it knows that the disk of replica %d has lost something, but has not told its host", untold)
+		return c.violation(i, PropertyTrueEvents, "it knows that the disk of replica %d has lost something, but has not reported it", untold)
 	}
 	return nil
 }
 
-// checkTold: replica i has told its host all that it owed in this event.
-func (c *Checker) checkTold(i int) *violation {
+// checkReported checks that replica i has made all the reports that this event required.
+func (c *Checker) checkReported(i int) *violation {
 	r := &c.replicas[i]
-	t := &r.telling
-	if len(t.owed) > 0 {
-		return c.violation(i, PropertyTrueEvents, "it has not told its host %q about replica %d", t.owed[0].Kind, t.owed[0].Replica)
+	t := &r.reports
+	if len(t.expected) > 0 {
+		return c.violation(i, PropertyTrueEvents, "it has not reported %q about replica %d", t.expected[0].Kind, t.expected[0].Replica)
 	}
 	if t.damaged {
 		t.damaged = false
-		if v := c.checkToldOfPeers(i); v != nil {
+		if v := c.checkPeersReported(i); v != nil {
 			return v
 		}
 	}

@@ -70,7 +70,7 @@ type fakeWorld struct {
 	marks    Marks
 }
 
-// roomy is enough for every message that is no test of limits.
+// roomy is large enough for every message, except in tests of limits.
 var roomy = core.Limits{MessageBytes: 1 << 20}
 
 type fakeCore struct {
@@ -242,7 +242,7 @@ func (w *fakeWorld) LeaseTicks(int) uint32 { return 10 }
 // LeaseDrift says that there are leases only where time does not fly.
 func (w *fakeWorld) LeaseDrift() (ppm uint32, ok bool) { return 0, w.atOnce }
 
-// hearAll: all leaders have just heard everybody.
+// hearAll puts every leader in recent contact with every replica.
 func (w *fakeWorld) hearAll() {
 	if w.c != nil {
 		for i := range w.c.replicas {
@@ -463,12 +463,12 @@ func (w *fakeWorld) send(m *core.Message) { w.c.OnSend(int(m.From)-1, m) }
 
 func (w *fakeWorld) receive(m *core.Message) { w.c.OnReceive(int(m.To)-1, m) }
 
-// look has the checker look at replica i, which tells its host what it has to unless the test says that it is mute.
+// look has the checker observe replica i, which makes all required reports unless the test has muted it.
 func (w *fakeWorld) look(i int) {
 	if r := &w.c.replicas[i]; r.core != nil && !w.mute && !w.c.off {
 		w.c.report(w.c.observe(i))
-		for len(r.telling.owed) > 0 && !w.c.off {
-			w.c.OnEvent(i, r.telling.owed[0])
+		for len(r.reports.expected) > 0 && !w.c.off {
+			w.c.OnEvent(i, r.reports.expected[0])
 		}
 	}
 	w.c.AfterEvent(i)
@@ -623,8 +623,7 @@ func (w *fakeWorld) committedAt4() {
 	}
 }
 
-// acknowledged4 does the same, applies the command on replicas 0 and 1, and tells a
-// client.
+// acknowledged4 does the same, applies the command on replicas 0 and 1, and acknowledges it to a client.
 func (w *fakeWorld) acknowledged4() {
 	w.committedAt4()
 	w.apply(0, 4)
@@ -897,7 +896,7 @@ func (w *fakeWorld) learner() {
 	w.agree(0, 1, 2, 3)
 }
 
-// removed removes replica 2, and tells it.
+// removed removes replica 2, and notifies it.
 func (w *fakeWorld) removed() {
 	w.change(0, confchange.Remove, 3)
 	w.agree(0, 1, 2)

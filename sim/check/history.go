@@ -4,8 +4,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// What was once true in a run and must stay so. These histories only grow, whatever
-// crashes. Those that are needed at every event are slices, by index or by term.
+// This file records what was once true in a run and must stay so. The histories only grow, regardless of crashes. Those
+// that every event needs are slices indexed by log index or term.
 
 // termHistory is what is known of each term, indexed by term.
 type termHistory []termRecord
@@ -91,7 +91,7 @@ type committedEntry struct {
 	kind core.EntryKind
 
 	applied bool
-	// gone: its command was neither carried out nor answered from the session table.
+	// gone is set if its command was neither executed nor answered from the session table.
 	gone bool
 	// origin is the entry whose command this one repeats; zero: none.
 	origin  core.Index

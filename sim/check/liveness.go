@@ -7,25 +7,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// A cluster that is left alone has to make progress, unless it cannot. This file decides
-// when it cannot, how long it may take otherwise, and how far it has come.
+// A cluster without faults must make progress if it can. This file decides when it cannot, how long it may take
+// otherwise, and how far it has come.
 
-// Standing tells whether one replica can help the cluster make progress: what its disk
-// holds, and whether it is running. Memory does not matter: when everything stands still,
-// memory and disk have had time to agree. Nor does the term: a replica that hears of a
-// higher term adopts it, so its own term may delay an election but never prevents one.
+// A Standing says whether one replica can help the cluster make progress: what its disk holds, and whether it is
+// running. Its memory does not matter, because in a stalled cluster memory and disk have had time to agree. Nor does
+// its term: a replica adopts any higher term that it sees, so its own may delay an election but never prevents one.
 type Standing struct {
 	ID core.ReplicaID
 	Up bool
 	// Last is the end of the durable log, or of the durable snapshot if no entries follow
 	// it.
 	Last core.EntryID
-	// Missing is the last entry that its disk has lost, if it has: see core.HardState.
+	// Missing is the last entry that its disk has lost, if any. See core.HardState.
 	Missing core.EntryID
-	// Configuration is the latest one in its log, committed or not; for a replica that is
-	// down, as of when it went down. MayCampaign: it may campaign even without a vote in
-	// that configuration, because it has one in an earlier configuration and does not
-	// know that a later one is committed.
+	// Configuration is the latest one in its log, committed or not; for a replica that is down, as of when it went
+	// down. MayCampaign is set if it may campaign even without a vote in that configuration, because it has one in an
+	// earlier configuration and does not know that a later one is committed.
 	Configuration core.Configuration
 	MayCampaign   bool
 }
@@ -60,22 +58,22 @@ func AllLinks(n int) Links {
 	return l
 }
 
-// Both reports whether i and j hear each other; a replica always hears itself.
+// Both reports whether the links between i and j are open in both directions. It is true if i equals j.
 func (l Links) Both(i, j int) bool {
 	return i == j || l[i]>>j&1 != 0 && l[j]>>i&1 != 0
 }
 
-// MayStall reports whether a cluster is excused from making progress. It is not
-// excused if at least one replica could lead: a running voter of its own configuration
-// that a quorum of that configuration, itself included, would elect and could then
-// follow. Such a quorum consists of voters that are running, exchange messages with it in
-// both directions, and have logs no more up to date than its own (dissertation §3.6.1).
+// MayStall reports whether a cluster is excused from making progress.
 //
-// One such replica is enough even if others disturb it. A replica that cannot hear a
-// quorum never gets beyond a pre-vote, so it changes no other replica's term. A leader
-// that can send but not hear steps down by itself. Replicas that hear a working leader
-// give no votes (dissertation §9.6, §6.2, §4.2.3). This is what the election rules are
-// meant to achieve, so the cluster is held to it.
+// It is not excused if at least one replica could lead: a running voter of its own configuration that a quorum of that
+// configuration, itself included, would elect and could then follow. Such a quorum consists of running voters that
+// exchange messages with it in both directions, and whose logs are no more up to date than its own (dissertation
+// §3.6.1).
+//
+// One such replica is enough even if others disturb it. A replica that cannot reach a quorum never gets beyond a
+// pre-vote, so it changes no other replica's term. A leader that can send but not receive steps down by itself.
+// Replicas in contact with a working leader grant no votes (dissertation §9.6, §6.2, §4.2.3). The election rules are
+// meant to achieve this, so the cluster is held to it.
 func MayStall(replicas []Standing, l Links) bool {
 	return electable(replicas, l) == 0
 }
@@ -141,8 +139,8 @@ func (c *Checker) Leader() int {
 	return leader
 }
 
-// converged reports whether all members that have to (see WithinReach) have the leader's
-// log, know that it is committed, and have applied it.
+// converged reports whether all members within reach have the leader's log, know that it is committed, and have applied
+// it.
 func (c *Checker) converged(leader int, l Links) bool {
 	want, members := &c.replicas[leader].st, c.record(leader).members
 	for i := range c.replicas {
@@ -158,7 +156,7 @@ func (c *Checker) converged(leader int, l Links) bool {
 	return true
 }
 
-// Pace holds what determines how long a recovery may take.
+// A Pace holds the parameters that determine how long a recovery may take.
 type Pace struct {
 	// ElectionTicks is the shortest election timeout of a replica; the longest is twice
 	// that.
@@ -167,9 +165,8 @@ type Pace struct {
 	// slowest clock of the cluster, both in nanoseconds.
 	TickNanos        uint64
 	SlowestTickNanos uint64
-	// OwedBytes is the most that has to cross any one link before all replicas have the
-	// same state: snapshots and log. BytesPerSecond is the capacity of a link; zero: no
-	// limit.
+	// OwedBytes is the most data, snapshot and log, that must cross any one link before all replicas have the same
+	// state. BytesPerSecond is the bandwidth of a link, or zero for unlimited.
 	OwedBytes      uint64
 	BytesPerSecond uint64
 	// SyncNanos is the shortest time that the slowest disk takes for a sync, if it stays
@@ -177,9 +174,8 @@ type Pace struct {
 	SyncNanos uint64
 }
 
-// recoveryTimeouts is how many of the longest election timeouts, and as many syncs of the
-// slowest disk on top, a healed cluster has to elect a leader, answer a write and
-// converge. A campaign prints how long recoveries took, and which seed came nearest to
+// recoveryTimeouts is how long a healed cluster has to elect a leader, answer a write and converge, in maximum election
+// timeouts plus syncs of the slowest disk. A campaign prints how long recoveries took, and which seed came closest to
 // its bound.
 const recoveryTimeouts = 30
 
@@ -210,19 +206,17 @@ func (p *Pace) Ticks(nanos uint64) uint64 {
 	return t
 }
 
-// Recovery records how far a healed cluster has recovered. Times are the simulated
-// world's, in nanoseconds; zero: not yet.
+// A Recovery records how far a healed cluster has recovered. Times are in nanoseconds of virtual time, and zero for a
+// step that has not happened yet.
 type Recovery struct {
 	HealedAt uint64
-	// LedAt: there is a leader.
+	// LedAt is when the cluster had a leader.
 	LedAt uint64
-	// AnsweredAt: the first write that was requested after the heal was acknowledged.
+	// AnsweredAt is when the first write requested after healing was acknowledged.
 	AnsweredAt uint64
-	// ConvergedAt: every replica that has to converge has the leader's log, and has
-	// applied all of it.
+	// ConvergedAt is when every replica within reach had the leader's log, and had applied all of it.
 	ConvergedAt uint64
-	// SettledAt: no membership change and no transfer is under way that could be
-	// finished.
+	// SettledAt is when no membership change or transfer that could finish was still in progress.
 	SettledAt uint64
 }
 
@@ -231,7 +225,7 @@ func (r *Recovery) Done() bool {
 	return r.LedAt != 0 && r.AnsweredAt != 0 && r.ConvergedAt != 0 && r.SettledAt != 0
 }
 
-// Missing returns the first step that has not happened, for the verdict.
+// Missing describes the first step that has not happened.
 func (r *Recovery) Missing() string {
 	switch {
 	case r.LedAt == 0:
@@ -247,17 +241,14 @@ func (r *Recovery) Missing() string {
 	}
 }
 
-// Nanos returns the time from the heal to the latest step, in nanoseconds.
+// Nanos returns the time from healing to the latest step.
 func (r *Recovery) Nanos() uint64 {
 	return max(r.LedAt, r.AnsweredAt, r.ConvergedAt, r.SettledAt, r.HealedAt) - r.HealedAt
 }
 
-// Observe records the steps that have been reached by now. answered: a write requested
-// after the heal has been acknowledged. settled: the leader has finished what was under
-// way.
-//
-// When there is no leader, all steps but AnsweredAt start over: the cluster of the last
-// leader has to stand at the end.
+// Observe records the steps that have been reached by now. answered says that a write requested after healing has been
+// acknowledged, and settled that the leader has finished what was in progress. Whenever there is no leader, all steps
+// except AnsweredAt start over, because the last leader's cluster must be the one that recovers.
 func (r *Recovery) Observe(c *Checker, l Links, now uint64, answered, settled bool) {
 	leader := c.Leader()
 	if leader < 0 {

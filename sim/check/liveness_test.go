@@ -221,8 +221,8 @@ func TestCanStandStillExhaustive(t *testing.T) {
 	t.Logf("%d clusters", cases)
 }
 
-// Every set of replicas up, and logs in every order, in clusters of five to seven that
-// are not partitioned: the cluster may stand still exactly if no majority is up.
+// For every set of running replicas and every order of logs, an unpartitioned cluster of five to seven may stall
+// exactly if no majority is up.
 func TestCanStandStillMajority(t *testing.T) {
 	for n := 5; n <= 7; n++ {
 		ends := make([]core.EntryID, n)

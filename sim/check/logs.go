@@ -152,7 +152,7 @@ func (c *Checker) checkAppendEntries(i int, m *core.Message) *violation {
 	return nil
 }
 
-// checkAppendResponse: the response to an append says truly what its sender holds.
+// checkAppendResponse checks that an AppendEntries response is true about its sender's log.
 func (c *Checker) checkAppendResponse(i int, m *core.Message) *violation {
 	a := &m.AppendEntriesResponse
 	if v := c.checkEcho(i, m, a.Sent, a.Round); v != nil {
@@ -276,8 +276,7 @@ func (c *Checker) checkSnapshot(i int, s *core.Snapshot, verb string) *violation
 	return c.checkSnapshotConfiguration(i, s, verb)
 }
 
-// rejection is the rejection of an append that a leader is about to be handed, and the
-// leader's progress record of the sender.
+// A rejection is a rejected append that a leader is about to receive, with the leader's progress record for the sender.
 type rejection struct {
 	leader int
 	term   core.Term
@@ -297,10 +296,9 @@ func (r *rejection) observe(p *progress.Progress) {
 	}
 }
 
-// noteRejection decides whether a rejection is late. A leader that probes has one append
-// out, so a rejection of any other is late; while entries stream, a rejection at or below
-// the known match is. Neither holds for a new incarnation of the sender, which may have
-// lost entries.
+// noteRejection decides whether a rejection is late. A probing leader has one append in flight, so the rejection of any
+// other is late. A replicating leader must ignore a rejection at or below the known match index. Neither holds for a
+// new incarnation of the sender, which may have lost entries.
 func (c *Checker) noteRejection(i int, m *core.Message) {
 	r, late := &c.replicas[i], &c.late
 	a := &m.AppendEntriesResponse

@@ -6,7 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// forget releases replica i from the promises that its disk has lost.
+// forget releases replica i from the votes and acknowledgements that its disk has lost.
 func (c *Checker) forget(i int, memberless bool) {
 	r := &c.replicas[i]
 	r.lost, r.memberless = true, memberless
@@ -14,22 +14,20 @@ func (c *Checker) forget(i int, memberless bool) {
 	clear(r.votes)
 }
 
-// MayForget reports whether replica i, which is down, may start on a disk that has lost
-// data; before is what the disk held. Such a replica may vote twice in a term, follow a
-// leader that it had left, or elect one that lacks entries that were committed with its
-// help. So none of its earlier promises may matter any more:
+// MayForget reports whether replica i, which is down, may start on a disk that has lost data; before is what the disk
+// held. Such a replica may vote twice in a term, follow a leader that it had left, or elect one that lacks entries that
+// were committed with its help. So none of its earlier votes and acknowledgements may still matter:
 //
-//   - Everything that was on its disk, and everything committed, is on the disks of a
-//     majority of the voters without it. So every majority that includes this replica
-//     also includes another one that has the entries committed with its help.
-//   - Every other voter is in a later term than this replica was, or in the same term
-//     and has voted there for the leader that was elected in it, which was not this
-//     replica. So no candidate still needs a vote in a term in which this replica may
-//     have voted.
-//   - All voters have the same configuration, which is committed and not joint; and
-//     every other replica that exists is a member of it, or knows of no configuration.
+//   - Everything that was on its disk, and everything committed, is on the disks of a majority of the voters without
+//     it. So every majority that includes this replica also includes another one that has the entries committed with
+//     its help.
+//   - Every other voter is in a later term than this replica was, or in the same term and has voted there for the
+//     elected leader, which was not this replica. So no candidate still needs a vote in a term in which this replica
+//     may have voted.
+//   - All voters have the same configuration, which is committed and not joint, and every other replica is a member of
+//     it or knows no configuration.
 //
-// The caller makes sure that no message from or to the replica is in transit.
+// The caller must ensure that no message from or to the replica is in flight.
 func (c *Checker) MayForget(i int, before *replica.Durable) bool {
 	if c.off {
 		return false

@@ -8,13 +8,12 @@ import (
 	"slices"
 )
 
-// Mark names a situation that a campaign must have reached. A campaign that never reaches
-// it proves nothing about it: many marks are what a known bug of another implementation
-// needs in order to show.
+// A Mark is a coverage mark: a situation that a campaign of many runs must reach. A campaign proves nothing about a
+// situation that it never reaches. Many marks are the preconditions of known bugs in other Raft implementations.
 type Mark uint8
 
-// The checker finds most marks (coverage.go) in the replicas and messages that it looks
-// at anyway. The simulator sets those that only it can see.
+// The checker detects most marks in the replicas and messages that it examines anyway. The simulator sets those that
+// only it can see.
 const (
 	// Elections.
 	MarkLeaderElected Mark = iota
@@ -243,11 +242,11 @@ const (
 	MarkCount
 )
 
-// Marks counts how often each was reached.
+// Marks counts how often each mark was reached.
 type Marks [MarkCount]uint32
 
-// markTable gives each mark its name, the bugs that it triggers (rows of the catalogue
-// that testdata/bugs refers to), and what happened.
+// markTable gives each mark its name, the bugs that need it (rows of the catalogue that testdata/bugs refers to), and a
+// description.
 var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkLeaderElected:            {"leader-elected", "", "a leader was elected"},
 	MarkLeaderAgain:              {"leader-again", "", "a second or later leader was elected"},
@@ -274,11 +273,11 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 
 	MarkPreVoteAtLeader:   {"pre-vote-at-leader", "B163", "a pre-vote request reached a leader"},
 	MarkPreVoteRefusedLog: {"pre-vote-refused-log", "B166", "a pre-vote was rejected because of the candidate's log"},
-	MarkVoteRefusedSticky: {"vote-refused-sticky", "B160 B164", "a vote or pre-vote was rejected because the voter heard a leader"},
+	MarkVoteRefusedSticky: {"vote-refused-sticky", "B160 B164", "a vote or pre-vote was rejected because the voter had a current leader"},
 	MarkPreVoteFailed:     {"pre-vote-failed", "B161", "a pre-candidate gave up and became a follower again"},
 	MarkPreVoteAgain:      {"pre-vote-again", "B161", "a pre-candidate repeated its requests"},
-	MarkStepDownNoQuorum:  {"step-down-no-quorum", "B168", "a leader stepped down because it heard no quorum"},
-	MarkUselessLeader:     {"useless-leader", "B168", "a leader stepped down because it heard no quorum, while other replicas still followed it"},
+	MarkStepDownNoQuorum:  {"step-down-no-quorum", "B168", "a leader stepped down because it lost contact with its quorum"},
+	MarkUselessLeader:     {"useless-leader", "B168", "a leader stepped down because it lost contact with its quorum, while other replicas still followed it"},
 
 	MarkTailTruncated:           {"tail-truncated", "B035 B047", "entries at the end of a log were truncated"},
 	MarkTailTruncatedLong:       {"tail-truncated-long", "B047", "more than three entries at the end of a log were truncated at once"},
@@ -358,8 +357,8 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkTimeEntry:              {"time-entry", "", "a key expired although no client asked for anything, by an entry that the leader proposed by itself"},
 	MarkDeadlineChanged:        {"deadline-changed", "", "the deadline of a key was changed"},
 	MarkReadAtDeadline:         {"read-at-deadline", "", "a client read a key that was to expire with the next tick"},
-	MarkWatchMoved:             {"watch-moved", "", "who watched the store at one replica went on at another"},
-	MarkWatchCompacted:         {"watch-compacted", "", "who watched the store was told that a replica no longer has the changes that he asked for"},
+	MarkWatchMoved:             {"watch-moved", "", "a watcher moved from one replica to another"},
+	MarkWatchCompacted:         {"watch-compacted", "", "a watcher asked a replica for changes that it had compacted"},
 	MarkBucketDeleted:          {"bucket-deleted", "", "a client put a key into a bucket while another deleted that"},
 
 	MarkUnsyncedLost:        {"unsynced-lost", "B069", "a power loss took entries that were not synced yet"},
@@ -385,7 +384,7 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkSnapshotMissing: {"snapshot-missing", "", "a replica started without its latest snapshot, which could not be read"},
 	MarkEntriesFound:    {"entries-found", "", "a replica got back from a leader what its disk had lost"},
 	MarkDiskFull:        {"disk-full", "", "a write to the log had to wait because the disk was full"},
-	MarkDiskFullOver:    {"disk-full-over", "", "there was room again, and the log went on"},
+	MarkDiskFullOver:    {"disk-full-over", "", "a full disk had space again, and the log resumed"},
 
 	MarkClockJump:    {"clock-jump", "", "a clock jumped by more than an election timeout"},
 	MarkTicksAtOnce:  {"ticks-at-once", "", "a replica was given many ticks at once"},
@@ -415,8 +414,8 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkRemovedLeaderShort:                 {"removed-leader-short", "B067", "a leader that had removed or demoted itself was deposed with an entry that its own vote would have committed"},
 	MarkRemovedDisturbs:                    {"removed-disturbs", "B160", "a removed replica asked for votes"},
 	MarkRemovedTold:                        {"removed-told", "", "a replica learnt of its own removal"},
-	MarkRemovedStopped:                     {"removed-stopped", "", "a removed replica was shut down for good"},
-	MarkChangeRefusedSilent:                {"change-refused-silent", "", "a membership change was refused because the leader had not heard enough of the new voters"},
+	MarkRemovedStopped:                     {"removed-stopped", "", "a removed replica was shut down permanently"},
+	MarkChangeRefusedSilent:                {"change-refused-silent", "", "a membership change was refused because the leader was not in contact with enough of the new voters"},
 	MarkLearnerCampaigns:                   {"learner-stands", "", "a learner that is to be promoted campaigned"},
 	MarkVoteOfNonVoter:                     {"vote-of-non-voter", "", "a replica that is not a voter in its own configuration gave its vote"},
 	MarkCandidateOfPreviousConfiguration:   {"candidate-of-previous-configuration", "B090", "a replica campaigned that has a vote only in a configuration before its latest one"},
@@ -449,11 +448,11 @@ var markTable = [MarkCount]struct{ name, rows, about string }{
 	MarkTransferRefusedProposal: {"transfer-refused-proposal", "B157", "a leader refused a proposal because it was transferring its leadership"},
 	MarkDiskStallTransfer:       {"disk-stall-transfer", "", "a leader transferred its leadership because its disk had stalled"},
 	MarkPriorityTransfer:        {"priority-transfer", "", "a leader transferred its leadership to a voter of higher priority"},
-	MarkResigned:                {"resigned", "B017", "a leader was told to resign before a shutdown, and another replica leads"},
+	MarkResigned:                {"resigned", "B017", "a leader was asked to resign before a shutdown, and another replica leads"},
 	MarkCampaignAsked:           {"campaign-asked", "", "a replica was asked to campaign"},
-	MarkLimitsChanged:           {"limits-changed", "", "a replica was told other limits while it ran"},
+	MarkLimitsChanged:           {"limits-changed", "", "a replica got new limits while it ran"},
 	MarkDrilled:                 {"drilled", "", "a healed cluster did in time what it was asked for"},
-	MarkTimeoutsChanged:         {"timeouts-changed", "", "all replicas were told other timeouts, in two rounds"},
+	MarkTimeoutsChanged:         {"timeouts-changed", "", "all replicas got new timeouts, in two rounds"},
 
 	MarkLeaseRead:              {"lease-read", "", "a leader answered a read by its lease"},
 	MarkLeaseExpired:           {"lease-expired", "B150", "a leader received a read after its lease had expired"},
@@ -480,7 +479,7 @@ func (m Mark) String() string {
 	return "invalid"
 }
 
-// About says in one line what happened.
+// About describes the mark in one line.
 func (m Mark) About() string {
 	if m < MarkCount {
 		return markTable[m].about
@@ -507,8 +506,7 @@ func (m *Marks) Add(o *Marks) {
 	}
 }
 
-// MarshalJSON writes an object from names to counts, with all marks, in the order of the
-// constants.
+// MarshalJSON encodes an object that maps the name of every mark to its count, in the order of the constants.
 func (m Marks) MarshalJSON() ([]byte, error) {
 	var b bytes.Buffer
 	b.WriteByte('{')
@@ -522,8 +520,7 @@ func (m Marks) MarshalJSON() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// UnmarshalJSON reads what MarshalJSON wrote. Marks that are missing become zero; an
-// unknown mark is an error.
+// UnmarshalJSON decodes the result of MarshalJSON. Absent marks become zero, and an unknown mark is an error.
 func (m *Marks) UnmarshalJSON(data []byte) error {
 	var counts map[string]uint32
 	if err := json.Unmarshal(data, &counts); err != nil {

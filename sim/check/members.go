@@ -7,11 +7,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// What an operator asks for has to come out in the end, field by field: who votes, who learns, with which address and which priority. The checker
-// works that out from the operations alone, by what confchange.OperationKind says about them, and keeps it beside each configuration.
+// A membership change must end in exactly what was requested: the voters, the learners, and their addresses and
+// priorities. The checker computes that from the operations alone, as confchange.OperationKind documents them, and
+// keeps it with each configuration.
 
-// outcome is what a configuration has to become when nothing is planned any more. Sets are bits by position; known are the addresses and
-// priorities that its members were given, in order of ID, also those without either.
+// An outcome is what a configuration must become once nothing is planned any more. Sets are bit sets by position. known
+// holds the addresses and priorities of all members in order of ID, including those that have neither.
 type outcome struct {
 	voters, learners uint64
 	known            []core.Member
@@ -37,8 +38,8 @@ func (c *Checker) bits(set []core.ReplicaID) (b uint64) {
 	return b
 }
 
-// after returns what comes of the configuration before when these operations are asked for. Earlier plans stay for the replicas that they do not
-// move, as long as there is a learner to wait for.
+// after returns the outcome of applying these operations to the configuration before. Earlier plans remain for the
+// replicas that the operations do not move, as long as there is a learner to wait for.
 func (c *Checker) after(before *configurationRecord, operations []core.Operation) outcome {
 	if len(operations) == 0 {
 		return before.outcome
@@ -84,7 +85,8 @@ func (o *outcome) move(kind confchange.OperationKind, who uint64) {
 	}
 }
 
-// checkOutcome: a configuration gives its members the addresses and priorities that were asked for and, once nothing is planned, the roles.
+// checkOutcome: a configuration gives its members the addresses and priorities that were asked for and, once nothing is
+// planned, the roles.
 func (c *Checker) checkOutcome(i int, next *configurationRecord) *violation {
 	conf, o := &next.conf, &next.outcome
 	n := 0

@@ -4,8 +4,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// What a message promises must be true, and durable, when it is sent: the sender may
-// crash a moment later, and its peers rely on what it said.
+// What a message says must be true and durable when it is sent, because the sender may crash a moment later while its
+// peers rely on it.
 
 // checkSend: a message carries its sender's ID and a term that is durable there, and its
 // content is true.
@@ -22,8 +22,8 @@ func (c *Checker) checkSend(i int, m *core.Message) *violation {
 		r.durableTerm = m.Term
 	}
 	r.sentTerm = max(r.sentTerm, m.Term)
-	if m.To == r.owesAnswer.to && m.Term > r.owesAnswer.term {
-		r.owesAnswer = expectedReply{}
+	if m.To == r.mustAnswer.to && m.Term > r.mustAnswer.term {
+		r.mustAnswer = expectedReply{}
 	}
 	if v := c.checkContent(i, m); v != nil {
 		return v
@@ -119,18 +119,18 @@ func (c *Checker) checkReceived(i int, m *core.Message) *violation {
 	return nil
 }
 
-// heard is the latest tick and round that a replica has received from the leader of a
-// term. Its responses may repeat them.
-type heard struct {
+// leaderContact holds the latest tick and round that a replica has received from the leader of a term. Its responses
+// may echo them.
+type leaderContact struct {
 	term        core.Term
 	sent, round uint64
 }
 
-// noteLeader records that replica i hears the leader of m's term.
+// noteLeader records that replica i has received a message from the leader of m's term.
 func (c *Checker) noteLeader(i int, m *core.Message, sent, round uint64) {
 	h, term := &c.replicas[i].heard, m.Term
 	if term > h.term {
-		*h = heard{term: term}
+		*h = leaderContact{term: term}
 	}
 	if term == h.term {
 		h.sent, h.round = max(h.sent, sent), max(h.round, round)
@@ -146,7 +146,7 @@ func (c *Checker) noteLeader(i int, m *core.Message, sent, round uint64) {
 	} else if m.Kind != core.KindTimeoutNow {
 		// A response in a new term waits until that term is durable.
 		if st := r.core.Status(); st.DurableTerm == st.Term {
-			r.owesAnswer = expectedReply{to: m.From, term: term}
+			r.mustAnswer = expectedReply{to: m.From, term: term}
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (c *Checker) checkSent(i int, m *core.Message, sent uint64) *violation {
 func (c *Checker) checkEcho(i int, m *core.Message, sent, round uint64) *violation {
 	h := &c.replicas[i].heard
 	if m.Term < h.term {
-		return nil // it has waited, and a later leader was heard meanwhile
+		return nil // the response has waited, and a later leader's message arrived meanwhile
 	}
 	if m.Term > h.term && sent|round != 0 || m.Term == h.term && (sent > h.sent || round > h.round) {
 		return c.violation(i, PropertyTrueMessages, "it responds in term %d to a message of tick %d and round %d, but from the leader of term %d it has received only tick %d and round %d",

@@ -1,12 +1,10 @@
 package check
 
-// Property is something that must hold of a cluster: the name that a violation is
-// reported under, and what it demands, in one sentence for a reader who knows Raft but
-// not this code.
+// A Property is something that must hold of a cluster. A violation is reported under its Name. Meaning states it in one
+// sentence, for a reader who knows Raft but not this code.
 type Property struct{ Name, Meaning string }
 
-// What the checker demands. The first five are those of the dissertation, figure 3.2, in
-// its words. The comment on each check says more.
+// The properties that the Checker verifies. The first five are quoted from figure 3.2 of the Raft dissertation.
 var (
 	PropertyElectionSafety = Property{"Election Safety",
 		"At most one leader can be elected in a given term."}
@@ -27,11 +25,11 @@ var (
 	PropertyVotersLead = Property{"Only Voters Lead",
 		"A replica campaigns or leads only if it is a voter, or a learner to be promoted, in its latest configuration or in an earlier one that may still come back into effect."}
 	PropertyStickiness = Property{"Leader Stickiness",
-		"A replica votes only for a candidate that asked and whose log is at least as up to date as its own; while it leads or hears a leader, it votes only for the replica to which that leader transfers its leadership, and does not campaign."}
+		"A replica votes only for a candidate that asked and whose log is at least as up to date as its own; while it leads or has a current leader, it votes only for the replica to which that leader transfers its leadership, and does not campaign."}
 	PropertyNewerTerms = Property{"Newer Terms Adopted",
-		"A replica that hears of a newer term becomes a follower in it, whatever its role was."}
+		"A replica that sees a newer term becomes a follower in it, whatever its role was."}
 	PropertyStaleLeadersInformed = Property{"Stale Leaders Informed",
-		"A replica that hears the leader of an older term answers at once with the newer term."}
+		"A replica that receives a message from the leader of an older term answers at once with the newer term."}
 
 	// Logs, what is committed, and what is applied: logs.go, commits.go, applies.go.
 	PropertyMonotonicity = Property{"Monotonicity",
@@ -47,7 +45,7 @@ var (
 	PropertyRepeatsIgnored = Property{"Repeats Ignored",
 		"A command that a session has sent before changes nothing when it is applied again."}
 	PropertyAnswers = Property{"Answers",
-		"A client is told that its command was applied only if it was, and receives the reply that the command gave."}
+		"A command is acknowledged only if it was applied, and with the reply that it gave."}
 	PropertyAcknowledgedStays = Property{"Acknowledged Stays",
 		"What was acknowledged to a client is still there at the end of the run."}
 	PropertyConverged = Property{"Converged",
@@ -59,7 +57,7 @@ var (
 	PropertyCompaction = Property{"Compaction",
 		"With each snapshot of its own a replica drops its log up to there, except for TrailingBytes, and for what a peer needs that is receiving a snapshot."}
 	PropertyReleased = Property{"Snapshots Released",
-		"A replica keeps its latest snapshot, and others only as long as somebody receives them or is restored from them."}
+		"A replica keeps its latest snapshot, and others only while a peer is receiving them or it is being restored from them."}
 	PropertySentOnce = Property{"Sent Once",
 		"A leader sends parts of a snapshot again only if the peer does not hold them, and less and less often; of its entries no more are sent again than are new."}
 	PropertyWritesHaveNews = Property{"Writes Have News",
@@ -77,7 +75,7 @@ var (
 	PropertyNoHalt = Property{"No Halt",
 		"No replica halts unless a fault explains it."}
 	PropertyTrueEvents = Property{"True Events",
-		"What a replica tells its host about itself and the members is true."}
+		"What a replica reports to its host about itself and the members is true."}
 
 	// Reads: reads.go.
 	PropertyReadsCurrent = Property{"Reads Current",
@@ -85,7 +83,7 @@ var (
 	PropertyReadsConfirmed = Property{"Reads Confirmed",
 		"A read without a lease is answered only after a quorum has confirmed, since the read arrived, that the leader still leads."}
 	PropertyLeaseValidity = Property{"Lease Validity",
-		"As long as the clocks stay within the stated bound, no other replica has led a later term when a leader answers a read by its lease; and a leader that is in touch has one."}
+		"As long as the clocks stay within the stated bound, no other replica has led a later term when a leader answers a read by its lease; and a leader in contact with a quorum has a lease."}
 
 	// Configurations: configurations.go.
 	PropertyConfiguration = Property{"Configuration Of The Log",
@@ -101,9 +99,9 @@ var (
 	PropertySnapshotMembers = Property{"Same Snapshot Configuration",
 		"A snapshot holds the configuration that was in effect at its index."}
 
-	// Whom a leader hears: audience.go.
+	// Contact with a quorum: quorum_contact.go.
 	PropertyAudience = Property{"Majority Heard",
-		"Who has heard no majority for an election timeout leads no longer."}
+		"A leader steps down after an election timeout without contact with a majority."}
 
 	// Transfers of leadership: transfers.go.
 	PropertyTransfer = Property{"Leadership Transfer",

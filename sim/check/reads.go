@@ -4,21 +4,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// A read without a lease is answered only after the leader has confirmed, since the read
-// arrived, that it still leads (dissertation §6.4). The checker demands the confirmation
-// and does not wait for a stale answer: that needs another leader to commit something at the
-// wrong moment, but a missing confirmation is visible every time.
-//
-// Rounds show what was sent after a read arrived: for a read, a leader begins a round
-// with a higher number than any that it has sent in its term.
+// A read without a lease may be answered only after the leader has confirmed, since the read arrived, that it still
+// leads (dissertation §6.4). The checker requires that confirmation instead of waiting for a stale answer: a stale
+// answer needs another leader to commit at just the wrong moment, but a missing confirmation is visible every time.
+// Round numbers show what was sent after a read arrived, because for a read the leader starts a round with a higher
+// number than any before in its term.
 
-// PendingRead is a read that was handed to a replica, with the state of things when it
-// arrived.
+// A PendingRead is a read that a replica has received, with the cluster's state at its arrival.
 type PendingRead struct {
 	committed core.Index // the highest index committed anywhere then
 	led       leaderAtRead
-	// follower: it was handed to a follower. counter is the number of the latest request
-	// that this follower had sent to a leader by then.
+	// follower is set if a follower received the read. counter is then the number of the latest ReadIndex request that
+	// it had sent.
 	follower bool
 	counter  uint64
 }
@@ -64,13 +61,10 @@ func (c *Checker) leaderAtRead(i int, term core.Term) leaderAtRead {
 	return leaderAtRead{term, r.contact.in(term).round, r.configurations[len(r.configurations)-1]}
 }
 
-// checkLease: a leader answers a read by its lease only as long as no replica has led a
-// later term, provided that the clocks stay within the bound stated with the read
-// (dissertation §6.4.1). A read that was not released needs a round like any other, and
-// asked is updated to demand it.
-//
-// That rule needs another leader to show a violation. So the basis of the lease is
-// checked too: a quorum has recently heard this leader, and therefore still votes for no
+// checkLease checks that a leader answers a read from its lease only while no replica has led a later term, provided
+// that the clocks stay within the read's drift bound (dissertation §6.4.1). A read that was not released needs a round
+// like any other, and asked is updated to require it. That rule can fail only if there is another leader, so the basis
+// of the lease is checked too: a quorum has recently received this leader's messages, and therefore still votes for no
 // other candidate.
 func (c *Checker) checkLease(i int, asked *PendingRead, driftPPM uint32) *violation {
 	r := &c.replicas[i]
@@ -94,8 +88,8 @@ func (c *Checker) checkLease(i int, asked *PendingRead, driftPPM uint32) *violat
 	return nil
 }
 
-// checkLeased: at no moment would a leader answer a read by a lease that has expired. Few reads come
-// at the worst moment, so this is checked with each tick.
+// checkLeased checks that a leader would never answer a read from an expired lease. Few reads arrive at the worst
+// moment, so it is called on every tick.
 func (c *Checker) checkLeased(i int, now uint64) *violation {
 	r := &c.replicas[i]
 	ppm, ok := c.view.LeaseDrift()
@@ -120,7 +114,7 @@ func (c *Checker) checkLeaseHolds(i int, driftPPM uint32) *violation {
 	}
 	if !c.promised(i, driftPPM) {
 		return c.violation(i, PropertyLeaseValidity, "it leads term %d and relies on its lease at tick %d of its leadership, but the lease has expired: "+
-			"in %s, the latest messages that replicas have received from it were sent at ticks %v (by position), so no quorum heard it within an election timeout of %d ticks, with clocks that differ by up to %d ppm",
+			"in %s, the latest messages that replicas have received from it were sent at ticks %v (by position), so no quorum received one within an election timeout of %d ticks, with clocks that differ by up to %d ppm",
 			r.st.Term, c.ledFor(i), members(c.configuration(i)), r.contact.sent, c.view.LeaseTicks(i), driftPPM)
 	}
 	return nil
@@ -149,8 +143,7 @@ func (c *Checker) leaseLasts(i int, ticks uint64, driftPPM uint32) bool {
 	return ticks*(million+uint64(driftPPM)) <= uint64(c.view.LeaseTicks(i)-1)*million
 }
 
-// quorumContact records which replicas have heard a leader, in the latest term in which
-// it has sent anything.
+// quorumContact records which replicas have received a leader's messages, in the latest term in which it has sent any.
 type quorumContact struct {
 	term     core.Term
 	round    uint64         // the highest that the leader has sent

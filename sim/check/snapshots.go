@@ -8,34 +8,35 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// A replica that takes no snapshots, or too many, that never compacts its log or compacts too much of it, or that keeps what
-// nobody needs, contradicts nobody. Its memory and its disk fill up, or it works for nothing. These rules say when it has to do
-// what (docs/promises.md), from what its host sees: tasks for the state machine, and writes.
+// A replica that takes too few or too many snapshots, compacts its log too little or too much, or keeps unneeded
+// snapshots violates no safety property. Its memory and disk fill up, or it does useless work. These checks define when
+// it must do what, in terms of what its host sees: tasks for the state machine, and writes.
 
 // upkeep is what the checker knows of the snapshots and writes of one process.
 type upkeep struct {
-	// handed is the last entry that the state machine was given, and since is where it was when the last snapshot was begun or
-	// restored.
+	// handed is the last entry that the state machine was given, and since is where it was when the last snapshot was
+	// begun or restored.
 	handed, since core.Index
 
-	// A snapshot of its own is under way from the task that begins it until the replica knows that it is published, or that it
-	// could not be saved.
+	// The replica's own snapshot is in progress from the task that starts it until the replica knows that it is
+	// published or could not be saved.
 	underWay  bool
 	own       core.Index // where the last one ends
 	installed core.Index // where the last one from a leader ends
 	published uint64     // the write that makes it the latest; zero: it is not saved yet
-	durable   bool       // that write is
-	owed      bool       // enough was handed over in this event, and none was begun since
+	durable   bool       // that write is durable
+	due       bool       // a snapshot became due in this event, and none has been started since
 	asked     bool       // its host asks for one in this event
 
-	// After a failed save the next one comes when the clock says retryAt; zero: none has failed. before is what was handed over up
-	// to the previous event.
+	// After a failed save, the next one is due at the tick retryAt, which is zero if none has failed. before is the
+	// value of handed at the end of the previous event.
 	failures uint32
 	retryAt  uint64
 	before   core.Index
 
-	// kept are the snapshots whose bytes the disk has to keep, by what the replica has written; the last one is the latest.
-	// restoring are those that its state machine has yet to be restored from, in their order. stirred: there is another latest one.
+	// kept lists the snapshots that the disk must keep according to the replica's writes; the last is the latest.
+	// restoring lists, in order, those that its state machine has yet to be restored from. stirred is set when the
+	// latest one has changed.
 	kept      []keptSnapshot
 	restoring []keptSnapshot
 	stirred   bool
@@ -50,7 +51,8 @@ type keptSnapshot struct {
 
 func keeps(s *core.Snapshot) keptSnapshot { return keptSnapshot{s.EntryID, s.Checksum} }
 
-// newUpkeep is how a process begins: a storage keeps the latest snapshot, and the state machine may have kept its state.
+// newUpkeep returns the state at the start of a process: the storage has the latest snapshot, and the state machine may
+// have kept its state.
 func newUpkeep(old *upkeep, d *replica.Durable, applied core.Index) upkeep {
 	return upkeep{handed: applied, since: d.Snapshot.Index, kept: append(old.kept[:0], keeps(&d.Snapshot)), restoring: old.restoring[:0], hard: d.HardState}
 }
@@ -70,24 +72,25 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		}
 		u.handed = t.Index
 		limit := c.view.SnapshotBytes()
-		u.owed = u.owed || limit != 0 && !u.underWay && u.retryAt == 0 && c.sizeUpTo(u.handed)-c.sizeUpTo(u.since) >= limit
+		u.due = u.due || limit != 0 && !u.underWay && u.retryAt == 0 && c.sizeUpTo(u.handed)-c.sizeUpTo(u.since) >= limit
 	case replica.TaskRestore:
-		u.handed, u.since, u.owed = t.Snapshot.Index, t.Snapshot.Index, false
+		u.handed, u.since, u.due = t.Snapshot.Index, t.Snapshot.Index, false
 		u.restoring = append(u.restoring, keeps(&t.Snapshot))
 	case replica.TaskSnapshot:
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
 		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt
 		if !u.asked && !due && (limit == 0 || size < limit) {
-			return c.violation(i, PropertySnapshotPace, "it begins a snapshot up to entry %d, %d bytes after the last one; nobody has asked for it, and SnapshotBytes is %d",
+			return c.violation(i, PropertySnapshotPace, "it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
 				t.Snapshot.Index, size, limit)
 		}
-		u.since, u.own, u.underWay, u.published, u.durable, u.owed, u.retryAt = u.handed, u.handed, true, 0, false, false, 0
+		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, u.handed, true, 0, false, false, 0
 	}
 	return nil
 }
 
-// checkSubmit: a write has something that the disk does not hold yet. A commit index alone is not worth one: it goes along with
-// the next write, and a restart learns it from the leader. But a replica must not forget that it was removed.
+// checkSubmit checks that a write contains something new. A commit index alone is not worth a write: it can go with the
+// next one, and after a restart the leader supplies it. The exception is that a replica must not forget its own
+// removal.
 func (c *Checker) checkSubmit(i int, w *replica.Write) *violation {
 	r := &c.replicas[i]
 	u := &r.upkeep
@@ -127,7 +130,7 @@ func (u *upkeep) forget(gone keptSnapshot) {
 	u.kept = slices.DeleteFunc(u.kept, func(s keptSnapshot) bool { return s == gone })
 }
 
-// noteCompleted: writes up to seq are durable, and the replica is about to hear of it.
+// noteCompleted records that the writes up to seq are durable, just before the replica is notified.
 func (u *upkeep) noteCompleted(seq uint64) {
 	u.durable = u.durable || u.published != 0 && seq >= u.published
 }
@@ -139,8 +142,8 @@ func (u *upkeep) noteRestored() {
 	}
 }
 
-// checkSaveFailed: after a failed save the next one comes after two election timeouts, and after twice as long with each further
-// failure, up to 64.
+// checkSaveFailed: after a failed save the next one comes after two election timeouts, and after twice as long with
+// each further failure, up to 64.
 func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 	u := &c.replicas[i].upkeep
 	least, most := c.view.ElectionTicks()
@@ -154,7 +157,7 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 }
 
 // pending reports whether checkUpkeep has anything to look at.
-func (u *upkeep) pending() bool { return u.durable || u.owed || u.retryAt != 0 || u.stirred }
+func (u *upkeep) pending() bool { return u.durable || u.due || u.retryAt != 0 || u.stirred }
 
 // checkUpkeep: a snapshot that was due in this event was begun, and one that is durable is the latest now.
 func (c *Checker) checkUpkeep(i int) *violation {
@@ -166,9 +169,9 @@ func (c *Checker) checkUpkeep(i int) *violation {
 		}
 		u.underWay, u.durable, u.published = false, false, 0
 	}
-	if u.owed {
+	if u.due {
 		// There may be a later snapshot from the leader, or no members known yet.
-		if u.owed = false; u.handed > latest && c.knowsMembers(i, u.handed) {
+		if u.due = false; u.handed > latest && c.knowsMembers(i, u.handed) {
 			return c.violation(i, PropertySnapshotPace, "it has handed over %d bytes since its last snapshot, up to entry %d, and begins no other; SnapshotBytes is %d",
 				c.sizeUpTo(u.handed)-c.sizeUpTo(u.since), u.handed, c.view.SnapshotBytes())
 		}
@@ -201,9 +204,9 @@ func (c *Checker) knowsMembers(i int, j core.Index) bool {
 	return len(c.configurations[p].conf.Voters) > 0
 }
 
-// checkReleased: a replica keeps its latest snapshot, one that it is restored from, and as a leader an older one that a peer is
-// receiving. A leader may take until its next tick to see that the peer has it: so only at the end, when all is quiet, must a peer be
-// receiving it.
+// checkReleased checks that a replica keeps only its latest snapshot, one that it is being restored from, and, as
+// leader, an older one that a peer is receiving. A leader may take until its next tick to see that the peer is done, so
+// the last condition is enforced only at the end of a run, when the cluster is idle.
 func (c *Checker) checkReleased(i int, quiet bool) *violation {
 	r := &c.replicas[i]
 	u, older := &r.upkeep, 0
@@ -222,9 +225,9 @@ func (c *Checker) checkReleased(i int, quiet bool) *violation {
 	return nil
 }
 
-// checkCompaction: with a snapshot of its own a replica drops the log that the snapshot covers, except for TrailingBytes, and for
-// what follows a snapshot that a peer is receiving, up to UnappliedBytes. So the log that it keeps is no longer, and with one more
-// entry it would be.
+// checkCompaction checks that, with its own snapshot, a replica drops the log that the snapshot covers, except for
+// TrailingBytes and, up to UnappliedBytes, the entries after a snapshot that a peer is receiving. The log that it keeps
+// must be within that limit, and would exceed it with one more entry.
 func (c *Checker) checkCompaction(i int, st *core.Status) *violation {
 	r := &c.replicas[i]
 	if st.Snapshot.Index != r.upkeep.own || r.upkeep.own == r.upkeep.installed || st.Snapshot.Index <= r.st.Snapshot.Index {

@@ -22,7 +22,7 @@ func (w *fakeWorld) takes(i int, j core.Index, seq uint64) core.Snapshot {
 	return s
 }
 
-// publishes is takes, and the replica hears that it is durable and drops the log up to base.
+// publishes is like takes, after which the replica learns that the snapshot is durable and drops the log up to base.
 func (w *fakeWorld) publishes(i int, j, base core.Index, seq uint64) {
 	s := w.takes(i, j, seq)
 	w.c.OnCompleted(i, seq)
@@ -108,8 +108,8 @@ var brokenSnapshots = []breakage{
 	},
 }
 
-// What a replica may do: keep the tail that it owes, and as a leader the log after a snapshot that a peer is receiving, and that
-// snapshot; write what is news.
+// A replica may keep the required tail of its log and, as leader, a snapshot that a peer is receiving with the log
+// after it. It may write anything new.
 func TestSnapshotsInTime(t *testing.T) {
 	w := settled(t, 3)
 	l := snapshots(w)

@@ -98,8 +98,8 @@ func (c *Checker) checkResigned(i int) *violation {
 	return c.observe(i)
 }
 
-// MayResign reports whether replica i may stop leading although all replicas follow it:
-// it was told to resign, or is not a voter.
+// MayResign reports whether replica i may stop leading although all replicas follow it, because it was asked to resign
+// or is not a voter.
 func (c *Checker) MayResign(i int) bool {
 	return c.replicas[i].resigning || !c.configuration(i).Votes(c.replicas[i].id)
 }

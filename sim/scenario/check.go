@@ -12,43 +12,40 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// The bounds on a scenario. A drawn scenario keeps to all of them. One that is read from
-// a file may not, and a run of it would panic, or compute with numbers that overflow.
+// The bounds on a scenario. Drawn scenarios stay within them. One from a file may not, and running it would panic or
+// overflow.
 
 const (
-	// machinesMax lets every replica id be a bit of one 64-bit word.
+	// machinesMax lets every replica ID be a bit of one 64-bit word.
 	machinesMax = 63
-	// clientsMax is how many clients the uint8 of an event can name.
+	// clientsMax is the number of clients that the uint8 in an event can address.
 	clientsMax = 1 << 8
 
-	// With tickNanosMin, an eighth of the shortest election timeout is still some
-	// nanoseconds.
+	// With tickNanosMin, an eighth of the shortest election timeout is still more than zero nanoseconds.
 	tickNanosMin = 1_000
-	// delayMax bounds how long one thing may take: an hour. Timeouts can then be
-	// multiplied without overflow.
+	// delayMax bounds any single delay to an hour, so that timeouts can be multiplied without overflow.
 	delayMax uint64 = netsim.DelayMax
 	// waitMax bounds times that may lie beyond the end of a run: 36 years.
 	waitMax uint64 = 1 << 60
 	// faultNanosMax is a thousand hours.
 	faultNanosMax = 1_000 * delayMax
 
-	// A clock that stands still has no ticks to count, and one that is far too fast has
-	// too many for 64 bits.
+	// A stopped clock has no ticks to count, and a far too fast one would overflow 64 bits.
 	rateMin, rateMax = plan.ClockExact / 1_000, plan.ClockExact * 100
 
-	// All of these can slow down the same operation, with a fault on top.
+	// Both factors, and a fault, can slow down the same operation.
 	nanosPerByteMax = 1_000
 	slowFactorMax   = 1_000
 
-	// weightsMax bounds the sum of weights: those of kv are multiplied by 16.
+	// weightsMax bounds the sum of weights. The kv workload multiplies its weights by 16.
 	weightsMax    = 1 << 27
 	valueBytesMax = 1 << 20
 	watchBytesMax = 1 << 30
 	hugeBytesMax  = 1 << 26
 )
 
-// Check returns an error that names the first field out of its range, by its name in
-// JSON. Every drawn scenario passes.
+// Check returns an error for the first field that is out of range, and names the field as JSON does. Every drawn
+// scenario passes.
 func (s *Scenario) Check() error {
 	return cmp.Or(
 		s.checkCluster(),
@@ -73,7 +70,7 @@ func (s *Scenario) checkCluster() error {
 	); err != nil {
 		return err
 	}
-	// No replica could start with what core.New refuses.
+	// Let core.New validate what replicas will start with.
 	c := core.Config{ID: 1, Cluster: plan.ClusterID, Boot: 1, ElectionTicks: s.ElectionTicks, HeartbeatTicks: s.HeartbeatTicks, Limits: core.DefaultLimits()}
 	if _, err := core.New(c, core.State{}); err != nil {
 		return fmt.Errorf("election_ticks and heartbeat_ticks: %w", err)
@@ -143,7 +140,7 @@ func (t *TrafficScenario) check() error {
 		percent("traffic.follower_reads_percent", t.FollowerReads),
 		percent("traffic.lease_reads_percent", t.LeaseReads),
 		percent("traffic.barriers_percent", t.Barriers),
-		within("traffic.keys", t.Keys, 0, choice.AlternativesMax), // a client chooses one
+		within("traffic.keys", t.Keys, 0, choice.AlternativesMax), // a client picks a key with one decision
 		within("traffic.value_bytes", t.ValueBytes, 0, valueBytesMax),
 		percent("traffic.sessions_percent", t.Sessions),
 		percent("traffic.reads_in_log_percent", t.ReadsInLog),
@@ -227,7 +224,7 @@ func atLeast0(field string, v int) error {
 	return nil
 }
 
-// percent checks a value out of 100, and share one out of 10,000.
+// percent checks a value out of 100, and share a value out of 10,000.
 func percent(field string, v int) error { return within(field, v, 0, 100) }
 
 func share(field string, v uint32) error { return within(field, v, 0, 10_000) }

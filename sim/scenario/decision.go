@@ -6,15 +6,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Decision is a line of Scenario.Decisions: what comes out at one of the places where a seed would decide. It can say what a Step cannot, such as
-// which packet is lost or what a power loss takes, but holds only for as long as the code asks the same questions.
+// A Decision fixes the outcome of one random decision of a run. It can express what a [Step] cannot, such as which
+// packet is lost or what a power loss discards, but it is meaningful only while the code makes the same sequence of
+// decisions.
 type Decision struct {
-	// Stream and For say what is decided, and for whom: a replica, a client, or the two ends of a link.
+	// Stream says what is decided, and For for whom: a replica, a client, or the two ends of a link.
 	Stream string    `json:"stream"`
 	For    [2]uint64 `json:"for,omitzero"`
-	// Occurrence counts the decisions of that stream, from 0.
+	// Occurrence is the number of the decision within its stream, from 0.
 	Occurrence uint64 `json:"occurrence"`
-	// Value is one of so many Alternatives; 0 is the benign one.
+	// Value is the outcome, from 0 to Alternatives-1. The value 0 is the benign one.
 	Value        int `json:"value"`
 	Alternatives int `json:"of"`
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Draw draws a scenario. With a focus, the features that it names are on, most others are
-// off, and the run is short and rough. If it only leaves features out, the rest is as without one.
+// Draw draws a random scenario, with decisions from source. If focus requires features, the scenario has those and few
+// others, and its fault phase is short and intense. If focus only excludes features, the rest of the scenario is the
+// same as without a focus.
 func Draw(source *choice.Source, focus Focus) Scenario {
 	d := draw{plan.Drawer{Source: source}}
 	out := focus >> outBits
@@ -60,7 +61,7 @@ func (d draw) cluster(s *Scenario, focus Focus) {
 		s.TickNanos = 1e6 * uint64(oneOf(d, "tick/focus", 5, 7, 10))
 		s.ElectionTicks = uint32(d.Between("election/focus", 10, 20))
 	}
-	// Timeouts in ticks as users set them where ticks are short.
+	// Where ticks are short, users configure timeouts of many ticks.
 	if d.Chance("election/long", 1, 8) {
 		s.ElectionTicks = uint32(d.Between("election/long/ticks", 30, 60))
 	}
@@ -116,7 +117,7 @@ func (d draw) devices(s *Scenario, focus Focus) {
 	}
 	s.RestoreNanos = d.Mostly("restore", 1, 4, 0, 100e3, timeout*8)
 	s.HugeBytes = d.Mostly("huge", 1, 16, 0, 64<<10, 1<<20)
-	if d.Chance("huge/whole", 1, 2) { // in whole blocks of package wal
+	if d.Chance("huge/whole", 1, 2) { // round up to whole blocks of package wal
 		const block = 256 << 10
 		s.HugeBytes = (s.HugeBytes + block - 1) / block * block
 	}
@@ -129,8 +130,8 @@ func (d draw) devices(s *Scenario, focus Focus) {
 	if d.Chance("slow-disk", 1, 8) && s.Replicas >= 3 {
 		s.SlowDisk.Replica = 1 + int(d.Between("slow-disk/replica", 0, uint64(s.Replicas-1)))
 		s.SlowDisk.SyncNanos = d.Between("slow-disk/nanos", timeout*11/10, timeout*3)
-		// This replica may be in every majority, and takes one window with each sync. If
-		// clients asked for more than that, the backlog would grow without end.
+		// This replica may be in every quorum, and accepts one window per sync. If clients wrote more than that, the
+		// backlog would grow without bound.
 		l := &s.Limits
 		l.MessageBytes = max(l.MessageBytes, 16<<10)
 		l.InflightMessages, l.InflightBytes = max(l.InflightMessages, 64), max(l.InflightBytes, 1<<20)
@@ -194,7 +195,7 @@ func (d draw) traffic(s *Scenario, focus Focus) {
 		weight := uint32(oneOf(d, "operation/"+plan.KVOperation(i).String(), 1, 0, 2, 0, 4, 0, 8, 1))
 		t.Operations[i] = weight
 	}
-	// There are always some puts, and gets to see them by.
+	// There are always some puts, and gets to observe them.
 	t.Operations[0] = max(t.Operations[0], 4)
 	t.Operations[1] = max(t.Operations[1], 2)
 	if focus.has(focusTraffic) {
@@ -208,9 +209,8 @@ func (d draw) traffic(s *Scenario, focus Focus) {
 	t.SessionTicks = d.Mostly("sessions/ticks", 1, 3, 1<<30, uint64(s.ElectionTicks)*2, uint64(s.ElectionTicks)*128)
 }
 
-// lateRepeats has clients give up early on a network that delays their requests for long,
-// so that a repeat may arrive after its client has gone on to other commands. Only this
-// tests what a state machine has to remember of its sessions.
+// lateRepeats combines short client timeouts with long network delays, so that a retry may arrive after its client has
+// moved on to other commands. Nothing else tests how much a state machine must remember about its sessions.
 func (d draw) lateRepeats(s *Scenario, focus Focus) {
 	oneIn := uint32(8)
 	if focus.has(focusTraffic) {
@@ -228,10 +228,9 @@ func (d draw) lateRepeats(s *Scenario, focus Focus) {
 	t.Sessions = max(t.Sessions, 80)
 }
 
-// sizes rules out combinations with which a run could only crawl: a state so large that
-// it takes a hundred chunks to send; messages so large for their link that the heartbeats
-// after them come too late; and windows so small that the backlog grows without end,
-// because clients repeat what times out and only one window is committed per round trip.
+// sizes rules out combinations with which a run could only crawl: a state so large that it takes a hundred chunks to
+// send; messages so large for their link that they delay heartbeats; and windows so small that the backlog grows
+// without bound, because clients retry what times out and only one window is committed per round trip.
 func (d draw) sizes(s *Scenario) {
 	t, links, limits := &s.Traffic, &s.Links, &s.Limits
 	state := uint64(t.Keys+8*t.Clients)*uint64(t.ValueBytes) + s.HugeBytes
@@ -279,7 +278,7 @@ func (d draw) faults(s *Scenario, focus Focus) {
 	if d.Chance("leave-down", 1, 3) {
 		s.LeaveDown = int(d.Between("leave-down/number", 0, uint64(s.Replicas-1)/2))
 	}
-	// Links that stay cut make elections long, so only this focus has them.
+	// Links that stay cut make elections slow, so only this focus has them.
 	if focus.has(focusOneWay) && d.Chance("leave-cut", 1, 2) {
 		shape := oneOf(d, "leave-cut/shape", netsim.ShapeAny, netsim.ShapeOneWay, netsim.ShapeIsolate, netsim.ShapeTwoSides,
 			netsim.ShapeBridge, netsim.ShapeRing, netsim.ShapeChain, netsim.ShapeStar)
@@ -287,19 +286,19 @@ func (d draw) faults(s *Scenario, focus Focus) {
 	}
 }
 
-// faultRarity returns how many times rarer than others a kind of fault is in scenarios.
+// faultRarity returns how many times rarer than others a kind of fault is in drawn scenarios.
 func faultRarity(k FaultKind) uint32 {
 	switch {
 	case k == FaultClockLeap, damages.Has(k):
 		return 2
 	case DiskLossFaults.Has(k):
-		return 4 // the rest of the run goes without a replica
+		return 4 // the rest of the run lacks a replica
 	}
 	return 1
 }
 
-// leases has clients read by lease, with a bound on clock drift that is true, and exact
-// in half of these runs. Such a run has no clock faults.
+// leases enables lease reads, with a drift bound that holds, and is tight in half of these runs. Such a run has no
+// clock faults.
 func (d draw) leases(s *Scenario, focus Focus) {
 	t := &s.Traffic
 	t.Barriers = oneOf(d, "barriers", 0, 0, 0, 30)
@@ -387,21 +386,20 @@ func (d draw) length(s *Scenario, focus Focus) {
 	}
 }
 
-// smallOperations bounds the operations of a small run, with some room for the probes at
-// its end.
+// smallOperations bounds the operations of a small run. It leaves a margin for the probes at the end.
 const smallOperations = 280
 
-// smallUnknown bounds how many of them end without an answer.
+// smallUnknown bounds how many of them end with an unknown outcome.
 const smallUnknown = 12
 
-// settings has limits and timeouts changed in some runs.
+// settings enables changes of limits and timeouts in some runs.
 func (d draw) settings(s *Scenario) {
 	if !d.Chance("settings", 1, 8) {
 		return
 	}
 	c := &s.Settings
 	c.EveryNanos = d.Magnitude("settings/every", s.electionNanos()/4, s.electionNanos()*8)
-	// The other election timeout is the shorter one, but long enough for the links.
+	// The alternative election timeout is shorter, but still long enough for the links.
 	least := max(10, 3*s.HeartbeatTicks)
 	if s.SlowDisk.Replica == 0 && least < s.ElectionTicks && d.Chance("settings/timeouts", 3, 4) {
 		c.ElectionTicks = uint32(d.Between("settings/election", uint64(least), uint64(s.ElectionTicks-1)))

@@ -7,11 +7,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
-// FaultKind is a kind of fault.
+// A FaultKind is a kind of fault that the simulator can inject.
 type FaultKind uint8
 
-// The faults. Those of single packets and pieces of data can strike at any time while the
-// scenario has them. The nemesis begins most others, and ends them after a while.
+// The kinds of fault. The first seven hit single packets or client data, with the probabilities in [LinkScenario]. The
+// nemesis starts most of the others, and ends them after a random time.
 const (
 	FaultLoss FaultKind = iota
 	FaultDuplicate
@@ -21,15 +21,15 @@ const (
 	FaultClientCut
 	FaultClientDelay
 
-	FaultSplit   // two sides that do not hear each other
-	FaultIsolate // one replica alone
-	FaultOneWay  // some replicas are heard and do not hear, or the reverse
-	FaultBridge  // two sides, and one replica that hears both
-	FaultRing    // each hears its neighbours only, in a ring, a chain or a star
-	FaultMatrix  // any set of directed links
-	FaultClog    // links hold back what they carry
-	FaultSwizzle // replicas are clogged one after another, and let go in another order
-	FaultDepose  // a leader is cut off, and what it was sent before reaches it bit by bit
+	FaultSplit   // a partition into two sides
+	FaultIsolate // one replica is cut off
+	FaultOneWay  // some replicas can send but not receive, or the reverse
+	FaultBridge  // two sides, and one replica that reaches both
+	FaultRing    // each replica reaches only its neighbours in a ring, a chain or a star
+	FaultMatrix  // an arbitrary set of directed links is cut
+	FaultClog    // a link holds back its packets, and releases them later
+	FaultSwizzle // replicas are clogged one after another, and released in another order
+	FaultDepose  // the leader is cut off, while earlier messages to it keep trickling in
 
 	FaultCrash
 	FaultPowerOne
@@ -40,7 +40,7 @@ const (
 
 	FaultDiskSlow
 	FaultDiskStall
-	FaultDiskFail // the next sync fails, and what it was to make durable may be lost
+	FaultDiskFail // the next sync fails, and its writes may be lost
 	FaultApplySlow
 	FaultApplyStall
 
@@ -49,25 +49,25 @@ const (
 	FaultClockStop
 	FaultClockJump
 
-	// Those of mishap.go, which the nemesis does not begin.
+	// [RareFaults], which the nemesis does not start.
 	FaultSaveFail    // snapshots cannot be saved
-	FaultRestoreFail // a snapshot cannot be read when it is to be restored
-	FaultClockLeap   // a clock goes forward by hours
+	FaultRestoreFail // a snapshot cannot be read, or the state machine fails
+	FaultClockLeap   // a clock jumps ahead by hours
 
-	FaultDiskFull    // there is hardly any room
-	FaultDiskSector  // something durable cannot be read any more: one sector,
-	FaultDiskSectors // several in a row,
-	FaultDiskTail    // or all from some place on
+	FaultDiskFull    // the disk is nearly full
+	FaultDiskSector  // one durable sector is corrupt
+	FaultDiskSectors // several consecutive sectors of the log are corrupt
+	FaultDiskTail    // the log is corrupt from some point on
 
-	// Those of loss.go: one at most in a run.
+	// [DiskLossFaults], of which a run has at most one.
 	FaultDiskWiped      // a replica starts on an empty disk
 	FaultDiskRolledBack // a replica starts on an old backup of its disk
-	FaultDiskDamaged    // both copies of its term and vote are damaged
+	FaultDiskDamaged    // both copies of a replica's term and vote are corrupt
 
 	FaultCount
 )
 
-// FaultNames are the names of the faults.
+// FaultNames holds the name of each fault, as it appears in JSON and in traces.
 var FaultNames = [FaultCount]string{
 	netsim.FaultLoss.String(), netsim.FaultDuplicate.String(), netsim.FaultReorder.String(), netsim.FaultStraggle.String(),
 	netsim.FaultCorrupt.String(), netsim.FaultConnCut.String(), netsim.FaultConnDelay.String(),
@@ -86,7 +86,7 @@ func (k FaultKind) String() string {
 	return "unknown"
 }
 
-// FaultSet is a set of kinds of faults.
+// A FaultSet is a set of fault kinds.
 type FaultSet uint64
 
 // With returns the set with these kinds added.
@@ -100,7 +100,7 @@ func (f FaultSet) With(kinds ...FaultKind) FaultSet {
 // Has reports whether k is in the set.
 func (f FaultSet) Has(k FaultKind) bool { return f>>k&1 != 0 }
 
-// Names are the names of its members, in the order of FaultNames.
+// Names returns the names of the set's members, in the order of FaultNames.
 func (f FaultSet) Names() []string {
 	names := []string{}
 	for k := range FaultCount {
@@ -111,10 +111,10 @@ func (f FaultSet) Names() []string {
 	return names
 }
 
-// MarshalJSON writes the names.
+// MarshalJSON encodes the set as an array of names.
 func (f FaultSet) MarshalJSON() ([]byte, error) { return json.Marshal(f.Names()) }
 
-// UnmarshalJSON reads what MarshalJSON wrote.
+// UnmarshalJSON decodes an array of names. It returns an error for an unknown name.
 func (f *FaultSet) UnmarshalJSON(b []byte) error {
 	var names []string
 	if err := json.Unmarshal(b, &names); err != nil {
@@ -134,7 +134,7 @@ next:
 	return nil
 }
 
-// packetFaults are the faults of single packets and pieces of data.
+// packetFaults are the faults that hit single packets or client data.
 const packetFaults = 1<<FaultLoss | 1<<FaultDuplicate | 1<<FaultReorder | 1<<FaultStraggle |
 	1<<FaultCorrupt | 1<<FaultClientCut | 1<<FaultClientDelay
 
@@ -162,8 +162,8 @@ const damages FaultSet = 1<<FaultDiskSector | 1<<FaultDiskSectors | 1<<FaultDisk
 // soleExempt are the faults that make no sense with a single replica.
 const soleExempt = partitionFaults | 1<<FaultClog | 1<<FaultSwizzle | 1<<FaultDepose | 1<<FaultPowerMinority | 1<<FaultPowerMajority
 
-// NemesisFaults returns the faults that the nemesis begins. In the stream nemesis/move the decision between them has one alternative more,
-// the first, which is none.
+// NemesisFaults returns the faults of s that the nemesis starts. A decision in the stream "nemesis/move" chooses among
+// them: value 0 means none, and value i the fault at position i-1.
 func (s *Scenario) NemesisFaults() (kinds []FaultKind) {
 	for k := range FaultCount {
 		if s.Faults.Has(k) && (packetFaults|RareFaults|DiskLossFaults)>>k&1 == 0 && (s.Replicas+s.Spares > 1 || soleExempt>>k&1 == 0) {

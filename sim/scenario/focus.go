@@ -8,12 +8,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Focus is a set of features that a run must have, one bit each, and of some that it must not
-// have, in the upper half. It names what a bug needs, so that runs that cannot show the bug are
-// not tried; what is left out shows what a bug does not need.
+// A Focus is a set of features that a drawn scenario must have, and a set that it must not have. Requiring the features
+// that a bug needs avoids runs that cannot show it; excluding a feature shows whether the bug needs it. The zero Focus
+// allows everything. Use [ParseFocus] to make one.
 type Focus uint64
 
-// outBits is how far the bit of a feature that is left out is above its own.
+// outBits is the distance between the bit that requires a feature and the bit that excludes it.
 const outBits = 32
 
 const (
@@ -40,47 +40,47 @@ const (
 	focusSwarm
 )
 
-// Feature is a feature that a focus may name.
+// A Feature is something that a [Focus] can require or exclude.
 type Feature struct {
-	Letter string // in capitals, as the bug bank writes it
+	Letter string // a capital letter, as used in the bug bank
 	Word   string
-	About  string // what a run then has
+	About  string // what a run with this feature has
 
 	focus  Focus
-	faults []FaultKind // that it switches on; Draw does the rest
+	faults []FaultKind // the faults that it enables; Draw does the rest
 }
 
 // Features lists all features.
 var Features = []Feature{
-	{"D", "duplicate", "packets that arrive twice", focusDuplicate, []FaultKind{FaultDuplicate}},
-	{"R", "reorder", "packets that others overtake, or that come much too late", focusReorder, []FaultKind{FaultReorder, FaultStraggle}},
-	{"L", "loss", "packets that are lost, and connections of clients that are cut", focusLoss, []FaultKind{FaultLoss, FaultClientCut}},
-	{"P", "partition", "two sides that do not hear each other; leaders cut off", focusPartition, []FaultKind{FaultSplit, FaultIsolate, FaultDepose}},
-	{"A", "one-way", "other partitions: one-way, with a bridge, in a ring, any links", focusOneWay, []FaultKind{FaultOneWay, FaultBridge, FaultRing, FaultMatrix}},
-	{"C", "crash", "processes that end and start again", focusCrash, []FaultKind{FaultCrash}},
-	{"U", "power", "power DiskLossFaults, of one replica up to all", focusPower, []FaultKind{FaultPowerOne, FaultPowerMinority, FaultPowerMajority, FaultPowerAll}},
+	{"D", "duplicate", "duplicated packets", focusDuplicate, []FaultKind{FaultDuplicate}},
+	{"R", "reorder", "reordered and long-delayed packets", focusReorder, []FaultKind{FaultReorder, FaultStraggle}},
+	{"L", "loss", "lost packets, and cut client connections", focusLoss, []FaultKind{FaultLoss, FaultClientCut}},
+	{"P", "partition", "partitions into two sides; isolated leaders", focusPartition, []FaultKind{FaultSplit, FaultIsolate, FaultDepose}},
+	{"A", "one-way", "other partitions: one-way, bridge, ring, arbitrary links", focusOneWay, []FaultKind{FaultOneWay, FaultBridge, FaultRing, FaultMatrix}},
+	{"C", "crash", "processes that crash and restart", focusCrash, []FaultKind{FaultCrash}},
+	{"U", "power", "power losses of one replica, several, or all", focusPower, []FaultKind{FaultPowerOne, FaultPowerMinority, FaultPowerMajority, FaultPowerAll}},
 	{"K", "clock", "clocks that run fast or slow, stop or jump", focusClock, []FaultKind{FaultClockFast, FaultClockSlow, FaultClockStop, FaultClockJump, FaultClockLeap}},
-	{"Z", "pause", "processes that stand still for a while", focusPause, []FaultKind{FaultPause}},
-	{"Y", "devices", "disks and state machines that are slow or stand still", focusDevices, []FaultKind{FaultDiskSlow, FaultDiskStall, FaultApplySlow, FaultApplyStall}},
-	{"E", "errors", "syncs, and saving and restoring of snapshots, that fail, and full disks", focusErrors, []FaultKind{FaultDiskFail, FaultSaveFail, FaultRestoreFail, FaultDiskFull}},
-	{"B", "damage", "disks on which something durable cannot be read any more", focusDamage, []FaultKind{FaultDiskSector, FaultDiskSectors, FaultDiskTail}},
-	{"W", "worst", "damage beyond what a cluster can mend: it may stop for good, and must not lie", focusBeyond, []FaultKind{FaultDiskSector, FaultDiskSectors, FaultDiskTail}},
+	{"Z", "pause", "paused processes", focusPause, []FaultKind{FaultPause}},
+	{"Y", "devices", "slow or stalled disks and state machines", focusDevices, []FaultKind{FaultDiskSlow, FaultDiskStall, FaultApplySlow, FaultApplyStall}},
+	{"E", "errors", "failing syncs, snapshot saves and restores; full disks", focusErrors, []FaultKind{FaultDiskFail, FaultSaveFail, FaultRestoreFail, FaultDiskFull}},
+	{"B", "damage", "corruption of durable data", focusDamage, []FaultKind{FaultDiskSector, FaultDiskSectors, FaultDiskTail}},
+	{"W", "worst", "corruption beyond repair: the cluster may stall, but must not answer wrongly", focusBeyond, []FaultKind{FaultDiskSector, FaultDiskSectors, FaultDiskTail}},
 	{"S", "snapshots", "a snapshot every few kilobytes", focusSnapshot, nil},
-	{"V", "values", "big values, and small bounds on messages", focusValues, nil},
-	{"X", "traffic", "many reads, by lease too, and sessions that retry", focusTraffic, nil},
+	{"V", "values", "large values, and small message limits", focusValues, nil},
+	{"X", "traffic", "many reads, including lease reads, and retries in sessions", focusTraffic, nil},
 	{"Q", "even", "an even number of replicas", focusEven, nil},
 	{"M", "members", "replicas that are added, promoted, demoted and removed", focusMembers, nil},
-	{"G", "transfer", "leadership that is transferred on demand", focusTransfer, nil},
-	{"H", "recovery", "a cluster that has to recover in the end, as in every run", focusRecovery, nil},
-	{"F", "few", "only some kinds of fault, others in each run, as in every run", focusSwarm, nil},
+	{"G", "transfer", "leadership transfers on request", focusTransfer, nil},
+	{"H", "recovery", "recovery after the faults (every run has this)", focusRecovery, nil},
+	{"F", "few", "a random subset of the faults (every run has this)", focusSwarm, nil},
 }
 
-// leavable are the features without faults of their own that can be left out all the same.
+// leavable holds the features that have no faults of their own and can still be excluded.
 const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm
 
-// ParseFocus reads features, as words separated by commas or as capital letters:
-// "partition,power" or "PU". After a minus stand features that a run must not have: "-clock" or
-// "PU,-KM". The error names the first unknown feature.
+// ParseFocus parses a list of [Features], given as comma-separated words or as capital letters: "partition,power" or
+// "PU". A leading minus excludes features: "-clock" or "PU,-KM". It returns an error for an unknown feature, for one
+// that cannot be excluded, and for one that is both required and excluded.
 func ParseFocus(text string) (Focus, error) {
 	f := Focus(0)
 	for _, part := range strings.Split(text, ",") {
@@ -117,7 +117,7 @@ func ParseFocus(text string) (Focus, error) {
 	return f, nil
 }
 
-// canBeLeftOut reports whether there can be runs without any of these features.
+// canBeLeftOut reports whether all features in f can be excluded.
 func (f Focus) canBeLeftOut() bool {
 	for i := range Features {
 		if g := Features[i].focus; f.has(g) && len(Features[i].faults) == 0 && !leavable.has(g) {
@@ -127,7 +127,7 @@ func (f Focus) canBeLeftOut() bool {
 	return true
 }
 
-// leaveOut takes the features of f, which can be left out, from a scenario.
+// leaveOut removes the features in f from a scenario.
 func (f Focus) leaveOut(s *Scenario) {
 	if f.has(focusSwarm) {
 		every := FaultSet(1<<FaultCount-1) &^ DiskLossFaults
@@ -157,7 +157,7 @@ func (f Focus) leaveOut(s *Scenario) {
 	}
 }
 
-// drillNeeds are the features without which there are no such drills.
+// drillNeeds lists the features that each drill needs.
 var drillNeeds = [plan.DrillCount]Focus{
 	plan.DrillTransfer: focusTransfer | focusMembers, plan.DrillPriority: focusTransfer | focusMembers, plan.DrillUpdate: focusMembers,
 	plan.DrillSnapshot: focusSnapshot, plan.DrillStop: focusCrash, plan.DrillIsolate: focusPartition, plan.DrillCatchUp: focusPartition,
@@ -183,7 +183,7 @@ func featureList() string {
 
 func (f Focus) has(g Focus) bool { return f&g != 0 }
 
-// faults returns the faults that the features of f switch on.
+// faults returns the faults that the features in f enable.
 func (f Focus) faults() FaultSet {
 	var s FaultSet
 	for i := range Features {

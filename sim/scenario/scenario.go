@@ -2,98 +2,96 @@ package scenario
 
 import "github.com/seaworthy-raft/seaworthy/core"
 
-// Scenario is everything about a run that is decided before it begins. It is
-// plain data: what is printed before a run is what is run. All durations are
-// in nanoseconds of virtual time.
+// A Scenario is everything about a run that is decided before it starts. It is plain data, so what is printed before a
+// run is what runs. All durations are nanoseconds of virtual time. [Scenario.Check] validates the fields.
 //
-// Scenarios are drawn in the manner of swarm testing: each leaves out a random
-// half of the faults and of the operations, so that in some runs the others
-// can show their effects undisturbed.
+// [Draw] uses swarm testing: each scenario omits a random half of the faults and of the operations, so that in some
+// runs the others can show their effects undisturbed.
 type Scenario struct {
 	Name string `json:"name,omitempty"`
 
 	// The cluster.
-	Replicas int `json:"replicas"` // the founding members, all of them voters
-	// Spares is how many more replicas the operator may add, one after another.
+	Replicas int `json:"replicas"` // the number of founding members, all of them voters
+	// Spares is the number of further replicas that the operator may add, one after another.
 	Spares int `json:"spares,omitempty"`
-	// Priorities are those of the founding voters; empty: all have none.
+	// Priorities holds the leadership priorities of the founding voters. It may be empty.
 	Priorities     []uint8       `json:"priorities,omitempty"`
 	TickNanos      uint64        `json:"tick_nanos"`
-	ElectionTicks  uint32        `json:"election_ticks"` // the least timeout; at most twice that
+	ElectionTicks  uint32        `json:"election_ticks"` // the minimum timeout; the maximum is twice that
 	HeartbeatTicks uint32        `json:"heartbeat_ticks"`
 	Limits         LimitScenario `json:"limits"`
-	SnapshotBytes  uint64        `json:"snapshot_bytes"` // applied between two snapshots; zero: never
-	// BatchNanos is how long a replica gathers proposals before it passes them
-	// on together; zero: not at all.
+	SnapshotBytes  uint64        `json:"snapshot_bytes"` // bytes applied between snapshots; zero disables them
+	// BatchNanos is how long a host batches proposals before it passes them to its replica. Zero disables batching.
 	BatchNanos uint64 `json:"batch_nanos"`
 
-	// The machines below it.
+	// The network and the machines.
 	Links     LinkScenario `json:"links"`
 	Disk      DiskScenario `json:"disk"`
-	Applier   DiskScenario `json:"applier"`    // the state machine: per task and per byte
-	SaveNanos uint64       `json:"save_nanos"` // what it takes to save a snapshot
-	// RestoreNanos is what it takes to restore a snapshot, in addition to Applier.
-	// HugeBytes: each snapshot is filled up to a multiple of so many bytes; zero: not at all.
+	Applier   DiskScenario `json:"applier"`    // the time that the state machine takes
+	SaveNanos uint64       `json:"save_nanos"` // the time to save a snapshot
+	// RestoreNanos is the time to restore a snapshot, in addition to Applier. If HugeBytes is not zero, each snapshot
+	// is padded to a multiple of it.
 	RestoreNanos uint64 `json:"restore_nanos,omitempty"`
 	HugeBytes    uint64 `json:"huge_bytes,omitempty"`
-	// KeepsState: the state machines keep their state durable themselves, and lose
-	// nothing that they have applied, whatever the disks lose.
+	// KeepsState models state machines that persist their own state, and keep everything that they have applied,
+	// whatever the log loses.
 	KeepsState bool `json:"keeps_state,omitempty"`
-	// StateElsewhere: the state machines have their states at a place that they share, so snapshots have no bytes besides HugeBytes.
+	// StateElsewhere models state machines that share an external store, so that snapshots contain no bytes other than
+	// the padding of HugeBytes.
 	StateElsewhere bool `json:"state_elsewhere,omitempty"`
-	// SlowDisk is slow for the whole run, but makes progress.
+	// SlowDisk makes one disk slow for the whole run.
 	SlowDisk SlowDiskScenario `json:"slow_disk,omitzero"`
-	// BigBlocks: the log takes the disks for some that may spoil 4 KiB at once, and not 512 bytes.
+	// BigBlocks gives the disks blocks of 4 KiB instead of 512 bytes. A block is the unit that the log expects to be
+	// corrupted at once.
 	BigBlocks bool `json:"big_blocks,omitempty"`
-	// Sleepy: processes sleep until their replica has something to do by itself (replica.NextDeadline), as those of a server do. The
-	// ticks then come all at once, with the next event at the latest.
+	// Sleepy makes processes sleep until their replica's next deadline (see Replica.NextDeadline), as servers do. The
+	// missed ticks are then delivered at once, before the next event at the latest.
 	Sleepy bool `json:"sleepy,omitempty"`
-	// Attentive: hosts send to the addresses that they were told, and act on events (see attentive.go).
+	// Attentive makes hosts act on what their replicas report: they send only to the addresses in the configuration,
+	// exit when removed, and may restart when their disk stalls.
 	Attentive bool `json:"attentive,omitempty"`
-	// SegmentBytes is the size of the files of the log; zero: 32 KiB.
+	// SegmentBytes is the size of the log's segment files. Zero means 32 KiB.
 	SegmentBytes uint64 `json:"segment_bytes"`
-	DriftPPM     uint32 `json:"drift_ppm"` // clocks differ from true time by up to this many parts per million
-	// Rates, unless empty, are the speeds of the clocks of the first replicas, in
-	// millionths of true time, whatever DriftPPM says.
+	DriftPPM     uint32 `json:"drift_ppm"` // the most that a clock deviates from true time, in parts per million
+	// Rates overrides DriftPPM for the first replicas. It gives their clock rates in millionths of true time.
 	Rates []uint64 `json:"rates_ppm,omitempty"`
 
 	// The clients.
 	Traffic TrafficScenario `json:"traffic"`
 
-	// LeaseDriftPPM is the bound on clock drift that reads by lease rely on. In drawn
-	// scenarios it is true: they have reads by lease only if no fault touches the clocks.
+	// LeaseDriftPPM is the bound on clock drift that lease reads rely on. In drawn scenarios the bound holds, because
+	// they have lease reads only without clock faults.
 	LeaseDriftPPM uint32 `json:"lease_drift_ppm,omitempty"`
 
-	// Changes of members, and transfers of leadership.
+	// Membership changes, leadership transfers and reconfiguration.
 	Operator OperatorScenario `json:"operator"`
 	Settings SettingsScenario `json:"settings"`
 
-	// What goes wrong, and for how long.
+	// The faults: how long the fault phase lasts, which kinds are enabled, and how often they occur.
 	FaultNanos uint64          `json:"fault_nanos"`
 	Faults     FaultSet        `json:"faults"`
 	Nemesis    NemesisScenario `json:"nemesis"`
-	// Schedule lists faults and changes written by hand (see Step).
+	// Schedule lists faults and changes that occur at fixed times.
 	Schedule []Step `json:"schedule,omitempty"`
-	// Beyond: disks may lose more than the cluster can get back. It may stop for good then.
+	// Beyond allows disks to lose more data than the cluster can recover. The cluster may then stall permanently.
 	Beyond bool `json:"beyond,omitempty"`
-	// LeaveDown is how many replicas stay down for good after the faults: at most a
-	// minority.
+	// LeaveDown is the number of replicas that stay down after the faults end. It must be a minority.
 	LeaveDown int `json:"leave_down"`
-	// LeaveCut is the shape of a partition that stays for good after the faults, if the
-	// cluster can make progress under it; empty: none.
+	// LeaveCut names the netsim.Shape of a partition that remains after the faults end, if the cluster can make
+	// progress under it. Empty means none.
 	LeaveCut string `json:"leave_cut,omitempty"`
-	// Drill is what the cluster is asked for once it has recovered: transfer, update, snapshot, barrier, stop, isolate, priority, calm,
-	// catch-up or expire; empty: nothing.
+	// Drill names a check that runs after the cluster has recovered: transfer, update, snapshot, barrier, stop,
+	// isolate, priority, calm, catch-up or expire. Empty means none.
 	Drill string `json:"drill,omitempty"`
-	// Small runs are also judged without the help of log indexes.
+	// Small makes the run also check its history by exhaustive search, without the help of log indexes.
 	Small bool `json:"small"`
 
-	// Decisions, unless nil, take the place of the seed and of Options.Source; all that are not listed are benign. A Result has them
-	// on its tape, and not in its scenario.
+	// Decisions, if not nil, replaces the seed and sim.Options.Source. Every decision that is not listed is benign. A
+	// sim.Result has them on its tape, not in its scenario.
 	Decisions []Decision `json:"decisions,omitzero"`
 }
 
-// LimitScenario is core.Limits with names for JSON.
+// A LimitScenario is a core.Limits with JSON field names.
 type LimitScenario struct {
 	EntryBytes       uint64 `json:"entry_bytes"`
 	MessageBytes     uint64 `json:"message_bytes"`
@@ -106,101 +104,103 @@ type LimitScenario struct {
 	Reads            uint32 `json:"reads"`
 }
 
-// LinkScenario is the network as it is without faults, and how likely the
-// faults of single packets are, per 10,000 packets.
+// A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A
+// probability takes effect only if its fault is in [Scenario.Faults].
 type LinkScenario struct {
 	BaseNanosMin   uint64 `json:"base_nanos_min"` // each link draws its own base latency
 	BaseNanosMax   uint64 `json:"base_nanos_max"`
-	JitterNanos    uint64 `json:"jitter_nanos"`     // and each packet up to this on top
-	Ordered        bool   `json:"ordered"`          // jitter makes no packet overtake another
-	BytesPerSecond uint64 `json:"bytes_per_second"` // zero: no limit
+	JitterNanos    uint64 `json:"jitter_nanos"`     // each packet takes up to this much longer
+	Ordered        bool   `json:"ordered"`          // jitter does not reorder packets
+	BytesPerSecond uint64 `json:"bytes_per_second"` // zero means unlimited
 	QueueBytes     uint64 `json:"queue_bytes"`
 	Loss           uint32 `json:"loss_per_10000"`
 	Duplicate      uint32 `json:"duplicate_per_10000"`
 	Reorder        uint32 `json:"reorder_per_10000"`
-	ReorderNanos   uint64 `json:"reorder_nanos"` // how much later at most
+	ReorderNanos   uint64 `json:"reorder_nanos"` // the maximum extra delay
 	Straggle       uint32 `json:"straggle_per_10000"`
 	StraggleNanos  uint64 `json:"straggle_nanos"`
 	Corrupt        uint32 `json:"corrupt_per_10000"`
-	// The connections of clients, per 10,000 pieces of data.
+	// Faults of client connections, per 10,000 requests and replies.
 	ClientCut        uint32 `json:"client_cut_per_10000"`
 	ClientDelay      uint32 `json:"client_delay_per_10000"`
 	ClientDelayNanos uint64 `json:"client_delay_nanos"`
 }
 
-// DiskScenario is how long a device takes.
+// A DiskScenario describes how long a disk or a state machine takes for one piece of work.
 type DiskScenario struct {
 	BaseNanos    uint64 `json:"base_nanos"`
 	NanosPerByte uint64 `json:"nanos_per_byte"`
-	// Slow is how many of 10,000 operations take up to SlowFactor times as long.
+	// Slow is the number of operations in 10,000 that take up to SlowFactor times as long.
 	Slow       uint32 `json:"slow_per_10000"`
 	SlowFactor uint64 `json:"slow_factor"`
 }
 
-// SlowDiskScenario is one disk that is slow for the whole run, even after the faults: the
-// cluster has to make progress with it.
+// A SlowDiskScenario describes one disk that stays slow even after the faults end. The cluster must make progress with
+// it.
 type SlowDiskScenario struct {
-	Replica   int    `json:"replica"`    // its id; zero: none
-	SyncNanos uint64 `json:"sync_nanos"` // the least time that each sync takes
+	Replica   int    `json:"replica"`    // the replica's ID, or zero for none
+	SyncNanos uint64 `json:"sync_nanos"` // the minimum duration of each sync
 }
 
-// TrafficScenario is what the clients do.
+// A TrafficScenario describes the clients.
 type TrafficScenario struct {
 	Clients       int    `json:"clients"`
 	RatePerSecond uint64 `json:"rate_per_second"` // operations of all clients together
-	OperationsMax int    `json:"operations_max"`  // of all clients together; zero: no limit
-	// UnknownMax is how many operations may end with an unknown outcome before clients
-	// begin no more: each of them doubles the work of judging without log indexes. Zero:
-	// no limit.
+	OperationsMax int    `json:"operations_max"`  // of all clients together; zero means unlimited
+	// UnknownMax is the number of operations with an unknown outcome after which clients stop, because each doubles the
+	// work of an exhaustive linearizability search. Zero means unlimited.
 	UnknownMax   int    `json:"unknown_max"`
 	TimeoutNanos uint64 `json:"timeout_nanos"` // how long a client waits for one answer
 	RetriesMax   int    `json:"retries_max"`
-	// The following are out of 100.
-	FollowerReads int `json:"follower_reads_percent"`        // reads that go to any replica, not to the leader
-	LeaseReads    int `json:"lease_reads_percent,omitempty"` // reads that may rest on a lease
-	Barriers      int `json:"barriers_percent,omitempty"`    // of the other reads, those that wait for a barrier
+	// The following are percentages.
+	FollowerReads int `json:"follower_reads_percent"`        // reads sent to a random replica
+	LeaseReads    int `json:"lease_reads_percent,omitempty"` // reads that may use a lease
+	Barriers      int `json:"barriers_percent,omitempty"`    // of the other reads, those that use a barrier
 
-	// For the workload kv; others may use these fields as they like.
-	Keys         int      `json:"keys"`
-	ValueBytes   int      `json:"value_bytes"`      // the longest
-	Sessions     int      `json:"sessions_percent"` // clients with a session, out of 100
-	ReadsInLog   int      `json:"reads_in_log_percent"`
-	Operations   []uint32 `json:"operations"` // weights, by kvOperations
+	// The remaining fields configure the kv workload. Other workloads may interpret them freely.
+	Keys       int `json:"keys"`
+	ValueBytes int `json:"value_bytes"`      // the maximum
+	Sessions   int `json:"sessions_percent"` // the percentage of clients with a session
+	ReadsInLog int `json:"reads_in_log_percent"`
+	// Operations holds the relative weights of put, get, increment, append, delete, compare-and-set, put-if-absent,
+	// scan, scan-prefix, delete-range, txn, txn-read and close-session.
+	Operations   []uint32 `json:"operations"`
 	SessionsMax  uint64   `json:"sessions_max"`
 	SessionTicks uint64   `json:"session_ticks"`
-	Deadlines    int      `json:"deadlines_percent,omitempty"` // writes that give a key a deadline, or change it
-	WatchBytes   int      `json:"watch_bytes,omitempty"`       // what each replica keeps of its changes; zero: nobody watches
+	Deadlines    int      `json:"deadlines_percent,omitempty"` // writes that set or change a deadline
+	WatchBytes   int      `json:"watch_bytes,omitempty"`       // change history per replica; zero: no watch
 }
 
-// OperatorScenario is what the operator asks for, and how often.
+// An OperatorScenario describes the administrative requests of a run.
 type OperatorScenario struct {
-	EveryNanos uint64 `json:"every_nanos,omitempty"` // about, between two requests; zero: none
-	// Requests are weights, by operatorRequest.
+	EveryNanos uint64 `json:"every_nanos,omitempty"` // the mean time between requests; zero disables them
+	// Requests holds the relative weights of none (unused), add-voter, add-learner, promote, demote, remove,
+	// remove-leader, replace, shuffle, update, wrong (an invalid change), transfer, campaign and resign.
 	Requests []uint32 `json:"requests,omitempty"`
-	// The following are out of 100.
+	// The following are percentages.
 	Ambush      int `json:"ambush_percent,omitempty"`      // requests that wait for the worst moment
-	Repeat      int `json:"repeat_percent,omitempty"`      // that are made again at once, perhaps elsewhere
-	Anywhere    int `json:"anywhere_percent,omitempty"`    // that go to any replica, not to the leader
-	Conditional int `json:"conditional_percent,omitempty"` // changes that name the configuration they are made for
-	Retire      int `json:"retire_percent,omitempty"`      // removed replicas that are taken away for good
+	Repeat      int `json:"repeat_percent,omitempty"`      // requests repeated at once, perhaps elsewhere
+	Anywhere    int `json:"anywhere_percent,omitempty"`    // requests sent to a random replica
+	Conditional int `json:"conditional_percent,omitempty"` // changes conditional on a configuration
+	Retire      int `json:"retire_percent,omitempty"`      // removed replicas that are decommissioned
 }
 
-// NemesisScenario is how often faults begin, and how long they last.
+// A NemesisScenario describes how often faults start, and how long they last.
 type NemesisScenario struct {
-	EveryNanos    uint64 `json:"every_nanos"`     // about, between two moves
+	EveryNanos    uint64 `json:"every_nanos"`     // the mean time between moves
 	DurationNanos uint64 `json:"duration_nanos"`  // the longest fault; most are shorter
-	Cascade       int    `json:"cascade_percent"` // moves out of 100 that are followed by others at once
-	Ambush        int    `json:"ambush_percent"`  // moves out of 100 that wait for the worst moment
+	Cascade       int    `json:"cascade_percent"` // the percentage of moves that others follow quickly
+	Ambush        int    `json:"ambush_percent"`  // the percentage that wait for the worst moment
 }
 
-// electionNanos is the least election timeout.
+// electionNanos returns the minimum election timeout.
 func (s *Scenario) electionNanos() uint64 { return uint64(s.ElectionTicks) * s.TickNanos }
 
-// heartbeatNanos is the time between two heartbeats.
+// heartbeatNanos returns the heartbeat interval.
 func (s *Scenario) heartbeatNanos() uint64 { return uint64(s.HeartbeatTicks) * s.TickNanos }
 
-// Plain returns the scenario that ParseScenario begins with: Bench without any faults,
-// for twenty seconds.
+// Plain returns a scenario without faults that lasts twenty seconds, and is otherwise like [Bench]. It is a good
+// starting point for your own, and [ParseScenario] takes its defaults from it.
 func Plain() Scenario {
 	s := Bench()
 	s.Name = ""
@@ -214,10 +214,9 @@ func Plain() Scenario {
 	return s
 }
 
-// Bench returns the scenario that speed is measured with: three replicas, ticks of ten
-// milliseconds, a hundred client operations per simulated second, and every kind of fault
-// except for rare ones (mishaps and losses), but seldom enough for clients to get their
-// answers.
+// Bench returns the scenario with which simulation speed is measured: three replicas, ticks of 10 ms, and 100 client
+// operations per simulated second. It enables every fault except [RareFaults] and [DiskLossFaults], infrequently enough
+// for clients to get their answers.
 func Bench() Scenario {
 	s := Scenario{
 		Name:           "bench",
@@ -251,12 +250,13 @@ func Bench() Scenario {
 	return s
 }
 
-// SettingsScenario has somebody change limits and timeouts while replicas run, in the way that core.Settings asks for.
+// A SettingsScenario changes the limits and timeouts of running replicas, following the procedure of core.Settings.
 type SettingsScenario struct {
-	// EveryNanos is how often one replica is told something new; zero: never.
+	// EveryNanos is the approximate interval at which one replica gets new settings. Zero means never.
 	EveryNanos uint64 `json:"every_nanos"`
-	// ElectionTicks and HeartbeatTicks are what the whole cluster changes to, and back from, again and again; zero: only limits
-	// change. They are at most those that the scenario begins with, so that whatever has to be done in time still has.
+	// ElectionTicks and HeartbeatTicks are the timeouts that the whole cluster repeatedly changes to and back from. If
+	// they are zero, only limits change. They must not exceed the scenario's initial timeouts, from which all time
+	// bounds are computed.
 	ElectionTicks  uint32 `json:"election_ticks,omitempty"`
 	HeartbeatTicks uint32 `json:"heartbeat_ticks,omitempty"`
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// A scenario is the same after it was written down and read again.
+// A scenario survives a round trip through JSON.
 func TestScenarioAsJSON(t *testing.T) {
 	for seed := range uint64(100) {
 		s := Draw(choice.New(seed), 0)
@@ -110,7 +110,7 @@ func TestScenariosAreVaried(t *testing.T) {
 	}
 }
 
-// A letter switches on what it stands for, and an unknown one is named.
+// A focus enables the features that it names, and the error names an unknown feature.
 func TestFocus(t *testing.T) {
 	for _, c := range []struct {
 		letters string
@@ -200,7 +200,7 @@ func TestFocus(t *testing.T) {
 	}
 }
 
-// focusOf is ParseFocus for letters that there are.
+// focusOf is like ParseFocus, and panics on an error.
 func focusOf(letters string) Focus {
 	f, err := ParseFocus(letters)
 	if err != nil {
@@ -209,8 +209,7 @@ func focusOf(letters string) Focus {
 	return f
 }
 
-// Reads by lease come with a bound that is true, and with clocks that keep to
-// it: no other scenario has them.
+// A scenario has lease reads only with a drift bound that its clocks keep to.
 func TestLeasesRelyOnTrueClocks(t *testing.T) {
 	leases, closest := 0, 0
 	for seed := range uint64(1000) {
@@ -236,7 +235,7 @@ func TestLeasesRelyOnTrueClocks(t *testing.T) {
 	}
 }
 
-// What is printed before a run says all that sets it apart.
+// The summary of a scenario shows its main parameters.
 func TestScenarioAsText(t *testing.T) {
 	s := Bench()
 	text := s.String()

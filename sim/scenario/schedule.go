@@ -10,27 +10,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// Step is one line of a schedule.
+// A Step is one entry in a schedule of faults and changes, such as "cut off the leader after five seconds". A schedule
+// runs in addition to the nemesis and the operator, and is usually used instead of them. The seed decides whatever the
+// schedule leaves open, such as what a power loss discards or which replica a client asks.
+//
+// A step names replicas as "r1", "r2" and so on, as "all", or by their role when the step runs: "leader" is the leader
+// with the highest term, and "followers" are all the others. A step that names a role waits until there is a leader.
 type Step struct {
-	// AtNanos is when the step is done. A step that waits for a leader may be done later.
+	// AtNanos is when the step runs, unless it has to wait for a leader. It must be before Scenario.FaultNanos.
 	AtNanos uint64 `json:"at_nanos"`
-	// Do is one of Actions.
+	// Do is one of [Actions].
 	Do string `json:"do"`
 	// Replicas are the replicas that the step affects.
 	Replicas []string `json:"replicas,omitempty"`
-	// Peers are the other ends of the links of a cut or connect; empty: all.
+	// Peers are the other ends of the links that a step cuts or connects. Empty means all replicas.
 	Peers []string `json:"peers,omitempty"`
-	// ForNanos is how long the effect lasts; zero: until another step ends it, or all
-	// faults end.
+	// ForNanos is how long the effect lasts. Zero means until another step ends it or the faults end.
 	ForNanos uint64 `json:"for_nanos,omitempty"`
-	// Factor is how many times slower a slow device is.
+	// Factor is the slowdown of disk-slow and apply-slow.
 	Factor uint64 `json:"factor,omitempty"`
-	// RatePPM is the speed of a clock, in millionths of true time; zero: it stands still.
-	// JumpNanos is how far a clock jumps ahead.
+	// RatePPM is the rate for clock-rate, in millionths of true time; zero stops the clock. JumpNanos is how far
+	// clock-jump advances the clock.
 	RatePPM   uint64 `json:"rate_ppm,omitempty"`
 	JumpNanos uint64 `json:"jump_nanos,omitempty"`
-	// Target is the replica that leadership is transferred to; empty: the most suitable
-	// one.
+	// Target is the replica that transfer hands leadership to. If it is empty, the leader chooses.
 	Target string `json:"target,omitempty"`
 }
 
@@ -119,7 +122,7 @@ func (s *Scenario) checkStep(p *Step) error {
 	return within("for_nanos", p.ForNanos, 0, waitMax)
 }
 
-// checkWho returns an error for a name that stands for no replica.
+// checkWho returns an error if name selects no replica.
 func (s *Scenario) checkWho(name string) error {
 	if name == plan.WhoLeader || name == plan.WhoFollowers || name == plan.WhoAll {
 		return nil
@@ -130,7 +133,7 @@ func (s *Scenario) checkWho(name string) error {
 	return fmt.Errorf("there is no replica %q; there are r1 to r%d, leader, followers and all", name, s.Replicas+s.Spares)
 }
 
-// String is the step in words.
+// String describes the step in one line.
 func (p *Step) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "at %s %s", nanos(p.AtNanos), p.Do)

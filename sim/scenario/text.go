@@ -11,9 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// ParseScenario reads a scenario written by hand: a JSON object with the fields that
-// differ from Plain. It returns an error for an unknown field, and for what Check
-// refuses.
+// ParseScenario parses a JSON object that has the fields in which a scenario differs from [Plain]. It returns an error
+// for an unknown field, and for a scenario that [Scenario.Check] rejects.
 func ParseScenario(text []byte) (*Scenario, error) {
 	s := Plain()
 	dec := json.NewDecoder(bytes.NewReader(text))
@@ -30,7 +29,7 @@ func ParseScenario(text []byte) (*Scenario, error) {
 	return &s, nil
 }
 
-// String returns the scenario in a few dense lines, to be read before a run.
+// String summarises the scenario in a few lines.
 func (s *Scenario) String() string {
 	var b strings.Builder
 	p := func(format string, args ...any) { fmt.Fprintf(&b, format, args...) }
@@ -113,7 +112,7 @@ func (s *Scenario) String() string {
 		}
 	}
 	if c := &s.Settings; c.EveryNanos != 0 {
-		p("\nsettings one replica told in %s", nanos(c.EveryNanos))
+		p("\nsettings one replica reconfigured every %s", nanos(c.EveryNanos))
 		if c.ElectionTicks != 0 {
 			p(", election also %d to %d ticks with heartbeat %d", c.ElectionTicks, 2*c.ElectionTicks, c.HeartbeatTicks)
 		}
@@ -163,7 +162,7 @@ func (d DiskScenario) String() string {
 	return s
 }
 
-// nanos returns a duration as text for people.
+// nanos formats a duration.
 func nanos(n uint64) string {
 	switch {
 	case n == 0:

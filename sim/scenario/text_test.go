@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// A scenario of a file is the plain one but for what it says, and says nothing
-// that does not exist.
+// A parsed scenario equals Plain except for the given fields, and invalid input is rejected.
 func TestParseScenario(t *testing.T) {
 	s, err := ParseScenario([]byte(`{"replicas": 5}`))
 	if err != nil {

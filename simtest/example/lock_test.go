@@ -1,4 +1,5 @@
-// Package example is a state machine of your own: in a hundred simulated clusters, and in a real one. Copy this file, and begin.
+// Package example tests a custom state machine in a hundred simulated clusters, and in a real one. Copy this file to
+// start.
 package example
 
 import (
@@ -16,11 +17,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )
 
-// lock is the state machine: one client at a time has the lock, with a token higher than all before it. Whatever the lock guards can
-// then turn away those who come late, after another has taken the lock.
+// lock is the state machine. One client at a time holds the lock, with a fencing token that is higher than all earlier
+// ones. The guarded resource can then reject a client whose lock has since been taken by another.
 type lock struct {
 	Token int    // the latest
-	Owner string // or nobody
+	Owner string // empty if the lock is free
 }
 
 // Apply runs "take CLIENT" or "free CLIENT", and replies as Query does.
@@ -48,7 +49,7 @@ func (l *lock) Digest() uint64 {
 	return sum.Sum64()
 }
 
-// model is what clients may rely on.
+// model is the specification that replies are checked against.
 type model struct{}
 
 func (model) Init() any { return lock{} }
@@ -63,7 +64,7 @@ func (model) Step(state any, input, output []byte) (any, bool, error) {
 	return now, output == nil || string(output) == fmt.Sprintf("%d %q", now.Token, now.Owner), nil
 }
 
-// next appends to dst what a client asks for next, in a simulation or not.
+// next appends a client's next request to dst. Simulated and real clients both use it.
 func next(dst []byte, client int, choose func(int) int) sim.Operation {
 	verb := []string{"take", "free", "see"}[choose(3)]
 	return sim.Operation{Bytes: fmt.Appendf(dst, "%s c%d", verb, client), Read: verb == "see"}
@@ -81,7 +82,7 @@ func TestSimulated(t *testing.T) {
 	simtest.Seeds(t, simtest.Config{Seeds: 100, Workload: func() sim.Workload { return workload{} }})
 }
 
-// Three replicas on sockets and disks, one of which is closed halfway.
+// This runs three replicas on real sockets and disks, and closes one of them halfway.
 func TestReal(t *testing.T) {
 	cluster := servertest.Start(t, &lock{}, &lock{}, &lock{})
 	var history linearizability.History
@@ -94,7 +95,7 @@ func TestReal(t *testing.T) {
 				}
 				o := next(nil, n, rand.IntN)
 				id := history.Call(n, 0, o.Bytes)
-				if reply, err := cluster.Do(t.Context(), o.Bytes, o.Read); err == nil { // or it may have taken effect, or not
+				if reply, err := cluster.Do(t.Context(), o.Bytes, o.Read); err == nil { // after any other error, the outcome is unknown
 					history.Return(id, 0, reply)
 				}
 			}

@@ -7,18 +7,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// sharedBucket is the bucket that all clients use. Everything that is asked of buckets is a command or query of the store, so the model
-// knows the right answer.
+// sharedBucket is the bucket that all clients use. Every bucket operation is a command or query of the store, so the
+// model knows the right answer.
 const sharedBucket = kv.Bucket("b")
 
-// bucketTurn is a put into the bucket.
+// A bucketTurn records a put into the bucket.
 type bucketTurn struct {
 	put     bool
-	deleted uint64 // kvWorkload.bucketsDeleted when it began
+	deleted uint64 // Workload.bucketsDeleted when the put began
 }
 
-// bucket makes a command or query that is about the bucket. It is deleted as often as it is made, so sometimes while another client puts
-// something into it.
+// bucket makes the next operation one on the bucket. The bucket is deleted as often as it is created, so sometimes
+// while another client's put is in flight.
 func (k *caller) bucket() {
 	c, name := &k.command, strconv.Itoa(k.pick(4))
 	switch k.pick(8) {
@@ -36,7 +36,7 @@ func (k *caller) bucket() {
 	}
 }
 
-// noteBucket marks a put that came too late, because its bucket was deleted while it was under way.
+// noteBucket counts a coverage mark for a put whose bucket was deleted while it was in flight.
 func (k *caller) noteBucket() {
 	turn, r := &k.edge.turn.bucket, &k.reply
 	if k.command.Op == kv.OpDeleteRange && string(k.command.Key) == string(sharedBucket.Key("")) && r.Count > 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 
-// kvCaller is one client of kv.
+// A caller generates the operations of one client.
 type caller struct {
 	w      *Workload
 	c      *workload.Choices
@@ -17,19 +17,19 @@ type caller struct {
 	stream choice.Stream  // of c
 	n      int
 
-	wantsSession bool // to have a session
+	wantsSession bool
 	session      uint64
 	serial       uint64
 	operations   uint64
 
 	command kv.Command
 	reply   kv.Reply
-	key     int // that the command is about
-	// ordinary is how many of the keys are not kvOddKeys.
+	key     int // the position of the command's key
+	// ordinary is the number of keys that are not edgeKeys.
 	ordinary int
 	edge     edgeState
-	expiry   choice.Stream // see perhapsExpires
-	// versions are the last versions seen of the keys, for compare-and-set.
+	expiry   choice.Stream // see maybeExpire
+	// versions holds the last version seen of each key, for compare-and-set.
 	versions []uint64
 	value    []byte
 	conds    [2]kv.Condition
@@ -37,7 +37,7 @@ type caller struct {
 	reads    [3][]byte
 }
 
-// Caller implements Workload.
+// Caller implements workload.Workload. It must be called for the clients in order.
 func (w *Workload) Caller(n int, c *workload.Choices) workload.Caller {
 	k := &caller{
 		w:        w,
@@ -101,7 +101,7 @@ func (k *caller) encode(dst []byte) []byte {
 	return b
 }
 
-// fill makes the command.
+// fill makes a command of the given kind.
 func (k *caller) fill(kind plan.KVOperation) {
 	c := &k.command
 	k.key = k.c.Choose(k.ordinary)
@@ -151,14 +151,14 @@ func (k *caller) fill(kind plan.KVOperation) {
 	}
 }
 
-// window bounds a scan: what a client wants to see at a time.
+// window sets the limit and the direction of a scan.
 func (k *caller) window() {
 	x := k.c.Choose(16)
 	k.command.Limit = uint32(1 + x%8)
 	k.command.Reverse = x >= 8
 }
 
-// transaction moves something between two keys, on a condition.
+// transaction makes a transaction on two keys, usually with a condition.
 func (k *caller) transaction(writes bool) {
 	c := &k.command
 	c.Op = kv.OpTxn
@@ -192,7 +192,7 @@ func (k *caller) transaction(writes bool) {
 
 func (k *caller) delta() int64 { return int64(k.operations%100) + 1 }
 
-// uniqueValue is a short value that nobody else writes.
+// uniqueValue returns a short value that no other operation writes.
 func (k *caller) uniqueValue() []byte {
 	k.value = strconv.AppendInt(k.value[:0], int64(k.n), 10)
 	k.value = append(k.value, '.')
@@ -200,9 +200,8 @@ func (k *caller) uniqueValue() []byte {
 	return append(k.value, ';')
 }
 
-// content is a value that nobody else writes, or a number: one key in four
-// mostly holds numbers. Most values are short, a few are as long as they may
-// be.
+// content returns a unique value or a number; one key in four mostly holds numbers. Most values are short, and a few
+// have the maximum length.
 func (k *caller) content() []byte {
 	size := k.c.Choose(16)
 	if k.key%4 == 0 && size < 12 {
@@ -218,7 +217,7 @@ func (k *caller) content() []byte {
 	return b
 }
 
-// Done implements Listener.
+// Done implements workload.Listener.
 func (k *caller) Done(reply []byte) bool {
 	if reply == nil {
 		return false

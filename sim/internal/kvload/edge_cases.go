@@ -9,35 +9,33 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Few users of a store go to its bounds, and many faults wait there. So one operation in
-// cornersOneIn is not an ordinary one: it has a key that is hard to put in order, a number that is
-// hard to add to, a range without an end, too many parts, no sense at all. What the right answer is
-// to that, the model knows. All decisions about it are in streams of their own.
+// Few users reach the limits of a store, and many bugs wait there. So one operation in edgeCasesOneIn is an edge case:
+// a key that is hard to order, a number that overflows, an unbounded range, too many parts, or plain garbage. The model
+// knows the right answer to each. All decisions about edge cases have their own streams.
 
-// kvCorner is a kind of such an operation.
+// An edgeCase is a kind of unusual operation.
 type edgeCase uint8
 
 const (
-	edgeKey     edgeCase = iota // the ordinary operation, but with another key
-	edgeScan                    // any range, any limit
-	edgePages                   // a range in pages, and on beyond the last one
-	edgeRange                   // any range is deleted
-	edgeNumber                  // numbers at both ends of their range, and what only looks like one
-	edgeVersion                 // a version that the key does not have, or that nothing has
+	edgeKey     edgeCase = iota // the ordinary operation, with another key
+	edgeScan                    // a scan of any range, with any limit
+	edgePages                   // a paged scan that continues past the last page
+	edgeRange                   // a deletion of any range
+	edgeNumber                  // numbers at both ends of int64, and strings that only look like numbers
+	edgeVersion                 // a version that the key does not have, or that no key has
 	edgeTxn                     // any conditions, reads and writes, which may contradict each other
-	edgeParts                   // as many parts as a transaction may have, or one more
-	edgeInvalid                 // a command with a part that its kind does not allow
-	edgeDamaged                 // bytes that may be no command
-	edgeQuery                   // a query that may not be one
-	edgeSession                 // sessions that do not exist, serials of long ago
-	edgeBucket                  // a bucket that others delete
+	edgeParts                   // the maximum number of parts in a transaction, or one more
+	edgeInvalid                 // a command with a field that its kind does not allow
+	edgeDamaged                 // bytes that may not decode
+	edgeQuery                   // a command sent as a query
+	edgeSession                 // unknown sessions, and stale serial numbers
+	edgeBucket                  // a bucket that other clients delete
 	edgeCount
 )
 
 const edgeCasesOneIn = 32
 
-// kvOddKeys are keys that the order of keys, or the end of a prefix, may get wrong. The first
-// ordinary key is a0.
+// edgeKeys are keys for which key order or the end of a prefix is easy to get wrong. The first ordinary key is a0.
 var edgeKeys = [...]string{
 	"a0\x00", "", "\x00", "a0\x00\x00", "a", "a\xff", "a0000000", "a00000000", "a00000001", "\xff", "\xff\xff",
 	longKey[:kv.KeyBytesMax], longKey[:kv.KeyBytesMax-1], longKey[1 : kv.KeyBytesMax+1],
@@ -45,7 +43,7 @@ var edgeKeys = [...]string{
 
 var longKey = string(bytes.Repeat([]byte{'a'}, kv.KeyBytesMax)) + "b"
 
-// kvNumbers are values to increment, some of which are not numbers.
+// edgeNumbers are values to increment, some of which are not numbers.
 var edgeNumbers = [...]string{
 	"0", "9223372036854775807", "-9223372036854775808", "9223372036854775806", "9223372036854775808", "-9223372036854775809",
 	"00000000000000000001", "000000000000000000001", "+7", "-0", "", " 1", "0x1", "1_0",
@@ -55,15 +53,15 @@ var edgeDeltas = [...]int64{0, 1, -1, 1<<63 - 1, -1 << 63}
 
 var edgeLimits = [...]uint32{0, 1, 2, kv.ScanItemsMax, kv.ScanItemsMax + 1, 1<<32 - 1}
 
-// kvOdd is what a kvCaller needs for its corners.
+// edgeState is what a caller needs for its edge cases.
 type edgeState struct {
 	stream choice.Stream
 	turn   edgeTurn
 
-	page     kv.Command  // what comes after the last page; OpScan, or there is none
-	pages    int         // that are still to be read
+	page     kv.Command  // the scan for the next page
+	pages    int         // pages still to be read
 	answered uint64      // the last serial that was answered
-	put      kv.TxnWrite // the last one that may still be there
+	put      kv.TxnWrite // the last put of a number, which may still be in the store
 
 	script script
 	wide   bool // large commands may be sent now
@@ -73,20 +71,20 @@ type edgeState struct {
 	reads      [kv.TxnReadsMax + 1][]byte
 }
 
-// oddTurn is how an odd command is sent.
+// An edgeTurn says how the current edge case is sent.
 type edgeTurn struct {
 	edge    bool
-	query   bool // as a query, whatever it is
+	query   bool // as a query, whatever its kind
 	bare    bool // without the client's session
 	damaged bool
-	refusal error // what Command.Check says of it
+	refusal error // the result of Command.Check
 	bucket  bucketTurn
 }
 
-// pick returns one of 0 to n-1.
+// pick returns a value from 0 to n-1.
 func (k *caller) pick(n int) int { return k.source.Choose(k.edge.stream, n) }
 
-// somewhere returns the position of one of the first ordinary keys, or of an odd one.
+// someKeyIndex returns the position of one of the first ordinary keys, or of an edge key.
 func (k *caller) someKeyIndex() int {
 	i := k.pick(4 + len(edgeKeys))
 	if i < 4 {
@@ -97,7 +95,7 @@ func (k *caller) someKeyIndex() int {
 
 func (k *caller) someKey() []byte { return k.w.keys[k.someKeyIndex()] }
 
-// perhapsOdd makes the command of this turn an odd one, sometimes.
+// maybeEdgeCase sometimes replaces the current command with an edge case.
 func (k *caller) maybeEdgeCase() {
 	o := &k.edge
 	switch {
@@ -134,7 +132,7 @@ func (k *caller) makeEdgeCase(kind edgeCase) {
 		c.Limit = uint32(1 + 8*k.pick(8))
 		o.page, o.pages = *c, 4
 	case edgeRange:
-		*c = kv.Command{Op: kv.OpDeleteRange, Key: k.someKey(), End: k.someKey(), Reverse: true} // which it ignores
+		*c = kv.Command{Op: kv.OpDeleteRange, Key: k.someKey(), End: k.someKey(), Reverse: true} // Reverse must be ignored
 		if k.pick(8) == 1 {
 			c.End = nil
 		}
@@ -171,8 +169,8 @@ func (k *caller) makeEdgeCase(kind edgeCase) {
 	}
 }
 
-// scan reads a range that may be empty, open, or everything. Its answer may be long, so no session
-// has to keep it.
+// scan reads a range that may be empty, open-ended, or everything. Its reply may be long, so it is sent without a
+// session, which would have to keep the reply.
 func (k *caller) scan() {
 	c := &k.command
 	*c = kv.Command{Op: kv.OpScan, Key: k.someKey(), End: k.someKey(), Reverse: k.pick(2) == 1}
@@ -187,7 +185,7 @@ func (k *caller) scan() {
 	k.edge.turn.bare = true
 }
 
-// turnPage prepares the scan after this one, unless this one found nothing.
+// turnPage prepares the scan for the next page, unless this one found nothing.
 func (k *caller) turnPage(r *kv.Reply) {
 	c, o := &k.command, &k.edge
 	if len(r.Items) == 0 {
@@ -201,7 +199,7 @@ func (k *caller) turnPage(r *kv.Reply) {
 	last := r.Items[len(r.Items)-1].Key
 	if c.Reverse {
 		if o.page.End = bytes.Clone(last); len(last) == 0 {
-			o.pages = 0 // nothing is before the empty key, and as an end it is no bound
+			o.pages = 0 // no key precedes the empty key, and an empty End means no bound
 		}
 		return
 	}
@@ -225,8 +223,8 @@ func (k *caller) someVersion(key int) uint64 {
 
 func (k *caller) someValue() []byte { return []byte(edgeNumbers[k.pick(len(edgeNumbers))]) }
 
-// anyTransaction has up to two conditions, three reads and four writes, of any kind. All of them
-// are about few keys, so they meet.
+// anyTransaction makes a transaction with up to two conditions, three reads and four writes of any kind. They use few
+// keys, so that they interact.
 func (k *caller) anyTransaction() {
 	o := &k.edge
 	keys := [...]int{k.someKeyIndex(), k.someKeyIndex(), k.someKeyIndex()}
@@ -262,7 +260,7 @@ func (k *caller) anyTransaction() {
 }
 
 func (k *caller) manyParts() {
-	c, o, key := &k.command, &k.edge, []byte(edgeKeys[0]) // a short one: there are many of it
+	c, o, key := &k.command, &k.edge, []byte(edgeKeys[0]) // a short key, because it is repeated often
 	*c = kv.Command{Op: kv.OpTxn}
 	which, more := k.pick(3), k.pick(2)
 	switch which {
@@ -301,7 +299,7 @@ func (k *caller) invalid() {
 	case 4:
 		*c = kv.Command{Op: kv.OpCloseSession, Session: 1, Serial: 1}
 	case 5:
-		which := uint64(1 + k.pick(3)) // of the two, or both
+		which := uint64(1 + k.pick(3)) // a session, a serial, or both
 		*c = kv.Command{Op: kv.OpRegister, Session: which & 1, Serial: which >> 1}
 	case 6:
 		*c = kv.Command{Op: kv.Op(k.pick(2)) * (kv.OpPassTime + 1)}
@@ -320,8 +318,8 @@ func (k *caller) invalid() {
 	}
 }
 
-// damage spoils an encoded command. What is left may be another command, but one without a
-// session: it would take serials from a client that does not know.
+// damage corrupts an encoded command. The result may be another valid command, but never one with a session, which
+// would use up another client's serial numbers.
 func (k *caller) damage(b []byte) []byte {
 	at := k.pick(min(len(b), choice.AlternativesMax))
 	switch k.pick(6) {
@@ -331,10 +329,10 @@ func (k *caller) damage(b []byte) []byte {
 		b = b[:max(at, 1)]
 	case 2:
 		b[at] ^= 1 << k.pick(8)
-	case 3: // the length of a list or of a key, in more bytes than it needs
+	case 3: // a length that is not minimally encoded
 		b = append(b[:3], 0x80, 0)
 	case 4:
-		b[2] |= 2 // in reverse, whatever it is
+		b[2] |= 2 // set Reverse, whatever the command is
 	case 5:
 		b = binary.AppendUvarint(append(b[:1], byte(kv.OpScanPrefix), 0, 0), 1<<32-1+uint64(at))
 	}
@@ -344,16 +342,15 @@ func (k *caller) damage(b []byte) []byte {
 	return b
 }
 
-// strayFromSession uses a session that never was, or its own in a way that it is not meant to be
-// used.
+// misuseSession uses a session that never existed, or misuses the client's own.
 func (k *caller) misuseSession() {
 	c, o := &k.command, &k.edge
 	o.turn.bare = true
 	what := k.pick(4)
 	switch {
-	case what == 0 && k.wantsSession: // and leaves the one that it has to expire
+	case what == 0 && k.wantsSession: // abandons the current session, which must then expire
 		*c = kv.Command{Op: kv.OpRegister}
-	case !k.w.sessionsExpire(): // a scenario without such replies counts on having none
+	case !k.w.sessionsExpire(): // such a scenario expects no session errors
 	case what == 1:
 		*c = kv.Command{Op: kv.OpCloseSession, Session: 1<<64 - 1}
 	case what == 2 && o.answered > 1 && k.session != 0:
@@ -363,8 +360,8 @@ func (k *caller) misuseSession() {
 	}
 }
 
-// heard looks at the reply to an odd command. It panics if the store gave an answer that the model
-// cannot know to be wrong: the model has not seen whether it was a query, nor asked Command.Check.
+// checkEdgeReply checks the reply to an edge case, and panics if it is wrong in a way that the model cannot detect. The
+// model does not know whether the command was sent as a query, and does not call Command.Check.
 func (k *caller) checkEdgeReply(r *kv.Reply) {
 	c, o := &k.command, &k.edge
 	if !o.turn.edge || o.turn.damaged {

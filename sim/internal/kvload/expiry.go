@@ -2,18 +2,18 @@ package kvload
 
 import "github.com/seaworthy-raft/seaworthy/kv"
 
-// Some keys expire. What that means at each log time, the model knows; logtime.go holds log time to the clocks. So a key that goes
-// too early is found by one of the two, and one that stays too long by a drill: only an idle cluster, in which no client brings time,
-// has to let it go by itself.
+// Some keys expire. The model knows what that means at each log time, and the simulator checks log time against the
+// clocks, so one of the two detects a key that expires too early. A key that stays too long is detected by a drill,
+// because only in an idle cluster, where no client advances log time, must the leader expire it by itself.
 
-// ttlTicksMax is the longest time to live that is drawn: it ends in most runs.
+// ttlTicksMax is the longest time to live that is drawn. It is short enough to run out in most runs.
 const ttlTicksMax = 4096
 
-// perhapsExpires gives the keys that the command writes a deadline, sometimes, or changes the one that they have. Its decisions are in a
-// stream of their own.
+// maybeExpire sometimes gives the keys that the command writes a deadline, or changes the one that they have. Its
+// decisions have their own stream.
 func (k *caller) maybeExpire() {
 	c, t := &k.command, &k.edge.turn
-	const writesMax = 4 // those with more go to other bounds
+	const writesMax = 4 // larger transactions test other limits
 	if k.w.s.Deadlines == 0 || t.edge && (c.Op != kv.OpTxn || len(c.Writes) > writesMax) ||
 		!k.source.Chance(k.expiry, uint32(k.w.s.Deadlines), 100) {
 		return
@@ -34,7 +34,7 @@ func (k *caller) maybeExpire() {
 	}
 }
 
-// ttl draws a time to live, most of them short; now and then it is other, or just as long as a session lives.
+// ttl draws a time to live, usually a short one. Occasionally it returns other, or the lifetime of a session.
 func (k *caller) ttl(other uint64) uint64 {
 	switch k.source.Choose(k.expiry, 16) {
 	case 14:

@@ -2,10 +2,9 @@ package kvload
 
 import "github.com/seaworthy-raft/seaworthy/kv"
 
-// Some bounds of the store are far away: a thousand keys, a value of half a megabyte, a reply of a
-// whole one. To get there takes several operations and much work, so in a few runs one client has an
-// errand: it goes there once, and clears up after itself. What it needs in the state of the store is
-// small, or gone at the end of the command.
+// Some limits of the store are far away: a thousand keys, a value of half a megabyte, a reply of a megabyte. Reaching
+// one takes several operations and much work, so in a few runs one client follows a script that reaches a limit once
+// and then cleans up. What a script leaves in the store is small, or gone by the end of the command.
 
 type scriptKind uint8
 
@@ -17,34 +16,33 @@ const (
 	scriptQuery               // the longest query
 )
 
-// errandsOf are drawn from: seven runs in eight have none, because a run takes up to a fifth longer
-// with one.
+// scriptOdds is drawn from uniformly. Seven runs in eight have no script, because one makes a run up to a fifth slower.
 var scriptOdds = [32]scriptKind{28: scriptManyKeys, 29: scriptReply, 30: scriptQuery, 31: scriptValue}
 
 type script struct {
 	kind  scriptKind
 	step  int
-	after uint64 // the next step comes after so many operations
-	text  []byte // as long as anything that is needed
+	after uint64 // the next step is due after this many operations
+	text  []byte // long enough for any value of the script
 }
 
 func (e *script) due(k *caller) bool {
 	return e.kind != scriptNone && k.operations > e.after && k.edge.wide
 }
 
-// large reports whether the command may be so close to kv.CommandBytesMax that Command.Check
-// refuses it for nothing.
+// large reports whether the command may be so close to kv.CommandBytesMax that Command.Check refuses it although it
+// fits.
 func (e *script) large() bool { return e.kind == scriptQuery }
 
 const (
-	manyKeysPrefix = "zzzzzzzz" // longer than what tells most keys apart
+	manyKeysPrefix = "zzzzzzzz" // longer than the prefix that distinguishes most keys
 	manyKeysTxns   = kv.ScanItemsMax / kv.TxnWritesMax
-	// crowdStays is for how many more operations the keys stay, so that replicas restart
-	// from snapshots with them. No others have more than one block.
+	// manyKeysLifetime is the number of operations for which the keys stay, so that replicas restart from snapshots
+	// that contain them. No other snapshots have more than one block.
 	manyKeysLifetime = 24
 )
 
-// next makes the command of the next step.
+// next makes the command for the next step.
 func (e *script) next(k *caller) {
 	c, o, step, done := &k.command, &k.edge, e.step, false
 	e.step++
@@ -71,7 +69,7 @@ func (e *script) next(k *caller) {
 			*c = kv.Command{Op: kv.OpPut, Value: e.text[:kv.ValueBytesMax+step]}
 			break
 		}
-		// Two values, and 18 bytes around them. One byte more, and the replica refuses it by itself.
+		// Two values, and 18 bytes of framing. With one byte more, the replica itself would refuse the query.
 		o.conditions[0] = kv.Condition{Kind: kv.ConditionValue, Key: []byte("y"), Value: e.text[:kv.ValueBytesMax]}
 		o.conditions[1] = kv.Condition{Kind: kv.ConditionValue, Key: []byte("y"), Value: e.text[:kv.CommandBytesMax-kv.ValueBytesMax-18]}
 		*c = kv.Command{Op: kv.OpTxn, Conditions: o.conditions[:2]}
@@ -82,11 +80,11 @@ func (e *script) next(k *caller) {
 	}
 }
 
-// crowd makes as many keys as a scan returns, and then more.
+// manyKeys creates as many keys as a scan returns, and then more.
 func (e *script) manyKeys(k *caller, step int) (done bool) {
 	c, o := &k.command, &k.edge
 	switch step {
-	default: // 0 to crowdTxns-1, and crowdTxns+1
+	default: // steps 0 to manyKeysTxns-1, and manyKeysTxns+1
 		c.Op, c.Writes = kv.OpTxn, o.writes[:kv.TxnWritesMax]
 		for i := range c.Writes {
 			key := append([]byte(manyKeysPrefix), byte(step), byte(i))
@@ -106,7 +104,7 @@ func (e *script) manyKeys(k *caller, step int) (done bool) {
 	return false
 }
 
-// reply reads one key so often that the reply is exactly as long as it may be.
+// reply reads one key so often that the reply has exactly the maximum length.
 func (e *script) reply(k *caller, step int) (done bool) {
 	const (
 		times = 127

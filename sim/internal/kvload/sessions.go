@@ -7,10 +7,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Clients take it that a session may be unknown at any time, and register again. So nobody would notice if sessions ended too early or
-// never, and all replicas would do the same. But when they end is a promise (kv.Limits), and linearizability.Sessions keeps it too.
+// Clients assume that a session may expire at any time, and then register again. So the history would not reveal
+// sessions that expire too early or never, and all replicas would agree. But kv.Limits guarantees when sessions expire,
+// and linearizability.Sessions models that.
 
-// checkSessions compares the sessions of m, which is the first to have applied a command, with those that there have to be.
+// checkSessions compares the sessions of m, the first store to have applied a command, with the model.
 func (w *Workload) checkSessions(m *kv.Machine) {
 	const repeats = kv.EventSessionUnknown | kv.EventRetryAnswered | kv.EventSerialOld
 	n, last := w.SessionModel.Open(m.Time())
@@ -20,7 +21,7 @@ func (w *Workload) checkSessions(m *kv.Machine) {
 	case n != m.Sessions():
 		w.sessionError = fmt.Sprintf("it has %d sessions, but %d have to be there", m.Sessions(), n)
 	case last && !w.restored:
-		// Few snapshots are taken at this very tick.
+		// A session is in its last tick, when a run rarely takes a snapshot, so try one here.
 		w.restored = true
 		var b bytes.Buffer
 		if _, err := m.Snapshot().WriteTo(&b); err == nil {

@@ -14,36 +14,36 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
 
-// In some runs somebody watches the store. He keeps a copy of some keys, by nothing but the changes that replicas tell him, and goes from one
-// replica to another: one that lags, one that has just got a snapshot, one that has forgotten what he asks for. Whenever he has heard all
-// that a replica has to tell, his copy has to be what that one holds.
+// In some runs a client watches the store. It keeps a copy of some keys, using only the changes that replicas report,
+// and moves from one replica to another: one that lags, one that has just installed a snapshot, one that has compacted
+// the changes it needs. Whenever it has read all changes of a replica, its copy must equal that replica's state.
 //
-// Besides, he is a client, who reads by looking at his copy: once he has heard of everything that was acknowledged before he asked, it is
-// the answer. So the model judges what watches tell, with all other answers in the history.
+// The watcher also answers reads from its copy, once it has seen everything that was acknowledged before the read
+// began. These reads are in the history, so the model checks watches together with all other operations.
 
-// watchesOneIn is how rarely he looks, in tasks of state machines.
+// The watcher polls after one in watchesOneIn apply tasks.
 const watchesOneIn = 8
 
-// kvWatch is he.
+// A watcher is the simulated watch client.
 type watcher struct {
-	at     *kv.Machine // where he has read last; nil: nowhere yet
+	at     *kv.Machine // the store that it last read from, or nil
 	reader kv.ChangeReader
-	copy   []kv.Item // in order of keys
+	copy   []kv.Item // sorted by key
 
 	applied core.Index // the latest entry that any replica has applied
 
 	asks  bool
-	op    linearizability.OpID // what he asks
-	since core.Index           // applied when he asked: everything that was acknowledged before is in the entries up to here
+	op    linearizability.OpID // the read in progress, if asks is set
+	since core.Index           // applied when the read began, which covers everything acknowledged before
 }
 
-// watchReadItems is how many keys he reads at most, and watchReadBytes how much.
+// The watcher's reads return at most watchReadItems keys and watchReadBytes of values.
 const (
 	watchReadItems = 16
 	watchReadBytes = 16 << 10
 )
 
-// observe has the machine keep its changes, if somebody wants them.
+// observe makes the store keep its changes, if the scenario has a watcher.
 func (m *machine) observe() {
 	if n := m.w.s.WatchBytes; n > 0 {
 		m.changes = kv.NewChanges(n)
@@ -86,7 +86,7 @@ func (w *Workload) Watch(sm replica.StateMachine, applied core.Index, now uint64
 	return -1, nil
 }
 
-// ask begins a read, unless there is one.
+// ask begins a read, unless one is in progress.
 func (v *watcher) ask(history *linearizability.History, client int, now uint64) {
 	if !v.asks {
 		c := kv.Command{Op: kv.OpScan, Key: v.reader.Within.Start, End: v.reader.Within.End, Limit: watchReadItems}
@@ -95,7 +95,8 @@ func (v *watcher) ask(history *linearizability.History, client int, now uint64) 
 	}
 }
 
-// answer ends the read with his copy, which is the state of h.
+// answer completes the read from the watcher's copy, which is the state at index. It reports false, and leaves the read
+// in progress, if the reply would be too large.
 func (v *watcher) answer(history *linearizability.History, index core.Index, now uint64) bool {
 	r := kv.Reply{Status: kv.StatusOK, Items: v.copy[:min(len(v.copy), watchReadItems)], More: len(v.copy) > watchReadItems}
 	size := 0
@@ -111,7 +112,7 @@ func (v *watcher) answer(history *linearizability.History, index core.Index, now
 	return true
 }
 
-// watched draws the keys that are watched: all, those with a prefix, or one.
+// watched draws the range to watch: all keys, those with one prefix, or one key.
 func (w *Workload) watched(source *choice.Source, stream choice.Stream) (r kv.KeyRange) {
 	key := w.keys[source.Choose(stream, len(w.keys)-len(edgeKeys))]
 	switch source.Choose(stream, 4) {
@@ -124,8 +125,8 @@ func (w *Workload) watched(source *choice.Source, stream choice.Stream) (r kv.Ke
 	return r
 }
 
-// look reads all changes that are new at m, and compares the copy with what m holds, if that is not older: then it is current. Changes are
-// compacted if he had to read the keys instead.
+// poll reads all new changes from m. Unless m lags behind the copy, it compares the two and returns current. It returns
+// compacted if the changes were gone, so that it had to read the keys instead.
 func (v *watcher) poll(m *machine) (compacted, current bool, wrong string) {
 	if v.at != m.Machine {
 		v.at, v.reader = m.Machine, kv.ChangeReader{Within: v.reader.Within, From: v.reader.From}
@@ -143,28 +144,28 @@ func (v *watcher) poll(m *machine) (compacted, current bool, wrong string) {
 	}
 	due, command := m.Due()
 	switch {
-	case wrong != "", m.Index()+1 < v.reader.From: // it lags
+	case wrong != "", m.Index()+1 < v.reader.From: // m lags
 		return false, false, wrong
-	case command != nil && due <= m.Time(): // keys have expired that are removed, and told, with the next commands
+	case command != nil && due <= m.Time(): // the next commands will remove expired keys, and report them
 		return false, false, ""
 	}
 	want := v.read(m.Machine)
 	if i := firstOther(v.copy, want); i >= 0 {
-		return false, false, fmt.Sprintf("who watches %q to %q and has heard of all changes before entry %d has %s, but the store %s",
+		return false, false, fmt.Sprintf("a watcher of %q to %q that has received all changes before entry %d has %s, but the store %s",
 			v.reader.Within.Start, v.reader.Within.End, v.reader.From, itemText(v.copy, i), itemText(want, i))
 	}
 	return false, true, ""
 }
 
-// hear makes a change in the copy, and says what is wrong with it.
+// applyChange applies a change to the copy, and returns what is wrong with the change, if anything.
 func (v *watcher) applyChange(c *kv.EntryChange) string {
 	i, there := slices.BinarySearchFunc(v.copy, c.Key, func(it kv.Item, key kv.Text) int { return bytes.Compare(it.Key, key) })
 	switch {
-	case c.Gone == kv.GoneExpired && !there: // it was read when it had expired, but was not removed yet
+	case c.Gone == kv.GoneExpired && !there: // the watcher read the keys after this one had expired, but before it was removed
 	case c.Gone != "" && !there:
-		return fmt.Sprintf("entry %d is told to have %s key %q, which was not there", c.Index, c.Gone, c.Key)
+		return fmt.Sprintf("entry %d is reported to have %s key %q, which was not there", c.Index, c.Gone, c.Key)
 	case there && c.Version < v.copy[i].Version, there && c.Gone == "" && c.Version == v.copy[i].Version:
-		return fmt.Sprintf("entry %d is told to have made version %d of key %q, after version %d", c.Index, c.Version, c.Key, v.copy[i].Version)
+		return fmt.Sprintf("entry %d is reported to have made version %d of key %q, after version %d", c.Index, c.Version, c.Key, v.copy[i].Version)
 	case c.Gone != "":
 		v.copy = slices.Delete(v.copy, i, i+1)
 	case there:
@@ -175,7 +176,7 @@ func (v *watcher) applyChange(c *kv.EntryChange) string {
 	return ""
 }
 
-// read returns the keys that are watched as m holds them.
+// read returns the watched keys of m.
 func (v *watcher) read(m *kv.Machine) (all []kv.Item) {
 	c := kv.Command{Op: kv.OpScan, Key: v.reader.Within.Start, End: v.reader.Within.End}
 	for more := true; more; {
@@ -191,7 +192,7 @@ func (v *watcher) read(m *kv.Machine) (all []kv.Item) {
 	return all
 }
 
-// firstOther returns the position of the first item that a and b do not share, or -1.
+// firstOther returns the position of the first item in which a and b differ, or -1.
 func firstOther(a, b []kv.Item) int {
 	for i := range max(len(a), len(b)) {
 		if i >= len(a) || i >= len(b) || a[i].Version != b[i].Version || a[i].Deadline != b[i].Deadline || !bytes.Equal(a[i].Key, b[i].Key) || !bytes.Equal(a[i].Value, b[i].Value) {

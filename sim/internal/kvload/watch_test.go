@@ -7,8 +7,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// Who watches finds a change that he was not told of, whether it is a new value, a new key or one that is gone; and he asks for nothing that
-// a replica has forgotten.
+// The watcher detects an unreported change, whether it is a new value, a new key or a deletion, and copes with
+// compacted changes.
 func TestWatchFindsMissingChange(t *testing.T) {
 	put := kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("a"), Value: []byte("1")})
 	for name, command := range map[string]kv.Command{
@@ -23,7 +23,7 @@ func TestWatchFindsMissingChange(t *testing.T) {
 		if compacted, _, wrong := v.poll(&m); compacted || wrong != "" || len(v.copy) != 1 {
 			t.Fatalf("%s: before, compacted %t, %q, %d keys", name, compacted, wrong, len(v.copy))
 		}
-		m.Observe(kv.NewChanges(1000)) // which nobody reads
+		m.Observe(kv.NewChanges(1000)) // diverts the changes from the watcher
 		m.Apply(2, 2, kv.AppendCommand(nil, &command), nil)
 		if _, _, wrong := v.poll(&m); wrong == "" {
 			t.Errorf("%s: nothing is missing", name)

@@ -12,27 +12,27 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
 )
 
-// kvWorkload is the store that comes with the project.
+// Workload implements workload.Workload, Sessions and Revisions for the store of package kv.
 type Workload struct {
 	s       *scenario.TrafficScenario
 	limits  kv.Limits
-	keys    [][]byte // the ordinary ones, then kvOddKeys
+	keys    [][]byte // the ordinary keys, followed by edgeKeys
 	odds    *choice.Weights
 	run     Run
 	callers []*caller // by client
 
-	// The last command that was applied for the first time, and whether it had no effect.
-	// The store does not decide that about itself.
+	// SessionModel decides, independently of the store, whether a command is a duplicate. applied is the last index
+	// that any replica has applied, and repeated the model's answer for it.
 	SessionModel linearizability.Sessions
 	applied      uint64
 	repeated     bool
-	sessionError string      // about the sessions of a store; see checkSessions
-	restored     bool        // a snapshot was, to try it out
-	forced       *kv.Command // what clients do in a drill; nil: what they like
+	sessionError string      // set by checkSessions
+	restored     bool        // checkSessions has tried a snapshot
+	forced       *kv.Command // the command that all clients send in a drill, or nil
 
 	watch          watcher
-	bucketTurns    int    // how many of the next operations, of all clients together, are about the bucket
-	bucketsDeleted uint64 // as far as clients have heard
+	bucketTurns    int    // how many of the clients' next operations use the bucket
+	bucketsDeleted uint64 // counts the deletions that clients have seen acknowledged
 }
 
 // A Run is what the workload needs of a simulation.
@@ -49,7 +49,7 @@ func New(s *scenario.TrafficScenario, run Run) *Workload {
 	w.limits.SessionsMax = max(s.SessionsMax, 1)
 	w.limits.SessionTicks = s.SessionTicks
 	if w.limits.SessionsMax%2 == 1 {
-		w.limits.SessionBytesMax = 4 * uint64(s.ValueBytes) // now and then, one reply is longer than that
+		w.limits.SessionBytesMax = 4 * uint64(s.ValueBytes) // an occasional reply exceeds this
 	}
 	w.SessionModel = linearizability.Sessions{Max: w.limits.SessionsMax, BytesMax: w.limits.SessionBytesMax, Ticks: w.limits.SessionTicks}
 	for i := range max(s.Keys, 1) {
@@ -61,8 +61,7 @@ func New(s *scenario.TrafficScenario, run Run) *Workload {
 	weights := make([]uint32, plan.KVOperationCount)
 	copy(weights, s.Operations)
 	weights[plan.KVPut] = max(weights[plan.KVPut], 1)
-	// Sessions are closed rarely, because a client then has to register again before it
-	// does anything else.
+	// Sessions are closed rarely, because the client must then register again before it does anything else.
 	for i := range weights {
 		if plan.KVOperation(i) != plan.KVCloseSession {
 			weights[i] *= 16
@@ -72,7 +71,7 @@ func New(s *scenario.TrafficScenario, run Run) *Workload {
 	return w
 }
 
-// sessionsEnd reports whether clients have to expect that the store no longer knows their session.
+// sessionsExpire reports whether clients must expect the store to forget their sessions.
 func (w *Workload) sessionsExpire() bool {
 	return w.limits.SessionsMax < 1024 || w.limits.SessionTicks < 1<<30
 }
@@ -80,7 +79,7 @@ func (w *Workload) sessionsExpire() bool {
 // keyName spreads keys over four prefixes, so that they do not sort by their numbers.
 func keyName(i int) string { return string(rune('a'+i%4)) + strconv.Itoa(i/4) }
 
-// Machine implements Workload.
+// Machine implements workload.Workload.
 func (w *Workload) Machine() replica.StateMachine {
 	m := machine{Machine: kv.New(w.limits), w: w}
 	if w.run.Engine != nil {
@@ -90,20 +89,20 @@ func (w *Workload) Machine() replica.StateMachine {
 	return m
 }
 
-// Model implements Workload.
+// Model implements workload.Workload.
 func (w *Workload) Model() linearizability.Model { return linearizability.KV{} }
 
-// Repeated implements Sessions.
+// Repeated implements workload.Sessions.
 func (w *Workload) Repeated(replica.StateMachine) bool { return w.repeated }
 
-// Revision implements Revisions.
+// Revision implements workload.Revisions.
 func (w *Workload) Revision(m replica.StateMachine) uint64 { return m.(machine).Revision() }
 
-// kvMachine is a kv.Machine as a replica.StateMachine.
+// machine adapts a kv.Machine to replica.StateMachine.
 type machine struct {
 	*kv.Machine
 	w       *Workload
-	changes *kv.Changes // nil: nobody watches
+	changes *kv.Changes // nil if the scenario has no watcher
 }
 
 // Apply implements replica.StateMachine.

@@ -11,9 +11,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 
-// What the clients of kv ask for has the same answers from one store without a cluster as from the
-// model, with repeats and with restarts from snapshots. A simulation takes a thousand times as long
-// for each operation, so this finds first what is wrong with the store, the model or the clients.
+// A single store without a cluster gives the kv clients the same answers as the model, with retries and with restarts
+// from snapshots. A simulation takes a thousand times as long per operation, so this test finds bugs in the store, the
+// model or the clients first.
 func TestKVClientsOfOneStore(t *testing.T) {
 	seeds, operations := uint64(64), 4000
 	if testing.Short() {

@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 )
 
-// action is what a Step does.
+// An Action is what a scenario.Step does.
 type Action uint8
 
 const (
@@ -79,7 +79,7 @@ func ActionNamed(name string) (Action, error) {
 	return 0, fmt.Errorf("do is %q, want one of %s", name, strings.Join(ActionNames[:], " "))
 }
 
-// undoneBy is the action that ends an action; actionCount: there is none.
+// UndoneBy maps an action to the one that ends it, or to ActionCount if there is none.
 var UndoneBy = func() (u [ActionCount]Action) {
 	for a := range u {
 		u[a] = ActionCount
@@ -90,7 +90,7 @@ var UndoneBy = func() (u [ActionCount]Action) {
 	return u
 }()
 
-// operationOf is the change that an action asks of the leader; zero: none.
+// OperationOf maps an action to the membership operation that it requests, or to zero.
 var OperationOf = [ActionCount]confchange.OperationKind{
 	actAddVoter: confchange.AddVoter, actAddLearner: confchange.AddLearner, actPromote: confchange.Promote,
 	actDemote: confchange.Demote, actRemove: confchange.Remove,

@@ -16,12 +16,12 @@ func (d Drawer) Between(what string, lo, hi uint64) uint64 {
 	return d.Source.ChooseRange(d.Stream(what), lo, max(lo, hi))
 }
 
-// magnitude draws from lo to hi with every doubling equally likely.
+// Magnitude draws a value from lo to hi, with every power of two equally likely.
 func (d Drawer) Magnitude(what string, lo, hi uint64) uint64 {
 	return d.Source.ChooseLog(d.Stream(what), max(lo, 1), max(lo, hi, 1))
 }
 
-// mostly returns usual or, num times out of den, a value from lo to hi.
+// Mostly returns usual or, with probability num/den, a value from lo to hi.
 func (d Drawer) Mostly(what string, num, den uint32, usual, lo, hi uint64) uint64 {
 	if !d.Chance(what+"/tight", num, den) {
 		return usual

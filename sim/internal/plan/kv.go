@@ -1,6 +1,6 @@
 package plan
 
-// kvOperation is a kind of operation of a kv client.
+// A KVOperation is a kind of operation of the kv workload.
 type KVOperation uint8
 
 const (

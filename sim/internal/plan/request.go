@@ -1,6 +1,6 @@
 package plan
 
-// operatorRequest is a kind of request of the operator.
+// A Request is a kind of administrative request.
 type Request uint8
 
 const (
@@ -12,14 +12,14 @@ const (
 	OpRemove
 	OpRemoveLeader
 	OpReplace // adds some replicas, and removes as many
-	OpShuffle // any number of members, any operation
+	OpShuffle // any operations on any number of members
 	OpUpdate
-	OpInvalid // an invalid change, which has to be refused
+	OpInvalid // an invalid change, which must be refused
 	OpTransfer
 	OpCampaign
 	OpResign
 	OpCount
-	OpBarrier = OpCount // only for a drill
+	OpBarrier = OpCount // a read barrier; the operator never draws it
 )
 
 var requestNames = [...]string{
@@ -34,7 +34,7 @@ func (k Request) String() string {
 	return "unknown"
 }
 
-// What the operator asks for with the features members (M) and transfer (G).
+// The requests that belong to the focus features "members" and "transfer".
 var (
 	MemberRequests = [...]Request{OpAddVoter, OpAddLearner, OpPromote, OpDemote, OpRemove, OpRemoveLeader,
 		OpReplace, OpShuffle, OpUpdate, OpInvalid}

@@ -6,10 +6,8 @@ import (
 	"strings"
 )
 
-// panicText returns what a panic said and where it came from: one line for each call,
-// beginning with the call that panicked. stack is that of debug.Stack, taken where the
-// panic was recovered. The calls of the recovery are left out, so that a state machine
-// that panicked is at the top.
+// Panic formats a panic's value and its origin, with one line per call. stack is the result of debug.Stack where the
+// panic was recovered. The frames of the recovery are omitted, so the function that panicked comes first.
 func Panic(value any, stack []byte) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v\n", value)
@@ -19,19 +17,18 @@ func Panic(value any, stack []byte) string {
 	return b.String()
 }
 
-// panicCalls returns the calls of a stack, each with its file, from the one that panicked
-// on.
+// panicCalls returns the calls in a stack trace with their files, beginning with the one that panicked.
 func panicCalls(stack string) []string {
 	lines := strings.Split(strings.TrimRight(stack, "\n"), "\n")
 	var calls []string
 	for i := 1; i+1 < len(lines); i += 2 { // the first line names the goroutine
 		function, at := lines[i], strings.TrimSpace(lines[i+1])
 		if strings.HasPrefix(function, "panic(") {
-			calls = calls[:0] // all above is the recovery
+			calls = calls[:0] // the calls so far belong to the recovery
 			continue
 		}
 		if len(calls) == 0 && strings.HasPrefix(function, "runtime.") {
-			continue // how the runtime panics
+			continue // the runtime's own frames
 		}
 		at, _, _ = strings.Cut(at, " +0x")
 		if cut := strings.LastIndexByte(function, '('); cut > 0 {

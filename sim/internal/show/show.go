@@ -17,7 +17,7 @@ func Replica(id uint64) string {
 	return fmt.Sprintf("r%d", id)
 }
 
-// setText returns a set of replicas, given as bits by position, as text.
+// Set formats a bit set of replica positions, such as "r1+r3".
 func Set(set uint64) string {
 	var b strings.Builder
 	for i := range 64 {
@@ -34,7 +34,7 @@ func Set(set uint64) string {
 	return b.String()
 }
 
-// endsText returns replicas in the given order.
+// Ends lists replicas in the given order.
 func Ends(ends []netsim.End) string {
 	var texts []string
 	for _, e := range ends {
@@ -43,8 +43,8 @@ func Ends(ends []netsim.End) string {
 	return strings.Join(texts, " ")
 }
 
-// linksText returns which links are open: the sides, if all replicas on a side hear each
-// other and no others, or else which replicas each one reaches.
+// Links describes the open links: as the sides of a partition if the matrix is one, and otherwise as the replicas that
+// each replica reaches.
 func Links(m netsim.Matrix) string {
 	var sides, links []string
 	seen, parted := uint64(0), true
@@ -66,7 +66,7 @@ func Links(m netsim.Matrix) string {
 	return strings.Join(links, ", ")
 }
 
-// arrivalsText says when a packet arrives, and in what state.
+// Arrivals says when a packet arrives, and whether it is corrupt.
 func Arrivals(arrivals []netsim.Delivery) string {
 	var b strings.Builder
 	for i := range arrivals {
@@ -82,7 +82,7 @@ func Arrivals(arrivals []netsim.Delivery) string {
 	return b.String()
 }
 
-// refusalText returns why a request was refused, and which replica to try instead.
+// Refusal says why a request was refused, and which replica to try instead. It is empty for any other answer.
 func Refusal(a *replica.Answer) string {
 	if a.Kind != replica.AnswerRefused {
 		return ""
@@ -94,7 +94,7 @@ func Refusal(a *replica.Answer) string {
 	return text
 }
 
-// changeText returns what a change asks for.
+// Change lists the operations of a membership change.
 func Change(c *core.Change) string {
 	var texts []string
 	for _, op := range c.Operations {
@@ -103,7 +103,7 @@ func Change(c *core.Change) string {
 	return strings.Join(texts, ", ")
 }
 
-// secondsText returns a length of virtual time, in which what is less than a millisecond does not look like nothing.
+// Seconds formats a duration. One below a millisecond does not appear as zero.
 func Seconds(nanos uint64) string {
 	if 0 < nanos && nanos < 1e6 {
 		return "less than 0.001 s"

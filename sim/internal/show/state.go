@@ -8,11 +8,10 @@ import (
 
 var address = regexp.MustCompile(`0x[0-9a-f]{8,}`)
 
-// printed returns a state machine as text, without the addresses in it: they differ in
-// each run.
+// State prints a state machine without the pointer values in it, which differ from run to run.
 func State(m any) string { return address.ReplaceAllString(fmt.Sprintf("%+v", m), "(pointer)") }
 
-// around returns the parts of two texts where they begin to differ.
+// Difference returns an excerpt of each text around the first position at which they differ.
 func Difference(a, b string) (string, string) {
 	at := 0
 	for at < min(len(a), len(b)) && a[at] == b[at] {

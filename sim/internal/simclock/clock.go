@@ -7,15 +7,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// clock is the monotonic clock of one replica. It may run fast or slow, stand still or
-// jump ahead, but it never goes back.
+// A Clock is the monotonic clock of one machine. It may run fast or slow, stop, or jump ahead, but it never goes back.
+// Times are in nanoseconds; "true time" is the simulation's virtual time.
 type Clock struct {
 	TickNanos uint64
-	Rate      uint64 // local nanoseconds per million true ones; 0: it stands still
-	since     uint64 // true time of the last change of rate
-	local     uint64 // what the clock showed then
+	Rate      uint64 // local nanoseconds per million true ones; 0 stops the clock
+	since     uint64 // the true time of the last rate change or jump
+	local     uint64 // the clock's reading at that time
 	Delivered uint64 // ticks delivered to the replica
-	Next      uint64 // true time at which the next tick is owed; never if it stands
+	Next      uint64 // the true time of the next tick, or Never
 }
 
 func New(tickNanos, rate, now uint64) Clock {
@@ -24,12 +24,12 @@ func New(tickNanos, rate, now uint64) Clock {
 	return c
 }
 
-// read returns what the clock shows at the true time now.
+// Read returns the clock's reading at the true time now.
 func (c *Clock) Read(now uint64) uint64 {
 	return c.local + MulDiv(now-c.since, c.Rate, plan.ClockExact)
 }
 
-// owed returns how many ticks have passed that were not delivered yet.
+// Pending returns the number of ticks that have passed and have not been delivered.
 func (c *Clock) Pending(now uint64) uint64 {
 	if now < c.Next {
 		return 0
@@ -37,10 +37,11 @@ func (c *Clock) Pending(now uint64) uint64 {
 	return c.Read(now)/c.TickNanos - c.Delivered
 }
 
-// plan computes when the next tick is owed.
+// Plan recomputes the time of the next tick.
 func (c *Clock) Plan() { c.Next = c.Due(1) }
 
-// due returns the true time at which n ticks are owed, unless the clock changes before; never if it stands.
+// Due returns the true time at which n ticks will be pending if the rate does not change, or Never if the clock is
+// stopped.
 func (c *Clock) Due(n uint64) uint64 {
 	target := (c.Delivered + n) * c.TickNanos
 	if target <= c.local {
@@ -56,10 +57,10 @@ func (c *Clock) Due(n uint64) uint64 {
 	return c.since + wait
 }
 
-// deliver notes that n ticks have been delivered.
+// Deliver records that n ticks have been delivered.
 func (c *Clock) Deliver(n uint64) {
 	c.Delivered += n
-	if n == 1 && c.Rate == plan.ClockExact && c.Next > c.since { // and so exactly when the last tick was owed
+	if n == 1 && c.Rate == plan.ClockExact && c.Next > c.since { // Next was then the exact time of the last tick
 		c.Next += c.TickNanos
 		return
 	}
@@ -76,7 +77,7 @@ func (c *Clock) Jump(now, nanos uint64) {
 	c.Plan()
 }
 
-// mulDiv is a*b/c without overflow in between.
+// MulDiv returns a*b/c, with a 128-bit intermediate product.
 func MulDiv(a, b, c uint64) uint64 {
 	hi, lo := bits.Mul64(a, b)
 	if hi == 0 {

@@ -7,9 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
-// A clock never goes back, whatever is done to it; all ticks that it shows are
-// owed exactly once; and the time of the next tick is the first at which one
-// is owed.
+// A clock never goes back, each tick is pending exactly once, and Next is the earliest time at which a tick is pending.
 func TestClockOwesEachTickOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -9,26 +9,26 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// A log that writes everything twice, syncs its files more often than it must, or leaves files that nobody needs, keeps all its
-// promises and answers every question rightly. So its files are watched too: how much is done to them, and which there are. What a
-// log may do is derived from the writes that it is given; package wal says why it needs that much.
+// A log that writes everything twice, syncs more often than necessary, or leaks files still meets all its guarantees.
+// So the simulator also audits the log's I/O and its list of files. The budget is derived from the writes that the log
+// is given; package wal explains why it needs that much.
 
-// files is what one process does to the files of its disk. All counts are since it has opened them.
+// An IOBudget audits what one process does to the files of its disk. All counts begin when the process opens the log.
 type IOBudget struct {
-	before  uint64 // vfs.Mem.Work when it has opened them
-	allowed uint64 // so many writes and syncs were needed since, at most
-	bytes   uint64 // that the log may have written
+	before  uint64 // vfs.Mem.Work when the log was opened
+	allowed uint64 // the most writes and syncs that the log can have needed
+	bytes   uint64 // the most bytes that it can have needed to write
 	hard    core.HardState
-	began   int64 // wal.Log.Written when it was opened
+	began   int64 // wal.Log.Written when the log was opened
 
-	// The log needs what was written after compact. marks say how far it was written when it ended there; the first is the last one
-	// that is covered. most is how much of it was needed at once, in bytes.
+	// The log needs the entries after compact. marks map last indexes to the bytes written at the time; the first mark
+	// is the latest one that compaction covers. most is the largest number of bytes that the log has needed at once.
 	compact core.Index
 	last    core.Index
 	marks   []logMark
 	most    int64
 
-	filesChanged bool // there may be other files than when they were last looked at
+	filesChanged bool // the list of files may have changed since the last check
 }
 
 type logMark struct {
@@ -36,20 +36,20 @@ type logMark struct {
 	written int64
 }
 
-// What things take, in writes and syncs. The state is in two files, and each is written and synced. A segment is filled, synced,
-// begun, synced and named, after the last one was written, ended and synced; then the state says so. The end of a snapshot and its
-// table are written, synced and named. Each sync counts twice: a log that makes sure of it does no wrong.
+// The cost of each operation, in writes and syncs. The hard state is in two files, each of which is written and synced.
+// To switch segments, the log writes, ends and syncs the old one; fills, syncs, begins, syncs and renames the new one;
+// and records it in the state. The end of a snapshot and its table are written, synced and renamed. Each sync counts
+// twice, because a redundant one is not a bug.
 const (
 	syncWork     = 3
 	stateWork    = 6
 	segmentWork  = 12 + stateWork
 	snapshotWork = 6
-	// slackWork is for what a process does once.
+	// slackWork covers what a process does only once.
 	slackWork = 2 * segmentWork
 )
 
-// logBlocks is how many blocks a sync writes beside what it is for: the header of a frame, its parity, and what is left of the last
-// block.
+// logBlocks is the overhead of a sync in blocks: the frame's header, its parity, and the rest of the last block.
 const logBlocks = 3
 
 // Begin starts counting for a process that has just opened log on disk d, and found this state.
@@ -66,7 +66,7 @@ func (f *IOBudget) Begin(d *Disk, l *wal.Log, found *core.State) {
 // will do so again when the append is retried.
 func (f *IOBudget) NoteFull() { f.allowed += segmentWork }
 
-// note notes what a write is worth.
+// Note adds the cost of a write to the budget.
 func (f *IOBudget) Note(w *replica.Write) {
 	if h := w.HardState; w.HardStateSet {
 		if h.Commit = f.hard.Commit; h != f.hard || !w.ChangesLog() {
@@ -90,14 +90,14 @@ func (f *IOBudget) Note(w *replica.Write) {
 	f.filesChanged = f.filesChanged || w.PublishSet || w.ChunkSet || len(w.Released) > 0
 }
 
-// noteSave notes that a snapshot of that size is to be written. Its blocks are of 256 KiB.
+// NoteSave adds the cost of writing a snapshot of the given size, in blocks of 256 KiB.
 func (f *IOBudget) NoteSave(bytes uint64) {
 	f.allowed += snapshotWork + bytes>>18
 	f.filesChanged = true
 }
 
-// inUseMax is how many files a log has open: the two copies of its state, a segment and the next one, and two snapshots that are written and two
-// that are read.
+// inUseMax bounds the open files of a log: two copies of its state, the current and the next segment, two snapshots
+// being written and two being read.
 const inUseMax = 8
 
 // Check audits the files of disk d after log has synced them. The reference storage holds the same writes as log.
@@ -132,9 +132,8 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 	return nil, nil
 }
 
-// checkNames: there is no file that nobody needs. The snapshots are those that the memory beside the disk has too. The log has the
-// segments that it needed at some time, and as many again that are to become the next ones. Damaged files stay until nothing is
-// missing.
+// checkNames returns an error if the disk has an unneeded file. It may have kept snapshots, as many segments as the log
+// has ever needed, and as many again for reuse. Quarantined files may stay until no entries are missing.
 func (f *IOBudget) checkNames(d *Disk, kept int) error {
 	names, _ := d.Files.Names()
 	segments, snapshots, damaged, other := 0, 0, 0, ""

@@ -18,7 +18,7 @@ const (
 	Tail                      // the same happens to the whole log from some sector on
 )
 
-// spoil changes sectors of files.
+// Corrupt damages files, with decisions from source. st is the stream for most of them.
 func Corrupt(source *choice.Source, files *vfs.Mem, kind Corruption, st choice.Stream) {
 	names, _ := files.Names()
 	if kind != Sector && removeOrTruncate(source, files, names) {
@@ -64,7 +64,8 @@ func Corrupt(source *choice.Source, files *vfs.Mem, kind Corruption, st choice.S
 	files.Put(names[at], data)
 }
 
-// spoilLate may damage one of the last frames of the log, and no other: whether it was durable, only those after it can say.
+// corruptRecentFrame sometimes zeroes just one of the last frames of the log, and reports whether it did. Only the
+// frames after it can show that it was durable.
 func corruptRecentFrame(source *choice.Source, files *vfs.Mem) bool {
 	st := source.Stream("damage/late", 0, 0)
 	if !source.Chance(st, 1, 2) {
@@ -81,8 +82,8 @@ func corruptRecentFrame(source *choice.Source, files *vfs.Mem) bool {
 	return true
 }
 
-// takeAway may remove one of the files, or its end, and reports whether it did. A replica that has lost the founding
-// members waits until a leader tells it who they are, and check.MayStall does not know of that; so it keeps them.
+// removeOrTruncate sometimes removes or truncates a file, and reports whether it did. It spares the founding members: a
+// replica without them waits until a leader sends it a configuration, which check.MayStall does not model.
 func removeOrTruncate(source *choice.Source, files *vfs.Mem, names []string) bool {
 	st := source.Stream("damage/file", 0, 0)
 	if !source.Chance(st, 1, 6) {

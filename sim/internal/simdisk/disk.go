@@ -9,16 +9,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// logDisk is the disk of a replica unless the user brings one: the log that a server uses, in files
-// that are in memory.
+// A Disk is the write-ahead log that servers use, on an in-memory file system. It implements sim.Disk.
 type Disk struct {
 	Files   *vfs.Mem
 	Options wal.Options
-	// ready is what a process that starts now would find. What changes the files sets it to nil.
+	// Ready, if not nil, is what a process that starts now would find. Anything that changes the files must set it to
+	// nil.
 	Ready *opened
 }
 
-// opened is a storage that has been opened, and its files.
+// opened is the result of opening a storage, with its files.
 type opened struct {
 	files   *vfs.Mem
 	Storage replica.Storage
@@ -39,7 +39,7 @@ func New(index int, founding core.Configuration, segmentBytes uint64, bigBlocks 
 	return d
 }
 
-// open opens the storage on a copy of the files, which have room there.
+// Open opens the storage on a copy of the files, without a capacity limit.
 func (d *Disk) Open() *opened {
 	o := &opened{files: d.Files.Clone()}
 	o.Storage = d.On(o.files)
@@ -47,7 +47,7 @@ func (d *Disk) Open() *opened {
 	return o
 }
 
-// take has the disk go on with what is ready.
+// Take makes the files of Ready the disk's files, and returns the storage that is open on them.
 func (d *Disk) Take() (replica.Storage, replica.Opened) {
 	r := d.Ready
 	r.files.Room = d.Files.Room
@@ -55,31 +55,31 @@ func (d *Disk) Take() (replica.Storage, replica.Opened) {
 	return r.Storage, r.Found
 }
 
-// put replaces the files.
+// Put replaces the files.
 func (d *Disk) Put(files *vfs.Mem) { d.Files, d.Ready = files, nil }
 
-// Start implements Disk.
+// Start implements sim.Disk.
 func (d *Disk) Start() replica.Storage {
 	d.Files.Restart()
 	d.Ready = nil
 	return wal.New(d.Files, d.Options)
 }
 
-// PowerLoss implements Disk.
+// PowerLoss implements sim.Disk.
 func (d *Disk) PowerLoss(choose func(n int) int) { d.Put(d.Files.Crash(choose)) }
 
-// onCopy returns a storage, not opened yet, on a copy of the files.
+// OnCopy returns an unopened storage on a copy of the files.
 func (d *Disk) OnCopy() replica.Storage { return d.On(d.Files.Clone()) }
 
-// on returns a storage, not opened yet, on files that have room, for a new process.
+// On returns an unopened storage for a new process on files, and removes their capacity limit.
 func (d *Disk) On(files *vfs.Mem) replica.Storage {
 	files.Restart()
 	files.Room = 0
 	return wal.New(files, d.Options)
 }
 
-// rollBack puts the files back to what they were in a backup; nil: to none. The next start has a boot
-// number above boot, unless that is zero.
+// RollBack replaces the files with those of a backup, or with none if backup is nil. The next start has a boot number
+// above boot, unless boot is zero.
 func (d *Disk) RollBack(backup *vfs.Mem, boot core.Boot) {
 	if backup == nil {
 		empty := vfs.NewMem()
@@ -96,7 +96,7 @@ func (d *Disk) RollBack(backup *vfs.Mem, boot core.Boot) {
 	}
 }
 
-// spoil changes a byte in all copies of term and vote.
+// CorruptVote flips a bit in every copy of the term and vote.
 func (d *Disk) CorruptVote() {
 	d.Ready = nil
 	for _, name := range []string{"vote-0", "vote-1"} {

@@ -14,8 +14,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// survivors returns which of the writes in m must have survived a power loss that has left this state, and whether there
-// is an answer. Log writes and hard states survive independently of each other.
+// Survivors returns how many of the unsynced log writes and hard states in m must have survived a power loss to leave
+// the state found. It reports false if no power loss can leave that state. Log writes and hard states survive
+// independently of each other.
 func Survivors(m *replica.Memory, found *core.State) (keepLogs, keepHard int, ok bool) {
 	keepLogs, keepHard = m.Unsynced()
 	for ; keepHard >= 0; keepHard-- {
@@ -31,7 +32,7 @@ func Survivors(m *replica.Memory, found *core.State) (keepLogs, keepHard int, ok
 	return keepLogs, keepHard, keepLogs >= 0 && keepHard >= 0
 }
 
-// after returns what m holds if power is lost and these writes survive.
+// AfterPowerLoss returns the state of m after a power loss that the given numbers of unsynced writes survive.
 func AfterPowerLoss(m *replica.Memory, keepLogs, keepHard int) (core.State, bool) {
 	c := m.Clone()
 	c.PowerLoss(keepLogs, keepHard)
@@ -39,13 +40,12 @@ func AfterPowerLoss(m *replica.Memory, keepLogs, keepHard int) (core.State, bool
 	return o.State, err == nil
 }
 
-// sameState reports whether two starts have found the same state. The log of found may go
-// further back.
+// SameState reports whether two starts have found the same state. The log of found may begin earlier.
 func SameState(found, want *core.State) bool {
 	return found.HardState == want.HardState && SameLog(found, want)
 }
 
-// sameLog reports the same of the log and the latest snapshot.
+// SameLog is like SameState, but compares only the log and the latest snapshot.
 func SameLog(found, want *core.State) bool {
 	s, o := &found.Snapshot, &want.Snapshot
 	if !s.Same(o) || s.Digest != o.Digest || s.Time != o.Time ||
@@ -75,7 +75,7 @@ func SameLog(found, want *core.State) bool {
 	return true
 }
 
-// logEnd returns the last entry of a log, or the one before it if it is empty.
+// LogEnd returns the last entry of the log or, if the log is empty, the entry before its start.
 func LogEnd(st *core.State) core.EntryID {
 	if n := len(st.Entries); n > 0 {
 		return st.Entries[n-1].EntryID
@@ -83,7 +83,7 @@ func LogEnd(st *core.State) core.EntryID {
 	return st.Base
 }
 
-// endOf returns the last entry that a state holds, in its log or in its snapshot.
+// EndOf returns the last entry that a state covers, in its log or in its snapshot.
 func EndOf(st *core.State) core.EntryID {
 	if last := LogEnd(st); last.UpToDate(st.Snapshot.EntryID) {
 		return last
@@ -96,7 +96,7 @@ func StateText(s *core.State) string {
 		s.HardState.Term, s.HardState.Vote, s.HardState.Commit, s.HardState.Missing, s.Base, LogEnd(s), s.Snapshot.EntryID, len(s.Snapshot.Configuration.Voters))
 }
 
-// repairsText lists what a storage says that it has found damaged.
+// RepairsText lists the corruption that a storage has reported.
 func RepairsText(list []replica.Repair) string {
 	text := ""
 	for _, r := range list {
@@ -105,15 +105,16 @@ func RepairsText(list []replica.Repair) string {
 	return text
 }
 
-// rebuilt reports whether a sector could be put together from the others. That has to be written, or a second one next to it is one too many.
+// Rebuilt reports whether r is a sector rebuilt from parity. The log must write that sector back, or a second bad
+// sector next to it would be unrecoverable.
 func Rebuilt(r replica.Repair) bool { return r.Kind == replica.RepairSector }
 
-// tellsOfLoss reports whether a start says that something durable is gone.
+// ReportsLoss reports whether a start has found that durable data is lost.
 func ReportsLoss(o *replica.Opened) bool {
 	return slices.ContainsFunc(o.Repairs, func(r replica.Repair) bool { return r.Kind >= replica.RepairMissing })
 }
 
-// snapshotBytes returns the stream of a snapshot; nil if s is none.
+// SnapshotBytes reads a whole snapshot. It returns nil for the zero snapshot.
 func SnapshotBytes(from replica.Storage, s *core.Snapshot) ([]byte, error) {
 	if s.IsZero() {
 		return nil, nil
@@ -126,7 +127,7 @@ func SnapshotBytes(from replica.Storage, s *core.Snapshot) ([]byte, error) {
 	return data, errors.Join(err, r.Close())
 }
 
-// heard is a stream that has been heard.
+// Bytes is a byte slice that implements io.WriterTo.
 type Bytes []byte
 
 // WriteTo implements io.WriterTo.
@@ -135,9 +136,9 @@ func (h Bytes) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// framesOf returns the frames of the log, as far as they can be told, without those that were put aside after an earlier fault.
+// Frames returns the frames of the log as far as they can be identified, except those in quarantined files.
 func Frames(files *vfs.Mem) (frames []wal.Frame) {
-	_ = wal.ExplainLog(files.Clone(), func(f *wal.Frame) error { // an error means that the rest cannot be told
+	_ = wal.ExplainLog(files.Clone(), func(f *wal.Frame) error { // on an error, the remaining frames are unknown
 		if !strings.HasPrefix(f.File, "damaged-") {
 			frames = append(frames, *f)
 		}
@@ -146,7 +147,7 @@ func Frames(files *vfs.Mem) (frames []wal.Frame) {
 	return frames
 }
 
-// knownDurable reports whether a frame of the log that can be read says that one was durable which cannot.
+// KnownDurable reports whether a readable frame of the log proves that an unreadable one had been durable.
 func KnownDurable(files *vfs.Mem) bool {
 	good, lost := uint64(0), false
 	for _, f := range Frames(files) {

@@ -12,8 +12,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// tryForgeries changes a message that r is about to receive, in one way after the other, into one that no replica could have sent. Each is
-// rejected, and changes nothing. Nor does anything that happens to a copy of r change r.
+// tryForgeries turns a message that r is about to receive into various messages that no replica could have sent. A copy
+// of r must reject each without changing its state, and nothing done to the copy may change r.
 func tryForgeries(r *core.Raft, honest *core.Message, d *Rand) error {
 	c, st, before := r.Clone(), r.Status(), r.Hash()
 	var m core.Message
@@ -27,14 +27,14 @@ func tryForgeries(r *core.Raft, honest *core.Message, d *Rand) error {
 		}
 	}
 	m = honest.Clone()
-	_ = c.Step(&core.Input{Kind: core.InputMessage, Message: &m}, &out) // the run itself judges that
+	_ = c.Step(&core.Input{Kind: core.InputMessage, Message: &m}, &out) // the run itself checks the honest message
 	if r.Hash() != before || c.Status() != st && c.Hash() == before {
 		return fmt.Errorf("%v changes the core that the copy was made of, or the state of the copy and not its hash", honest)
 	}
 	return nil
 }
 
-// forgeries returns the ways to forge m, each for a fresh copy of honest. st is the receiver.
+// forgeries returns functions that each forge m, which must be a fresh copy of honest. st is the receiver's status.
 func forgeries(m, honest *core.Message, st *core.Status, d *Rand) (all []func()) {
 	const beyond = 1 << 63
 	add := func(applies bool, forge ...func()) {
@@ -111,7 +111,7 @@ func forgeries(m, honest *core.Message, st *core.Status, d *Rand) (all []func())
 	return all
 }
 
-// forgedConfiguration returns one to which no changes of members lead.
+// forgedConfiguration returns a configuration that no sequence of membership changes can produce.
 func forgedConfiguration(id core.EntryID, d *Rand) *core.Configuration {
 	type set = []core.ReplicaID
 	type plan = []confchange.Planned
@@ -136,8 +136,8 @@ func forgedConfiguration(id core.EntryID, d *Rand) *core.Configuration {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// tryEncoding changes the bytes of a message, and gives them the right checksum. They are rejected, or are the one encoding of what they
-// are read as.
+// tryEncoding corrupts the bytes of a message and fixes up the checksum. The bytes must be rejected, or be the
+// canonical encoding of the message that they decode to.
 func tryEncoding(honest *core.Message, d *Rand) error {
 	whole := wire.AppendMessage(nil, honest)
 	for i := 0; i < 8 && len(whole) < 4<<10; i++ {

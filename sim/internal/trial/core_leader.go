@@ -10,8 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// tryResignation: a leader that resigns, or is to transfer leadership to any voter, turns to the fittest. If that does not answer, it
-// gives up after an election timeout, and one that has resigned does not lead then.
+// tryResignation asks a leader to resign, or to transfer leadership to any voter. It must choose the most suitable
+// voter. When that one does not answer, it must give up after an election timeout, and step down if it was resigning.
 func (c *isolatedCore) tryResignation(d *Rand) error {
 	const tag = 7
 	id, members, timeout := c.Status().ID, c.Configuration(), c.Settings().ElectionTicks
@@ -36,26 +36,27 @@ func (c *isolatedCore) tryResignation(d *Rand) error {
 	done := slices.ContainsFunc(c.out.Done, func(d core.Done) bool { return d.Tag == tag })
 	refused := slices.ContainsFunc(c.out.Refusals, func(r core.Refusal) bool { return r.Tag == tag })
 	if role := c.Status().Role; err != nil || done != resigns || refused == resigns || resigns && role != core.RoleFollower {
-		return fmt.Errorf("nobody takes over from it (it resigns: %t), and it is a %v, with %v done and %v refused; error: %v", resigns, role, c.out.Done, c.out.Refusals, err)
+		return fmt.Errorf("no replica takes over from it (it resigns: %t), and it is a %v, with %v done and %v refused; error: %v", resigns, role, c.out.Done, c.out.Refusals, err)
 	}
 	return nil
 }
 
-// tryStall: a leader whose next write never becomes durable tells its host within ten election timeouts.
+// tryStall checks that a leader whose next write never becomes durable reports that within ten election timeouts.
 func (c *isolatedCore) tryStall() error {
-	// The first tick ends what is left of the wait for an earlier write.
+	// The first tick ends any remaining wait for an earlier write.
 	err := errors.Join(c.step(core.Input{Kind: core.InputTick}), c.step(core.Input{Kind: core.InputPropose, Proposals: make([]core.Proposal, 1)}))
 	if err != nil || len(c.out.Accepted) == 0 {
 		return err
 	}
 	err = c.step(core.Input{Kind: core.InputTick, Ticks: 10 * c.Settings().ElectionTicks})
 	if err != nil || !slices.Contains(c.out.Events, core.Event{Kind: core.EventDiskStalled, Replica: c.Status().ID}) {
-		return fmt.Errorf("its disk has stood still for ten election timeouts, and it tells its host %v; error: %v", c.out.Events, err)
+		return fmt.Errorf("its disk has stalled for ten election timeouts, and it reports %v; error: %v", c.out.Events, err)
 	}
 	return nil
 }
 
-// tryWindows: of one proposal after another, peers that do not answer get what their windows hold, in messages or in bytes, and one more at most.
+// tryWindows proposes one entry after another, and checks that unresponsive peers are sent at most one append more than
+// their window holds, in messages or in bytes.
 func (c *isolatedCore) tryWindows(d *Rand) error {
 	const holds = 2
 	s := c.Settings()
@@ -76,8 +77,8 @@ func (c *isolatedCore) tryWindows(d *Rand) error {
 	return err
 }
 
-// trySnapshot: a leader that takes a snapshot goes on sending the one before, unless it still sends an even older one. A peer that had to
-// begin anew each time might never get one.
+// trySnapshot checks that a leader that takes a snapshot keeps sending the previous one, unless it is still sending an
+// even older one. A peer that had to start over each time might never get a snapshot.
 func (c *isolatedCore) trySnapshot() error {
 	st := c.Status()
 	streams := func() (latest, others int) {
@@ -103,7 +104,7 @@ func (c *isolatedCore) trySnapshot() error {
 	return nil
 }
 
-// tryRepeatedOperation: a change that has the same operation twice is refused, whatever one of them would do.
+// tryRepeatedOperation checks that a change with the same operation twice is refused, whatever the operation is.
 func (c *isolatedCore) tryRepeatedOperation(d *Rand) error {
 	members := c.Configuration()
 	ids := slices.Concat(members.Voters, members.Learners)
@@ -121,8 +122,8 @@ func (c *isolatedCore) tryRepeatedOperation(d *Rand) error {
 	return nil
 }
 
-// tryLongerLease: the election timeout is doubled everywhere, and nobody answers from then on. What followers promised before ends with
-// the old timeout, and so does the lease.
+// tryLongerLease doubles the election timeout everywhere, after which no follower answers. The followers' earlier
+// promises end after the old timeout, so the lease must end then too.
 func (c *isolatedCore) tryLongerLease() error {
 	s := c.Settings()
 	old := s.ElectionTicks

@@ -10,7 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
 )
 
-// tryReport has a host report what cannot be. The core halts, says why, and refuses what waits and what it is asked from then on.
+// tryReport gives a core an impossible input from its host. The core must halt, say why, and refuse both waiting and
+// later requests.
 func tryReport(r *core.Raft, d *Rand) error {
 	type mistake struct {
 		in   core.Input
@@ -49,7 +50,7 @@ func tryReport(r *core.Raft, d *Rand) error {
 	return nil
 }
 
-// tryNew has a host start a core with settings that cannot work, or with a state that contradicts itself. New says which it is.
+// tryNew starts a core from a state that contradicts itself, and checks that core.New returns the right error.
 func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 	opened, err := disk.Clone().Open()
 	if err != nil {
@@ -68,7 +69,7 @@ func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 		return nil
 	}
 	s := &st.Snapshot
-	// next appends an entry with one mistake, and the digest that fits it.
+	// next returns a function that appends an entry with one mistake and a matching digest.
 	next := func(mistake func(*core.Entry)) func() {
 		return func() {
 			last := core.Entry{EntryID: st.Base, Digest: st.BaseDigest, Time: st.BaseTime}

@@ -7,11 +7,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// tryRequests asks a copy of a core for something that operators ask for once in a run at most, or lets time pass in which nobody
-// answers it. docs/promises.md says what it owes then.
+// tryRequests gives a copy of a core a request that a run makes at most once, or lets time pass in which no peer
+// answers, and checks its guarantees for that case.
 func tryRequests(r *core.Raft, h Host, d *Rand) error {
 	c := &isolatedCore{Raft: r.Clone()}
-	// After this, no change of timeouts is under way, and its settings say what they are.
+	// Finish any change of timeouts, so that the settings are the timeouts in effect.
 	settings := c.Settings()
 	settings.Everywhere = true
 	if err := c.step(core.Input{Kind: core.InputConfigure, Settings: settings}); err != nil {
@@ -38,7 +38,7 @@ func tryRequests(r *core.Raft, h Host, d *Rand) error {
 	return nil
 }
 
-// loneCore is a core whose messages go nowhere, and whose disk writes nothing.
+// An isolatedCore is a core whose messages are dropped, and whose writes never complete.
 type isolatedCore struct {
 	*core.Raft
 	out core.Ready
@@ -56,7 +56,7 @@ func (c *isolatedCore) tryFewerReads() error {
 	return c.CheckInvariants()
 }
 
-// tryLateReports: what a host has reported before, or what later reports have overtaken, changes nothing.
+// tryLateReports checks that a repeated or outdated report from the host changes nothing.
 func (c *isolatedCore) tryLateReports() error {
 	st := c.Status()
 	late := []core.Input{{Kind: core.InputPersisted, Persisted: core.Persisted{Term: st.DurableTerm}}, {Kind: core.InputApplied, Applied: st.Applied / 2}}

@@ -8,14 +8,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 )
 
-// trySilence: a replica that hears nobody forgets its leader and, if it may, asks for pre-votes, in one round after another. A disk that
-// was busy for so many ticks allows it a longer timeout.
+// trySilence checks that a replica that receives nothing forgets its leader and, if it may campaign, starts one round
+// of pre-votes after another. A disk that has been busy for busyTicks allows it a longer timeout.
 func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
 	st, members, timeout := c.Status(), c.Configuration(), c.Settings().ElectionTicks
 	spread := timeout + 4*uint32(min(busyTicks, 1<<24))
-	wait := timeout + 2*spread // a core with twice its spread would be right too
+	wait := timeout + 2*spread // a core with twice the spread would also be correct
 	if st.Role == core.RoleCandidate {
-		wait = max(wait, 10*timeout) // for the disks of its voters
+		wait = max(wait, 10*timeout) // a candidate waits for its voters' disks
 	}
 	campaigns := members.Votes(st.ID) && len(members.Voters) > 1 && !resigned && !st.Lost && st.Missing == (core.EntryID{})
 	round := uint64(0)
@@ -28,11 +28,11 @@ func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
 			round = max(round, c.out.Messages[i].RequestVote.Round)
 		}
 		if now := c.Status(); now.Leader != 0 || campaigns && round == before {
-			return fmt.Errorf("it was a %v, has heard nobody for %d ticks, and begins no round of pre-votes: %+v", st.Role, wait, now)
+			return fmt.Errorf("it was a %v, has received nothing for %d ticks, and begins no round of pre-votes: %+v", st.Role, wait, now)
 		}
 	}
 	if campaigns && !c.repeats(core.KindRequestVote) {
-		return errors.New("nobody answers its request for pre-votes, and it does not ask again within two heartbeats")
+		return errors.New("its request for pre-votes is not answered, and it does not ask again within two heartbeats")
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (c *isolatedCore) repeats(kind core.MessageKind) bool {
 		slices.ContainsFunc(c.out.Messages, func(m core.Message) bool { return m.Kind == kind })
 }
 
-// tryRead: a follower asks its leader again for as long as a read waits.
+// tryRead checks that a follower repeats its ReadIndex request for as long as a read waits.
 func (c *isolatedCore) tryRead() error {
 	err := c.step(core.Input{Kind: core.InputRead})
 	if err == nil && !c.repeats(core.KindReadIndex) && c.Status().ReadsWaiting > 0 {

@@ -10,20 +10,21 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// Servers send their messages as frames, on connections that cut them anywhere. Simulated packets arrive one by one and out of order. So
-// the first messages of one replica are written to a connection too, and read from it when the run is over.
+// Servers send messages as frames on TCP connections, which may split them anywhere, whereas simulated packets arrive
+// whole and out of order. To test the framing, the first messages of one replica are also written to a Connection, and
+// read back at the end of the run.
 
-// frames is a connection: what one replica has written to it.
+// A Connection holds the frames that one replica has written.
 type Connection struct {
 	stream  []byte
-	ends    []int // of the frames
-	longest int   // payload
+	ends    []int // the offset at which each frame ends
+	longest int   // the length of the longest payload
 }
 
-// framesBytes is how much is written to the connection: several times what its reader has room for at first.
+// framesBytes bounds the bytes written to a Connection. It is several times the reader's initial buffer.
 const framesBytes = 64 << 10
 
-// put writes a message to the connection, unless that has carried enough.
+// Put writes a message to the connection, unless the connection is full.
 func (f *Connection) Put(message []byte) {
 	if len(f.stream)+len(message) > framesBytes {
 		return
@@ -36,7 +37,9 @@ func (f *Connection) Put(message []byte) {
 	f.longest = max(f.longest, len(message))
 }
 
-// checkFrames reads the connection to its end, or to where it is cut, damaged or brings more than its reader accepts.
+// Check reads the connection back. source decides whether the stream is intact, truncated, corrupt, or has a frame that
+// exceeds the reader's limit. Check returns an error unless the reader returns every message before that point, and
+// then the right error.
 func (f *Connection) Check(source *choice.Source) error {
 	if len(f.ends) == 0 {
 		return nil
@@ -84,7 +87,7 @@ func (f *Connection) payload(i int) int {
 	return n
 }
 
-// cutReader reads a stream in pieces of any length, some of them empty.
+// A cutReader returns a stream in pieces of random length, some of them empty.
 type cutReader struct {
 	stream []byte
 	word   uint64

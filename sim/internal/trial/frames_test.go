@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 )
 
-// Whatever a connection brings is read as it was written, wherever it is cut. A frame that is not where it was written is noticed.
+// Messages are read as they were written, wherever the stream is split. A misplaced frame boundary is detected.
 func TestFrames(t *testing.T) {
 	for seed := range uint64(40) {
 		d := Rand(seed)

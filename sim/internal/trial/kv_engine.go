@@ -9,8 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// tryEngine restores the snapshot of m into a store on an engine, and gives both the commands. They answer alike until the engine fails.
-// That is reported at once, and the engine is left alone.
+// tryEngine restores the snapshot of m into a store on engine e, and applies the commands to both stores. They must
+// reply alike until the engine fails. The store must then report the error at once, and stop using the engine.
 func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Command) error {
 	on := kv.NewOn(m.Limits(), e)
 	err := on.Restore(bytes.NewReader(saved))
@@ -38,17 +38,17 @@ func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Comm
 	return nil
 }
 
-// failingEngine is a kv.Engine in memory, of which one call fails, or returns a value that was changed.
+// A failingEngine is an in-memory kv.Engine in which one call fails, or returns a corrupt value.
 type failingEngine struct {
 	pairs
-	failIn  int  // calls until that one; zero: none
-	changes bool // it changes a value instead
+	failIn  int  // calls until the failing one; zero means none fails
+	changes bool // corrupt a value instead of failing
 	failed  bool
-	late    bool // it was used after an error
-	views   int  // that are open
+	late    bool // the engine was used after an error
+	views   int  // counts the open views
 }
 
-// pairs are keys with their values, in order.
+// pairs holds keys with their values, sorted by key.
 type pairs []pair
 
 type pair struct{ key, value []byte }

@@ -8,8 +8,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// tryExpiry lets more keys expire at once than some commands remove, among them those that the commands are about. A store that still has
-// them answers as one that has removed them all. Replicas are compared by their digests, so these tell other values and deadlines apart.
+// tryExpiry lets more keys expire at once than a few commands can remove, including the keys that those commands use. A
+// store that still holds the expired keys must reply like one that has removed them all. It also checks that values and
+// deadlines affect the digest, by which replicas are compared.
 func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 	commands = commands[d.Index(len(commands)):]
 	commands = commands[:min(len(commands), 3)]
@@ -53,12 +54,12 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 		}
 	}
 	if sweep(m); m.Digest() != swept.Digest() || told != toldSwept {
-		return fmt.Errorf("%+v leave another state, or tell an observer other changes, among keys that have expired than without them", commands)
+		return fmt.Errorf("%+v leave another state, or report other changes to an observer, among keys that have expired than without them", commands)
 	}
 	return m.CheckInvariants()
 }
 
-// hearsay is a kv.Observer that sums up what it hears, in whichever order.
+// A changeDigest is a kv.Observer that computes an order-independent digest of the changes.
 type changeDigest uint64
 
 func (h *changeDigest) Changed(c kv.Change) {

@@ -9,7 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// tryJSON writes a transaction as a client of HTTP does, if JSON can say it. What is read from that is the same transaction.
+// tryJSON encodes a transaction as an HTTP client would, if JSON can express it, and checks that it parses back to the
+// same transaction.
 func tryJSON(c *kv.Command) error {
 	if c.Op != kv.OpTxn {
 		return nil

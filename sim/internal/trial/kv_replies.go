@@ -7,7 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// tryReply garbles a reply. It is rejected, or is the one encoding of what it is read as.
+// tryReply corrupts a reply. The bytes must be rejected, or be the canonical encoding of the reply that they decode to.
 func tryReply(reply []byte, d *Rand) error {
 	if len(reply) == 0 {
 		return nil
@@ -21,7 +21,7 @@ func tryReply(reply []byte, d *Rand) error {
 	return nil
 }
 
-// checkEvents: what a store says that a command has done agrees with its reply.
+// checkEvents checks that the events that a store reports for a command agree with its reply.
 func checkEvents(c *kv.Command, reply []byte, events kv.Event) error {
 	var r kv.Reply
 	err := kv.DecodeReply(reply, &r)

@@ -10,7 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
-// tryStore tries a copy of a store with some of the operations of the run, once more.
+// tryStore replays some of the run's operations on a copy of a store.
 func tryStore(m *kv.Machine, ops []linearizability.Operation, d *Rand) error {
 	saved, err := saveStore(m)
 	if err != nil || len(saved) > BytesMax || len(ops) == 0 {
@@ -26,7 +26,7 @@ func tryStore(m *kv.Machine, ops []linearizability.Operation, d *Rand) error {
 		if err := errors.Join(tryReply(op.Output, d), tryJSON(&c)); err != nil {
 			return err
 		}
-		c.Session, c.Serial = 0, 0 // or they would be taken for retries
+		c.Session, c.Serial = 0, 0 // otherwise the store would treat them as retries
 		commands = append(commands, c)
 	}
 	commands = append(commands, kv.Command{Op: kv.OpScan}, kv.Command{Op: kv.OpScan, Reverse: true})
@@ -49,12 +49,13 @@ func saveStore(m *kv.Machine) ([]byte, error) {
 	return b.Bytes(), errors.Join(err, s.Close())
 }
 
-// applyNext applies c as the next entry, so many ticks after the last one.
+// applyNext applies c as the next entry, the given number of ticks after the previous one.
 func applyNext(m *kv.Machine, ticks uint64, c *kv.Command) []byte {
 	return m.Apply(m.Index()+1, m.Time()+ticks, kv.AppendCommand(nil, c), nil)
 }
 
-// tryStream damages the snapshot of m, and lets its reader and its writer fail. Each is reported as what it is, and m stays as it was.
+// tryStream corrupts the snapshot of m, and makes its reader and its writer fail. Each case must return the right error
+// and leave m unchanged.
 func tryStream(m *kv.Machine, saved []byte, d *Rand) error {
 	before, other := m.Digest(), m.Limits()
 	other.SessionTicks++
@@ -76,7 +77,7 @@ func tryStream(m *kv.Machine, saved []byte, d *Rand) error {
 	return nil
 }
 
-// shortWriter takes so many bytes, and no more, without an error.
+// A shortWriter accepts a limited number of bytes, and never returns an error.
 type shortWriter struct{ capacity int }
 
 func (w *shortWriter) Write(b []byte) (int, error) {

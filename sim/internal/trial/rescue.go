@@ -9,7 +9,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// tryRescue takes all other replicas for lost. After a rescue, and a power loss, this one leads alone and commits all that it had.
+// tryRescue assumes that all other replicas are lost. After a rescue and a power loss, this replica must lead alone and
+// commit all its entries.
 func tryRescue(config core.Config, memory *replica.Memory) error {
 	disk := memory.Clone()
 	own := &writingHost{disk: disk}
@@ -19,7 +20,7 @@ func tryRescue(config core.Config, memory *replica.Memory) error {
 	}
 	before, members, alone := r.Core().Status(), r.Core().Configuration(), []core.ReplicaID{config.ID}
 	if replica.Rescue(disk, []core.ReplicaID{members.HighestID() + 1}) == nil {
-		return errors.New("a rescue makes a stranger the only voter")
+		return errors.New("a rescue makes a non-member the only voter")
 	}
 	if !members.Has(config.ID) {
 		return nil
@@ -32,7 +33,7 @@ func tryRescue(config core.Config, memory *replica.Memory) error {
 		return err
 	}
 	r.Tick(2*config.ElectionTicks, 0, false)
-	for range 2 { // its vote, and the first entry of its term
+	for range 2 { // complete its vote, and then the first entry of its term
 		r.Completed(own.last, own.err)
 	}
 	st, c := r.Core().Status(), r.Core().Configuration()

@@ -36,17 +36,16 @@ func startsFrom(config core.Config, disk *replica.Memory) error {
 	return err
 }
 
-// What a peer's bytes can do. The network delivers only what honest replicas have sent, so the
-// run itself cannot tell. At its end each replica is started once more, on a copy of its disk, and
-// hears a leader that lies: each of its messages is in order by itself, but may contradict the
-// others, or the log. The replica believes some of it. It must neither halt nor end up with a disk
-// from which it cannot start: a peer's mistake would otherwise cost it for good.
+// The simulated network delivers only what honest replicas have sent, so a run cannot show what a faulty peer can do to
+// a replica. Therefore, at the end of a run, each replica is restarted on a copy of its disk and receives messages from
+// a leader that lies. Each message is well-formed, but may contradict the others or the log, and the replica accepts
+// some of them. It must neither halt nor end up with a disk that it cannot start from; otherwise one peer's bug could
+// destroy it.
 
-// liesMax is how many messages a replica hears at most.
+// liesMax bounds the messages that a replica receives from a liar.
 const liesMax = 8
 
-// liar is a leader that one replica hears. Its choices follow from the run, and are not on the
-// tape.
+// A liar is a Byzantine leader. Its choices follow from the run, and are not on the tape.
 type liar struct {
 	core *core.Raft
 	id   core.ReplicaID
@@ -55,8 +54,8 @@ type liar struct {
 	Rand
 }
 
-// hearLies starts the replica of h on disk, has it listen to a liar, and returns what it heard. An
-// error means that it has halted.
+// receiveLies starts a replica on disk, sends it messages from a liar with the ID from, and returns them. An error
+// means that the replica has halted.
 func receiveLies(config core.Config, disk *replica.Memory, from core.ReplicaID, d Rand, marks *check.Marks) (heard []core.Message, err error) {
 	config.Jitter = 1
 	config.Limits.UnappliedBytes = 1 << 40 // nothing is applied here
@@ -91,17 +90,17 @@ func receiveLies(config core.Config, disk *replica.Memory, from core.ReplicaID, 
 	return heard, own.err
 }
 
-// heardText lists the messages in which a failure has its cause.
+// receivedText lists the messages that caused a failure.
 func receivedText(heard []core.Message) string {
-	text := "; it heard"
+	text := "; it received"
 	for i := range heard {
 		text += "\n  " + heard[i].String()
 	}
 	return text
 }
 
-// append makes the lie an append at some place of the log or at its end. Some of its entries have
-// names that the log has too, and then the same content or another.
+// append makes the next lie an AppendEntries at a random position of the log. Some of its entries have the same EntryID
+// as one in the log, with the same content or another.
 func (l *liar) append() {
 	st := l.core.Status()
 	prev := st.First - 1 + core.Index(l.below(uint64(st.Last.Index-st.First)+2))
@@ -130,8 +129,7 @@ func (l *liar) append() {
 	l.lie = core.Message{Kind: core.KindAppendEntries, AppendEntries: a}
 }
 
-// snapshot makes the lie a snapshot, or the first half of one, at a position that the log has, or
-// beyond it.
+// snapshot makes the next lie a snapshot, or its first half, at a position in the log or beyond it.
 func (l *liar) snapshot() {
 	st := l.core.Status()
 	s, _ := l.core.SnapshotAt(st.Commit + core.Index(l.below(uint64(st.Last.Index-st.Commit)+1)))
@@ -160,7 +158,7 @@ func (l *liar) snapshot() {
 	}}
 }
 
-// writingHost is the Host of a replica that hears lies: it writes, and does nothing else.
+// A writingHost is a replica.Host that appends writes to a disk, and ignores everything else.
 type writingHost struct {
 	disk *replica.Memory
 	last uint64 // the latest write

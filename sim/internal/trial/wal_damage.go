@@ -11,10 +11,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// In a run a log may say that more is missing than is, and a leader makes up for it. These trials know what they have damaged, and demand
-// that no more is given up.
+// In a run, a log may report more entries missing than it has lost, and the leader hides that by sending them again.
+// These trials know exactly what they have corrupted, and check that the log gives up nothing more.
 
-// tryCopies damages one copy of the vote, or of the founding members. A start says where, loses nothing, and mends it.
+// tryCopies corrupts one copy of the vote or of the founding members. A start must report where, lose nothing, and
+// repair the copy.
 func (s *diskCopy) tryCopies(d *Rand) error {
 	disk := simdisk.Disk{Files: s.started.files.Clone(), Options: s.options}
 	name := []string{"vote-0", "vote-1", "founding"}[d.Index(3)]
@@ -28,17 +29,17 @@ func (s *diskCopy) tryCopies(d *Rand) error {
 	}
 	data[at+d.Index(32)] ^= 1
 	if disk.Files.Put(name, data); name != "founding" && at == 0 && d.OneIn(2) {
-		_ = disk.Files.Remove(name) // it is there
+		_ = disk.Files.Remove(name) // the file exists
 	}
 	damaged := newDiskCopy(&disk)
 	r := damaged.found.Repairs
 	if damaged.err != nil || !preserves(&damaged.found.State, &s.found) ||
 		!slices.ContainsFunc(r, func(r replica.Repair) bool { return copied(r) && r.File == name && r.Offset == int64(at) }) {
-		return fmt.Errorf("%s is damaged at %d, and a start finds %s%s, error %v; want %s, and that copy mended",
+		return fmt.Errorf("%s is damaged at %d, and a start finds %s%s, error %v; want %s, and that copy repaired",
 			name, at, simdisk.StateText(&damaged.found.State), simdisk.RepairsText(r), damaged.err, simdisk.StateText(&s.found.State))
 	}
 	if again, err := s.startAgain(damaged.started.files, d); err != nil || slices.ContainsFunc(again.Repairs, copied) {
-		return fmt.Errorf("a start has mended %s, and the next one finds%s; error: %v", name, simdisk.RepairsText(again.Repairs), err)
+		return fmt.Errorf("a start has repaired %s, and the next one finds%s; error: %v", name, simdisk.RepairsText(again.Repairs), err)
 	}
 	if d.OneIn(4) {
 		return errors.Join(damaged.tryInspection(d), damaged.tryStart(d))
@@ -48,7 +49,8 @@ func (s *diskCopy) tryCopies(d *Rand) error {
 
 func copied(r replica.Repair) bool { return r.Kind == replica.RepairCopy }
 
-// tryFrame damages one block of a frame, which is rebuilt, or all of them. Then the last frame names what is missing, and the damaged file is kept.
+// tryFrame corrupts one block of a frame, which the log must rebuild, or the whole frame. In that case the log must
+// report the entries up to the last frame as missing, and quarantine the file.
 func (s *diskCopy) tryFrame(d *Rand) error {
 	disk := simdisk.Disk{Files: s.started.files.Clone(), Options: s.options}
 	frames := simdisk.Frames(disk.Files)
@@ -56,7 +58,7 @@ func (s *diskCopy) tryFrame(d *Rand) error {
 		return nil
 	}
 	f := &frames[d.Index(len(frames)-1)]
-	for range 4 { // most have a single block
+	for range 4 { // prefer a large frame, because most have a single block
 		if other := &frames[d.Index(len(frames)-1)]; other.Bytes > f.Bytes {
 			f = other
 		}
@@ -75,7 +77,7 @@ func (s *diskCopy) tryFrame(d *Rand) error {
 	ok := len(r) > 0 && r[0].Kind == want && r[0].File == f.File && r[0].Offset == f.Offset
 	if _, err := damaged.started.files.Read("damaged-" + f.File); want == replica.RepairSector {
 		ok = ok && preserves(st, &s.found)
-	} else { // what is left may name a snapshot that is gone, and then nothing is sure
+	} else { // the remaining frames may name a snapshot that is gone, and then the loss is unknown
 		ok = ok && err == nil && (st.HardState.Missing.String() == frames[len(frames)-1].Last || len(r) > 1 && st.HardState.Missing.Term == core.TermUnknown)
 	}
 	if !ok {

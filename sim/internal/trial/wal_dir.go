@@ -8,29 +8,30 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// failingDir is a directory in which one call fails, whichever verb it is.
+// A failingDir is a directory in which one call fails, whatever its kind.
 type failingDir struct {
 	files     *vfs.Mem
 	calls     []fileCall
-	failAt    int       // the call that fails, from 1; zero: none
-	failed    *fileCall // nil: not yet
-	reads     bool      // count as calls; a start takes their errors for damage
-	suspended bool      // for the time being, calls do not count
+	failAt    int       // the number of the call that fails, from 1; zero means none
+	failed    *fileCall // nil until that call
+	reads     bool      // count reads too; recovery would treat their errors as corruption
+	suspended bool      // calls are not counted for now
 }
 
 type fileCall struct{ verb, name string }
 
 func (c *fileCall) String() string { return c.verb + " " + c.name }
 
-// changes reports whether the call changes the disk. The error of another one may be passed over, if that does no harm.
+// changes reports whether the call modifies the disk. The log may ignore an error from any other call, if that does no
+// harm.
 func (c *fileCall) changes() bool {
 	return !slices.Contains([]string{"open", "list", "size", "close"}, c.verb)
 }
 
 var errCall = errors.New("sim: this call fails")
 
-// drawCall returns one of the calls so far, from 1. Each kind of call, told by the calls before it, is equally likely: otherwise nearly all
-// would be those that a loop repeats.
+// drawCall returns the number of one of the calls so far, from 1. Each kind of call, distinguished also by the two
+// calls before it, is equally likely. Otherwise nearly all picks would be calls in a loop.
 func (f *failingDir) drawCall(d *Rand) int {
 	var kinds [][3]fileCall
 	var calls [][]int
@@ -59,7 +60,8 @@ func (f *failingDir) fails(verb, name string) bool {
 	return true
 }
 
-// change makes a call that reaches the disk. If it fails, it leaves what vfs says of such a fault.
+// change makes a call that modifies the disk. If that call is the failing one, it has the partial effect of
+// vfs.FaultShort.
 func (f *failingDir) change(verb, name string, call func() error) error {
 	if f.fails(verb, name) {
 		f.files.Fault = func(vfs.Op) vfs.Fault { return vfs.FaultShort }

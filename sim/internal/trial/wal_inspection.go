@@ -12,7 +12,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// inspection is what waldump tells of a directory. An operator decides by it whether to start a replica or to replace it.
+// An inspection is what waldump reports about a directory. An operator uses it to decide whether to start a replica or
+// replace it.
 type inspection struct {
 	verdict   *wal.Verdict
 	frames    []wal.Frame
@@ -32,7 +33,8 @@ func (in *inspection) read(dir vfs.Dir) (err error) {
 	}))
 }
 
-// tryInspection compares an inspection with the start. Then one call fails, which has to be reported or to make no difference.
+// tryInspection compares an inspection with what a start finds. It then fails one call, which the inspection must
+// report unless the result is the same.
 func (s *diskCopy) tryInspection(d *Rand) error {
 	var in, again inspection
 	whole := &failingDir{files: s.files.Clone()}
@@ -69,7 +71,7 @@ func (s *diskCopy) tryInspection(d *Rand) error {
 	return nil
 }
 
-// saysAsMuch reports whether got is want, but for a further error of a file that cannot be read anyway.
+// saysAsMuch reports whether got equals want, apart from an additional error for a file that is unreadable anyway.
 func saysAsMuch(got, want wal.SnapshotFile) bool {
 	if want.Unreadable != "" && strings.HasPrefix(got.Unreadable, want.Unreadable) {
 		got.Unreadable = want.Unreadable
@@ -107,7 +109,8 @@ func (s *diskCopy) checkVerdict(in *inspection) error {
 	return nil
 }
 
-// checkFrames: the frames of a log without damage follow one another, and who follows the changes that they tell of gets the log.
+// checkFrames checks that the frames of an intact log are consecutive, and that replaying the changes that they
+// describe yields the log's last index.
 func (s *diskCopy) checkFrames(in *inspection) error {
 	v := in.verdict
 	if v.Start != wal.StartFine || len(v.Kept) > 0 {
@@ -118,13 +121,13 @@ func (s *diskCopy) checkFrames(in *inspection) error {
 	for _, f := range in.frames {
 		if f.File != before.File {
 			if segments == v.Segments {
-				break // one that was being begun
+				break // a segment that was being created
 			}
 			data, _ := s.files.Read(f.File)
 			segments, size, before.Offset, before.Bytes = segments+1, size+int64(len(data)), 0, 0
 		}
 		if f.Damage == wal.DamageLost && f.Number == 0 && segments == v.Segments {
-			break // writes that were cut short
+			break // a torn write
 		}
 		ok := f.Damage == "" && f.Offset == before.Offset+before.Bytes && (before.Number == 0 || f.Number == before.Number+1) && f.Durable < f.Number
 		for _, change := range f.Changes {
@@ -141,9 +144,9 @@ func (s *diskCopy) checkFrames(in *inspection) error {
 	return nil
 }
 
-// follow moves the end of a log as one change of f says, and reports whether there can be such a change.
+// follow applies one change described in f to the last index of a log, and reports whether the change is possible.
 func follow(f *wal.Frame, change string, end *core.Index) bool {
-	var n []core.Index // the numbers in it; of an entry, the index
+	var n []core.Index // the numbers in the description; for an entry, its index
 	words := strings.Fields(change)
 	for i, word := range words {
 		number, digits := core.Index(0), 0

@@ -11,11 +11,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// specimen is a copy of a disk for trials, and what a start makes of it if nothing fails.
+// A diskCopy is a copy of a disk, together with what a start finds there if no call fails.
 type diskCopy struct {
-	files   *vfs.Mem // all durable
+	files   *vfs.Mem // entirely durable
 	options wal.Options
-	started failingDir // the files after that start, and its calls
+	started failingDir // the files after that start, and the calls that it made
 	found   replica.Opened
 	err     error
 }
@@ -28,7 +28,7 @@ func newDiskCopy(disk *simdisk.Disk) *diskCopy {
 	return s
 }
 
-// startAgain ends the process that has the files, with a power loss or without, and returns what the next one finds.
+// startAgain ends the process that owns the files, with or without a power loss, and returns what the next one finds.
 func (s *diskCopy) startAgain(files *vfs.Mem, d *Rand) (replica.Opened, error) {
 	if files.Restart(); d.OneIn(2) {
 		files = files.Crash(d.Index)
@@ -36,15 +36,15 @@ func (s *diskCopy) startAgain(files *vfs.Mem, d *Rand) (replica.Opened, error) {
 	return wal.New(files, s.options).Open()
 }
 
-// tryStart lets one call of a start fail. The start reports that, and the next one finds what this one would have found, and keeps
-// what it writes.
+// tryStart fails one call during a start. The start must report the error. The next start must find what this one would
+// have found, and must keep what it then writes.
 func (s *diskCopy) tryStart(d *Rand) error {
 	for range 3 {
 		dir := &failingDir{files: s.files.Clone(), failAt: s.started.drawCall(d)}
 		found, err := wal.New(dir, s.options).Open()
 		switch {
 		case err == nil && (dir.failed.changes() || !simdisk.SameState(&found.State, &s.found.State)):
-			return fmt.Errorf("a start cannot %v, and goes on with %s%s; without the error it finds %s",
+			return fmt.Errorf("a start cannot %v, and continues with %s%s; without the error it finds %s",
 				dir.failed, simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&s.found.State))
 		case err != nil && !errors.Is(err, errCall):
 			return fmt.Errorf("a start cannot %v, and gives another reason: %w", dir.failed, err)
@@ -67,9 +67,10 @@ func (s *diskCopy) tryStart(d *Rand) error {
 	return nil
 }
 
-// keepsEarlierVote is keepsPromises without a vote that has reached only the first of its two files: nobody has heard of that.
+// keepsEarlierVote is like preserves, but allows the loss of a vote that reached only the first of its two files. Such
+// a vote was never sent.
 func (s *diskCopy) keepsEarlierVote(found *core.State) bool {
-	for _, lost := range [][2]int{{0, 1}, {1, 2}, {0, 2}} { // its two blocks may have different ones
+	for _, lost := range [][2]int{{0, 1}, {1, 2}, {0, 2}} { // the file's two blocks may hold different votes
 		disk := simdisk.Disk{Files: s.files.Clone(), Options: s.options}
 		data, _ := disk.Files.Read("vote-0")
 		clear(data[min(lost[0]*s.options.BlockBytes, len(data)):min(lost[1]*s.options.BlockBytes, len(data))])
@@ -81,8 +82,8 @@ func (s *diskCopy) keepsEarlierVote(found *core.State) bool {
 	return false
 }
 
-// keepsPromises reports whether found has the vote and the log of want. If entries are missing, it is enough that it knows of all. That
-// the frames which are gone held no entry may be known to the first start only.
+// preserves reports whether found has the vote and the log of want. If entries are missing, it is enough that found
+// reports at least those. Only the first start may know that the lost frames held no entries.
 func preserves(found *core.State, want *replica.Opened) bool {
 	f, w := &found.HardState, &want.State.HardState
 	if w.Missing == (core.EntryID{}) && (f.Missing.Term != core.TermUnknown || !simdisk.ReportsLoss(want)) {

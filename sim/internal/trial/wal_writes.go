@@ -11,8 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// tryWrites gives a log writes of all kinds, and then the same again while one call of its directory fails. The log reports that, writes
-// nothing more, and the next start finds all that was synced.
+// tryWrites gives a log writes of all kinds, and then repeats them while one call to its directory fails. The log must
+// report the error and stop writing, and the next start must find everything that was synced.
 func (s *diskCopy) tryWrites(d *Rand) error {
 	const steps = 12
 	script := *d
@@ -27,10 +27,10 @@ func (s *diskCopy) tryWrites(d *Rand) error {
 	return err
 }
 
-// tryLostVote: power is lost in the middle of a write with a vote and an entry, so that either may be there without the other. The next
-// process votes again, and the start after that finds this vote with its own commit index.
+// tryLostVote cuts the power during a write with a vote and an entry, so that either may survive without the other. The
+// next process votes again, and the start after that must find this vote with its commit index.
 func (s *diskCopy) tryLostVote(d *Rand) error {
-	const calls = 6 // a write and a sync, of the log and of both copies of the vote
+	const calls = 6 // a write and a sync each for the log and both copies of the vote
 	w := &logWriter{Rand: *d, dir: &failingDir{files: s.files.Clone()}}
 	if err := w.open(s.options); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (s *diskCopy) tryLostVote(d *Rand) error {
 	return nil
 }
 
-// logWriter writes to a log as a replica might, and to the memory beside it.
+// A logWriter writes to a log as a replica might, and to a replica.Memory for comparison.
 type logWriter struct {
 	Rand
 	dir    *failingDir
@@ -64,15 +64,15 @@ type logWriter struct {
 	hard   core.HardState
 	last   core.Entry
 	latest core.Snapshot
-	data   []byte // of latest
-	held   int    // how often the lock is
+	data   []byte // the contents of latest
+	held   int    // Lock calls minus Unlock calls
 	fenced bool   // Append or Sync has failed
 }
 
 func (w *logWriter) Lock()   { w.held++ }
 func (w *logWriter) Unlock() { w.held-- }
 
-// write opens the log in dir, takes so many steps that the dice choose, up to the first error, and starts again.
+// write opens the log in dir, takes the given number of random steps or stops at the first error, and restarts.
 func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	w := &logWriter{Rand: script, dir: dir}
 	if err := w.open(s.options); err != nil {
@@ -161,7 +161,7 @@ func (w *logWriter) put(wr replica.Write) error {
 	return w.memory.Sync(w.seq)
 }
 
-// content returns up to 32 KiB, mostly few.
+// content returns up to 32 KiB of data, usually much less.
 func (w *logWriter) content() []byte {
 	return bytes.Repeat([]byte{byte(w.below(256)), 1}, 1+w.Index(1<<w.below(15)))
 }
@@ -183,7 +183,7 @@ func (w *logWriter) vote() error {
 	return w.put(replica.Write{HardStateSet: true, HardState: w.hard})
 }
 
-// snapshot makes one at the last entry the latest, and returns what is to be released for it.
+// snapshot makes a snapshot at the last entry the latest one, and returns the snapshots that it replaces.
 func (w *logWriter) snapshot() (released []core.Snapshot) {
 	if !w.latest.IsZero() {
 		released = append(released, w.latest)
@@ -201,7 +201,7 @@ func (w *logWriter) save() error {
 		return err
 	}
 	released := w.snapshot()
-	for range 1 + w.below(2) { // the second replaces the first
+	for range 1 + w.below(2) { // the second save replaces the first
 		if err := errors.Join(w.memory.SaveSnapshot(&w.latest, simdisk.Bytes(w.data)), w.log.SaveSnapshot(&w.latest, simdisk.Bytes(w.data))); err != nil {
 			return err
 		}
@@ -217,7 +217,7 @@ func (w *logWriter) receive() error {
 	w.advance()
 	released := w.snapshot()
 	if w.OneIn(2) {
-		w.dir.suspended = true // a snapshot with other bytes fails in any case
+		w.dir.suspended = true // a snapshot with the wrong bytes fails anyway
 		err := w.put(w.chunk(0, make([]byte, len(w.data))))
 		if w.dir.suspended = false; err != nil {
 			return err
@@ -251,7 +251,7 @@ func (w *logWriter) read() error {
 	return nil
 }
 
-// disorder appends a write that cannot follow the others; replica.Storage says which these are.
+// appendOutOfOrder checks that a write that replica.Storage does not allow at this point is rejected.
 func (w *logWriter) appendOutOfOrder() error {
 	later := w.latest
 	later.Index = w.last.Index + 1

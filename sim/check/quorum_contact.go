@@ -5,21 +5,23 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// A leader that no majority answers can commit nothing, and another may lead already. So it steps down an election timeout after it last heard a majority
-// (dissertation §6.2), and its clients look elsewhere.
+// A leader without a responsive majority cannot commit, and another replica may already lead. So it must step down one
+// election timeout after its last contact with a majority (CheckQuorum, dissertation §6.2), and its clients then try
+// elsewhere.
 
-// audience is whom a leader has heard, and when, in its own ticks. All have a full timeout from the moment when it began to lead these members; but it must
-// not have appended a configuration whose majority was silent, because it could never commit that.
+// audience records when a leader last received a message from each replica, in its own ticks. Every member gets a full
+// timeout from the moment at which the leader began to lead it. But the leader must not append a configuration whose
+// majority is silent, because it could never commit it.
 type audience struct {
 	term    core.Term
 	members core.EntryID
 	since   uint64
 	heard   []uint64 // by position
-	sent    []uint64 // by position: when the latest message that each has answered was sent, in ticks since it leads
-	looked  uint64   // it was checked at this tick
+	sent    []uint64 // by position: when the latest message that it has answered was sent, in ticks since the election
+	looked  uint64   // the tick of the last check
 }
 
-// noteHeard notes that leader i hears of replica k.
+// noteHeard records that leader i has received a message from replica k.
 func (c *Checker) noteHeard(i, k int, m *core.Message) {
 	r := &c.replicas[i]
 	if k < 0 || m.Term != r.st.Term {
@@ -32,8 +34,8 @@ func (c *Checker) noteHeard(i, k int, m *core.Message) {
 	}
 }
 
-// checkLeaseMissed: a leader without a lease has a reason for that: its answers are too old, its term is not open yet, or it has asked another replica
-// to take over. Otherwise each read by lease costs a round.
+// checkLeaseMissed checks that a leader without a lease has a reason: its responses are too old, it has not committed
+// an entry of its term, or it has sent TimeoutNow. Otherwise each lease read would needlessly cost a heartbeat round.
 func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	r, now := &c.replicas[i], c.ledFor(i)
 	a := &r.audience
@@ -44,7 +46,7 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	}
 	r.core.Peers(func(p *progress.Progress) {
 		if k := c.position(p.ID); k >= 0 && (p.Lost || p.Missing || p.MissingBoot != 0) {
-			a.sent[k] = 0 // not all answers of a damaged disk count
+			a.sent[k] = 0 // not all responses from a replica with a damaged disk count
 		}
 	})
 	const spare = 3 // ticks
@@ -58,7 +60,8 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 	return nil
 }
 
-// checkAudience: a leader has heard a majority within an election timeout, and of new members too when it appends them.
+// checkAudience checks that a leader has had contact with a majority within an election timeout, including a majority
+// of any new configuration that it appends.
 func (c *Checker) checkAudience(i int, now uint64) *violation {
 	r := &c.replicas[i]
 	a := &r.audience
@@ -75,7 +78,7 @@ func (c *Checker) checkAudience(i int, now uint64) *violation {
 		a.term, a.members, a.since = r.st.Term, r.st.Configuration, now
 	}
 	if !heard {
-		return c.violation(i, PropertyAudience, "it leads term %d at its tick %d, and has heard others at ticks %v (by position): no majority of %s for an election timeout of %d ticks",
+		return c.violation(i, PropertyAudience, "it leads term %d at its tick %d, and last received messages at ticks %v (by position): no majority of %s for an election timeout of %d ticks",
 			r.st.Term, now, a.heard, members(c.configuration(i)), most)
 	}
 	return nil

@@ -68,8 +68,8 @@ var brokenRepeats = []breakage{
 	},
 }
 
-// What a leader may send again: a few entries, a chunk whose answer is overdue, what a peer says that it does not hold, and
-// everything to a peer that has started again or was silent for long.
+// What a leader may send again: a few entries, a chunk whose answer is overdue, what a peer says that it does not hold,
+// and everything to a peer that has started again or was silent for long.
 func TestWhatMayBeSentAgain(t *testing.T) {
 	w := settled(t, 3)
 	for range repeatsFree {

@@ -5,43 +5,45 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// A leader that sends what its peer holds already makes a slow link slower, and a snapshot may be as large as all data. The peer gets
-// everything all the same, so nobody would notice. But the answers say what a peer holds, and here is what may be sent after them.
+// A leader that resends what its peer already has makes a slow link slower, and a snapshot may be as large as all data.
+// The peer still gets everything, so no other check would notice. But the responses show what a peer has, and this file
+// checks what is sent after them.
 
-// sending is what a leader sends to one peer, by what it has sent and heard.
+// sending tracks what a leader has sent to one peer, and the peer's responses.
 type sending struct {
 	prev core.Index // of the last append
 
-	// Entries: up to where they were sent, how many for the first time, and how many that the peer had just said to hold.
+	// Entries: the last index sent, how many were sent for the first time, and how many although the peer had just
+	// acknowledged them.
 	last          core.Index
 	news, repeats uint64
 
 	// A snapshot.
 	snapshot keptSnapshot
 	offset   uint64 // of the last chunk
-	times    uint32 // that it was sent
-	again    bool   // it was not further on than the one before
+	times    uint32 // how often it was sent
+	again    bool   // it was no further than the previous chunk
 	at       uint64 // when, in ticks of the leadership
-	held     uint64 // by the peer, as the leader knows: the next chunk begins there
-	asks     bool   // the last chunk was empty: it is sent when an answer is overdue, and asks how much has arrived
+	held     uint64 // bytes that the leader knows the peer to have; the next chunk begins there
+	asks     bool   // the last chunk was empty: a query, after an overdue response, for how much has arrived
 }
 
 // sendings are those of one leader, by position.
 type sendings struct {
 	to []sending
-	// streams are the snapshots under way, as bits by position. Other peers have been silent for long, or have started again.
+	// streams is the bit set of peers with a snapshot in flight. Other peers have long been silent, or have restarted.
 	streams uint64
 
-	// In the current event: the peer that has answered, -1 if none has, and what it holds: the log up to there, or so much of a snapshot.
+	// In the current event: the peer that has responded, or -1, and how much of the log or of a snapshot it has.
 	from    int
 	matches core.Index
 	stream  core.InstallSnapshotResponse
 }
 
-// chunkDoublings is how many times the wait for the answer to a chunk doubles, which is two heartbeats at first.
+// chunkDoublings is how many times the timeout for a chunk doubles. It starts at two heartbeat intervals.
 const chunkDoublings = 5
 
-// noteHolds notes what leader i hears of what a peer holds.
+// noteHolds records what a response tells leader i about a peer's log or snapshot.
 func (c *Checker) noteHolds(i int, m *core.Message) {
 	s, k := &c.replicas[i].sendings, c.position(m.From)
 	if k < 0 || m.Term != c.replicas[i].st.Term {
@@ -50,7 +52,7 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 	to := &s.to[k]
 	switch m.Kind {
 	case core.KindAppendEntriesResponse:
-		// One that needed a snapshot until now gets what comes after its durable log.
+		// A peer that needed a snapshot until now gets the entries after its durable log.
 		if a := &m.AppendEntriesResponse; s.streams>>k&1 == 0 && !a.Reject && !a.Missing && !a.Lost && a.Prev == to.prev {
 			s.from, s.matches, s.stream = k, a.Prev, core.InstallSnapshotResponse{}
 		}
@@ -66,11 +68,12 @@ func holdsPart(a *core.InstallSnapshotResponse, s keptSnapshot) bool {
 	return a.Snapshot == s.EntryID && a.Checksum == s.checksum
 }
 
-// repeatsFree is how many entries a leader may send again before it counts.
+// repeatsFree is how many entries a leader may resend before they are counted.
 const repeatsFree = 64
 
-// checkEntriesOnce: an answer to the last append says how far the logs match, and what is sent next comes after that, whether it is
-// durable there or not. A leader that goes back a little does no harm, so a few entries are free, and as many as are new.
+// checkEntriesOnce checks that, once a response to the last append has shown how far the logs match, the next append
+// starts after that, whether or not the entries are durable there. Going back a little does no harm, so the leader may
+// resend a few entries, plus as many as are new.
 func (c *Checker) checkEntriesOnce(i int, m *core.Message) *violation {
 	s, k, a := &c.replicas[i].sendings, c.position(m.To), &m.AppendEntries
 	to, last := &s.to[k], a.Prev.Index+core.Index(len(a.Entries))
@@ -88,14 +91,15 @@ func (c *Checker) checkEntriesOnce(i int, m *core.Message) *violation {
 	return nil
 }
 
-// bornSince reports whether leader i has learnt since that tick of its leadership that a peer has started again: then everything that
-// was on its way is lost.
+// bornSince reports whether leader i has learned since that tick of its leadership that a peer has restarted, so that
+// everything in flight was lost.
 func (c *Checker) bornSince(i int, peer core.ReplicaID, tick uint64) (yes bool) {
 	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || p.ID == peer && p.BootSince >= tick })
 	return yes
 }
 
-// checkChunkOnce: a chunk that was sent before is sent again only if its answer is overdue, or if the peer says that it holds no more.
+// checkChunkOnce checks that a chunk is resent only if its response is overdue, or if the peer reports that it lacks
+// the chunk.
 func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 	s, k := &c.replicas[i].sendings, c.position(m.To)
 	chunk, old := m.InstallSnapshot, s.to[k]
