@@ -48,7 +48,8 @@ func (d *disk) append(h *host, wr *replica.Write) {
 	}
 	h.writes.submitted++
 	if next := h.writes.submitted; wr.Seq != next {
-		h.w.failAt(Safety, h.index, PropertyWriteOrder, fmt.Sprintf("write %d is submitted, but write %d is the next one", wr.Seq, next))
+		h.w.failAt(Safety, h.index, PropertyWriteOrder, fmt.Sprintf(
+			"write %d is submitted, but write %d is the next one", wr.Seq, next))
 		return
 	}
 	if len(h.writes.waiting) > 0 || errors.Is(d.take(h, wr), replica.ErrFull) {

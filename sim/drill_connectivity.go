@@ -211,12 +211,15 @@ func (p *prober) judge(m netsim.Matrix) {
 	const most = ConnectivityTimeouts * 2 * ConnectivityElectionTicks
 	switch {
 	case r.FirstTicks == 0 && r.Live:
-		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: nothing was committed within %d ticks", m, most))
+		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: nothing was committed within %d ticks",
+			m, most))
 	case r.FirstTicks == 0 && m.Class() == netsim.GraphMajority:
-		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf("links %v: a majority is fully connected, but none of them can be elected", m))
+		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf(
+			"links %v: a majority is fully connected, but none of them can be elected", m))
 	case r.FirstTicks > most || r.WaitTicks > most:
 		w.fail(Liveness, PropertyPartialConnectivity, fmt.Sprintf(
-			"links %v: the first command waited %d ticks and the slowest later one %d; the bound is %d", m, r.FirstTicks, r.WaitTicks, most))
+			"links %v: the first command waited %d ticks and the slowest later one %d; the bound is %d",
+			m, r.FirstTicks, r.WaitTicks, most))
 	}
 }
 

@@ -80,7 +80,8 @@ func (d *driller) try(kind plan.Drill) {
 			d.mark(check.MarkDrilled)
 			return
 		case try == tries:
-			d.failAt(Liveness, leader, PropertyPromises, fmt.Sprintf("%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, tries))
+			d.failAt(Liveness, leader, PropertyPromises, fmt.Sprintf(
+				"%s; it was not so within %d election timeouts, %d times in a row", what, timeouts, tries))
 			return
 		}
 	}
@@ -141,7 +142,8 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 		return fmt.Sprintf("it was asked to transfer leadership to replica %d", other), func() bool { return d.hosts[other-1].role.role == core.RoleLeader }
 	case plan.DrillUpdate:
 		d.drilled = drilled{id: h.id, address: address}
-		d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{{Kind: confchange.Update, ID: h.id, Address: address}}}, 0)
+		d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{{Kind: confchange.Update,
+			ID: h.id, Address: address}}}, 0)
 		return "it was asked to change its address, which all members had to report", func() bool {
 			missing := 0
 			c.Each(func(id core.ReplicaID) {
@@ -244,7 +246,8 @@ func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 		})
 		if whole {
 			updates++
-			member := core.Operation{Kind: confchange.Update, ID: id, Priority: 1, Address: fmt.Sprint("preferred.", updates)}
+			member := core.Operation{Kind: confchange.Update, ID: id, Priority: 1,
+				Address: fmt.Sprint("preferred.", updates)}
 			d.operator.send(plan.OpUpdate, leader, core.Change{Operations: []core.Operation{member}}, 0)
 		}
 		return false
@@ -254,7 +257,8 @@ func (d *driller) prefer(leader int, id core.ReplicaID) (done func() bool) {
 // mayPrefer reports whether no leader in this scenario can have had a voter to prefer. After a failed attempt, a leader
 // waits long before the next.
 func mayPrefer(s *Scenario) bool {
-	return len(s.Priorities) == 0 && (len(s.Operator.Requests) <= int(plan.OpUpdate) || s.Operator.Requests[plan.OpUpdate] == 0)
+	return len(s.Priorities) == 0 && (len(s.Operator.Requests) <= int(plan.OpUpdate) ||
+		s.Operator.Requests[plan.OpUpdate] == 0)
 }
 
 // lateTimeouts is how many election timeouts past its deadline a key may exist in a fault-free cluster.
@@ -272,7 +276,9 @@ func (d *driller) checkDue(leader int) {
 			continue
 		}
 		if due, command := h.machine.Due(); command != nil && due+lateTimeouts*uint64(d.scenario.ElectionTicks) < now {
-			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf("without faults, it still has a key with the deadline %d, and the clock of the leader shows %d", due, now))
+			d.failAt(Liveness, i, PropertyExpiry, fmt.Sprintf(
+				"without faults, it still has a key with the deadline %d, and the clock of the leader shows %d",
+				due, now))
 		}
 	}
 }

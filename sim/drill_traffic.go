@@ -152,7 +152,9 @@ func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, 
 			what = fmt.Sprintf("%d appends, and was answered %d times", out.appends, back.appends+back.others)
 		}
 		if what != "" {
-			d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf("without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough", id, what, entries, beats))
+			d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf(
+				"without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough",
+				id, what, entries, beats))
 		}
 	})
 }
@@ -247,7 +249,9 @@ func (d *driller) checkCatchUp(away int, receiving bool) bool {
 		what = fmt.Sprintf("so many probes that %d were rejected", back.rejections)
 	}
 	if what != "" {
-		d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf("replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s", away+1, missing, first, terms, what))
+		d.failAt(Liveness, leader, PropertyWaste, fmt.Sprintf(
+			"replica %d came back and lacked the %d entries after %d, with entries of %d other terms in their place; it was sent %s",
+			away+1, missing, first, terms, what))
 	}
 	return true
 }

@@ -28,7 +28,8 @@ import (
 func (m *rareFaults) damage(v int, kind FaultKind) {
 	w := m.w
 	h := &w.hosts[v]
-	if h.replica == nil || h.disk.log == nil || h.disk.log.Files.Room > 0 || m.loss.stage != lossOver && v == m.loss.victim {
+	if h.replica == nil || h.disk.log == nil || h.disk.log.Files.Room > 0 ||
+		m.loss.stage != lossOver && v == m.loss.victim {
 		return
 	}
 	unsynced := h.disk.memory.Clone()
@@ -85,11 +86,13 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), found.State.HardState.Missing, simdisk.StateText(&before.State))
 		return false
 	case t.closed:
-		_ = t.fail("after the storage was closed and then damaged, it opens with %s%s, and says that up to %v is missing; want %s",
+		_ = t.fail(
+			"after the storage was closed and then damaged, it opens with %s%s, and says that up to %v is missing; want %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), found.State.HardState.Missing, simdisk.StateText(&before.State))
 		return false
 	case !told && simdisk.KnownDurable(files):
-		_ = t.fail("frames of the log cannot be read, and later ones say that they were durable, but the storage opens with %s%s, and says that nothing is missing; want %s",
+		_ = t.fail(
+			"frames of the log cannot be read, and later ones say that they were durable, but the storage opens with %s%s, and says that nothing is missing; want %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
 		return false
 	default:

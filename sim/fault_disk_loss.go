@@ -254,7 +254,8 @@ func (l *diskLoss) purge() {
 // sawLossReport handles the report of replica h that replica id has lost its disk.
 func (l *diskLoss) sawLossReport(h *host, id core.ReplicaID) {
 	if i := int(id) - 1; i != l.victim || !l.w.hosts[i].lost {
-		l.w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf("replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
+		l.w.failAt(Safety, h.index, check.PropertyTrueEvents, fmt.Sprintf(
+			"replica %d reports that replica %d has lost its disk, but that disk has lost nothing", h.id, id))
 		return
 	}
 	if l.noticed = true; h.index != l.victim {
@@ -317,7 +318,8 @@ func (l *diskLoss) remove() {
 	raft := w.hosts[at].replica.Core()
 	if c := raft.Configuration(); c.Has(id) {
 		if !c.IsJoint() && len(c.Voters) > 2 && at != l.victim {
-			l.operator.send(plan.OpRemove, at, core.Change{Operations: []core.Operation{{Kind: confchange.Remove, ID: id}}}, 0)
+			l.operator.send(plan.OpRemove, at, core.Change{Operations: []core.Operation{{Kind: confchange.Remove,
+				ID: id}}}, 0)
 		}
 		return
 	} else if raft.Status().Commit < c.Index {

@@ -39,7 +39,8 @@ func (h *host) linger() {
 	}
 	for slot := range w.requests.slots {
 		if q := &w.requests.slots[slot]; q.out && int(q.host) == h.index {
-			w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf("the replica has halted, and request %#x gets no answer", w.requests.tag(uint32(slot))))
+			w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf(
+				"the replica has halted, and request %#x gets no answer", w.requests.tag(uint32(slot))))
 		}
 	}
 	h.lingers = false
@@ -86,7 +87,8 @@ func (m *rareFaults) handleError(h *host, op failedOp, err error) bool {
 		}
 		if e := h.replica.Halted(); e == nil || e.Reason != why || !errors.Is(e, err) {
 			w.failAt(Safety, h.index, PropertyRestore, fmt.Sprintf(
-				"a task of its state machine failed, and the replica did not halt with that error: %v; it says %v", err, e))
+				"a task of its state machine failed, and the replica did not halt with that error: %v; it says %v",
+				err, e))
 		}
 		if w.failure != nil {
 			return true

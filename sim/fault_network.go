@@ -168,7 +168,8 @@ func (n *nemesis) depose(chosen int) {
 			w.network.Clog(netsim.End(p), netsim.End(leader))
 		}
 	}
-	n.slotFor(FaultDepose, leader, n.eighths(3), "the leader, is cut off for some election timeouts. Before that, messages to it are held back")
+	n.slotFor(FaultDepose, leader, n.eighths(3),
+		"the leader, is cut off for some election timeouts. Before that, messages to it are held back")
 	if w.scenario.Faults.Has(FaultClockSlow) && w.source.Chance(n.victims, 1, 4) {
 		n.skew(FaultClockSlow, leader)
 	}
@@ -196,7 +197,8 @@ func (n *nemesis) continueDepose(slot uint32) bool {
 		return true
 	}
 	// The leader may be asked to resign while the others elect a successor. Its answer must then name the right one.
-	if w.scenario.Operator.EveryNanos != 0 && w.hosts[f.host].role.role == core.RoleLeader && w.source.Chance(w.stream("depose/resign", 0, 0), 1, 8) {
+	if w.scenario.Operator.EveryNanos != 0 && w.hosts[f.host].role.role == core.RoleLeader &&
+		w.source.Chance(w.stream("depose/resign", 0, 0), 1, 8) {
 		n.operator.send(plan.OpResign, int(f.host), core.Change{}, 0)
 	}
 	// Some clients reach only the deposed leader, and some only the other replicas.

@@ -150,7 +150,8 @@ func (o *operator) invalidChange(c *core.Configuration) []core.Operation {
 		someone := o.anyOf(c.Voters)
 		return []core.Operation{{Kind: confchange.Update, ID: someone}, {Kind: confchange.Demote, ID: someone}}
 	case 9:
-		return []core.Operation{{Kind: confchange.Update, ID: o.anyOf(c.Voters), Address: strings.Repeat("a", confchange.AddressBytesMax+1)}}
+		return []core.Operation{{Kind: confchange.Update, ID: o.anyOf(c.Voters),
+			Address: strings.Repeat("a", confchange.AddressBytesMax+1)}}
 	case 10:
 		ops := make([]core.Operation, 2*quorum.VotersMax+1)
 		for i := range ops {

@@ -131,7 +131,8 @@ func (m *rareFaults) leap(v int) {
 	nanos = min(nanos, w.scenario.TickNanos<<29)
 	w.fault(FaultClockLeap)
 	w.mark(check.MarkClockLeap)
-	w.emitFault(v, uint64(FaultClockLeap), 0, 1<<v, nanos, false, show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
+	w.emitFault(v, uint64(FaultClockLeap), 0, 1<<v, nanos, false,
+		show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 	w.hosts[v].jump(nanos)
 }
 

@@ -23,7 +23,8 @@ type pastAnswer struct {
 
 // sawDelivery implements messageObserver. It keeps the response to a first request.
 func (s *staleReplies) sawDelivery(h *host, m *core.Message, p *packet) {
-	if r := &m.ReadIndexResponse; m.Kind == core.KindReadIndexResponse && r.ID.Counter == 1 && r.Refused == core.RefusedNone {
+	if r := &m.ReadIndexResponse; m.Kind == core.KindReadIndexResponse && r.ID.Counter == 1 &&
+		r.Refused == core.RefusedNone {
 		past := &s.past[h.index]
 		*past = pastAnswer{append(past.bytes[:0], p.bytes...), p.from, h.incarnation}
 	}
@@ -33,7 +34,8 @@ func (s *staleReplies) sawDelivery(h *host, m *core.Message, p *packet) {
 // process arrives, as a long-delayed duplicate.
 func (s *staleReplies) sawSend(h *host, m *core.Message) {
 	w, past := h.w, &s.past[h.index]
-	if m.Kind != core.KindReadIndex || m.ReadIndex.ID.Counter != 1 || len(past.bytes) == 0 || past.incarnation == h.incarnation ||
+	if m.Kind != core.KindReadIndex || m.ReadIndex.ID.Counter != 1 || len(past.bytes) == 0 ||
+		past.incarnation == h.incarnation ||
 		w.phase != phaseFaults {
 		return
 	}
@@ -43,7 +45,8 @@ func (s *staleReplies) sawSend(h *host, m *core.Message) {
 	p.kind, p.from = packetMessage, past.from
 	w.queue.push(w.now, eventPacket, uint8(h.index), slot)
 	if w.sink != nil {
-		w.traceReleased(&netsim.Released{Packet: netsim.Packet{To: netsim.End(h.index), Handle: uint64(slot)}, Delivery: netsim.Delivery{At: w.now, Copy: true}})
+		w.traceReleased(&netsim.Released{Packet: netsim.Packet{To: netsim.End(h.index), Handle: uint64(slot)},
+			Delivery: netsim.Delivery{At: w.now, Copy: true}})
 	}
 	past.bytes = past.bytes[:0]
 }

@@ -121,5 +121,6 @@ func (w *world) leaveCut() {
 	}
 	w.links = l
 	w.network.Partition(m)
-	w.publish(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true, Detail: show.Links(m) + ", permanently"})
+	w.publish(TraceEvent{Kind: TraceFault, Replica: -1, Words: [4]uint64{uint64(FaultMatrix)}, Lasts: true,
+		Detail: show.Links(m) + ", permanently"})
 }

@@ -149,7 +149,8 @@ func (h *host) start() {
 	h.incarnation++
 	h.disk.serial++
 	h.applier.serial++
-	h.process = process{machine: tracedMachine{h: h, machine: h.kept.machine, applied: h.kept.applied, restored: h.kept.restored}, committed: true}
+	h.process = process{machine: tracedMachine{h: h, machine: h.kept.machine, applied: h.kept.applied,
+		restored: h.kept.restored}, committed: true}
 	h.configured = configured{w.timeouts, w.timeouts}
 	h.kept = kept{}
 	if h.machine.machine == nil && !h.machine.renew() {
@@ -518,7 +519,8 @@ func (h *host) Answer(a *replica.Answer) {
 	w := h.w
 	slot, q := h.requestFor(a)
 	if q == nil {
-		w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf("tag %#x got an answer (%v), but no request with this tag is waiting for one", a.Tag, a.Kind))
+		w.failAt(Safety, h.index, PropertyAnsweredOnce, fmt.Sprintf(
+			"tag %#x got an answer (%v), but no request with this tag is waiting for one", a.Tag, a.Kind))
 		return
 	}
 	if q.admin.kind != plan.OpNone {

@@ -96,7 +96,8 @@ type layerOutput struct {
 func (o layerOutput) Send(m *core.Message) {
 	if l := o.layer; !l.sent[l.digest(m)] {
 		l.h.w.failAt(Safety, l.h.index, PropertyDuties, fmt.Sprintf(
-			"%T passes on a message that its replica has not sent: %v; a message is borrowed, and has to be cloned if it is kept", l.Host, m))
+			"%T passes on a message that its replica has not sent: %v; a message is borrowed, and has to be cloned if it is kept",
+			l.Host, m))
 	}
 	o.Host.Send(m)
 }
@@ -141,7 +142,8 @@ func (h *host) checkTurn() {
 	if l.asked == l.passed || h.replica.Halted() != nil {
 		return
 	}
-	text := fmt.Sprintf("at the end of a turn, %T has passed on %d of %d writes, %d of %d tasks and %d of %d answers", l.Host,
+	text := fmt.Sprintf("at the end of a turn, %T has passed on %d of %d writes, %d of %d tasks and %d of %d answers",
+		l.Host,
 		l.passed.writes, l.asked.writes, l.passed.tasks, l.asked.tasks, l.passed.answers, l.asked.answers)
 	if l.flush == nil {
 		text += "; it has no method Flush()"

@@ -200,7 +200,8 @@ func (r *replies) given() []byte {
 func (r *replies) taken(got []byte) (reply []byte, wrong string) {
 	switch {
 	case !bytes.HasPrefix(got, []byte(givenBytes)):
-		return nil, fmt.Sprintf("was given %q to append to, and returned %.64q, which does not begin with that", givenBytes, got)
+		return nil, fmt.Sprintf("was given %q to append to, and returned %.64q, which does not begin with that",
+			givenBytes, got)
 	case len(got) > cap(r.array): // the reply did not fit; the next one will
 		r.array = make([]byte, 0, 2*len(got))
 	case &got[0] != &r.array[:1][0]:

@@ -67,7 +67,8 @@ func (cm *clusterMonitor) healing() { cm.recovery = check.Recovery{HealedAt: cm.
 // too much for that, that each could restart, and that the clients' history is linearizable.
 func (cm *clusterMonitor) finish() {
 	reach := uint64(0)
-	if leader, standings := cm.checker.Leader(), cm.checker.Standings(); leader >= 0 && !check.MayStall(standings, cm.links) {
+	if leader, standings := cm.checker.Leader(), cm.checker.Standings(); leader >= 0 &&
+		!check.MayStall(standings, cm.links) {
 		reach = check.WithinReach(standings, cm.links, leader)
 	}
 	cm.checker.AtEnd(reach)

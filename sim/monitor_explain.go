@@ -36,11 +36,14 @@ func (cm *clusterMonitor) originText(v *linearizability.Violation) string {
 	o := cm.origins[id]
 	text := fmt.Sprintf("\nreplica %d answered", o.host+1)
 	if entries := cm.ledger.attempts(id); strings.Contains(entries, ",") {
-		text += fmt.Sprintf(" with the reply of entry %d; the command was sent more than once, and became entries %s", o.index, entries)
+		text += fmt.Sprintf(" with the reply of entry %d; the command was sent more than once, and became entries %s",
+			o.index, entries)
 	}
 	text += ". " + cm.beginningText(o.restored)
 	if v.Until > 0 && o.restored > 0 && uint64(cm.restored[o.restored-1].snapshot.Index) >= v.Until {
-		text += fmt.Sprintf(", which covers entry %d. So the snapshot leaves something out, or Restore keeps something of the previous state", v.Until)
+		text += fmt.Sprintf(
+			", which covers entry %d. So the snapshot leaves something out, or Restore keeps something of the previous state",
+			v.Until)
 	}
 	if cm.repeats > 0 && cm.revisions == nil {
 		text += fmt.Sprintf("\n%d of the applied commands were repeats. To find out whether a repeat had an effect, "+
@@ -55,7 +58,8 @@ func (cm *clusterMonitor) beginningText(position int32) string {
 		return "Its state machine had applied all entries itself, from the first one on"
 	}
 	r := &cm.restored[position-1]
-	return fmt.Sprintf("Its state machine was restored from the snapshot of entry %v at %d.%09d s", r.snapshot, r.at/1e9, r.at%1e9)
+	return fmt.Sprintf("Its state machine was restored from the snapshot of entry %v at %d.%09d s",
+		r.snapshot, r.at/1e9, r.at%1e9)
 }
 
 // An appliedCommand is recorded when the first state machine applies a command.
@@ -122,10 +126,13 @@ func (cm *clusterMonitor) differenceText(h *host, index core.Index) (text string
 	switch {
 	case anew != again:
 		a, b := show.Difference(anew, again)
-		return fmt.Sprintf("\ntwo new state machines, given the same commands, differ:\n  one has:        %s\n  the other has:  %s", a, b)
+		return fmt.Sprintf(
+			"\ntwo new state machines, given the same commands, differ:\n  one has:        %s\n  the other has:  %s",
+			a, b)
 	case here != anew:
 		a, b := show.Difference(here, anew)
-		return fmt.Sprintf("\nits state machine has:                    %s\na new one, given the same commands, has:  %s", a, b)
+		return fmt.Sprintf(
+			"\nits state machine has:                    %s\na new one, given the same commands, has:  %s", a, b)
 	}
 	return ""
 }

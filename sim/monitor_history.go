@@ -79,7 +79,8 @@ func (cm *clusterMonitor) noteApplied(h *host, e *core.Entry, time uint64) {
 		return
 	}
 	if p == nil {
-		cm.failAt(Safety, h.index, PropertyRequested, fmt.Sprintf("entry %v, %s, was applied, but no client asked for it", e.EntryID, cm.describe(e.Data, nil)))
+		cm.failAt(Safety, h.index, PropertyRequested, fmt.Sprintf(
+			"entry %v, %s, was applied, but no client asked for it", e.EntryID, cm.describe(e.Data, nil)))
 		return
 	}
 	cm.checkLogTime(h, e, p.logTimeBound)
@@ -107,7 +108,8 @@ func (cm *clusterMonitor) checkHistory() {
 	r, err := judge.Points(&cm.history)
 	if err == nil && r.Verdict == linearizability.Ok && cm.scenario.Small {
 		var whole linearizability.Result
-		if whole, err = judge.Whole(&cm.history, cmp.Or(cm.options.searchSteps, linearizability.WholeStepsMax)); whole.Verdict == linearizability.Illegal {
+		if whole, err = judge.Whole(&cm.history,
+			cmp.Or(cm.options.searchSteps, linearizability.WholeStepsMax)); whole.Verdict == linearizability.Illegal {
 			r = whole
 		}
 		cm.result.SearchCut = err == nil && whole.Verdict == linearizability.Unknown

@@ -182,7 +182,8 @@ func (mon *replicaMonitor) passSaved(t *replica.Task) {
 	mon.saveErr = nil
 	mon.replica.Applied(t)
 	if !errors.Is(mon.saveErr, err) && mon.replica.Halted() == nil {
-		mon.fail(check.PropertyTrueEvents, "a snapshot was saved with the error %v, but it reported to its host: %v", err, mon.saveErr)
+		mon.fail(check.PropertyTrueEvents, "a snapshot was saved with the error %v, but it reported to its host: %v",
+			err, mon.saveErr)
 	}
 }
 
@@ -282,7 +283,8 @@ func (mon *replicaMonitor) Event(e core.Event) {
 	case e.Kind == core.EventDiskStalled:
 		mon.cluster.noteStalledDisk(mon.host)
 	case e.Kind == core.EventEntriesMissing && !mon.w.hosts[e.Replica-1].torn:
-		mon.fail(check.PropertyTrueEvents, "replica %d reports that replica %d is missing entries, but its disk has lost nothing",
+		mon.fail(check.PropertyTrueEvents,
+			"replica %d reports that replica %d is missing entries, but its disk has lost nothing",
 			mon.id, e.Replica)
 	}
 }
@@ -323,11 +325,13 @@ func (mon *replicaMonitor) halted(e *replica.HaltError) { mon.w.checker.OnError(
 func (mon *replicaMonitor) idle(s core.SoftState) {
 	switch r := mon.replica; {
 	case r.Leader() != s.Leader:
-		mon.fail(check.PropertyTrueEvents, "it says that replica %d leads, but follows replica %d", r.Leader(), s.Leader)
+		mon.fail(check.PropertyTrueEvents, "it says that replica %d leads, but follows replica %d",
+			r.Leader(), s.Leader)
 	case len(mon.members.Voters) == 0 && len(r.Core().Configuration().Voters) > 0:
 		mon.fail(check.PropertyTrueEvents, "it has learnt who the members are, and its host knows of none")
 	case mon.announced != s.Configuration:
-		mon.fail(check.PropertyTrueEvents, "it last reported the members of configuration %v to its host, but not those of %v",
+		mon.fail(check.PropertyTrueEvents,
+			"it last reported the members of configuration %v to its host, but not those of %v",
 			mon.announced, s.Configuration)
 	}
 	before, now := mon.role, role{s.Role, s.Term, s.Leader}

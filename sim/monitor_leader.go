@@ -66,7 +66,8 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 	*o = steadyLeader{}
 	if !asked {
 		cm.failAt(Liveness, h.index, PropertyLeaderKept,
-			fmt.Sprintf("the leader stopped leading %d.%03d s after the faults ended, although all replicas followed it and nothing was wrong",
+			fmt.Sprintf(
+				"the leader stopped leading %d.%03d s after the faults ended, although all replicas followed it and nothing was wrong",
 				(cm.now-cm.recovery.HealedAt)/1e9, (cm.now-cm.recovery.HealedAt)/1e6%1e3))
 	}
 }
@@ -74,6 +75,7 @@ func (cm *clusterMonitor) noteStoppedLeading(h *host, successor core.ReplicaID) 
 // noteStalledDisk records that h has reported its disk as stalled.
 func (cm *clusterMonitor) noteStalledDisk(h *host) {
 	if o := &cm.steady; o.settled && h.index == o.leader {
-		cm.failAt(Liveness, h.index, PropertyLeaderKept, "the leader took its slow disk for a stalled one, and transfers leadership")
+		cm.failAt(Liveness, h.index, PropertyLeaderKept,
+			"the leader took its slow disk for a stalled one, and transfers leadership")
 	}
 }

@@ -33,7 +33,8 @@ func (mon *replicaMonitor) usage() usage {
 	c := mon.replica.Core()
 	var s core.Status
 	c.ReadStatus(&s)
-	return usage{c.Settings().Limits, c.UnappliedBytes(), max(mon.reads.out-mon.reads.queried, s.ReadsWaiting), s.Last.Index}
+	return usage{c.Settings().Limits, c.UnappliedBytes(), max(mon.reads.out-mon.reads.queried, s.ReadsWaiting),
+		s.Last.Index}
 }
 
 // checkProposed fails the run if a command was refused within the limits, or accepted beyond them.
@@ -43,8 +44,10 @@ func (mon *replicaMonitor) checkProposed(before *usage, command []byte) {
 	// The backlog may exceed the limit by one command; otherwise no leader would ever accept a large one.
 	full := before.unapplied > 0 && before.unapplied+e.Bytes() > l.UnappliedBytes
 	switch got := mon.refusal.reason; {
-	case got == core.RefusedTooLarge && !large, got == core.RefusedUnappliedFull && !full, got == core.RefusedNone && (large || full):
-		mon.fail(PropertyRoom, "a command of %d bytes was answered: %v; %d bytes were waiting, and its limits are %+v", len(command), got, before.unapplied, *l)
+	case got == core.RefusedTooLarge && !large, got == core.RefusedUnappliedFull && !full, got == core.RefusedNone &&
+		(large || full):
+		mon.fail(PropertyRoom, "a command of %d bytes was answered: %v; %d bytes were waiting, and its limits are %+v",
+			len(command), got, before.unapplied, *l)
 	}
 }
 
@@ -60,7 +63,8 @@ func (mon *replicaMonitor) checkRead(before *usage, query []byte) {
 		}
 	}
 	if l := &before.limits; before.reads == 0 || before.reads < int(l.Reads) && bytes <= l.UnappliedBytes {
-		mon.fail(PropertyRoom, "a query of %d bytes was refused as one too many, but only %d others were waiting, of %d bytes; its limits are %+v",
+		mon.fail(PropertyRoom,
+			"a query of %d bytes was refused as one too many, but only %d others were waiting, of %d bytes; its limits are %+v",
 			len(query), before.reads, bytes-uint64(len(query)), before.limits)
 	}
 }

@@ -49,7 +49,8 @@ func (cm *clusterMonitor) checkLogTime(h *host, e *core.Entry, allowed uint64) {
 		now += tick // the replica was elected in this very event, which has not been counted yet
 	}
 	if early := int64(e.Time*tick) - int64(now); l.known && early > l.least+int64(tick) {
-		cm.failAt(Safety, h.index, PropertyLogTime, fmt.Sprintf("entry %v has log time %d, which is %d ticks more than any clock has gone since an earlier entry was proposed",
+		cm.failAt(Safety, h.index, PropertyLogTime, fmt.Sprintf(
+			"entry %v has log time %d, which is %d ticks more than any clock has gone since an earlier entry was proposed",
 			e.EntryID, e.Time, (early-l.least)/int64(tick)))
 	}
 	if behind := int64(e.Time*tick) - int64(allowed); allowed != 0 && (!l.known || behind < l.least) {

@@ -23,9 +23,12 @@ func (mon *replicaMonitor) react(m *core.Message) {
 	case err != nil:
 		mon.w.checker.OnError(mon.index, err)
 	case waiting > 0 && r.Status().ReadsWaiting >= waiting:
-		mon.fail(PropertyPromises, "it has got %v for its latest request, and all its %d reads still wait for the leader", m, waiting)
+		mon.fail(PropertyPromises,
+			"it has got %v for its latest request, and all its %d reads still wait for the leader", m, waiting)
 	case unapplied > 0 && r.UnappliedBytes() > unapplied:
-		mon.fail(PropertyRoom, "its state machine is busy, and after %v it holds %d bytes that are not applied; want at most %d", m, r.UnappliedBytes(), unapplied)
+		mon.fail(PropertyRoom,
+			"its state machine is busy, and after %v it holds %d bytes that are not applied; want at most %d",
+			m, r.UnappliedBytes(), unapplied)
 	case m.Kind == core.KindAppendEntriesResponse && m.AppendEntriesResponse.Reject:
 		mon.checkProbes(m)
 	}
@@ -59,7 +62,8 @@ func (mon *replicaMonitor) checkProbes(m *core.Message) {
 	r := mon.replica.Core()
 	s := r.Status()
 	r.Peers(func(p *progress.Progress) {
-		if p.ID == m.From && s.Term == m.Term && p.Boot == m.Boot && p.State == progress.Probe && !p.ProbeSent && !p.Lost && p.Next >= s.First {
+		if p.ID == m.From && s.Term == m.Term && p.Boot == m.Boot && p.State == progress.Probe && !p.ProbeSent &&
+			!p.Lost && p.Next >= s.First {
 			mon.fail(PropertyPromises, "it has got %v from replica %d, and sends no probe", m, m.From)
 		}
 	})

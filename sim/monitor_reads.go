@@ -109,8 +109,11 @@ func (r *readWaits) check(h *host) {
 	switch {
 	case h.replica.Halted() != nil:
 	case r.stuck && now-r.since >= 2*told && r.out-r.queried > s.ReadsWaiting:
-		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf("a read has waited for the state machine for %d ticks, and the election timeout is %d", now-r.since, told))
+		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf(
+			"a read has waited for the state machine for %d ticks, and the election timeout is %d", now-r.since, told))
 	case s.Role == core.RoleFollower && s.ReadsWaiting > 0 && now-r.asked >= 2*max(told, agreed):
-		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf("a read has waited for the leader for %d ticks, and the election timeout is %d", now-r.asked, max(told, agreed)))
+		h.w.failAt(Safety, h.index, PropertyReadsRefused, fmt.Sprintf(
+			"a read has waited for the leader for %d ticks, and the election timeout is %d",
+			now-r.asked, max(told, agreed)))
 	}
 }

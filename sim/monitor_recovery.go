@@ -97,7 +97,8 @@ func (cm *clusterMonitor) quiet() bool {
 // rates: the link's bandwidth, and one append window or snapshot chunk per round trip.
 func (cm *clusterMonitor) pace() *check.Pace {
 	s := cm.scenario
-	p := &check.Pace{ElectionTicks: s.ElectionTicks, TickNanos: s.TickNanos, SlowestTickNanos: s.TickNanos, SyncNanos: s.SlowDisk.SyncNanos}
+	p := &check.Pace{ElectionTicks: s.ElectionTicks, TickNanos: s.TickNanos, SlowestTickNanos: s.TickNanos,
+		SyncNanos: s.SlowDisk.SyncNanos}
 	owed := uint64(0)
 	for i := range cm.hosts {
 		h := &cm.hosts[i]

@@ -22,7 +22,8 @@ import (
 // that does not hold.
 func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 	ask := q.admin.kind
-	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) || mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
+	if a.Kind == replica.AnswerApplied && (ask < plan.OpTransfer || ask == plan.OpBarrier) ||
+		mon.replica.Halted() != nil || a.Reason == core.RefusedHalted {
 		return
 	}
 	raft := mon.replica.Core()
@@ -39,7 +40,8 @@ func (mon *replicaMonitor) checkOutcome(q *request, a *replica.Answer) {
 			wrong = fmt.Sprintf("%q, but %s", a.Reason, wrong)
 		}
 	}
-	switch leads := s.Role == core.RoleLeader && mon.role.role == core.RoleLeader && raft.Status().Term == mon.role.term; {
+	switch leads := s.Role == core.RoleLeader && mon.role.role == core.RoleLeader &&
+		raft.Status().Term == mon.role.term; {
 	case a.Kind == replica.AnswerUnknown && leads && !mon.machine.broken:
 		wrong = "the outcome is unknown, although it has led all the time"
 	case a.Kind == replica.AnswerApplied && ask == plan.OpCampaign && s.Role == core.RoleFollower:
@@ -72,7 +74,8 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedNoLeader:
 		return says(st.Leader != 0, "it knows one")
 	case core.RefusedDiskStalled:
-		return says(st.Commit == st.Last.Index || mon.writes.reported == mon.writes.submitted, "nothing waits for its disk")
+		return says(st.Commit == st.Last.Index ||
+			mon.writes.reported == mon.writes.submitted, "nothing waits for its disk")
 	case core.RefusedTermNotOpen:
 		term, _, _ := raft.Position(st.Commit)
 		return says(term == st.Term, "it has committed an entry of its term")
@@ -81,7 +84,8 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedNotVoter:
 		c := raft.Configuration()
 		// The replica may be installing a snapshot, or may still remember a slow write.
-		return says(c.Votes(mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost && st.Missing == (core.EntryID{}) &&
+		return says(c.Votes(mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost &&
+			st.Missing == (core.EntryID{}) &&
 			mon.writes.reported == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
 	}
 	return mon.unfoundedChange(&q.admin.change, reason)
@@ -92,17 +96,21 @@ func (q *request) mayGet(reason core.RefusalReason) bool {
 	var may []core.RefusalReason
 	switch ask := q.admin.kind; {
 	case q.read:
-		may = []core.RefusalReason{core.RefusedNoLeader, core.RefusedNotLeader, core.RefusedReadsFull, core.RefusedLeadershipLost, core.RefusedTimeout, core.RefusedTooLarge}
+		may = []core.RefusalReason{core.RefusedNoLeader, core.RefusedNotLeader, core.RefusedReadsFull,
+			core.RefusedLeadershipLost, core.RefusedTimeout, core.RefusedTooLarge}
 	case ask == plan.OpNone:
-		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedTooLarge, core.RefusedUnappliedFull, core.RefusedDiskStalled}
+		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedTooLarge,
+			core.RefusedUnappliedFull, core.RefusedDiskStalled}
 	case ask == plan.OpTransfer:
-		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedNoTarget, core.RefusedLeadershipLost, core.RefusedTransferAborted}
+		may = []core.RefusalReason{core.RefusedNotLeader, core.RefusedTransferring, core.RefusedNoTarget,
+			core.RefusedLeadershipLost, core.RefusedTransferAborted}
 	case ask == plan.OpCampaign:
 		may = []core.RefusalReason{core.RefusedNotVoter, core.RefusedLeaderHeard}
 	case ask == plan.OpResign:
 		may = []core.RefusalReason{core.RefusedTransferring}
 	default:
-		return reason == core.RefusedNotLeader || reason == core.RefusedTransferring || reason >= core.RefusedTermNotOpen && reason != core.RefusedDiskStalled
+		return reason == core.RefusedNotLeader || reason == core.RefusedTransferring ||
+			reason >= core.RefusedTermNotOpen && reason != core.RefusedDiskStalled
 	}
 	return slices.Contains(may, reason)
 }
@@ -141,7 +149,8 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		holds = some(func(op core.Operation) bool { return adds(op) && op.ID > c.HighestID()+confchange.IDLeapMax })
 	case core.RefusedNoMember:
 		holds = some(func(op core.Operation) bool {
-			return !adds(op) && !c.Has(op.ID) || op.Kind == confchange.Promote && !learns(&c, op.ID) || op.Kind == confchange.Demote && !c.Votes(op.ID) && !c.Promotes(op.ID)
+			return !adds(op) && !c.Has(op.ID) || op.Kind == confchange.Promote && !learns(&c, op.ID) ||
+				op.Kind == confchange.Demote && !c.Votes(op.ID) && !c.Promotes(op.ID)
 		})
 	case core.RefusedTwice:
 		seen := map[core.ReplicaID]bool{}
@@ -160,7 +169,8 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 	if holds {
 		return ""
 	}
-	return fmt.Sprintf("%s does not say so, with %s in effect (committed: %t)", show.Change(change), c.EntryID, c.Index <= st.Commit)
+	return fmt.Sprintf("%s does not say so, with %s in effect (committed: %t)",
+		show.Change(change), c.EntryID, c.Index <= st.Commit)
 }
 
 func learns(c *core.Configuration, id core.ReplicaID) bool { return c.Has(id) && !c.Votes(id) }
@@ -173,7 +183,8 @@ func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) 
 	switch done := a.Kind == replica.AnswerApplied; {
 	case q.kind == plan.OpTransfer && done && (a.Leader == 0 || q.target != 0 && a.Leader != q.target):
 		mon.fail(PropertyTransferAnswered,
-			"a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)", q.target, a.Leader)
+			"a transfer to replica %d (0: any) was answered as done, but the leader is replica %d (0: none)",
+			q.target, a.Leader)
 	case q.kind == plan.OpTransfer && done:
 		mon.w.checker.OnTransferred(mon.index, a.Leader, q.term)
 	case q.kind == plan.OpTransfer && a.Kind == replica.AnswerUnknown:

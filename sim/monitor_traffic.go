@@ -33,7 +33,8 @@ type linkTraffic struct {
 // begin resets the counts and starts counting.
 func (s *traffic) begin(w *world, leader *host) {
 	w.workNanos = 0
-	*s = traffic{w: w, on: true, term: leader.role.term, hosts: len(w.hosts), links: make([]linkTraffic, len(w.hosts)*len(w.hosts))}
+	*s = traffic{w: w, on: true, term: leader.role.term, hosts: len(w.hosts),
+		links: make([]linkTraffic, len(w.hosts)*len(w.hosts))}
 }
 
 func (s *traffic) link(from, to int) *linkTraffic { return &s.links[from*s.hosts+to] }
@@ -85,7 +86,8 @@ func (s *traffic) checkTimely(h *host, q *request) {
 		ways += 2 // the leader's own entry for an expiring key may be in flight
 	}
 	if took := s.w.now - q.since; took > ways*s.wayNanos+works*s.w.workNanos+s.w.scenario.BatchNanos {
-		s.w.failAt(Liveness, h.index, PropertyPromises, fmt.Sprintf("without faults, %s took %d ns, although no message took more than %d ns, and no disk or state machine more than %d ns",
+		s.w.failAt(Liveness, h.index, PropertyPromises, fmt.Sprintf(
+			"without faults, %s took %d ns, although no message took more than %d ns, and no disk or state machine more than %d ns",
 			what, took, s.wayNanos, s.w.workNanos))
 	}
 }

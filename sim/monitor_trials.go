@@ -23,7 +23,8 @@ type trials struct {
 const diskTrialsMax = 2
 
 func (t *trials) begin(w *world) {
-	if t.word = w.source.ChooseRange(w.stream("trial", 0, 0), 0, 1<<16-1); w.options.ChecksOff || w.options.ClientsOnly {
+	if t.word = w.source.ChooseRange(w.stream("trial", 0, 0), 0, 1<<16-1); w.options.ChecksOff ||
+		w.options.ClientsOnly {
 		t.word = 0
 	}
 }

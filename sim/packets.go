@@ -60,7 +60,8 @@ func (h *host) Send(m *core.Message) {
 	w := h.w
 	to := int(m.To) - 1
 	if uint(to) >= uint(len(w.hosts)) {
-		w.failAt(Safety, h.index, PropertyAddressee, fmt.Sprintf("the replica sent a message to replica %d, but there are only %d replicas", m.To, len(w.hosts)))
+		w.failAt(Safety, h.index, PropertyAddressee, fmt.Sprintf(
+			"the replica sent a message to replica %d, but there are only %d replicas", m.To, len(w.hosts)))
 		return
 	}
 	if m.Kind == core.KindTimeoutNow {
@@ -71,7 +72,8 @@ func (h *host) Send(m *core.Message) {
 	}
 	if !h.canReach(to) {
 		if w.sink != nil {
-			w.traceLost(h.index, fmt.Sprintf("%v to r%d, which cannot be reached where this host looks for it", m.Kind, m.To))
+			w.traceLost(h.index, fmt.Sprintf("%v to r%d, which cannot be reached where this host looks for it",
+				m.Kind, m.To))
 		}
 		return
 	}
@@ -138,11 +140,13 @@ func (h *host) receive(slot uint32, at uint64) {
 	err := w.decoder.Decode(p.bytes, &w.message)
 	switch {
 	case p.damaged && err == nil:
-		w.failAt(Safety, h.index, PropertyCorruption, fmt.Sprintf("a damaged message from replica %d was not detected", p.from+1))
+		w.failAt(Safety, h.index, PropertyCorruption, fmt.Sprintf("a damaged message from replica %d was not detected",
+			p.from+1))
 	case p.damaged:
 		w.emit(TraceDamaged, h.index, uint64(p.from)+1, uint64(len(p.bytes)), 0, 0)
 	case err != nil:
-		w.failAt(Safety, h.index, PropertyCodec, fmt.Sprintf("a message from replica %d cannot be decoded: %v", p.from+1, err))
+		w.failAt(Safety, h.index, PropertyCodec, fmt.Sprintf("a message from replica %d cannot be decoded: %v",
+			p.from+1, err))
 	default:
 		m := &w.message
 		sum := p.bytes[len(p.bytes)-4:]

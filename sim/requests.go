@@ -171,7 +171,8 @@ func (h *host) receiveAdmin(slot uint32) {
 	was := h.replica.Core().SoftState()
 	q.out, q.since, q.admin.led, q.admin.term = true, w.now, was.Role == core.RoleLeader, was.Term
 	tag := w.requests.tag(slot)
-	w.emitWith(TraceAsk, h.index, uint64(q.admin.kind), tag, uint64(q.admin.target), uint64(len(q.admin.change.Operations)),
+	w.emitWith(TraceAsk, h.index, uint64(q.admin.kind), tag, uint64(q.admin.target),
+		uint64(len(q.admin.change.Operations)),
 		func() string { return show.Change(&q.admin.change) })
 	h.monitor.passAdmin(tag, q)
 }

@@ -66,7 +66,7 @@ const (
 	Linearizability         // the clients' history is not linearizable
 	Liveness                // the healed cluster did not recover, or did not do something in time
 	Panic                   // the code under test, or the simulator, panicked
-	Unknown                 // the linearizability check gave up; this cannot happen if every operation has a log position
+	Unknown                 // the linearizability check gave up, which needs operations without a log position
 	Misuse                  // the options or the workload are invalid; this says nothing about the cluster
 )
 
@@ -208,7 +208,8 @@ func (w *world) build() {
 		*s = Draw(w.source, focus)
 	}
 	if s.Decisions != nil {
-		tape, _ := plan.Tape(len(s.Decisions), func(i int) plan.Decision { return plan.Decision(s.Decisions[i]) }) // Check has validated it
+		// Check has validated the decisions.
+		tape, _ := plan.Tape(len(s.Decisions), func(i int) plan.Decision { return plan.Decision(s.Decisions[i]) })
 		w.source, s.Decisions = choice.Replay(tape), nil
 	}
 	if o.MaxNanos != 0 {
@@ -222,7 +223,8 @@ func (w *world) build() {
 	if o.Workload != nil {
 		w.workload, w.inspector = o.Workload(), opaqueWorkload{}
 	} else {
-		store := kvload.New(&s.Traffic, kvload.Run{Source: w.source, History: &w.history, Marks: &w.result.Marks, Engine: o.Engine})
+		store := kvload.New(&s.Traffic, kvload.Run{Source: w.source, History: &w.history, Marks: &w.result.Marks,
+			Engine: o.Engine})
 		w.workload, w.inspector = store, store
 	}
 	if w.checkWorkload(); w.failure != nil {
@@ -250,7 +252,8 @@ func (w *world) newNetwork() {
 	for from := range w.hosts {
 		for to := range w.hosts {
 			if from != to {
-				l.Base = w.source.ChooseRange(w.stream("link/base", from, to), s.Links.BaseNanosMin, s.Links.BaseNanosMax)
+				l.Base = w.source.ChooseRange(w.stream("link/base", from, to), s.Links.BaseNanosMin,
+					s.Links.BaseNanosMax)
 				w.network.SetLink(netsim.End(from), netsim.End(to), l)
 			}
 		}

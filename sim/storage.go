@@ -105,7 +105,8 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 	if t.log != nil && slices.ContainsFunc(found.Repairs, simdisk.Rebuilt) {
 		again, err := t.log.OnCopy().Open()
 		if err != nil || slices.ContainsFunc(again.Repairs, simdisk.Rebuilt) {
-			return found, t.fail("a start has rebuilt a sector%s, and on the same files the next one%s; error: %v", simdisk.RepairsText(found.Repairs), simdisk.RepairsText(again.Repairs), err)
+			return found, t.fail("a start has rebuilt a sector%s, and on the same files the next one%s; error: %v",
+				simdisk.RepairsText(found.Repairs), simdisk.RepairsText(again.Repairs), err)
 		}
 	}
 	want, err := t.memory.Open()
@@ -119,7 +120,8 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 	case found.Boot != want.Boot:
 		return found, t.fail("the storage opens with boot %d, want %d", found.Boot, want.Boot)
 	case !simdisk.SameState(&found.State, &want.State):
-		return found, t.fail("the storage opens with %s%s; want what was written and not lost: %s", simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&want.State))
+		return found, t.fail("the storage opens with %s%s; want what was written and not lost: %s",
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&want.State))
 	}
 	if t.log != nil {
 		t.ioBudget.Begin(t.log, t.own.(*wal.Log), &found.State)
@@ -135,7 +137,8 @@ func (t *shadowedStorage) survived(found *replica.Opened) (lost bool, err error)
 	if !ok {
 		all, _ := simdisk.AfterPowerLoss(t.memory, logs, hards)
 		none, _ := simdisk.AfterPowerLoss(t.memory, 0, 0)
-		return false, t.fail("after the end of the process the storage opens with %s%s; want at least %s, and at most, with the last %d log writes and %d hard states, %s",
+		return false, t.fail(
+			"after the end of the process the storage opens with %s%s; want at least %s, and at most, with the last %d log writes and %d hard states, %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&none), logs, hards, simdisk.StateText(&all))
 	}
 	t.memory.PowerLoss(keepLogs, keepHard)
@@ -266,7 +269,8 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 	}
 	failed := wr.SnapshotFailed
 	if failed && !t.lowSpace {
-		t.h.w.failAt(Safety, t.h.index, PropertyWholeSnapshot, fmt.Sprintf("the last chunk of snapshot %v has come, and the digest is another", wr.Chunk.Snapshot.EntryID))
+		t.h.w.failAt(Safety, t.h.index, PropertyWholeSnapshot, fmt.Sprintf(
+			"the last chunk of snapshot %v has come, and the digest is another", wr.Chunk.Snapshot.EntryID))
 		return nil
 	}
 	wr.SnapshotFailed = false
@@ -280,7 +284,8 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 		return err
 	}
 	if err == nil && w == wr && wr.SnapshotFailed != failed {
-		err = fmt.Errorf("the storage sets SnapshotFailed to %v for the snapshot received, want %v", failed, wr.SnapshotFailed)
+		err = fmt.Errorf("the storage sets SnapshotFailed to %v for the snapshot received, want %v",
+			failed, wr.SnapshotFailed)
 	}
 	wr.SnapshotFailed = failed
 	if err != nil {
@@ -337,7 +342,8 @@ func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error 
 	case err == nil && s.Size == same.Size && s.Checksum == same.Checksum:
 		return nil
 	case err == nil:
-		return t.fail("the storage saves a snapshot of %v as %d bytes with checksum %#x, want %d bytes with checksum %#x (replica.Sum)",
+		return t.fail(
+			"the storage saves a snapshot of %v as %d bytes with checksum %#x, want %d bytes with checksum %#x (replica.Sum)",
 			s.EntryID, s.Size, s.Checksum, same.Size, same.Checksum)
 	case from.failed, t.log != nil && errors.Is(err, vfs.ErrFull):
 		return err

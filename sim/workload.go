@@ -77,9 +77,11 @@ func (c *client) checkOperation(o *Operation) {
 		what = fmt.Sprintf("sets Once, but %T does not implement sim.Sessions: without it the simulator cannot tell "+
 			"a command that was carried out twice from a repeat that had no effect", w.workload)
 	case !o.Read && uint64(len(o.Bytes)) > w.scenario.Limits.EntryBytes:
-		what = fmt.Sprintf("has %d bytes; an entry has at most %d (limits.entry_bytes)", len(o.Bytes), w.scenario.Limits.EntryBytes)
+		what = fmt.Sprintf("has %d bytes; an entry has at most %d (limits.entry_bytes)",
+			len(o.Bytes), w.scenario.Limits.EntryBytes)
 	default:
 		return
 	}
-	w.misuse(PropertyOperation, fmt.Sprintf("operation %d of client c%d (%T) %s", w.history.Len(), c.index, c.caller, what))
+	w.misuse(PropertyOperation, fmt.Sprintf("operation %d of client c%d (%T) %s", w.history.Len(), c.index, c.caller,
+		what))
 }

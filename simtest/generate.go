@@ -108,7 +108,8 @@ func (p *programmer) key() []byte {
 }
 
 func (p *programmer) value() []byte {
-	return []byte(rapid.SampledFrom([]string{"1", "", "x", "-7", "9223372036854775807", "long enough to be told apart"}).Draw(p.t, "value"))
+	return []byte(rapid.SampledFrom([]string{"1", "", "x", "-7", "9223372036854775807",
+		"long enough to be told apart"}).Draw(p.t, "value"))
 }
 
 func (p *programmer) delta() int64 {
@@ -169,7 +170,8 @@ func (p *programmer) condition() kv.Condition {
 }
 
 func (p *programmer) write() kv.TxnWrite {
-	w := kv.TxnWrite{Key: p.key(), Op: rapid.SampledFrom([]kv.Op{kv.OpPut, kv.OpDelete, kv.OpAppend, kv.OpIncrement}).Draw(p.t, "write")}
+	w := kv.TxnWrite{Key: p.key(), Op: rapid.SampledFrom([]kv.Op{kv.OpPut, kv.OpDelete, kv.OpAppend,
+		kv.OpIncrement}).Draw(p.t, "write")}
 	switch w.Op {
 	case kv.OpPut, kv.OpAppend:
 		w.Value = p.value()

@@ -47,7 +47,8 @@ func readRegression(name string) (*regression, error) {
 	case k.Tape != nil && k.Scenario.Replicas == 0:
 		return nil, errors.New("a tape needs the scenario that it was recorded with")
 	case k.Workload+k.Disk+k.Host != "":
-		return nil, errors.New("it needs a workload, disks or hosts of yours: give its scenario.json to Seeds, by ScenarioFile")
+		return nil, errors.New(
+			"it needs a workload, disks or hosts of yours: give its scenario.json to Seeds, by ScenarioFile")
 	}
 	for _, name := range k.Marks {
 		if _, ok := check.MarkNamed(name); !ok {
@@ -114,7 +115,8 @@ func Regressions(t *testing.T, dir string) {
 				t.Errorf("the run that once broke this fails again: %s\n%s", k.Broke, failureText(out))
 			}
 			if gone := k.missing(&r.Marks); len(gone) > 0 {
-				t.Errorf("it no longer reaches %s, so it no longer tests %q: find another run that does, or delete it", strings.Join(gone, ", "), k.Broke)
+				t.Errorf("it no longer reaches %s, so it no longer tests %q: find another run that does, or delete it",
+					strings.Join(gone, ", "), k.Broke)
 			}
 		})
 	}

@@ -60,7 +60,8 @@ func (c *Config) options() *sim.Options {
 // check returns an error if the Config is invalid for any seed.
 func (c *Config) check() error {
 	if c.FailuresMax < 0 {
-		return fmt.Errorf("simtest: stop after %d failures: must be at least 1, or 0 for the default of %d", c.FailuresMax, campaign.FailuresMax)
+		return fmt.Errorf("simtest: stop after %d failures: must be at least 1, or 0 for the default of %d",
+			c.FailuresMax, campaign.FailuresMax)
 	}
 	if err := c.options().Check(); err != nil {
 		return fmt.Errorf("simtest: %w", err)
@@ -163,7 +164,9 @@ func (c *Config) seeds(getenv func(string) string, short bool) (seedRange, error
 	case r.n == 0:
 		return r, fmt.Errorf("%s 0: no seed would be run, and the test would pass", what)
 	case r.n > seedsMax:
-		return r, fmt.Errorf("%s %d: a test runs at most %d seeds; for more, use simrun hunt, or campaign.Run for your own state machine", what, r.n, seedsMax)
+		return r, fmt.Errorf(
+			"%s %d: a test runs at most %d seeds; for more, use simrun hunt, or campaign.Run for your own state machine",
+			what, r.n, seedsMax)
 	case r.first > math.MaxUint64-(r.n-1):
 		return r, fmt.Errorf("%d seeds from %d on go beyond the largest seed", r.n, r.first)
 	}

@@ -37,7 +37,8 @@ func smaller(t *testing.T, out *campaign.Outcome, run *sim.Options) string {
 	told := campaign.OutcomeOf(small, "")
 	told.Command = out.Command // simrun lacks this workload, so name the command of the original run
 	campaign.Tell(told, o.Again(small))
-	text := fmt.Sprintf("the same with %s, of %d:\n  %s\n", shrink.SizeText(small), failed.Tape.Faults(), strings.Join(told.Story, "\n  "))
+	text := fmt.Sprintf("the same with %s, of %d:\n  %s\n", shrink.SizeText(small), failed.Tape.Faults(),
+		strings.Join(told.Story, "\n  "))
 	if ctx.Err() != nil {
 		text += "  that took half of the time that the test had left; with a longer -timeout it may get smaller\n"
 	}

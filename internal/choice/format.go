@@ -88,7 +88,8 @@ func (t *Tape) appendBody(b []byte) ([]byte, error) {
 		}
 	}
 	if len(streams) > streamsMax || len(t.entries) > decisionsMax {
-		return nil, fmt.Errorf("choice: tape with %d streams and %d decisions is too large", len(streams), len(t.entries))
+		return nil, fmt.Errorf("choice: tape with %d streams and %d decisions is too large",
+			len(streams), len(t.entries))
 	}
 
 	complete := byte(0)

@@ -65,9 +65,11 @@ func TapeOf(decisions []Decision) (*Tape, error) {
 		}
 		switch {
 		case d.Value < 0 || d.Value >= d.Alternatives || d.Alternatives > AlternativesMax:
-			return nil, fmt.Errorf("%v: value %d of %d, want one of at most %d alternatives, counted from 0", d.Stream, d.Value, d.Alternatives, AlternativesMax)
+			return nil, fmt.Errorf("%v: value %d of %d, want one of at most %d alternatives, counted from 0",
+				d.Stream, d.Value, d.Alternatives, AlternativesMax)
 		case d.Occurrence < next[n] || d.Occurrence >= 1<<32:
-			return nil, fmt.Errorf("%v: occurrence %d, want %d or more, and less than 2^32", d.Stream, d.Occurrence, next[n])
+			return nil, fmt.Errorf("%v: occurrence %d, want %d or more, and less than 2^32",
+				d.Stream, d.Occurrence, next[n])
 		}
 		next[n] = d.Occurrence + 1
 		t.entries = append(t.entries, entry{n, uint32(d.Occurrence), uint16(d.Alternatives), uint8(d.Value)})

@@ -13,14 +13,17 @@ import (
 func (c *Checker) observeApplied(i int, st *core.Status) *violation {
 	r := &c.replicas[i]
 	if st.Applied < r.st.Applied {
-		return c.violation(i, PropertyMonotonicity, "its applied index went back from %d to %d", r.st.Applied, st.Applied)
+		return c.violation(i, PropertyMonotonicity, "its applied index went back from %d to %d",
+			r.st.Applied, st.Applied)
 	}
 	if st.Applied > c.top() {
-		return c.violation(i, PropertyStateMachineSafety, "it says that it has applied up to %d, but only entries up to %d are committed", st.Applied, c.top())
+		return c.violation(i, PropertyStateMachineSafety,
+			"it says that it has applied up to %d, but only entries up to %d are committed", st.Applied, c.top())
 	}
 	for j := r.applied + 1; j <= st.Applied; j++ {
 		if c.committed[j].kind == core.EntryCommand {
-			return c.violation(i, PropertyStateMachineSafety, "it says that it has applied up to %d, but its state machine has not applied entry %d",
+			return c.violation(i, PropertyStateMachineSafety,
+				"it says that it has applied up to %d, but its state machine has not applied entry %d",
 				st.Applied, j)
 		}
 	}
@@ -38,19 +41,23 @@ func (c *Checker) checkApply(i int, index core.Index, time uint64, e *core.Entry
 	}
 	switch {
 	case index > c.top():
-		return c.violation(i, PropertyStateMachineSafety, "it applies entry %d, but only entries up to %d are committed", index, c.top())
+		return c.violation(i, PropertyStateMachineSafety,
+			"it applies entry %d, but only entries up to %d are committed", index, c.top())
 	case index <= r.applied:
-		return c.violation(i, PropertyStateMachineSafety, "it applies entry %d after entry %d, which is twice or out of order", index, r.applied)
+		return c.violation(i, PropertyStateMachineSafety,
+			"it applies entry %d after entry %d, which is twice or out of order", index, r.applied)
 	}
 	for j := r.applied + 1; j < index; j++ {
 		if c.committed[j].kind == core.EntryCommand {
-			return c.violation(i, PropertyStateMachineSafety, "it applies entry %d, but has not applied entry %d", index, j)
+			return c.violation(i, PropertyStateMachineSafety, "it applies entry %d, but has not applied entry %d",
+				index, j)
 		}
 	}
 	k := &c.committed[index]
 	given := core.Entry{EntryID: core.EntryID{Term: k.term, Index: index}, Kind: k.kind, Time: time, Data: e.Data}
 	if got := given.Chain(c.committed[index-1].digest); k.kind != core.EntryCommand || got != k.digest {
-		return c.violation(i, PropertyStateMachineSafety, "it applies the command %.64q at index %d and log time %d, which gives digest %#x, but the entry committed there has digest %#x",
+		return c.violation(i, PropertyStateMachineSafety,
+			"it applies the command %.64q at index %d and log time %d, which gives digest %#x, but the entry committed there has digest %#x",
 			e.Data, index, time, got, k.digest)
 	}
 	answer := digest.Bytes(0, reply)
@@ -82,8 +89,10 @@ func (c *Checker) keepReply(reply []byte) uint32 {
 // although their state digests were equal.
 func (c *Checker) differs(i int, e *core.Entry, reply []byte, answer, state uint64) *violation {
 	if again := c.view.State(i); again != state {
-		return c.violation(i, PropertySameState, "Digest returned %#x and then %#x for one state, after entry %d: it depends on something besides the state, "+
-			"such as the iteration order of a map, so this run may end differently when it is repeated", state, again, e.Index)
+		return c.violation(i, PropertySameState,
+			"Digest returned %#x and then %#x for one state, after entry %d: it depends on something besides the state, "+
+				"such as the iteration order of a map, so this run may end differently when it is repeated",
+			state, again, e.Index)
 	}
 	k := &c.committed[e.Index]
 	said := c.replies[k.said+1:][:c.replies[k.said]]
@@ -94,8 +103,9 @@ func (c *Checker) differs(i int, e *core.Entry, reply []byte, answer, state uint
 	if k.reply != answer {
 		answered = fmt.Sprintf("the reply %.64q, and elsewhere %q", reply, said)
 	}
-	return c.violation(i, PropertySameState, "entry %d, the command %.64q, was applied to states with the same digest everywhere. Here the result was %s, with %s. "+
-		"So Apply depends on something that Digest does not cover, or on something outside the state: the order of a map, a clock, a random number",
+	return c.violation(i, PropertySameState,
+		"entry %d, the command %.64q, was applied to states with the same digest everywhere. Here the result was %s, with %s. "+
+			"So Apply depends on something that Digest does not cover, or on something outside the state: the order of a map, a clock, a random number",
 		e.Index, e.Data, effect, answered)
 }
 
@@ -112,7 +122,8 @@ func (c *Checker) firstApplied(i int, index core.Index, command []byte) *violati
 	}
 	c.findOrigin(index)
 	if counts && revision != before {
-		return c.violation(i, PropertyRepeatsIgnored, "entry %d is a repeat (of entry %d; zero: not found) and must change nothing, but the revision went from %d to %d",
+		return c.violation(i, PropertyRepeatsIgnored,
+			"entry %d is a repeat (of entry %d; zero: not found) and must change nothing, but the revision went from %d to %d",
 			index, k.origin, before, revision)
 	}
 	return nil
@@ -144,7 +155,8 @@ func (c *Checker) checkInstall(i int, s core.Snapshot) *violation {
 	}
 	r := &c.replicas[i]
 	if s.Index < r.applied {
-		return c.violation(i, PropertyMonotonicity, "it restores a snapshot up to %v, but has already applied up to %d", s.EntryID, r.applied)
+		return c.violation(i, PropertyMonotonicity, "it restores a snapshot up to %v, but has already applied up to %d",
+			s.EntryID, r.applied)
 	}
 	if v := c.checkState(i, s.EntryID, "restores a snapshot up to"); v != nil {
 		return v
@@ -164,7 +176,8 @@ func (c *Checker) checkKept(i int, applied core.EntryID) *violation {
 		return nil
 	}
 	if k := &c.committed[applied.Index]; k.term != applied.Term {
-		return c.violation(i, PropertyStateMachineSafety, "it resumes from %v, but the entry committed there is of term %d", applied, k.term)
+		return c.violation(i, PropertyStateMachineSafety,
+			"it resumes from %v, but the entry committed there is of term %d", applied, k.term)
 	}
 	return c.checkState(i, applied, "resumes from")
 }
@@ -184,8 +197,9 @@ func (c *Checker) checkState(i int, at core.EntryID, verb string) *violation {
 			return c.violation(i, PropertySameState, "it %s %v, but no replica has applied entry %d", verb, at, j)
 		}
 		if k.state != state {
-			return c.violation(i, PropertySameState, "it %s %v, and the digest of its state is then %#x; on replicas that applied the entries it was %#x after the last command up to there, entry %d. "+
-				"So the snapshot lacks a part of the state, or holds later changes, or Restore does not read all of it back",
+			return c.violation(i, PropertySameState,
+				"it %s %v, and the digest of its state is then %#x; on replicas that applied the entries it was %#x after the last command up to there, entry %d. "+
+					"So the snapshot lacks a part of the state, or holds later changes, or Restore does not read all of it back",
 				verb, at, state, k.state, j)
 		}
 		r.state = state
@@ -206,18 +220,22 @@ func (c *Checker) checkAnswer(i int, a *replica.Answer, request []byte, asked Pe
 		return nil
 	case a.Read:
 		if a.Index < asked.committed {
-			return c.violation(i, PropertyReadsCurrent, "it answers a read from its state as of entry %d, but entry %d was already committed when the read was asked",
+			return c.violation(i, PropertyReadsCurrent,
+				"it answers a read from its state as of entry %d, but entry %d was already committed when the read was asked",
 				a.Index, asked.committed)
 		}
 		if v := c.checkReadConfirmed(i, &asked); v != nil {
 			return v
 		}
 	case a.Index > c.top() || !c.committed[a.Index].applied || c.committed[a.Index].kind != core.EntryCommand:
-		return c.violation(i, PropertyAnswers, "it acknowledges a command as applied at index %d, where no command was applied", a.Index)
+		return c.violation(i, PropertyAnswers,
+			"it acknowledges a command as applied at index %d, where no command was applied", a.Index)
 	default:
 		k := &c.committed[a.Index]
-		if command, reply := digest.Bytes(0, request), digest.Bytes(0, a.Reply); k.command != command || k.reply != reply {
-			return c.violation(i, PropertyAnswers, "it answers that the command %.64q (digest %#x) was applied at index %d, with reply %.64q (digest %#x), but the command there has digest %#x and its reply %#x",
+		if command, reply := digest.Bytes(0, request), digest.Bytes(0, a.Reply); k.command != command ||
+			k.reply != reply {
+			return c.violation(i, PropertyAnswers,
+				"it answers that the command %.64q (digest %#x) was applied at index %d, with reply %.64q (digest %#x), but the command there has digest %#x and its reply %#x",
 				request, command, a.Index, a.Reply, reply, k.command, k.reply)
 		}
 	}
@@ -229,7 +247,8 @@ func (c *Checker) checkAnswer(i int, a *replica.Answer, request []byte, asked Pe
 // the bit set reach have applied all of it and have the same state.
 func (c *Checker) checkAtEnd(reach uint64) *violation {
 	if c.acknowledged > c.top() {
-		return c.violation(-1, PropertyAcknowledgedStays, "index %d was acknowledged to a client, but only entries up to %d are committed", c.acknowledged, c.top())
+		return c.violation(-1, PropertyAcknowledgedStays,
+			"index %d was acknowledged to a client, but only entries up to %d are committed", c.acknowledged, c.top())
 	}
 	if v := c.checkDurableCommit(-1, c.top()); v != nil {
 		return v
@@ -242,7 +261,9 @@ func (c *Checker) checkAtEnd(reach uint64) *violation {
 			continue
 		}
 		if r.st.Applied < c.acknowledged {
-			return c.violation(i, PropertyAcknowledgedStays, "index %d was acknowledged to a client, but at the end it has applied only up to %d", c.acknowledged, r.st.Applied)
+			return c.violation(i, PropertyAcknowledgedStays,
+				"index %d was acknowledged to a client, but at the end it has applied only up to %d",
+				c.acknowledged, r.st.Applied)
 		}
 		if v := c.checkReleased(i, true); v != nil {
 			return v
@@ -255,8 +276,10 @@ func (c *Checker) checkAtEnd(reach uint64) *violation {
 			continue
 		}
 		f := &c.replicas[first]
-		if r.st.Last != f.st.Last || r.st.LastDigest != f.st.LastDigest || r.st.Applied != f.st.Applied || r.state != f.state {
-			return c.violation(i, PropertyConverged, "at the end its log ends in %v with digest %#x, it has applied up to %d, and its state is %#x; the log of replica %d ends in %v with digest %#x, it has applied up to %d, and its state is %#x",
+		if r.st.Last != f.st.Last || r.st.LastDigest != f.st.LastDigest || r.st.Applied != f.st.Applied ||
+			r.state != f.state {
+			return c.violation(i, PropertyConverged,
+				"at the end its log ends in %v with digest %#x, it has applied up to %d, and its state is %#x; the log of replica %d ends in %v with digest %#x, it has applied up to %d, and its state is %#x",
 				r.st.Last, r.st.LastDigest, r.st.Applied, r.state,
 				f.id, f.st.Last, f.st.LastDigest, f.st.Applied, f.state)
 		}

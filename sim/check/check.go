@@ -430,18 +430,23 @@ func (c *Checker) checkRestart(i int) *violation {
 	case st.ID != r.id:
 		return c.violation(i, PropertyTrueMessages, "it starts as replica %d", st.ID)
 	case st.Term < r.sentTerm:
-		return c.violation(i, PropertyDurableSent, "it starts in term %d, but has sent messages of term %d", st.Term, r.sentTerm)
+		return c.violation(i, PropertyDurableSent, "it starts in term %d, but has sent messages of term %d",
+			st.Term, r.sentTerm)
 	case st.Term > c.termMax+1:
-		return c.violation(i, PropertyMonotonicity, "it starts in term %d, but no replica has been in a term higher than %d", st.Term, c.termMax)
+		return c.violation(i, PropertyMonotonicity,
+			"it starts in term %d, but no replica has been in a term higher than %d", st.Term, c.termMax)
 	case voted != 0 && st.Vote != voted:
-		return c.violation(i, PropertyOneVote, "it starts in term %d with a vote for %d (zero: none), but has voted for replica %d in that term",
+		return c.violation(i, PropertyOneVote,
+			"it starts in term %d with a vote for %d (zero: none), but has voted for replica %d in that term",
 			st.Term, st.Vote, voted)
 	case st.Role != core.RoleFollower:
 		return c.violation(i, PropertyElectionSafety, "it starts as %v, not as follower", st.Role)
 	case st.Commit > c.top():
-		return c.violation(i, PropertyLeadersCommit, "it starts with commit index %d, but only entries up to %d are committed", st.Commit, c.top())
+		return c.violation(i, PropertyLeadersCommit,
+			"it starts with commit index %d, but only entries up to %d are committed", st.Commit, c.top())
 	case !known || base > st.Commit || chain != c.committed[base].digest:
-		return c.violation(i, PropertyStateMachineSafety, "it starts with a log that begins after index %d, digest %#x (known: %t), and commit index %d; this does not fit what was committed",
+		return c.violation(i, PropertyStateMachineSafety,
+			"it starts with a log that begins after index %d, digest %#x (known: %t), and commit index %d; this does not fit what was committed",
 			base, chain, known, st.Commit)
 	}
 	// It may have gone down in the same event in which it entered that term.
@@ -503,7 +508,8 @@ func (c *Checker) checkError(i int, err error) *violation {
 	switch {
 	case err == nil:
 	case errors.Is(err, core.ErrBadMessage):
-		return c.violation(i, PropertyValidAccepted, "it rejected as invalid a message that another replica sent and that arrived undamaged: %v", err)
+		return c.violation(i, PropertyValidAccepted,
+			"it rejected as invalid a message that another replica sent and that arrived undamaged: %v", err)
 	default:
 		return c.violation(i, PropertyNoHalt, "%v", err)
 	}

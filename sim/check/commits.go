@@ -13,7 +13,8 @@ func (c *Checker) observeCommit(i int, st *core.Status, kept core.Index) *violat
 		return c.violation(i, PropertyMonotonicity, "its commit index went back from %d to %d", r.st.Commit, st.Commit)
 	}
 	if st.Commit > st.Last.Index {
-		return c.violation(i, PropertyInvariants, "its commit index is %d, but its log ends at %d", st.Commit, st.Last.Index)
+		return c.violation(i, PropertyInvariants, "its commit index is %d, but its log ends at %d",
+			st.Commit, st.Last.Index)
 	}
 	if st.Commit > c.top() {
 		var term core.Term
@@ -23,7 +24,8 @@ func (c *Checker) observeCommit(i int, st *core.Status, kept core.Index) *violat
 		case r.st.Role == core.RoleLeader:
 			term = r.st.Term // it has stepped down in the meantime
 		default:
-			return c.violation(i, PropertyLeadersCommit, "its commit index is %d, but no leader has committed beyond %d",
+			return c.violation(i, PropertyLeadersCommit,
+				"its commit index is %d, but no leader has committed beyond %d",
 				st.Commit, c.top())
 		}
 		if v := c.commit(i, st, term); v != nil {
@@ -44,7 +46,8 @@ func (c *Checker) checkStateMachineSafety(i int, st *core.Status) *violation {
 	if want := &c.committed[st.Commit]; c.replicas[i].digests[st.Commit] != want.digest {
 		id := core.EntryID{Index: st.Commit}
 		id.Term, _, _ = c.replicas[i].core.Position(st.Commit)
-		return c.violation(i, PropertyStateMachineSafety, "it considers %v committed, with digest %#x, but the entry committed there is %v, with digest %#x",
+		return c.violation(i, PropertyStateMachineSafety,
+			"it considers %v committed, with digest %#x, but the entry committed there is %v, with digest %#x",
 			id, c.replicas[i].digests[st.Commit], core.EntryID{Term: want.term, Index: st.Commit}, want.digest)
 	}
 	return nil
@@ -66,12 +69,14 @@ func (c *Checker) commit(i int, st *core.Status, term core.Term) *violation {
 		}
 		c.committed = append(c.committed, committedEntry{term: t, digest: e.digest, seen: term, kind: e.kind})
 		if e.kind == core.EntryConfiguration {
-			c.committedConfigurations = append(c.committedConfigurations, c.configurations.find(core.EntryID{Term: t, Index: j}))
+			c.committedConfigurations = append(c.committedConfigurations,
+				c.configurations.find(core.EntryID{Term: t, Index: j}))
 		}
 	}
 	// A leader commits by an entry of its own term (dissertation §3.6.2).
 	if t := c.committed[st.Commit].term; t != term {
-		return c.violation(i, PropertyLeadersCommit, "it leads term %d, but has committed up to %d, an entry of term %d; a leader commits only up to an entry of its own term",
+		return c.violation(i, PropertyLeadersCommit,
+			"it leads term %d, but has committed up to %d, an entry of term %d; a leader commits only up to an entry of its own term",
 			term, st.Commit, t)
 	}
 	if v := c.decide(i, st.Commit); v != nil {
@@ -115,11 +120,13 @@ func (c *Checker) checkLeaderHas(i int, st *core.Status, j core.Index) *violatio
 	case j < st.First-1:
 		// Compacted: its snapshot was checked to cover only committed entries.
 	case j > st.Last.Index:
-		return c.violation(i, PropertyLeaderCompleteness, "it leads term %d with a log that ends in %v, but %v was committed in term %d",
+		return c.violation(i, PropertyLeaderCompleteness,
+			"it leads term %d with a log that ends in %v, but %v was committed in term %d",
 			st.Term, st.Last, core.EntryID{Term: want.term, Index: j}, want.seen)
 	case c.replicas[i].digests[j] != want.digest:
 		term, _, _ := c.replicas[i].core.Position(j)
-		return c.violation(i, PropertyLeaderCompleteness, "it leads term %d with %v in its log, digest %#x, but %v was committed there in term %d, digest %#x",
+		return c.violation(i, PropertyLeaderCompleteness,
+			"it leads term %d with %v in its log, digest %#x, but %v was committed there in term %d, digest %#x",
 			st.Term, core.EntryID{Term: term, Index: j}, c.replicas[i].digests[j],
 			core.EntryID{Term: want.term, Index: j}, want.seen, want.digest)
 	}
@@ -163,7 +170,8 @@ func (c *Checker) checkDurableCommit(i int, j core.Index) *violation {
 func (c *Checker) durableOnQuorum(j core.Index) bool {
 	return quorum(&c.configurations[c.decided].conf, func(id core.ReplicaID) bool {
 		k := c.position(id)
-		return c.holdsDurably(k, j, c.committed[j].digest) || k >= 0 && c.guards(k, core.EntryID{Term: c.committed[j].term, Index: j})
+		return c.holdsDurably(k, j, c.committed[j].digest) ||
+			k >= 0 && c.guards(k, core.EntryID{Term: c.committed[j].term, Index: j})
 	})
 }
 

@@ -111,7 +111,8 @@ func (c *Checker) readConfiguration(i int, st *core.Status, id core.EntryID) *vi
 // configuration, and commit without each other.
 func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurationRecord) *violation {
 	if leader := c.terms.at(next.id.Term).leader; leader != uint8(i+1) {
-		return c.violation(i, PropertyOneStep, "the configuration %v appeared first in its log, but it was not the leader of that term", next.id)
+		return c.violation(i, PropertyOneStep,
+			"the configuration %v appeared first in its log, but it was not the leader of that term", next.id)
 	}
 	if why := notOneStep(&before.conf, &next.conf); why != "" {
 		return c.violation(i, PropertyOneStep, "configuration %v is not an allowed step from %v: %s: %s, then %s",
@@ -125,11 +126,13 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 	}
 	opened := min(st.Commit, next.id.Index-1)
 	if term, _, ok := c.replicas[i].core.Position(opened); ok && term != next.id.Term {
-		return c.violation(i, PropertyOneStep, "it appended the configuration %v before it had committed an entry of its own term: it has committed up to %d, which is of term %d",
+		return c.violation(i, PropertyOneStep,
+			"it appended the configuration %v before it had committed an entry of its own term: it has committed up to %d, which is of term %d",
 			next.id, opened, term)
 	}
 	if before.id.Index > st.Commit {
-		return c.violation(i, PropertyOneStep, "it appended the configuration %v after %v, which is not committed: its commit index is %d",
+		return c.violation(i, PropertyOneStep,
+			"it appended the configuration %v after %v, which is not committed: its commit index is %d",
 			next.id, before.id, st.Commit)
 	}
 	// In its first catch-up round a learner has received at least the log as of when its promotion was planned. One
@@ -139,8 +142,11 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 		if k < 0 || k == i || c.replicas[k].core == nil {
 			continue
 		}
-		if d := c.replicas[k].disk.Durable(); d.Last.Index < c.plannedAt(i, id) && d.HardState.Missing == (core.EntryID{}) {
-			return c.violation(i, PropertyOneStep, "it makes replica %d a voter, whose log ends at %d on its disk; that was planned at %d", id, d.Last.Index, c.plannedAt(i, id))
+		if d := c.replicas[k].disk.Durable(); d.Last.Index < c.plannedAt(i, id) &&
+			d.HardState.Missing == (core.EntryID{}) {
+			return c.violation(i, PropertyOneStep,
+				"it makes replica %d a voter, whose log ends at %d on its disk; that was planned at %d",
+				id, d.Last.Index, c.plannedAt(i, id))
 		}
 	}
 	return nil
@@ -173,7 +179,8 @@ func notOneStep(from, to *core.Configuration) string {
 		return "it leaves a joint configuration, but not for its incoming half"
 	case to.IsJoint() && !slices.Equal(to.Outgoing, from.Voters):
 		return "its outgoing half is not the previous set of voters"
-	case !from.IsJoint() && !to.IsJoint() && len(without(from.Voters, to.Voters))+len(without(to.Voters, from.Voters)) > 1:
+	case !from.IsJoint() && !to.IsJoint() && len(without(from.Voters, to.Voters))+len(without(to.Voters,
+		from.Voters)) > 1:
 		return "more than one voter is added or removed without a joint configuration"
 	}
 	for _, id := range without(to.Voters, from.Voters) {
@@ -187,8 +194,10 @@ func notOneStep(from, to *core.Configuration) string {
 // checkIDsNeverReused: the ID of a removed replica is never used again, so a new member
 // never inherits the data or the votes of an old one.
 func (c *Checker) checkIDsNeverReused(i int, before, next *configurationRecord) *violation {
-	if again := next.members &^ before.members & before.ever; again != 0 || next.conf.HighestID() < before.conf.HighestID() {
-		return c.violation(i, PropertyIDsNeverReused, "configuration entry %v has %s, highest ID %d; the previous one has %s, highest ID %d; removed replicas that are back, as bits by position: %#b",
+	if again := next.members &^ before.members & before.ever; again != 0 ||
+		next.conf.HighestID() < before.conf.HighestID() {
+		return c.violation(i, PropertyIDsNeverReused,
+			"configuration entry %v has %s, highest ID %d; the previous one has %s, highest ID %d; removed replicas that are back, as bits by position: %#b",
 			next.id, members(&next.conf), next.conf.HighestID(), members(&before.conf), before.conf.HighestID(), again)
 	}
 	return nil
@@ -199,7 +208,8 @@ func (c *Checker) checkIDsNeverReused(i int, before, next *configurationRecord) 
 // restarted or installed before (dissertation §4.1).
 func (c *Checker) checkConfiguration(i int) *violation {
 	if got, want := c.replicas[i].core.Configuration(), c.configuration(i); !sameConfiguration(&got, want) {
-		return c.violation(i, PropertyConfiguration, "it uses %s, but the last one in its log is %s", members(&got), members(want))
+		return c.violation(i, PropertyConfiguration, "it uses %s, but the last one in its log is %s",
+			members(&got), members(want))
 	}
 	return nil
 }
@@ -212,7 +222,8 @@ func (c *Checker) checkPeers(i int) *violation {
 	c.peersOf, c.nonMember = i, 0
 	r.core.Peers(c.peerLook)
 	if c.nonMember != 0 {
-		return c.violation(i, PropertyMembersOnly, "it replicates to replica %d, which has not been a member at any time since this leader was elected in term %d: %s",
+		return c.violation(i, PropertyMembersOnly,
+			"it replicates to replica %d, which has not been a member at any time since this leader was elected in term %d: %s",
 			c.nonMember, r.st.Term, members(c.configuration(i)))
 	}
 	return nil
@@ -233,7 +244,9 @@ func (c *Checker) checkFarewells(i int) *violation {
 		}
 	})
 	if gone != 0 {
-		return c.violation(i, PropertyMembersOnly, "it still replicates to replica %d, which was removed, and has been silent for more than two election timeouts", gone)
+		return c.violation(i, PropertyMembersOnly,
+			"it still replicates to replica %d, which was removed, and has been silent for more than two election timeouts",
+			gone)
 	}
 	return nil
 }
@@ -254,7 +267,8 @@ func (c *Checker) checkMember(i int, m *core.Message) *violation {
 	if k := c.position(m.To); k >= 0 && c.replicas[i].following>>k&1 != 0 {
 		return nil
 	}
-	return c.violation(i, PropertyMembersOnly, "it sends %s to replica %d, which has not been a member at any time since this leader was elected in term %d: %s",
+	return c.violation(i, PropertyMembersOnly,
+		"it sends %s to replica %d, which has not been a member at any time since this leader was elected in term %d: %s",
 		m.Kind, m.To, m.Term, members(c.configuration(i)))
 }
 
@@ -277,7 +291,8 @@ func (c *Checker) checkMembers(i int, conf *core.Configuration) *violation {
 		return nil
 	}
 	if got := c.replicas[i].core.Configuration(); !sameConfiguration(&got, conf) {
-		return c.violation(i, PropertyConfiguration, "it reports %s to its host, but uses %s", members(conf), members(&got))
+		return c.violation(i, PropertyConfiguration, "it tells its host of %s, but uses %s",
+			members(conf), members(&got))
 	}
 	return nil
 }
@@ -295,7 +310,9 @@ func (c *Checker) checkOperatorAnswer(i int, a *replica.Answer) *violation {
 		}
 	}
 	if a.Index > c.top() || c.committed[a.Index].kind != core.EntryConfiguration {
-		return c.violation(i, PropertyAnswers, "it answers that a membership change was committed at index %d, where no configuration is committed", a.Index)
+		return c.violation(i, PropertyAnswers,
+			"it answers that a membership change was committed at index %d, where no configuration is committed",
+			a.Index)
 	}
 	return nil
 }

@@ -134,7 +134,8 @@ func (l *coverage) event(c *Checker, i int, e core.Event) {
 		s.stalled = true
 	case core.EventTransfer:
 		conf := c.configuration(i)
-		l.markIf(!s.stalled && conf.Votes(r.id) && conf.Member(e.Replica).Priority > conf.Member(r.id).Priority, MarkPriorityTransfer)
+		l.markIf(!s.stalled && conf.Votes(r.id) &&
+			conf.Member(e.Replica).Priority > conf.Member(r.id).Priority, MarkPriorityTransfer)
 	}
 }
 
@@ -200,7 +201,8 @@ func (l *coverage) receiveFrom(c *Checker, i int, m *core.Message) {
 func (l *coverage) observed(c *Checker, i int, st *core.Status) {
 	s := &l.replicas[i]
 	if s.want != 0 {
-		l.markIf(st.Term == s.wantTerm && st.Role == core.RoleFollower && st.Last.Index < s.want, MarkFollowerOverloaded)
+		l.markIf(st.Term == s.wantTerm && st.Role == core.RoleFollower &&
+			st.Last.Index < s.want, MarkFollowerOverloaded)
 		s.want = 0
 	}
 	if s.fresh {

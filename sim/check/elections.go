@@ -15,16 +15,19 @@ func (c *Checker) observeTerm(i int, st *core.Status) *violation {
 	case st.Term < old.Term:
 		return c.violation(i, PropertyMonotonicity, "its term went back from %d to %d", old.Term, st.Term)
 	case st.Term > c.termMax+1:
-		return c.violation(i, PropertyMonotonicity, "its term jumped from %d to %d, but no replica has been in a term higher than %d",
+		return c.violation(i, PropertyMonotonicity,
+			"its term jumped from %d to %d, but no replica has been in a term higher than %d",
 			old.Term, st.Term, c.termMax)
 	case st.Term == old.Term && old.Vote != 0 && st.Vote != old.Vote:
 		now := "it has no vote"
 		if st.Vote != 0 {
 			now = fmt.Sprintf("its vote is for replica %d", st.Vote)
 		}
-		return c.violation(i, PropertyOneVote, "it had voted for replica %d in term %d, and now %s", old.Vote, st.Term, now)
+		return c.violation(i, PropertyOneVote, "it had voted for replica %d in term %d, and now %s",
+			old.Vote, st.Term, now)
 	case st.Term == old.Term && old.Role == core.RoleLeader && st.Role == core.RoleCandidate:
-		return c.violation(i, PropertyElectionSafety, "it led term %d, but is now a candidate in the same term", st.Term)
+		return c.violation(i, PropertyElectionSafety, "it led term %d, but is now a candidate in the same term",
+			st.Term)
 	}
 	c.termMax = max(c.termMax, st.Term)
 	if st.Vote != 0 && st.Vote != st.ID && (st.Vote != old.Vote || st.Term != old.Term) {
@@ -58,7 +61,9 @@ func (c *Checker) checkPatience(i int) *violation {
 	if quiet >= uint64(least) || r.stickiness.free || r.reports.asked || len(c.configuration(i).Voters) == 1 {
 		return nil
 	}
-	return c.violation(i, PropertyStickiness, "it campaigns, but %d ticks ago it received a message from a leader; want an election timeout of at least %d", quiet, least)
+	return c.violation(i, PropertyStickiness,
+		"it campaigns, but %d ticks ago it received a message from a leader; want an election timeout of at least %d",
+		quiet, least)
 }
 
 // checkElectionSafety: at most one leader can be elected in a given term, ever
@@ -79,7 +84,8 @@ func (c *Checker) checkElectionSafety(i int, term core.Term, last core.Index) *v
 // checkFollowed: the replica that a follower considers the leader of a term did lead it.
 func (c *Checker) checkFollowed(i int, term core.Term, leader core.ReplicaID) *violation {
 	if p := c.terms.at(term); p.leader == 0 || c.replicas[p.leader-1].id != leader {
-		return c.violation(i, PropertyElectionSafety, "it follows replica %d as the leader of term %d, but the leader of that term was %s",
+		return c.violation(i, PropertyElectionSafety,
+			"it follows replica %d as the leader of term %d, but the leader of that term was %s",
 			leader, term, c.leaderName(p))
 	}
 	return nil
@@ -87,7 +93,7 @@ func (c *Checker) checkFollowed(i int, term core.Term, leader core.ReplicaID) *v
 
 func (c *Checker) leaderName(p termRecord) string {
 	if p.leader == 0 {
-		return "no replica"
+		return "nobody"
 	}
 	return fmt.Sprintf("replica %d", c.replicas[p.leader-1].id)
 }
@@ -140,11 +146,13 @@ func (c *Checker) checkRequestVote(i int, m *core.Message) *violation {
 			return v
 		}
 		if !c.entries.exists(v.Last) {
-			return c.violation(i, PropertyTrueMessages, "it asks for votes with a log that ends in %v, but no such entry ever existed", v.Last)
+			return c.violation(i, PropertyTrueMessages,
+				"it asks for votes with a log that ends in %v, but no such entry ever existed", v.Last)
 		}
 	}
 	if v.Transfer && c.terms.at(v.For-1).asked>>i&1 == 0 {
-		return c.violation(i, PropertyTrueMessages, "it asks for votes in term %d as the target of a transfer, but the leader of term %d (%s) has not asked it to take over",
+		return c.violation(i, PropertyTrueMessages,
+			"it asks for votes in term %d as the target of a transfer, but the leader of term %d (%s) has not asked it to take over",
 			v.For, v.For-1, c.leaderName(c.terms.at(v.For-1)))
 	}
 	if !v.Pre {
@@ -206,7 +214,8 @@ func (c *Checker) checkVoteResponse(i int, m *core.Message) *violation {
 func (c *Checker) checkVote(i int, term core.Term, to core.ReplicaID) *violation {
 	r := &c.replicas[i]
 	if d := r.disk.Durable().HardState; d.Term < term || d.Term == term && d.Vote != to {
-		return c.violation(i, PropertyDurableSent, "it votes for replica %d in term %d, but its disk has term %d, vote %d",
+		return c.violation(i, PropertyDurableSent,
+			"it votes for replica %d in term %d, but its disk has term %d, vote %d",
 			to, term, d.Term, d.Vote)
 	}
 	for core.Term(len(r.votes)) <= term {
@@ -214,7 +223,8 @@ func (c *Checker) checkVote(i int, term core.Term, to core.ReplicaID) *violation
 	}
 	p := uint8(c.position(to) + 1)
 	if given := r.votes[term]; given != 0 && given != p {
-		return c.violation(i, PropertyOneVote, "it votes for replica %d in term %d, but has already voted for replica %d in that term",
+		return c.violation(i, PropertyOneVote,
+			"it votes for replica %d in term %d, but has already voted for replica %d in that term",
 			to, term, c.replicas[given-1].id)
 	}
 	r.votes[term] = p
@@ -225,7 +235,8 @@ func (c *Checker) checkVote(i int, term core.Term, to core.ReplicaID) *violation
 // term. A pre-vote request is not enough (dissertation §9.6).
 func (c *Checker) checkAsked(i int, st *core.Status) *violation {
 	if k := c.position(st.Vote); k < 0 || c.replicas[i].stickiness.votes[k].asked < st.Term {
-		return c.violation(i, PropertyStickiness, "it votes for replica %d in term %d, but was not asked for that vote", st.Vote, st.Term)
+		return c.violation(i, PropertyStickiness, "it votes for replica %d in term %d, but was not asked for that vote",
+			st.Vote, st.Term)
 	}
 	return nil
 }
@@ -243,12 +254,15 @@ func (c *Checker) checkStickiness(i int, m *core.Message) *violation {
 	}
 	switch {
 	case p.asked < v.For:
-		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but was not asked for it", m.To, v.For, v.Pre)
+		return c.violation(i, PropertyStickiness,
+			"it gives replica %d its vote for term %d (pre-vote: %t), but was not asked for it", m.To, v.For, v.Pre)
 	case p.free < v.For:
-		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but when it was asked, it led, or had received a leader's message or started less than %d ticks before",
+		return c.violation(i, PropertyStickiness,
+			"it gives replica %d its vote for term %d (pre-vote: %t), but when it was asked, it led, or had received a leader's message or started less than %d ticks before",
 			m.To, v.For, v.Pre, least)
 	case p.worthy < v.For:
-		return c.violation(i, PropertyStickiness, "it gives replica %d its vote for term %d (pre-vote: %t), but its own log, which ends in %v, was more up to date when it was asked",
+		return c.violation(i, PropertyStickiness,
+			"it gives replica %d its vote for term %d (pre-vote: %t), but its own log, which ends in %v, was more up to date when it was asked",
 			m.To, v.For, v.Pre, c.replicas[i].st.Last)
 	}
 	return nil
@@ -263,10 +277,14 @@ func (c *Checker) checkRefusal(i int, m *core.Message) *violation {
 		// It has been notified that its disk is lost, and does not vote.
 	case r.core.Status().Missing != (core.EntryID{}):
 		// It may have acknowledged entries that the candidate lacks, and that it has lost itself.
-	case !v.Pre && m.Term == v.For && v.For < core.Term(len(r.votes)) && r.votes[v.For] != 0 && int(r.votes[v.For])-1 == c.position(m.To):
-		return c.violation(i, PropertyTrueMessages, "it rejects the request of replica %d for its vote in term %d, but has already given it that vote", m.To, v.For)
+	case !v.Pre && m.Term == v.For && v.For < core.Term(len(r.votes)) && r.votes[v.For] != 0 &&
+		int(r.votes[v.For])-1 == c.position(m.To):
+		return c.violation(i, PropertyTrueMessages,
+			"it rejects the request of replica %d for its vote in term %d, but has already given it that vote",
+			m.To, v.For)
 	case r.mustVote == expectedReply{to: m.To, term: v.For, pre: v.Pre}:
-		return c.violation(i, PropertyTrueMessages, "it rejects the request of replica %d for its vote in term %d (pre-vote: %t) without cause: it does not lead, has received no leader's message for two election timeouts (or the leader transfers to that replica), can still give that vote, and its log, which ends in %v, is no more up to date",
+		return c.violation(i, PropertyTrueMessages,
+			"it rejects the request of replica %d for its vote in term %d (pre-vote: %t) without cause: it does not lead, has received no leader's message for two election timeouts (or the leader transfers to that replica), can still give that vote, and its log, which ends in %v, is no more up to date",
 			m.To, v.For, v.Pre, r.st.Last)
 	}
 	return nil
@@ -285,7 +303,8 @@ func (c *Checker) checkElected(i int, st *core.Status) *violation {
 			voted = append(voted, c.replicas[k].id)
 		}
 	}
-	return c.violation(i, PropertyElected, "it leads term %d under %s, but only %v voted for it", st.Term, members(&config.conf), voted)
+	return c.violation(i, PropertyElected, "it leads term %d under %s, but only %v voted for it",
+		st.Term, members(&config.conf), voted)
 }
 
 // electedBy returns the configuration that was in effect at replica i when it was elected
@@ -337,7 +356,8 @@ func (c *Checker) checkCampaigns(i int, st *core.Status) *violation {
 	if c.mayCampaign(i, st.Commit) {
 		return nil
 	}
-	return c.violation(i, PropertyVotersLead, "it is a %v in term %d, but has no vote in %s, nor in an earlier configuration that may still come back into effect (its commit index is %d)",
+	return c.violation(i, PropertyVotersLead,
+		"it is a %v in term %d, but has no vote in %s, nor in an earlier configuration that may still come back into effect (its commit index is %d)",
 		st.Role, st.Term, members(c.configuration(i)), st.Commit)
 }
 
@@ -349,7 +369,9 @@ func (c *Checker) checkNewerTerm(i int) *violation {
 	newer := r.newer
 	r.newer = 0
 	if r.st.Term < newer || newer != 0 && r.st.Role != core.RoleFollower {
-		return c.violation(i, PropertyNewerTerms, "it is a %v in term %d after a message of term %d; it should have become a follower in that term", r.st.Role, r.st.Term, newer)
+		return c.violation(i, PropertyNewerTerms,
+			"it is a %v in term %d after a message of term %d; it should have become a follower in that term",
+			r.st.Role, r.st.Term, newer)
 	}
 	return nil
 }
@@ -360,7 +382,9 @@ func (c *Checker) checkStaleLeaderInformed(i int) *violation {
 	r := &c.replicas[i]
 	if o := r.mustAnswer; o.to != 0 {
 		r.mustAnswer = expectedReply{}
-		return c.violation(i, PropertyStaleLeadersInformed, "it has received a message from replica %d, which leads term %d, but has not answered with the newer term %d", o.to, o.term, r.st.Term)
+		return c.violation(i, PropertyStaleLeadersInformed,
+			"it has received a message from replica %d, which leads term %d, but has not answered with the newer term %d",
+			o.to, o.term, r.st.Term)
 	}
 	return nil
 }

@@ -154,7 +154,8 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 			wrong = "it has reported that before, or is missing none"
 		}
 		t.waits = true
-	case (e.Kind == core.EventDiskLost || e.Kind == core.EventEntriesMissing) && int(c.terms.at(r.st.Term).leader) == i+1:
+	case (e.Kind == core.EventDiskLost || e.Kind == core.EventEntriesMissing) &&
+		int(c.terms.at(r.st.Term).leader) == i+1:
 		wrong = c.notePeerReport(i, e)
 	default:
 		wrong = "that has not happened since it last reported it"
@@ -177,13 +178,15 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 func (c *Checker) handsBack(i int, e core.Event, now, least uint64) string {
 	t, conf := &c.replicas[i].reports, c.configuration(i)
 	id := c.replicas[i].id
-	if e.Kind != core.EventTransfer || t.stalled || !conf.Votes(id) || conf.Member(e.Replica).Priority <= conf.Member(id).Priority {
+	if e.Kind != core.EventTransfer || t.stalled || !conf.Votes(id) ||
+		conf.Member(e.Replica).Priority <= conf.Member(id).Priority {
 		return ""
 	}
 	last, soon := t.preferredAt, t.preferred == e.Replica && now-t.preferredAt < 16*least
 	t.preferred, t.preferredAt = e.Replica, now
 	if soon {
-		return fmt.Sprintf("which has a higher priority, %d ticks after it has last done so; want at least %d", now-last, 16*least)
+		return fmt.Sprintf("which has a higher priority, %d ticks after it has last done so; want at least %d",
+			now-last, 16*least)
 	}
 	return ""
 }
@@ -240,7 +243,8 @@ func (c *Checker) checkPeersReported(i int) *violation {
 		}
 	})
 	if untold != 0 {
-		return c.violation(i, PropertyTrueEvents, "it knows that the disk of replica %d has lost something, but has not reported it", untold)
+		return c.violation(i, PropertyTrueEvents,
+			"it knows that the disk of replica %d has lost something, but has not reported it", untold)
 	}
 	return nil
 }
@@ -250,7 +254,8 @@ func (c *Checker) checkReported(i int) *violation {
 	r := &c.replicas[i]
 	t := &r.reports
 	if len(t.expected) > 0 {
-		return c.violation(i, PropertyTrueEvents, "it has not reported %q about replica %d", t.expected[0].Kind, t.expected[0].Replica)
+		return c.violation(i, PropertyTrueEvents, "it has not told its host %q about replica %d",
+			t.expected[0].Kind, t.expected[0].Replica)
 	}
 	if t.damaged {
 		t.damaged = false

@@ -98,7 +98,8 @@ func mayLead(replicas []Standing, l Links, c int) bool {
 	var in, out int
 	for v := range replicas {
 		voter := &replicas[v]
-		if !voter.Up || !l.Both(c, v) || !candidate.Last.UpToDate(voter.Last) || !candidate.Last.UpToDate(voter.Missing) {
+		if !voter.Up || !l.Both(c, v) || !candidate.Last.UpToDate(voter.Last) ||
+			!candidate.Last.UpToDate(voter.Missing) {
 			continue
 		}
 		if slices.Contains(conf.Voters, voter.ID) {

@@ -15,7 +15,8 @@ func (c *Checker) observeLog(i int, st *core.Status) (kept core.Index, v *violat
 		return 0, c.violation(i, PropertyInvariants, "its log ends at %d, but begins at %d", last, st.First)
 	}
 	if st.First < old.First {
-		return 0, c.violation(i, PropertyMonotonicity, "its log now begins at %d, but began at %d before", st.First, old.First)
+		return 0, c.violation(i, PropertyMonotonicity, "its log now begins at %d, but began at %d before",
+			st.First, old.First)
 	}
 	for core.Index(len(r.digests)) <= last {
 		r.digests = append(r.digests, 0)
@@ -33,7 +34,8 @@ func (c *Checker) observeLog(i int, st *core.Status) (kept core.Index, v *violat
 	if kept <= base {
 		_, chain, ok := r.core.Position(base)
 		if !ok {
-			return 0, c.violation(i, PropertyInvariants, "its log begins after index %d, but does not know the term and digest there", base)
+			return 0, c.violation(i, PropertyInvariants,
+				"its log begins after index %d, but does not know the term and digest there", base)
 		}
 		if kept < base || r.digests[base] != chain {
 			kept = 0 // nothing in the log is known to be unchanged
@@ -63,7 +65,8 @@ func (c *Checker) checkLeaderAppendOnly(i int, st *core.Status, kept core.Index)
 	r := &c.replicas[i]
 	if st.Role == core.RoleLeader && r.st.Role == core.RoleLeader && st.Term == r.st.Term &&
 		kept < r.st.Last.Index {
-		return c.violation(i, PropertyLeaderAppendOnly, "it leads term %d, but its log, which ended in %v and now ends in %v, is unchanged only up to index %d",
+		return c.violation(i, PropertyLeaderAppendOnly,
+			"it leads term %d, but its log, which ended in %v and now ends in %v, is unchanged only up to index %d",
 			st.Term, r.st.Last, st.Last, kept)
 	}
 	return nil
@@ -83,13 +86,15 @@ func (c *Checker) checkLogMatching(i int, st *core.Status, j core.Index) *violat
 	if known := c.entries.find(id); known == nil {
 		e, _ := r.core.Entry(j)
 		if want := e.Chain(r.digests[j-1]); e.EntryID != id || chain != want {
-			return c.violation(i, PropertyLogMatching, "entry %v has digest %#x, but its content, chained to the previous digest %#x, gives %#x",
+			return c.violation(i, PropertyLogMatching,
+				"entry %v has digest %#x, but its content, chained to the previous digest %#x, gives %#x",
 				id, chain, r.digests[j-1], want)
 		}
 		c.entries.add(id, chain, e.Kind)
 		kind = e.Kind
 	} else if known.digest != chain {
-		return c.violation(i, PropertyLogMatching, "entry %v has digest %#x here and %#x in another log, so the two logs differ at that entry or before it",
+		return c.violation(i, PropertyLogMatching,
+			"entry %v has digest %#x here and %#x in another log, so the two logs differ at that entry or before it",
 			id, chain, known.digest)
 	} else {
 		kind = known.kind
@@ -131,23 +136,27 @@ func (c *Checker) checkAppendEntries(i int, m *core.Message) *violation {
 	prev, chain := a.Prev.Index, a.PrevDigest
 	if prev >= r.st.First-1 && prev <= r.st.Last.Index {
 		if chain != r.digests[prev] {
-			return c.violation(i, PropertyTrueMessages, "it sends an append after %v, digest %#x, but the digest there in its log is %#x",
+			return c.violation(i, PropertyTrueMessages,
+				"it sends an append after %v, digest %#x, but the digest there in its log is %#x",
 				a.Prev, chain, r.digests[prev])
 		}
 	} else if prev > r.st.Last.Index || a.Prev != (core.EntryID{}) && !c.entries.exists(a.Prev) {
-		return c.violation(i, PropertyTrueMessages, "it sends an append after %v, which its log, ending in %v, does not have", a.Prev, r.st.Last)
+		return c.violation(i, PropertyTrueMessages,
+			"it sends an append after %v, which its log, ending in %v, does not have", a.Prev, r.st.Last)
 	}
 	// Entries are chained, so the digest of the last one covers them all.
 	if n > 0 {
 		last := &a.Entries[n-1]
 		if a.Entries[0].Index != prev+1 || last.Index != prev+core.Index(n) || last.Index > r.st.Last.Index ||
 			last.Index >= r.st.First && last.Digest != r.digests[last.Index] {
-			return c.violation(i, PropertyTrueMessages, "it sends entries %v to %v after %v, but its log, which ends in %v, does not have them there",
+			return c.violation(i, PropertyTrueMessages,
+				"it sends entries %v to %v after %v, but its log, which ends in %v, does not have them there",
 				a.Entries[0].EntryID, last.EntryID, a.Prev, r.st.Last)
 		}
 	}
 	if a.Commit > r.st.Commit {
-		return c.violation(i, PropertyTrueMessages, "it sends commit index %d, but its own is %d", a.Commit, r.st.Commit)
+		return c.violation(i, PropertyTrueMessages, "it sends commit index %d, but its own is %d",
+			a.Commit, r.st.Commit)
 	}
 	return nil
 }
@@ -162,7 +171,8 @@ func (c *Checker) checkAppendResponse(i int, m *core.Message) *violation {
 		return c.checkMatch(i, m, a.Match)
 	}
 	if !c.entries.exists(a.Hint) && a.Hint.Index > c.top() {
-		return c.violation(i, PropertyTrueMessages, "it rejects an append with the hint %v, but no such entry ever existed", a.Hint)
+		return c.violation(i, PropertyTrueMessages,
+			"it rejects an append with the hint %v, but no such entry ever existed", a.Hint)
 	}
 	return nil
 }
@@ -183,7 +193,8 @@ func (c *Checker) checkMatch(i int, m *core.Message, match core.Index) *violatio
 		d := r.disk.Durable()
 		if d.Snapshot.Index < match {
 			if r.core.Status().Term == m.Term {
-				return c.violation(i, PropertyDurableSent, "it acknowledges entries up to %d, but its disk has only a log that ends in %v and a snapshot up to %v",
+				return c.violation(i, PropertyDurableSent,
+					"it acknowledges entries up to %d, but its disk has only a log that ends in %v and a snapshot up to %v",
 					match, d.Last, d.Snapshot.EntryID)
 			}
 			return nil
@@ -195,14 +206,16 @@ func (c *Checker) checkMatch(i int, m *core.Message, match core.Index) *violatio
 	}
 	k := int(c.terms.at(m.Term).leader) - 1
 	if k < 0 || c.replicas[k].id != m.To {
-		return c.violation(i, PropertyTrueMessages, "it acknowledges entries to replica %d, which did not lead term %d", m.To, m.Term)
+		return c.violation(i, PropertyTrueMessages, "it acknowledges entries to replica %d, which did not lead term %d",
+			m.To, m.Term)
 	}
 	l := &c.replicas[k]
 	if l.core == nil || l.st.Role != core.RoleLeader || l.st.Term != m.Term {
 		return nil // deposed since: no leader uses this response any more
 	}
 	if match > l.st.Last.Index {
-		return c.violation(i, PropertyTrueMessages, "it acknowledges entries up to %d, but the log of replica %d, which leads term %d, ends in %v",
+		return c.violation(i, PropertyTrueMessages,
+			"it acknowledges entries up to %d, but the log of replica %d, which leads term %d, ends in %v",
 			match, l.id, m.Term, l.st.Last)
 	}
 	want := l.digests[match]
@@ -210,7 +223,8 @@ func (c *Checker) checkMatch(i int, m *core.Message, match core.Index) *violatio
 		want = c.committed[match].digest
 	}
 	if chain != want && r.core.Status().Term == m.Term {
-		return c.violation(i, PropertyTrueMessages, "it acknowledges entries up to %d, where its disk has %v with digest %#x, but the leader of term %d, replica %d, has digest %#x there",
+		return c.violation(i, PropertyTrueMessages,
+			"it acknowledges entries up to %d, where its disk has %v with digest %#x, but the leader of term %d, replica %d, has digest %#x there",
 			match, id, chain, m.Term, l.id, want)
 	}
 	return nil
@@ -224,9 +238,11 @@ func (c *Checker) observeSnapshot(i int, st *core.Status) *violation {
 	case s.Index < r.st.Snapshot.Index:
 		return c.violation(i, PropertyMonotonicity, "its snapshot went back from %v to %v", r.st.Snapshot, s)
 	case s.Index > c.top():
-		return c.violation(i, PropertyStateMachineSafety, "its snapshot ends in %v, but only entries up to %d are committed", s, c.top())
+		return c.violation(i, PropertyStateMachineSafety,
+			"its snapshot ends in %v, but only entries up to %d are committed", s, c.top())
 	case s.Term != c.committed[s.Index].term:
-		return c.violation(i, PropertyStateMachineSafety, "its snapshot ends in %v, but the entry committed there is of term %d",
+		return c.violation(i, PropertyStateMachineSafety,
+			"its snapshot ends in %v, but the entry committed there is of term %d",
 			s, c.committed[s.Index].term)
 	}
 	if d := r.disk.Durable().Snapshot; d.EntryID == s {
@@ -267,10 +283,12 @@ func (c *Checker) checkInstallSnapshot(i int, m *core.Message) *violation {
 // checkSnapshot: a snapshot ends in the entry that was committed at its index.
 func (c *Checker) checkSnapshot(i int, s *core.Snapshot, verb string) *violation {
 	if s.Index > c.top() {
-		return c.violation(i, PropertyStateMachineSafety, "it %s a snapshot up to %v, but only entries up to %d are committed", verb, s.EntryID, c.top())
+		return c.violation(i, PropertyStateMachineSafety,
+			"it %s a snapshot up to %v, but only entries up to %d are committed", verb, s.EntryID, c.top())
 	}
 	if k := &c.committed[s.Index]; s.Term != k.term || s.Digest != k.digest {
-		return c.violation(i, PropertyStateMachineSafety, "it %s a snapshot up to %v, digest %#x, but the entry committed there is of term %d, digest %#x",
+		return c.violation(i, PropertyStateMachineSafety,
+			"it %s a snapshot up to %v, digest %#x, but the entry committed there is of term %d, digest %#x",
 			verb, s.EntryID, s.Digest, k.term, k.digest)
 	}
 	return c.checkSnapshotConfiguration(i, s, verb)
@@ -329,8 +347,10 @@ func (c *Checker) checkRejection(i int) *violation {
 		return nil
 	}
 	r.core.Peers(late.look)
-	if p := &late.found; p.ID != 0 && !p.Lost && p.State == progress.Probe && (before.State != progress.Probe || p.Next != before.Next) {
-		return c.violation(i, PropertyLateRejections, "it acted on a late rejection by replica %d of an append after index %d: the next entry to send was %d, and is now %d",
+	if p := &late.found; p.ID != 0 && !p.Lost && p.State == progress.Probe &&
+		(before.State != progress.Probe || p.Next != before.Next) {
+		return c.violation(i, PropertyLateRejections,
+			"it acted on a late rejection by replica %d of an append after index %d: the next entry to send was %d, and is now %d",
 			late.from, late.prev, before.Next, p.Next)
 	}
 	return nil

@@ -55,7 +55,8 @@ func (c *Checker) MayForget(i int, before *replica.Durable) bool {
 				d.Term == term && (leader < 0 || leader == i || d.Vote != c.replicas[leader].id) {
 				return false
 			}
-			if c.holdsDurably(k, before.Last.Index, before.Digest) && c.holdsDurably(k, c.top(), c.committed[c.top()].digest) {
+			if c.holdsDurably(k, before.Last.Index, before.Digest) &&
+				c.holdsDurably(k, c.top(), c.committed[c.top()].digest) {
 				held++
 			}
 		}

@@ -95,7 +95,8 @@ func (c *Checker) checkOutcome(i int, next *configurationRecord) *violation {
 			continue
 		}
 		if got := conf.Member(m.ID); got != m {
-			return c.violation(i, PropertyMembersAsked, "configuration %v gives replica %d the address %q and priority %d, but it was to have %q and %d",
+			return c.violation(i, PropertyMembersAsked,
+				"configuration %v gives replica %d the address %q and priority %d, but it was to have %q and %d",
 				next.id, m.ID, got.Address, got.Priority, m.Address, m.Priority)
 		}
 		if m.Address != "" || m.Priority != 0 {
@@ -104,10 +105,12 @@ func (c *Checker) checkOutcome(i int, next *configurationRecord) *violation {
 	}
 	switch {
 	case n != len(conf.Members):
-		return c.violation(i, PropertyMembersAsked, "configuration %v has %v, but only %v was asked for", next.id, conf.Members, o.known)
+		return c.violation(i, PropertyMembersAsked, "configuration %v has %v, but only %v was asked for",
+			next.id, conf.Members, o.known)
 	case conf.IsJoint() || len(conf.Planned) > 0:
 	case c.bits(conf.Voters) != o.voters || c.bits(conf.Learners) != o.learners:
-		return c.violation(i, PropertyMembersAsked, "configuration %v ends a change, with %s, but asked for were, as bits by position, the voters %#b and the learners %#b",
+		return c.violation(i, PropertyMembersAsked,
+			"configuration %v ends a change, with %s, but asked for were, as bits by position, the voters %#b and the learners %#b",
 			next.id, members(conf), o.voters, o.learners)
 	}
 	return nil

@@ -17,7 +17,8 @@ func (c *Checker) checkSend(i int, m *core.Message) *violation {
 	// No message carries a term that is not durable.
 	if m.Term > r.durableTerm {
 		if d := r.disk.Durable().HardState; d.Term < m.Term {
-			return c.violation(i, PropertyDurableSent, "it sends %v in term %d, but its disk has term %d", m.Kind, m.Term, d.Term)
+			return c.violation(i, PropertyDurableSent, "it sends %v in term %d, but its disk has term %d",
+				m.Kind, m.Term, d.Term)
 		}
 		r.durableTerm = m.Term
 	}
@@ -42,7 +43,8 @@ func (c *Checker) checkSize(i int, entries []core.Entry) *violation {
 		bytes += entries[k].Bytes()
 	}
 	if most := c.replicas[i].core.Settings().Limits.MessageBytes; bytes > most {
-		return c.violation(i, PropertyTrueMessages, "it sends %d entries of %d bytes in one message; its limit is %d", len(entries), bytes, most)
+		return c.violation(i, PropertyTrueMessages, "it sends %d entries of %d bytes in one message; its limit is %d",
+			len(entries), bytes, most)
 	}
 	return nil
 }
@@ -168,11 +170,15 @@ func (c *Checker) checkSent(i int, m *core.Message, sent uint64) *violation {
 	if sent > r.st.Clock-r.electedAt+1 {
 		st := r.core.Status()
 		if now := st.Clock - r.electedAt + 1; sent > now && st.Role == core.RoleLeader && st.Term == m.Term {
-			return c.violation(i, PropertyTrueMessages, "it sends %v as of tick %d of its leadership, but it has led term %d for %d ticks", m.Kind, sent, m.Term, now)
+			return c.violation(i, PropertyTrueMessages,
+				"it sends %v as of tick %d of its leadership, but it has led term %d for %d ticks",
+				m.Kind, sent, m.Term, now)
 		}
 	}
 	if sent == 0 || sent < r.sentTick {
-		return c.violation(i, PropertyTrueMessages, "it sends %v as of tick %d of its leadership of term %d, but ticks begin at 1 and the latest that it has sent is %d", m.Kind, sent, m.Term, r.sentTick)
+		return c.violation(i, PropertyTrueMessages,
+			"it sends %v as of tick %d of its leadership of term %d, but ticks begin at 1 and the latest that it has sent is %d",
+			m.Kind, sent, m.Term, r.sentTick)
 	}
 	r.sentTick = sent
 	return nil
@@ -186,7 +192,8 @@ func (c *Checker) checkEcho(i int, m *core.Message, sent, round uint64) *violati
 		return nil // the response has waited, and a later leader's message arrived meanwhile
 	}
 	if m.Term > h.term && sent|round != 0 || m.Term == h.term && (sent > h.sent || round > h.round) {
-		return c.violation(i, PropertyTrueMessages, "it responds in term %d to a message of tick %d and round %d, but from the leader of term %d it has received only tick %d and round %d",
+		return c.violation(i, PropertyTrueMessages,
+			"it responds in term %d to a message of tick %d and round %d, but from the leader of term %d it has received only tick %d and round %d",
 			m.Term, sent, round, h.term, h.sent, h.round)
 	}
 	return nil

@@ -54,7 +54,8 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 		k := c.position(id)
 		return k == i || k >= 0 && a.sent[k] != 0 && c.leaseLasts(i, now-a.sent[k]+spare, driftPPM)
 	}) {
-		return c.violation(i, PropertyLeaseValidity, "it leads term %d and has no lease at tick %d of its leadership, although others have answered messages that it sent at ticks %v (by position); a lease lasts for %d ticks",
+		return c.violation(i, PropertyLeaseValidity,
+			"it leads term %d and has no lease at tick %d of its leadership, although others have answered messages that it sent at ticks %v (by position); a lease lasts for %d ticks",
 			r.st.Term, now, a.sent, c.view.LeaseTicks(i))
 	}
 	return nil
@@ -78,7 +79,8 @@ func (c *Checker) checkAudience(i int, now uint64) *violation {
 		a.term, a.members, a.since = r.st.Term, r.st.Configuration, now
 	}
 	if !heard {
-		return c.violation(i, PropertyAudience, "it leads term %d at its tick %d, and last received messages at ticks %v (by position): no majority of %s for an election timeout of %d ticks",
+		return c.violation(i, PropertyAudience,
+			"it leads term %d at its tick %d, and last received messages at ticks %v (by position): no majority of %s for an election timeout of %d ticks",
 			r.st.Term, now, a.heard, members(c.configuration(i)), most)
 	}
 	return nil

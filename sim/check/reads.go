@@ -106,15 +106,19 @@ func (c *Checker) checkLeased(i int, now uint64) *violation {
 func (c *Checker) checkLeaseHolds(i int, driftPPM uint32) *violation {
 	r := &c.replicas[i]
 	if c.led > r.st.Term {
-		return c.violation(i, PropertyLeaseValidity, "it leads term %d and relies on its lease, but replica %d has led term %d",
+		return c.violation(i, PropertyLeaseValidity,
+			"it leads term %d and relies on its lease, but replica %d has led term %d",
 			r.st.Term, c.replicas[c.terms.at(c.led).leader-1].id, c.led)
 	}
 	if c.terms.at(r.st.Term).asked != 0 && !c.configuration(i).Joint().Alone(r.id) {
-		return c.violation(i, PropertyLeaseValidity, "it leads term %d and relies on its lease, but has asked another replica to take over, which may do so at any time", r.st.Term)
+		return c.violation(i, PropertyLeaseValidity,
+			"it leads term %d and relies on its lease, but has asked another replica to take over, which may do so at any time",
+			r.st.Term)
 	}
 	if !c.promised(i, driftPPM) {
-		return c.violation(i, PropertyLeaseValidity, "it leads term %d and relies on its lease at tick %d of its leadership, but the lease has expired: "+
-			"in %s, the latest messages that replicas have received from it were sent at ticks %v (by position), so no quorum received one within an election timeout of %d ticks, with clocks that differ by up to %d ppm",
+		return c.violation(i, PropertyLeaseValidity,
+			"it leads term %d and relies on its lease at tick %d of its leadership, but the lease has expired: "+
+				"in %s, the latest messages that replicas have received from it were sent at ticks %v (by position), so no quorum received one within an election timeout of %d ticks, with clocks that differ by up to %d ppm",
 			r.st.Term, c.ledFor(i), members(c.configuration(i)), r.contact.sent, c.view.LeaseTicks(i), driftPPM)
 	}
 	return nil
@@ -149,7 +153,7 @@ type quorumContact struct {
 	round    uint64         // the highest that the leader has sent
 	reached  []uint64       // by position: the highest that each has received
 	ledSince uint64         // the leader's ticks when it began to lead
-	sent     []uint64       // by position: when the latest message that each has received was sent, in ticks since ledSince
+	sent     []uint64       // by position: the send time of its latest message, in ticks since ledSince
 	requests []followerRead // by position: the latest request of each follower
 }
 
@@ -228,7 +232,8 @@ func (c *Checker) noteReadRequest(i int, m *core.Message) {
 // after the read arrived.
 func (c *Checker) checkReadConfirmed(i int, q *PendingRead) *violation {
 	if f := &c.replicas[i].forwarded; q.follower && f.granted <= q.counter {
-		return c.violation(i, PropertyReadsConfirmed, "it answers a read that no leader has confirmed: when the read arrived, it had sent request %d, and the latest request granted to it is %d",
+		return c.violation(i, PropertyReadsConfirmed,
+			"it answers a read that no leader has confirmed: when the read arrived, it had sent request %d, and the latest request granted to it is %d",
 			q.counter, f.granted)
 	}
 	return c.checkConfirmed(i, &q.led)
@@ -258,7 +263,8 @@ func (c *Checker) checkConfirmed(i int, led *leaderAtRead) *violation {
 		return v
 	}
 	r := &c.replicas[i]
-	return c.violation(i, PropertyReadsConfirmed, "it leads term %d and answers a read that no quorum has confirmed: when the read arrived, it had sent round %d; in %s, the latest rounds received are, by position, %v",
+	return c.violation(i, PropertyReadsConfirmed,
+		"it leads term %d and answers a read that no quorum has confirmed: when the read arrived, it had sent round %d; in %s, the latest rounds received are, by position, %v",
 		led.term, led.round, members(c.configuration(i)), r.contact.reached)
 }
 
@@ -303,7 +309,8 @@ func (c *Checker) checkReadIndexResponse(i int, m *core.Message) *violation {
 		return v
 	}
 	if a.Index > c.top() || c.committed[a.Index].term != m.Term {
-		return c.violation(i, PropertyReadsCurrent, "it leads term %d and lets a follower read at index %d, but has committed no entry of its own term there",
+		return c.violation(i, PropertyReadsCurrent,
+			"it leads term %d and lets a follower read at index %d, but has committed no entry of its own term there",
 			m.Term, a.Index)
 	}
 	return c.checkRequestConfirmed(i, m)

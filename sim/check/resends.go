@@ -53,7 +53,8 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 	switch m.Kind {
 	case core.KindAppendEntriesResponse:
 		// A peer that needed a snapshot until now gets the entries after its durable log.
-		if a := &m.AppendEntriesResponse; s.streams>>k&1 == 0 && !a.Reject && !a.Missing && !a.Lost && a.Prev == to.prev {
+		if a := &m.AppendEntriesResponse; s.streams>>k&1 == 0 && !a.Reject && !a.Missing && !a.Lost &&
+			a.Prev == to.prev {
 			s.from, s.matches, s.stream = k, a.Prev, core.InstallSnapshotResponse{}
 		}
 	case core.KindInstallSnapshotResponse:
@@ -86,7 +87,9 @@ func (c *Checker) checkEntriesOnce(i int, m *core.Message) *violation {
 		to.last = last
 	}
 	if to.repeats > repeatsFree+to.news {
-		return c.violation(i, PropertySentOnce, "replica %d was sent %d entries, and then %d of them again that it had just said to hold", m.To, to.news, to.repeats)
+		return c.violation(i, PropertySentOnce,
+			"replica %d was sent %d entries, and then %d of them again that it had just said to hold",
+			m.To, to.news, to.repeats)
 	}
 	return nil
 }
@@ -112,7 +115,8 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 	goesOn := s.streams>>k&1 != 0 && old.snapshot == next.snapshot
 	s.to[k], s.streams = next, s.streams|1<<k
 	if answered && next.offset < s.stream.Received {
-		return c.violation(i, PropertySentOnce, "replica %d says that it holds %d bytes of the snapshot up to %v, and is sent those from %d on",
+		return c.violation(i, PropertySentOnce,
+			"replica %d says that it holds %d bytes of the snapshot up to %v, and is sent those from %d on",
 			m.To, s.stream.Received, next.snapshot.EntryID, next.offset)
 	}
 	if !goesOn || next.offset > old.offset || c.bornSince(i, m.To, old.at) {
@@ -122,11 +126,13 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 		if answered && next.offset == s.stream.Received && (next.offset == 0 || old.again || old.asks) {
 			return nil
 		}
-		return c.violation(i, PropertySentOnce, "replica %d has said that it holds %d bytes of the snapshot up to %v, and is sent those from %d on again",
+		return c.violation(i, PropertySentOnce,
+			"replica %d has said that it holds %d bytes of the snapshot up to %v, and is sent those from %d on again",
 			m.To, old.held, next.snapshot.EntryID, next.offset)
 	}
 	if wait := uint64(2*c.view.HeartbeatTicks()) << min(old.times-1, chunkDoublings); now-old.at < wait {
-		return c.violation(i, PropertySentOnce, "it sends replica %d the chunk at %d of the snapshot up to %v again after %d ticks, which makes %d times; want at least %d ticks",
+		return c.violation(i, PropertySentOnce,
+			"it sends replica %d the chunk at %d of the snapshot up to %v again after %d ticks, which makes %d times; want at least %d ticks",
 			m.To, next.offset, next.snapshot.EntryID, now-old.at, old.times+1, wait)
 	}
 	s.to[k].times = old.times + 1

@@ -54,7 +54,8 @@ func keeps(s *core.Snapshot) keptSnapshot { return keptSnapshot{s.EntryID, s.Che
 // newUpkeep returns the state at the start of a process: the storage has the latest snapshot, and the state machine may
 // have kept its state.
 func newUpkeep(old *upkeep, d *replica.Durable, applied core.Index) upkeep {
-	return upkeep{handed: applied, since: d.Snapshot.Index, kept: append(old.kept[:0], keeps(&d.Snapshot)), restoring: old.restoring[:0], hard: d.HardState}
+	return upkeep{handed: applied, since: d.Snapshot.Index, kept: append(old.kept[:0], keeps(&d.Snapshot)),
+		restoring: old.restoring[:0], hard: d.HardState}
 }
 
 // sizeUpTo is the size of all committed entries up to i.
@@ -72,7 +73,8 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		}
 		u.handed = t.Index
 		limit := c.view.SnapshotBytes()
-		u.due = u.due || limit != 0 && !u.underWay && u.retryAt == 0 && c.sizeUpTo(u.handed)-c.sizeUpTo(u.since) >= limit
+		u.due = u.due || limit != 0 && !u.underWay && u.retryAt == 0 &&
+			c.sizeUpTo(u.handed)-c.sizeUpTo(u.since) >= limit
 	case replica.TaskRestore:
 		u.handed, u.since, u.due = t.Snapshot.Index, t.Snapshot.Index, false
 		u.restoring = append(u.restoring, keeps(&t.Snapshot))
@@ -80,7 +82,8 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
 		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt
 		if !u.asked && !due && (limit == 0 || size < limit) {
-			return c.violation(i, PropertySnapshotPace, "it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
+			return c.violation(i, PropertySnapshotPace,
+				"it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
 				t.Snapshot.Index, size, limit)
 		}
 		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, u.handed, true, 0, false, false, 0
@@ -150,7 +153,8 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 	factor := uint64(2) << min(u.failures, 5)
 	u.failures++
 	if ticks < factor*uint64(least) || ticks > factor*uint64(most) {
-		return c.violation(i, PropertySnapshotPace, "after %d failed saves it waits for %d ticks, want %d election timeouts", u.failures, ticks, factor)
+		return c.violation(i, PropertySnapshotPace,
+			"after %d failed saves it waits for %d ticks, want %d election timeouts", u.failures, ticks, factor)
 	}
 	u.underWay, u.retryAt, u.before = false, c.view.Ticks(i)+ticks, u.handed
 	return nil
@@ -165,21 +169,24 @@ func (c *Checker) checkUpkeep(i int) *violation {
 	u, latest := &r.upkeep, r.st.Snapshot.Index
 	if u.durable {
 		if latest < u.own {
-			return c.violation(i, PropertySnapshotPace, "its snapshot up to entry %d is durable, but its latest one is %v", u.own, r.st.Snapshot)
+			return c.violation(i, PropertySnapshotPace,
+				"its snapshot up to entry %d is durable, but its latest one is %v", u.own, r.st.Snapshot)
 		}
 		u.underWay, u.durable, u.published = false, false, 0
 	}
 	if u.due {
 		// There may be a later snapshot from the leader, or no members known yet.
 		if u.due = false; u.handed > latest && c.knowsMembers(i, u.handed) {
-			return c.violation(i, PropertySnapshotPace, "it has handed over %d bytes since its last snapshot, up to entry %d, and begins no other; SnapshotBytes is %d",
+			return c.violation(i, PropertySnapshotPace,
+				"it has handed over %d bytes since its last snapshot, up to entry %d, and begins no other; SnapshotBytes is %d",
 				c.sizeUpTo(u.handed)-c.sizeUpTo(u.since), u.handed, c.view.SnapshotBytes())
 		}
 	}
 	if u.retryAt != 0 {
 		if c.view.Ticks(i) >= u.retryAt {
 			if u.before > latest && c.knowsMembers(i, u.before) {
-				return c.violation(i, PropertySnapshotPace, "a save has failed, and at tick %d, when the next one was due, it begins none", u.retryAt)
+				return c.violation(i, PropertySnapshotPace,
+					"a save has failed, and at tick %d, when the next one was due, it begins none", u.retryAt)
 			}
 			u.retryAt, u.failures = 0, 0
 		}
@@ -219,7 +226,9 @@ func (c *Checker) checkReleased(i int, quiet bool) *violation {
 			r.core.Peers(func(p *progress.Progress) { sent = sent || p.State == progress.Snapshot && p.Stream.ID == s.EntryID })
 		}
 		if older++; r.st.Role != core.RoleLeader || older > 1 || !sent {
-			return c.violation(i, PropertyReleased, "it is %v, and its latest snapshot is %v, but it has not released %v", r.st.Role, r.st.Snapshot, s.EntryID)
+			return c.violation(i, PropertyReleased,
+				"it is %v, and its latest snapshot is %v, but it has not released %v",
+				r.st.Role, r.st.Snapshot, s.EntryID)
 		}
 	}
 	return nil
@@ -230,7 +239,8 @@ func (c *Checker) checkReleased(i int, quiet bool) *violation {
 // must be within that limit, and would exceed it with one more entry.
 func (c *Checker) checkCompaction(i int, st *core.Status) *violation {
 	r := &c.replicas[i]
-	if st.Snapshot.Index != r.upkeep.own || r.upkeep.own == r.upkeep.installed || st.Snapshot.Index <= r.st.Snapshot.Index {
+	if st.Snapshot.Index != r.upkeep.own || r.upkeep.own == r.upkeep.installed ||
+		st.Snapshot.Index <= r.st.Snapshot.Index {
 		return nil // it is the leader's, and replaces the log or leaves it as it is
 	}
 	end, limits := st.Snapshot.Index, r.core.Settings().Limits
@@ -246,14 +256,16 @@ func (c *Checker) checkCompaction(i int, st *core.Status) *violation {
 	}
 	base := st.First - 1
 	if kept := c.sizeUpTo(end) - c.sizeUpTo(base); kept > most {
-		return c.violation(i, PropertyCompaction, "with a snapshot up to entry %d it keeps the log after %d, which is %d bytes before the snapshot; want at most %d",
+		return c.violation(i, PropertyCompaction,
+			"with a snapshot up to entry %d it keeps the log after %d, which is %d bytes before the snapshot; want at most %d",
 			end, base, kept, most)
 	}
 	if base < r.st.First {
 		return nil // nothing was dropped
 	}
 	if kept := c.sizeUpTo(end) - c.sizeUpTo(base-1); kept <= most {
-		return c.violation(i, PropertyCompaction, "with a snapshot up to entry %d it drops the log up to %d, but with that entry %d bytes before the snapshot would stay, of %d that are to be kept",
+		return c.violation(i, PropertyCompaction,
+			"with a snapshot up to entry %d it drops the log up to %d, but with that entry %d bytes before the snapshot would stay, of %d that are to be kept",
 			end, base, kept, most)
 	}
 	return nil

@@ -22,7 +22,9 @@ func (c *Checker) observeTransfer(i int, st *core.Status) *violation {
 	}
 	for j := r.st.Last.Index + 1; j <= st.Last.Index; j++ {
 		if e, _ := r.core.Entry(j); e.Kind == core.EntryCommand {
-			return c.violation(i, PropertyTransfer, "it is transferring its leadership to replica %d, but has accepted the proposal %v", st.Successor, e.EntryID)
+			return c.violation(i, PropertyTransfer,
+				"it is transferring its leadership to replica %d, but has accepted the proposal %v",
+				st.Successor, e.EntryID)
 		}
 	}
 	return nil
@@ -35,7 +37,8 @@ func (c *Checker) checkTransferEnds(i int) *violation {
 	r := &c.replicas[i]
 	_, most := c.view.ElectionTicks()
 	if ticks := r.st.Clock - r.transferFrom; ticks >= uint64(most) {
-		return c.violation(i, PropertyTransfer, "it has been transferring its leadership to replica %d for %d ticks, but a transfer must end within the election timeout of %d",
+		return c.violation(i, PropertyTransfer,
+			"it has been transferring its leadership to replica %d for %d ticks, but a transfer must end within the election timeout of %d",
 			r.st.Successor, ticks, most)
 	}
 	return nil
@@ -59,15 +62,21 @@ func (c *Checker) checkTimeoutNow(i int, m *core.Message) *violation {
 	}
 	switch last := m.TimeoutNow.Last; {
 	case to < 0 || !slices.Contains(c.configuration(i).Voters, m.To):
-		return c.violation(i, PropertyTrueMessages, "it asks replica %d to take over, which is not a voter: %s", m.To, members(c.configuration(i)))
+		return c.violation(i, PropertyTrueMessages, "it asks replica %d to take over, which is not a voter: %s",
+			m.To, members(c.configuration(i)))
 	case r.st.Successor != m.To:
-		return c.violation(i, PropertyTrueMessages, "it asks replica %d to take over, but is transferring its leadership to replica %d (zero: none)", m.To, r.st.Successor)
+		return c.violation(i, PropertyTrueMessages,
+			"it asks replica %d to take over, but is transferring its leadership to replica %d (zero: none)",
+			m.To, r.st.Successor)
 	case last != r.st.Last:
-		return c.violation(i, PropertyTrueMessages, "it asks replica %d to take over with a log that ends in %v, but its own log ends in %v", m.To, last, r.st.Last)
+		return c.violation(i, PropertyTrueMessages,
+			"it asks replica %d to take over with a log that ends in %v, but its own log ends in %v",
+			m.To, last, r.st.Last)
 	case c.replicas[to].st.Term > m.Term:
 		// Another leader may have truncated its log since; the request comes too late.
 	case !c.replicas[to].lost && !c.guards(to, last) && !c.holdsDurably(to, last.Index, r.st.LastDigest):
-		return c.violation(i, PropertyTrueMessages, "it asks replica %d to take over with a log that ends in %v, but the log on that replica's disk ends in %v",
+		return c.violation(i, PropertyTrueMessages,
+			"it asks replica %d to take over with a log that ends in %v, but the log on that replica's disk ends in %v",
 			m.To, last, c.replicas[to].disk.Durable().Last)
 	}
 	return nil
@@ -87,7 +96,8 @@ func (c *Checker) checkTransferred(i int, leader core.ReplicaID, since core.Term
 			return nil
 		}
 	}
-	return c.violation(i, PropertyTransfer, "it reports that replica %d has taken over after a transfer requested in term %d, but that replica has led no later term",
+	return c.violation(i, PropertyTransfer,
+		"it reports that replica %d has taken over after a transfer requested in term %d, but that replica has led no later term",
 		leader, since)
 }
 

@@ -71,7 +71,8 @@ func (s *Scenario) checkCluster() error {
 		return err
 	}
 	// Let core.New validate what replicas will start with.
-	c := core.Config{ID: 1, Cluster: plan.ClusterID, Boot: 1, ElectionTicks: s.ElectionTicks, HeartbeatTicks: s.HeartbeatTicks, Limits: core.DefaultLimits()}
+	c := core.Config{ID: 1, Cluster: plan.ClusterID, Boot: 1, ElectionTicks: s.ElectionTicks,
+		HeartbeatTicks: s.HeartbeatTicks, Limits: core.DefaultLimits()}
 	if _, err := core.New(c, core.State{}); err != nil {
 		return fmt.Errorf("election_ticks and heartbeat_ticks: %w", err)
 	}

@@ -237,7 +237,8 @@ func (d draw) sizes(s *Scenario) {
 	limits.ChunkBytes = max(limits.ChunkBytes, uint32(state/64))
 	if links.BytesPerSecond != 0 {
 		quarter := s.electionNanos() / 4
-		links.BytesPerSecond = max(links.BytesPerSecond, max(uint64(limits.ChunkBytes), uint64(t.ValueBytes))*1e9/quarter)
+		links.BytesPerSecond = max(links.BytesPerSecond,
+			max(uint64(limits.ChunkBytes), uint64(t.ValueBytes))*1e9/quarter)
 		limits.MessageBytes = min(limits.MessageBytes, links.BytesPerSecond*quarter/1e9)
 	}
 	trip := 2*(links.BaseNanosMax+links.JitterNanos) + s.Disk.BaseNanos
@@ -280,7 +281,8 @@ func (d draw) faults(s *Scenario, focus Focus) {
 	}
 	// Links that stay cut make elections slow, so only this focus has them.
 	if focus.has(focusOneWay) && d.Chance("leave-cut", 1, 2) {
-		shape := oneOf(d, "leave-cut/shape", netsim.ShapeAny, netsim.ShapeOneWay, netsim.ShapeIsolate, netsim.ShapeTwoSides,
+		shape := oneOf(d, "leave-cut/shape", netsim.ShapeAny, netsim.ShapeOneWay, netsim.ShapeIsolate,
+			netsim.ShapeTwoSides,
 			netsim.ShapeBridge, netsim.ShapeRing, netsim.ShapeChain, netsim.ShapeStar)
 		s.LeaveCut = shape.String()
 	}
@@ -331,7 +333,8 @@ func (d draw) operator(s *Scenario, focus Focus) {
 	}
 	if d.Chance("priorities", 1, 6) {
 		for i := range s.Replicas {
-			s.Priorities = append(s.Priorities, uint8(d.Source.Choose(d.Source.Stream("scenario/priority", uint64(i), 0), 4)))
+			s.Priorities = append(s.Priorities,
+				uint8(d.Source.Choose(d.Source.Stream("scenario/priority", uint64(i), 0), 4)))
 		}
 	}
 	if !members && !transfers {

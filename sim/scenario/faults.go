@@ -166,7 +166,8 @@ const soleExempt = partitionFaults | 1<<FaultClog | 1<<FaultSwizzle | 1<<FaultDe
 // them: value 0 means none, and value i the fault at position i-1.
 func (s *Scenario) NemesisFaults() (kinds []FaultKind) {
 	for k := range FaultCount {
-		if s.Faults.Has(k) && (packetFaults|RareFaults|DiskLossFaults)>>k&1 == 0 && (s.Replicas+s.Spares > 1 || soleExempt>>k&1 == 0) {
+		if s.Faults.Has(k) && (packetFaults|RareFaults|DiskLossFaults)>>k&1 == 0 &&
+			(s.Replicas+s.Spares > 1 || soleExempt>>k&1 == 0) {
 			kinds = append(kinds, k)
 		}
 	}

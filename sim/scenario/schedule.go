@@ -127,10 +127,12 @@ func (s *Scenario) checkWho(name string) error {
 	if name == plan.WhoLeader || name == plan.WhoFollowers || name == plan.WhoAll {
 		return nil
 	}
-	if n, err := strconv.Atoi(strings.TrimPrefix(name, "r")); err == nil && strings.HasPrefix(name, "r") && n >= 1 && n <= s.Replicas+s.Spares {
+	if n, err := strconv.Atoi(strings.TrimPrefix(name, "r")); err == nil && strings.HasPrefix(name, "r") && n >= 1 &&
+		n <= s.Replicas+s.Spares {
 		return nil
 	}
-	return fmt.Errorf("there is no replica %q; there are r1 to r%d, leader, followers and all", name, s.Replicas+s.Spares)
+	return fmt.Errorf("there is no replica %q; there are r1 to r%d, leader, followers and all",
+		name, s.Replicas+s.Spares)
 }
 
 // String describes the step in one line.

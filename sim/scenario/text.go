@@ -45,7 +45,8 @@ func (s *Scenario) String() string {
 	if len(s.Priorities) != 0 {
 		p(", priorities %v", s.Priorities)
 	}
-	p("\nlimits   message %d B, window %d of %d B, uncommitted %d B, page %d B, trailing %d B, chunk %d B, reads %d, snapshot every %d B",
+	p(
+		"\nlimits   message %d B, window %d of %d B, uncommitted %d B, page %d B, trailing %d B, chunk %d B, reads %d, snapshot every %d B",
 		l.MessageBytes, l.InflightMessages, l.InflightBytes, l.UnappliedBytes, l.ApplyBytes,
 		l.TrailingBytes, l.ChunkBytes, l.Reads, s.SnapshotBytes)
 	p("\ndevices  disk %s, state machine %s, save %s, restore %s, drift %d ppm",
@@ -88,7 +89,8 @@ func (s *Scenario) String() string {
 		}
 	}
 	t := &s.Traffic
-	p("\nclients  %d, %d operations/s, timeout %s, %d retries, %d %% follower reads, %d keys, values to %d B, %d %% with sessions",
+	p(
+		"\nclients  %d, %d operations/s, timeout %s, %d retries, %d %% follower reads, %d keys, values to %d B, %d %% with sessions",
 		t.Clients, t.RatePerSecond, nanos(t.TimeoutNanos), t.RetriesMax, t.FollowerReads, t.Keys, t.ValueBytes, t.Sessions)
 	if t.OperationsMax != 0 {
 		p(", at most %d operations", t.OperationsMax)
@@ -118,7 +120,8 @@ func (s *Scenario) String() string {
 		}
 	}
 	if o := &s.Operator; o.EveryNanos != 0 {
-		p("\noperator one request in %s, ambushes %d %%, repeats %d %%, anywhere %d %%, conditional %d %%, %d %% of the removed taken away:",
+		p(
+			"\noperator one request in %s, ambushes %d %%, repeats %d %%, anywhere %d %%, conditional %d %%, %d %% of the removed taken away:",
 			nanos(o.EveryNanos), o.Ambush, o.Repeat, o.Anywhere, o.Conditional, o.Retire)
 		for k, weight := range o.Requests {
 			if weight != 0 {

@@ -132,7 +132,7 @@ func (k *caller) makeEdgeCase(kind edgeCase) {
 		c.Limit = uint32(1 + 8*k.pick(8))
 		o.page, o.pages = *c, 4
 	case edgeRange:
-		*c = kv.Command{Op: kv.OpDeleteRange, Key: k.someKey(), End: k.someKey(), Reverse: true} // Reverse must be ignored
+		*c = kv.Command{Op: kv.OpDeleteRange, Key: k.someKey(), End: k.someKey(), Reverse: true} // ignored flag
 		if k.pick(8) == 1 {
 			c.End = nil
 		}
@@ -147,7 +147,8 @@ func (k *caller) makeEdgeCase(kind edgeCase) {
 		}
 	case edgeVersion:
 		k.key = k.someKeyIndex()
-		*c = kv.Command{Op: kv.OpCompareAndSet, Key: k.w.keys[k.key], Value: k.uniqueValue(), Version: k.someVersion(k.key)}
+		*c = kv.Command{Op: kv.OpCompareAndSet, Key: k.w.keys[k.key], Value: k.uniqueValue(),
+			Version: k.someVersion(k.key)}
 	case edgeTxn:
 		k.anyTransaction()
 	case edgeParts:
@@ -247,7 +248,8 @@ func (k *caller) anyTransaction() {
 		reads[i] = k.w.keys[keys[k.pick(len(keys))]]
 	}
 	for i := range writes {
-		one := kv.TxnWrite{Op: [...]kv.Op{kv.OpPut, kv.OpDelete, kv.OpAppend, kv.OpIncrement}[k.pick(4)], Key: k.w.keys[keys[k.pick(len(keys))]]}
+		one := kv.TxnWrite{Op: [...]kv.Op{kv.OpPut, kv.OpDelete, kv.OpAppend, kv.OpIncrement}[k.pick(4)],
+			Key: k.w.keys[keys[k.pick(len(keys))]]}
 		switch one.Op {
 		case kv.OpPut, kv.OpAppend:
 			one.Value = k.someValue()
@@ -375,7 +377,8 @@ func (k *caller) checkEdgeReply(r *kv.Reply) {
 		refusal == nil && r.Status == kv.StatusTooLarge && !grows {
 		panic(fmt.Sprintf("sim: Command.Check says %v of %v, and the store answers %v", refusal, c.Op, r.Status))
 	}
-	if notRead := o.turn.query && refusal == nil && (c.Session != 0 || !c.ReadOnly()); notRead != (r.Status == kv.StatusNotRead) {
+	if notRead := o.turn.query && refusal == nil &&
+		(c.Session != 0 || !c.ReadOnly()); notRead != (r.Status == kv.StatusNotRead) {
 		panic(fmt.Sprintf("sim: the store answers %v to %v", r.Status, c.Op))
 	}
 	if o.pages > 0 && r.Status == kv.StatusOK && (c.Op == kv.OpScan || c.Op == kv.OpScanPrefix) {

@@ -71,7 +71,8 @@ func (e *script) next(k *caller) {
 		}
 		// Two values, and 18 bytes of framing. With one byte more, the replica itself would refuse the query.
 		o.conditions[0] = kv.Condition{Kind: kv.ConditionValue, Key: []byte("y"), Value: e.text[:kv.ValueBytesMax]}
-		o.conditions[1] = kv.Condition{Kind: kv.ConditionValue, Key: []byte("y"), Value: e.text[:kv.CommandBytesMax-kv.ValueBytesMax-18]}
+		o.conditions[1] = kv.Condition{Kind: kv.ConditionValue, Key: []byte("y"),
+			Value: e.text[:kv.CommandBytesMax-kv.ValueBytesMax-18]}
 		*c = kv.Command{Op: kv.OpTxn, Conditions: o.conditions[:2]}
 		done = true
 	}

@@ -17,7 +17,8 @@ func (w *Workload) checkSessions(m *kv.Machine) {
 	n, last := w.SessionModel.Open(m.Time())
 	switch {
 	case m.Events()&repeats == 0 == w.repeated:
-		w.sessionError = fmt.Sprintf("it takes a command for a repeat or one without a session: %t, but that is %t", !w.repeated, w.repeated)
+		w.sessionError = fmt.Sprintf("it takes a command for a repeat or one without a session: %t, but that is %t",
+			!w.repeated, w.repeated)
 	case n != m.Sessions():
 		w.sessionError = fmt.Sprintf("it has %d sessions, but %d have to be there", m.Sessions(), n)
 	case last && !w.restored:

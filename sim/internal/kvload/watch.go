@@ -98,7 +98,8 @@ func (v *watcher) ask(history *linearizability.History, client int, now uint64) 
 // answer completes the read from the watcher's copy, which is the state at index. It reports false, and leaves the read
 // in progress, if the reply would be too large.
 func (v *watcher) answer(history *linearizability.History, index core.Index, now uint64) bool {
-	r := kv.Reply{Status: kv.StatusOK, Items: v.copy[:min(len(v.copy), watchReadItems)], More: len(v.copy) > watchReadItems}
+	r := kv.Reply{Status: kv.StatusOK, Items: v.copy[:min(len(v.copy), watchReadItems)],
+		More: len(v.copy) > watchReadItems}
 	size := 0
 	for i := range r.Items {
 		size += len(r.Items[i].Value)
@@ -151,7 +152,8 @@ func (v *watcher) poll(m *machine) (compacted, current bool, wrong string) {
 	}
 	want := v.read(m.Machine)
 	if i := firstOther(v.copy, want); i >= 0 {
-		return false, false, fmt.Sprintf("a watcher of %q to %q that has received all changes before entry %d has %s, but the store %s",
+		return false, false, fmt.Sprintf(
+			"a watcher of %q to %q that has received all changes before entry %d has %s, but the store %s",
 			v.reader.Within.Start, v.reader.Within.End, v.reader.From, itemText(v.copy, i), itemText(want, i))
 	}
 	return false, true, ""
@@ -161,11 +163,12 @@ func (v *watcher) poll(m *machine) (compacted, current bool, wrong string) {
 func (v *watcher) applyChange(c *kv.EntryChange) string {
 	i, there := slices.BinarySearchFunc(v.copy, c.Key, func(it kv.Item, key kv.Text) int { return bytes.Compare(it.Key, key) })
 	switch {
-	case c.Gone == kv.GoneExpired && !there: // the watcher read the keys after this one had expired, but before it was removed
+	case c.Gone == kv.GoneExpired && !there: // the keys were read between its expiry and its removal
 	case c.Gone != "" && !there:
 		return fmt.Sprintf("entry %d is reported to have %s key %q, which was not there", c.Index, c.Gone, c.Key)
 	case there && c.Version < v.copy[i].Version, there && c.Gone == "" && c.Version == v.copy[i].Version:
-		return fmt.Sprintf("entry %d is reported to have made version %d of key %q, after version %d", c.Index, c.Version, c.Key, v.copy[i].Version)
+		return fmt.Sprintf("entry %d is reported to have made version %d of key %q, after version %d",
+			c.Index, c.Version, c.Key, v.copy[i].Version)
 	case c.Gone != "":
 		v.copy = slices.Delete(v.copy, i, i+1)
 	case there:
@@ -195,7 +198,8 @@ func (v *watcher) read(m *kv.Machine) (all []kv.Item) {
 // firstOther returns the position of the first item in which a and b differ, or -1.
 func firstOther(a, b []kv.Item) int {
 	for i := range max(len(a), len(b)) {
-		if i >= len(a) || i >= len(b) || a[i].Version != b[i].Version || a[i].Deadline != b[i].Deadline || !bytes.Equal(a[i].Key, b[i].Key) || !bytes.Equal(a[i].Value, b[i].Value) {
+		if i >= len(a) || i >= len(b) || a[i].Version != b[i].Version || a[i].Deadline != b[i].Deadline ||
+			!bytes.Equal(a[i].Key, b[i].Key) || !bytes.Equal(a[i].Value, b[i].Value) {
 			return i
 		}
 	}
@@ -206,5 +210,6 @@ func itemText(items []kv.Item, i int) string {
 	if i >= len(items) {
 		return "nothing more"
 	}
-	return fmt.Sprintf("key %q, version %d, deadline %d, value %.32q", items[i].Key, items[i].Version, items[i].Deadline, items[i].Value)
+	return fmt.Sprintf("key %q, version %d, deadline %d, value %.32q",
+		items[i].Key, items[i].Version, items[i].Deadline, items[i].Value)
 }

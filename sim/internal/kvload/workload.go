@@ -51,7 +51,8 @@ func New(s *scenario.TrafficScenario, run Run) *Workload {
 	if w.limits.SessionsMax%2 == 1 {
 		w.limits.SessionBytesMax = 4 * uint64(s.ValueBytes) // an occasional reply exceeds this
 	}
-	w.SessionModel = linearizability.Sessions{Max: w.limits.SessionsMax, BytesMax: w.limits.SessionBytesMax, Ticks: w.limits.SessionTicks}
+	w.SessionModel = linearizability.Sessions{Max: w.limits.SessionsMax, BytesMax: w.limits.SessionBytesMax,
+		Ticks: w.limits.SessionTicks}
 	for i := range max(s.Keys, 1) {
 		w.keys = append(w.keys, []byte(keyName(i)))
 	}

@@ -19,4 +19,5 @@ const (
 )
 
 // DrillNames holds the values of scenario.Scenario.Drill.
-var DrillNames = [DrillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority", "calm", "catch-up", "expire"}
+var DrillNames = [DrillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority",
+	"calm", "catch-up", "expire"}

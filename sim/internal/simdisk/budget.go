@@ -112,11 +112,13 @@ func (f *IOBudget) Check(d *Disk, log *wal.Log, reference *replica.Memory) (exce
 	// Any two consecutive segments together hold more bytes than fit into one.
 	segments := (written - f.began) * 2 / segment
 	if done, allowed := d.Files.Work-f.before, slackWork+f.allowed+uint64(segments)*segmentWork; done > allowed {
-		return fmt.Errorf("since it was opened, the log has written to its files, or synced them, %d times; want at most %d",
+		return fmt.Errorf(
+			"since it was opened, the log has written to its files, or synced them, %d times; want at most %d",
 			done, allowed), nil
 	}
 	if most := int64(f.bytes) + segments*logBlocks*block + segment; written-f.began > most {
-		return fmt.Errorf("since it was opened, the log has written %d bytes; want at most %d", written-f.began, most), nil
+		return fmt.Errorf("since it was opened, the log has written %d bytes; want at most %d",
+			written-f.began, most), nil
 	}
 	if end := f.marks[len(f.marks)-1]; written-end.written >= segment {
 		f.marks = append(f.marks, logMark{f.last, written})

@@ -68,7 +68,8 @@ func SameLog(found, want *core.State) bool {
 	}
 	for i := range want.Entries {
 		a, b := &found.Entries[early+i], &want.Entries[i]
-		if a.EntryID != b.EntryID || a.Kind != b.Kind || a.Time != b.Time || a.Digest != b.Digest || !bytes.Equal(a.Data, b.Data) {
+		if a.EntryID != b.EntryID || a.Kind != b.Kind || a.Time != b.Time || a.Digest != b.Digest ||
+			!bytes.Equal(a.Data, b.Data) {
 			return false
 		}
 	}

@@ -23,13 +23,16 @@ func tryForgeries(r *core.Raft, honest *core.Message, d *Rand) error {
 		forge()
 		err := c.Step(&core.Input{Kind: core.InputMessage, Message: &m}, &out)
 		if !errors.Is(err, core.ErrBadMessage) || c.Hash() != before || len(out.Messages)+len(out.Held) > 0 {
-			return fmt.Errorf("%v from replica %d is forged into %+v, which is answered, changes the state, or gets the error %v", honest, honest.From, m, err)
+			return fmt.Errorf(
+				"%v from replica %d is forged into %+v, which is answered, changes the state, or gets the error %v",
+				honest, honest.From, m, err)
 		}
 	}
 	m = honest.Clone()
 	_ = c.Step(&core.Input{Kind: core.InputMessage, Message: &m}, &out) // the run itself checks the honest message
 	if r.Hash() != before || c.Status() != st && c.Hash() == before {
-		return fmt.Errorf("%v changes the core that the copy was made of, or the state of the copy and not its hash", honest)
+		return fmt.Errorf("%v changes the core that the copy was made of, or the state of the copy and not its hash",
+			honest)
 	}
 	return nil
 }

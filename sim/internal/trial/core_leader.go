@@ -17,7 +17,8 @@ func (c *isolatedCore) tryResignation(d *Rand) error {
 	id, members, timeout := c.Status().ID, c.Configuration(), c.Settings().ElectionTicks
 	fitness, best := map[core.ReplicaID]uint64{}, uint64(0)
 	c.Peers(func(p *progress.Progress) {
-		if p.ID != id && slices.Contains(members.Voters, p.ID) && p.QuietTicks < timeout && !p.Unfit && !p.Lost && p.State != progress.Snapshot {
+		if p.ID != id && slices.Contains(members.Voters, p.ID) && p.QuietTicks < timeout && !p.Unfit && !p.Lost &&
+			p.State != progress.Snapshot {
 			fitness[p.ID] = uint64(1+p.Match)<<8 | uint64(members.Member(p.ID).Priority)
 			best = max(best, fitness[p.ID])
 		}
@@ -28,15 +29,20 @@ func (c *isolatedCore) tryResignation(d *Rand) error {
 	}
 	err := c.step(in)
 	if to := c.Status().Successor; err != nil || fitness[to] != best {
-		return fmt.Errorf("it is to give up leadership, and turns to replica %d (zero: none), but another is fitter; error: %v", to, err)
+		return fmt.Errorf(
+			"it is to give up leadership, and turns to replica %d (zero: none), but another is fitter; error: %v",
+			to, err)
 	}
 	if best > 0 {
 		err = c.step(core.Input{Kind: core.InputTick, Ticks: timeout})
 	}
 	done := slices.ContainsFunc(c.out.Done, func(d core.Done) bool { return d.Tag == tag })
 	refused := slices.ContainsFunc(c.out.Refusals, func(r core.Refusal) bool { return r.Tag == tag })
-	if role := c.Status().Role; err != nil || done != resigns || refused == resigns || resigns && role != core.RoleFollower {
-		return fmt.Errorf("no replica takes over from it (it resigns: %t), and it is a %v, with %v done and %v refused; error: %v", resigns, role, c.out.Done, c.out.Refusals, err)
+	if role := c.Status().Role; err != nil || done != resigns || refused == resigns ||
+		resigns && role != core.RoleFollower {
+		return fmt.Errorf(
+			"no replica takes over from it (it resigns: %t), and it is a %v, with %v done and %v refused; error: %v",
+			resigns, role, c.out.Done, c.out.Refusals, err)
 	}
 	return nil
 }
@@ -44,13 +50,15 @@ func (c *isolatedCore) tryResignation(d *Rand) error {
 // tryStall checks that a leader whose next write never becomes durable reports that within ten election timeouts.
 func (c *isolatedCore) tryStall() error {
 	// The first tick ends any remaining wait for an earlier write.
-	err := errors.Join(c.step(core.Input{Kind: core.InputTick}), c.step(core.Input{Kind: core.InputPropose, Proposals: make([]core.Proposal, 1)}))
+	err := errors.Join(c.step(core.Input{Kind: core.InputTick}),
+		c.step(core.Input{Kind: core.InputPropose, Proposals: make([]core.Proposal, 1)}))
 	if err != nil || len(c.out.Accepted) == 0 {
 		return err
 	}
 	err = c.step(core.Input{Kind: core.InputTick, Ticks: 10 * c.Settings().ElectionTicks})
 	if err != nil || !slices.Contains(c.out.Events, core.Event{Kind: core.EventDiskStalled, Replica: c.Status().ID}) {
-		return fmt.Errorf("its disk has stalled for ten election timeouts, and it reports %v; error: %v", c.out.Events, err)
+		return fmt.Errorf("its disk has stalled for ten election timeouts, and it reports %v; error: %v",
+			c.out.Events, err)
 	}
 	return nil
 }
@@ -70,7 +78,8 @@ func (c *isolatedCore) tryWindows(d *Rand) error {
 		err = c.step(core.Input{Kind: core.InputPropose, Proposals: make([]core.Proposal, 1)})
 		for _, m := range c.out.Messages {
 			if i > holds && len(m.AppendEntries.Entries) > 0 {
-				return fmt.Errorf("replica %d has answered none of %d appends, and is sent %v; the limits are %+v", m.To, i, &m, s.Limits)
+				return fmt.Errorf("replica %d has answered none of %d appends, and is sent %v; the limits are %+v",
+					m.To, i, &m, s.Limits)
 			}
 		}
 	}
@@ -99,7 +108,9 @@ func (c *isolatedCore) trySnapshot() error {
 	err := c.step(core.Input{Kind: core.InputSnapshotTaken, Snapshot: s})
 	released := slices.ContainsFunc(c.out.Released, func(s core.Snapshot) bool { return s.EntryID == st.Snapshot })
 	if after, _ := streams(); err != nil || after != before || released {
-		return fmt.Errorf("%d peers receive its snapshot %v, and %d after it has taken another; released: %t, error: %v", before, st.Snapshot, after, released, err)
+		return fmt.Errorf(
+			"%d peers receive its snapshot %v, and %d after it has taken another; released: %t, error: %v",
+			before, st.Snapshot, after, released, err)
 	}
 	return nil
 }
@@ -134,9 +145,12 @@ func (c *isolatedCore) tryLongerLease() error {
 		s.ElectionTicks, s.Everywhere = ticks, everywhere
 		return c.step(core.Input{Kind: core.InputConfigure, Settings: s})
 	}
-	err := errors.Join(tell(old, true), tell(2*old, false), tell(2*old, true), c.step(core.Input{Kind: core.InputTick, Ticks: old}))
+	err := errors.Join(tell(old, true), tell(2*old, false), tell(2*old, true),
+		c.step(core.Input{Kind: core.InputTick, Ticks: old}))
 	if err != nil || c.Leased(0) {
-		return fmt.Errorf("its followers have promised to wait for %d ticks, and when so many have passed it relies on its lease, as the timeout is %d now; error: %v", old, 2*old, err)
+		return fmt.Errorf(
+			"its followers have promised to wait for %d ticks, and when so many have passed it relies on its lease, as the timeout is %d now; error: %v",
+			old, 2*old, err)
 	}
 	return nil
 }

@@ -40,12 +40,16 @@ func tryReport(r *core.Raft, d *Rand) error {
 	}
 	m, c := &all[d.Index(len(all))], r.Clone()
 	var out core.Ready
-	if err := c.Step(&m.in, &out); !errors.Is(err, core.ErrHalted) || c.Halted() != m.want || c.Status().ReadsWaiting > 0 {
+	if err := c.Step(&m.in, &out); !errors.Is(err, core.ErrHalted) || c.Halted() != m.want ||
+		c.Status().ReadsWaiting > 0 {
 		return fmt.Errorf("%v, and the core answers %v with the status %+v", m.want, err, c.Status())
 	}
-	in := core.Input{Kind: core.InputPropose + core.InputKind(d.below(uint64(core.InputResign-core.InputPropose)+1)), Tag: 7, Proposals: []core.Proposal{{Tag: 7}}}
-	if err := c.Step(&in, &out); !errors.Is(err, core.ErrHalted) || len(out.Refusals) != 1 || out.Refusals[0].Tag != 7 || out.Refusals[0].Reason != core.RefusedHalted {
-		return fmt.Errorf("a core that has halted answers an input of kind %d with %v and the refusals %+v", in.Kind, err, out.Refusals)
+	in := core.Input{Kind: core.InputPropose + core.InputKind(d.below(uint64(core.InputResign-core.InputPropose)+1)),
+		Tag: 7, Proposals: []core.Proposal{{Tag: 7}}}
+	if err := c.Step(&in, &out); !errors.Is(err, core.ErrHalted) || len(out.Refusals) != 1 ||
+		out.Refusals[0].Tag != 7 || out.Refusals[0].Reason != core.RefusedHalted {
+		return fmt.Errorf("a core that has halted answers an input of kind %d with %v and the refusals %+v",
+			in.Kind, err, out.Refusals)
 	}
 	return nil
 }
@@ -64,7 +68,8 @@ func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 		st.Entries = slices.Clone(st.Entries)
 		mistakes[d.Index(len(mistakes))]()
 		if _, err := core.New(c, st); !errors.Is(err, want) {
-			return fmt.Errorf("a core is started with %+v and %s, and the error is %v; want %v", c, simdisk.StateText(&st), err, want)
+			return fmt.Errorf("a core is started with %+v and %s, and the error is %v; want %v",
+				c, simdisk.StateText(&st), err, want)
 		}
 		return nil
 	}
@@ -76,7 +81,8 @@ func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 			if n := len(st.Entries); n > 0 {
 				last = st.Entries[n-1]
 			}
-			e := core.Entry{EntryID: core.EntryID{Term: last.Term + 1, Index: last.Index + 1}, Kind: core.EntryCommand, Time: last.Time}
+			e := core.Entry{EntryID: core.EntryID{Term: last.Term + 1, Index: last.Index + 1}, Kind: core.EntryCommand,
+				Time: last.Time}
 			mistake(&e)
 			e.Digest ^= e.Chain(last.Digest)
 			st.Entries = append(st.Entries, e)
@@ -85,7 +91,8 @@ func tryNew(right core.Config, disk *replica.Memory, d *Rand) error {
 	return errors.Join(
 		try(core.ErrState, func() { st.HardState.Term = 1 << 63 }, func() { s.Configuration.Voters = []core.ReplicaID{c.ID, c.ID} },
 			func() {
-				s.Configuration = core.Configuration{EntryID: core.EntryID{Index: s.Index + 1}, Voters: []core.ReplicaID{c.ID}}
+				s.Configuration = core.Configuration{EntryID: core.EntryID{Index: s.Index + 1},
+					Voters: []core.ReplicaID{c.ID}}
 			},
 			func() { st = core.State{}; s.Configuration.Voters = []core.ReplicaID{c.ID + 1} },
 			next(func(e *core.Entry) { e.Index++ }), next(func(e *core.Entry) { e.Digest = 1 }), next(func(e *core.Entry) { e.Time = 1 << 63 }),

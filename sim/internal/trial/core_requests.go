@@ -59,14 +59,16 @@ func (c *isolatedCore) tryFewerReads() error {
 // tryLateReports checks that a repeated or outdated report from the host changes nothing.
 func (c *isolatedCore) tryLateReports() error {
 	st := c.Status()
-	late := []core.Input{{Kind: core.InputPersisted, Persisted: core.Persisted{Term: st.DurableTerm}}, {Kind: core.InputApplied, Applied: st.Applied / 2}}
+	late := []core.Input{{Kind: core.InputPersisted, Persisted: core.Persisted{Term: st.DurableTerm}},
+		{Kind: core.InputApplied, Applied: st.Applied / 2}}
 	if old := c.Snapshot(); st.First > 2 {
 		old.Index = st.First - 2
 		late = append(late, core.Input{Kind: core.InputSnapshotTaken, Snapshot: old})
 	}
 	for _, in := range late {
 		err := c.step(in)
-		if now := c.Status(); err != nil || now.DurableTerm != st.DurableTerm || now.DurableVote != st.DurableVote || now.Applied != st.Applied || now.Snapshot != st.Snapshot {
+		if now := c.Status(); err != nil || now.DurableTerm != st.DurableTerm || now.DurableVote != st.DurableVote ||
+			now.Applied != st.Applied || now.Snapshot != st.Snapshot {
 			return fmt.Errorf("a late report of kind %d changes %+v into %+v; error: %v", in.Kind, st, now, err)
 		}
 	}

@@ -17,7 +17,8 @@ func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
 	if st.Role == core.RoleCandidate {
 		wait = max(wait, 10*timeout) // a candidate waits for its voters' disks
 	}
-	campaigns := members.Votes(st.ID) && len(members.Voters) > 1 && !resigned && !st.Lost && st.Missing == (core.EntryID{})
+	campaigns := members.Votes(st.ID) && len(members.Voters) > 1 && !resigned && !st.Lost &&
+		st.Missing == (core.EntryID{})
 	round := uint64(0)
 	for range 2 {
 		if err := c.step(core.Input{Kind: core.InputTick, Ticks: wait}); err != nil || c.Status().Term > st.Term {
@@ -28,7 +29,8 @@ func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
 			round = max(round, c.out.Messages[i].RequestVote.Round)
 		}
 		if now := c.Status(); now.Leader != 0 || campaigns && round == before {
-			return fmt.Errorf("it was a %v, has received nothing for %d ticks, and begins no round of pre-votes: %+v", st.Role, wait, now)
+			return fmt.Errorf("it was a %v, has received nothing for %d ticks, and begins no round of pre-votes: %+v",
+				st.Role, wait, now)
 		}
 	}
 	if campaigns && !c.repeats(core.KindRequestVote) {
@@ -47,7 +49,8 @@ func (c *isolatedCore) repeats(kind core.MessageKind) bool {
 func (c *isolatedCore) tryRead() error {
 	err := c.step(core.Input{Kind: core.InputRead})
 	if err == nil && !c.repeats(core.KindReadIndex) && c.Status().ReadsWaiting > 0 {
-		return errors.New("its request for a read index is not answered, and it does not ask again within two heartbeats")
+		return errors.New(
+			"its request for a read index is not answered, and it does not ask again within two heartbeats")
 	}
 	return err
 }

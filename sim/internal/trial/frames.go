@@ -54,7 +54,8 @@ func (f *Connection) Check(source *choice.Source) error {
 	limit, end := f.longest, io.EOF
 	switch source.Choose(st, 4) {
 	case 1:
-		r.stream, end = f.stream[:begin+1+source.Choose(st, min(f.ends[last]-begin-1, choice.AlternativesMax))], io.ErrUnexpectedEOF
+		r.stream, end = f.stream[:begin+1+source.Choose(st,
+			min(f.ends[last]-begin-1, choice.AlternativesMax))], io.ErrUnexpectedEOF
 	case 2:
 		f.stream[begin+source.Choose(st, 8)] ^= 1
 		end = wire.ErrFrame
@@ -69,7 +70,8 @@ func (f *Connection) Check(source *choice.Source) error {
 	for i := range last {
 		got, err := reader.Next()
 		if n := f.payload(i); err != nil || !bytes.Equal(got, f.stream[f.ends[i]-n:f.ends[i]]) {
-			return fmt.Errorf("message %d of a connection, of %d bytes, was read as one of %d; error: %v", i+1, n, len(got), err)
+			return fmt.Errorf("message %d of a connection, of %d bytes, was read as one of %d; error: %v",
+				i+1, n, len(got), err)
 		}
 	}
 	if _, err := reader.Next(); err != end {

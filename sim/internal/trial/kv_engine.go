@@ -20,7 +20,8 @@ func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Comm
 			return err
 		}
 		if err = on.Err(); err == nil && (!bytes.Equal(got, want) || on.Digest() != m.Digest() || on.Len() != m.Len()) {
-			return fmt.Errorf("on an engine, %+v is answered %.64q and leaves %d keys, digest %#x; in memory %.64q, %d keys, digest %#x",
+			return fmt.Errorf(
+				"on an engine, %+v is answered %.64q and leaves %d keys, digest %#x; in memory %.64q, %d keys, digest %#x",
 				commands[i], got, on.Len(), on.Digest(), want, m.Len(), m.Digest())
 		}
 	}
@@ -32,8 +33,10 @@ func tryEngine(m *kv.Machine, e *failingEngine, saved []byte, commands []kv.Comm
 	} else if _, again := saveStore(on); err != nil && again == nil {
 		return fmt.Errorf("a store takes a snapshot after its error: %w", err)
 	}
-	if reported := errors.Is(err, errCall) || errors.Is(err, kv.ErrDamaged); reported != e.failed || err != nil && !reported || e.late || e.views != 0 {
-		return fmt.Errorf("the store reports %v; its engine has failed: %t, was used after that: %t, has %d views open", err, e.failed, e.late, e.views)
+	if reported := errors.Is(err, errCall) || errors.Is(err, kv.ErrDamaged); reported != e.failed ||
+		err != nil && !reported || e.late || e.views != 0 {
+		return fmt.Errorf("the store reports %v; its engine has failed: %t, was used after that: %t, has %d views open",
+			err, e.failed, e.late, e.views)
 	}
 	return nil
 }

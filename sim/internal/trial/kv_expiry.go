@@ -15,7 +15,8 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 	commands = commands[d.Index(len(commands)):]
 	commands = commands[:min(len(commands), 3)]
 	put := kv.Command{Op: kv.OpPut, Value: []byte("1"), TTL: 1}
-	for _, other := range []kv.Command{{Op: kv.OpPut, Value: []byte("2"), TTL: 1}, {Op: kv.OpPut, Value: put.Value, TTL: 2}} {
+	for _, other := range []kv.Command{{Op: kv.OpPut, Value: []byte("2"), TTL: 1},
+		{Op: kv.OpPut, Value: put.Value, TTL: 2}} {
 		a, b := m.Clone(), m.Clone()
 		applyNext(a, 0, &put)
 		if applyNext(b, 0, &other); a.Digest() == b.Digest() {
@@ -49,12 +50,17 @@ func tryExpiry(m *kv.Machine, commands []kv.Command, d *Rand) error {
 	sweep(swept)
 	for _, c := range commands {
 		index, b := swept.Index()+1, kv.AppendCommand(nil, &c)
-		if got, want := m.Apply(index, swept.Time(), b, nil), swept.Apply(index, swept.Time(), b, nil); !bytes.Equal(got, want) || m.Len() != swept.Len() {
-			return fmt.Errorf("among keys that have expired, %+v is answered %.64q and leaves %d keys; without them %.64q and %d", c, got, m.Len(), want, swept.Len())
+		if got, want := m.Apply(index, swept.Time(), b, nil), swept.Apply(index, swept.Time(), b,
+			nil); !bytes.Equal(got, want) || m.Len() != swept.Len() {
+			return fmt.Errorf(
+				"among keys that have expired, %+v is answered %.64q and leaves %d keys; without them %.64q and %d",
+				c, got, m.Len(), want, swept.Len())
 		}
 	}
 	if sweep(m); m.Digest() != swept.Digest() || told != toldSwept {
-		return fmt.Errorf("%+v leave another state, or report other changes to an observer, among keys that have expired than without them", commands)
+		return fmt.Errorf(
+			"%+v leave another state, or report other changes to an observer, among keys that have expired than without them",
+			commands)
 	}
 	return m.CheckInvariants()
 }

@@ -60,7 +60,8 @@ func tryJSON(c *kv.Command) error {
 	if err != nil {
 		return fmt.Errorf("the transaction %s: %w", text, err)
 	}
-	if got.Session, got.Serial = c.Session, c.Serial; !bytes.Equal(kv.AppendCommand(nil, got), kv.AppendCommand(nil, c)) {
+	if got.Session, got.Serial = c.Session, c.Serial; !bytes.Equal(kv.AppendCommand(nil, got),
+		kv.AppendCommand(nil, c)) {
 		return fmt.Errorf("the transaction %s is read as %+v", text, *got)
 	}
 	return nil

@@ -37,9 +37,12 @@ func tryRescue(config core.Config, memory *replica.Memory) error {
 		r.Completed(own.last, own.err)
 	}
 	st, c := r.Core().Status(), r.Core().Configuration()
-	if _, chain, _ := r.Core().Position(before.Last.Index); st.Role != core.RoleLeader || st.Commit <= before.Last.Index || chain != before.LastDigest ||
-		!slices.Equal(c.Voters, alone) || c.Member(config.ID) != members.Member(config.ID) || c.HighestID() != members.HighestID() {
-		return fmt.Errorf("an election timeout after a rescue the replica is %+v with %+v; before it was %+v with %+v", st, c, before, members)
+	if _, chain, _ := r.Core().Position(before.Last.Index); st.Role != core.RoleLeader ||
+		st.Commit <= before.Last.Index || chain != before.LastDigest ||
+		!slices.Equal(c.Voters, alone) || c.Member(config.ID) != members.Member(config.ID) ||
+		c.HighestID() != members.HighestID() {
+		return fmt.Errorf("an election timeout after a rescue the replica is %+v with %+v; before it was %+v with %+v",
+			st, c, before, members)
 	}
 	return nil
 }

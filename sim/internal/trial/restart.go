@@ -20,7 +20,8 @@ func Restart(config core.Config, state *replica.Memory, liar core.ReplicaID, d R
 		return fmt.Errorf("a leader that lies stops the replica permanently: %w%s", err, receivedText(heard))
 	}
 	if err := startsFrom(config, disk); err != nil {
-		return fmt.Errorf("after the lies of a leader, the replica cannot restart from its disk: %w%s", err, receivedText(heard))
+		return fmt.Errorf("after the lies of a leader, the replica cannot restart from its disk: %w%s",
+			err, receivedText(heard))
 	}
 	return nil
 }

@@ -39,7 +39,8 @@ func (s *diskCopy) tryCopies(d *Rand) error {
 			name, at, simdisk.StateText(&damaged.found.State), simdisk.RepairsText(r), damaged.err, simdisk.StateText(&s.found.State))
 	}
 	if again, err := s.startAgain(damaged.started.files, d); err != nil || slices.ContainsFunc(again.Repairs, copied) {
-		return fmt.Errorf("a start has repaired %s, and the next one finds%s; error: %v", name, simdisk.RepairsText(again.Repairs), err)
+		return fmt.Errorf("a start has repaired %s, and the next one finds%s; error: %v",
+			name, simdisk.RepairsText(again.Repairs), err)
 	}
 	if d.OneIn(4) {
 		return errors.Join(damaged.tryInspection(d), damaged.tryStart(d))
@@ -78,10 +79,12 @@ func (s *diskCopy) tryFrame(d *Rand) error {
 	if _, err := damaged.started.files.Read("damaged-" + f.File); want == replica.RepairSector {
 		ok = ok && preserves(st, &s.found)
 	} else { // the remaining frames may name a snapshot that is gone, and then the loss is unknown
-		ok = ok && err == nil && (st.HardState.Missing.String() == frames[len(frames)-1].Last || len(r) > 1 && st.HardState.Missing.Term == core.TermUnknown)
+		ok = ok && err == nil && (st.HardState.Missing.String() == frames[len(frames)-1].Last ||
+			len(r) > 1 && st.HardState.Missing.Term == core.TermUnknown)
 	}
 	if !ok {
-		return fmt.Errorf("%d of the %d bytes of the frame at %d of %s are damaged, and a start finds %s%s, error %v; want %q of %s",
+		return fmt.Errorf(
+			"%d of the %d bytes of the frame at %d of %s are damaged, and a start finds %s%s, error %v; want %q of %s",
 			len(frame), f.Bytes, f.Offset, f.File, simdisk.StateText(st), simdisk.RepairsText(r), damaged.err, want, simdisk.StateText(&s.found.State))
 	}
 	return errors.Join(damaged.tryInspection(d), damaged.tryStart(d))

@@ -56,17 +56,22 @@ func (s *diskCopy) tryInspection(d *Rand) error {
 	}
 	if v.Start == wal.StartFine && v.LastIndex > 0 && d.OneIn(4) {
 		files := s.files.Clone()
-		if err := errors.Join(files.Remove("vote-0"), files.Remove("vote-1"), again.read(files)); err != nil || again.verdict.Start != wal.StartRefuses ||
-			len(again.verdict.Damage) == 0 || len(again.frames) < len(in.frames) || !slices.Equal(again.snapshots, in.snapshots) {
-			return fmt.Errorf("without term and vote the verdict is %+v, with %d of %d frames and the snapshots %+v; error: %v",
+		if err := errors.Join(files.Remove("vote-0"), files.Remove("vote-1"), again.read(files)); err != nil ||
+			again.verdict.Start != wal.StartRefuses ||
+			len(again.verdict.Damage) == 0 || len(again.frames) < len(in.frames) ||
+			!slices.Equal(again.snapshots, in.snapshots) {
+			return fmt.Errorf(
+				"without term and vote the verdict is %+v, with %d of %d frames and the snapshots %+v; error: %v",
 				again.verdict, len(again.frames), len(in.frames), again.snapshots, err)
 		}
 		return nil
 	}
 	dir := &failingDir{files: s.files.Clone(), failAt: whole.drawCall(d)}
-	if err := again.read(dir); err == nil && (again.verdict == nil || again.verdict.Missing != v.Missing || again.verdict.LastIndex != v.LastIndex || again.verdict.LogBytes != v.LogBytes ||
+	if err := again.read(dir); err == nil && (again.verdict == nil || again.verdict.Missing != v.Missing ||
+		again.verdict.LastIndex != v.LastIndex || again.verdict.LogBytes != v.LogBytes ||
 		len(again.frames) != len(in.frames) || !slices.EqualFunc(again.snapshots, in.snapshots, saysAsMuch)) {
-		return fmt.Errorf("an inspection cannot %v, and reports no error but %+v with %d frames; want %+v with %d", dir.failed, again.verdict, len(again.frames), v, len(in.frames))
+		return fmt.Errorf("an inspection cannot %v, and reports no error but %+v with %d frames; want %+v with %d",
+			dir.failed, again.verdict, len(again.frames), v, len(in.frames))
 	}
 	return nil
 }
@@ -94,16 +99,20 @@ func (s *diskCopy) checkVerdict(in *inspection) error {
 	if len(st.Entries) > 0 {
 		first, last = st.Entries[0].Index, simdisk.LogEnd(st).Index
 	}
-	if v.Start != start || v.Term != h.Term || v.Vote != h.Vote || v.Commit != max(h.Commit, st.Snapshot.Index) || v.Boot+1 != s.found.Boot ||
+	if v.Start != start || v.Term != h.Term || v.Vote != h.Vote || v.Commit != max(h.Commit, st.Snapshot.Index) ||
+		v.Boot+1 != s.found.Boot ||
 		v.Missing != missing || v.FirstIndex != first || v.LastIndex != last || v.Dropped != s.found.DroppedEntries ||
 		len(v.Damage) != len(s.found.Repairs) || (v.Snapshot == nil) != st.Snapshot.IsZero() {
-		return fmt.Errorf("the verdict is %+v, but start %d finds %s%s", *v, s.found.Boot, simdisk.StateText(st), simdisk.RepairsText(s.found.Repairs))
+		return fmt.Errorf("the verdict is %+v, but start %d finds %s%s",
+			*v, s.found.Boot, simdisk.StateText(st), simdisk.RepairsText(s.found.Repairs))
 	}
 	if f := v.Snapshot; f != nil {
 		data, _ := s.files.Read(f.File)
-		if f.Entry != st.Snapshot.EntryID.String() || f.StateBytes != st.Snapshot.Size || f.Bytes != int64(len(data)) || f.Unreadable != "" ||
+		if f.Entry != st.Snapshot.EntryID.String() || f.StateBytes != st.Snapshot.Size || f.Bytes != int64(len(data)) ||
+			f.Unreadable != "" ||
 			f.Voters != len(st.Snapshot.Configuration.Voters) || !slices.Contains(in.snapshots, *f) {
-			return fmt.Errorf("the latest snapshot is said to be %+v, of %+v, but a start finds %+v", *f, in.snapshots, st.Snapshot)
+			return fmt.Errorf("the latest snapshot is said to be %+v, of %+v, but a start finds %+v",
+				*f, in.snapshots, st.Snapshot)
 		}
 	}
 	return nil
@@ -129,7 +138,8 @@ func (s *diskCopy) checkFrames(in *inspection) error {
 		if f.Damage == wal.DamageLost && f.Number == 0 && segments == v.Segments {
 			break // a torn write
 		}
-		ok := f.Damage == "" && f.Offset == before.Offset+before.Bytes && (before.Number == 0 || f.Number == before.Number+1) && f.Durable < f.Number
+		ok := f.Damage == "" && f.Offset == before.Offset+before.Bytes &&
+			(before.Number == 0 || f.Number == before.Number+1) && f.Durable < f.Number
 		for _, change := range f.Changes {
 			ok = ok && follow(&f, change, &end)
 		}
@@ -139,7 +149,8 @@ func (s *diskCopy) checkFrames(in *inspection) error {
 		before = f
 	}
 	if segments != v.Segments || size != v.LogBytes || v.LastIndex != 0 && end != v.LastIndex {
-		return fmt.Errorf("the frames are in %d segments of %d bytes and end at entry %d, but the verdict is %+v", segments, size, end, *v)
+		return fmt.Errorf("the frames are in %d segments of %d bytes and end at entry %d, but the verdict is %+v",
+			segments, size, end, *v)
 	}
 	return nil
 }

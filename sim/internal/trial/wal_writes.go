@@ -38,7 +38,8 @@ func (s *diskCopy) tryLostVote(d *Rand) error {
 	w.advance()
 	w.hard.Term++
 	w.dir.failAt = 1 + d.Index(calls)
-	if err := w.put(replica.Write{HardStateSet: true, HardState: w.hard, Entries: []core.Entry{w.last}}); err != nil && !errors.Is(err, errCall) {
+	if err := w.put(replica.Write{HardStateSet: true, HardState: w.hard, Entries: []core.Entry{w.last}}); err != nil &&
+		!errors.Is(err, errCall) {
 		return err
 	}
 	next := &logWriter{Rand: *d, dir: &failingDir{files: w.dir.files.Crash(d.Index)}}
@@ -49,7 +50,9 @@ func (s *diskCopy) tryLostVote(d *Rand) error {
 		return err
 	}
 	if found, err := s.startAgain(next.dir.files, d); err != nil || found.State.HardState != next.hard {
-		return fmt.Errorf("power is lost in the middle of a vote, the next process syncs %+v, and a start finds %+v; error: %v", next.hard, found.State.HardState, err)
+		return fmt.Errorf(
+			"power is lost in the middle of a vote, the next process syncs %+v, and a start finds %+v; error: %v",
+			next.hard, found.State.HardState, err)
 	}
 	return nil
 }
@@ -86,7 +89,8 @@ func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	if err == nil && dir.failAt == 0 {
 		err = w.appendOutOfOrder()
 	}
-	if w.fenced && (w.log.Append(&replica.Write{Seq: w.seq + 1}) == nil || w.log.Sync(w.seq) == nil || w.log.SaveSnapshot(&w.latest, simdisk.Bytes(nil)) == nil) {
+	if w.fenced && (w.log.Append(&replica.Write{Seq: w.seq + 1}) == nil || w.log.Sync(w.seq) == nil ||
+		w.log.SaveSnapshot(&w.latest, simdisk.Bytes(nil)) == nil) {
 		return fmt.Errorf("it takes more writes after the error: %w", err)
 	}
 	if closed := w.log.Close(); err == nil {
@@ -98,7 +102,8 @@ func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	case err == nil && dir.failed != nil && dir.failed.changes():
 		return errors.New("it reports no error")
 	case dir.files.InUse != 0 || w.held != 0:
-		return fmt.Errorf("the log is closed, but has %d files open and holds its lock %d times", dir.files.InUse, w.held)
+		return fmt.Errorf("the log is closed, but has %d files open and holds its lock %d times",
+			dir.files.InUse, w.held)
 	}
 	found, err := s.startAgain(dir.files, &w.Rand)
 	if err != nil {
@@ -106,7 +111,8 @@ func (s *diskCopy) write(dir *failingDir, script Rand, steps int) error {
 	}
 	if _, _, ok := simdisk.Survivors(&w.memory, &found.State); !ok {
 		synced, _ := simdisk.AfterPowerLoss(&w.memory, 0, 0)
-		return fmt.Errorf("the next start finds %s%s; synced was %s", simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&synced))
+		return fmt.Errorf("the next start finds %s%s; synced was %s",
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&synced))
 	}
 	return nil
 }
@@ -123,7 +129,8 @@ func (w *logWriter) open(o wal.Options) error {
 		return err
 	}
 	w.dir.suspended, w.dir.reads = false, true
-	w.hard, w.latest, w.last = st.HardState, st.Snapshot, core.Entry{EntryID: st.Base, Digest: st.BaseDigest, Time: st.BaseTime}
+	w.hard, w.latest, w.last = st.HardState, st.Snapshot, core.Entry{EntryID: st.Base, Digest: st.BaseDigest,
+		Time: st.BaseTime}
 	if n := len(st.Entries); n > 0 {
 		w.last = st.Entries[n-1]
 	}
@@ -191,7 +198,8 @@ func (w *logWriter) snapshot() (released []core.Snapshot) {
 	w.data = w.content()
 	var sum replica.Checksum
 	_, _ = sum.Write(w.data)
-	w.latest = core.Snapshot{EntryID: w.last.EntryID, Digest: w.last.Digest, Time: w.last.Time, Size: sum.Size(), Checksum: sum.Sum64(),
+	w.latest = core.Snapshot{EntryID: w.last.EntryID, Digest: w.last.Digest, Time: w.last.Time, Size: sum.Size(),
+		Checksum:      sum.Sum64(),
 		Configuration: core.Configuration{Voters: []core.ReplicaID{1}}}
 	return released
 }
@@ -202,7 +210,8 @@ func (w *logWriter) save() error {
 	}
 	released := w.snapshot()
 	for range 1 + w.below(2) { // the second save replaces the first
-		if err := errors.Join(w.memory.SaveSnapshot(&w.latest, simdisk.Bytes(w.data)), w.log.SaveSnapshot(&w.latest, simdisk.Bytes(w.data))); err != nil {
+		if err := errors.Join(w.memory.SaveSnapshot(&w.latest, simdisk.Bytes(w.data)),
+			w.log.SaveSnapshot(&w.latest, simdisk.Bytes(w.data))); err != nil {
 			return err
 		}
 	}
@@ -210,7 +219,8 @@ func (w *logWriter) save() error {
 }
 
 func (w *logWriter) chunk(offset uint64, data []byte) replica.Write {
-	return replica.Write{ChunkSet: true, Chunk: core.SnapshotChunk{Snapshot: w.latest, Offset: offset, Data: data, Last: offset+uint64(len(data)) == w.latest.Size}}
+	return replica.Write{ChunkSet: true, Chunk: core.SnapshotChunk{Snapshot: w.latest, Offset: offset, Data: data,
+		Last: offset+uint64(len(data)) == w.latest.Size}}
 }
 
 func (w *logWriter) receive() error {
@@ -223,7 +233,8 @@ func (w *logWriter) receive() error {
 			return err
 		}
 	}
-	for _, wr := range []replica.Write{w.chunk(0, w.data[:1]), w.chunk(1, w.data[1:]), {Reset: true, ResetTo: w.latest, Released: released}} {
+	for _, wr := range []replica.Write{w.chunk(0, w.data[:1]), w.chunk(1, w.data[1:]),
+		{Reset: true, ResetTo: w.latest, Released: released}} {
 		if err := w.put(wr); err != nil {
 			return err
 		}
@@ -244,7 +255,8 @@ func (w *logWriter) read() error {
 		if want := w.data[at:min(at+len(p), len(w.data))]; !bytes.Equal(p[:n], want) {
 			return fmt.Errorf("%T reads %x at %d of a snapshot, want %x", s, p[:n], at, want)
 		}
-		if _, err := s.ReadSnapshot(&core.Snapshot{EntryID: w.latest.EntryID, Size: w.latest.Size + 1}, 0, p); !errors.Is(err, replica.ErrNoSnapshot) {
+		if _, err := s.ReadSnapshot(&core.Snapshot{EntryID: w.latest.EntryID, Size: w.latest.Size + 1}, 0,
+			p); !errors.Is(err, replica.ErrNoSnapshot) {
 			return fmt.Errorf("%T reads a snapshot that it does not have; error: %v", s, err)
 		}
 	}
@@ -271,7 +283,8 @@ func (w *logWriter) appendOutOfOrder() error {
 	defer func() { w.dir.suspended = false }()
 	for _, s := range []replica.Storage{w.log, &w.memory} {
 		if err := s.Append(wr); !errors.Is(err, want) {
-			return fmt.Errorf("after write %d, with a log up to %v, %T answers %+v with %v; want %v", w.seq, w.last.EntryID, s, *wr, err, want)
+			return fmt.Errorf("after write %d, with a log up to %v, %T answers %+v with %v; want %v",
+				w.seq, w.last.EntryID, s, *wr, err, want)
 		}
 	}
 	return nil
