@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -68,7 +69,7 @@ func (counterWorkload) Caller(_ int, c *sim.Choices) sim.Caller {
 
 // The simulator drives any state machine.
 func TestCounter(t *testing.T) {
-	for seed := uint64(1); seed <= 30; seed++ {
+	for seed := uint64(1); seed <= testsize.Pick[uint64](3, 30); seed++ {
 		r := sim.Run(&sim.Options{Seed: seed, Workload: func() sim.Workload {
 			return counterWorkload{func() replica.StateMachine { return &counter{} }}
 		}})
@@ -120,7 +121,7 @@ func TestForgetfulCounterIsFound(t *testing.T) {
 func TestWorkloadThatOnlyReads(t *testing.T) {
 	w := newOwn()
 	w.asks(sim.Operation{Read: true})
-	for seed := uint64(1); seed <= 5; seed++ {
+	for seed := uint64(1); seed <= testsize.Pick[uint64](2, 5); seed++ {
 		if r := w.run(sim.Options{Seed: seed, MaxNanos: 5e9}); r.Verdict != sim.Passed {
 			t.Errorf("seed %d: %v: %+v", seed, r.Verdict, r.Failure)
 		}

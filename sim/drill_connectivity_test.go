@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 )
 
@@ -30,7 +31,7 @@ func TestConnectivityCases(t *testing.T) {
 	for i := range cases {
 		k := &cases[i]
 		t.Run(k.Name, func(t *testing.T) {
-			for seed := uint64(1); seed <= 20; seed++ {
+			for seed := uint64(1); seed <= testsize.Pick[uint64](3, 20); seed++ {
 				c := k.RunOf(seed)
 				r := c.Run()
 				switch {
@@ -48,10 +49,10 @@ func TestConnectivityCases(t *testing.T) {
 	}
 }
 
-func TestConnectivityOfThree(t *testing.T) { testConnectivity(t, 3, 1, 20) }
+func TestConnectivityOfThree(t *testing.T) { testConnectivity(t, 3, 1, testsize.Pick[uint64](4, 20)) }
 
 // This tests a sample of the graphs; simrun connectivity tests all.
-func TestConnectivityOfFive(t *testing.T) { testConnectivity(t, 5, 97, 2) }
+func TestConnectivityOfFive(t *testing.T) { testConnectivity(t, 5, testsize.Pick(499, 97), 2) }
 
 func testConnectivity(t *testing.T, size, every int, seeds uint64) {
 	graphs := netsim.Digraphs(size)

@@ -3,6 +3,7 @@ package sim
 import (
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -13,10 +14,10 @@ func TestEachFaultAlone(t *testing.T) {
 	for kind := range FaultCount {
 		t.Run(kind.String(), func(t *testing.T) {
 			happened := uint64(0)
-			for seed := uint64(0); seed < 4 && (happened == 0 || !testing.Short()); seed++ {
+			for seed := uint64(0); seed < 4 && (happened == 0 || testsize.Full() && !testing.Short()); seed++ {
 				s := Bench()
 				s.Replicas = 5
-				s.FaultNanos = 5e9
+				s.FaultNanos = testsize.Pick[uint64](2e9, 5e9)
 				s.SnapshotBytes = 8 << 10
 				if scenario.DiskLossFaults.Has(kind) {
 					s.FaultNanos = 30e9 // a run has one, and only when it is safe
@@ -44,7 +45,7 @@ func TestEachFaultAlone(t *testing.T) {
 
 // After healing, no fault remains except the replicas and links that the scenario leaves down.
 func TestHealUndoesEverything(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range testsize.Pick[uint64](10, 40) {
 		w := newTestWorld(t, &Options{Seed: seed})
 		w.startHosts()
 		w.runUntil(min(w.scenario.FaultNanos, 3e9))

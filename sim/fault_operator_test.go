@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
@@ -60,7 +61,7 @@ func TestPrioritiesAlone(t *testing.T) {
 	s := calm()
 	s.Spares, s.Operator = 0, OperatorScenario{}
 	s.Priorities = []uint8{0, 0, 3}
-	for seed := range uint64(6) {
+	for seed := range testsize.Pick[uint64](2, 6) {
 		w := newTestWorld(t, &Options{Seed: seed, Scenario: &s})
 		w.startHosts()
 		w.runUntil(5e9)
@@ -77,7 +78,8 @@ func TestPrioritiesAlone(t *testing.T) {
 // within bounds.
 func TestOperatorIsAnsweredOnce(t *testing.T) {
 	answers := 0
-	for seed := range uint64(30) {
+	seeds := testsize.Pick[uint64](8, 30)
+	for seed := range seeds {
 		open := map[uint64]int{} // the replica asked, by tag
 		r := Run(&Options{Seed: seed, Focus: "MGPCUZ", Trace: func(e *TraceEvent) {
 			switch e.Kind {
@@ -108,7 +110,7 @@ func TestOperatorIsAnsweredOnce(t *testing.T) {
 			t.Errorf("seed %d: %d requests were never answered", seed, len(open))
 		}
 	}
-	if answers < 500 {
+	if answers < int(seeds)*500/30 {
 		t.Errorf("%d answers", answers)
 	}
 }

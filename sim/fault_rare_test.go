@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -51,15 +52,16 @@ func brittleRun(seed uint64, machine brittle) *sim.Result {
 // One snapshot that cannot be written costs nothing.
 func TestOneSaveThatFailsIsNoFailure(t *testing.T) {
 	failed := uint32(0)
-	for seed := uint64(1); seed <= 20; seed++ {
+	seeds := testsize.Pick[uint64](4, 20)
+	for seed := uint64(1); seed <= seeds; seed++ {
 		r := brittleRun(seed, brittle{failsFirst: true})
 		if r.Verdict != sim.Passed {
 			t.Errorf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)
 		}
 		failed += r.Marks[check.MarkSaveFailed]
 	}
-	if failed < 20 {
-		t.Errorf("%d saves failed in 20 runs", failed)
+	if uint64(failed) < seeds*20/20 {
+		t.Errorf("%d saves failed in %d runs", failed, seeds)
 	}
 }
 

@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
@@ -50,10 +52,14 @@ func calm(kinds ...plan.Request) Scenario {
 }
 
 // passes runs a scenario with a few seeds, checks that together they reach the wanted coverage marks, and returns all
-// their marks.
+// their marks. Unless tests run at full size, it stops as soon as the marks are reached.
 func passes(t *testing.T, s Scenario, want ...check.Mark) (marks check.Marks) {
 	t.Helper()
+	missing := func(m check.Mark) bool { return marks[m] == 0 }
 	for seed := range uint64(6) {
+		if !testsize.Full() && seed > 0 && !slices.ContainsFunc(want, missing) {
+			break
+		}
 		r := Run(&Options{Seed: seed, Scenario: &s})
 		if r.Verdict != Passed {
 			t.Fatalf("seed %d: %v: %+v", seed, r.Verdict, *r.Failure)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -67,7 +68,7 @@ func TestTicksComeFirst(t *testing.T) {
 func TestRestartFindsTheDisk(t *testing.T) {
 	for _, why := range []downReason{downCrash, downPower} {
 		kept, lost := 0, 0
-		for seed := range uint64(30) {
+		for seed := range testsize.Pick[uint64](10, 30) {
 			w, _ := quietWorld(t, seed, func(s *Scenario) { s.Disk.BaseNanos = 8e6 })
 			for w.failure == nil && w.hosts[0].writes.appended == w.hosts[0].writes.synced {
 				w.step()
@@ -132,7 +133,7 @@ func (r *requests) with(host int) int {
 // In a world without faults everything is answered, nothing is lost, and the
 // first leader stays.
 func TestWithoutFaults(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range testsize.Pick[uint64](4, 10) {
 		s := Draw(choice.New(seed), 0)
 		s.Faults = 0
 		s.FaultNanos = min(s.FaultNanos, 5e9)
@@ -164,7 +165,10 @@ func TestWithoutFaults(t *testing.T) {
 // reports that.
 func TestSecondJudgeGivesUp(t *testing.T) {
 	cut := 0
-	for seed := uint64(1); seed <= 40 && (cut == 0 || !testing.Short()); seed++ {
+	for seed := uint64(1); seed <= 40 && (cut == 0 || testsize.Full() && !testing.Short()); seed++ {
+		if !testsize.Full() && !Draw(choice.New(seed), 0).Small {
+			continue
+		}
 		r := Run(&Options{Seed: seed, searchSteps: 1})
 		if r.Verdict != Passed || r.SearchCut && !r.Scenario.Small {
 			t.Fatalf("seed %d: %v, search cut %t", seed, r.Verdict, r.SearchCut)

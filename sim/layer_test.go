@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -70,7 +71,11 @@ func TestOwnHost(t *testing.T) {
 	} {
 		t.Run(tt.fault, func(t *testing.T) {
 			turns, found := 0, ""
-			for seed := uint64(1); seed <= 40 && found == ""; seed++ {
+			seeds := uint64(40)
+			if tt.want == "" {
+				seeds = testsize.Pick(2, seeds)
+			}
+			for seed := uint64(1); seed <= seeds && found == ""; seed++ {
 				r := Run(&Options{Seed: seed, Host: func(id core.ReplicaID, next replica.Host) replica.Host {
 					return &gatherer{Host: next, fault: tt.fault, turns: &turns}
 				}})

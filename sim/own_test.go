@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -218,7 +219,7 @@ func runOnDisks(seed uint64, wrong string) *sim.Result {
 func TestOwnDisk(t *testing.T) {
 	for _, wrong := range []string{"", "keeps nothing"} { // which is right
 		lost := 0
-		for seed := range uint64(10) {
+		for seed := range testsize.Pick[uint64](3, 10) {
 			r := runOnDisks(seed, wrong)
 			if r.Verdict != sim.Passed {
 				t.Fatalf("%q, seed %d: %v: %+v", wrong, seed, r.Verdict, r.Failure)

@@ -3,6 +3,7 @@ package sim
 import (
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
@@ -13,7 +14,7 @@ import (
 // election timeout of noticing, its successor must answer the clients, and leadership must not return during or after
 // the stall.
 func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testsize.Pick[uint64](4, 20) {
 		s := calm()
 		s.Spares, s.Operator = 0, OperatorScenario{}
 		w := newTestWorld(t, &Options{Seed: seed, Scenario: &s})

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -63,7 +64,11 @@ func TestRepliesAreAppended(t *testing.T) {
 	}
 	for _, tt := range tests {
 		found := false
-		for seed := uint64(1); seed <= 30 && !found; seed++ {
+		seeds := uint64(30)
+		if tt.want == "" {
+			seeds = testsize.Pick(3, seeds)
+		}
+		for seed := uint64(1); seed <= seeds && !found; seed++ {
 			r := sim.Run(&sim.Options{Seed: seed, MaxNanos: 20e9, Workload: func() sim.Workload { return counterWorkload{tt.machine} }})
 			switch {
 			case r.Failure == nil:

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
 )
@@ -13,7 +14,7 @@ import (
 // Runs reach interesting states: leaders change, snapshots are installed, unsynced writes are lost, and clients stay
 // busy.
 func TestRunsGetSomewhere(t *testing.T) {
-	seeds := uint64(60)
+	seeds := testsize.Pick[uint64](20, 60)
 	if testing.Short() {
 		seeds = 20
 	}
@@ -99,6 +100,9 @@ func BenchmarkFuzzedRun(b *testing.B) {
 func TestLivelockIsFound(t *testing.T) {
 	s := Bench()
 	s.Nemesis.EveryNanos, s.Nemesis.Cascade = 0, 0 // move after move, and no time between them
+	if !testsize.Full() {
+		s.Faults = FaultSet(0).With(FaultDiskFail) // the cheapest move
+	}
 	r := Run(&Options{Seed: 1, Scenario: &s})
 	if r.Verdict != Liveness || r.Failure.Property != "Livelock" || r.Verdict.ExitCode() != 3 {
 		t.Errorf("%v: %+v", r.Verdict, r.Failure)
@@ -134,7 +138,7 @@ func TestAppliedTwiceNamesTheCommand(t *testing.T) {
 
 // A cluster also recovers from its drill, but the reported time and bound are those of the recovery from the faults.
 func TestRecoveryIsToldWithItsOwnBound(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range testsize.Pick[uint64](2, 4) {
 		s := Plain()
 		s.FaultNanos, s.Limits.MessageBytes = 3e9, 256 // with small messages the bound grows with the log
 		without := Run(&Options{Seed: seed, Scenario: &s})
@@ -146,7 +150,7 @@ func TestRecoveryIsToldWithItsOwnBound(t *testing.T) {
 }
 
 func TestDirectedScenarioMakesTheSameRun(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range testsize.Pick[uint64](4, 12) {
 		drawn := Run(&Options{Source: choice.NewRecording(seed), MaxNanos: 1e9})
 		text, err := json.Marshal(drawn.Directed())
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
@@ -16,7 +17,7 @@ func TestCheckPassesWhatIsDrawn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for seed := range uint64(1000) {
+		for seed := range testsize.Pick[uint64](100, 1000) {
 			s := Draw(choice.New(seed), features)
 			if err := s.Check(); err != nil {
 				t.Fatalf("focus %q, seed %d: %v\n%v", focus, seed, err, &s)
@@ -163,8 +164,8 @@ func TestWhatCheckPassesDoesNotPanic(t *testing.T) {
 				t.Errorf("%s of %s: %v", c.field, value, err)
 				continue
 			}
-			for seed := range uint64(2) {
-				r := Run(&Options{Seed: seed, Scenario: &s, MaxNanos: 2e9, MaxDecisions: 20_000, Until: 100_000})
+			for seed := range testsize.Pick[uint64](1, 2) {
+				r := Run(&Options{Seed: seed, Scenario: &s, MaxNanos: 2e9, MaxDecisions: 20_000, Until: testsize.Pick[uint64](1_500, 100_000)})
 				if r.Verdict == Panic {
 					t.Errorf("%s of %s, seed %d: %s", c.field, value, seed, r.Failure.Detail)
 				}

@@ -5,15 +5,16 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // When the leader's disk stalls permanently, another replica leads within an election timeout, clients are answered,
 // and leadership stays there.
 func TestStalledLeaderIsReplacedInTime(t *testing.T) {
-	seeds := 200
+	seeds := testsize.Pick(6, 200)
 	if testing.Short() {
-		seeds = 12
+		seeds = min(seeds, 12)
 	}
 	var elected, answered []uint64 // in hundredths of the upper election timeout
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {

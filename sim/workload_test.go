@@ -3,6 +3,7 @@ package sim
 import (
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/kvload"
@@ -12,7 +13,7 @@ import (
 func TestSessionsEndInTime(t *testing.T) {
 	for _, early := range []int{-1, 0, 1} {
 		found := false
-		for seed := range uint64(10) {
+		for seed := range testsize.Pick[uint64](3, 10) {
 			s := Bench()
 			s.Faults, s.Traffic.Sessions, s.Traffic.SessionTicks = 0, 100, 20
 			w := newTestWorld(t, &Options{Seed: seed, Scenario: &s})

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -19,7 +20,7 @@ func TestStoresInFiles(t *testing.T) {
 	}
 	dir := t.TempDir()
 	files, snapshots := 0, 0
-	for seed := range uint64(26) {
+	for seed := range testsize.Pick[uint64](3, 26) {
 		if seed == 10 {
 			continue // its replicas start hundreds of times
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -51,7 +52,7 @@ func TestScenariosAreRich(t *testing.T) {
 	for _, f := range sim.Features {
 		focuses = append(focuses, f.Word)
 	}
-	for _, focus := range focuses {
+	for _, focus := range focuses[:testsize.Pick(3, len(focuses))] {
 		var got, want richness
 		g := Scenarios(focus)
 		features, err := sim.ParseFocus(focus)

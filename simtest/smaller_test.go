@@ -9,11 +9,15 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/faulty"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
 // A failure of a user's state machine is reported again in shrunk form.
 func TestFailureIsMadeSmaller(t *testing.T) {
+	if !testsize.Full() {
+		t.Skip("it shrinks a long run; TestFailureOfAFuzzerIsMadeSmaller shrinks a short one")
+	}
 	c := Config{Workload: faulty.Counter}
 	o := campaign.Options{Workload: c.Workload, Dir: t.TempDir()}
 	for seed := uint64(1); seed < 100; seed++ {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/scenario"
@@ -15,9 +16,9 @@ import (
 // from snapshots. A simulation takes a thousand times as long per operation, so this test finds bugs in the store, the
 // model or the clients first.
 func TestKVClientsOfOneStore(t *testing.T) {
-	seeds, operations := uint64(64), 4000
+	seeds, operations := testsize.Pick[uint64](5, 64), 4000
 	if testing.Short() {
-		seeds = 16
+		seeds = min(seeds, 16)
 	}
 	for seed := range seeds {
 		choices := choice.New(seed)

@@ -1,0 +1,22 @@
+package simtest
+
+import (
+	"flag"
+	"os"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+)
+
+// TestMain lowers the default sizes, unless tests run at full size. SEAWORTHY_SEEDS and -rapid.checks override that.
+func TestMain(m *testing.M) {
+	if !testsize.Full() {
+		if os.Getenv("SEAWORTHY_SEEDS") == "" {
+			os.Setenv("SEAWORTHY_SEEDS", "3")
+		}
+		if err := flag.Set("rapid.checks", "15"); err != nil {
+			panic(err)
+		}
+	}
+	m.Run()
+}
