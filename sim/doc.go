@@ -37,7 +37,7 @@
 //
 // # Source layout
 //
-// Files named fault_*.go are the fault drivers, monitor_*.go the checks, and drill_*.go the runs on a fault-free
-// cluster. The other files are the engine, which reaches drivers and monitors only through the interfaces in hooks.go.
+// Files named fault_*.go are the fault drivers, monitor_*.go the checks, and drill_*.go the drills and the connectivity
+// runs. The other files are the engine, which reaches drivers and monitors only through the interfaces in hooks.go.
 // wiring.go connects them.
 package sim
