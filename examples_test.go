@@ -123,7 +123,7 @@ func scanAndWatch(ctx context.Context, addresses []string, handle func(kv.EntryC
 	if _, err := c.Put(ctx, "ship/1", []byte("Fram")); err != nil {
 		return err
 	}
-	for change, err := range c.Watch(ctx, client.Watching{Prefix: "ship/", From: r.Index + 1}) {
+	for change, err := range c.Watch(ctx, client.WatchOptions{Prefix: "ship/", From: r.Index + 1}) {
 		if err != nil {
 			return err
 		}

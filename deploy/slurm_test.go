@@ -66,7 +66,7 @@ func TestSlurm(t *testing.T) {
 	run("sbatch", "--wait", "--partition=day", "--ntasks=2", "--output=day.log", "--wrap", "squeue")
 	until(ctx, t, "the array is done", func() bool { return run("squeue", "--noheader") == "" })
 	for task := 1; task <= 8; task++ {
-		preempted := strings.Contains(logs(task), "goes on after the first")
+		preempted := strings.Contains(logs(task), "resuming after the first")
 		if text := logs(task); preempted != (task <= 2) || !strings.Contains(text, fmt.Sprintf("shard %d/8, from SLURM_ARRAY_TASK_ID=%d", task, task)) {
 			t.Errorf("task %d:\n%s", task, text)
 		}

@@ -52,7 +52,7 @@ func TestLeasesAlone(t *testing.T) {
 	passes(t, s, check.MarkLeaseRead, check.MarkLeaseExpired, check.MarkVoteRefusedFresh)
 	s.Traffic.LeaseReads = 0
 	if marks := passes(t, s); marks[check.MarkLeaseRead] != 0 {
-		t.Error("a read by lease that was not asked for")
+		t.Error("a lease read that was not requested")
 	}
 }
 

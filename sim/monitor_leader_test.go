@@ -90,7 +90,7 @@ func TestOfficeIsKeptWithASlowDisk(t *testing.T) {
 				w.cluster().observeSteadyLeader()
 			}
 			if w.failure != nil || !w.cluster().steady.settled || priorities[w.cluster().steady.leader] == 0 {
-				t.Errorf("nobody leads for two election timeouts, or not for good: %+v, %+v", w.cluster().steady, w.failure)
+				t.Errorf("no replica leads for two election timeouts, or the leader does not last: %+v, %+v", w.cluster().steady, w.failure)
 			}
 		})
 	}

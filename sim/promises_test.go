@@ -62,6 +62,6 @@ func TestLeaseReadsAreNeverStale(t *testing.T) {
 	s.Traffic.LeaseReads, s.LeaseDriftPPM = 90, 40_000
 	marks := passes(t, s, check.MarkLeaseRead, check.MarkLeaseExpired, check.MarkLeaseVoidAfterTransfer, check.MarkTransferDone, check.MarkLeaderRemoved)
 	if marks[check.MarkLeaseRead] < 1000 {
-		t.Errorf("%d reads by lease", marks[check.MarkLeaseRead])
+		t.Errorf("%d lease reads", marks[check.MarkLeaseRead])
 	}
 }

@@ -29,7 +29,7 @@ func TestFilesAreWatched(t *testing.T) {
 				_, _ = m.Open(names[0])
 			}
 		}},
-		{"syncs in vain", PropertyDiskWork, func(m *vfs.Mem) {
+		{"needless fsyncs", PropertyDiskWork, func(m *vfs.Mem) {
 			for range 10_000 {
 				_ = m.Sync()
 			}

@@ -336,7 +336,7 @@ func restored(t *rapid.T, m *kv.Machine) *kv.Machine {
 		t.Fatal(err)
 	}
 	if other.Digest() != m.Digest() {
-		t.Fatal("a restored machine has another digest")
+		t.Fatal("the digest of a restored machine differs")
 	}
 	return other
 }

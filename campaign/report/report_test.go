@@ -186,7 +186,7 @@ var pages = []struct {
 	}, sim.Safety,
 		[]string{"“Few Commands” is violated", "has applied", "Timeline: what led to the violation", "becomes leader of term"}},
 	{"linearizability", workload{"c"}.options, sim.Linearizability,
-		[]string{"got a wrong answer, one that no single copy of the data could have given", "Clients see what one copy", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
+		[]string{"got a wrong answer, one that no single copy of the data could have given", "Each operation appears to take effect atomically", "<em>wrong answer</em>", "<dt>Why</dt>", "<td>{1 c"}},
 	{"liveness", muted, sim.Liveness,
 		[]string{"The cluster got stuck", "“Recovery”", "Once the faults have ended, the cluster elects a leader", "r3 knew of 0 of", "The recovery phase begins",
 			"leads, and has sent replica 3 neither entries nor heartbeats.", "r3 has acknowledged 0 of them, and ", "has not responded for at least an election timeout"}},

@@ -817,7 +817,7 @@ func (w *fakeWorld) askLease(i int) {
 	w.c.OnLease(i, &q, 0)
 }
 
-// askInVain asks for a read by lease that has to wait.
+// askInVain requests a lease read that has to wait.
 func (w *fakeWorld) askInVain(i int) {
 	q := w.c.OnRead(i, true)
 	w.cores[i].st.ReadsWaiting++

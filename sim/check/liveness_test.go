@@ -276,13 +276,13 @@ func TestCanStandStillMonotone(t *testing.T) {
 		up := s[i].Up
 		s[i].Up = true
 		if MayStall(s, l) {
-			t.Fatalf("with replica %d up as well, it may stand still: %+v, %b", i+1, s, l)
+			t.Fatalf("with replica %d up as well, it may stall: %+v, %b", i+1, s, l)
 		}
 		s[i].Up = up
 		row := l[i]
 		l[i] |= 1 << j
 		if MayStall(s, l) {
-			t.Fatalf("with one more link, from %d to %d, it may stand still: %+v, %b", i+1, j+1, s, l)
+			t.Fatalf("with one more link, from %d to %d, it may stall: %+v, %b", i+1, j+1, s, l)
 		}
 		l[i] = row
 		// A follower catches up with a replica that could lead.
@@ -290,12 +290,12 @@ func TestCanStandStillMonotone(t *testing.T) {
 		if s[lead].Last.UpToDate(s[i].Last) {
 			s[i].Last = s[lead].Last
 			if MayStall(s, l) {
-				t.Fatalf("replica %d has caught up, and it may stand still: %+v, %b", i+1, s, l)
+				t.Fatalf("replica %d has caught up, and it may stall: %+v, %b", i+1, s, l)
 			}
 		}
 	}
 	if still < rounds/10 || still > rounds*9/10 {
-		t.Errorf("%d of %d clusters may stand still: the draw proves little", still, rounds)
+		t.Errorf("%d of %d clusters may stall: the draw proves little", still, rounds)
 	}
 }
 

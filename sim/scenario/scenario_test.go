@@ -219,7 +219,7 @@ func TestLeasesRelyOnTrueClocks(t *testing.T) {
 		}
 		leases++
 		if s.Faults&ClockFaults != 0 {
-			t.Errorf("seed %d: reads by lease, and faults %v", seed, (s.Faults & ClockFaults).Names())
+			t.Errorf("seed %d has lease reads and the faults %v", seed, (s.Faults & ClockFaults).Names())
 		}
 		fast, slow := uint64(plan.ClockExact+s.DriftPPM), uint64(plan.ClockExact-s.DriftPPM)
 		holds := func(ppm uint64) bool { return fast*plan.ClockExact <= slow*(plan.ClockExact+ppm) }
@@ -231,7 +231,7 @@ func TestLeasesRelyOnTrueClocks(t *testing.T) {
 		}
 	}
 	if leases < 150 || closest < 30 {
-		t.Errorf("%d of 1000 scenarios read by lease, %d with the closest bound that is true", leases, closest)
+		t.Errorf("%d of 1000 scenarios have lease reads, %d with the tightest valid bound", leases, closest)
 	}
 }
 

@@ -96,7 +96,7 @@ func (s *Scenario) String() string {
 		p(", at most %d operations", t.OperationsMax)
 	}
 	if t.LeaseReads != 0 {
-		p(", %d %% of reads by lease within %d ppm", t.LeaseReads, s.LeaseDriftPPM)
+		p(", %d %% lease reads within %d ppm", t.LeaseReads, s.LeaseDriftPPM)
 	}
 	if t.Barriers != 0 {
 		p(", %d %% by barriers", t.Barriers)
