@@ -8,15 +8,14 @@ import "fmt"
 // stays, and nothing is added until usage is below the limit. Pending reads beyond the limit are refused.
 //
 // ElectionTicks and HeartbeatTicks affect the whole cluster, because a leader's lease rests on its followers' promise
-// not to vote for another replica for their ElectionTicks. Change them in three steps:
+// not to vote for another replica for their ElectionTicks. Change them in two rounds:
 //
 //  1. Send the new values to every replica.
-//  2. Update the configuration that each replica reads at startup. A replica that restarts before this needs step 1
-//     again.
-//  3. Once all replicas run with the new values, send them to every replica again with Everywhere set.
+//  2. Update the configuration that each replica reads at startup; a replica that restarts before this needs round 1
+//     again. Once all replicas run with the new values, send them to every replica again with Everywhere set.
 //
-// Between steps 1 and 3, a replica promises the longer election timeout, relies on the shorter one, and uses the
-// shorter heartbeat interval. Replicas with old and new values therefore work together safely.
+// Between the rounds, a replica withholds its vote for the longer election timeout, bases its lease on the shorter one,
+// and uses the shorter heartbeat interval. Replicas with old and new values therefore work together safely.
 type Settings struct {
 	Limits         Limits
 	ElectionTicks  uint32

@@ -21,12 +21,12 @@
 //  1. Write the hard state and the entries to storage.
 //  2. Send Messages, without waiting for the write.
 //  3. Send Held once the write is durable (after fsync).
-//  4. Apply the Committed entries to the state machine.
+//  4. Restore the state machine if RestoreSet is true, then apply the Committed entries.
 //  5. Answer confirmed reads and refused requests.
 //
-// Unlike etcd's raft, there is no Advance call. The host reports finished work with a later Input (InputPersisted,
-// InputApplied), at any time after it has handled the Ready that requested the work. Several writes may be in flight at
-// once.
+// [Ready] has the full list. Unlike etcd's raft, there is no Advance call. The host reports finished work with a later
+// Input (InputPersisted, InputApplied), at any time after it has handled the Ready that requested the work. Several
+// writes may be in flight at once.
 //
 // # Safety
 //
@@ -40,9 +40,13 @@
 //
 // # Terminology
 //
-// A replica is one member of a cluster; other libraries call it a server or a peer. A refused request had no effect.
-// Log time is the leader's timestamp on an entry, in ticks. A boot is one run of a replica, from start to stop.
-// "Dissertation" refers to Diego Ongaro's "Consensus: Bridging Theory and Practice" (2014).
+// A replica is one member of a cluster (etcd's node, the paper's server), and its peers are the other replicas. A
+// refused request had no effect. Log time is the leader's timestamp on an entry, in ticks. A boot is one run of a
+// replica, from start to stop. "Dissertation" refers to Diego Ongaro's "Consensus: Bridging Theory and Practice"
+// (2014).
+//
+// Entries are "missing" if storage has detected their corruption; the leader resends them, and they are then "found". A
+// disk is "lost" if it was wiped or rolled back; its replica must be replaced.
 //
 // # Source files
 //

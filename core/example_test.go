@@ -15,20 +15,19 @@ import (
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
-// host is one replica, with its disk, its state machine and its ends of the network.
-// It does everything at once, which is right and simple; docs/embedding.md says what
-// may take its time.
+// host is one replica, with its disk, its state machine and its connections. It completes every action immediately;
+// docs/embedding.md says which may be deferred.
 type host struct {
 	raft    *core.Raft
 	disk    *coretest.Disk
 	out     core.Ready
-	reports []core.Input // for the core, after the Ready at hand
+	reports []core.Input // inputs to deliver after the current Ready
 
 	machine []string // the state machine: the commands that it has applied
 	applied core.Index
-	reads   []core.ReadReady // that wait for it
+	reads   []core.ReadReady // confirmed reads that wait for the state machine
 
-	peers map[core.ReplicaID]*bytes.Buffer // the way to each
+	peers map[core.ReplicaID]*bytes.Buffer // each peer's inbound stream
 }
 
 // start starts a replica, for the first time or again.
@@ -43,30 +42,30 @@ func start(id core.ReplicaID, d *coretest.Disk, peers map[core.ReplicaID]*bytes.
 	return &host{raft: raft, disk: d, peers: peers}, err
 }
 
-// step gives an input to the core, and does what follows from it. The caller
-// has delivered the ticks that the clock owes.
+// step gives an input to the core, and performs the resulting actions. The caller has already delivered all elapsed
+// ticks.
 func (h *host) step(in core.Input) {
 	h.reports = append(h.reports, in)
 	for len(h.reports) > 0 {
 		in, h.reports = h.reports[0], h.reports[1:]
 		err := h.raft.Step(&in, &h.out)
 		switch {
-		case errors.Is(err, core.ErrBadMessage):
-			continue // log it: nothing has changed
+		case errors.Is(err, core.ErrBadMessage), errors.Is(err, core.ErrConfig):
+			// Log it. The input was ignored, but reports attached to it took effect, so handle the Ready.
 		case err != nil:
-			panic(err) // ErrHalted: the process has to end
+			panic(err) // ErrHalted: the process must exit
 		}
 		h.do(&h.out)
 	}
 }
 
-// do does what is in a Ready, from top to bottom.
+// do performs the actions of a Ready, from top to bottom.
 func (h *host) do(out *core.Ready) {
 	h.reports = append(h.reports, h.disk.Write(out)...)
 	for i := range out.Messages {
 		h.send(&out.Messages[i])
 	}
-	for i := range out.Held { // what they wait for is durable
+	for i := range out.Held { // the write above is already durable
 		h.send(&out.Held[i])
 	}
 	if out.RestoreSet {
@@ -96,7 +95,7 @@ func (h *host) hasApplied(i core.Index) {
 	h.reports = append(h.reports, core.Input{Kind: core.InputApplied, Applied: i})
 }
 
-// takeSnapshot lets the log before it go.
+// takeSnapshot saves a snapshot, so that the log can be compacted.
 func (h *host) takeSnapshot() {
 	s, ok := h.raft.SnapshotAt(h.applied)
 	if !ok {
@@ -115,13 +114,13 @@ func (h *host) send(m *core.Message) {
 	}
 }
 
-// receive takes in what has arrived.
+// receive delivers the messages that have arrived.
 func (h *host) receive(from io.Reader) {
 	frames := wire.NewFrameReader(from, wire.MessageBytesMax)
 	for {
 		payload, err := frames.Next()
 		if err != nil {
-			return // io.EOF, or the connection is of no use any more
+			return // io.EOF, or the connection is broken
 		}
 		var m core.Message
 		if wire.DecodeMessage(payload, &m) == nil {
@@ -130,7 +129,7 @@ func (h *host) receive(from io.Reader) {
 	}
 }
 
-// cluster is some hosts, and time.
+// cluster is a set of hosts that tick together.
 type cluster struct {
 	hosts map[core.ReplicaID]*host
 	peers map[core.ReplicaID]*bytes.Buffer
@@ -146,7 +145,7 @@ func (c *cluster) start(id core.ReplicaID, d *coretest.Disk) {
 	c.hosts[id] = h
 }
 
-// until lets time pass until something is so.
+// until ticks every host until done returns true.
 func (c *cluster) until(done func() bool) {
 	for range 10_000 {
 		for id := core.ReplicaID(1); int(id) <= len(c.hosts); id++ {
@@ -160,10 +159,10 @@ func (c *cluster) until(done func() bool) {
 			return
 		}
 	}
-	panic("it does not come about")
+	panic("timed out")
 }
 
-// leader is the replica that leads, when there is one that has opened its term.
+// leader waits for a leader that has committed its whole log, and returns it.
 func (c *cluster) leader() (l *host) {
 	c.until(func() bool {
 		for _, h := range c.hosts {
@@ -189,8 +188,7 @@ func (c *cluster) propose(command string) {
 	})
 }
 
-// found starts n replicas on new disks. All are given the same members, and
-// each is one of them.
+// found bootstraps a cluster of n replicas on new disks.
 func found(n int) *cluster {
 	c := &cluster{hosts: map[core.ReplicaID]*host{}, peers: map[core.ReplicaID]*bytes.Buffer{}}
 	var founding core.Configuration
@@ -205,8 +203,8 @@ func found(n int) *cluster {
 	return c
 }
 
-// A cluster is founded by some replicas on new disks. All of them are given the
-// same members; that is kept on the disk until a snapshot takes its place.
+// To bootstrap a cluster, start every initial replica with the same configuration. The disk keeps that configuration
+// until the first snapshot replaces it.
 func ExampleState_founding() {
 	c := found(3)
 	c.propose("set x 1")
@@ -220,9 +218,7 @@ func ExampleState_founding() {
 	// replica 3 has [set x 1 set y 2]
 }
 
-// A replica that joins starts on a new disk as well, but knows nobody: its State is
-// zero. It waits until a leader speaks to it, and that one does when it is told to
-// add the replica.
+// A joining replica starts with a zero State. It waits until the leader has added it and contacts it.
 func ExampleState_joining() {
 	c := found(3)
 	for i := range 200 { // more than the log keeps: it gets a snapshot
@@ -243,8 +239,8 @@ func ExampleState_joining() {
 	// it began with a snapshot: true
 }
 
-// Every start after the first goes on with what is on the disk. The state machine is
-// new, and the first Ready has the snapshot for it.
+// A restart resumes from the disk. The state machine starts empty, and the first Ready delivers the snapshot to
+// restore.
 func ExampleState_again() {
 	c := found(1)
 	for i := range 150 {

@@ -91,15 +91,14 @@ type Change struct {
 	// Operations lists the changes, such as confchange.AddVoter. Start a new replica with a zero State, either before
 	// or after proposing the change that adds it.
 	Operations []Operation
-	// If, when IfSet is true, makes the change conditional: it is refused unless the configuration in effect has this
-	// ID.
+	// When IfSet is true, the change is refused unless the ID of the configuration in effect equals the field If.
 	If    EntryID
 	IfSet bool
 }
 
-// LogMark identifies a version of the log by the term in which the log last changed and by its last index. Within one
-// such term the log only grows, so a mark distinguishes a late acknowledgement of overwritten entries from one that is
-// still valid.
+// LogMark tells the core which write an InputPersisted refers to, so that it can ignore a late report for entries that
+// have since been overwritten. Return it unchanged. Index is the log's last index. Term is the term in which the log
+// last changed, not necessarily that of the last entry; within one such term the log only grows.
 type LogMark struct {
 	Term  Term
 	Index Index

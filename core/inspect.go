@@ -5,7 +5,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
-// SoftState is the part of Status that changes rarely; hosts compare it after every step.
+// SoftState is the part of Status that is cheap to compare after every step. Unlike etcd's, it includes the term and
+// the commit index.
 type SoftState struct {
 	Role   Role
 	Term   Term
@@ -107,9 +108,10 @@ func (r *Raft) PositionTime(i Index) uint64 {
 func (r *Raft) Configuration() Configuration { return *r.latestConfiguration() }
 
 // SnapshotAt returns the metadata for a snapshot of the local state machine at index i, with every field that
-// InputSnapshotTaken needs except Size and Checksum. Call it while i is the last entry that was applied or delivered in
-// Ready.Committed. It returns false, and no snapshot can be taken, if i is not in the log or if the replica is joining
-// and has no configuration yet. The slices in the configuration are shared and must not be modified.
+// InputSnapshotTaken needs except Size and Checksum. i must be the last entry that the snapshot's data includes, and
+// must have been applied or delivered in Ready.Committed. It returns false, and no snapshot can be taken, if i is not
+// in the log or if the replica is joining and has no configuration yet. The slices in the configuration are shared and
+// must not be modified.
 func (r *Raft) SnapshotAt(i Index) (Snapshot, bool) {
 	term, chain, ok := r.log.position(i)
 	c := r.configurationAt(i)

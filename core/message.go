@@ -103,11 +103,11 @@ type AppendEntries struct {
 	// Sent is the send time, in ticks since the sender became leader, starting at 1. It is echoed in the response.
 	// Responses from a quorum establish a lease that starts at the earliest Sent among them (dissertation §6.4.1).
 	Sent uint64
-	// Lost notifies the receiver that it has lost data that it had acknowledged; see EventDiskLost. Such a message has
-	// no entries.
+	// Lost notifies the receiver that its disk was wiped or rolled back, and lacks data that it had acknowledged; see
+	// EventDiskLost. Such a message has no entries.
 	Lost bool
-	// Found, if it equals the receiver's boot number, notifies the receiver that it has recovered its missing entries;
-	// see HardState.Missing. Zero carries no information.
+	// Found answers AppendEntriesResponse.Missing. If it equals the receiver's boot number, the receiver has recovered
+	// its missing entries; see HardState.Missing. Zero carries no information.
 	Found   Boot
 	Entries []Entry
 }
@@ -119,16 +119,17 @@ type AppendEntriesResponse struct {
 	// Unfit means that the sender cannot take over leadership, because it may not campaign now or its disk is too slow
 	// to win an election in time. A response with Unfit also rejects a TimeoutNow.
 	Unfit bool
-	// Lost means that a leader has notified the sender that it lost acknowledged data; see EventDiskLost.
+	// Lost means that a leader has notified the sender that its disk was wiped or rolled back; see EventDiskLost.
 	Lost bool
-	// Missing means that the sender has lost acknowledged entries to corruption; see HardState.Missing.
+	// Missing means that the sender has detected corruption of entries that it acknowledged, and needs them again; see
+	// HardState.Missing.
 	Missing bool
 	Match   Index
 	// Prev echoes the index of the request's Prev. Unless Reject is set, the sender's log matches at that index, though
 	// the entry may not be durable yet.
 	Prev Index
 	// Hint, in a rejection, is the sender's last entry that may match: the last one at or before Prev whose term does
-	// not exceed Prev's. Otherwise it is the sender's last entry.
+	// not exceed Prev's. If Reject is not set, Hint is the sender's last entry.
 	Hint  EntryID
 	Round uint64 // echoed from the request, like Sent
 	Sent  uint64

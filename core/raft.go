@@ -73,11 +73,12 @@ type Config struct {
 	// make it durable before New is called.
 	Boot Boot
 	// ElectionTicks is the minimum election timeout. Each timeout is chosen at random between ElectionTicks and twice
-	// that. HeartbeatTicks is the heartbeat interval, and must be at most a third of ElectionTicks.
+	// that, or from a wider range if the disk is slow. HeartbeatTicks is the heartbeat interval, and must be at most a
+	// third of ElectionTicks.
 	//
 	// Both must be the same on all replicas, because a leader's lease relies on its followers' timeouts. A round trip
-	// should take less than HeartbeatTicks. With 10 ms ticks, 100 and 10 suit most networks. To change them in a
-	// running cluster, see Settings.
+	// should take less than HeartbeatTicks. With 10 ms ticks, package server defaults to 30 and 5; 100 and 10 tolerate
+	// slower networks. To change them in a running cluster, see Settings.
 	ElectionTicks  uint32
 	HeartbeatTicks uint32
 	// Jitter is the random number for the first election timeout; see Input.Jitter.
@@ -86,7 +87,7 @@ type Config struct {
 }
 
 // State is the stored state from which a replica starts. After a restart, it is whatever storage recovered. On the
-// first start the disk is empty, and there are two cases:
+// first start there is no hard state or log, and there are two cases:
 //
 //   - To bootstrap (found) a cluster, start each initial replica with State{Snapshot: Snapshot{Configuration: c}}.
 //     c.Voters lists all initial replicas in ascending order, including this one, and c.Members holds their addresses

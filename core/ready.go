@@ -8,8 +8,8 @@ package core
 type Ready struct {
 	// (1) Storage. WriteSet reports that the fields from HardState to Compact must be written. Chunk and Released may
 	// be set without it. A step requests at most one write, and writes must reach the disk in the order of their steps.
-	// If a crash interrupts a write before fsync, it is safe for only the hard state to survive, or only a prefix of
-	// the changes to the log.
+	// A write need not be atomic: after a crash before fsync, the disk may hold any prefix of the changes to the log,
+	// with or without the new hard state.
 	WriteSet bool
 	// HardState replaces the stored hard state. It is complete whenever WriteSet is true, even if unchanged.
 	HardState HardState
@@ -45,9 +45,10 @@ type Ready struct {
 	Held []Message
 
 	// (4) The state machine. Restore, if RestoreSet is true, is a durable snapshot that must replace the state before
-	// Committed is applied. It is either a snapshot that was just installed or, at startup, the latest snapshot, if
-	// State.Applied precedes it or is not in the log. A Restore with index zero has no data and means that the state
-	// machine must be reset to its initial state. That happens only after starting with a non-zero State.Applied.
+	// Committed is applied. It is set after a snapshot from the leader is installed. It is also set at startup, to the
+	// latest snapshot, if State.Applied precedes that snapshot or is not in the log. A Restore with index zero has no
+	// data and means that the state machine must be reset to its initial state. That happens only after starting with a
+	// non-zero State.Applied.
 	//
 	// Committed lists the entries to apply, in order. Skip every entry that is not an EntryCommand. The entries need
 	// not be durable locally, and may even be in Entries of the same Ready, because a quorum of other replicas can
@@ -149,8 +150,8 @@ const (
 	// bootstrap a cluster, it was started without the initial configuration (State.Snapshot) and will wait forever.
 	EventMembersUnknown
 	// EventEntriesMissing reports that Replica has lost acknowledged entries to corruption, so its disk may be failing.
-	// The leader sends the entries again; see HardState.Missing. If Replica is the local replica, it is the only voter
-	// it knows of and has had no contact with a leader for an election timeout. No peer can resend the entries then;
+	// The leader sends the entries again; see HardState.Missing. A replica reports this about itself only if it knows
+	// no other voter and has had no contact with a leader for an election timeout. No peer can resend the entries then;
 	// use Rescue to continue without them.
 	EventEntriesMissing
 	// EventEntriesFound reports that this replica has recovered all its missing entries.

@@ -9,9 +9,9 @@ import (
 // rescued replica never saw, and written entries in them.
 const rescueTerms = 1 << 16
 
-// Rescue recovers from the permanent loss of a quorum. It returns a configuration entry that makes voters the only
-// voters, and the hard state to write with it. Stop all surviving replicas, and write both to the survivor with the
-// most up-to-date log. Once elected, that replica replicates its log to the others.
+// Rescue recovers from the permanent loss of a quorum. It returns a configuration entry that makes the given replicas
+// the only voters, and the hard state to write with it. Stop all surviving replicas, and write both to the survivor
+// with the most up-to-date log. Once elected, that replica replicates its log to the others.
 //
 // Rescue is inherently unsafe. Writes that were committed without the survivors may be lost, and if any of the lost
 // replicas returns, there will be two clusters (split brain).

@@ -75,8 +75,9 @@ func (e *Entry) Chain(prev uint64) uint64 {
 // HardState is the state that a replica must recover after a crash, in addition to its log and snapshot (dissertation
 // figure 3.1). Term and Vote are durable before any message mentions them.
 //
-// Commit is written along with other changes and never causes an fsync of its own. It never exceeds what was already
-// durable when it was written, so a commit index beyond the end of the log proves that the disk has lost data.
+// Commit is written along with other changes and never causes an fsync of its own. The stored Commit covers only
+// entries that were already durable on this replica, so a commit index beyond the end of the log proves that the disk
+// has lost data.
 type HardState struct {
 	Term   Term
 	Vote   ReplicaID // zero: no vote in this term

@@ -36,9 +36,9 @@ func (n *notes) Digest() uint64 {
 	return sum.Sum64()
 }
 
-// server is a Host that does everything on one goroutine, and as soon as it is out of
-// the replica's call.
-type server struct {
+// host is a replica.Host on one goroutine. It queues the replica's requests, and performs them when the replica's
+// method has returned.
+type host struct {
 	replica *replica.Replica
 	storage replica.Storage
 	machine *notes
@@ -47,27 +47,27 @@ type server struct {
 	failed            error
 	tasks             []*replica.Task
 
-	inbox   [][]byte // what the network has brought
-	peers   map[core.ReplicaID]*server
+	inbox   [][]byte // received messages
+	peers   map[core.ReplicaID]*host
 	answers map[uint64]string
 }
 
-func (s *server) Send(m *core.Message) {
+func (s *host) Send(m *core.Message) {
 	if to := s.peers[m.To]; to != nil {
 		to.inbox = append(to.inbox, wire.AppendMessage(nil, m))
 	}
 }
 
-func (s *server) Submit(w *replica.Write) {
+func (s *host) Submit(w *replica.Write) {
 	if s.failed == nil {
 		s.failed = s.storage.Append(w)
 	}
 	s.submitted = w.Seq
 }
 
-func (s *server) Apply(t *replica.Task) { s.tasks = append(s.tasks, t) }
+func (s *host) Apply(t *replica.Task) { s.tasks = append(s.tasks, t) }
 
-func (s *server) Answer(a *replica.Answer) {
+func (s *host) Answer(a *replica.Answer) {
 	if a.Kind == replica.AnswerApplied {
 		s.answers[a.Tag] = string(a.Reply)
 	} else {
@@ -75,12 +75,12 @@ func (s *server) Answer(a *replica.Answer) {
 	}
 }
 
-func (s *server) Members(c *core.Configuration)           {} // connect to c.Members
-func (s *server) Event(e core.Event)                      {} // log it
-func (s *server) SaveFailed(err error, retryTicks uint64) {} // see to the disk
+func (s *host) Members(c *core.Configuration)           {} // connect to c.Members
+func (s *host) Event(e core.Event)                      {} // log it
+func (s *host) SaveFailed(err error, retryTicks uint64) {} // alert an operator
 
-// work does what the replica has asked for, until there is no more of it.
-func (s *server) work() {
+// work performs the queued writes and tasks until none remain.
+func (s *host) work() {
 	for s.synced < s.submitted || len(s.tasks) > 0 {
 		if seq := s.submitted; s.synced < seq {
 			if s.failed == nil {
@@ -98,8 +98,8 @@ func (s *server) work() {
 	}
 }
 
-// tick is one tick of the clock, and what has arrived since the last.
-func (s *server) tick() {
+// tick delivers one tick, and the messages that have arrived since the last.
+func (s *host) tick() {
 	s.replica.Tick(1, rand.Uint32(), s.replica.WantJitter())
 	s.work()
 	arrived := s.inbox
@@ -116,9 +116,9 @@ func (s *server) tick() {
 // Three replicas with a state machine of one's own, on one goroutine.
 func Example() {
 	founding := core.Configuration{Voters: []core.ReplicaID{1, 2, 3}}
-	servers := map[core.ReplicaID]*server{}
+	servers := map[core.ReplicaID]*host{}
 	for _, id := range founding.Voters {
-		s := &server{storage: replica.NewMemory(founding), machine: &notes{}, peers: servers, answers: map[uint64]string{}}
+		s := &host{storage: replica.NewMemory(founding), machine: &notes{}, peers: servers, answers: map[uint64]string{}}
 		config := core.Config{ID: id, Cluster: 0x5ea, ElectionTicks: 10, HeartbeatTicks: 2, Jitter: rand.Uint32(),
 			Limits: core.DefaultLimits()}
 		var err error
