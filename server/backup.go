@@ -91,7 +91,8 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 // member; add others with [Server.Change]. Restore returns the index of the backup's last entry.
 //
 // dir must be empty or not exist. cluster must differ from the ID of the cluster that made the backup, because replicas
-// of that cluster may still be running. Log indexes jump forward at the first [Start]; see [replica.Forker].
+// of that cluster may still be running. At the first [Start], the log continues at a much higher index, so that no
+// index that clients may have seen is reused; see [replica.Forker].
 func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Reader) (core.Index, error) {
 	in := bufio.NewReaderSize(backup, 1<<16)
 	line, err := in.ReadSlice('\n')

@@ -7,13 +7,13 @@
 //
 // # Writes and reads
 //
-// [Server.Submit] replicates a command from any replica, and returns the state machine's reply. [Server.Propose] does
-// the same, but only on the leader. [Server.Read] runs a query on any replica, at the consistency [Level] that you
-// choose.
+// [Server.Submit] replicates a command from any replica, and returns the reply once the leader has applied it; a
+// follower may apply it later. [Server.Propose] does the same, but only on the leader. [Server.Read] runs a query on
+// any replica, at the consistency [Level] that you choose.
 //
 // A write has one of three outcomes:
 //
-//   - No error: the command was committed and applied.
+//   - No error: the command was committed, and applied on the leader.
 //   - [ErrUnknown]: the command may or may not be applied, now or later. Retry it only if it is idempotent, or if your
 //     state machine detects duplicates, as package kv does with sessions.
 //   - Any other error, such as [ErrNotLeader] or [ErrBusy]: the command had no effect and is safe to retry.
@@ -37,11 +37,12 @@
 // Every queue is bounded:
 //
 //	queue               limit                                       beyond the limit
-//	proposals           core.Limits.UnappliedBytes in the inbox,    ErrBusy
-//	                    and as much again in the replica
+//	proposals           core.Limits.UnappliedBytes queued for the   ErrBusy
+//	                    event loop, and as much again in the log
 //	forwarded requests  core.Limits.UnappliedBytes in flight        ErrBusy
 //	forwarded replies   64 MiB per follower                         ErrUnknown
 //	inbound messages    32 MiB                                      connections are not read
-//	outbound messages   16 MiB plus one iteration's, per peer       messages are dropped
+//	outbound messages   per peer, 16 MiB plus the messages of one   messages are dropped
+//	                    iteration of the event loop
 //	inbound handshakes  256, each limited to 5 s and 17 KiB         connections are closed
 package server

@@ -81,8 +81,9 @@ func forkIndex(last core.Index, now time.Time) core.Index {
 // replica alone. Rescue returns the replica's ID.
 //
 // Entries that this replica lacks are lost, even if they were acknowledged. Stop all survivors, call Rescue only for
-// the one with the most up-to-date log, and never start a lost replica again. Log indexes jump forward; see
-// [replica.Forker]. The log does not change until the next Start, so a second call can correct a wrong list.
+// the one with the most up-to-date log, and never start a lost replica again. The log continues at a much higher index,
+// so that no index that clients may have seen is reused; see [replica.Forker]. The log does not change until the next
+// Start, so a second call can correct a wrong list.
 func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
 	i, err := readIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) {

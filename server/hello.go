@@ -135,10 +135,9 @@ const (
 // HelloError reports a refused handshake between this replica and a peer, for example because they belong to different
 // clusters.
 type HelloError struct {
-	// What explains the cause and the remedy.
 	Peer   core.ReplicaID
-	What   string
-	Theirs bool // set if the peer refused this replica, unset if this replica refused the peer
+	What   string // the cause and the remedy
+	Theirs bool   // set if the peer refused this replica, unset if this replica refused the peer
 }
 
 func (e *HelloError) Error() string {

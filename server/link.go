@@ -325,7 +325,7 @@ type LinkStatus struct {
 	// minutes, in parts per million.
 	ClockPPM int `json:"clock_ppm,omitempty"`
 	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the
-	// latest handshake. Builds of protocol 1 report no Build.
+	// latest handshake. Build is empty if the peer speaks only version 1 of the peer protocol.
 	Build            string `json:"build,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
 }

@@ -28,7 +28,7 @@ type Measures struct {
 	busy atomic.Int64
 }
 
-// Measures returns the replica's live measures, which keep changing after the call.
+// Measures returns the replica's live metrics, which keep changing after the call.
 func (s *Server) Measures() *Measures { return &s.measures }
 
 // Busy returns the total time that the event loop has spent working. Every message and command passes through that one

@@ -26,8 +26,9 @@ var (
 	ErrClosed = errors.New("server: closed")
 )
 
-// RefusedError reports that a request had no effect and never will. Depending on Reason, errors.Is matches it with
-// [ErrNotLeader], [ErrBusy] or [ErrClosed].
+// RefusedError reports that a request had no effect and never will. For some reasons, errors.Is matches it with
+// [ErrNotLeader], [ErrBusy] or [ErrClosed]. For the others, such as core.RefusedTooLarge or an invalid membership
+// change, inspect Reason.
 type RefusedError struct {
 	Reason core.RefusalReason
 	// Leader and Address identify the leader, at which the request can be retried. They are zero if it is unknown.
@@ -65,10 +66,10 @@ type Result struct {
 	// Age is the time since this replica last received a message from a leader.
 	Level Level
 	Age   time.Duration
-	// Time is the log time, in ticks and by this replica's clock, at which a read was served. In an idle cluster it is
-	// later than the time of the last entry. On a follower it may lag by one message delay.
+	// Time is this replica's estimate of the log time (see core.Entry.Time), in ticks, when it served a read. In an
+	// idle cluster it is later than the time of the last entry. On a follower it may lag by one message delay.
 	Time uint64
-	// Leader is the new leader after a transfer.
+	// Leader is used internally for transfers. To learn the new leader, use Server.SubmitTransfer.
 	Leader core.ReplicaID
 	// Forwarded is the address of the leader that answered, if Submit forwarded the command to it.
 	Forwarded string
@@ -167,13 +168,15 @@ func (s *Server) ProposeAsync(command []byte, done func(Result, error)) error {
 }
 
 // Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
-// query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known.
+// query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known. At a founder's first
+// start, it does so at every level until the other founders have answered or about two seconds have passed.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
 	return s.execute(ctx, request{kind: requestRead, data: bytes.Clone(query), level: level})
 }
 
 // Barrier waits until this replica's state machine has applied every write that was acknowledged, by any replica,
-// before the call. It works on followers too, and appends nothing to the log.
+// before the call. It works on followers too, and appends nothing to the log. It does not wait for a leader: it returns
+// [ErrNotLeader] while none is known.
 func (s *Server) Barrier(ctx context.Context) error {
 	_, err := s.execute(ctx, request{kind: requestBarrier})
 	return err
@@ -188,8 +191,8 @@ func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error 
 	return err
 }
 
-// Change changes the membership; see [core.Change]. Only the leader accepts it, and the errors are those of
-// [Server.Propose].
+// Change changes the membership; see [core.Change]. Only the leader accepts it. The errors are those of
+// [Server.Propose], and a *[RefusedError] if the change is invalid or unsafe.
 //
 // A change can take several configuration entries: a new voter, for example, first catches up as a learner. Change
 // returns once the first of them is committed. Use [Server.Status] to follow the rest.
@@ -200,7 +203,8 @@ func (s *Server) Change(ctx context.Context, change core.Change) error {
 }
 
 // Transfer transfers leadership to target or, if target is zero, to the most up-to-date voter. It returns once that
-// replica is the leader. Only the leader accepts it, and the errors are those of [Server.Propose].
+// replica is the leader. Only the leader accepts it. The errors are those of [Server.Propose], and a *[RefusedError] if
+// no target can take over or the transfer is aborted.
 func (s *Server) Transfer(ctx context.Context, target core.ReplicaID) error {
 	_, err := s.execute(ctx, request{kind: requestTransfer, target: target})
 	return err

@@ -40,8 +40,8 @@ type Config struct {
 	// A member's address is its peer address, optionally followed by a space and any text, such as a client address.
 	// RefusedError reports the leader's whole address; see SplitAddress.
 	Founding []core.Member
-	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start. Otherwise
-	// a majority of founders that lose their data while the others are unreachable would bootstrap a new, empty
+	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start. Without
+	// it, if a majority of the founders lose their data while the rest are unreachable, they bootstrap a new, empty
 	// cluster.
 	ForbidFounding bool
 	// Machine is the state machine, which must be new and empty. The server takes ownership, and rebuilds its state
@@ -179,8 +179,8 @@ func (c *Config) founding() (f core.Configuration) {
 }
 
 // Start opens the data directory and starts a replica. It returns once the log has been read; the replica connects to
-// its peers and catches up in the background. Call [Server.Barrier] to wait for that, and [Server.Shutdown] or
-// [Server.Close] to stop the replica.
+// its peers and catches up in the background. To wait for that, call [Server.Barrier] until it succeeds; it returns
+// [ErrNotLeader] while no leader is known. Call [Server.Shutdown] or [Server.Close] to stop the replica.
 //
 // An error that matches [ErrDirectory] is permanent.
 func Start(c Config) (_ *Server, err error) {

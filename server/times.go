@@ -25,7 +25,7 @@ type Times struct {
 	total  atomic.Int64
 }
 
-// Add records the duration took, things times.
+// Add records samples of equal duration: took is the duration, and things is the number of samples.
 func (t *Times) Add(took time.Duration, things int) {
 	i, _ := slices.BinarySearch(timeBounds[:], took)
 	t.counts[i].Add(uint64(things))

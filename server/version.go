@@ -15,19 +15,19 @@ import (
 //     nothing to a peer that supports less. That covers a member that is rolled back, or added, in the meantime.
 //   - It records the version in its identity file before it writes the entry, so an older build refuses the directory.
 
-// Version describes the cluster version and the history, as of a replica's last applied entry. The cluster version
-// gates new features during rolling upgrades; see [replica.Versioned]. For a state machine that does not implement that
-// interface, both versions are 1.
+// Version holds the cluster version and the identity of the cluster's data, as of a replica's last applied entry. The
+// cluster version gates new features during rolling upgrades; see [replica.Versioned]. For a state machine that does
+// not implement that interface, both versions are 1.
 type Version struct {
 	// Cluster is the version in effect, and Supported the highest one that this replica's state machine supports.
 	Cluster, Supported uint32
-	// History distinguishes clusters that have the same ClusterID. Epoch grows with each restore or recovery. Each is
-	// zero if unknown.
+	// History is a random ID that tells clusters apart even if they were given the same ClusterID; Restore assigns a
+	// new one. Epoch grows with each Restore or Rescue. Each is zero if unknown.
 	History, Epoch uint64
 }
 
-// Version returns the versions of this replica's state, without blocking. Call [Server.Barrier] first to get the
-// cluster's current ones.
+// Version returns the [Version] as of this replica's last applied entry, without blocking. Call [Server.Barrier] first
+// to get the cluster's current one.
 func (s *Server) Version() Version { return *s.versions.applied.Load() }
 
 type versions struct {

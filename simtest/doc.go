@@ -2,7 +2,8 @@
 //
 // Each seed simulates a whole cluster that runs your state machine, injects faults such as partitions, crashes and
 // power losses, and checks that the replicas agree and that the clients' history is linearizable. A run takes a
-// fraction of a second, and the same seed always gives the same run.
+// fraction of a second, and the same seed always gives the same run. The seed determines the scenario (the cluster's
+// size, its traffic and its kinds of fault) and every decision: each random choice, such as whether to drop a message.
 //
 // # Getting started
 //
@@ -39,5 +40,5 @@
 //   - [FuzzSchedule] lets go test -fuzz choose the faults, guided by code coverage.
 //   - [Regressions] replays saved runs that once failed.
 //   - [Scenarios] and [Programs] are generators for property tests with pgregory.net/rapid.
-//   - [Config.Disk] and [Config.Host] put your own storage or host code into the simulation.
+//   - [Config.Disk] and [Config.Host] put your own storage or replica.Host into the simulation.
 package simtest

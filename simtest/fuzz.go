@@ -22,8 +22,9 @@ const (
 //
 //	func FuzzSchedule(f *testing.F) { simtest.FuzzSchedule(f, simtest.Config{}) }
 //
-// A failing input is saved in testdata/fuzz as usual. If artifacts are enabled, the run is also written to a directory
-// that simrun can replay. The next go test without -short prints a shrunk run for each kind of failure.
+// A failing input is saved in testdata/fuzz as usual. If artifacts are enabled, the run is also written to a directory,
+// which simrun can replay unless c has its own Workload, Disk or Host. The next go test without -short prints a shrunk
+// run for each kind of failure.
 func FuzzSchedule(f *testing.F, c Config) {
 	f.Helper()
 	pkg := callerPackage()

@@ -10,9 +10,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Scenarios returns a generator of the scenarios that seeds draw, with the same probabilities. rapid makes every
-// decision, so a failing scenario shrinks towards one without faults. focus is as in [Config]. Scenarios panics if
-// focus is invalid.
+// Scenarios returns a generator of random scenarios (cluster size, traffic and faults), distributed as in [Seeds].
+// rapid makes every decision, so a failing scenario shrinks towards one without faults. focus is as in [Config].
+// Scenarios panics if focus is invalid.
 func Scenarios(focus string) *rapid.Generator[sim.Scenario] {
 	features, err := sim.ParseFocus(focus)
 	if err != nil {
@@ -38,7 +38,7 @@ func evenByte(t *rapid.T) byte {
 
 var bit = rapid.Bool()
 
-// A Request is one step of a client program.
+// A Request is one element of a sequence from [Programs].
 type Request struct {
 	// Ticks is how far log time advances before the request.
 	Ticks   uint64

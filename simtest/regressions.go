@@ -84,9 +84,10 @@ func (k *regression) missing(m *check.Marks) []string {
 // Regressions replays each run saved in dir as a subtest, with the built-in kv workload. A subtest fails if its run
 // fails again, or if it no longer reaches the situations that it was saved for.
 //
-// Each run is a JSON file with the fields of a repro.json, or some of them, and two more: "broke" describes the
-// original failure in one line, and "marks" lists the coverage marks (see check.Mark) that the run must reach. The
-// directory testdata/seeds of this module has examples.
+// Each run is a copy of the repro.json that a failing seed leaves, in which fields may be omitted. It needs two more
+// fields: "broke" describes the original failure in one line, and "marks" lists the coverage marks that the run must
+// reach: named situations such as "leader-elected", which "simrun marks" explains. The directory testdata/seeds of this
+// module has examples.
 func Regressions(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.json"))

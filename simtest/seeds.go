@@ -34,11 +34,10 @@ type Config struct {
 	Seeds uint64
 	// Base is the first seed. Zero means 1. The environment variable SEAWORTHY_BASE overrides it.
 	Base uint64
-	// FailuresMax is the number of failing seeds after which the remaining ones are skipped. Zero means
-	// campaign.FailuresMax.
+	// FailuresMax is the number of failing seeds after which the remaining ones are skipped. Zero means 10.
 	FailuresMax int
-	// Focus lists features that every scenario must have, such as "partition,power". A minus excludes a feature, as in
-	// "-members". [sim.Features] lists them all.
+	// Focus lists the features (kinds of fault and activity) that every scenario must have, such as "partition,power".
+	// A minus excludes a feature, as in "-members". [sim.Features] lists them all.
 	Focus string
 	// Scenario, if not nil, is run with every seed instead of a random scenario. Focus must then be empty. See
 	// [ScenarioFile] and [sim.Plain].
