@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
@@ -48,6 +49,9 @@ func (h *Handler) transaction(q *web.Request) error {
 	if err != nil {
 		return err
 	}
+	if commas(b) > txnCommasMax {
+		return service.ErrTooLarge
+	}
 	c, err := kv.ParseTransaction(b, h.ttlOf)
 	if err != nil {
 		return web.BadRequest(err.Error())
@@ -58,6 +62,26 @@ func (h *Handler) transaction(q *web.Request) error {
 		writeTransaction(q.W, r)
 	}
 	return err
+}
+
+// txnCommasMax exceeds the number of JSON values in any valid transaction. Parsing millions of empty values would take
+// far more memory than the body has reserved.
+const txnCommasMax = 8 * (kv.TxnConditionsMax + kv.TxnReadsMax + kv.TxnWritesMax)
+
+// commas counts the commas of a JSON text outside its strings.
+func commas(text []byte) (n int) {
+	quoted := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case c == ',' && !quoted:
+			n++
+		}
+	}
+	return n
 }
 
 func writeTransaction(w http.ResponseWriter, r *kv.Reply) {

@@ -53,6 +53,8 @@ type Service struct {
 	scheme   string
 	peers    *http.Client // to the client addresses of other replicas
 	identity atomic.Pointer[Identity]
+
+	uploads, longUploads uploadBudget
 }
 
 // New returns the service of a replica whose state machine is a kv.Machine.
@@ -63,6 +65,8 @@ func New(s *server.Server, o Options) *Service {
 				TLSClientConfig: o.TLS},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}}
+	v.uploads.bytes = semaphore.NewWeighted(UploadsBytesMax)
+	v.longUploads.bytes = semaphore.NewWeighted(LongUploadsBytesMax)
 	if o.TLS != nil {
 		v.scheme = "https"
 	}

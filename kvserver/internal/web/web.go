@@ -2,13 +2,10 @@
 package web
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -58,11 +55,15 @@ type Request struct {
 	// Share holds the memory of a large reply until the response is written.
 	Share service.Share
 	Began time.Time
+
+	service *service.Service
+	upload  service.Upload // the memory of a large body
 }
 
 // Run serves a request.
 func (r *Route) Run(s *service.Service, w http.ResponseWriter, hq *http.Request) {
-	q := &Request{Request: hq, W: w, Share: s.NewShare(), Began: time.Now()}
+	q := &Request{Request: hq, W: w, Share: s.NewShare(), Began: time.Now(), service: s}
+	defer q.upload.Keep(0)
 	defer q.Share.Release()
 	timeout, err := timeoutOf(hq)
 	ctx, cancel := context.WithTimeout(hq.Context(), timeout)
@@ -165,29 +166,6 @@ func parseQuery(query string, names []string) (url.Values, error) {
 		}
 	}
 	return params, nil
-}
-
-// ReadBody reads the whole body, which may have up to limit bytes.
-func (q *Request) ReadBody(limit int64) ([]byte, error) {
-	b, err := io.ReadAll(http.MaxBytesReader(q.W, q.Body, limit))
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return nil, service.NewError("too_large", "the body has more than "+strconv.FormatInt(limit, 10)+" bytes")
-	} else if err != nil {
-		return nil, BadRequest("the body cannot be read: " + err.Error())
-	}
-	return b, nil
-}
-
-// NoBody refuses a body, except for the empty JSON values that some clients always send.
-func (q *Request) NoBody() error {
-	if q.ContentLength == 0 {
-		return nil
-	}
-	b, err := q.ReadBody(kv.CommandBytesMax)
-	if text := string(bytes.TrimSpace(b)); text != "" && text != "{}" && text != "null" {
-		return BadRequest("this request takes no body")
-	}
-	return err
 }
 
 // SetSession gives a command the session and serial in the headers, if there are any. A read needs none.
