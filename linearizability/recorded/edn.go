@@ -1,102 +1,148 @@
 package recorded
 
 import (
+	"cmp"
 	"errors"
-	"maps"
-	"slices"
+	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
-// edn parses the subset of Clojure's EDN that histories use. Numbers, booleans and symbols are atoms, and keywords keep
-// their colon.
+// edn parses EDN (https://github.com/edn-format/edn), and what Clojure's printer writes beyond it: regular expressions,
+// vars, metadata, namespaced maps and ratios.
 type edn struct{ rest string }
 
-type (
-	atom   string
-	vector []any          // also lists; sets are in the order of their texts
-	table  map[string]any // by the text of its keys
+// ednDepthMax is the maximum nesting depth of values.
+const ednDepthMax = 100
+
+const (
+	ednSpace      = " \t\r\n\f,"
+	ednDelimiters = ednSpace + `()[]{}";\`
 )
 
-var errEDN = errors.New("invalid EDN")
+func ednErrorf(format string, text string) error {
+	return fmt.Errorf("invalid EDN: "+format, text[:min(len(text), 40)])
+}
 
-// ednDepthMax is the maximum nesting depth of values.
-const ednDepthMax = 32
+var (
+	errEDNEnd   = errors.New("invalid EDN: the text ends inside a value")
+	errEDNDepth = fmt.Errorf("invalid EDN: values are nested more than %d deep", ednDepthMax)
+)
 
-const ednSpace = " \t\r\n,"
-
-// skip consumes whitespace and comments.
-func (e *edn) skip() {
-	for {
+// skip consumes whitespace, comments, and the values that #_ discards.
+func (e *edn) skip(depth int) error {
+	for discards := 0; ; {
 		e.rest = strings.TrimLeft(e.rest, ednSpace)
-		if !strings.HasPrefix(e.rest, ";") {
-			return
+		switch {
+		case e.consume(";"):
+			_, e.rest, _ = strings.Cut(e.rest, "\n")
+		case e.consume("#_"):
+			discards++
+		case discards == 0:
+			return nil
+		default:
+			if _, err := e.value(depth + 1); err != nil {
+				return err
+			}
+			discards--
 		}
-		end := strings.IndexByte(e.rest, '\n')
-		if end < 0 {
-			end = len(e.rest)
-		}
-		e.rest = e.rest[end:]
 	}
 }
 
-// value reads the next value; nil is nil.
-func (e *edn) value(depth int) (any, error) {
-	e.skip()
-	if e.rest == "" || depth > ednDepthMax {
-		return nil, errEDN
+func (e *edn) consume(prefix string) (found bool) {
+	e.rest, found = strings.CutPrefix(e.rest, prefix)
+	return found
+}
+
+// value reads the next value.
+func (e *edn) value(depth int) (value, error) {
+	if depth > ednDepthMax {
+		return value{}, errEDNDepth
 	}
-	switch e.rest[0] {
-	case '"':
+	if err := e.skip(depth); err != nil {
+		return value{}, err
+	}
+	switch {
+	case e.rest == "":
+		return value{}, errEDNEnd
+	case e.consume(`"`):
 		return e.text()
-	case '[':
-		return e.vector("]", depth)
-	case '(':
-		return e.vector(")", depth)
-	case '{':
-		return e.table(depth)
-	case '#':
-		e.rest = e.rest[1:]
-		if !strings.HasPrefix(e.rest, "{") { // a tag says what the next value is
-			e.word()
-			return e.value(depth + 1)
+	case e.consume(`\`):
+		return e.character()
+	case e.consume("["):
+		return e.collection(kindSequence, "]", depth)
+	case e.consume("("):
+		return e.collection(kindSequence, ")", depth)
+	case e.consume("{"):
+		return e.collection(kindMap, "}", depth)
+	case e.consume("#"):
+		return e.dispatch(depth)
+	case e.consume("^"): // metadata is not part of the value that follows it
+		if _, err := e.value(depth + 1); err != nil {
+			return value{}, err
 		}
-		set, err := e.vector("}", depth)
-		slices.SortFunc(set, func(a, b any) int { return strings.Compare(written(a), written(b)) })
-		return set, err
+		return e.value(depth + 1)
 	}
-	word := e.word()
-	switch word {
+	switch word := e.word(); word {
 	case "":
-		return nil, errEDN
+		return value{}, ednErrorf("unexpected %q", e.rest[:1])
 	case "nil":
-		return nil, nil
+		return value{}, nil
+	default:
+		return atom(canonicalNumber(word)), nil
 	}
-	return atom(word), nil
 }
 
-// text reads a string, which may span several lines.
-func (e *edn) text() (any, error) {
-	end := 1
-	for ; end < len(e.rest) && e.rest[end] != '"'; end++ {
-		if e.rest[end] == '\\' {
-			end++
+// dispatch reads what follows a #.
+func (e *edn) dispatch(depth int) (value, error) {
+	switch {
+	case e.consume("{"):
+		return e.collection(kindSet, "}", depth)
+	case e.consume(`"`):
+		pattern, err := e.quoted()
+		return atom(`#"` + pattern + `"`), err
+	}
+	switch tag := e.word(); {
+	case tag == "":
+		return value{}, ednErrorf("expected a tag after #, found %q", e.rest)
+	case tag[0] == '#' || tag[0] == '\'': // ##Inf, or the var #'name
+		return atom("#" + tag), nil
+	case tag[0] == '<':
+		return value{}, ednErrorf("%q is an object that Clojure cannot read either", "#"+tag)
+	case tag[0] == ':':
+		return e.namespacedMap(tag[1:], depth)
+	default:
+		v, err := e.value(depth + 1)
+		return value{kind: kindTagged, text: tag, items: []value{v}}, err
+	}
+}
+
+// namespacedMap reads the map of #:a{:b 1}, which stands for {:a/b 1}.
+func (e *edn) namespacedMap(namespace string, depth int) (value, error) {
+	m, err := e.value(depth + 1)
+	if err != nil || m.kind != kindMap {
+		return value{}, cmp.Or(err, ednErrorf("expected a map after %q", "#:"+namespace))
+	}
+	for i := 0; i < len(m.items); i += 2 {
+		key := &m.items[i]
+		name, keyword := strings.CutPrefix(key.text, ":")
+		if key.kind != kindAtom || !keyword {
+			continue
+		}
+		if plain, ok := strings.CutPrefix(name, "_/"); ok {
+			key.text = ":" + plain
+		} else if !strings.Contains(name, "/") {
+			key.text = ":" + namespace + "/" + name
 		}
 	}
-	if end >= len(e.rest) {
-		return nil, errEDN
-	}
-	text, err := strconv.Unquote(strings.ReplaceAll(e.rest[:end+1], "\n", `\n`))
-	if err != nil {
-		return nil, errEDN
-	}
-	e.rest = e.rest[end+1:]
-	return text, nil
+	return m, nil
 }
 
-// word consumes the text up to the next bracket or whitespace.
+// word consumes the text up to the next delimiter.
 func (e *edn) word() string {
-	end := strings.IndexAny(e.rest, ednSpace+"()[]{}\"")
+	end := strings.IndexAny(e.rest, ednDelimiters)
 	if end < 0 {
 		end = len(e.rest)
 	}
@@ -105,61 +151,115 @@ func (e *edn) word() string {
 	return word
 }
 
-// vector reads values up to the closing bracket end.
-func (e *edn) vector(end string, depth int) (all vector, err error) {
-	e.rest = e.rest[1:]
+// collection reads values up to the closing bracket end.
+func (e *edn) collection(kind valueKind, end string, depth int) (value, error) {
+	all := value{kind: kind}
 	for {
-		e.skip()
-		if strings.HasPrefix(e.rest, end) {
-			e.rest = e.rest[1:]
-			return all, nil
+		if err := e.skip(depth); err != nil {
+			return value{}, err
+		}
+		if e.consume(end) {
+			break
 		}
 		one, err := e.value(depth + 1)
 		if err != nil {
-			return nil, err
+			return value{}, err
 		}
-		all = append(all, one)
+		all.items = append(all.items, one)
+	}
+	if kind == kindMap && len(all.items)%2 != 0 {
+		return value{}, ednErrorf("a map ends with %q, which has no value", all.items[len(all.items)-1].String())
+	}
+	return all, nil
+}
+
+// quoted consumes the text up to the closing quote, and returns it with its escapes.
+func (e *edn) quoted() (string, error) {
+	for end := 0; end < len(e.rest); end++ {
+		switch e.rest[end] {
+		case '\\':
+			end++
+		case '"':
+			text := e.rest[:end]
+			e.rest = e.rest[end+1:]
+			return text, nil
+		}
+	}
+	return "", errEDNEnd
+}
+
+var ednEscapes = map[byte]byte{'t': '\t', 'r': '\r', 'n': '\n', 'b': '\b', 'f': '\f', '\\': '\\', '"': '"'}
+
+// text reads the rest of a string, which may span several lines.
+func (e *edn) text() (value, error) {
+	rest, err := e.quoted()
+	if !strings.Contains(rest, `\`) {
+		return value{kind: kindString, text: rest}, err
+	}
+	var out []byte
+	for {
+		plain, escape, found := strings.Cut(rest, `\`)
+		if out = append(out, plain...); !found {
+			return value{kind: kindString, text: string(out)}, nil
+		}
+		if c, ok := ednEscapes[escape[0]]; ok {
+			out, rest = append(out, c), escape[1:]
+			continue
+		}
+		r, n := codeUnit(escape)
+		if n == 0 {
+			return value{}, ednErrorf("unknown escape at %q", `\`+escape)
+		}
+		if rest = escape[n:]; !utf16.IsSurrogate(r) {
+			out = utf8.AppendRune(out, r)
+			continue
+		}
+		next, escaped := strings.CutPrefix(rest, `\`)
+		low, n := codeUnit(next)
+		if pair := utf16.DecodeRune(r, low); escaped && pair != utf8.RuneError {
+			out, rest = utf8.AppendRune(out, pair), next[n:]
+		} else { // Java allows half a pair; WTF-8 keeps it distinct from every other character
+			out = append(out, 0xe0|byte(r>>12), 0x80|byte(r>>6)&0x3f, 0x80|byte(r)&0x3f)
+		}
 	}
 }
 
-func (e *edn) table(depth int) (table, error) {
-	all, err := e.vector("}", depth)
-	if err != nil || len(all)%2 != 0 {
-		return nil, errEDN
+// codeUnit parses the uXXXX or the octal digits at the start of an escape. It returns their length, or zero.
+func codeUnit(escape string) (r rune, n int) {
+	start, base := 0, 8
+	n = min(3, len(escape)-len(strings.TrimLeft(escape, "01234567")))
+	if strings.HasPrefix(escape, "u") && len(escape) >= 5 {
+		start, base, n = 1, 16, 5
 	}
-	t := table{}
-	for i := 0; i < len(all); i += 2 {
-		t[ednText(all[i])] = all[i+1]
+	code, err := strconv.ParseUint(escape[start:n], base, 16)
+	if err != nil {
+		return 0, 0
 	}
-	return t, nil
+	return rune(code), n
 }
 
-// ednText returns a string unquoted, and any other value in EDN.
-func ednText(value any) string {
-	if text, ok := value.(string); ok {
-		return text
-	}
-	return written(value)
-}
+var ednCharacters = map[string]rune{"newline": '\n', "return": '\r', "space": ' ', "tab": '\t', "backspace": '\b',
+	"formfeed": '\f'}
 
-// written formats a value as EDN, with map keys sorted.
-func written(value any) string {
-	var parts []string
-	switch v := value.(type) {
-	case string:
-		return strconv.Quote(v)
-	case atom:
-		return string(v)
-	case vector:
-		for _, one := range v {
-			parts = append(parts, written(one))
-		}
-		return "[" + strings.Join(parts, " ") + "]"
-	case table:
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, key+" "+written(v[key]))
-		}
-		return "{" + strings.Join(parts, ", ") + "}"
+// character reads what follows a backslash. Its first character may be a delimiter, as in \].
+func (e *edn) character() (value, error) {
+	r, size := utf8.DecodeRuneInString(e.rest)
+	if size == 0 {
+		return value{}, errEDNEnd
 	}
-	return "nil"
+	first := e.rest[:size]
+	e.rest = e.rest[size:]
+	if name := first + e.word(); name != first {
+		code := strings.TrimPrefix(name, "o")
+		if r, size = codeUnit(code); size != len(code) {
+			var known bool
+			if r, known = ednCharacters[name]; !known {
+				return value{}, ednErrorf("unknown character %q", `\`+name)
+			}
+		}
+	}
+	if r > ' ' && strconv.IsPrint(r) {
+		return atom(`\` + string(r)), nil
+	}
+	return atom(fmt.Sprintf(`\u%04x`, r)), nil
 }

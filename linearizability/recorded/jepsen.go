@@ -3,6 +3,8 @@ package recorded
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,7 +18,7 @@ import (
 type note struct {
 	line             int
 	process, kind, f string
-	key, value       any // key is nil if there is none besides the value
+	key, value       value // key is nil if there is none besides the value
 }
 
 // edn reads maps such as {:process 0, :type :invoke, :f :write, :value 3}. The key is given by :key, or the value is a
@@ -24,47 +26,73 @@ type note struct {
 func (r *reader) edn() error {
 	e := edn{r.text}
 	for {
-		if e.skip(); e.rest == "" {
-			return r.jepsen()
-		}
+		err := e.skip(0)
 		r.goTo(len(r.text) - len(e.rest))
-		if strings.IndexByte("[]()", e.rest[0]) >= 0 {
+		switch {
+		case err != nil:
+			return err
+		case e.rest == "":
+			return r.jepsen()
+		case strings.IndexByte("[]()", e.rest[0]) >= 0:
 			e.rest = e.rest[1:]
 			continue
 		}
-		value, err := e.value(0)
+		v, err := e.value(0)
 		if err != nil {
 			return err
 		}
-		t, ok := value.(table)
-		if !ok {
-			return errors.New("not an operation: expected a map")
+		n, err := noteOf(v)
+		if err != nil {
+			return err
 		}
-		r.notes = append(r.notes, note{r.number, ednText(t[":process"]), ednText(t[":type"]), ednText(t[":f"]), t[":key"], t[":value"]})
+		n.line = r.number
+		r.notes = append(r.notes, n)
 	}
 }
 
-// log reads lines that consist of a process, a type, a function and a value. In Jepsen's log these follow
-// "jepsen.util". Other lines are ignored.
+// noteOf converts a map, or a record such as #jepsen.history.Op{...}.
+func noteOf(m value) (note, error) {
+	if m.kind == kindTagged {
+		m = m.items[0]
+	}
+	if m.kind != kindMap {
+		return note{}, errors.New("not an operation: expected a map")
+	}
+	fields := make(map[string]value, 8)
+	for entry := range slices.Chunk(m.items, 2) {
+		name := entry[0].String()
+		if _, twice := fields[name]; twice {
+			return note{}, fmt.Errorf("the map has the key %q twice", name)
+		}
+		fields[name] = entry[1]
+	}
+	if fields[":process"].isNil() && !fields[":type"].isNil() { // to skip it could change the verdict
+		return note{}, errors.New("the operation has no :process")
+	}
+	return note{process: fields[":process"].plain(), kind: fields[":type"].plain(), f: fields[":f"].plain(),
+		key: fields[":key"], value: fields[":value"]}, nil
+}
+
+// logEvent matches an event up to its value: a process, a type and a function. They begin a line of history.txt. In
+// Jepsen's log they follow the name of the logger, which was jepsen.util until March 2026.
+var logEvent = regexp.MustCompile(`^(?:.*?\bjepsen\.(?:print|util)[\s:-]*)??\s*(\d+|:\S+)\s+(:\S+)\s+(\S+)`)
+
+// log reads the lines that hold an event, and ignores the others.
 func (r *reader) log() error {
 	for at := 0; at < len(r.text); {
 		r.goTo(at)
 		line, _, _ := strings.Cut(r.text[at:], "\n")
 		at += len(line) + 1
-		if _, rest, found := strings.Cut(line, "jepsen.util"); found {
-			line = strings.TrimLeft(rest, " -:")
-		}
-		e, n := edn{line}, note{line: r.number}
-		for _, word := range []*string{&n.process, &n.kind, &n.f} {
-			e.skip()
-			*word = e.word()
-		}
-		if !strings.HasPrefix(n.kind, ":") || !strings.HasPrefix(n.f, ":") {
+		m := logEvent.FindStringSubmatch(line)
+		if m == nil || m[1][0] == ':' { // the nemesis
 			continue
 		}
-		var err error
-		if n.value, err = e.value(0); err != nil && (n.kind == ":invoke" || n.kind == ":ok") {
-			return err
+		n := note{line: r.number, process: m[1], kind: m[2], f: m[3]}
+		if n.kind == ":invoke" || n.kind == ":ok" { // the other types have no result, and may end with any text
+			var err error
+			if n.value, err = (&edn{line[len(m[0]):]}).value(0); err != nil {
+				return err
+			}
 		}
 		r.notes = append(r.notes, n)
 	}
@@ -89,10 +117,10 @@ func (r *reader) jepsen() error {
 			continue
 		}
 		if pairs && n.pair() {
-			pair := n.value.(vector)
+			pair := n.value.items
 			n.key, n.value = pair[0], pair[1]
 			if len(pair) > 2 {
-				n.value = pair[1:]
+				n.value = value{kind: kindSequence, items: pair[1:]}
 			}
 		}
 		o := open[n.process]
@@ -134,16 +162,15 @@ func (r *reader) jepsen() error {
 
 // pair reports whether the value could be a key followed by a value, or by two values for a cas.
 func (n *note) pair() bool {
-	v, ok := n.value.(vector)
-	if !ok || n.key != nil {
+	v := n.value.items
+	if n.value.kind != kindSequence || !n.key.isNil() {
 		return false
 	}
 	if n.f != ":cas" {
 		return len(v) == 2
 	}
 	if len(v) == 2 {
-		_, ok = v[1].(vector)
-		return ok
+		return v[1].kind == kindSequence
 	}
 	return len(v) == 3
 }
@@ -154,26 +181,26 @@ func (n *note) invoked() (*operation, error) {
 		return nil, fmt.Errorf("unknown function %s; there are :read, :write, :append, :delete and :cas", n.f)
 	}
 	o := &operation{call: linearizability.RegisterCall{Op: op}}
-	if n.key != nil {
-		o.key = ednText(n.key)
+	if !n.key.isNil() {
+		o.key = n.key.plain()
 	}
 	switch op {
 	case linearizability.RegisterRead:
-		if _, ok := n.value.(vector); ok {
+		if n.value.kind == kindSequence {
 			return nil, errors.New("this :read is a transaction; only operations on one key are supported")
 		}
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
-		if n.value == nil {
+		if n.value.isNil() {
 			return nil, fmt.Errorf("a %s needs a value", n.f)
 		}
-		o.call.A = ednText(n.value)
+		o.call.A = n.value.plain()
 	case linearizability.RegisterCompareAndSet:
-		pair, ok := n.value.(vector)
-		if !ok || len(pair) != 2 || pair[1] == nil {
+		pair := n.value.items
+		if n.value.kind != kindSequence || len(pair) != 2 || pair[1].isNil() {
 			return nil, errors.New("a :cas needs two values")
 		}
-		o.call.A, o.call.B = ednText(pair[0]), ednText(pair[1])
-		if pair[0] == nil {
+		o.call.A, o.call.B = pair[0].plain(), pair[1].plain()
+		if pair[0].isNil() {
 			o.call = linearizability.RegisterCall{Op: linearizability.RegisterCreate, A: o.call.B}
 		}
 	}
@@ -185,11 +212,11 @@ func (n *note) answered(o *operation) error {
 	o.output = linearizability.Done(true)
 	switch o.call.Op {
 	case linearizability.RegisterRead:
-		o.output = linearizability.Found(ednText(n.value), n.value != nil)
+		o.output = linearizability.Found(n.value.plain(), !n.value.isNil())
 	case linearizability.RegisterWrite, linearizability.RegisterAppend:
 		// Some Jepsen tests add the new version to the value, which reads then return too. That is not supported.
-		if n.value != nil && ednText(n.value) != o.call.A {
-			return fmt.Errorf("the %s of %s was answered with another value, %s", n.f, o.call.A, ednText(n.value))
+		if !n.value.isNil() && n.value.plain() != o.call.A {
+			return fmt.Errorf("the %s of %s was answered with another value, %s", n.f, o.call.A, n.value.plain())
 		}
 	}
 	return nil

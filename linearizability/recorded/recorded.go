@@ -63,16 +63,16 @@ func readOwn(text string) ([]Part, error) {
 	return []Part{p}, nil
 }
 
+// formatOf decides by the first character inside any enclosing brackets, since a log may begin with one too.
 func formatOf(text string) func(*reader) error {
-	text = strings.TrimSpace(text)
-	begin := strings.TrimLeft(text, "[{ \t\r\n")
+	first := strings.TrimLeft(text, "[("+ednSpace)
 	switch {
-	case text == begin && !strings.HasPrefix(text, "(") && !strings.HasPrefix(text, "#") && !strings.HasPrefix(text, ";"):
-		return (*reader).log
-	case strings.HasPrefix(begin, `"`):
+	case strings.HasPrefix(strings.TrimLeft(first, "{"+ednSpace), `"`):
 		return (*reader).json
+	case strings.IndexAny(first, "{#;^") == 0:
+		return (*reader).edn
 	}
-	return (*reader).edn
+	return (*reader).log
 }
 
 // event is the call or the completion of an operation.

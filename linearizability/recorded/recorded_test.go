@@ -179,6 +179,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(`{"client":1,"call":10,"return":20,"op":"cas","key":"a","from":1,"to":"2","ok":false,"write":3}`))
 	f.Add([]byte("{:process 0, :type :invoke, :f :cas, :value [x [1 2]]}\n{:process 0, :type :ok, :f :cas, :value [x [1 2]]}"))
 	f.Add([]byte("INFO  jepsen.util - 0\t:invoke\t:write\t1\nINFO  jepsen.util - 0\t:fail\t:write\t\"\\u00e9\""))
+	f.Add([]byte(writeThenRead(`#_#{\] ##Inf} ^:a #:b{:c #"\d"}`, `#a ("\ud83d\ude00\12" 1.50 +1N \o12)`)))
 	f.Add([]byte(`{"version":1,"operations":[{"client":0,"call":[5,1],"outcome":"unknown","input":"AA=="}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		parts, err := Read(bytes.NewReader(b))
