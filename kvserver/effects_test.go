@@ -57,6 +57,15 @@ func TestInputsAreHonouredOrRefused(t *testing.T) {
 		{"PUT /v1/kv/k", "If-Match: ", "x", "400"},
 		{"PUT /v1/kv/k", "If-None-Match: ", "x", "400"},
 		{"PUT /v1/kv/k", `If-Match: "7", "8"`, "x", "412"},
+		{"PUT /v1/kv/k", `If-Match: W/"1"`, "x", "412"},
+		{"PUT /v1/kv/k", `If-Match: "7,1"`, "x", "412"},
+		{"PUT /v1/kv/k", `If-Match: "1`, "x", "400"},
+		{"PUT /v1/kv/k", `If-Match: "1", *`, "x", "400"},
+		{"PUT /v1/kv/k", "If-Match: " + strings.Repeat(`"1",`, 17), "x", "400"},
+		{"DELETE /v1/kv/k", `If-Match: "abc"`, "", "412"},
+		{"GET /v1/kv/k", `If-Match: W/"1"`, "", "412"},
+		{"GET /v1/kv/k", `If-None-Match: "a,b",, ` + strings.Repeat(`"7",`, 17) + `"1"`, "", "304"},
+		{"HEAD /v1/kv/k", "If-None-Match: *", "", "304"},
 		{"PUT /v1/kv/absent", "If-Match: *", "x", "412"},
 		{"PUT /v1/kv/k", "Content-Range: bytes 0-0/9", "x", "400"},
 		{"PUT /v1/kv/k", "Content-Encoding: gzip", "x", "400"},
@@ -105,7 +114,7 @@ func TestInputsAreHonouredOrRefused(t *testing.T) {
 	}
 	want(t, "the store", testkit.Ask(t, url, "GET /v1/scan", nil, ""), `200 {"items":[{"key":"k","value":"5","version":1}],"more":false}`)
 
-	wantPrefix(t, "a list", testkit.Ask(t, url, "PUT /v1/kv/k", []string{`If-Match: "8", "1"`}, "x"), "200")
+	wantPrefix(t, "a list", testkit.Ask(t, url, "PUT /v1/kv/k", []string{`If-Match: "abc", "8",, "1"`}, "x"), "200")
 	wantPrefix(t, "any version", testkit.Ask(t, url, "DELETE /v1/kv/k", []string{"If-Match: *"}, ""), "200")
 	testkit.Ask(t, url, "PUT "+txn+"/kv/k?ttl=1h", nil, "x")
 	wantPrefix(t, "a malformed commit", testkit.Ask(t, url, "POST "+txn, []string{"Serial: 1"}, ""), "400")

@@ -92,7 +92,7 @@ func TestWatchEvents(t *testing.T) {
 	urls, _ := start(t, 1, Options{})
 	in, end := testkit.Events(t, urls[0], "prefix=s", 0)
 	defer end()
-	want(t, "the beginning", indexes.ReplaceAllString(testkit.ReadEvent(t, in), "${1}N"), "retry: 200\nid: N\n\n")
+	want(t, "the beginning", indexes.ReplaceAllString(testkit.ReadEvent(t, in), "${1}N"), "retry: 200\nid: N\nevent: progress\ndata: []\n\n")
 	testkit.Ask(t, urls[0], "PUT /v1/kv/other", nil, "")
 	testkit.Ask(t, urls[0], "POST /v1/txn", nil, `{"write":[{"key":"s1","put":"a\nb"},{"key":"s2","put":"x"},{"key":"t","put":"x"}]}`)
 	got := testkit.ReadEvent(t, in)
@@ -105,7 +105,7 @@ func TestWatchEvents(t *testing.T) {
 	testkit.Ask(t, urls[0], "PUT /v1/kv/s3", nil, "")
 	again, end := testkit.Events(t, urls[0], "prefix=s&from=1", id)
 	defer end()
-	want(t, "the beginning of the next one", testkit.ReadEvent(t, again), fmt.Sprintf("retry: 200\nid: %d\n\n", id))
+	want(t, "the beginning of the next one", testkit.ReadEvent(t, again), fmt.Sprintf("retry: 200\nid: %d\nevent: progress\ndata: []\n\n", id))
 	want(t, "what it has missed", indexes.ReplaceAllString(testkit.ReadEvent(t, again), "${1}N"), "id: N\ndata: [{\"index\":N,\"key\":\"s3\",\"value\":\"\",\"version\":3}]\n\n")
 }
 

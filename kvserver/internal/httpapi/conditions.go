@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,28 +19,32 @@ type tags struct {
 	versions []uint64
 }
 
+// tagsMax bounds the versions in the If-Match of a write, because each may cost a log entry.
 const tagsMax = 16
 
+// firstTag matches the first element of a list: an entity tag, or a version without quotes.
+var firstTag = regexp.MustCompile(`^[ \t,]*(?:(W/)?"([^"]*)"|(W/)?(\d+))[ \t]*(?:,[ \t,]*|$)`)
+
+// parseTags omits the valid tags that match no key: those that are not versions, and in If-Match the weak ones.
 func parseTags(q *web.Request, name string) (t tags, err error) {
 	lines, present := q.Header[name]
 	text := strings.Join(lines, ",")
 	if t = (tags{present: present, any: text == "*"}); !present || t.any {
 		return t, nil
 	}
-	for tag := range strings.SplitSeq(text, ",") {
-		if tag = strings.TrimSpace(tag); name == "If-None-Match" { // it uses the weak comparison
-			tag = strings.TrimPrefix(tag, "W/")
-		}
-		version, err := strconv.ParseUint(strings.Trim(tag, `"`), 10, 64)
-		if err != nil && name == "If-None-Match" && strings.HasPrefix(tag, `"`) {
-			continue // a valid tag that no key has
-		}
-		if err != nil || len(t.versions) == tagsMax {
+	for {
+		m := firstTag.FindStringSubmatch(text)
+		if m == nil {
 			return t, web.BadRequest(name + " must be a version, such as that of the ETag")
 		}
-		t.versions = append(t.versions, version)
+		version, err := strconv.ParseUint(m[2]+m[4], 10, 64)
+		if weak := m[1]+m[3] != ""; err == nil && (!weak || name == "If-None-Match") {
+			t.versions = append(t.versions, version)
+		}
+		if text = text[len(m[0]):]; text == "" {
+			return t, nil
+		}
 	}
-	return t, nil
 }
 
 // match reports whether the version of an existing key is among the tags.
@@ -55,7 +60,12 @@ func (h *Handler) writeIf(q *web.Request, c *kv.Command, match tags) error {
 	if match.any {
 		return h.write(q, guarded(c, kv.Condition{Kind: kv.ConditionExists, Key: c.Key}))
 	}
-	if len(match.versions) > 1 && q.Header.Get("Session") != "" {
+	switch n := len(match.versions); {
+	case n == 0:
+		return service.NewError("conflict", "If-Match has no tag that a key can have: use the ETag, without W/")
+	case n > tagsMax:
+		return web.BadRequest("If-Match takes at most " + strconv.Itoa(tagsMax) + " versions")
+	case n > 1 && q.Header.Get("Session") != "":
 		return web.BadRequest("with a session, If-Match takes one version")
 	}
 	// A failed attempt has no effect, and reports the key's version. Versions only grow, so each is tried at most once.

@@ -54,11 +54,7 @@ func newWatches() watches {
 
 // watch serves the changes from a log index on, as server-sent events or as a long poll.
 func (h *Handler) watch(q *web.Request) error {
-	conn := http.NewResponseController(q.W)
-	_ = conn.SetReadDeadline(time.Time{}) // or the read timeout would cancel the context of a connected client
-	if s, ok := q.Context().Value(http.ServerContextKey).(*http.Server); ok && s.WriteTimeout == 0 {
-		defer func() { _ = conn.SetWriteDeadline(time.Time{}) }() // the server would not reset it for the next request
-	}
+	defer h.suspendTimeouts(q)()
 	params := q.Params
 	within, err := watchedKeys(params)
 	if err != nil {
@@ -96,6 +92,21 @@ func (h *Handler) watch(q *web.Request) error {
 		return nil
 	}
 	return h.sendPoll(s, q, r, wait)
+}
+
+// suspendTimeouts lifts the server's timeouts, which count from the request on. The read timeout would cancel the
+// context of a connected client, and the write timeout would swallow a late error. The function that it returns limits
+// the time for the rest of the response.
+func (h *Handler) suspendTimeouts(q *web.Request) (resume func()) {
+	conn := http.NewResponseController(q.W)
+	_, _ = conn.SetReadDeadline(time.Time{}), conn.SetWriteDeadline(time.Time{})
+	return func() {
+		var deadline time.Time // a server without a write timeout would not reset it for the next request
+		if s, ok := q.Context().Value(http.ServerContextKey).(*http.Server); ok && s.WriteTimeout > 0 {
+			deadline = time.Now().Add(h.watches.writeTimeout)
+		}
+		_ = conn.SetWriteDeadline(deadline)
+	}
 }
 
 func watchedKeys(params url.Values) (kv.KeyRange, error) {
@@ -187,15 +198,15 @@ func (h *Handler) await(q *web.Request, r *service.Reader, until time.Time) (kv.
 }
 
 // sendEvents sends one event per entry that has changed the range, until the client or the replica is gone. An event's
-// ID is the entry's index; an event without data is a progress notification. A client that is too slow is disconnected,
-// and gets the error when it reconnects.
+// ID is the entry's index; see also progressEvent. A client that is too slow is disconnected, and gets the error when
+// it reconnects.
 func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *service.Reader) {
 	s.Header().Set("Content-Type", "text/event-stream")
-	s.write(fmt.Sprintf("retry: 200\nid: %d\n\n", r.From-1))
+	s.write("retry: 200\n" + progressEvent(r))
 	for s.flush(); s.err == nil; s.flush() {
 		c, ok, err := h.await(q, r, time.Now().Add(progressInterval))
 		if err == nil && !ok {
-			s.write(fmt.Sprintf("id: %d\n\n", r.From-1))
+			s.write(progressEvent(r))
 		}
 		for ok && s.err == nil && !h.service.Changes.Ended(h.service.Server.Done()) {
 			index, before := c.Index, fmt.Sprintf("id: %d\ndata: [", c.Index)
@@ -212,6 +223,13 @@ func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *service.Reader) 
 			return // clients discard an incomplete event
 		}
 	}
+}
+
+// progressEvent tells a client where to resume. It has data because some clients, such as npm's eventsource, forget the
+// ID of an event without data. Its type keeps it from onmessage, and to a client that ignores types it is an empty list
+// of changes.
+func progressEvent(r *service.Reader) string {
+	return fmt.Sprintf("id: %d\nevent: progress\ndata: []\n\n", r.From-1)
 }
 
 // sendPoll waits up to wait for a change, and responds with the changes and the index to resume from.
