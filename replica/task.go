@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -137,6 +138,10 @@ func (t *Task) Run(sm StateMachine) {
 	}
 	switch t.Kind {
 	case TaskApply:
+		if applier, ok := sm.(EntryApplier); ok {
+			t.err = t.applyEntries(applier)
+			break
+		}
 		w := 0
 		for i := range t.Entries {
 			e := &t.Entries[i]
@@ -169,7 +174,7 @@ func (t *Task) Run(sm StateMachine) {
 	case TaskSave:
 		src := watchedSource{WriterTo: t.source}
 		t.err = t.storage.SaveSnapshot(&t.Snapshot, &src)
-		t.broken = t.fallible && src.failed
+		t.broken = t.fallible && src.failed && !errors.Is(t.err, ErrSnapshotDeclined)
 		if err := t.closeSource(); t.err == nil {
 			t.err = err
 		}

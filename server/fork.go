@@ -243,8 +243,13 @@ func replay(machine replica.StateMachine, log *wal.Log, st *core.State) error {
 		}
 	}
 	var reply []byte
+	applier, _ := machine.(replica.EntryApplier)
 	for i := range st.Entries {
-		if e := &st.Entries[i]; e.Kind == core.EntryCommand && e.Index > st.Snapshot.Index {
+		switch e := &st.Entries[i]; {
+		case e.Index <= st.Snapshot.Index:
+		case applier != nil:
+			applier.ApplyEntries(st.Entries[i : i+1])
+		case e.Kind == core.EntryCommand:
 			reply = machine.Apply(uint64(e.Index), e.Time, e.Data, reply[:0])
 		}
 	}

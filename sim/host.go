@@ -389,7 +389,9 @@ func (h *host) dispatch(e *event) {
 		t := h.work.saves[0]
 		h.work.saves = slices.Delete(h.work.saves, 0, 1)
 		h.traceTask(t)
+		h.machine.calling("WriteTo")
 		t.Run(&h.machine)
+		h.machine.calling("")
 		if t.Err() == nil && h.disk.saveFailed {
 			h.w.mark(check.MarkSavedAfterFailure)
 		}
@@ -530,7 +532,9 @@ func (h *host) Answer(a *replica.Answer) {
 	}
 	answer := a.Reply
 	if q.reading == readBarrier && a.Kind == replica.AnswerApplied {
+		h.machine.querying(q.bytes)
 		answer = h.machine.machine.Query(q.bytes, nil)
+		h.machine.calling("")
 	}
 	w.emitWith(TraceAnswer, h.index, uint64(q.client), uint64(q.op), uint64(a.Kind), uint64(a.Index),
 		func() string { return show.Refusal(a) })

@@ -47,18 +47,20 @@ func (m *tracedMachine) renew() bool {
 // Apply implements replica.StateMachine.
 func (m *tracedMachine) Apply(index, time uint64, command, reply []byte) []byte {
 	n := len(reply)
-	reply = m.appended("Apply", reply, m.machine.Apply(index, time, command, m.replies.given()))
 	for m.at < len(m.task.Entries) && uint64(m.task.Entries[m.at].Index) < index {
 		m.at++
 	}
 	e := &m.task.Entries[m.at]
 	m.at++
+	m.applying(e)
+	reply = m.appended("Apply", reply, m.machine.Apply(index, time, command, m.replies.given()))
 	m.h.monitor.applied(e, time, reply[n:])
 	return reply
 }
 
 // Query implements replica.StateMachine.
 func (m *tracedMachine) Query(query, reply []byte) []byte {
+	m.querying(query)
 	return m.appended("Query", reply, m.machine.Query(query, m.replies.given()))
 }
 
@@ -99,12 +101,11 @@ func (h *host) runTask() {
 	fails := h.machine.failing && (kind == replica.TaskApply || kind == replica.TaskQuery)
 	if fails {
 		h.machine.failing, h.machine.broken = false, true
-		t.Run(failingMachine{&h.machine})
-	} else {
-		t.Run(&h.machine)
 	}
+	t.Run(h.machine.forTask(fails))
 	h.machine.task = nil
 	h.traceTask(t)
+	h.machine.calling("")
 	switch {
 	case kind == replica.TaskApply && t.Err() == nil:
 		h.machine.applied = t.Entries[len(t.Entries)-1].EntryID

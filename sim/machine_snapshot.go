@@ -12,6 +12,7 @@ import (
 // Snapshot implements replica.StateMachine. Two replicas in the same state produce different bytes, which is allowed,
 // and exposes a replica that mixes chunks from different senders.
 func (m *tracedMachine) Snapshot() io.WriterTo {
+	m.calling("Snapshot")
 	own := m.machine.Snapshot()
 	s := own
 	if m.h.w.scenario.StateElsewhere {
@@ -46,6 +47,7 @@ func (m *tracedMachine) Restore(r io.Reader) error {
 	} else if _, err := io.CopyN(io.Discard, r, 1); err != nil {
 		return err
 	}
+	m.calling("Restore")
 	return m.machine.Restore(r)
 }
 

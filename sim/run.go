@@ -41,6 +41,9 @@ type Options struct {
 	Host func(id core.ReplicaID, next replica.Host) replica.Host
 	// Trace, if not nil, is called for every trace event. The event is valid only during the call.
 	Trace func(*TraceEvent)
+	// OnCall, if not nil, is called before each call into the workload's state machine, so that a watchdog can name a
+	// call that never returns. It must not modify the entry or the query, and may keep them.
+	OnCall func(Call)
 	// Until, if not zero, stops the run before the step with this number.
 	Until uint64
 	// ChecksOff disables the checks, to measure their cost. The run ends with the fault phase.

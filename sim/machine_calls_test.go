@@ -1,0 +1,47 @@
+package sim_test
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim"
+)
+
+// entryCounter is a counter that takes entries of every kind.
+type entryCounter struct {
+	counter
+	applied func(e *core.Entry)
+}
+
+func (c *entryCounter) ApplyEntries(entries []core.Entry) (replies [][]byte) {
+	for _, e := range entries {
+		var reply []byte
+		if c.applied(&e); e.Kind == core.EntryCommand {
+			reply = c.Apply(0, 0, e.Data, nil)
+		}
+		replies = append(replies, reply)
+	}
+	return replies
+}
+
+// An EntryApplier gets entries of every kind, and OnCall announces each of them.
+func TestEntryApplierAndOnCall(t *testing.T) {
+	var last sim.Call
+	methods, kinds := map[string]bool{}, map[core.EntryKind]bool{}
+	applied := func(e *core.Entry) {
+		if kinds[e.Kind] = true; last.Method != "Apply" || last.Entry.EntryID != e.EntryID {
+			t.Errorf("entry %v was announced as %+v", e.EntryID, last)
+		}
+	}
+	for seed := uint64(1); len(methods) < 6 || len(kinds) < 3; seed++ {
+		r := sim.Run(&sim.Options{Seed: seed, Focus: "snapshots,members", MaxNanos: 20e9,
+			OnCall: func(c sim.Call) { last, methods[c.Method] = c, true },
+			Workload: func() sim.Workload {
+				return counterWorkload{func() replica.StateMachine { return &entryCounter{applied: applied} }}
+			}})
+		if r.Verdict != sim.Passed || seed == 30 {
+			t.Fatalf("seed %d: %v: %+v; calls %v, kinds of entry %v", seed, r.Verdict, r.Failure, methods, kinds)
+		}
+	}
+}
