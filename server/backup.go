@@ -112,6 +112,26 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 		return 0, errors.New("server: the backup is from a cluster of this name; " +
 			"give the new one another name, so that replicas of the two never mix")
 	}
+	return foundFrom(dir, cluster, first, &head, in)
+}
+
+// Import is like [Restore] for a snapshot that another system made: snapshot yields the bytes that the state machine's
+// Restore method reads. last is the last entry that the snapshot covers, and logTime the log time, in ticks, from which
+// the new cluster continues. The caller must verify the bytes; an error from snapshot leaves dir empty.
+func Import(dir string, cluster core.ClusterID, first core.Member, last core.EntryID, logTime uint64, snapshot io.Reader) error {
+	if last.Index == 0 || last.Term == 0 || max(uint64(last.Index), uint64(last.Term), logTime) > importedMax {
+		return fmt.Errorf("server: cannot import a snapshot of entry %v at log time %d: index and term must be at "+
+			"least 1, and no number may exceed 2^55", last, logTime)
+	}
+	_, err := foundFrom(dir, cluster, first, &backupHead{Term: last.Term, Index: last.Index, Time: logTime}, snapshot)
+	return err
+}
+
+// importedMax leaves room for the index, the term and the log time to grow.
+const importedMax = 1 << 55
+
+// foundFrom creates the data directory for Restore or Import. In an import, head.Backup is zero.
+func foundFrom(dir string, cluster core.ClusterID, first core.Member, head *backupHead, in io.Reader) (core.Index, error) {
 	// dir may be a mount point, which cannot be renamed, so the log is built in a subdirectory. The log is moved into
 	// place after the identity file is written, because it must never be opened without the fork plan.
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -130,7 +150,7 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
 		return 0, err
 	}
-	if err := restoreLog(filepath.Join(part, logName), first, &head, in); err != nil {
+	if err := restoreLog(filepath.Join(part, logName), first, head, in); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(part))
 	}
 	i := &identity{dir: dir, identityFile: identityFile{Cluster: cluster, ID: first.ID,
@@ -171,7 +191,7 @@ func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader)
 	if err := log.SaveSnapshot(&s, stream{from}); err != nil {
 		return err
 	}
-	if s.Size != head.Size || s.Checksum != head.Checksum {
+	if head.Backup != 0 && (s.Size != head.Size || s.Checksum != head.Checksum) {
 		return errors.New("server: the backup is damaged, or not complete")
 	}
 	err = log.Append(&replica.Write{Seq: 1, PublishSet: true, Publish: s, Reset: true, ResetTo: s,

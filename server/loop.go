@@ -326,7 +326,13 @@ func (l *loop) Submit(w *replica.Write) {
 }
 
 // Apply implements replica.Host.
-func (l *loop) Apply(t *replica.Task) { l.work = append(l.work, work{task: t}) }
+func (l *loop) Apply(t *replica.Task) {
+	if t.Kind == replica.TaskSave {
+		l.s.machine.save(t)
+		return
+	}
+	l.work = append(l.work, work{task: t})
+}
 
 // Answer implements replica.Host.
 func (l *loop) Answer(a *replica.Answer) {

@@ -36,13 +36,6 @@ func (m *machine) run() {
 			switch t := todo[i].task; {
 			case t == nil:
 				m.query(todo[i].read)
-			case t.Kind == replica.TaskSave:
-				m.saving.Go(func() {
-					begin := time.Now()
-					t.Run(nil)
-					m.measure.Snapshots.Add(time.Since(begin), 1)
-					m.inbox.apply(t)
-				})
 			default:
 				m.applied = t.Index
 				kind, begin := t.Kind, time.Now()
@@ -61,6 +54,16 @@ func (m *machine) run() {
 		}
 		clear(todo)
 	}
+}
+
+// save writes a snapshot. It bypasses the queue, because Apply may be waiting for a lock that the snapshot holds.
+func (m *machine) save(t *replica.Task) {
+	m.saving.Go(func() {
+		begin := time.Now()
+		t.Run(nil)
+		m.measure.Snapshots.Add(time.Since(begin), 1)
+		m.inbox.apply(t)
+	})
 }
 
 // query answers a read that is not a task of the replica.
