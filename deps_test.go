@@ -56,6 +56,7 @@ sim < campaign < simtest, cmd/simrun
 sim < campaign/shrink < campaign
 sim < internal/faulty < campaign/shrink, campaign/fate, simtest
 campaign/shrink, campaign/pool < campaign/fate < cmd/simrun
+campaign, campaign/fate < internal/fateline < cmd/simrun, simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/loopback < internal/cmd/apicheck

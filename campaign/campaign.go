@@ -55,6 +55,8 @@ type Options struct {
 	Disk func(core.Configuration) sim.Disk
 	// Host wraps the simulator's Host (see sim.Options); nil means no wrapper.
 	Host func(core.ReplicaID, replica.Host) replica.Host
+	// OnCall is sim.Options.OnCall. Run calls it from several goroutines.
+	OnCall func(sim.Call)
 	// Dir is the directory under which each failing seed gets its own directory. If it is empty, nothing is written.
 	Dir string
 
@@ -236,5 +238,6 @@ func (o *Options) runSeed(seed uint64) *Outcome {
 }
 
 func (o *Options) simOptions(seed uint64) *sim.Options {
-	return &sim.Options{Seed: seed, Focus: o.Focus, Scenario: o.Scenario, Workload: o.Workload, Disk: o.Disk, Host: o.Host}
+	return &sim.Options{Seed: seed, Focus: o.Focus, Scenario: o.Scenario, Workload: o.Workload, Disk: o.Disk, Host: o.Host,
+		OnCall: o.OnCall}
 }

@@ -117,7 +117,11 @@ func (r *Repro) errForeign() error {
 	if r.Repeat == "" {
 		return fmt.Errorf("%w, which used %s; replay it with the program that made it", ErrForeign, what)
 	}
-	return fmt.Errorf("%w, which used %s; replay it with\n  %s", ErrForeign, what, r.Repeat)
+	more := ""
+	if strings.Contains(r.Repeat, "go test ") {
+		more = "\nPut SEAWORTHY_TRACE=1 before that command for the trace, or SEAWORTHY_FATE=1 for the analysis of simrun fate."
+	}
+	return fmt.Errorf("%w, which used %s; replay it with\n  %s%s", ErrForeign, what, r.Repeat, more)
 }
 
 // Code identifies the program that made a run.

@@ -162,6 +162,13 @@ var contents = map[string]string{
 	reportName:   "the full report, to open in a browser",
 }
 
+// foreignContents replaces those descriptions for a run that simrun cannot repeat.
+var foreignContents = map[string]string{
+	reproName:    "the seed, code version, scenario and recorded decisions, for the command above",
+	scenarioName: "the same run without a seed, to keep as a test with simtest.ScenarioFile",
+	historyName:  "the clients' requests and answers",
+}
+
 // summaryFileText returns the text of summary.txt, with the most important sections first.
 func summaryFileText(o *Outcome, r *sim.Result, code Code, others []string) string {
 	var b strings.Builder
@@ -197,7 +204,11 @@ func summaryFileText(o *Outcome, r *sim.Result, code Code, others []string) stri
 	section("Rarest coverage marks", markText(rareMarks(&o.Marks)))
 	section("Made by", fmt.Sprintf("%s\ntrace hash %s", code.text(), hashText(o.TraceHash)))
 	for i, name := range others {
-		others[i] = fmt.Sprintf("%-13s %s", name, contents[name])
+		what := contents[name]
+		if own, ok := foreignContents[name]; ok && o.Command != "" {
+			what = own
+		}
+		others[i] = fmt.Sprintf("%-13s %s", name, what)
 	}
 	section("Other files in this directory", strings.Join(others, "\n"))
 	return b.String()

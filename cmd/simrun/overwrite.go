@@ -25,12 +25,6 @@ func checkPictureFile(name string) error {
 	})
 }
 
-func checkFateFile(name string) error {
-	return output.CheckFile(name, "a result of simrun fate", func(content []byte) bool {
-		return bytes.HasPrefix(content, []byte(`{"type":"fate"`))
-	})
-}
-
 // checkShrinkDir returns an error unless the result of shrinking the run in the directory input may be written to dir.
 // It may replace an earlier result of shrinking, but neither its input nor another original failure.
 func checkShrinkDir(dir, input string) error {

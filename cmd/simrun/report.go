@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/fateline"
 )
 
 func (p *program) report() *cobra.Command {
@@ -89,8 +90,8 @@ func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) err
 	if err := checkReportFile(name); err != nil {
 		return err
 	}
-	if kept := keptFate(s); kept != nil && out.Repeated() {
-		out.Fate = kept.shown()
+	if kept := fateline.Kept(s); kept != nil && out.Repeated() {
+		out.Fate = kept.Shown()
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err

@@ -2,6 +2,8 @@ package main
 
 import (
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +19,22 @@ func TestShrinkOfAForeignRun(t *testing.T) {
 	var said strings.Builder
 	if code := run([]string{"shrink", out.Folder}, io.Discard, &said); code != campaign.ExitUsage ||
 		!strings.Contains(said.String(), "only for runs of the store") || !strings.Contains(said.String(), command) {
+		t.Errorf("exit code %d\n%s", code, said.String())
+	}
+}
+
+// The scenario of such a run would pass on the store, so simrun prints that command too.
+func TestScenarioOfAForeignRun(t *testing.T) {
+	const command = "SEAWORTHY_REPLAY=small go test example.com/theirs"
+	o := campaign.Options{Dir: t.TempDir(), Command: func(uint64) string { return command },
+		Workload: func() sim.Workload { panic("theirs") }}
+	name := filepath.Join(o.RunSeed(1).Folder, "scenario.json")
+	if err := os.WriteFile(name, []byte(`{"decisions": []}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	var said strings.Builder
+	code := run([]string{"run", "--scenario", name}, io.Discard, &said)
+	if code != campaign.ExitUsage || !strings.Contains(said.String(), command) {
 		t.Errorf("exit code %d\n%s", code, said.String())
 	}
 }

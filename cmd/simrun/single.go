@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -82,6 +83,11 @@ func readScenario(name string) (*sim.Scenario, error) {
 	s, err := sim.ParseScenario(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	// The decisions of a run with the user's own code would run the key-value store instead, and pass.
+	if r, err := campaign.ReadRepro(filepath.Dir(name)); s.Decisions != nil && err == nil && r.Repeat != "" &&
+		filepath.Base(name) == "scenario.json" {
+		return nil, fmt.Errorf("%s belongs to a run with code that simrun does not have; replay it with\n  %s", name, r.Repeat)
 	}
 	return s, nil
 }
