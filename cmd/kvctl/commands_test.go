@@ -103,6 +103,21 @@ func (c *cluster) ok(line, pattern string) string {
 
 const anything = `(?s:.*)`
 
+func TestDeletePrefix(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	for _, key := range []string{"crew", "crew/", "crew/a", "crew/\xff", "crew0", "\xff\xff"} {
+		c.want("", 0, anything, "put", key, "x")
+	}
+	c.want("", exitUsage, anything, "del", "--prefix", "")
+	c.want("", exitUsage, anything, "del", "--prefix", "--all", "crew")
+	c.ok("del --prefix crew/ --json", `{"count":3,"version":7}\n`)
+	c.ok("del --prefix crew/", `deleted 0\n`)
+	c.want("", 0, `deleted 1\n`, "del", "--prefix", "\xff")
+	c.ok("scan --keys", `"crew"\n"crew0"\n`)
+	c.want("", 0, `deleted 2\n`, "del", "--prefix", "--all", "")
+}
+
 func TestKeyCommands(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -110,19 +111,47 @@ func (p *program) put() *cobra.Command {
 }
 
 func (p *program) delete() *cobra.Command {
-	return &cobra.Command{
+	var prefix, all bool
+	cmd := &cobra.Command{
 		Use:   "del KEY",
-		Short: "Delete a key",
-		Args:  cobra.ExactArgs(1),
+		Short: "Delete a key, or all keys with a prefix",
+		Long: `del deletes a key. With --prefix, it atomically deletes every key that begins with KEY,
+and prints their number, which may be 0.`,
+		Example: `  kvctl del ship
+  kvctl del --prefix crew/
+  kvctl del --prefix --all ""   # every key`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := p.withTimeout(cmd)
 			defer cancel()
+			switch everything := prefix && args[0] == ""; {
+			case everything && !all: // an unset shell variable must not empty the store
+				return cli.Usage(errors.New("the empty prefix matches every key; add --all to delete them"))
+			case all && !everything:
+				return cli.Usage(errors.New(`--all only confirms the empty prefix: kvctl del --prefix --all ""`))
+			case prefix:
+				return p.deletePrefix(ctx, []byte(args[0]))
+			}
 			if err := p.client.Delete(ctx, args[0]); err != nil {
 				return err
 			}
 			return p.print(struct{}{}, "deleted")
 		},
 	}
+	cmd.Flags().BoolVar(&prefix, "prefix", false, "delete all keys that begin with KEY")
+	cmd.Flags().BoolVar(&all, "all", false, "allow the empty prefix, which deletes every key")
+	return cmd
+}
+
+func (p *program) deletePrefix(ctx context.Context, prefix []byte) error {
+	r, err := p.client.Do(ctx, &kv.Command{Op: kv.OpDeleteRange, Key: prefix, End: kv.PrefixEnd(prefix)})
+	if err == nil {
+		err = r.Err()
+	}
+	if err != nil {
+		return err
+	}
+	return p.print(map[string]uint64{"count": r.Count, "version": r.Version}, fmt.Sprintf("deleted %d", r.Count))
 }
 
 func (p *program) increment() *cobra.Command {

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"github.com/seaworthy-raft/seaworthy/client"
 )
 
 // replica is the status that a replica reports.
@@ -153,9 +151,7 @@ func twoClusters(a, b *replica) error {
 
 // probe returns the status of the replica at one address, zero if there is none, and whether a barrier has preceded it.
 func (p *program) probe(ctx context.Context, at string) (r replica, ready bool) {
-	config := p.config
-	config.Addresses = []string{at}
-	c, err := client.New(config)
+	c, err := p.clientOf(at)
 	if err != nil {
 		return r, false
 	}
