@@ -94,6 +94,9 @@ type Change struct {
 	// When IfSet is true, the change is refused unless the ID of the configuration in effect equals the field If.
 	If    EntryID
 	IfSet bool
+	// AnyOrder lets replicas with fixed IDs join in any order: a new ID need only be above those of all removed members.
+	// Without it, a new ID must be above all IDs ever used. Set it on every change or on none.
+	AnyOrder bool
 }
 
 // LogMark tells the core which write an InputPersisted refers to, so that it can ignore a late report for entries that

@@ -62,6 +62,9 @@ type Status struct {
 // UnappliedBytes returns the size of the log entries that are not applied yet. Limits.UnappliedBytes bounds it.
 func (r *Raft) UnappliedBytes() uint64 { return r.log.unappliedBytes() }
 
+// BytesAfter returns the size of the entries after index i that the log still holds in memory.
+func (r *Raft) BytesAfter(i Index) uint64 { return r.log.bytesAfter(i) }
+
 // Status returns the current Status. It allocates nothing.
 func (r *Raft) Status() (s Status) {
 	r.ReadStatus(&s)

@@ -154,7 +154,7 @@ func (r *Raft) handleChange(tag uint64, change *Change, out *Ready) {
 		r.refuse(out, tag, reason)
 		return
 	}
-	next, err := c.Begin(change.Operations)
+	next, err := beginChange(c, change)
 	switch {
 	case err != nil:
 		r.refuse(out, tag, refusalOf(err))
@@ -165,6 +165,13 @@ func (r *Raft) handleChange(tag uint64, change *Change, out *Ready) {
 	}
 	id := r.appendConfiguration(next, out)
 	out.Accepted = append(out.Accepted, Accepted{tag, id})
+}
+
+func beginChange(c *Configuration, change *Change) (Configuration, error) {
+	if change.AnyOrder {
+		return c.BeginAnyOrder(change.Operations)
+	}
+	return c.Begin(change.Operations)
 }
 
 func refusalOf(err error) RefusalReason {

@@ -38,6 +38,7 @@ const (
 	flagJitter
 	flagLease
 	flagIf
+	flagAnyOrder
 )
 
 // start holds the arguments of core.New.
@@ -118,6 +119,7 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 		u(uint64(in.LeaseDriftPPM))
 	case core.InputChange:
 		set(in.Change.IfSet, flagIf)
+		set(in.Change.AnyOrder, flagAnyOrder)
 		u(in.Tag)
 		u(uint64(in.Change.If.Term))
 		u(uint64(in.Change.If.Index))
@@ -210,6 +212,7 @@ func decodeInput(b []byte) (in core.Input, err error) {
 	case core.InputRead:
 		in.Tag, in.LeaseDriftPPM = r.u(), uint32(r.u())
 	case core.InputChange:
+		in.Change.AnyOrder = flags&flagAnyOrder != 0
 		in.Tag, in.Change.If = r.u(), core.EntryID{Term: core.Term(r.u()), Index: core.Index(r.u())}
 		for n := r.u(); n > 0 && !r.bad; n-- {
 			in.Change.Operations = append(in.Change.Operations, core.Operation{

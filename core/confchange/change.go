@@ -26,9 +26,12 @@ const (
 	// Update replaces both the address and the priority of a member, so a field that is left zero is cleared.
 	// Configuration.Member returns the current values.
 	Update
+	// PromoteNow makes a learner a voter at once, without waiting for it or for other planned promotions. Use it only
+	// for a learner that has caught up.
+	PromoteNow
 )
 
-var kindNames = [...]string{"none", "add-learner", "add-voter", "promote", "demote", "remove", "update"}
+var kindNames = [...]string{"none", "add-learner", "add-voter", "promote", "demote", "remove", "update", "promote-now"}
 
 func (k OperationKind) String() string {
 	if int(k) < len(kindNames) {
@@ -72,6 +75,11 @@ var (
 // (Planned) until the learners have caught up. Otherwise everything takes effect in the returned configuration.
 // Previously planned operations remain, except for replicas that these operations promote, demote or remove.
 func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
+	return c.begin(operations, c.HighestID())
+}
+
+// begin is Begin for new IDs above spent.
+func (c *Configuration) begin(operations []Operation, spent ids.ReplicaID) (Configuration, error) {
 	if len(operations) == 0 {
 		return Configuration{}, ErrNothing
 	}
@@ -87,7 +95,7 @@ func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
 				return Configuration{}, ErrTwice
 			}
 		}
-		if err := c.checkOperation(op); err != nil {
+		if err := c.checkOperation(op, spent); err != nil {
 			return Configuration{}, err
 		}
 		promotes = promotes || op.Kind == AddVoter || op.Kind == Promote
@@ -108,6 +116,8 @@ func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
 			}
 		case op.Kind == Update:
 			next.setMember(op)
+		case op.Kind == PromoteNow:
+			effective = append(effective, Planned{Promote, op.ID})
 		case op.Kind == Promote, promotes && slices.Contains(c.Voters, op.ID):
 			next.plan(Planned{op.Kind, op.ID})
 		case op.Kind == Demote && !slices.Contains(c.Voters, op.ID): // this only cancels its planned promotion
@@ -130,18 +140,18 @@ func (c *Configuration) Begin(operations []Operation) (Configuration, error) {
 	return next, nil
 }
 
-func (c *Configuration) checkOperation(op *Operation) error {
+func (c *Configuration) checkOperation(op *Operation, spent ids.ReplicaID) error {
 	ok := false
 	switch op.Kind {
 	case AddLearner, AddVoter:
-		if op.ID == 0 || op.ID <= c.HighestID() {
+		if op.ID == 0 || op.ID <= spent || c.Has(op.ID) {
 			return ErrUsedID
 		}
 		if op.ID > min(c.HighestID()+IDLeapMax, IDMax) {
 			return ErrFarID
 		}
 		ok = true
-	case Promote:
+	case Promote, PromoteNow:
 		ok = slices.Contains(c.Learners, op.ID)
 	case Demote:
 		ok = slices.Contains(c.Voters, op.ID) || c.Promotes(op.ID)
@@ -162,6 +172,7 @@ func (c *Configuration) checkOperation(op *Operation) error {
 func (c *Configuration) Enter() Configuration {
 	next := c.enter(c.Planned)
 	next.Planned = nil
+	c.carryGaps(&next)
 	return next
 }
 
@@ -196,6 +207,7 @@ func (c *Configuration) Leave() Configuration {
 	next := c.clone()
 	next.Outgoing = nil
 	next.forgetMembers()
+	c.carryGaps(&next)
 	return next
 }
 

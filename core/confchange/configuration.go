@@ -25,8 +25,8 @@ const (
 	PlannedMax      = 96
 )
 
-// IDs are never reused, and a new ID must exceed all earlier ones, so a single member with the largest possible ID
-// would prevent all later additions. A new ID may therefore be at most IDLeapMax above the highest one so far, and
+// IDs are never reused, and a new ID must exceed all removed ones, so a single member with the largest possible ID
+// could prevent all later additions. A new ID may therefore be at most IDLeapMax above the highest one so far, and
 // never above IDMax.
 const (
 	IDLeapMax = 1 << 32
@@ -49,8 +49,8 @@ type Configuration struct {
 	Planned []Planned
 	// Members lists the members that have an address or a priority, in order of id.
 	Members []Member
-	// Highest records the highest ID ever used. It may be lower if a current member has that ID; use HighestID. A new
-	// ID must be higher, so that IDs are never reused.
+	// Highest is at least the highest ID that was ever removed. A new ID must be higher, so that IDs are never reused.
+	// Members may have higher IDs; see HighestID and Retired.
 	Highest ids.ReplicaID
 }
 

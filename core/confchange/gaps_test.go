@@ -1,0 +1,87 @@
+package confchange
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core/ids"
+	"pgregory.net/rapid"
+)
+
+// finish takes a change through all its steps, as a leader does.
+func finish(c Configuration, index *ids.Index) Configuration {
+	for {
+		*index++
+		c.EntryID = ids.EntryID{Term: 1, Index: *index}
+		switch {
+		case c.IsJoint():
+			c = c.Leave()
+		case len(c.Planned) > 0:
+			c = c.Enter()
+		default:
+			return c
+		}
+	}
+}
+
+// An ID is accepted if it is new and above all removed ones, and never if it was used. Leaders that call Begin may take
+// turns with leaders that call BeginAnyOrder.
+func TestIDsInAnyOrder(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		id := rapid.Custom(func(t *rapid.T) ids.ReplicaID { return ids.ReplicaID(rapid.IntRange(1, 9).Draw(t, "id")) })
+		founder := id.Draw(t, "founder")
+		c, used := Configuration{Voters: set{founder}}, set{founder}
+		var index ids.Index
+		var closed ids.ReplicaID // IDs up to here may be refused
+		for range 25 {
+			ops := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Operation {
+				return Operation{Kind: rapid.SampledFrom([]OperationKind{AddVoter, AddLearner, Remove}).Draw(t, "kind"), ID: id.Draw(t, "id")}
+			}), 1, 3).Draw(t, "operations")
+			ordered := rapid.IntRange(0, 9).Draw(t, "ordered") == 0
+			next, err := c.BeginAnyOrder(ops)
+			if ordered {
+				next, err = c.Begin(ops)
+			}
+			spent := slices.ContainsFunc(ops, func(op Operation) bool {
+				return op.Kind != Remove && (op.ID <= closed || slices.Contains(used, op.ID))
+			})
+			if errors.Is(err, ErrUsedID) && !spent && !ordered {
+				t.Fatalf("%v is refused in %+v, although only %v were used", ops, c, used)
+			}
+			if err != nil {
+				continue
+			}
+			for _, op := range ops {
+				switch {
+				case op.Kind == Remove:
+					closed = max(closed, op.ID)
+				case slices.Contains(used, op.ID):
+					t.Fatalf("id %d is reused in %+v", op.ID, c)
+				default:
+					used = append(used, op.ID)
+				}
+			}
+			if c = finish(next, &index); ordered {
+				closed = slices.Max(used)
+			}
+			for _, id := range used {
+				if c.Retired(id) == c.Has(id) {
+					t.Fatalf("%+v: replica %d is neither a member nor retired", c, id)
+				}
+			}
+		}
+	})
+}
+
+func TestPromoteNowLeavesTheRestOfThePlan(t *testing.T) {
+	c := Configuration{Voters: set{1}, Learners: set{2, 3}, Planned: []Planned{{Promote, 2}, {Promote, 3}}, Highest: 3}
+	next, err := c.Begin([]Operation{{Kind: PromoteNow, ID: 3}})
+	want := Configuration{Voters: set{1, 3}, Learners: set{2}, Planned: []Planned{{Promote, 2}}, Highest: 3}
+	if err != nil || !next.Equal(&want) {
+		t.Errorf("got %+v, %v; want %+v", next, err, want)
+	}
+	if _, err := c.Begin([]Operation{{Kind: PromoteNow, ID: 1}}); !errors.Is(err, ErrNoMember) {
+		t.Errorf("promoting a voter: %v", err)
+	}
+}
