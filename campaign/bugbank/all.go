@@ -14,10 +14,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 )
 
-// CheckAll applies each bug's patch and compiles the result, using dir for temporary files. It returns all errors, in
+// CheckAll applies each patch and checks that it compiles, using dir for temporary files. It returns all errors, in
 // the order of the bugs.
 func CheckAll(ctx context.Context, rows []*Bug, dir string) error {
-	var all error
+	if len(rows) == 0 {
+		return nil
+	}
+	checker, all := newTypeChecker(ctx, rows)
+	if all != nil {
+		return all
+	}
+	rows = slices.DeleteFunc(slices.Clone(rows), func(b *Bug) bool { return ctx.Err() != nil || checker.passes(b) })
+	if len(rows) == 0 {
+		return ctx.Err()
+	}
 	pool.Run(ctx, pool.Options{Jobs: uint64(len(rows))}, func(n uint64) error {
 		return rows[n].Compile(ctx, dir)
 	}, func(_ uint64, err error) (more bool) {

@@ -1,0 +1,125 @@
+package bugbank
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/importer"
+	goparser "go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+)
+
+// typeChecker type-checks patched packages, which takes a twentieth of the time needed to compile them.
+type typeChecker struct {
+	fset     *token.FileSet
+	importer types.Importer
+	packages map[string]listedPackage // by absolute directory
+	parsed   map[string]*ast.File     // unpatched files, by absolute name
+}
+
+// listedPackage is part of the output of go list.
+type listedPackage struct {
+	Dir, ImportPath, Export string
+	GoFiles                 []string
+}
+
+// newTypeChecker builds the unpatched packages that bugs change, and their dependencies. The bugs must share a root.
+func newTypeChecker(ctx context.Context, bugs []*Bug) (*typeChecker, error) {
+	var dirs []string
+	for _, b := range bugs {
+		dirs = append(dirs, b.dirs()...)
+	}
+	slices.Sort(dirs)
+	args := []string{"list", "-e", "-pgo=off", "-export", "-deps", "-json=Dir,ImportPath,Export,GoFiles"}
+	cmd := exec.CommandContext(ctx, "go", append(args, slices.Compact(dirs)...)...)
+	var stderr bytes.Buffer
+	cmd.Dir, cmd.Stderr = bugs[0].root, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w\n\t%s", err, bytes.TrimSpace(stderr.Bytes()))
+	}
+	c := &typeChecker{fset: token.NewFileSet(), packages: map[string]listedPackage{}, parsed: map[string]*ast.File{}}
+	exports := map[string]string{}
+	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
+		var p listedPackage
+		if err := d.Decode(&p); err != nil {
+			return nil, fmt.Errorf("go list: %w", err)
+		}
+		if dir, err := filepath.EvalSymlinks(p.Dir); err == nil {
+			c.packages[dir], exports[p.ImportPath] = p, p.Export
+		}
+	}
+	c.importer = importer.ForCompiler(c.fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	return c, nil
+}
+
+// dirs returns the directories of the packages that the patch changes, as arguments for the go command.
+func (r *Bug) dirs() (dirs []string) {
+	for _, f := range r.patch.Files {
+		dirs = append(dirs, "./"+path.Dir(f.Name))
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+// passes reports whether the bug applies to one package, and that package then type-checks. If not, only the compiler
+// can decide: the patch may add an import, or change what one package offers to another.
+func (c *typeChecker) passes(b *Bug) bool {
+	dirs := b.dirs()
+	return len(dirs) == 1 && c.check(b, dirs[0]) == nil
+}
+
+func (c *typeChecker) check(b *Bug, dir string) error {
+	abs, err := filepath.Abs(filepath.Join(b.root, dir))
+	if err == nil {
+		abs, err = filepath.EvalSymlinks(abs)
+	}
+	if err != nil {
+		return err
+	}
+	p := c.packages[abs]
+	patched := map[string]*ast.File{}
+	for i := range b.patch.Files {
+		f := &b.patch.Files[i]
+		name := path.Base(f.Name)
+		if !slices.Contains(p.GoFiles, name) {
+			return errors.New("not part of this build")
+		}
+		text, err := os.ReadFile(filepath.Join(abs, name))
+		if err == nil {
+			text, err = f.Apply(text)
+		}
+		if err == nil {
+			patched[name], err = goparser.ParseFile(c.fset, f.Name, text, goparser.SkipObjectResolution)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	files := make([]*ast.File, len(p.GoFiles))
+	for i, name := range p.GoFiles {
+		if files[i] = patched[name]; files[i] != nil {
+			continue
+		}
+		name = filepath.Join(abs, name)
+		if c.parsed[name] == nil {
+			if c.parsed[name], err = goparser.ParseFile(c.fset, name, nil, goparser.SkipObjectResolution); err != nil {
+				delete(c.parsed, name)
+				return err
+			}
+		}
+		files[i] = c.parsed[name]
+	}
+	_, err = (&types.Config{Importer: c.importer}).Check(p.ImportPath, c.fset, files, nil)
+	return err
+}
