@@ -11,8 +11,8 @@ import (
 // Backup streams a backup of the whole store to w, and returns the number of bytes written. The backup includes every
 // write that was acknowledged before the call; "kvd restore" reads it.
 //
-// Backup uses the first replica that is ready, and does not retry once the stream has begun. After an error, discard
-// what was written to w.
+// Backup uses the first replica that is ready, and does not retry once the stream has begun. It fails within about six
+// seconds if that replica hangs, however long ctx lasts. After an error, discard what was written to w.
 func (c *Client) Backup(ctx context.Context, w io.Writer) (int64, error) {
 	body, err := c.longRequest(ctx, http.MethodGet, "/v1/backup")
 	if err != nil {
@@ -41,14 +41,11 @@ func (c *Client) longRequest(ctx context.Context, method, path string) (io.ReadC
 	var failed []error
 	for _, at := range c.addressOrder() {
 		if _, err := c.attempt(ctx, attemptTimeoutMax, at, http.MethodGet, "/readyz", nil); err != nil {
+			c.avoid(at)
 			failed = append(failed, err)
 			continue
 		}
-		q, err := c.request(ctx, at, method, path, nil)
-		if err != nil {
-			return nil, err
-		}
-		body, err := c.open(q)
+		body, err := c.openGuarded(ctx, at, method, path)
 		if refused, _ := errors.AsType[*Error](err); err == nil || refused != nil && !refused.retryable() {
 			return body, err
 		}

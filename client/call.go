@@ -47,8 +47,11 @@ func (c *Client) call(ctx context.Context, from int, method, path string, body [
 			if err != nil && ctx.Err() != nil {
 				return answer{uncertain: uncertain}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
 			}
-			begin := time.Now()
-			a, err = c.attempt(ctx, timeout, at, method, path, body)
+			begin, limit := time.Now(), timeout
+			if end, ok := ctx.Deadline(); ok && idempotent && i < len(addresses)-1 && !c.trusts(at) {
+				limit = min(limit, time.Until(end)/2) // leave time for the next address
+			}
+			a, err = c.attempt(ctx, limit, at, method, path, body)
 			if time.Since(begin) > timeout*8/10 {
 				timeout = min(2*timeout, attemptTimeoutMax)
 			}
@@ -59,31 +62,45 @@ func (c *Client) call(ctx context.Context, from int, method, path string, body [
 			case err == nil:
 				c.prefer(at, a.leader)
 				return a, nil
-			case refused != nil && !refused.retryable(), uncertain && !idempotent:
+			case refused != nil && !refused.retryable():
 				return a, err
 			case refused != nil:
 				ownAnswered = true
 			case errors.Is(err, ErrOtherCluster):
 				foreign = err
-				fallthrough
-			default:
+			}
+			if !errors.Is(ctx.Err(), context.Canceled) { // a hedged read cancels its slower half
 				c.avoid(at)
+			}
+			if uncertain && !idempotent {
+				return a, err
 			}
 		}
 		if foreign != nil && !ownAnswered {
 			return a, foreign
 		}
-		wait(ctx, backoff/2+rand.N(backoff/2))
+		pause(ctx, backoff/2+rand.N(backoff/2))
 	}
+}
+
+// trusts reports whether an address has answered, and has not failed since.
+func (c *Client) trusts(at string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.working[at]
 }
 
 // avoidTime is how long after a failure an address is not preferred, even if it is the leader's.
 const avoidTime = 30 * time.Second
 
+// avoid notes a failure, so that later requests try the other addresses first.
 func (c *Client) avoid(at string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.failed[at] = time.Now()
+	c.failed[at], c.working[at] = time.Now(), false
+	if c.current == at {
+		c.current = slices.MinFunc(c.addresses, func(a, b string) int { return c.failed[a].Compare(c.failed[b]) })
+	}
 }
 
 // prefer notes where the next request goes: to the address that has answered or, to save a hop, to the leader. An
@@ -91,23 +108,23 @@ func (c *Client) avoid(at string) {
 func (c *Client) prefer(answered, leader string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.current = answered
+	c.current, c.working[answered] = answered, true
 	if slices.Contains(c.addresses, leader) && time.Since(c.failed[leader]) > avoidTime {
 		c.current = leader
 	}
 }
 
-// addressOrder returns all addresses, the preferred one first.
+// addressOrder returns all addresses: the preferred one first, and those that have failed most recently last.
 func (c *Client) addressOrder() []string {
 	c.mu.Lock()
-	first := c.current
-	c.mu.Unlock()
-	list := []string{first}
+	defer c.mu.Unlock()
+	list := append(make([]string, 0, len(c.addresses)), c.current)
 	for _, a := range c.addresses {
-		if a != first {
+		if a != c.current {
 			list = append(list, a)
 		}
 	}
+	slices.SortStableFunc(list[1:], func(a, b string) int { return c.failed[a].Compare(c.failed[b]) })
 	return list
 }
 
@@ -120,7 +137,7 @@ func keepMethod(q *http.Request, via []*http.Request) error {
 	return nil
 }
 
-func wait(ctx context.Context, d time.Duration) {
+func pause(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

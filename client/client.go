@@ -59,6 +59,7 @@ type Client struct {
 	mu       sync.Mutex
 	current  string               // the address to try first
 	failed   map[string]time.Time // when each address last failed to answer
+	working  map[string]bool      // the addresses whose latest request was answered
 	sessions []session
 }
 
@@ -99,7 +100,8 @@ func New(config Config) (*Client, error) {
 			return nil, fmt.Errorf("client: %q is not a valid address: want HOST:PORT", a)
 		}
 	}
-	c := &Client{addresses: addresses, current: addresses[0], failed: map[string]time.Time{}, scheme: "http://",
+	c := &Client{addresses: addresses, current: addresses[0], scheme: "http://",
+		failed: map[string]time.Time{}, working: map[string]bool{},
 		http: &http.Client{
 			CheckRedirect: keepMethod,
 			Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute,

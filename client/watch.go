@@ -92,7 +92,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.Entr
 				yield(kv.EntryChange{}, compacted)
 				return
 			}
-			wait(ctx, backoff/2+rand.N(backoff/2))
+			pause(ctx, backoff/2+rand.N(backoff/2))
 			backoff = min(2*backoff, backoffMax)
 		}
 	}

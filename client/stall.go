@@ -1,0 +1,74 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+// A backup or a snapshot takes as long as the store is large, so it has no fixed timeout. Instead, whenever the replica
+// has sent nothing for probeInterval, the client checks that it is still alive.
+const (
+	probeInterval = 2 * time.Second
+	// streamSilenceMax ends a response whose connection has died, although the replica answers on other connections.
+	streamSilenceMax = 30 * time.Second
+)
+
+// errStalled matches context.DeadlineExceeded, like other timeouts.
+var errStalled = fmt.Errorf("client: the replica has stopped responding: %w", context.DeadlineExceeded)
+
+// awaitWhileAlive runs wait, and calls cancel if the replica at an address stops answering meanwhile.
+func (c *Client) awaitWhileAlive(ctx context.Context, cancel context.CancelCauseFunc, at string, wait func()) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer time.AfterFunc(probeInterval, func() {
+		for ctx.Err() == nil {
+			if _, err := c.attempt(ctx, attemptTimeoutMax, at, http.MethodGet, "/livez", nil); err != nil && ctx.Err() == nil {
+				c.avoid(at)
+				cancel(errStalled)
+			}
+			pause(ctx, probeInterval)
+		}
+	}).Stop()
+	wait()
+}
+
+// guardedBody is a response body whose reads fail if the replica stalls. The time between reads does not count.
+type guardedBody struct {
+	body   io.ReadCloser
+	client *Client
+	at     string
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+}
+
+func (g *guardedBody) Read(p []byte) (n int, err error) {
+	defer time.AfterFunc(streamSilenceMax, func() { g.cancel(errStalled) }).Stop()
+	g.client.awaitWhileAlive(g.ctx, g.cancel, g.at, func() { n, err = g.body.Read(p) })
+	if err != nil && err != io.EOF && g.ctx.Err() != nil {
+		err = context.Cause(g.ctx)
+	}
+	return n, err
+}
+
+func (g *guardedBody) Close() error {
+	defer g.cancel(nil)
+	return g.body.Close()
+}
+
+// openGuarded sends a request without a timeout. It fails, as do reads of the response, if the replica stalls.
+func (c *Client) openGuarded(ctx context.Context, at, method, path string) (io.ReadCloser, error) {
+	g := &guardedBody{client: c, at: at}
+	g.ctx, g.cancel = context.WithCancelCause(ctx)
+	q, err := c.request(g.ctx, at, method, path, nil)
+	if err == nil {
+		c.awaitWhileAlive(g.ctx, g.cancel, at, func() { g.body, err = c.open(q) })
+	}
+	if err != nil {
+		g.cancel(err)
+		return nil, context.Cause(g.ctx)
+	}
+	return g, nil
+}

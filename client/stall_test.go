@@ -1,0 +1,105 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// oneConn is a listener that accepts a single connection.
+type oneConn struct {
+	net.Listener
+	conn net.Conn
+}
+
+func (l *oneConn) Accept() (c net.Conn, err error) {
+	if c, l.conn = l.conn, nil; c == nil {
+		err = io.EOF
+	}
+	return c, err
+}
+
+func (l *oneConn) Close() error { return nil }
+
+// inMemory runs f in simulated time, with a client of the replicas a:1 and b:1. hang blocks until the client gives up.
+func inMemory(t *testing.T, serve func(w http.ResponseWriter, q *http.Request, hang func()), f func(*testing.T, *Client)) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := New(Config{Addresses: []string{"a:1", "b:1"}, Dial: func(context.Context, string, string) (net.Conn, error) {
+			here, there := net.Pipe()
+			_ = http.Serve(&oneConn{conn: there}, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+				serve(w, q, func() { <-q.Context().Done() })
+			}))
+			return here, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		f(t, c)
+	})
+}
+
+func TestClientLeavesAnAddressThatHangs(t *testing.T) {
+	firstHangs := func(_ http.ResponseWriter, q *http.Request, hang func()) {
+		if q.Host == "a:1" {
+			hang()
+		}
+	}
+	inMemory(t, firstHangs, func(t *testing.T, c *Client) {
+		if _, err := c.Call(t.Context(), "POST", "/v1/members", nil); !errors.Is(err, ErrUnknown) {
+			t.Errorf("at the address that hangs: %v", err)
+		}
+		if _, err := c.Call(t.Context(), "POST", "/v1/members", nil); err != nil {
+			t.Errorf("the next request: %v", err)
+		}
+	})
+	inMemory(t, firstHangs, func(t *testing.T, c *Client) {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if _, err := c.Call(ctx, "GET", "/v1/status", nil); err != nil {
+			t.Errorf("with a deadline shorter than one attempt: %v", err)
+		}
+	})
+}
+
+func TestBackupEndsIfItsReplicaHangs(t *testing.T) {
+	for _, c := range []struct {
+		name, sent string // before the replica a:1 goes silent
+		alive      bool   // it still answers other requests
+		want       string // the backup; empty: an error
+	}{
+		{"before the backup begins", "", false, "from b:1"},
+		{"during the backup", "half", false, ""},
+		{"only its connection", "half", true, ""},
+	} {
+		var hung atomic.Bool
+		inMemory(t, func(w http.ResponseWriter, q *http.Request, hang func()) {
+			switch backup := q.URL.Path == "/v1/backup"; {
+			case q.Host == "b:1" && backup:
+				time.Sleep(time.Hour) // a large store is not a hang
+				_, _ = io.WriteString(w, "from b:1")
+			case q.Host == "a:1" && backup:
+				if hung.Store(!c.alive); c.sent != "" {
+					_, _ = io.WriteString(w, c.sent)
+					_ = http.NewResponseController(w).Flush()
+				}
+				hang()
+			case q.Host == "a:1" && hung.Load():
+				hang()
+			}
+		}, func(t *testing.T, cl *Client) {
+			var got strings.Builder
+			_, err := cl.Backup(t.Context(), &got)
+			if c.want == "" && !errors.Is(err, context.DeadlineExceeded) || c.want != "" && (err != nil || got.String() != c.want) {
+				t.Errorf("%s: %q, %v", c.name, got.String(), err)
+			}
+		})
+	}
+}
