@@ -70,7 +70,9 @@ internal/buildinfo < internal/cmdline < campaign
 internal/output < campaign
 internal/humanize < campaign/report
 internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
-server < server/servertest
+internal/resources < internal/connlimit < cmd/kvd
+internal/resources, vfs/osfs < internal/system
+internal/address, internal/system < server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
 internal/cmdline < cmd/kvd
@@ -94,6 +96,8 @@ var foreign = map[string][]string{
 	"github.com/anishathalye/porcupine":   {"linearizability"},
 	"github.com/spf13/cobra":              {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis"},
 	"github.com/klauspost/compress":       {"wal"},
+	"github.com/dustin/go-humanize":       {"internal/cli"},
+	"golang.org/x/sys":                    {"nemesis"},
 	"golang.org/x/term":                   {"cmd/simrun", "cmd/kvctl"},
 	"github.com/prometheus/client_golang": {"kvserver/internal/metrics", "kvserver/internal/redisapi"},
 	"github.com/prometheus/client_model":  {"kvserver/internal/metrics"},

@@ -67,14 +67,13 @@ func isolateFollower(t *testing.T, urls []string, servers []*server.Server) stri
 	return urls[follower]
 }
 
-// A stale read reports how long its replica has been without a leader. With max_age it is refused if that is too long.
+// A stale read reports a bound on the age of its state. With max_age it is refused if that is too long.
 func TestStaleReadsReportAndBoundTheirAge(t *testing.T) {
 	t.Parallel()
 	urls, servers := start(t, 3, Options{})
 	wantPrefix(t, "the write", testkit.Ask(t, urls[0], "PUT /v1/kv/ship", nil, "Fram"), "200")
 	testleader.Hold(t, servers) // all replicas have applied the write
 	const stale = "/v1/kv/ship?consistency=stale"
-	want(t, "the age on the leader", header(t, urls[leaderOf(t, servers)]+stale, "Age-Ms"), "0")
 
 	url := isolateFollower(t, urls, servers)
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
@@ -134,7 +133,7 @@ func TestMembershipChangesAreLogged(t *testing.T) {
 	}
 	defer log.Close()
 	urls, _ := start(t, 1, Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
-	const learner = `{"id":2,"kind":"learner","address":"127.0.0.1:0","client":"127.0.0.1:0"}`
+	const learner = `{"id":2,"kind":"learner","address":"127.0.0.1:1","client":"127.0.0.1:2"}`
 	wantPrefix(t, "the change", testkit.Ask(t, urls[0], "POST /v1/members", nil, learner), "200")
 	text, err := os.ReadFile(log.Name())
 	pattern := fmt.Sprintf(`msg="a client changes the members" operation="?%v"? replica=2 .* client=127.0.0.1:\d+ error=<nil>`, confchange.AddLearner)

@@ -23,8 +23,8 @@ components:
       description: |
         linearizable is the default. lease is faster, and linearizable as long as clock drift stays within the configured
         bound. stale returns this replica's current state. In the response, the header Consistency is the level that was
-        used, and Index the last applied entry. For a stale read, Age-Ms is the time since the last message from a leader.
-        With max_age=2s, a stale read becomes linearizable if that time is longer.
+        used, and Index the last applied entry. For a stale read, Age-Ms is an upper bound on the age of the state.
+        With max_age=2s, a stale read becomes linearizable if that bound is higher.
       schema: {type: string, enum: [linearizable, lease, stale]}
     session: {name: Session, in: header, schema: {type: integer}}
     serial: {name: Serial, in: header, schema: {type: integer}, description: "Starts at 1, and increases with each command of the session. Reusing it for another command is refused with serial_reused."}
@@ -164,6 +164,9 @@ paths:
     parameters: [{$ref: "#/components/parameters/id"}]
     post:
       summary: Make a learner a voter with ?promote, or a voter a learner with ?demote
+      responses: {"200": {description: members}}
+    put:
+      summary: "Change the addresses of a member: {address, client}"
       responses: {"200": {description: members}}
     delete:
       summary: Remove a replica permanently

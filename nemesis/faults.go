@@ -87,6 +87,8 @@ var faults = []fault{
 		begin: demote},
 	{name: "replace", exclusive: true, description: "a replica is removed permanently, and a new one takes its place",
 		begin: replace},
+	{name: "move", exclusive: true, description: "one replica, or all at once, restart at new peer addresses",
+		longest: time.Second, begin: move},
 	{name: "wipe", exclusive: true,
 		description: "a replica restarts without its data, must refuse to run, and is replaced", begin: wipe,
 		impossible: needsThree},

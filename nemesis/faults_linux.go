@@ -29,6 +29,8 @@ var linuxFaults = []fault{
 				return errors.Join(os.Remove(ballast), syncDir(filepath.Dir(ballast)))
 			}}, fill(ballast)
 		}},
+	{name: "descriptors", exclusive: true, description: "a replica runs out of file descriptors", longest: 3 * time.Second,
+		begin: exhaustDescriptors},
 	{name: "sync-slow", description: "each fsync of one replica, or of all, takes 100 ms longer",
 		longest: 4 * time.Second, impossible: withoutStrace, begin: func(r *run, i int) (activeFault, error) {
 			who := []int{i}

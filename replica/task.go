@@ -126,7 +126,14 @@ func (t *Task) Err() error { return t.err }
 
 // Run performs the task on sm or, for a TaskSave, on the storage. The host must call it exactly once. A second call
 // does nothing, and halts the replica when the task is reported.
-func (t *Task) Run(sm StateMachine) {
+func (t *Task) Run(sm StateMachine) { t.RunUntil(sm, nil) }
+
+// ErrInterrupted is the error of a task that RunUntil has cut short.
+var ErrInterrupted = errors.New("replica: the task was interrupted")
+
+// RunUntil is like Run, for a host that may have to stop. It calls stop, unless that is nil, before the task and before
+// each command. Once stop returns true, this task and all later ones fail with ErrInterrupted. A TaskSave ignores stop.
+func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	if t.stage != taskHanded {
 		t.misrun = true
 		return
@@ -134,6 +141,9 @@ func (t *Task) Run(sm StateMachine) {
 	t.stage = taskRan
 	if t.Kind != TaskSave && *t.fatalErr != nil {
 		t.err = *t.fatalErr
+		return
+	}
+	if t.Kind != TaskSave && t.interrupted(stop) {
 		return
 	}
 	switch t.Kind {
@@ -144,6 +154,9 @@ func (t *Task) Run(sm StateMachine) {
 		}
 		w := 0
 		for i := range t.Entries {
+			if t.interrupted(stop) {
+				return
+			}
 			e := &t.Entries[i]
 			waits := w < len(t.waiters) && t.waiters[w].entry == i
 			if e.Kind == core.EntryCommand {
@@ -189,6 +202,14 @@ func (t *Task) Run(sm StateMachine) {
 	if timed, ok := sm.(Timed); ok && (t.Kind == TaskApply || t.Kind == TaskRestore) {
 		t.due, t.dueCommand = timed.Due()
 	}
+}
+
+func (t *Task) interrupted(stop func() bool) bool {
+	if stop == nil || !stop() {
+		return false
+	}
+	t.err, *t.fatalErr = ErrInterrupted, ErrInterrupted
+	return true
 }
 
 // watchedSource records whether WriteTo failed on its own, rather than because of its destination.

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -21,7 +22,8 @@ import (
 
 // A backup is one line of JSON (backupHead), followed by the state machine's snapshot.
 
-const backupFormat = 1
+// Format 2 adds the tick.
+const backupFormat = 2
 
 type backupHead struct {
 	Backup   int            `json:"seaworthy_backup"` // the format version
@@ -30,6 +32,7 @@ type backupHead struct {
 	Index    core.Index     `json:"index"`
 	Digest   uint64         `json:"digest"`
 	Time     uint64         `json:"time"` // log time, in ticks
+	Tick     time.Duration  `json:"tick_ns,omitempty"`
 	Size     uint64         `json:"size"`
 	Checksum uint64         `json:"checksum"`
 	Check    uint64         `json:"check"` // checksum of the other fields
@@ -40,7 +43,7 @@ func (h backupHead) line() ([]byte, error) {
 	h.Check = 0
 	text, err := json.Marshal(h)
 	if err == nil {
-		h.Check = digest.Finish(digest.Bytes(backupFormat, text))
+		h.Check = digest.Finish(digest.Bytes(uint64(h.Backup), text))
 		text, err = json.Marshal(h)
 	}
 	return append(text, '\n'), err
@@ -68,23 +71,28 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 		if err != nil {
 			return 0, err
 		}
-		from, err := s.storage.OpenSnapshot(&at)
-		if errors.Is(err, replica.ErrNoSnapshot) && ctx.Err() == nil {
-			continue // a newer snapshot has replaced it
+		// A newer snapshot may have replaced this one, in which case nothing has been written yet.
+		if err := s.writeBackup(w, &at); !errors.Is(err, replica.ErrNoSnapshot) || ctx.Err() != nil {
+			return at.Index, err
 		}
-		if err != nil {
-			return 0, err
-		}
-		defer from.Close()
-		head, err := backupHead{backupFormat, s.config.Cluster, at.Term, at.Index, at.Digest, at.Time, at.Size, at.Checksum, 0}.line()
-		if err != nil {
-			return 0, err
-		}
-		if _, err = w.Write(head); err == nil {
-			_, err = io.Copy(w, from)
-		}
-		return at.Index, err
 	}
+}
+
+func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
+	from, err := s.storage.OpenSnapshot(at)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	head, err := backupHead{Backup: backupFormat, Cluster: s.config.Cluster, Term: at.Term, Index: at.Index, Digest: at.Digest,
+		Time: at.Time, Tick: s.config.Tick, Size: at.Size, Checksum: at.Checksum}.line()
+	if err != nil {
+		return err
+	}
+	if _, err = w.Write(head); err == nil {
+		_, err = io.Copy(w, from)
+	}
+	return err
 }
 
 // Restore creates a data directory from a backup, for the first replica of a new cluster. That replica is the only
@@ -104,7 +112,7 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 	switch {
 	case err != nil:
 		return 0, err
-	case head.Backup != backupFormat:
+	case head.Backup > backupFormat:
 		return 0, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
 	case !bytes.Equal(line, right):
 		return 0, errors.New("server: the backup is damaged: header checksum mismatch")
@@ -153,7 +161,7 @@ func foundFrom(dir string, cluster core.ClusterID, first core.Member, head *back
 	if err := restoreLog(filepath.Join(part, logName), first, head, in); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(part))
 	}
-	i := &identity{dir: dir, identityFile: identityFile{Cluster: cluster, ID: first.ID,
+	i := &identity{dir: dir, identityFile: identityFile{Cluster: cluster, ID: first.ID, Tick: head.Tick,
 		Fork: &forkPlan{After: head.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}}
 	if err := i.save(); err != nil {
 		return 0, err

@@ -41,6 +41,10 @@ type conn struct {
 	protocol  uint8  // the highest that both sides speak
 	supported uint32 // the highest cluster version that the peer supports
 
+	// The last reading of the leader's clock that was sent; owned by the loop.
+	clockTerm  core.Term
+	clockTicks uint64
+
 	// Forwarding, from protocol 2 on.
 	out        outbox
 	calls      forwardCalls
@@ -101,10 +105,10 @@ func (c *conn) sendControl(b []byte) {
 	if c.sendingControl.Swap(true) {
 		return
 	}
-	go func() {
+	c.link.s.running.Go(func() {
 		_ = c.send(wire.AppendFrame(nil, b)) // the reader sees the error too
 		c.sendingControl.Store(false)
-	}()
+	})
 }
 
 // checkHealth is called every pingInterval. It pings the peer, and closes the connection if nothing has arrived for a
@@ -153,11 +157,7 @@ func (s *Server) readFrames(c *conn) error {
 			s.checkOwnLife(&theirs, &introduction{Empty: true}, c.Conn, true)
 			return &HelloError{Peer: c.link.id, Theirs: true, What: theirs.reason.explain(&theirs, &ours)}
 		}
-		if len(b) > 0 && (b[0] == requestByte || b[0] == answerByte) && c.protocol >= protocolIntroduced {
-			handle := c.handleRequest
-			if b[0] == answerByte {
-				handle = c.handleAnswer
-			}
+		if handle := c.handlerOf(b); handle != nil {
 			if err := handle(b); err != nil {
 				return err
 			}
@@ -176,6 +176,20 @@ func (s *Server) readFrames(c *conn) error {
 		a.bytes = len(b)
 		s.inbox.receive(a)
 	}
+}
+
+// handlerOf returns the handler of a frame that a later protocol has added, or nil.
+func (c *conn) handlerOf(frame []byte) func([]byte) error {
+	switch {
+	case len(frame) == 0:
+	case frame[0] == requestByte && c.protocol >= protocolIntroduced:
+		return c.handleRequest
+	case frame[0] == answerByte && c.protocol >= protocolIntroduced:
+		return c.handleAnswer
+	case frame[0] == clockByte && c.protocol >= protocolClock:
+		return c.handleClock
+	}
+	return nil
 }
 
 var arrivals = sync.Pool{New: func() any { return new(arrival) }}
@@ -201,9 +215,7 @@ func (s *Server) serveConn(c *conn) {
 	if c.accepted {
 		c.link.noteAccepted(c)
 	}
-	if c.protocol >= protocolIntroduced {
-		s.running.Go(func() { c.out.run(c) })
-	}
+	s.running.Go(func() { c.out.run(c) })
 	err := s.readFrames(c)
 	_ = c.Close()
 	var refused *HelloError

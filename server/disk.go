@@ -2,59 +2,42 @@ package server
 
 import (
 	"errors"
-	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/wal"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // disk appends the replica's writes to the log and syncs them. Writes that arrive during one fsync share the next.
 type disk struct {
-	storage  *wal.Log
-	inbox    *inbox
+	s        *Server
 	queue    queue[*replica.Write]
-	logger   *slog.Logger
-	identity *identity
-	versions *versions
 	recorded uint32 // the cluster version in the identity file
-	// A snapshot is due when the log has grown by logBytesMax or by the size of the latest snapshot, whichever is
-	// larger. written is the log's byte count when the last snapshot was requested.
-	logBytesMax   int64
+	tickKept bool   // the identity file has the tick
+	// A snapshot is due when the log has grown by Config.SnapshotBytes or by the size of the latest snapshot, whichever
+	// is larger. written is the log's byte count when the last snapshot was requested.
 	snapshotBytes atomic.Int64
 	written       int64
+	trim          atomic.Bool // the next compaction returns spare segments to the file system
 
-	measure *Measures
-	full    atomic.Bool
+	gate    receiveGate
+	starved bool // a chunk of the snapshot that is being received did not fit
 }
 
 // DiskStatus describes a replica's disk.
 type DiskStatus struct {
-	// Full is set while the disk is out of space. Writes wait until space is freed.
+	// Full is set while the log or a snapshot lacks disk space or a file descriptor. The replica waits until it has them.
 	Full bool
 	// SnapshotBytes is the uncompressed size of the latest snapshot.
 	SnapshotBytes int64
 }
 
-func (d *disk) status() DiskStatus { return DiskStatus{d.full.Load(), d.snapshotBytes.Load()} }
-
-// setFull records whether the disk is full, and logs each change.
-func (d *disk) setFull(full bool) {
-	if d.full.Swap(full) == full {
-		return
-	}
-	if full {
-		d.logger.Error("the disk is full; writes wait until space is freed")
-	} else {
-		d.logger.Info("the disk has free space again")
-	}
-}
-
-// fullRetry is the interval between write attempts while the disk is full.
-const fullRetry = 100 * time.Millisecond
+func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.any(), d.snapshotBytes.Load()} }
 
 // run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
@@ -69,30 +52,30 @@ func (d *disk) run() {
 				continue
 			}
 			if !errors.Is(err, replica.ErrFull) {
-				d.inbox.complete(0, err)
+				d.s.inbox.complete(0, err)
 				return
 			}
-			d.setFull(true)
+			d.s.shortages.set(shortLog, true)
 			if !d.queue.pause(fullRetry) {
 				return
 			}
 		}
-		d.setFull(false)
+		d.s.shortages.set(shortLog, false)
 	}
 }
 
 // write makes as many writes durable as fit on the disk, and returns their number.
 func (d *disk) write(writes []*replica.Write) (n int, err error) {
-	if version := d.versions.required.Load(); version > d.recorded {
-		if err := d.identity.require(version); errors.Is(err, syscall.ENOSPC) {
-			return 0, replica.ErrFull
-		} else if err != nil {
-			return 0, err
-		}
-		d.recorded = version
+	s := d.s
+	if err := d.recordIdentity(writes); errors.Is(err, syscall.ENOSPC) || errors.Is(err, vfs.ErrFull) || resources.OutOfDescriptors(err) {
+		return 0, replica.ErrFull
+	} else if err != nil {
+		return 0, err
 	}
+	compacts := false
 	for n < len(writes) && err == nil {
-		if err = d.storage.Append(writes[n]); err == nil {
+		if err = d.append(writes[n]); err == nil {
+			compacts = compacts || writes[n].Compact != 0 || writes[n].Reset
 			n++
 		}
 	}
@@ -101,18 +84,64 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	}
 	seq := writes[n-1].Seq
 	begin := time.Now()
-	if err := d.storage.Sync(seq); err != nil {
+	if err := s.storage.Sync(seq); err != nil {
 		return 0, err
 	}
-	d.measure.Syncs.Add(time.Since(begin), 1)
-	now := d.storage.Written()
-	d.measure.LogBytes.Store(now)
-	if now-d.written > max(d.logBytesMax, d.snapshotBytes.Load()) {
+	s.measures.Syncs.Add(time.Since(begin), 1)
+	now := s.storage.Written()
+	s.measures.LogBytes.Store(now)
+	if now-d.written > max(int64(s.config.SnapshotBytes), d.snapshotBytes.Load()) {
 		d.written = now
-		d.inbox.takeSnapshot()
+		s.inbox.takeSnapshot()
 	}
-	d.inbox.complete(seq, nil) // returns ownership of the writes to the replica
+	s.inbox.complete(seq, nil) // returns ownership of the writes to the replica
+	if compacts && d.trim.Swap(false) {
+		if err := s.storage.Trim(); err != nil {
+			return 0, err
+		}
+	}
 	return n, err
+}
+
+// recordIdentity updates the identity file before the log holds anything that depends on it.
+func (d *disk) recordIdentity(writes []*replica.Write) error {
+	if version := d.s.versions.required.Load(); version > d.recorded {
+		if err := d.s.identity.require(version); err != nil {
+			return err
+		}
+		d.recorded = version
+	}
+	// Until a leader has accepted this replica, its tick may be a mistake that the operator can still correct.
+	if d.tickKept || !slices.ContainsFunc(writes, (*replica.Write).ChangesLog) {
+		return nil
+	}
+	err := d.s.identity.update(func(f *identityFile) { f.Tick = d.s.config.Tick })
+	d.tickKept = err == nil
+	return err
+}
+
+// append appends a write, and notices if a snapshot from the leader does not fit.
+func (d *disk) append(w *replica.Write) error {
+	s := d.s
+	if !w.ChunkSet {
+		if len(w.Entries) > 0 { // this replica no longer needs a snapshot
+			s.shortages.set(shortReceive, false)
+		}
+		if w.PublishSet {
+			d.written = s.storage.Written()
+		}
+		return s.storage.Append(w)
+	}
+	before := s.files.snapshotsFull.Load()
+	err := s.storage.Append(w)
+	d.starved = d.starved && w.Chunk.Offset > 0 || s.files.snapshotsFull.Load() != before
+	if d.starved && w.SnapshotFailed {
+		d.gate.close()
+	}
+	if installed := w.Chunk.Last && !w.SnapshotFailed; d.starved || installed {
+		s.shortages.set(shortReceive, !installed)
+	}
+	return err
 }
 
 // queue passes items from the loop to one other goroutine, which takes them in batches.

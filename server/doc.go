@@ -41,6 +41,9 @@
 //	                    event loop, and as much again in the log
 //	forwarded requests  core.Limits.UnappliedBytes in flight        ErrBusy
 //	forwarded replies   64 MiB per follower                         ErrUnknown
+//	log in memory       Config.LogMemoryBytes                       proposals wait, then ErrBusy
+//	stale reads, State  32 MiB                                      ErrBusy
+//	other reads         core.Limits.Reads, and 32 MiB in the inbox  ErrBusy
 //	inbound messages    32 MiB                                      connections are not read
 //	outbound messages   per peer, 16 MiB plus the messages of one   messages are dropped
 //	                    iteration of the event loop

@@ -206,6 +206,9 @@ func (s *Server) forkSnapshot(log *wal.Log, st *core.State, plan *forkPlan) (cor
 	if err != nil {
 		return core.Snapshot{}, err
 	}
+	if plan.Restored {
+		members.Highest = 0 // a new cluster has retired no ID
+	}
 	machine := s.config.Machine
 	if err := replay(machine, log, st); err != nil {
 		return core.Snapshot{}, err

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,9 @@ func (s *Server) SubmitChange(ctx context.Context, change core.Change) (core.Con
 	if malformed != nil {
 		members = core.Configuration{}
 	}
+	if err == ErrAddress { // the leader's answer has no details
+		err = cmp.Or(s.checkChange(&members, &change), err)
+	}
 	return members, err
 }
 
@@ -75,7 +79,7 @@ func (s *Server) submit(ctx context.Context, r request) (Result, error) {
 		if !errors.Is(err, ErrNotLeader) && !opening || errors.Is(err, ErrCannotForward) {
 			return result, err
 		}
-		if m := &s.membership.Load().latest; lead.leader == 0 && !m.Has(s.config.ID) && s.config.ID <= m.HighestID() {
+		if m := &s.membership.Load().latest; lead.leader == 0 && m.Retired(s.config.ID) {
 			return Result{}, ErrRemoved
 		}
 		pause := time.NewTimer(2 * s.config.Tick) // a connection may come up, or a transfer may be aborted
@@ -179,6 +183,9 @@ func (s *Server) outcomeOf(a *forwardAnswer, lead *leadership) (Result, error) {
 	if a.outcome == replica.AnswerRefused {
 		if a.reason == core.RefusedHalted { // the leader has stopped, not this replica
 			return Result{}, &RefusedError{Reason: core.RefusedNoLeader}
+		}
+		if a.reason == refusedAddress {
+			return Result{Reply: a.reply}, ErrAddress
 		}
 		return Result{Reply: a.reply}, s.refusal(a.reason, a.leader)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -76,11 +77,11 @@ func (o *outbox) run(c *conn) {
 
 // forwardCalls are the requests that a follower has sent over one connection.
 type forwardCalls struct {
-	out     *outbox
-	mu      sync.Mutex
-	last    uint64
-	waiting map[uint64]*forwardCall
-	bytes   uint64 // of waiting
+	out      *outbox
+	mu       sync.Mutex
+	last     uint64
+	waiting  map[uint64]*forwardCall
+	inFlight atomic.Uint64 // bytes of waiting; written under mu
 }
 
 type forwardCall struct {
@@ -96,7 +97,7 @@ func (f *forwardCalls) send(r *request, bytesMax uint64) (*forwardCall, error) {
 	defer f.mu.Unlock()
 	fits := false
 	f.out.post(func(dst []byte, queued int) []byte {
-		used := max(f.bytes, uint64(queued)) // abandoned requests stay queued
+		used := max(f.inFlight.Load(), uint64(queued)) // abandoned requests stay queued
 		if fits = used == 0 || used+call.bytes <= bytesMax; !fits {
 			return dst
 		}
@@ -108,7 +109,7 @@ func (f *forwardCalls) send(r *request, bytesMax uint64) (*forwardCall, error) {
 	}
 	call.id = f.last
 	f.waiting[call.id] = call
-	f.bytes += call.bytes
+	f.inFlight.Add(call.bytes)
 	return call, nil
 }
 
@@ -119,7 +120,7 @@ func (f *forwardCalls) take(id uint64) *forwardCall {
 	call := f.waiting[id]
 	if call != nil {
 		delete(f.waiting, id)
-		f.bytes -= call.bytes
+		f.inFlight.Add(-call.bytes)
 	}
 	return call
 }
@@ -163,6 +164,8 @@ func (c *conn) answer(id uint64, result *Result, err error) {
 		reply: result.Reply}
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		a.outcome, a.reason, a.leader = replica.AnswerRefused, refused.Reason, refused.Leader
+	} else if errors.Is(err, ErrAddress) {
+		a.outcome, a.reason = replica.AnswerRefused, refusedAddress
 	} else if errors.Is(err, ErrClosed) {
 		a.outcome, a.reason = replica.AnswerRefused, core.RefusedHalted
 	} else if err != nil {

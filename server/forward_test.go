@@ -172,8 +172,8 @@ func TestForwardedRequestsAreBounded(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if c := follower.link(leader.config.ID).serving.Load(); busy.Load() != 10 || c.calls.bytes != 0 {
-			t.Errorf("%d of 20 requests are refused, and %d bytes stay in flight", busy.Load(), c.calls.bytes)
+		if c := follower.link(leader.config.ID).serving.Load(); busy.Load() != 10 || c.calls.inFlight.Load() != 0 {
+			t.Errorf("%d of 20 requests are refused, and %d bytes stay in flight", busy.Load(), c.calls.inFlight.Load())
 		}
 	})
 }

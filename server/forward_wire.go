@@ -31,7 +31,10 @@ const (
 	operationsMax = 256
 )
 
-var errForwardFrame = errors.New("malformed frame of a forwarded request")
+var (
+	errForwardFrame = errors.New("malformed frame of a forwarded request")
+	errControlFrame = errors.New("malformed control frame")
+)
 
 type forwardAnswer struct {
 	id      uint64
@@ -53,6 +56,12 @@ func appendNumbers(dst []byte, numbers ...uint64) []byte {
 // sealFrame appends the checksum of the payload, and completes the frame.
 func sealFrame(b []byte, frame, payload int) []byte {
 	return wire.EndFrame(binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[payload:], castagnoli)), frame)
+}
+
+// appendControlFrame appends a frame that consists of a kind and numbers.
+func appendControlFrame(dst []byte, kind byte, numbers ...uint64) []byte {
+	b := wire.BeginFrame(dst)
+	return sealFrame(appendNumbers(append(b, kind), numbers...), len(dst), len(b))
 }
 
 func appendForwardRequest(dst []byte, id uint64, r *request) []byte {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -33,7 +34,7 @@ const (
 
 // accept admits peers until the listener is closed.
 func (s *Server) accept() {
-	handshakes := make(chan struct{}, handshakesMax)
+	handshakes := make(chan struct{}, min(handshakesMax, max(resources.DescriptorsMax()/16, 4)))
 	for {
 		c, err := s.config.Listener.Accept()
 		if err != nil {
@@ -105,7 +106,6 @@ type unreachableError struct{ error }
 
 // dial opens a connection to a peer.
 func (s *Server) dial(ctx context.Context, k *link, address string) (*conn, error) {
-	defer s.founding.tried(k.id)
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	c, err := s.config.Dial(ctx, address)
@@ -179,6 +179,7 @@ func (s *Server) establish(c net.Conn, k *link, theirs *hello, intro *introducti
 		s.logger.Warn("cannot record the data directories that a peer knows", "peer", k.id, "error", err)
 	}
 	k.introduce(intro)
+	s.addresses.learn(k.id, s.config.ID, intro.Moves, s.membership.Load())
 	return newConn(c, k, theirs, intro), c.SetDeadline(time.Time{})
 }
 
@@ -232,8 +233,7 @@ func (s *Server) otherFounders(h *hello) bool {
 // removed reports whether id has left the cluster permanently. Only a committed configuration proves that: a later one
 // may still be truncated, and the replica that it removes may be needed for the quorum that does so.
 func (s *Server) removed(id core.ReplicaID) bool {
-	m := s.membership.Load()
-	return !m.has(id) && id <= m.committed.HighestID()
+	return s.membership.Load().retired(id)
 }
 
 // certified reports whether the peer's certificate names the address of the member that it claims to be. Without TLS,
@@ -250,5 +250,6 @@ func (s *Server) certified(c net.Conn, id core.ReplicaID) bool {
 		return err != nil || len(shown) == 0 || shown[0].VerifyHostname(host) == nil
 	}
 	m := s.membership.Load()
-	return names(m.address(id)) || m.committed.Has(id) && names(m.committed.Member(id).Address)
+	given := s.addresses.givenFor(id) // an address that the peer itself announces proves nothing
+	return names(m.address(id)) || m.committed.Has(id) && names(m.committed.Member(id).Address) || given != "" && names(given)
 }

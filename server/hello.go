@@ -28,7 +28,9 @@ const (
 
 	// protocolIntroduced adds introductions and forwarding.
 	protocolIntroduced = 2
-	protocolLatest     = protocolIntroduced
+	// protocolClock adds the leader's clock.
+	protocolClock  = 3
+	protocolLatest = protocolClock
 )
 
 type helloKind uint8

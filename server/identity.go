@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -42,6 +43,10 @@ type identityFile struct {
 	// follows.
 	Fork     *forkPlan `json:"fork,omitempty"`
 	Recovery recovery  `json:"recovery,omitzero"`
+	// Tick is the unit of the log's times, or zero if that is not known yet.
+	Tick time.Duration `json:"tick_ns,omitempty"`
+	// Address is the Config.Address of an earlier start; see noteOwnAddress.
+	Address string `json:"address,omitempty"`
 }
 
 // The file has format 2 only while it holds something that builds of format 1 must not ignore, so that a replica can be
@@ -156,6 +161,21 @@ func (i *identity) require(version uint32) error {
 	err := i.save()
 	if err != nil {
 		i.Version = before
+	}
+	return err
+}
+
+// update durably changes the tick or the address.
+func (i *identity) update(change func(*identityFile)) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	before := i.identityFile
+	if change(&i.identityFile); i.Tick == before.Tick && i.Address == before.Address {
+		return nil
+	}
+	err := i.save()
+	if err != nil {
+		i.identityFile = before
 	}
 	return err
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-// inboxBytes bounds the messages that wait for the loop. Beyond it, connections are not read.
+// inboxBytes bounds the messages that wait for the loop. Beyond it, connections are not read. It also bounds the
+// requests other than proposals.
 const inboxBytes = 32 << 20
 
 // inbox holds the inputs that the loop has not taken yet.
@@ -19,6 +20,7 @@ type inbox struct {
 	drained sync.Cond     // signaled when the loop takes a full inbox
 	closed  bool
 
+	requestBytes     uint64
 	proposalBytes    uint64
 	proposalBytesMax uint64
 }
@@ -70,6 +72,11 @@ func (in *inbox) add(r *request) error {
 		return ErrClosed
 	}
 	if r.kind != requestPropose {
+		if in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > inboxBytes {
+			in.mu.Unlock()
+			return &RefusedError{Reason: core.RefusedReadsFull}
+		}
+		in.requestBytes += r.queuedBytes()
 		in.now.requests = append(in.now.requests, r)
 	} else {
 		size := r.bytes()
@@ -133,7 +140,7 @@ func (in *inbox) take(spare batch) (b batch, empty bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	b, in.now = in.now, spare
-	in.proposalBytes = 0
+	in.proposalBytes, in.requestBytes = 0, 0
 	if b.messageBytes > inboxBytes {
 		in.drained.Broadcast()
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
@@ -26,6 +27,10 @@ type introduction struct {
 	Lives map[core.ReplicaID]string `json:"lives,omitempty"`
 	// Recovery is the latest one that the sender has made, or has learned of from a peer.
 	Recovery recovery `json:"recovery,omitzero"`
+	// Tick is Config.Tick, from protocol 3 on.
+	Tick time.Duration `json:"tick_ns,omitempty"`
+	// Moves are the new peer addresses of members, including the sender, that the sender's membership lacks.
+	Moves map[core.ReplicaID]string `json:"moves,omitempty"`
 }
 
 // legacyIntroduction stands in for a peer of protocol 1, which sends none.
@@ -45,7 +50,7 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 	members := s.membership.Load()
 	lives, recovered := s.identity.known(func(id core.ReplicaID) bool { return id == to || members.has(id) })
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
-		Empty: s.empty.Load(), Lives: lives, Recovery: recovered}
+		Empty: s.empty.Load(), Lives: lives, Recovery: recovered, Tick: s.config.Tick, Moves: s.addresses.moves(s.config.ID)}
 }
 
 // conflict returns why replicas with these introductions cannot work together, or "".
@@ -57,6 +62,9 @@ func (ours *introduction) conflict(theirs *introduction) string {
 	case ours.Supported < theirs.Required:
 		return fmt.Sprintf("the cluster needs version %d, and this build supports only %d; upgrade this replica",
 			theirs.Required, ours.Supported)
+	case theirs.Tick != 0 && theirs.Tick != ours.Tick:
+		return fmt.Sprintf("its tick is %v, and this replica's is %v; timeouts and times to live need the same tick everywhere",
+			theirs.Tick, ours.Tick)
 	}
 	return ""
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +35,15 @@ type link struct {
 	s  *Server
 	id core.ReplicaID
 
-	next []byte // messages of the current iteration; owned by the loop
+	stop     context.CancelFunc // ends run
+	obsolete atomic.Bool        // the peer was removed, and run has been ended
+
+	// Owned by the loop.
+	next  []byte // messages of the current iteration
+	chunk sentChunk
+
+	// worked is the address of the last connection, made while the membership had workedFor. Owned by run.
+	worked, workedFor string
 
 	mu       sync.Mutex
 	queue    []byte
@@ -71,10 +79,8 @@ const (
 	LinkClosed    LinkState = "closed"    // the server is closed
 )
 
-// add encodes a message, to be sent at the end of the iteration.
-func (k *link) add(m *core.Message) {
-	begin := len(k.next)
-	k.next = wire.EndFrame(wire.AppendMessage(wire.BeginFrame(k.next), m), begin)
+func appendMessageFrame(dst []byte, m *core.Message) []byte {
+	return wire.EndFrame(wire.AppendMessage(wire.BeginFrame(dst), m), len(dst))
 }
 
 // flush moves the messages of this iteration to the send queue.
@@ -165,7 +171,7 @@ func (k *link) connect(ctx context.Context) (*conn, error) {
 		return nil, nil
 	}
 	k.set(LinkDialing)
-	c, err := k.s.dial(ctx, k, address)
+	c, err := k.dial(ctx, address)
 	if err == nil {
 		return c, nil
 	}
@@ -177,6 +183,39 @@ func (k *link) connect(ctx context.Context) (*conn, error) {
 		k.s.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", err)
 	}
 	return nil, err
+}
+
+// dial tries each address at which the peer may be. If none works, it returns the error of the configured one.
+func (k *link) dial(ctx context.Context, configured string) (_ *conn, failure error) {
+	defer k.s.founding.tried(k.id)
+	all := k.s.addresses.candidates(k.id, configured)
+	if i := slices.Index(all, k.worked); i > 0 && configured == k.workedFor {
+		all[0], all[i] = all[i], all[0]
+	}
+	for _, address := range all {
+		c, err := k.s.dial(ctx, k, address)
+		if err == nil {
+			k.worked, k.workedFor = address, configured
+			return c, nil
+		}
+		if address == configured {
+			failure = err
+		}
+	}
+	k.worked = ""
+	return nil, failure
+}
+
+// closeIfObsolete ends the link of a removed member once its connections are gone.
+func (k *link) closeIfObsolete() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.s.removed(k.id) || k.up || k.accepted != nil && !isClosed(k.accepted.closed) {
+		return false
+	}
+	k.obsolete.Store(true)
+	k.stop()
+	return true
 }
 
 // noteFailure records a connection error, and reports whether it differs from the previous one.
@@ -335,13 +374,6 @@ func (k *link) status() LinkStatus {
 	defer k.mu.Unlock()
 	return LinkStatus{Peer: k.id, Address: k.address, State: k.state, RoundTrip: time.Duration(k.roundTrip.Load()),
 		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.driftPPM), Build: k.build, SupportedVersion: k.version}
-}
-
-// SplitAddress splits a member's address at the first space, into the address for peers and the rest, which is for
-// clients. "10.0.0.1:7000 10.0.0.1:8000" yields "10.0.0.1:7000" and "10.0.0.1:8000".
-func SplitAddress(address string) (peers, clients string) {
-	peers, clients, _ = strings.Cut(address, " ")
-	return peers, clients
 }
 
 // dialTCP is the default of Config.Dial.

@@ -1,12 +1,14 @@
 package server
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // loop is the event loop. It owns the replica, and implements replica.Host.
@@ -35,8 +37,12 @@ type loop struct {
 	proposals []core.Proposal
 	saves     []*request // requests that wait for a snapshot
 
-	seen    core.Status // after the previous iteration
-	upgrade upgrade
+	seen      core.Status // after the previous iteration
+	upgrade   upgrade
+	promotion promotion
+	fitness   fitness
+	freshness freshness
+	retention retention
 	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
 	founded bool
 	halt    error // why the server has stopped the replica
@@ -79,6 +85,12 @@ func (l *loop) run() {
 		l.deliverTicks()
 		l.step(&b)
 		l.reportChanges()
+		if l.founded {
+			l.checkFitness()
+			l.maybePromote()
+			l.maybeRefresh()
+			l.maybeSnapshot()
+		}
 		l.flush()
 	}
 	l.shutdown()
@@ -90,6 +102,14 @@ func (l *loop) deadline() time.Duration {
 		return time.Duration(l.ticked+1) * l.tick
 	}
 	return time.Duration(l.ticked+int64(l.replica.NextDeadline())) * l.tick
+}
+
+func (l *loop) electionTimeout() time.Duration {
+	return time.Duration(l.replica.Settings().ElectionTicks) * l.tick
+}
+
+func (l *loop) heartbeatInterval() time.Duration {
+	return time.Duration(l.replica.Settings().HeartbeatTicks) * l.tick
 }
 
 // deliverTicks delivers the ticks that are due. They precede all other inputs: a process that was paused must not rely
@@ -109,26 +129,22 @@ func (l *loop) deliverTicks() {
 func (l *loop) step(b *batch) {
 	l.time = l.replica.Core().Status().Clock
 	if b.failed != nil || b.completed > 0 {
-		l.replica.Completed(b.completed, b.failed)
+		l.complete(b.completed, b.failed)
 	}
 	for _, t := range b.applied {
+		if t.Kind == replica.TaskRestore {
+			l.fitness.restores--
+		}
 		l.replica.Applied(t)
 	}
 	for _, a := range b.messages {
-		if !l.founded {
-			a.release()
-			continue
-		}
-		if err := l.replica.Receive(&a.message); err != nil {
-			l.s.noteBadMessage(a.message.From, err)
-		}
-		if a.message.Kind == core.KindAppendEntries && a.message.From == l.replica.Leader() {
-			l.leaderMessage = l.now
+		if l.founded {
+			l.receive(&a.message)
 		}
 		a.release()
 	}
 	l.maybeUpgrade()
-	for _, r := range b.proposals {
+	for _, r := range l.admit(b.proposals) {
 		if l.inTerm(r) {
 			l.proposals = append(l.proposals, core.Proposal{Tag: l.wait(r), Data: r.data})
 		}
@@ -149,6 +165,26 @@ func (l *loop) step(b *batch) {
 	}
 	if b.snapshot {
 		l.replica.TakeSnapshot()
+	}
+}
+
+// receive passes a message to the replica, unless the replica cannot act on it now.
+func (l *loop) receive(m *core.Message) {
+	switch {
+	case l.declines(m), m.Kind == core.KindInstallSnapshot && !l.s.disk.gate.isOpen():
+		return
+	case m.Kind == core.KindAppendEntries:
+		l.limitEntries(m)
+	case m.Kind == core.KindInstallSnapshotResponse:
+		if k := l.link(m.From); k != nil {
+			k.noteChunkAnswered(&m.InstallSnapshotResponse)
+		}
+	}
+	if err := l.replica.Receive(m); err != nil {
+		l.s.noteBadMessage(m.From, err)
+	}
+	if m.Kind == core.KindAppendEntries && m.From == l.replica.Leader() {
+		l.leaderMessage = l.now
 	}
 }
 
@@ -186,34 +222,63 @@ func (l *loop) request(r *request) {
 		if !l.founded {
 			r.done(Result{}, &RefusedError{Reason: core.RefusedNoLeader})
 		} else if r.level == Stale {
-			r.age = l.silence()
-			r.time = l.time
-			l.work = append(l.work, work{read: r})
+			r.age, r.queued, r.time = l.freshness.age(l.now), time.Now(), l.readTime()
+			l.freshness.wanted = true
+			l.queueRead(r)
 		} else if r.level == Lease && l.s.config.LeaseDriftPPM > 0 && l.s.driftingPeers.Load() == 0 {
 			l.clock.wake()
 			l.deliverTicks()
 			l.replica.ReadLease(l.wait(r), r.data, l.s.config.LeaseDriftPPM)
 		} else {
-			r.level = Linearizable
+			r.level, r.since = Linearizable, l.now
 			l.replica.Read(l.wait(r), r.data)
 		}
 	case requestState:
-		l.work = append(l.work, work{read: r})
+		l.queueRead(r)
 	case requestBarrier:
+		r.since = l.now
 		l.replica.Barrier(l.wait(r))
 	case requestChange:
-		l.replica.Change(l.wait(r), r.change)
+		l.change(r)
 	case requestTransfer:
 		l.replica.Transfer(l.wait(r), r.target)
 	case requestResign:
 		l.replica.Resign(l.wait(r))
 	case requestSnapshot:
+		if len(l.saves) == savesMax {
+			r.done(Result{}, &RefusedError{Reason: core.RefusedReadsFull})
+			break
+		}
 		r.upto = l.replica.Core().Status().Applying
 		l.saves = append(l.saves, r)
 	case requestInspect:
 		r.inspect(l.replica)
 		r.done(Result{Age: min(l.silence(), l.now-l.lastContact)}, nil)
 	}
+}
+
+// savesMax bounds the requests that wait for a snapshot.
+const savesMax = 1024
+
+// queueRead passes a read that needs no particular index to the state machine.
+func (l *loop) queueRead(r *request) {
+	if l.s.machine.reserve(r) {
+		l.work = append(l.work, work{read: r})
+	} else {
+		r.done(Result{}, &RefusedError{Reason: core.RefusedReadsFull})
+	}
+}
+
+func (l *loop) change(r *request) {
+	if c := l.replica.Core().Configuration(); l.replica.Leader() == l.s.config.ID {
+		if err := l.s.checkChange(&c, &r.change); err != nil {
+			committed := committedConfiguration(l.replica.Core())
+			r.done(Result{Reply: committed.Append(nil)}, err)
+			return
+		}
+	}
+	r.change.AnyOrder = true
+	l.replica.Change(l.wait(r), r.change)
 }
 
 // silence returns the time since the last message from a leader, or zero on the leader.
@@ -235,6 +300,9 @@ func (l *loop) reportChanges() {
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
+		l.retention.snapshotAt, l.retention.failing = l.now, false
+		l.s.shortages.set(shortSave, false)
+		l.s.offerSnapshot(latest)
 		l.s.observers.emit(Event{Kind: EventSnapshot, Term: st.Term, Index: st.Snapshot.Index})
 	}
 	l.measure(before, &st)
@@ -268,9 +336,10 @@ func (l *loop) flush() {
 	if r := l.s.recorder; r != nil {
 		r.flush(l.replica.Core().Hash, false)
 	}
-	for _, k := range l.links {
+	l.links = slices.DeleteFunc(l.links, func(k *link) bool {
 		k.flush()
-	}
+		return k.obsolete.Load()
+	})
 	l.s.disk.queue.add(l.writes)
 	l.writes = l.writes[:0]
 	l.s.machine.queue.add(l.work)
@@ -285,7 +354,7 @@ func (l *loop) shutdown() {
 			l.abandon(r)
 		}
 	}
-	for _, r := range l.s.inbox.close() {
+	for _, r := range append(l.retention.held, l.s.inbox.close()...) {
 		r.done(Result{}, ErrClosed)
 	}
 	if r := l.s.recorder; r != nil {
@@ -305,23 +374,44 @@ func (l *loop) abandon(r *request) {
 	}
 }
 
-// Send implements replica.Host.
-func (l *loop) Send(m *core.Message) {
+// link is Server.link without the lock, for links that the loop has used before.
+func (l *loop) link(id core.ReplicaID) *link {
 	for _, k := range l.links {
-		if k.id == m.To {
-			k.add(m)
-			return
+		if k.id == id {
+			return k
 		}
 	}
-	if k := l.s.link(m.To); k != nil {
+	k := l.s.link(id)
+	if k != nil {
 		l.links = append(l.links, k)
-		k.add(m)
 	}
+	return k
+}
+
+// Send implements replica.Host.
+func (l *loop) Send(m *core.Message) {
+	k := l.link(m.To)
+	if k == nil || k.repeatsChunk(m, l.now) {
+		return
+	}
+	l.reportFitness(m)
+	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
+		k.addClock(m.Term, l.replica.Core().Status().Clock)
+	}
+	k.next = appendMessageFrame(k.next, m)
+	l.expedite(k, m)
 }
 
 // Submit implements replica.Host.
 func (l *loop) Submit(w *replica.Write) {
 	l.s.versions.noteEntries(w.Entries)
+	if w.PublishSet {
+		l.retention.publishing, l.retention.published = w.Seq, w.Publish.Index
+		// Spare segments are kept for reuse, unless the state has shrunk, space is short, or an operator wants it back.
+		if d := &l.s.disk; int64(w.Publish.Size) < d.snapshotBytes.Load()/2 || l.s.shortages.any() || len(l.saves) > 0 {
+			d.trim.Store(true)
+		}
+	}
 	l.writes = append(l.writes, w)
 }
 
@@ -330,6 +420,9 @@ func (l *loop) Apply(t *replica.Task) {
 	if t.Kind == replica.TaskSave {
 		l.s.machine.save(t)
 		return
+	}
+	if t.Kind == replica.TaskRestore {
+		l.fitness.restores++
 	}
 	l.work = append(l.work, work{task: t})
 }
@@ -346,7 +439,13 @@ func (l *loop) Answer(a *replica.Answer) {
 	}
 	switch a.Kind {
 	case replica.AnswerApplied:
-		r.done(Result{Reply: reply, Index: a.Index, Level: r.level, Time: l.time, Leader: a.Leader}, nil)
+		logTime := l.time
+		if a.Read {
+			if logTime = l.readTime(); r.level == Linearizable {
+				l.freshness.confirm(r.since)
+			}
+		}
+		r.done(Result{Reply: reply, Index: a.Index, Level: r.level, Time: logTime, Leader: a.Leader}, nil)
 	case replica.AnswerRefused:
 		r.done(Result{Reply: reply}, &RefusedError{Reason: a.Reason, Leader: a.Leader, Address: l.address(a.Leader)})
 	default:
@@ -382,7 +481,9 @@ func (l *loop) Event(e core.Event) {
 // SaveFailed implements replica.Host.
 func (l *loop) SaveFailed(err error, retryTicks uint64) {
 	l.s.measures.SnapshotsFailed.Add(1)
-	l.s.logger.Error("cannot save a snapshot; the log grows until a retry succeeds",
+	l.retention.failing = true
+	l.s.shortages.set(shortSave, errors.Is(err, vfs.ErrFull))
+	l.s.logger.Error("cannot save a snapshot; the log grows, up to its limit in memory, until a retry succeeds",
 		"error", err, "retry", time.Duration(retryTicks)*l.tick)
 	for _, r := range l.saves {
 		r.done(Result{}, err)

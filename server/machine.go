@@ -2,6 +2,7 @@ package server
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -10,14 +11,16 @@ import (
 
 // machine owns the state machine. It applies entries, answers reads, and takes and restores snapshots.
 type machine struct {
-	state    replica.StateMachine
-	inbox    *inbox
-	measure  *Measures
-	versions *versions
-	queue    queue[work]
-	saving   sync.WaitGroup
-	applied  core.Index
+	s       *Server
+	queue   queue[work]
+	saving  sync.WaitGroup
+	applied core.Index
+	// readBytes is the size of the reads in the queue. Their callers may have given up, so nothing else bounds them.
+	readBytes atomic.Uint64
 }
+
+// queuedReadBytes bounds machine.readBytes; one read always fits.
+const queuedReadBytes = 32 << 20
 
 // work is either a task of the replica or a read that needs no particular index.
 type work struct {
@@ -33,48 +36,74 @@ func (m *machine) run() {
 			return
 		}
 		for i := range todo {
-			switch t := todo[i].task; {
-			case t == nil:
+			if t := todo[i].task; t == nil {
 				m.query(todo[i].read)
-			default:
-				m.applied = t.Index
-				kind, begin := t.Kind, time.Now()
-				t.Run(m.state)
-				switch took := time.Since(begin); kind {
-				case replica.TaskApply:
-					m.measure.Applies.Add(took, 1)
-				case replica.TaskRestore:
-					m.measure.Restores.Add(took, 1)
-				}
-				if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
-					m.versions.noteState()
-				}
-				m.inbox.apply(t)
+			} else {
+				m.runTask(t)
 			}
+			todo[i] = work{}
 		}
-		clear(todo)
 	}
 }
 
-// save writes a snapshot. It bypasses the queue, because Apply may be waiting for a lock that the snapshot holds.
+// save writes a snapshot. It bypasses the queue, because Apply may be waiting for a lock that the snapshot holds. It
+// runs even while the replica stops, to release the snapshot; its writes then fail.
 func (m *machine) save(t *replica.Task) {
 	m.saving.Go(func() {
 		begin := time.Now()
 		t.Run(nil)
-		m.measure.Snapshots.Add(time.Since(begin), 1)
-		m.inbox.apply(t)
+		m.s.measures.Snapshots.Add(time.Since(begin), 1)
+		m.s.inbox.apply(t)
 	})
+}
+
+// stopping reports whether the remaining work can be dropped, because the next start repeats it.
+func (m *machine) stopping() bool { return isClosed(m.s.closed) }
+
+func (m *machine) runTask(t *replica.Task) {
+	s := m.s
+	m.applied = t.Index
+	kind, begin := t.Kind, time.Now()
+	t.RunUntil(s.config.Machine, m.stopping)
+	switch took := time.Since(begin); kind {
+	case replica.TaskApply:
+		s.measures.Applies.Add(took, 1)
+	case replica.TaskRestore:
+		s.measures.Restores.Add(took, 1)
+	}
+	if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
+		s.versions.noteState()
+	}
+	s.inbox.apply(t)
+}
+
+// reserve accounts for a read that is about to be queued, and reports whether it fits.
+func (m *machine) reserve(r *request) bool {
+	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > queuedReadBytes {
+		return false
+	}
+	m.readBytes.Add(r.queuedBytes())
+	return true
 }
 
 // query answers a read that is not a task of the replica.
 func (m *machine) query(r *request) {
+	m.readBytes.Add(-r.queuedBytes())
+	if m.stopping() {
+		r.done(Result{}, ErrClosed)
+		return
+	}
+	state := m.s.config.Machine
 	var result Result
 	if r.kind == requestState {
-		r.state(m.state)
+		r.state(state)
 	} else {
-		result = Result{Reply: m.state.Query(r.data, nil), Index: m.applied, Level: Stale, Age: r.age, Time: r.time}
+		result = Result{Reply: state.Query(r.data, nil), Index: m.applied, Level: Stale, Age: r.age, Time: r.time}
+		if r.age != AgeUnknown {
+			result.Age += time.Since(r.queued)
+		}
 	}
-	if replica.Failure(m.state) != nil { // the replica halts at its next task
+	if replica.Failure(state) != nil { // the replica halts at its next task
 		r.done(Result{}, &RefusedError{Reason: core.RefusedHalted})
 		return
 	}

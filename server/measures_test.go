@@ -26,6 +26,7 @@ func TestMeasures(t *testing.T) {
 			l.t.Errorf("%d commands were counted, want %d", got, commands)
 		}
 		for id, s := range l.servers {
+			time.Sleep(time.Microsecond) // the previous call may have woken the leader for a background barrier
 			status, err := s.Status(l.t.Context())
 			l.must(err)
 			m := s.Measures()

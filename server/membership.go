@@ -8,6 +8,9 @@ type membership struct{ latest, committed core.Configuration }
 
 func (m *membership) has(id core.ReplicaID) bool { return m.latest.Has(id) || m.committed.Has(id) }
 
+// retired reports whether id has left the cluster permanently.
+func (m *membership) retired(id core.ReplicaID) bool { return !m.has(id) && m.committed.Retired(id) }
+
 // address returns the most recent address of a member.
 func (m *membership) address(id core.ReplicaID) string {
 	if m.latest.Has(id) {
@@ -26,6 +29,7 @@ func committedConfiguration(r *core.Raft) core.Configuration {
 func (s *Server) noteMembers(r *core.Raft) {
 	m := &membership{r.Configuration(), committedConfiguration(r)}
 	s.membership.Store(m)
+	s.addresses.prune(m)
 	s.mu.Lock()
 	for id, k := range s.links {
 		if !m.has(id) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -62,6 +63,12 @@ func TestLongRecording(t *testing.T) {
 	config := c.config(away, c.stop(away))
 	for i := range 4 { // more than the log keeps
 		do(t, l, kv.Command{Op: kv.OpPut, Key: []byte{byte(i)}, Value: make([]byte, kv.ValueBytesMax)})
+	}
+	for quiet := false; !quiet; time.Sleep(10 * time.Millisecond) { // until then the leader keeps its log for the follower
+		st, err := c.leader().Status(t.Context())
+		quiet = err == nil && slices.ContainsFunc(st.Followers, func(f Follower) bool {
+			return f.Replica == away && f.QuietTicks >= 2*l.config.ElectionTicks
+		})
 	}
 	for _, s := range c.servers {
 		if _, err := s.Snapshot(t.Context()); err != nil {

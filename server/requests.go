@@ -63,11 +63,13 @@ type Result struct {
 	// Index is the index of the command's entry. For a read, it is the last index applied to the state that answered.
 	Index core.Index
 	// Level is the level at which a read was served, which can be stronger than the one requested. For a Stale read,
-	// Age is the time since this replica last received a message from a leader.
+	// Age is an upper bound on the age of the state: it has every write that was acknowledged that long ago. It is
+	// AgeUnknown if the replica has not been up to date since it started.
 	Level Level
 	Age   time.Duration
 	// Time is this replica's estimate of the log time (see core.Entry.Time), in ticks, when it served a read. In an
-	// idle cluster it is later than the time of the last entry. On a follower it may lag by one message delay.
+	// idle cluster it is later than the time of the last entry. For a linearizable read it is at least what the leader's
+	// clock showed when the read began.
 	Time uint64
 	// Leader is used internally for transfers. To learn the new leader, use Server.SubmitTransfer.
 	Leader core.ReplicaID
@@ -129,7 +131,9 @@ const (
 type request struct {
 	kind    requestKind
 	level   Level
-	age     time.Duration
+	since   time.Duration // when the loop took it up, for a linearizable read or a proposal that is held
+	age     time.Duration // Result.Age as of queued
+	queued  time.Time
 	time    uint64 // Result.Time
 	data    []byte
 	change  core.Change
@@ -147,6 +151,9 @@ func (r *request) changes() bool { return r.kind < requestRead }
 
 // bytes returns the size that the request counts for in queue limits.
 func (r *request) bytes() uint64 { return (&core.Entry{Data: r.data}).Bytes() }
+
+// queuedBytes returns roughly the memory that a request other than a proposal occupies while it waits.
+func (r *request) queuedBytes() uint64 { return uint64(len(r.data)) + 512 }
 
 // Propose replicates a command, waits until this replica has applied it, and returns the state machine's reply. The
 // command is copied.
@@ -192,10 +199,12 @@ func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error 
 }
 
 // Change changes the membership; see [core.Change]. Only the leader accepts it. The errors are those of
-// [Server.Propose], and a *[RefusedError] if the change is invalid or unsafe.
+// [Server.Propose], [ErrAddress], and a *[RefusedError] if the change is invalid or unsafe. Replicas may be added in any
+// order, but a new ID must be above those of all removed members.
 //
 // A change can take several configuration entries: a new voter, for example, first catches up as a learner. Change
-// returns once the first of them is committed. Use [Server.Status] to follow the rest.
+// returns once the first of them is committed. Use [Server.Status] to follow the rest. A learner that does not catch up
+// delays the promotion of others by only a few election timeouts, unless they are to replace voters together.
 func (s *Server) Change(ctx context.Context, change core.Change) error {
 	change.Operations = slices.Clone(change.Operations)
 	_, err := s.execute(ctx, request{kind: requestChange, change: change})

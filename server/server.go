@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -18,8 +19,9 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -34,12 +36,15 @@ type Config struct {
 	// Dir is the data directory. It is created if it does not exist.
 	Dir string
 	// Founding lists the initial voters that bootstrap the cluster, including this replica. It must be the same on all
-	// of them, and is used only at the first start. Leave it empty to join an existing cluster: the replica then waits
-	// until it is added with Server.Change.
+	// of them. Leave it empty to join an existing cluster: the replica then waits until it is added with Server.Change.
+	// After the first start, it only supplies further addresses at which to look for those members.
 	//
 	// A member's address is its peer address, optionally followed by a space and any text, such as a client address.
 	// RefusedError reports the leader's whole address; see SplitAddress.
 	Founding []core.Member
+	// Address is this replica's own address as a member; the default is the one in Founding. If it differs from that of
+	// the previous start, the replica has moved: it tells its peers, and updates its address in the membership.
+	Address string
 	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start. Without
 	// it, if a majority of the founders lose their data while the rest are unreachable, they bootstrap a new, empty
 	// cluster.
@@ -54,6 +59,7 @@ type Config struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Tick is the unit of time; the default is 10 ms. ElectionTicks is the minimum election timeout (default 30), and
 	// HeartbeatTicks the heartbeat interval (default 5); see core.Config. All three must be the same on all replicas.
+	// Log time is counted in ticks, so Tick is permanent: a data directory, a backup and a peer refuse any other value.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks uint32
 	// LeaseDriftPPM enables lease reads. It is the most by which one replica's clock may run faster than another's, in
@@ -62,9 +68,19 @@ type Config struct {
 	// Limits bounds memory use and message sizes. The default is core.DefaultLimits, with TrailingBytes set to 1 MiB.
 	Limits core.Limits
 	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If the latest snapshot
-	// is larger, its size is used instead, so that snapshots never cost more disk bandwidth than the log. Startup reads
-	// the whole log, so a larger value makes restarts slower.
+	// is larger, its size is used instead, as far as LogMemoryBytes allows. Startup reads the whole log, so a larger
+	// value makes restarts slower.
 	SnapshotBytes uint64
+	// SnapshotInterval, if not zero, also causes a snapshot when that much time has passed and the state has changed.
+	SnapshotInterval time.Duration
+	// LogMemoryBytes bounds the log in memory, whatever the size of the state. The default is 160 MiB or 2.5 times
+	// SnapshotBytes, whichever is larger. A snapshot is due when new entries fill two fifths of it, and a leader keeps as
+	// much again for followers that are catching up. When it is full, proposals wait for the snapshot for up to three
+	// seconds, and then fail with ErrBusy. A follower may exceed it by an eighth.
+	LogMemoryBytes uint64
+	// RetainSnapshots is the number of recent snapshots that are also kept as backup files, in the subdirectory backups
+	// of Dir; see Restore. The default is none.
+	RetainSnapshots int
 	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
 	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
 	Record string
@@ -77,7 +93,9 @@ type Server struct {
 	config        Config
 	logger        *slog.Logger
 	identity      *identity
-	dir           *osfs.Dir
+	dir           system.LogDir
+	files         *patientDir // wraps dir
+	dialsTCP      bool        // Config.Dial is the default
 	storage       *wal.Log
 	process       uint64       // random
 	founders      uint32       // see hello
@@ -93,6 +111,12 @@ type Server struct {
 	machine   machine
 	versions  versions
 	founding  founding
+	addresses addressBook
+	shortages shortages
+	retained  chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
+
+	moving      atomic.Bool // Config.Address is not in the membership yet
+	leaderClock atomic.Pointer[leaderClock]
 
 	// Published by the loop.
 	membership atomic.Pointer[membership]
@@ -136,6 +160,10 @@ func (c *Config) Check() error {
 	add(c.Machine == nil, "no Machine")
 	add(c.Listener == nil, "no Listener")
 	add(c.Tick < 0, "Tick is negative")
+	add(c.SnapshotInterval < 0, "SnapshotInterval is negative")
+	add(c.RetainSnapshots < 0, "RetainSnapshots is negative")
+	add(c.LogMemoryBytes != 0 && c.LogMemoryBytes < 1<<20, "LogMemoryBytes is less than 1 MiB")
+	add(len(c.Address) > confchange.AddressBytesMax, "Address is longer than 255 bytes")
 	founder := func(m core.Member) bool { return m.ID == c.ID }
 	add(len(c.Founding) > 0 && !slices.ContainsFunc(c.Founding, founder),
 		"this replica is not among the Founding members")
@@ -162,6 +190,13 @@ func (c *Config) setDefaults() {
 	if c.SnapshotBytes == 0 {
 		c.SnapshotBytes = 64 << 20
 	}
+	if c.LogMemoryBytes == 0 {
+		c.LogMemoryBytes = max(logMemoryDefault, min(c.SnapshotBytes, 1<<60)/2*5)
+	}
+	if c.Address == "" {
+		founders := c.founding()
+		c.Address = founders.Member(c.ID).Address
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -187,20 +222,24 @@ func Start(c Config) (_ *Server, err error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
+	dialsTCP := c.Dial == nil
 	c.setDefaults()
 	s := &Server{
+		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1),
 		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(),
 		links: map[core.ReplicaID]*link{}, conns: map[*conn]bool{},
 		closed: make(chan struct{}), done: make(chan struct{}),
 	}
 	s.context, s.stop = context.WithCancel(context.Background())
+	s.shortages.logger = s.logger
+	s.addresses.init(c.Founding)
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.disk.queue.init()
 	s.machine.queue.init()
 	s.versions.init(c.Machine)
 	s.leadership.Store(&leadership{ended: make(chan struct{})})
 
-	l := &loop{s: s, tick: c.Tick}
+	l := &loop{s: s, tick: c.Tick, retention: retention{bytesMax: c.LogMemoryBytes}}
 	if l.replica, err = s.open(l); err != nil {
 		_ = c.Listener.Close()
 		if s.storage != nil {
@@ -217,17 +256,21 @@ func Start(c Config) (_ *Server, err error) {
 		s.founding.begin(c.ID, &founders)
 	}
 	s.noteMembers(l.replica.Core())
-	s.disk.identity, s.disk.versions, s.machine.versions, s.machine.applied = s.identity, &s.versions, &s.versions, st.Applied
-	s.disk.storage, s.disk.inbox, s.disk.logger = s.storage, &s.inbox, s.logger
-	s.disk.logBytesMax = int64(c.SnapshotBytes)
-	s.machine.state, s.machine.inbox = c.Machine, &s.inbox
-	s.disk.measure, s.machine.measure = &s.measures, &s.measures
+	s.disk.s, s.machine.s, s.machine.applied = s, s, st.Applied
+	s.disk.gate.diskFree = func() int64 { return system.At(c.Dir).DiskFree(c.Dir) }
+	s.files.started.Store(true)
 	l.clock = startClock()
 	for _, run := range []func(){s.disk.run, s.machine.run, s.accept, s.monitorConns} {
 		s.running.Go(run)
 	}
 	if s.recorder != nil {
 		s.running.Go(s.recorder.run)
+	}
+	if s.moving.Load() {
+		s.running.Go(s.move)
+	}
+	if c.RetainSnapshots > 0 {
+		s.running.Go(s.retainSnapshots)
 	}
 	go l.run()
 	return s, nil
@@ -248,7 +291,7 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	}
 	var life wal.Life
 	_, _ = crand.Read(life[:]) // never fails
-	s.storage = wal.New(s.dir, wal.Options{New: isNew, Life: life, Founding: c.founding(), Lock: new(sync.Mutex)})
+	s.storage = wal.New(s.files, wal.Options{New: isNew, Life: life, Founding: c.founding(), Lock: new(sync.Mutex)})
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
 	if c.Record != "" {
@@ -262,9 +305,14 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	founders := s.storage.Founding()
 	s.founders = foundersOf(&founders)
 	if given := c.founding(); len(given.Voters) > 0 && foundersOf(&given) != s.founders {
-		s.logger.Warn("this replica was not founded with these members; ignoring them in favor of the current membership",
+		s.logger.Info("this replica was not founded with these members; using only their addresses",
 			"given", given.Voters, "founders", founders.Voters)
 	}
+	moved, err := s.noteOwnAddress(isNew)
+	if err != nil {
+		return nil, err
+	}
+	s.moving.Store(moved)
 	if isNew {
 		// Mark the directory as used. If the log is missing later, the replica has lost its votes.
 		if err := s.identity.save(); err != nil {
@@ -293,6 +341,14 @@ func (s *Server) openDir() (isNew bool, err error) {
 	case s.identity.Version > s.versions.supported:
 		return false, fmt.Errorf("%w: %s needs cluster version %d, and this build supports only %d; upgrade it",
 			ErrDirectory, c.Dir, s.identity.Version, s.versions.supported)
+	case s.identity.Tick != 0 && s.identity.Tick != c.Tick:
+		return false, fmt.Errorf("%w: the data in %s counts time in ticks of %v, so a tick of %v would change every time to "+
+			"live. Keep the tick, and change the numbers of election and heartbeat ticks instead",
+			ErrDirectory, c.Dir, s.identity.Tick, c.Tick)
+	case isNew:
+		if err := s.checkFounders(c.Founding); err != nil {
+			return false, err
+		}
 	}
 	s.versions.require(s.identity.Version)
 	if err := checkNotSuperseded(c.Dir); err != nil {
@@ -301,7 +357,8 @@ func (s *Server) openDir() (isNew bool, err error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return false, err
 	}
-	s.dir, err = osfs.Open(log)
+	s.dir, err = system.At(c.Dir).OpenLog(log)
+	s.files = &patientDir{Dir: s.dir, shortages: &s.shortages, closed: s.closed}
 	return isNew, err
 }
 
@@ -330,8 +387,9 @@ func (s *Server) link(id core.ReplicaID) *link {
 			return nil
 		}
 		k = &link{s: s, id: id, wake: make(chan struct{}, 1), state: LinkIdle}
-		s.links[id] = k
-		s.running.Go(func() { k.run(s.context) })
+		ctx, stop := context.WithCancel(s.context)
+		s.links[id], k.stop = k, stop
+		s.running.Go(func() { k.run(ctx) })
 	}
 	return k
 }
@@ -385,6 +443,7 @@ func (s *Server) monitorConns() {
 				c.checkHealth()
 			}
 		}
+		maps.DeleteFunc(s.links, func(_ core.ReplicaID, k *link) bool { return k.closeIfObsolete() })
 		s.mu.Unlock()
 		if ended {
 			return
@@ -433,10 +492,44 @@ func (s *Server) Resign(ctx context.Context) error {
 
 // Shutdown stops the replica gracefully: it calls [Server.Resign] and then [Server.Close]. The cluster fails over
 // without waiting for an election timeout.
-func (s *Server) Shutdown(ctx context.Context) error { return errors.Join(s.Resign(ctx), s.Close()) }
+//
+// Shutdown returns at most a second after ctx is done. If the state machine or the disk is still stuck in a call by
+// then, Shutdown returns ctx's error, and the replica finishes closing in the background; Close waits for that.
+func (s *Server) Shutdown(ctx context.Context) error {
+	resigned := s.Resign(ctx)
+	closed := make(chan error, 1)
+	go func() { closed <- s.Close() }()
+	select {
+	case err := <-closed:
+		return errors.Join(resigned, err)
+	case <-ctx.Done():
+	}
+	grace := time.NewTimer(closeGrace)
+	defer grace.Stop()
+	select {
+	case err := <-closed:
+		return errors.Join(resigned, err)
+	case <-grace.C:
+		return fmt.Errorf("server: the state machine or the disk is stuck; still closing: %w", ctx.Err())
+	}
+}
+
+// closeGrace is how long Shutdown waits for the final fsync after its context is done.
+const closeGrace = time.Second
+
+// sleep returns after d, or when ctx is done.
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
 
 // Close stops the replica immediately, without transferring leadership. It syncs the log, and returns when all
-// goroutines have exited. Pending writes fail with [ErrUnknown] or [ErrClosed]. Close is idempotent.
+// goroutines have exited. The state machine finishes only the command that it is applying. Pending writes fail with
+// [ErrUnknown] or [ErrClosed]. Close is idempotent.
 func (s *Server) Close() (err error) {
 	s.closing.Do(func() {
 		close(s.closed)

@@ -47,7 +47,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 		st.Status, st.Configuration, st.UnappliedBytes = r.Core().Status(), r.Core().Configuration(), r.Core().UnappliedBytes()
 		if st.Role == core.RoleLeader {
 			r.Core().Peers(func(p *progress.Progress) {
-				if p.ID != s.config.ID {
+				if p.ID != s.config.ID && !p.Leaving {
 					st.Followers = append(st.Followers, Follower{p.ID, p.Match, p.State.String(), p.QuietTicks})
 				}
 			})
@@ -60,9 +60,12 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	st := <-out
 	st.Silence = inspected.Age
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
+	members := s.membership.Load()
 	s.mu.Lock()
 	for _, k := range s.links {
-		st.Links = append(st.Links, k.status())
+		if link := k.status(); members.has(k.id) || link.State == LinkConnected && !members.retired(k.id) {
+			st.Links = append(st.Links, link)
+		}
 	}
 	s.mu.Unlock()
 	slices.SortFunc(st.Links, func(a, b LinkStatus) int { return cmp.Compare(a.Peer, b.Peer) })

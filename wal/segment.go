@@ -128,7 +128,11 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 	if err := l.begin(f, name, size, l.state.segments+1); err != nil {
 		return err
 	}
-	// Segments whose entries are all compacted away are not needed any more.
+	return l.dropCompacted()
+}
+
+// dropCompacted records the current segment in the state, and frees the segments whose entries are all compacted away.
+func (l *Log) dropCompacted() error {
 	for len(l.starts) > 1 && l.starts[1].last.Index <= l.image.base.Index {
 		l.starts = l.starts[1:]
 	}
@@ -144,6 +148,20 @@ func (l *Log) roll(f vfs.File, name string, size int64) error {
 		}
 	}
 	return nil
+}
+
+// Trim syncs the log, and returns the space of all segments that it no longer needs to the file system. Otherwise they
+// are kept for reuse, which makes later writes cheaper. An error has the same consequences as one from Sync.
+func (l *Log) Trim() error {
+	if err := l.Sync(0); err != nil {
+		return err
+	}
+	err := l.dropCompacted()
+	for ; err == nil && len(l.free) > 0; l.free = l.free[1:] {
+		err = l.dir.Remove(segmentName(l.free[0]))
+	}
+	l.peak = 0
+	return l.fail(err)
 }
 
 // setFree keeps an obsolete segment for recycling. Its blocks are already allocated, and its old frames are harmless

@@ -42,7 +42,7 @@ available meanwhile. To create a new cluster from the backup:
 			if _, err := os.Lstat(args[0]); err == nil {
 				return cli.Usage(fmt.Errorf("%s already exists", args[0]))
 			}
-			f, err := os.CreateTemp(filepath.Dir(args[0]), filepath.Base(args[0])+".part-") // only its owner can read it
+			f, err := createPart(args[0])
 			if err != nil {
 				return err
 			}
@@ -57,6 +57,15 @@ available meanwhile. To create a new cluster from the backup:
 			return p.print(map[string]any{"file": args[0], "bytes": n}, fmt.Sprintf("%d bytes in %s", n, args[0]))
 		},
 	}
+}
+
+// createPart creates the file for an unfinished backup, which only its owner can read. It overwrites nothing.
+func createPart(name string) (*os.File, error) {
+	f, err := os.OpenFile(name+".part", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".part-")
+	}
+	return f, err
 }
 
 // publish gives a complete backup its final name, unless another file has taken that name meanwhile.

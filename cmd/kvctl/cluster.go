@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"text/tabwriter"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -26,6 +28,11 @@ func (p *program) call(cmd *cobra.Command, method, path string, body, v any) err
 	}
 	ctx, cancel := p.withTimeout(cmd)
 	defer cancel()
+	if method == http.MethodPost || method == http.MethodPut { // it is sent only once, so first find a replica that responds
+		if _, err := p.client.Call(ctx, http.MethodGet, "/livez", nil); err != nil {
+			return err
+		}
+	}
 	answer, err := p.client.Call(ctx, method, path, b)
 	if err != nil {
 		return err
@@ -43,6 +50,7 @@ func (p *program) members() *cobra.Command {
 		Short: "List or change the members of the cluster",
 		Example: `  kvctl members
   kvctl members add 4 10.0.0.4:7000 10.0.0.4:8000
+  kvctl members update 4 10.0.1.4:7000 10.0.1.4:8000
   kvctl members remove 2`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,19 +66,32 @@ has caught up. Start the replica before or after this command, with the new id a
 empty data directory.`,
 		Args: cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := strconv.ParseUint(args[0], 10, 64)
+			m, err := parseMember(args)
 			if err != nil {
-				return cli.Usage(fmt.Errorf("%q is not a replica id: want a number", args[0]))
+				return err
 			}
-			m := kvapi.Member{ID: ids.ReplicaID(id), Kind: "voter", Address: args[1], Client: args[2]}
-			if learner {
+			if m.Kind = "voter"; learner {
 				m.Kind = "learner"
 			}
 			return p.listMembers(cmd, http.MethodPost, "/v1/members", m)
 		},
 	}
 	add.Flags().BoolVar(&learner, "learner", false, "keep it a learner, which replicates the log but does not vote")
-	members.AddCommand(add)
+	members.AddCommand(add, &cobra.Command{
+		Use:   "update ID PEERS CLIENTS",
+		Short: "Change the peer address and client address of a member",
+		Long: `update changes the addresses at which peers and clients find a member. A replica that
+restarts with new addresses in its own --member flag makes this change itself; use
+the command if the replica's flags stay the same, for example behind a new proxy.`,
+		Args: cobra.ExactArgs(3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m, err := parseMember(args)
+			if err != nil {
+				return err
+			}
+			return p.listMembers(cmd, http.MethodPut, fmt.Sprint("/v1/members/", m.ID), m)
+		},
+	})
 	for _, c := range []struct{ verb, method, query, short string }{
 		{"remove", http.MethodDelete, "", "Remove a replica permanently; its id cannot be reused"},
 		{"promote", http.MethodPost, "?promote", "Make a learner a voter once it has caught up"},
@@ -88,6 +109,23 @@ empty data directory.`,
 	return members
 }
 
+// parseMember parses the arguments ID PEERS CLIENTS.
+func parseMember(args []string) (kvapi.Member, error) {
+	id, err := strconv.ParseUint(args[0], 10, 64)
+	if err != nil {
+		return kvapi.Member{}, cli.Usage(fmt.Errorf("%q is not a replica id: want a number", args[0]))
+	}
+	return kvapi.Member{ID: ids.ReplicaID(id), Address: args[1], Client: args[2]}, nil
+}
+
+// printable quotes an address that contains control characters, as one added by an older build may.
+func printable(address string) string {
+	if strings.ContainsFunc(address, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return strconv.Quote(address)
+	}
+	return address
+}
+
 // listMembers sends a request whose response lists the members, and prints them.
 func (p *program) listMembers(cmd *cobra.Command, method, path string, body any) error {
 	var all kvapi.Members
@@ -97,7 +135,7 @@ func (p *program) listMembers(cmd *cobra.Command, method, path string, body any)
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "replica\tkind\tpeer address\tclient address")
 	for _, m := range all.Members {
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", m.ID, m.Kind, m.Address, m.Client)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", m.ID, m.Kind, printable(m.Address), printable(m.Client))
 	}
 	return w.Flush()
 }

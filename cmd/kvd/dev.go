@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/connlimit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -111,7 +112,7 @@ func (d *devCluster) start(id core.ReplicaID) error {
 	}
 	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
 		Founding: d.founding}
-	p, err := launch(c, memory, d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), nil, "", true, quiet())
+	p, err := launch(c, memory, d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), nil, "", true, connlimit.Max()/devReplicas, quiet())
 	if err == nil {
 		d.running[id] = p
 	}

@@ -23,19 +23,17 @@ const (
 
 // join asks the cluster to add this replica, unless the replica already has a configuration. It retries until the
 // cluster answers.
-func (p *process) join(ctx context.Context, at string, self kvserver.Member, creds *credentials, token string, logger *slog.Logger) error {
+func (p *process) join(ctx context.Context, self kvserver.Member, config client.Config, logger *slog.Logger) error {
 	s, err := p.replica.Status(ctx)
 	if err != nil || len(s.Configuration.Voters) > 0 {
 		return cmp.Or(p.replica.Err(), err)
 	}
-	config := client.Config{Addresses: strings.Split(at, ","), Token: token}
-	if creds != nil {
-		config.TLS = creds.clients()
-	}
+	at := strings.Join(config.Addresses, ",")
 	c, err := client.New(config)
 	if err != nil {
 		return err
 	}
+	defer c.Close()
 	body, err := json.Marshal(self)
 	if err != nil {
 		return err
@@ -50,7 +48,7 @@ func (p *process) join(ctx context.Context, at string, self kvserver.Member, cre
 		}
 	}()
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, joinBackoffMax) {
-		_, err := c.Call(ctx, http.MethodPost, "/v1/members", body)
+		_, err := c.Call(ctx, http.MethodPost, "/v1/members", body) // after a failure, it tries another address first
 		var refused *client.Error
 		switch {
 		case p.replica.Err() != nil:

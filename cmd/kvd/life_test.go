@@ -18,16 +18,16 @@ import (
 
 // programs holds the binaries of kvd and kvctl, and their working directory.
 type programs struct {
-	t   *testing.T
-	dir string
-	at  string // the replica that kvctl connects to
+	t        *testing.T
+	dir, bin string
+	at       string // the replica that kvctl connects to
 }
 
 // run runs a command line of either program, and returns its exit code and output.
 func (p *programs) run(line, input string) (int, string) {
 	p.t.Helper()
 	words := strings.Fields(line)
-	cmd := exec.Command(filepath.Join(p.dir, words[0]), words[1:]...)
+	cmd := exec.Command(filepath.Join(p.bin, words[0]), words[1:]...)
 	cmd.Dir, cmd.Stdin, cmd.Env = p.dir, strings.NewReader(input), append(os.Environ(), "KVCTL_AT="+p.at)
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState == nil {
@@ -52,7 +52,7 @@ func (p *programs) want(line, input string, code int, text string) {
 func (p *programs) start(line string) (signal func(syscall.Signal), log func() string, end func()) {
 	p.t.Helper()
 	var output logBuffer
-	cmd := exec.Command(filepath.Join(p.dir, "kvd"), strings.Fields(line)...)
+	cmd := exec.Command(filepath.Join(p.bin, "kvd"), strings.Fields(line)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &output, &output
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
@@ -77,7 +77,7 @@ func (p *programs) start(line string) (signal func(syscall.Signal), log func() s
 // watch runs kvctl watch from index 1, compares its first line with a pattern, and interrupts it.
 func (p *programs) watch(prefix, line string) {
 	p.t.Helper()
-	cmd := exec.Command(filepath.Join(p.dir, "kvctl"), "watch", prefix, "--from", "1", "--json")
+	cmd := exec.Command(filepath.Join(p.bin, "kvctl"), "watch", prefix, "--from", "1", "--json")
 	cmd.Env = append(os.Environ(), "KVCTL_AT="+p.at)
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -102,8 +102,8 @@ func TestLifeOfACluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds and runs programs")
 	}
-	p := &programs{t: t, dir: t.TempDir()}
-	if out, err := exec.Command("go", "build", "-o", p.dir, ".", "../kvctl").CombinedOutput(); err != nil {
+	p := &programs{t: t, dir: t.TempDir(), bin: t.TempDir()}
+	if out, err := exec.Command("go", "build", "-o", p.bin, ".", "../kvctl").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	one, two, three := addresses(t), addresses(t), addresses(t)

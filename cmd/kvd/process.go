@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/connlimit"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -27,9 +28,17 @@ type process struct {
 	done    sync.WaitGroup         // the goroutines that accept clients
 }
 
+// What a client receives if there are too many connections.
+const (
+	tooManyHTTP = "HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\nRetry-After: 1\r\nContent-Type: application/json\r\n" +
+		"X-Content-Type-Options: nosniff\r\n\r\n" +
+		`{"code":"busy","message":"too many client connections; see --max-clients","applied":"no"}` + "\n"
+	tooManyRedis = "-ERR max number of clients reached\r\n"
+)
+
 // launch starts a replica on the named engine. It listens for peers, for HTTP clients and, unless redis is empty, for
 // Redis clients. It uses TLS if creds is not nil, and requires the token unless that is empty.
-func launch(c server.Config, engine, peers, clients, redis string, creds *credentials, token string, profile bool, logger *slog.Logger) (*process, error) {
+func launch(c server.Config, engine, peers, clients, redis string, creds *credentials, token string, profile bool, clientsMax int, logger *slog.Logger) (*process, error) {
 	var err error
 	if c.Listener, err = net.Listen("tcp", peers); err != nil {
 		return nil, err
@@ -43,6 +52,13 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 		if redisListener, err = net.Listen("tcp", redis); err != nil {
 			return nil, errors.Join(err, c.Listener.Close(), l.Close())
 		}
+	}
+	limit, httpRefusal, redisRefusal := connlimit.New(clientsMax, logger), tooManyHTTP, tooManyRedis
+	if creds != nil { // a refusal would need a handshake
+		httpRefusal, redisRefusal = "", ""
+	}
+	if l = limit.Listen(l, 100, httpRefusal); redisListener != nil {
+		redisListener = limit.Listen(redisListener, 90, redisRefusal) // health checks still get through
 	}
 	p := &process{}
 	p.token.Store(&token)
@@ -80,6 +96,7 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 		ReadTimeout:       30 * time.Second,
 		WriteTimeout:      30 * time.Second,
 		IdleTimeout:       2 * time.Minute,
+		ConnState:         limit.ConnState,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 	}

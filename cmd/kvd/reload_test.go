@@ -28,7 +28,7 @@ func TestReloadTakesEffect(t *testing.T) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	p, err := launch(c, o.engine, o.peers, o.clients, "", nil, "first", false, logger)
+	p, err := launch(c, o.engine, o.peers, o.clients, "", nil, "first", false, 100, logger)
 	if err != nil {
 		t.Fatal(err)
 	}

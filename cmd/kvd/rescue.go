@@ -19,8 +19,7 @@ func restore() *cobra.Command {
 		Short: "Create a new cluster from a backup",
 		Long: `restore creates a data directory from a backup (kvctl backup). Its replica is the only
 member of a new cluster. That cluster needs a new name, because replicas of the old
-one may still be running. Start the replica, then let the others join in order of
-their ids: a new member's id must be higher than all earlier ones.
+one may still be running. Start the replica, then let the others join.
 
 At the first start, log indexes and versions jump past all that the old cluster can
 have issued. Sessions expire, and watches fail with "compacted".`,
@@ -35,6 +34,9 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			first, err := parseMember(member)
+			if err == nil {
+				err = checkMember(first, nil)
+			}
 			if err != nil {
 				return cli.Usage(err)
 			}

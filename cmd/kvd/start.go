@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,8 +19,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
@@ -47,6 +50,8 @@ type startOptions struct {
 	electionTicks, heartbeatTicks uint32
 	leaseDriftPPM                 uint32
 
+	tuning tuning
+
 	levelName, logFormat string
 	logLevel             slog.LevelVar
 }
@@ -62,6 +67,10 @@ first start and for all later ones.
 To found (bootstrap) a cluster, give every founder the same --member flags. Later
 membership changes are kept in the data directory. To add a replica to a running
 cluster, give it one --member for itself, and --join.
+
+--member gives the addresses at which others reach a replica; to listen on different
+ones, such as 0.0.0.0, use --listen-peers and --listen-clients. To move replicas,
+restart them with the new addresses in --member and --join.
 
 A founder with an empty directory first contacts the other founders, and exits with
 code 3 if one of them knows that it had data before. It cannot detect that while they
@@ -99,19 +108,25 @@ election-ticks and heartbeat-ticks; other settings need a restart.`,
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
-			p, err := launch(c, o.engine, o.peers, o.clients, o.redis, creds, token, o.profile, logger)
+			p, err := launch(c, o.engine, o.peers, o.clients, o.redis, creds, token, o.profile, o.tuning.clientsMax(), logger)
 			if err != nil {
 				return err
 			}
 			logger.Info("this replica runs", "replica", c.ID, "version", buildinfo.Version(), "peers", o.peers, "clients", o.clients, "redis", o.redis)
+			others := client.Config{Token: token}
+			if creds != nil {
+				others.TLS = creds.clients()
+			}
 			if o.join != "" {
-				switch err := p.join(cmd.Context(), o.join, o.self, creds, token, logger); {
+				others.Addresses = strings.Split(o.join, ",")
+				switch err := p.join(cmd.Context(), o.self, others, logger); {
 				case cmd.Context().Err() != nil:
 					return p.shutdown()
 				case err != nil:
 					return errors.Join(err, p.kill())
 				}
 			}
+			go p.relocate(cmd.Context(), o.self, others, logger)
 			return o.serve(cmd, p, hangup, logger)
 		},
 	}
@@ -135,12 +150,13 @@ election-ticks and heartbeat-ticks; other settings need a restart.`,
 	f.StringVar(&o.join, "join", "", "join the running cluster at these client `addresses`, separated by commas")
 	f.BoolVar(&o.forbidFounding, "forbid-founding", false,
 		"refuse to found a cluster in an empty --dir; set it after the first start")
-	f.DurationVar(&o.tick, "tick", 10*time.Millisecond, "`duration` of a tick; must be the same on all replicas")
+	f.DurationVar(&o.tick, "tick", 10*time.Millisecond, "`duration` of a tick; the same on all replicas, and permanent")
 	f.Uint32Var(&o.electionTicks, "election-ticks", 30,
 		"election timeout in `ticks`; randomized up to twice this value")
 	f.Uint32Var(&o.heartbeatTicks, "heartbeat-ticks", 5, "heartbeat interval in `ticks`")
 	f.Uint32Var(&o.leaseDriftPPM, "lease-drift-ppm", 0,
 		"enable lease reads, assuming that clock rates differ by at most this many `ppm`")
+	o.tuning.addFlags(f)
 	f.StringVar(&o.levelName, "log-level", "info", "debug (logs every request), info, warn or error")
 	f.StringVar(&o.logFormat, "log-format", "text", "text or json")
 	f.BoolVar(&o.profile, "profile", false, "serve pprof profiles under /debug/pprof/")
@@ -214,8 +230,16 @@ func (o *startOptions) config() (c server.Config, err error) {
 		return c, errors.New("--tick, --election-ticks, --heartbeat-ticks: all must be positive, " +
 			"and the election timeout must be longer than the heartbeat interval")
 	}
+	if err := o.tuning.apply(&c); err != nil {
+		return c, err
+	}
 	for _, text := range o.members {
 		m, err := parseMember(text)
+		// Addresses that an older build has accepted must not prevent a restart. A lone replica may listen on any port.
+		anyPort := len(o.members) == 1 && o.join == "" && strings.HasPrefix(m.Address, "127.0.0.1:0 ")
+		if err == nil && !hasReplica(o.dir) && !anyPort {
+			err = checkMember(m, c.Founding)
+		}
 		if err != nil {
 			return c, err
 		}
@@ -224,6 +248,7 @@ func (o *startOptions) config() (c server.Config, err error) {
 		}
 		c.Founding = append(c.Founding, m)
 		if peers, clients := server.SplitAddress(m.Address); m.ID == c.ID {
+			c.Address = m.Address
 			o.peers, o.clients = cmp.Or(o.peers, peers), cmp.Or(o.clients, clients)
 			o.self = kvserver.Member{ID: m.ID, Address: peers, Client: clients,
 				Cluster: kvserver.ClusterText(c.Cluster)}
@@ -242,7 +267,7 @@ func (o *startOptions) config() (c server.Config, err error) {
 		if l.address == "" {
 			return c, fmt.Errorf("%s is missing: this replica is not listed in --member", l.flag)
 		}
-		if !isLoopback(l.address) && (o.cert == "" || o.token == "") && !o.openToEverybody {
+		if !address.IsLoopback(l.address) && (o.cert == "" || o.token == "") && !o.openToEverybody {
 			return c, fmt.Errorf("%s: others can reach %s, and could read and change everything; "+
 				"give --tls-cert, --tls-key, --tls-ca and --token-file or, on a network that you trust, "+
 				"--insecure-open-to-everybody", l.flag, l.address)
@@ -269,11 +294,29 @@ func parseMember(text string) (m core.Member, err error) {
 	return core.Member{ID: core.ReplicaID(n), Address: peers + " " + clients}, nil
 }
 
-// isLoopback reports whether only this machine can reach an address.
-func isLoopback(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+// checkMember returns an error unless others can dial the addresses of m, and no earlier member has them.
+func checkMember(m core.Member, earlier []core.Member) error {
+	var taken []string
+	for _, e := range earlier {
+		if e.ID != m.ID {
+			taken = append(taken, strings.Fields(e.Address)...)
+		}
+	}
+	peers, clients := server.SplitAddress(m.Address)
+	err := address.CheckNew(taken, peers, clients)
+	if err != nil && (address.IsWildcard(peers) || address.IsWildcard(clients)) {
+		err = fmt.Errorf("%w; a wildcard belongs in --listen-peers or --listen-clients", err)
+	}
+	if err != nil {
+		return fmt.Errorf("--member %d: %w", m.ID, err)
+	}
+	return nil
+}
+
+// hasReplica reports whether a replica has been started or restored in dir.
+func hasReplica(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "replica.json"))
+	return err == nil
 }
 
 // quiet returns a logger that shows only errors, for a cluster whose replicas are stopped on purpose.

@@ -30,7 +30,8 @@ func TestSettings(t *testing.T) {
 		args, environment, says string
 		code                    int
 	}{
-		{"start --config " + file + " --print-config --id 3", "harbour", "cluster = \"harbour\"\ndir = \"data\"\nelection-ticks = 30\nengine = \"btree\"\nforbid-founding = false\nheartbeat-ticks = 5\nid = 3\ninsecure-open-to-everybody = false\nlease-drift-ppm = 0\nlog-format = \"text\"\nlog-level = \"info\"\nmember = [\"1=a:1,a:2\", \"2=b:1,b:2\"]\n", 0},
+		{"start --config " + file + " --print-config --id 3", "harbour", "cluster = \"harbour\"\ndir = \"data\"\nelection-ticks = 30\nengine = \"btree\"\nforbid-founding = false\nheartbeat-ticks = 5\nid = 3\n", 0},
+		{"start --config " + file + " --print-config --id 1", "", "member = [\"1=a:1,a:2\", \"2=b:1,b:2\"]\n", 0},
 		{"start --config " + wrong, "", `there is no setting "idd"`, exitUsage},
 		{"start --config nowhere.toml", "", "nowhere.toml", exitUsage},
 		{"start", "", "--id is missing", exitUsage},
@@ -43,6 +44,10 @@ func TestSettings(t *testing.T) {
 		{"start --id 1 --tls-cert x" + lonely, "", "--tls-cert, --tls-key and --tls-ca must be given together", exitUsage},
 		{"start --id 1 --token-file nowhere" + lonely, "", "nowhere", exitUsage},
 		{"start --id 2" + lonely, "", "--listen-peers is missing: this replica is not listed in --member", exitUsage},
+		{"start --id 1 --dir data --member 1=0.0.0.0:1,127.0.0.1:2", "", "a wildcard belongs in --listen-peers", exitUsage},
+		{"start --id 1 --member 2=localhost:1,127.0.0.1:3" + lonely, "", "is in use twice", exitUsage},
+		{"restore backup --dir data --cluster new --member 1=127.0.0.1:1,[::]:2", "", "is a wildcard", exitUsage},
+		{"start --id 1 --batch-bytes 1GiB" + lonely, "", "--batch-bytes 1GiB: want 1 byte to 255MiB", exitUsage},
 		{"start here", "", "unknown command", exitUsage},
 		{"start --id 2 --dir " + other + " --member 2=127.0.0.1:0,127.0.0.1:0", "", "belongs to replica 1, not 2", exitRefused},
 		{"start --id 1 --forbid-founding --member 1=127.0.0.1:0,127.0.0.1:0 --dir " + t.TempDir(), "", "founding a cluster is forbidden", exitRefused},

@@ -133,7 +133,7 @@ func TestTLS(t *testing.T) {
 	for i, m := range founding {
 		peers, clients, _ := strings.Cut(m.Address, " ")
 		c := server.Config{ID: m.ID, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: founding}
-		p, err := launch(c, memory, peers, clients, redis[i], all[i], "secret", false, debug)
+		p, err := launch(c, memory, peers, clients, redis[i], all[i], "secret", false, 100, debug)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,17 +40,39 @@ func (h *Handler) members(q *web.Request) error {
 	return respond(h, q, all, err)
 }
 
-func (h *Handler) addMember(q *web.Request) error {
+func readMember(q *web.Request) (m service.Member, err error) {
 	b, err := q.ReadBody(kv.CommandBytesMax)
+	if err != nil {
+		return m, err
+	}
+	if err := strictjson.Unmarshal(b, &m); err != nil {
+		return m, web.BadRequest(err.Error())
+	}
+	return m, nil
+}
+
+func (h *Handler) addMember(q *web.Request) error {
+	m, err := readMember(q)
 	if err != nil {
 		return err
 	}
-	var m service.Member
-	if err := strictjson.Unmarshal(b, &m); err != nil {
-		return web.BadRequest(err.Error())
-	}
 	all, err := h.service.AddMember(q.Context(), callerOf(q), m)
 	return respond(h, q, all, err)
+}
+
+// updateMember changes the addresses of a member.
+func (h *Handler) updateMember(q *web.Request) error {
+	m, err := readMember(q)
+	if err != nil {
+		return err
+	}
+	return h.change(q, func(ctx context.Context, by service.Caller, id core.ReplicaID) (service.Members, error) {
+		if m.ID != 0 && m.ID != id {
+			return service.Members{}, web.BadRequest("the id in the body differs from the one in the path")
+		}
+		m.ID = id
+		return h.service.UpdateMember(ctx, by, m)
+	})
 }
 
 // changeMember promotes or demotes a member: ?promote or ?demote.

@@ -71,7 +71,7 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error
 		head.Set(service.TimeHeader, strconv.FormatUint(result.Time, 10))
 	}
 	if result.Level == server.Stale {
-		head.Set("Age-Ms", strconv.FormatInt(result.Age.Milliseconds(), 10))
+		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
 	}
 	return r, nil
 }

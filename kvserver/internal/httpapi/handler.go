@@ -86,6 +86,7 @@ func (h *Handler) routes() []web.Route {
 		route("GET /v1/members", h.members, web.Local),
 		route("POST /v1/members", h.addMember, web.Body|web.Session),
 		route("POST /v1/members/{id}", h.changeMember, 0, "promote", "demote"),
+		route("PUT /v1/members/{id}", h.updateMember, web.Body),
 		route("DELETE /v1/members/{id}", h.removeMember, web.Session),
 		route("POST /v1/snapshot", h.snapshot, web.Local|web.Lasting),
 		route("GET /v1/backup", h.backup, web.Lasting),

@@ -105,6 +105,8 @@ func ErrorOf(err error) *Error {
 		e.Applied = unknown
 	case errors.Is(err, server.ErrRemoved):
 		e = NewError("removed", "this replica was removed from the cluster; ask another one")
+	case errors.Is(err, server.ErrAddress):
+		e = NewError("bad_request", err.Error())
 	case errors.Is(err, server.ErrBusy):
 		e = Busy(err.Error())
 	case errors.As(err, &refused) && errors.Is(err, server.ErrNotLeader):

@@ -18,7 +18,7 @@ const checkedVersion = 2
 // ExecOptions configures Execute. The zero value is a linearizable read, or a write through any replica.
 type ExecOptions struct {
 	Level server.Level
-	// MaxAge, unless nil, makes a stale read linearizable if the leader has been silent for longer.
+	// MaxAge, unless nil, makes a stale read linearizable if the state may be older than that.
 	MaxAge *time.Duration
 	// Share receives the memory that a large reply takes. A read needs one.
 	Share *Share

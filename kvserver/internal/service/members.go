@@ -1,16 +1,17 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strconv"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -72,17 +73,11 @@ func (s *Service) Members(ctx context.Context) (Members, error) {
 // AddMember adds a replica, which becomes a voter when it has caught up, unless its Kind is learner. Adding a member
 // again succeeds if nothing that the request specifies differs.
 func (s *Service) AddMember(ctx context.Context, by Caller, m Member) (Members, error) {
-	if own := s.Identity().Cluster; m.Cluster != "" && m.Cluster != own {
-		return Members{}, NewError("other_cluster",
-			"this is cluster "+own+", and the replica wants to join "+m.Cluster+"; are the names the same (--cluster)?")
+	if err := s.checkMember(ctx, m); err != nil {
+		return Members{}, err
 	}
 	op := core.Operation{Kind: confchange.AddVoter, ID: m.ID, Address: m.Address + " " + m.Client}
-	_, port1, err1 := net.SplitHostPort(m.Address)
-	_, port2, err2 := net.SplitHostPort(m.Client)
 	switch {
-	case m.ID == 0 || err1 != nil || err2 != nil || port1 == "" || port2 == "":
-		return Members{}, NewError("bad_request",
-			`want {"id":4,"address":"HOST:PORT","client":"HOST:PORT"}: where peers and clients find it`)
 	case m.Kind == "learner":
 		op.Kind = confchange.AddLearner
 	case m.Kind != "" && m.Kind != "voter":
@@ -95,6 +90,48 @@ func (s *Service) AddMember(ctx context.Context, by Caller, m Member) (Members, 
 	return s.change(ctx, by, change{op, http.MethodPost, "/v1/members", body, func(c *core.Configuration) bool {
 		return c.Has(m.ID) && c.Member(m.ID).Address == op.Address && (m.Kind == "" || willVote(c, m.ID) == (m.Kind == "voter"))
 	}})
+}
+
+// checkMember validates the addresses in a request. The leader's replica checks the peer address again.
+func (s *Service) checkMember(ctx context.Context, m Member) error {
+	if own := s.Identity().Cluster; m.Cluster != "" && m.Cluster != own {
+		return NewError("other_cluster",
+			"this is cluster "+own+", and the replica wants to join "+m.Cluster+"; are the names the same (--cluster)?")
+	}
+	if m.ID == 0 || m.Address == "" || m.Client == "" {
+		return NewError("bad_request", `want {"id":4,"address":"HOST:PORT","client":"HOST:PORT"}: where peers and clients find it`)
+	}
+	st, err := s.Server.Status(ctx)
+	if err != nil || st.Configuration.Member(m.ID).Address == m.Address+" "+m.Client {
+		return err
+	}
+	var others []string
+	for _, o := range MembersOf(&st.Configuration) {
+		if o.ID != m.ID && !st.Configuration.Retired(m.ID) {
+			others = append(others, o.Address, o.Client)
+		}
+	}
+	if err := address.CheckNew(others, m.Address, m.Client); err != nil {
+		return NewError("bad_request", err.Error())
+	}
+	return nil
+}
+
+// UpdateMember changes the addresses of a member.
+func (s *Service) UpdateMember(ctx context.Context, by Caller, m Member) (Members, error) {
+	if m.Kind != "" {
+		return Members{}, NewError("bad_request", "an update changes only the addresses; use ?promote or ?demote for the kind")
+	}
+	if err := cmp.Or(s.Barrier(ctx), s.checkMember(ctx, m)); err != nil {
+		return Members{}, err
+	}
+	st, err := s.Server.Status(ctx)
+	if err != nil {
+		return Members{}, err
+	}
+	op := core.Operation{Kind: confchange.Update, ID: m.ID, Address: m.Address + " " + m.Client,
+		Priority: st.Configuration.Member(m.ID).Priority}
+	return s.change(ctx, by, change{op: op, done: func(c *core.Configuration) bool { return c.Member(m.ID).Address == op.Address }})
 }
 
 func willVote(c *core.Configuration, id core.ReplicaID) bool { return c.Votes(id) || c.Promotes(id) }
@@ -114,13 +151,13 @@ func (s *Service) Demote(ctx context.Context, by Caller, id core.ReplicaID) (Mem
 // Remove removes a member permanently.
 func (s *Service) Remove(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
 	return s.change(ctx, by, change{core.Operation{Kind: confchange.Remove, ID: id}, http.MethodDelete,
-		fmt.Sprintf("/v1/members/%d", id), nil, func(c *core.Configuration) bool { return !c.Has(id) && id <= c.HighestID() }})
+		fmt.Sprintf("/v1/members/%d", id), nil, func(c *core.Configuration) bool { return c.Retired(id) }})
 }
 
 // change is a membership change.
 type change struct {
 	op core.Operation
-	// The same as a request to an older leader.
+	// The same as a request to an older leader. An empty method means that it has none.
 	method, path string
 	body         []byte
 	// done reports whether a configuration is what the change asks for.
@@ -139,13 +176,16 @@ func (s *Service) change(ctx context.Context, by Caller, c change) (answer Membe
 		case c.done(&committed):
 			return s.confirm(ctx, &c)
 		case refused.Reason == core.RefusedUsedID:
-			return NewError("id_used", fmt.Sprintf("ids only go up, and this one is not above all that were ever used; "+
+			return NewError("id_used", fmt.Sprintf("this id belongs to another member, or is not above all removed ones; "+
 				"the next free one is %d", committed.HighestID()+1))
 		}
 		return err
 	}
 	if err = s.mayAdminister(ctx, by); err == nil {
 		err = s.atLeader(ctx, submit, func(leader string) (err error) {
+			if c.method == "" {
+				return NewError("refused", "the leader's build is too old for this change; finish the upgrade first")
+			}
 			answer, err = legacyJSON[Members](ctx, s, leader, c.method, c.path, c.body)
 			return err
 		})

@@ -38,6 +38,9 @@ type Status struct {
 	// Cluster and History are the values of the headers Seaworthy-Cluster and Seaworthy-History.
 	Cluster string `json:"cluster,omitempty"`
 	History string `json:"history,omitempty"`
+	// Address and Client are the addresses that the replica was started with, for peers and for clients.
+	Address string `json:"address,omitempty"`
+	Client  string `json:"client,omitempty"`
 	// Build is the replica's module version.
 	Build string `json:"build,omitempty"`
 	// ClusterVersion is the one in effect, and SupportedVersion the highest that this build supports.
@@ -47,7 +50,7 @@ type Status struct {
 
 // removed reports whether the replica was a member and no longer is.
 func removed(s *server.Status) bool {
-	return !s.Configuration.Has(s.ID) && s.ID <= s.Configuration.HighestID()
+	return s.Configuration.Retired(s.ID)
 }
 
 // Status returns this replica's status.
@@ -65,7 +68,10 @@ func (s *Service) statusOf(st *server.Status) *Status {
 		role = "removed"
 	}
 	own := s.Identity()
+	both, _ := s.Server.Address()
+	peers, clients := server.SplitAddress(both)
 	return &Status{
+		Address: peers, Client: clients,
 		Replica: st.ID, Role: role, Term: st.Term, Leader: st.Leader, Commit: st.Commit, Applied: st.Applied,
 		Last: st.Last.Index, Snapshot: st.Snapshot.Index, Missing: st.Missing != (core.EntryID{}),
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,

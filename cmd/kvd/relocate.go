@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// relocateInterval is the pause before each round of relocate, and the timeout of its requests.
+const relocateInterval = time.Second
+
+// relocate helps a replica that has moved, until the membership has its address and there is a leader. Package server
+// manages that alone if the replica reaches a peer that accepts it. Two cases need the client API:
+//
+//   - A replica that has joined knows its peers only from the log. If they have moved too, the replicas at the --join
+//     addresses say where.
+//   - With TLS, peers refuse a certificate for an address that is not the member's. The token authorizes the update.
+func (p *process) relocate(ctx context.Context, self kvserver.Member, config client.Config, logger *slog.Logger) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(relocateInterval):
+		}
+		st, err := p.replica.Status(ctx)
+		_, moving := p.replica.Address()
+		if err != nil || st.Leader != 0 && !moving || st.Configuration.Retired(st.ID) {
+			return
+		}
+		addresses := slices.Clone(config.Addresses)
+		for _, m := range st.Configuration.Members {
+			if _, at := server.SplitAddress(m.Address); m.ID != st.ID && moving && !slices.Contains(addresses, at) {
+				addresses = append(addresses, at)
+			}
+		}
+		for i, at := range addresses {
+			one := config
+			one.Addresses = []string{at}
+			if err := p.askForHelp(ctx, one, self, i < len(config.Addresses)); err != nil {
+				logger.Debug("cannot ask a replica about addresses", "at", at, "error", err)
+			}
+		}
+	}
+}
+
+// askForHelp learns the address of one replica, if its client address was given, and asks it to update this one's.
+func (p *process) askForHelp(ctx context.Context, config client.Config, self kvserver.Member, given bool) error {
+	c, err := client.New(config)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, relocateInterval)
+	defer cancel()
+	text, err := c.Call(ctx, http.MethodGet, "/v1/status", nil)
+	var theirs kvserver.Status
+	if err == nil {
+		err = json.Unmarshal(text, &theirs)
+	}
+	if err != nil {
+		return err
+	}
+	if theirs.Cluster != kvserver.ClusterText(p.replica.Cluster()) {
+		return fmt.Errorf("it belongs to cluster %q", theirs.Cluster)
+	}
+	if given && theirs.Address != "" {
+		p.replica.Locate(theirs.Replica, theirs.Address)
+	}
+	// The history tells this cluster from another one of the same name, which may have taken over the old addresses.
+	own := p.replica.Version().History
+	if _, moving := p.replica.Address(); !moving || theirs.Leader == 0 || own != 0 && !hasHistory(&theirs, own) {
+		return nil
+	}
+	body, err := json.Marshal(self)
+	if err == nil {
+		_, err = c.Call(ctx, http.MethodPut, fmt.Sprint("/v1/members/", self.ID), body)
+	}
+	return err
+}
+
+func hasHistory(s *kvserver.Status, history uint64) bool {
+	return strings.HasPrefix(s.History, fmt.Sprintf("%016x-", history))
+}

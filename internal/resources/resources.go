@@ -1,0 +1,12 @@
+// Package resources reports the operating system's limits on disk space and file descriptors.
+package resources
+
+import (
+	"errors"
+	"syscall"
+)
+
+// OutOfDescriptors reports whether err means that the process or the system has too many open files.
+func OutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}

@@ -1,0 +1,46 @@
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// exhaustDescriptors leaves a replica without a free file descriptor, while idle clients queue up at its listeners and
+// it is asked for a snapshot, which needs a new file.
+func exhaustDescriptors(r *run, i int) (activeFault, error) {
+	if slices.Contains(r.old(), i) {
+		return activeFault{what: "the other build keeps its descriptors", majority: true}, nil
+	}
+	r.cluster.mu.Lock()
+	pid := r.cluster.replicas[i].running.Process.Pid
+	r.cluster.mu.Unlock()
+	var usual unix.Rlimit
+	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &usual); err != nil {
+		return activeFault{}, err
+	}
+	ctx, cancel := context.WithCancel(r.ctx)
+	_ = r.callReplica(ctx, i, http.MethodGet, "/livez", nil) // the snapshot request reuses this connection
+	err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: usual.Max}, nil)
+	go func() { _ = r.callReplica(ctx, i, http.MethodPost, "/v1/snapshot", nil) }()
+	var idle []net.Conn
+	for n := range 100 {
+		at := [][]string{r.cluster.Addresses(), r.cluster.RedisAddresses()}[n%2][i]
+		if c, err := net.DialTimeout("tcp", at, time.Second); err == nil {
+			idle = append(idle, c)
+		}
+	}
+	return activeFault{what: "no file descriptors at " + r.names([]int{i}), end: func() error {
+		cancel()
+		var err error
+		for _, c := range idle {
+			err = errors.Join(err, c.Close())
+		}
+		return errors.Join(err, unix.Prlimit(pid, unix.RLIMIT_NOFILE, &usual, nil))
+	}}, err
+}

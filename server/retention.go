@@ -1,0 +1,142 @@
+package server
+
+import (
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+// The core keeps the whole log since the latest snapshot in memory. Config.LogMemoryBytes is divided like this:
+//
+//	│ kept for lagging followers: 2/5 │ until a snapshot is due: 2/5 │ while it is being saved: 1/5 or more │
+//
+// If a snapshot takes so long that the memory is used up, proposals wait for it.
+
+const (
+	logMemoryDefault = 160 << 20
+	// holdMax is how long a proposal waits for a snapshot before it is refused with ErrBusy.
+	holdMax = 3 * time.Second
+	// smallCommandBytes is the size up to which a command may use the reserve while snapshots fail. Commands that delete
+	// data are small, and may be what lets the next snapshot succeed.
+	smallCommandBytes = 1 << 10
+)
+
+// retention decides when to take snapshots and how much of the log to keep.
+type retention struct {
+	bytesMax   uint64
+	snapshotAt time.Duration // the latest snapshot, or startup
+	failing    bool          // the latest attempt to save a snapshot has failed
+	publishing uint64        // the Seq of the write that publishes a snapshot, or zero
+	published  core.Index    // of that snapshot
+
+	held      []*request // proposals that wait for memory, oldest first
+	heldBytes uint64
+}
+
+func (r *retention) share() uint64   { return r.bytesMax / 5 * 2 }
+func (r *retention) reserve() uint64 { return r.bytesMax / 8 }
+
+// maybeSnapshot takes a snapshot if the log in memory or Config.SnapshotInterval calls for one. The disk goroutine
+// watches the log on disk.
+func (l *loop) maybeSnapshot() {
+	r, interval := &l.retention, l.s.config.SnapshotInterval
+	if r.failing { // the replica retries with backoff
+		return
+	}
+	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval {
+		l.replica.TakeSnapshot()
+	}
+}
+
+// freeMemory returns how many more bytes of entries fit into the log, given an extra allowance. It is never zero unless
+// a snapshot can free some.
+func (l *loop) freeMemory(extra uint64) uint64 {
+	c, limit := l.replica.Core(), l.retention.bytesMax+extra
+	all, recent := c.BytesAfter(0), c.BytesAfter(l.seen.Snapshot.Index)
+	if l.seen.Commit <= l.seen.Snapshot.Index {
+		return limit
+	}
+	used := recent + min(all-recent, l.retention.share()) // core.Limits may keep more
+	return limit - min(limit, used)
+}
+
+// admit returns the proposals, from earlier iterations or new ones, that may enter the log now. It holds or refuses the
+// others.
+func (l *loop) admit(proposals []*request) []*request {
+	r := &l.retention
+	if len(r.held) > 0 {
+		proposals, r.held, r.heldBytes = slices.Concat(r.held, proposals), nil, 0
+	}
+	if len(proposals) == 0 || l.replica.Leader() != l.s.config.ID {
+		return proposals
+	}
+	free, reserve, used := l.freeMemory(0), l.freeMemory(r.reserve()), uint64(0)
+	return slices.DeleteFunc(proposals, func(p *request) bool {
+		if used < free || r.failing && used < reserve && len(p.data) <= smallCommandBytes {
+			used += p.bytes()
+			return false
+		}
+		if p.since == 0 {
+			p.since = l.now
+		}
+		if r.failing || l.now-p.since >= holdMax || r.heldBytes >= r.reserve() {
+			p.done(Result{}, &RefusedError{Reason: core.RefusedUnappliedFull})
+		} else {
+			r.held, r.heldBytes = append(r.held, p), r.heldBytes+p.bytes()
+		}
+		return true
+	})
+}
+
+// limitEntries drops the commands of an append if a follower's log is full. The leader sends them again.
+func (l *loop) limitEntries(m *core.Message) {
+	a := &m.AppendEntries
+	if len(a.Entries) == 0 || l.freeMemory(l.retention.reserve()) > 0 {
+		return
+	}
+	if n := slices.IndexFunc(a.Entries, func(e core.Entry) bool { return e.Kind == core.EntryCommand }); n >= 0 {
+		clear(a.Entries[n:])
+		a.Entries = a.Entries[:n]
+	}
+}
+
+// complete reports durable writes. If one of them publishes a snapshot, the core compacts its log; TrailingBytes is
+// raised for that moment, so that a follower that is catching up does not need another snapshot.
+func (l *loop) complete(seq uint64, err error) {
+	r := &l.retention
+	if r.publishing != 0 && seq >= r.publishing {
+		r.publishing, r.failing = 0, false
+		usual := l.replica.Settings()
+		raised := usual
+		if raised.Limits.TrailingBytes = l.neededByFollowers(); raised.Limits.TrailingBytes > usual.Limits.TrailingBytes {
+			_ = l.replica.Configure(raised) // both are valid, and the loop notices a halt
+			defer l.replica.Configure(usual)
+		}
+	}
+	l.replica.Completed(seq, err)
+}
+
+// neededByFollowers returns how much of the log before the new snapshot the responsive followers still need.
+func (l *loop) neededByFollowers() (bytes uint64) {
+	c, r := l.replica.Core(), &l.retention
+	c.Peers(func(p *progress.Progress) {
+		has := p.Match
+		switch {
+		case p.ID == l.s.config.ID || p.Lost || p.QuietTicks >= 2*l.s.config.ElectionTicks:
+			return
+		case p.State == progress.Snapshot:
+			has = p.Stream.ID.Index
+		case p.State == progress.Probe:
+			has = p.Next - 1
+		}
+		if needs := c.BytesAfter(min(has, r.published)) - c.BytesAfter(r.published); needs <= r.share() {
+			bytes = max(bytes, needs)
+		} else {
+			l.s.logger.Warn("a follower lags by more than the log in memory, and will need a snapshot; if this repeats, "+
+				"allow the log more memory or reduce the write rate", "peer", p.ID, "bytes", needs)
+		}
+	})
+	return bytes
+}

@@ -1,0 +1,110 @@
+package server
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+func (l *lab) logInMemory(s *Server) uint64 {
+	bytes, err := inspect(l.t.Context(), s, func(r *replica.Replica) uint64 { return r.Core().BytesAfter(0) })
+	l.must(err)
+	return bytes
+}
+
+// However large the state is and however long a snapshot takes, the log in memory stays within its limit. Writes wait.
+func TestLogInMemoryIsBounded(t *testing.T) {
+	const limit, command = 1 << 20, 50_000
+	inLab(t, func(l *lab) {
+		saveTime := map[core.ReplicaID]time.Duration{1: time.Second, 2: time.Second, 3: 20 * time.Second}
+		leader := l.startLedBy1(func(c *Config) {
+			c.LogMemoryBytes, c.Limits = limit, core.DefaultLimits()
+			c.Limits.TrailingBytes, c.Limits.MessageBytes = 0, command
+			c.Machine = &hooked{padding: 2 * limit, save: func() { time.Sleep(saveTime[c.ID]) }}
+		})
+		for range 80 {
+			l.write(leader, command)
+			for id, s := range l.servers {
+				if bytes := l.logInMemory(s); bytes > limit*9/8+2*command {
+					t.Fatalf("replica %d has %d bytes of log in memory", id, bytes)
+				}
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		if n := hookedOf(l.servers[3]).count.Load(); n != 80 {
+			t.Errorf("the slow replica has applied %d commands", n)
+		}
+	})
+}
+
+func TestWritesAreRefusedWhileASnapshotIsStuck(t *testing.T) {
+	inLab(t, func(l *lab) {
+		hook, release := blocker()
+		defer release()
+		m := &hooked{save: hook}
+		s := l.start(1, foundedBy(1), running(m), func(c *Config) { c.LogMemoryBytes = 1 << 20 })
+		accepted := int64(0)
+		for ; accepted < 20; accepted++ {
+			if _, err := s.Submit(l.within(time.Minute), noise(100_000)); errors.Is(err, ErrBusy) {
+				break
+			}
+		}
+		release()
+		if l.write(s, 1); accepted != 11 || m.count.Load() != accepted+1 {
+			t.Errorf("%d commands were accepted before ErrBusy, and %d are applied", accepted, m.count.Load())
+		}
+	})
+}
+
+func TestSnapshotIntervalAndRetention(t *testing.T) {
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), func(c *Config) { c.SnapshotInterval, c.RetainSnapshots = time.Minute, 2 })
+		dir := filepath.Join(l.dirOf(1), backupsName)
+		l.must(errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "a note"), nil, 0o600)))
+		for _, v := range []string{"a", "b", "c", "d"} {
+			l.submit(s, put("k", v))
+			time.Sleep(70 * time.Second)
+		}
+		files, err := os.ReadDir(dir)
+		if l.must(err); len(files) != 3 {
+			t.Fatalf("want the note and two backups: %v", files)
+		}
+		f, err := os.Open(filepath.Join(dir, files[1].Name()))
+		l.must(err)
+		defer f.Close()
+		_, err = Restore(l.dirOf(2), 2, core.Member{ID: 2}, f)
+		l.must(err)
+		restored := l.start(2, foundedBy(), func(c *Config) { c.Cluster = 2 })
+		if l.submit(restored, incrementN); l.get(restored, "k") != "c" {
+			t.Error("the older backup does not have the third value")
+		}
+	})
+}
+
+func TestSnapshotReturnsDiskSpace(t *testing.T) {
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), padded(0))
+		for range 40 {
+			l.write(s, 1_000_000)
+		}
+		_, err := s.Snapshot(l.t.Context())
+		l.must(err)
+		if bytes := l.logInMemory(s); bytes > 1<<20 {
+			t.Errorf("%d bytes of log remain in memory", bytes)
+		}
+		time.Sleep(time.Second)
+		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), logName, "log-*")); len(segments) != 1 {
+			t.Errorf("segments: %v", segments)
+		}
+		l.stop(1)
+		m := &hooked{}
+		if l.write(l.start(1, foundedBy(1), running(m)), 1); m.count.Load() != 41 {
+			t.Errorf("%d commands after a restart", m.count.Load())
+		}
+	})
+}

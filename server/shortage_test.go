@@ -1,0 +1,175 @@
+package server
+
+import (
+	"bytes"
+	"io/fs"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// scarceDir fails calls on the files whose names have a prefix, while failure is set.
+type scarceDir struct {
+	system.LogDir
+	prefix  string
+	failure atomic.Pointer[error]
+}
+
+func (d *scarceDir) err(name string) error {
+	if err := d.failure.Load(); err != nil && strings.HasPrefix(name, d.prefix) {
+		return *err
+	}
+	return nil
+}
+
+func (d *scarceDir) open(name string, open func(string) (vfs.File, error)) (vfs.File, error) {
+	if err := d.err(name); err != nil && err != vfs.ErrFull {
+		return nil, err
+	}
+	f, err := open(name)
+	if err != nil {
+		return nil, err
+	}
+	return scarceFile{f, d, name}, nil
+}
+
+func (d *scarceDir) Create(name string) (vfs.File, error) { return d.open(name, d.LogDir.Create) }
+func (d *scarceDir) Open(name string) (vfs.File, error)   { return d.open(name, d.LogDir.Open) }
+
+type scarceFile struct {
+	vfs.File
+	dir  *scarceDir
+	name string
+}
+
+func (f scarceFile) WriteAt(p []byte, off int64) (int, error) {
+	if err := f.dir.err(f.name); err == vfs.ErrFull {
+		return 0, err
+	}
+	return f.File.WriteAt(p, off)
+}
+
+// scarceSystem is a machine whose log directory is a scarceDir.
+type scarceSystem struct {
+	system.OS
+	dir *scarceDir
+}
+
+func (s scarceSystem) OpenLog(path string) (_ system.LogDir, err error) {
+	s.dir.LogDir, err = s.OS.OpenLog(path)
+	return s.dir, err
+}
+
+func (s scarceSystem) DiskFree(string) int64 {
+	if s.dir.failure.Load() != nil {
+		return 0
+	}
+	return 1 << 30
+}
+
+func (l *lab) on(d *scarceDir) func(*Config) {
+	return func(c *Config) { l.t.Cleanup(system.Mount(c.Dir, scarceSystem{dir: d})) }
+}
+
+// logBuffer collects a replica's log.
+type logBuffer struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) has(text string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Contains(b.text.String(), text)
+}
+
+func (b *logBuffer) install(c *Config) { c.Logger = slog.New(slog.NewTextHandler(b, nil)) }
+
+func TestShortagesCauseWaiting(t *testing.T) {
+	for want, failure := range map[string]error{
+		"disk is full":        vfs.ErrFull, // even to overwrite, as on a copy-on-write file system
+		"too many open files": &fs.PathError{Op: "open", Err: syscall.EMFILE},
+	} {
+		inLab(t, func(l *lab) {
+			dir, log, m := &scarceDir{}, &logBuffer{}, &hooked{}
+			s := l.start(1, foundedBy(1), running(m), l.on(dir), log.install)
+			l.write(s, 1)
+			dir.failure.Store(&failure)
+			for range 18 { // more than a segment
+				l.must(s.ProposeAsync(make([]byte, 1_000_000), func(Result, error) {}))
+			}
+			time.Sleep(time.Minute)
+			if s.Err() != nil || !l.status(s).Disk.Full || !log.has(want) {
+				l.t.Fatalf("%v: the replica has stopped with %v, or reports nothing", failure, s.Err())
+			}
+			dir.failure.Store(nil)
+			time.Sleep(time.Second)
+			if l.write(s, 1); l.status(s).Disk.Full || m.count.Load() != 20 {
+				l.t.Errorf("%v: %d commands are applied; %+v", failure, m.count.Load(), l.status(s).Disk)
+			}
+		})
+	}
+}
+
+func TestSnapshotThatDoesNotFitIsNotResent(t *testing.T) {
+	const size = 4 << 20
+	inLab(t, func(l *lab) {
+		var sent atomic.Int64
+		leader := l.start(1, foundedBy(1), padded(size), narrowTo("2", 100<<20, &sent))
+		for range 3 {
+			l.write(leader, 1_000_000)
+		}
+		_, err := leader.Snapshot(l.t.Context())
+		l.must(err)
+		dir, log, m := &scarceDir{prefix: "snapshot-"}, &logBuffer{}, &hooked{}
+		dir.failure.Store(&vfs.ErrFull)
+		s := l.start(2, joining, running(m), l.on(dir), log.install)
+		l.must(l.reconfigure(leader, op(confchange.AddLearner, 2, "2")))
+		time.Sleep(20 * time.Second)
+		if !l.status(s).Disk.Full || !log.has("too full for the leader's snapshot") || sent.Load() > 2*size {
+			l.t.Errorf("%+v after %d bytes", l.status(s).Disk, sent.Load())
+		}
+		dir.failure.Store(nil)
+		time.Sleep(15 * time.Second)
+		if l.status(s).Disk.Full || m.count.Load() != 3 {
+			l.t.Errorf("%+v, and %d commands are applied", l.status(s).Disk, m.count.Load())
+		}
+	})
+}
+
+// While snapshots fail, the log stays bounded, and small commands such as deletions still pass.
+func TestFailingSnapshotsLeaveAReserve(t *testing.T) {
+	inLab(t, func(l *lab) {
+		dir := &scarceDir{prefix: "snapshot-"}
+		dir.failure.Store(&vfs.ErrFull)
+		s := l.start(1, foundedBy(1), padded(0), l.on(dir), func(c *Config) { c.LogMemoryBytes = 1 << 20 })
+		fill := func(bytes int) (n int) {
+			for ; n < 1000; n++ {
+				if _, err := s.Submit(l.within(time.Minute), make([]byte, bytes)); err != nil {
+					break
+				}
+			}
+			return n
+		}
+		if large, small := fill(100_000), fill(1000); large != 11 || small < 50 || small > 130 || !l.status(s).Disk.Full {
+			l.t.Errorf("%d large and %d small commands were accepted; %+v", large, small, l.status(s).Disk)
+		}
+		dir.failure.Store(nil)
+		time.Sleep(30 * time.Second)
+		l.write(s, 100_000)
+	})
+}

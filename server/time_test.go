@@ -1,0 +1,104 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+func tick(d time.Duration) func(*Config) { return func(c *Config) { c.Tick = d } }
+
+func TestTickIsPermanent(t *testing.T) {
+	inLab(t, func(l *lab) {
+		const usual = 20 * time.Millisecond
+		l.start(1, tick(usual))
+		l.start(2, tick(usual))
+		odd := l.start(3)
+		time.Sleep(10 * time.Second)
+		if st := l.status(odd); st.Last.Index != 0 || !strings.Contains(st.Links[0].Refused, "tick") {
+			t.Fatalf("a replica with another tick has entry %v and the link %+v", st.Last, st.Links[0])
+		}
+		l.stop(3)
+		l.submit(l.start(3, tick(usual)), incrementN) // it had no data, so the mistake can be corrected
+
+		var backup bytes.Buffer
+		_, err := l.servers[1].Backup(l.t.Context(), &backup)
+		l.must(err)
+		_, err = Restore(l.dirOf(4), 2, core.Member{ID: 4}, &backup)
+		l.must(err)
+		l.stop(1, 2, 3)
+		restored := func(c *Config) { c.Cluster, c.Founding = 2, nil }
+		for _, c := range []Config{l.config(1), l.config(3), l.config(4, restored)} {
+			if _, err := Start(c); !errors.Is(err, ErrDirectory) || !strings.Contains(err.Error(), "20ms") {
+				t.Fatalf("replica %d with another tick: %v", c.ID, err)
+			}
+		}
+		l.submit(l.start(4, restored, tick(usual)), incrementN)
+	})
+}
+
+func (l *lab) age(s *Server) time.Duration {
+	r, err := s.Read(l.within(time.Minute), nil, Stale)
+	l.must(err)
+	return r.Age
+}
+
+func TestAgeBoundsTheState(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(padded(0))
+		for id, s := range l.servers {
+			if age := l.age(s); age > 300*time.Millisecond {
+				t.Errorf("replica %d of an idle cluster reports the age %v", id, age)
+			}
+		}
+
+		// A follower that receives every heartbeat, but applies slowly.
+		l.stop(2)
+		slow := l.start(2, running(&hooked{apply: func() { time.Sleep(time.Second) }}), func(c *Config) {
+			c.Limits = core.DefaultLimits()
+			c.Limits.ApplyBytes = 1
+		})
+		time.Sleep(time.Second)
+		for range 10 {
+			l.write(leader, 1)
+		}
+		time.Sleep(5 * time.Second)
+		if age := l.age(slow); age < 5*time.Second || age == AgeUnknown {
+			t.Errorf("a replica that lacks a write from 5 s ago reports the age %v", age)
+		}
+
+		// A leader that has lost its followers, and a replica that has never had a leader.
+		l.stop(2, 3)
+		time.Sleep(250 * time.Millisecond)
+		if age := l.age(leader); age < 250*time.Millisecond {
+			t.Errorf("a leader without a quorum reports the age %v", age)
+		}
+		l.stop(1)
+		alone := l.start(3, padded(0))
+		time.Sleep(time.Second)
+		if age := l.age(alone); age != AgeUnknown {
+			t.Errorf("after a restart without a leader, the age is %v", age)
+		}
+	})
+}
+
+func TestFollowerKnowsTheLeadersClock(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(padded(0))
+		time.Sleep(time.Minute)
+		l.stop(3)
+		follower := l.start(3, padded(0))
+		for follower.Barrier(l.t.Context()) != nil {
+			time.Sleep(time.Millisecond)
+		}
+		before, err1 := leader.Read(l.t.Context(), nil, Linearizable)
+		r, err2 := follower.Read(l.t.Context(), nil, Linearizable)
+		if err := errors.Join(err1, err2); err != nil || r.Time < before.Time || r.Time > before.Time+1 {
+			t.Errorf("the log time is %d at the leader and %d at the follower: %v", before.Time, r.Time, err)
+		}
+	})
+}
