@@ -119,6 +119,7 @@ func (w *workload) steps() []func() error {
 		func() error { return w.write(replica.Write{Compact: snapshot.Index}) },
 		grow(2, 1800), w.sync, grow(3, 1500), w.sync, grow(1, 10),
 		w.restart, grow(1, 10), w.sync, grow(1, 600), w.restart, grow(4, 1200), w.sync, grow(1, 1200), w.sync,
+		func() error { return w.log.Trim() },
 		grow(1, 2500), w.sync, // in a new segment, after which only later frames say what was durable
 		grow(1, 10), w.sync, grow(1, 10), w.sync, grow(1, 10), w.sync,
 		grow(1, 900), w.sync,
