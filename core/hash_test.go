@@ -15,18 +15,37 @@ var follows = []string{
 	".lead.peers[].Stream.Size", ".lead.peers[].Window",
 }
 
+// timeOnly are the parts of a state that matter only when time passes, or only once they reach a threshold.
+var timeOnly = []string{
+	".clock", ".ticks", ".jitter", ".election", ".contactTicks", ".diskMeasured", ".diskWrites", ".preference.ledTicks",
+	".candidate.elapsedTicks", ".follower.reads.elapsedTicks", ".follower.reads.ageTicks", ".transfer.elapsedTicks",
+	".transfer.askedTicks", ".lead.heartbeatElapsed", ".lead.preferredTicks", ".lead.peers[].QuietTicks",
+	".lead.peers[].Stream.AgeTicks", ".lead.peers[].CatchUp.Ticks",
+	".writtenCommit", ".configurations[].Highest", ".snapshot.Configuration.Highest",
+}
+
 // Whatever differs between two replicas, so do their hashes: each number in a state is changed, one at a time.
 func TestHashCoversTheWholeState(t *testing.T) {
+	checkCoverage(t, (*Raft).Hash, follows)
+}
+
+func TestCanonicalHashCoversAllButTime(t *testing.T) {
+	checkCoverage(t, func(r *Raft) uint64 { return r.CanonicalHash(sameID) }, slices.Concat(follows, timeOnly))
+}
+
+func sameID(id ReplicaID) ReplicaID { return id }
+
+func checkCoverage(t *testing.T, hash func(*Raft) uint64, omitted []string) {
 	c := newTestCluster(t, 3)
 	c.elect()
 	var without []string
 	for _, r := range c.replicas {
 		r := r.Raft.Clone()
 		fill(reflect.ValueOf(r).Elem())
-		before := r.Hash()
+		before := hash(r)
 		vary(reflect.ValueOf(r).Elem(), "", func(name string) {
 			defer func() { _ = recover() }() // a state that cannot be is another one, too
-			if r.Hash() == before && !slices.ContainsFunc(follows, func(f string) bool { return strings.HasPrefix(name, f) }) {
+			if hash(r) == before && !slices.ContainsFunc(omitted, func(f string) bool { return strings.HasPrefix(name, f) }) {
 				without = append(without, name)
 			}
 		})
@@ -34,6 +53,50 @@ func TestHashCoversTheWholeState(t *testing.T) {
 	slices.Sort(without)
 	if without = slices.Compact(without); len(without) > 0 {
 		t.Errorf("these do not count:\n%s", strings.Join(without, "\n"))
+	}
+}
+
+// A grant counts in one round of pre-votes and not in the next, and a timer that has expired acts with the next tick.
+func TestCanonicalHashTellsApartWhatBehavesDifferently(t *testing.T) {
+	c := newTestCluster(t, 3)
+	first := c.replicas[1].Raft.Clone()
+	timeout := Input{Kind: InputTick, Ticks: 2 * first.cfg.ElectionTicks, JitterSet: true}
+	mustStep(t, first, timeout)
+	second := first.Clone()
+	mustStep(t, second, timeout)
+	if first.role != RolePreCandidate || second.role != RolePreCandidate || first.CanonicalHash(sameID) == second.CanonicalHash(sameID) {
+		t.Error("two rounds of pre-votes have one canonical hash")
+	}
+
+	id := c.elect()
+	c.run(5)
+	for _, r := range c.replicas {
+		for timer := TimerContact; timer <= TimerRequest; timer++ {
+			expired := r.Raft.Clone()
+			expired.Expire(timer, id%3+1)
+			if expired.Hash() != r.Hash() && expired.CanonicalHash(sameID) == r.CanonicalHash(sameID) {
+				t.Errorf("the canonical hash of a %v ignores timer %d", r.role, timer)
+			}
+		}
+	}
+}
+
+func TestCanonicalHashRenamesConfigurationEntries(t *testing.T) {
+	without := func(removed ReplicaID) *Raft {
+		founding := Configuration{Voters: []ReplicaID{1, 2, 3}}
+		c := Configuration{EntryID: EntryID{Term: 1, Index: 1}, Voters: []ReplicaID{1, 5 - removed}, Highest: 3}
+		e := Entry{EntryID: c.EntryID, Kind: EntryConfiguration, Data: c.Append(nil)}
+		e.Digest = e.Chain(0)
+		r, err := New(Config{ID: 1, Cluster: 1, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 1, Limits: DefaultLimits()},
+			State{HardState: HardState{Term: 1}, Snapshot: Snapshot{Configuration: founding}, Entries: []Entry{e}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	swap := func(id ReplicaID) ReplicaID { return [...]ReplicaID{0, 1, 3, 2}[id] }
+	if want := without(3).CanonicalHash(sameID); without(2).CanonicalHash(swap) != want || without(2).CanonicalHash(sameID) == want {
+		t.Error("removing replica 2 must hash like removing replica 3 exactly if the two are swapped")
 	}
 }
 

@@ -172,8 +172,11 @@ func (r *Raft) Hash() uint64 {
 	return h.raft(r)
 }
 
-// CanonicalHash returns a hash for state-space searches. It omits timers, log times and monotonic counters, and maps
-// every replica ID through rename so that symmetric states can hash alike.
+// CanonicalHash returns a hash for state-space searches. It maps every replica ID through rename, so that symmetric
+// states can hash alike. Of a timer it includes only whether it has expired, and it omits the replica's clock.
+//
+// Replicas with the same canonical hash respond alike to Expire and to every input that lets no time pass, except that
+// new entries carry each replica's own Status.Clock. Use Hash if the search delivers ticks.
 func (r *Raft) CanonicalHash(rename func(ReplicaID) ReplicaID) uint64 {
 	h := hasher{rename: rename}
 	return h.raft(r)
@@ -190,10 +193,21 @@ type hasher struct {
 
 func (h *hasher) word(w uint64) { h.sum = digest.Word(h.sum, w) }
 
-// free folds a word that only the exact hash includes.
+// free folds a word that matters only when time passes, so that only the exact hash includes it.
 func (h *hasher) free(w uint64) {
 	if h.exact {
 		h.word(w)
+	}
+}
+
+// timer folds the ticks of a timer. The canonical hash includes only whether they have reached each of the thresholds.
+func (h *hasher) timer(ticks uint32, thresholds ...uint32) {
+	if h.exact {
+		h.word(uint64(ticks))
+		return
+	}
+	for _, due := range thresholds {
+		h.flag(ticks >= due)
 	}
 }
 
@@ -249,33 +263,37 @@ func (h *hasher) configuration(c *Configuration) {
 		h.word(uint64(m.Priority))
 		h.sum = digest.String(h.sum, m.Address)
 	})
-	h.free(uint64(c.Highest))
+	if h.exact {
+		h.word(uint64(c.Highest))
+	} else {
+		h.word(uint64(c.HighestID()))
+	}
 }
 
 func (h *hasher) snapshot(s *Snapshot) {
 	h.entryID(s.EntryID)
-	h.free(s.Digest)
-	h.free(s.Time)
-	h.free(s.Size)
-	h.free(s.Checksum)
+	h.word(s.Digest)
+	h.word(s.Time)
+	h.word(s.Size)
+	h.word(s.Checksum)
 	h.configuration(&s.Configuration)
 }
 
 func (h *hasher) raft(r *Raft) uint64 {
 	h.id(r.cfg.ID)
 	h.word(uint64(r.cfg.Cluster))
-	h.free(uint64(r.cfg.Boot))
-	h.free(uint64(r.cfg.ElectionTicks))
-	h.free(uint64(r.cfg.HeartbeatTicks))
+	h.word(uint64(r.cfg.Boot))
+	h.word(uint64(r.cfg.ElectionTicks))
+	h.word(uint64(r.cfg.HeartbeatTicks))
 	for _, t := range [...]timing{r.requested, r.agreed} {
-		h.free(uint64(t.electionTicks))
-		h.free(uint64(t.heartbeatTicks))
+		h.word(uint64(t.electionTicks))
+		h.word(uint64(t.heartbeatTicks))
 	}
-	h.free(uint64(r.leaseTicks))
+	h.word(uint64(r.leaseTicks))
 	l := &r.cfg.Limits
 	for _, w := range [...]uint64{l.EntryBytes, l.MessageBytes, uint64(l.InflightMessages), l.InflightBytes,
 		l.UnappliedBytes, l.ApplyBytes, l.TrailingBytes, uint64(l.ChunkBytes), uint64(l.Reads)} {
-		h.free(w)
+		h.word(w)
 	}
 	h.word(uint64(r.halted))
 	h.word(uint64(r.term))
@@ -284,7 +302,11 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.id(r.durableVote)
 	h.word(uint64(r.writtenTerm))
 	h.id(r.writtenVote)
-	h.free(uint64(r.writtenCommit))
+	if h.exact {
+		h.word(uint64(r.writtenCommit))
+	} else {
+		h.flag(r.writtenCommit < r.latestConfiguration().Index) // see removalUnwritten
+	}
 	h.entryID(r.missing)
 	h.entryID(r.writtenMissing)
 	h.log(&r.log)
@@ -298,32 +320,43 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.id(r.leader)
 	h.free(r.clock)
 	h.free(r.ticks)
-	h.free(uint64(r.electionElapsed))
+	switch r.role {
+	case RolePreCandidate:
+		h.timer(r.electionElapsed, r.electionTimeout, r.cfg.ElectionTicks/2)
+	default:
+		h.timer(r.electionElapsed, r.electionTimeout, r.stallTicksMax())
+	}
 	h.free(uint64(r.electionTimeout))
 	h.free(uint64(r.jitter))
-	h.flag(r.jitterUsed)
 	if h.exact {
+		h.flag(r.jitterUsed)
 		h.flag(r.jitterWanted)
 	}
 	h.free(uint64(r.jitterTicks))
 	h.flag(r.waitReported)
 	h.free(uint64(r.contactTicks))
 	h.flag(r.contactTicks < r.cfg.ElectionTicks)
-	h.free(uint64(r.stalledTicks))
-	h.free(uint64(r.diskTicks))
-	h.free(uint64(r.diskWrites))
-	h.free(r.diskMeasured)
+	h.word(uint64(r.stalledTicks))
+	h.word(uint64(r.diskTicks))
+	if h.exact || r.stalledTicks > 0 {
+		h.word(uint64(r.diskWrites))
+	}
+	if h.exact {
+		h.word(r.diskMeasured)
+	} else {
+		h.word(uint64(r.diskPace()))
+	}
 	h.flag(r.diskStalled())
 	h.flag(r.resigned)
 	h.flag(r.lost)
-	h.transfer(&r.transfer)
-	h.free(r.readCounter)
-	h.free(r.voteRounds)
-	h.free(r.candidate.round)
+	h.transfer(&r.transfer, &r.cfg)
+	h.word(r.readCounter)
+	h.word(r.voteRounds)
+	h.word(r.candidate.round)
 	h.id(r.preference.target)
 	h.word(uint64(r.preference.attempts))
-	h.free(uint64(r.preference.ledTicks))
-	h.followerPart(&r.follower)
+	h.timer(r.preference.ledTicks, r.preferredAfter())
+	h.followerPart(&r.follower, &r.cfg)
 	h.set(len(r.candidate.ballots), func(h *hasher, i int) {
 		h.id(r.candidate.ballots[i].id)
 		h.word(uint64(r.candidate.ballots[i].say))
@@ -332,18 +365,18 @@ func (h *hasher) raft(r *Raft) uint64 {
 		h.id(r.candidate.promised[i].id)
 		h.word(uint64(r.candidate.promised[i].say))
 	})
-	h.free(uint64(r.candidate.elapsedTicks))
+	h.timer(r.candidate.elapsedTicks, r.cfg.HeartbeatTicks)
 	h.flag(r.candidate.transfer)
 	h.flag(r.candidate.refused)
-	h.free(uint64(r.candidate.delayTicks))
-	h.leaderPart(&r.lead)
+	h.timer(r.candidate.delayTicks, 1)
+	h.leaderPart(r)
 	return digest.Finish(h.sum)
 }
 
 func (h *hasher) log(l *raftLog) {
 	h.entryID(l.base)
-	h.free(l.baseDigest)
-	h.free(l.baseTime)
+	h.word(l.baseDigest)
+	h.word(l.baseTime)
 	h.word(uint64(l.entries.number()))
 	if h.exact {
 		// The chain covers every entry.
@@ -353,7 +386,13 @@ func (h *hasher) log(l *raftLog) {
 			e := l.at(i)
 			h.word(uint64(e.Term))
 			h.word(uint64(e.Kind))
-			h.sum = digest.Bytes(h.sum, e.Data)
+			h.word(e.Time)
+			if e.Kind == EntryConfiguration {
+				c := mustDecode(e)
+				h.configuration(&c)
+			} else {
+				h.sum = digest.Bytes(h.sum, e.Data)
+			}
 		}
 	}
 	h.word(uint64(l.acceptTerm))
@@ -364,24 +403,23 @@ func (h *hasher) log(l *raftLog) {
 	h.word(l.unappliedBytes())
 }
 
-func (h *hasher) followerPart(f *follower) {
+func (h *hasher) followerPart(f *follower, cfg *Config) {
 	h.tags(f.reads.sent)
 	h.tags(f.reads.next)
 	h.flag(f.reads.counter != 0)
-	h.free(f.reads.counter)
-	h.free(uint64(f.reads.elapsedTicks))
-	h.free(uint64(f.reads.ageTicks))
+	h.word(f.reads.counter)
+	h.timer(f.reads.elapsedTicks, cfg.HeartbeatTicks)
+	h.timer(f.reads.ageTicks, 2*cfg.ElectionTicks)
 	h.snapshot(&f.incoming.snapshot)
 	h.word(uint64(f.incoming.term))
 	h.word(f.incoming.received)
 	h.flag(f.incoming.installing)
 }
 
-// tags folds the number of tags, and for the exact hash their values.
 func (h *hasher) tags(tags []uint64) {
 	h.word(uint64(len(tags)))
 	for _, tag := range tags {
-		h.free(tag)
+		h.word(tag)
 	}
 }
 
@@ -390,32 +428,33 @@ func (h *hasher) sharedReads(s *sharedReads) {
 	h.word(uint64(len(s.requests)))
 	for _, id := range s.requests {
 		h.id(id.Replica)
-		h.free(uint64(id.Boot))
-		h.free(id.Counter)
+		h.word(uint64(id.Boot))
+		h.word(id.Counter)
 	}
 }
 
-func (h *hasher) transfer(o *transfer) {
+func (h *hasher) transfer(o *transfer, cfg *Config) {
 	h.word(uint64(o.cause))
 	h.flag(o.tagged)
-	h.free(o.tag)
+	h.word(o.tag)
 	h.id(o.target)
-	h.free(uint64(o.elapsedTicks))
-	h.free(uint64(o.askedTicks))
+	h.timer(o.elapsedTicks, cfg.ElectionTicks)
+	h.timer(o.askedTicks, cfg.HeartbeatTicks)
 	h.flag(o.asked)
 }
 
-func (h *hasher) leaderPart(l *leaderState) {
+func (h *hasher) leaderPart(r *Raft) {
+	l, cfg := &r.lead, &r.cfg
 	h.set(len(l.peers), func(h *hasher, i int) {
 		p := &l.peers[i]
 		h.id(p.ID)
 		h.word(uint64(p.State))
 		h.word(uint64(p.Match))
 		h.word(uint64(p.Next))
-		h.free(uint64(p.Boot))
-		h.free(uint64(p.QuietTicks))
+		h.word(uint64(p.Boot))
+		h.timer(p.QuietTicks, cfg.ElectionTicks, 2*cfg.ElectionTicks)
 		h.flag(p.Round == l.reads.round) // only one round is in flight at a time
-		h.free(p.Round)
+		h.word(p.Round)
 		h.flag(p.ProbeSent)
 		h.word(uint64(p.ProbeLast))
 		h.flag(p.Busy)
@@ -425,31 +464,31 @@ func (h *hasher) leaderPart(l *leaderState) {
 		})
 		h.entryID(p.Stream.ID)
 		h.word(p.Stream.Offset)
-		h.free(p.Stream.Checksum)
-		h.free(uint64(p.Stream.AgeTicks))
+		h.word(p.Stream.Checksum)
+		h.timer(p.Stream.AgeTicks, 2*cfg.HeartbeatTicks<<min(p.Stream.Repeats, chunkDoublings))
 		h.word(uint64(p.Stream.Repeats))
-		h.free(p.LeaseFrom)
+		h.word(p.LeaseFrom)
 		h.word(uint64(p.CatchUp.Target))
-		h.free(uint64(p.CatchUp.Ticks))
+		h.timer(p.CatchUp.Ticks, cfg.ElectionTicks)
 		h.flag(p.CatchUp.Done)
 		h.flag(p.Leaving)
 		h.flag(p.Unfit)
 		h.word(uint64(p.BootLast))
 		h.flag(p.Lost)
 		h.flag(p.Missing)
-		h.free(uint64(p.MissingBoot))
+		h.word(uint64(p.MissingBoot))
 		h.word(uint64(p.MissingAfter))
-		h.free(p.BootSince)
-		h.free(p.MatchSince)
+		h.word(p.BootSince)
+		h.word(p.MatchSince)
 		h.word(uint64(p.ToldCommit))
 	})
 	h.word(uint64(l.termStart))
-	h.free(l.ticks)
-	h.free(uint64(l.preferredTicks))
+	h.word(l.ticks)
+	h.timer(l.preferredTicks, r.preferredAfter())
 	h.flag(l.leaseVoid)
-	h.free(l.leaseAfter)
-	h.free(uint64(l.heartbeatElapsed))
-	h.free(l.reads.round)
+	h.word(l.leaseAfter)
+	h.timer(l.heartbeatElapsed, cfg.HeartbeatTicks)
+	h.word(l.reads.round)
 	h.sharedReads(&l.reads.out)
 	if l.reads.out.len() > 0 {
 		h.word(uint64(l.reads.index))
