@@ -34,6 +34,7 @@ const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 replica < replica/storagetest
 core < core/coretest
+core < internal/model < internal/script
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
 vfs < vfs/osfs

@@ -1,4 +1,4 @@
-package core_test
+package script
 
 import (
 	"fmt"
@@ -8,17 +8,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/internal/model"
 )
 
-// This file is how a scriptCluster looks from outside: what a step has done and
+// This file is how a Cluster looks from outside: what a step has done and
 // the state of a replica, each in a line. Messages show themselves.
 
 // check shows each replica's progress. Consistency is checked after every step anyway.
-func (c *scriptCluster) check() {
+func (c *Cluster) check() {
 	var texts []string
 	ids := map[string]string{}
 	for _, id := range c.running() {
-		st := c.replica(id).raft.Status()
+		st := c.replica(id).Raft.Status()
 		text := fmt.Sprintf("last %v, commit %d, applied %d", st.Last, st.Commit, st.Applied)
 		if ids[text] == "" {
 			texts = append(texts, text)
@@ -32,31 +33,31 @@ func (c *scriptCluster) check() {
 	}
 }
 
-func (c *scriptCluster) print(format string, args ...any) {
+func (c *Cluster) print(format string, args ...any) {
 	if c.mode != showNothing {
 		c.output = append(c.output, fmt.Sprintf(format, args...))
 	}
 }
 
 // showState says what became of a replica, and showMessage what it sends.
-func (c *scriptCluster) showState(h *scriptReplica, format string, args ...any) {
+func (c *Cluster) showState(h *model.Node, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	switch {
 	case c.mode == showAll:
 		c.showBelow(text)
-	case len(c.watch) == 0 || slices.Contains(c.watch, h.id):
-		c.print("%d %s", h.id, text)
+	case len(c.watch) == 0 || slices.Contains(c.watch, h.ID()):
+		c.print("%d %s", h.ID(), text)
 	}
 }
 
-func (c *scriptCluster) showMessage(format string, args ...any) {
+func (c *Cluster) showMessage(format string, args ...any) {
 	if c.mode == showAll {
 		c.showBelow(fmt.Sprintf(format, args...))
 	}
 }
 
 // showBelow prints below the current header.
-func (c *scriptCluster) showBelow(text string) {
+func (c *Cluster) showBelow(text string) {
 	if c.header != "" {
 		c.print("%s", c.header)
 		c.header = ""
@@ -65,8 +66,8 @@ func (c *scriptCluster) showBelow(text string) {
 }
 
 // showStep says what a step has changed.
-func (c *scriptCluster) showStep(h *scriptReplica, before *core.Status) {
-	out, st := &h.out, h.raft.Status()
+func (c *Cluster) showStep(h *model.Node, before *core.Status, out *core.Ready) {
+	st := h.Raft.Status()
 	if out.LeaderChanged {
 		text := fmt.Sprintf("%v in term %d", st.Role, st.Term)
 		if st.Role == core.RoleFollower && st.Leader != 0 {
@@ -74,7 +75,7 @@ func (c *scriptCluster) showStep(h *scriptReplica, before *core.Status) {
 		}
 		c.showState(h, "becomes %s", text)
 	}
-	if st.Vote != 0 && st.Vote != h.id && (st.Vote != before.Vote || st.Term != before.Term) {
+	if st.Vote != 0 && st.Vote != h.ID() && (st.Vote != before.Vote || st.Term != before.Term) {
 		c.showState(h, "votes for %d in term %d", st.Vote, st.Term)
 	}
 	if out.Reset {
@@ -97,7 +98,7 @@ func (c *scriptCluster) showStep(h *scriptReplica, before *core.Status) {
 	}
 	for _, x := range out.Refusals {
 		text := fmt.Sprintf("refuses %q: %v", c.label(x.Tag), x.Reason)
-		if x.Leader != 0 && x.Leader != h.id {
+		if x.Leader != 0 && x.Leader != h.ID() {
 			text += fmt.Sprintf("; try %d", x.Leader)
 		}
 		c.showState(h, "%s", text)
@@ -128,13 +129,13 @@ func (c *scriptCluster) showStep(h *scriptReplica, before *core.Status) {
 	}
 }
 
-func (c *scriptCluster) showStatus(id core.ReplicaID) {
+func (c *Cluster) showStatus(id core.ReplicaID) {
 	h := c.replica(id)
-	if h.raft == nil {
+	if h.Raft == nil {
 		c.print("%d is down", id)
 		return
 	}
-	st := h.raft.Status()
+	st := h.Raft.Status()
 	text := ""
 	if st.Successor != 0 {
 		text += fmt.Sprintf(" successor=%d", st.Successor)
@@ -142,7 +143,7 @@ func (c *scriptCluster) showStatus(id core.ReplicaID) {
 	if st.ReadsWaiting > 0 {
 		text += fmt.Sprintf(" reads=%d", st.ReadsWaiting)
 	}
-	if n := h.raft.UnappliedBytes(); n > 0 {
+	if n := h.Raft.UnappliedBytes(); n > 0 {
 		text += fmt.Sprintf(" unapplied-bytes=%d", n)
 	}
 	if st.DurableTerm != st.Term || st.DurableVote != st.Vote {
@@ -153,22 +154,22 @@ func (c *scriptCluster) showStatus(id core.ReplicaID) {
 }
 
 // showLog prints a log in one line, with a bar after what is committed.
-func (c *scriptCluster) showLog(id core.ReplicaID) {
+func (c *Cluster) showLog(id core.ReplicaID) {
 	h := c.replica(id)
-	if h.raft == nil {
+	if h.Raft == nil {
 		c.print("%d is down", id)
 		return
 	}
-	st := h.raft.Status()
+	st := h.Raft.Status()
 	text := fmt.Sprintf("%d:", id)
-	if term, _, _ := h.raft.Position(st.First - 1); st.First > 1 {
+	if term, _, _ := h.Raft.Position(st.First - 1); st.First > 1 {
 		text += fmt.Sprintf(" (up to %v)", core.EntryID{Term: term, Index: st.First - 1})
 	}
 	if st.Commit == st.First-1 {
 		text += " |"
 	}
 	for i := st.First; i <= st.Last.Index; i++ {
-		e, _ := h.raft.Entry(i)
+		e, _ := h.Raft.Entry(i)
 		text += fmt.Sprintf(" %v %s", e.EntryID, describeData(&e))
 		if i == st.Commit {
 			text += " |"
@@ -177,15 +178,15 @@ func (c *scriptCluster) showLog(id core.ReplicaID) {
 	c.print("%s", text)
 }
 
-func (c *scriptCluster) showConfiguration(id core.ReplicaID) {
-	if h := c.replica(id); h.raft != nil {
-		members := h.raft.Configuration()
+func (c *Cluster) showConfiguration(id core.ReplicaID) {
+	if h := c.replica(id); h.Raft != nil {
+		members := h.Raft.Configuration()
 		c.print("%d: %s", id, describeConfiguration(&members))
 	}
 }
 
-func (c *scriptCluster) showProgress(id core.ReplicaID) {
-	c.replica(id).raft.Peers(func(p *progress.Progress) {
+func (c *Cluster) showProgress(id core.ReplicaID) {
+	c.up(id).Raft.Peers(func(p *progress.Progress) {
 		if p.ID == id {
 			c.print("%d itself: match=%d", p.ID, p.Match)
 			return
@@ -210,48 +211,48 @@ func (c *scriptCluster) showProgress(id core.ReplicaID) {
 	})
 }
 
-func (c *scriptCluster) showMachine(id core.ReplicaID) {
+func (c *Cluster) showMachine(id core.ReplicaID) {
 	h := c.replica(id)
-	c.print("%d has applied up to %d: %s", id, h.applied, h.describeMachine())
+	c.print("%d has applied up to %d: %s", id, h.Applied.Index, describeMachine(h))
 }
 
-func (h *scriptReplica) describeMachine() string {
-	if len(h.machine) == 0 {
+func describeMachine(h *model.Node) string {
+	if len(h.Commands) == 0 {
 		return "nothing"
 	}
-	return strings.Join(h.machine, " ")
+	return strings.Join(h.Commands, " ")
 }
 
-func (c *scriptCluster) showDisk(id core.ReplicaID) {
+func (c *Cluster) showDisk(id core.ReplicaID) {
 	h := c.replica(id)
-	text := fmt.Sprintf("%d: term=%d vote=%d commit=%d snapshot=%v log=%s", id, h.disk.hard.Term, h.disk.hard.Vote,
-		h.disk.hard.Commit, h.disk.latest().EntryID, describeEntries(h.disk.entries))
-	for i := range h.writes {
-		w := &h.writes[i]
-		text += fmt.Sprintf("; on its way: %s", w.describe())
+	text := fmt.Sprintf("%d: term=%d vote=%d commit=%d snapshot=%v log=%s", id, h.Disk.HardState.Term, h.Disk.HardState.Vote,
+		h.Disk.HardState.Commit, h.Disk.Latest().EntryID, describeEntries(h.Disk.Log.Entries))
+	for i := range h.Writes {
+		w := &h.Writes[i]
+		text += fmt.Sprintf("; on its way: %s", describeWrite(w))
 	}
 	c.print("%s", text)
 }
 
-func (w *scriptWrite) describe() string {
+func describeWrite(w *model.Write) string {
 	var parts []string
-	if w.ready.WriteSet {
-		parts = append(parts, fmt.Sprintf("term=%d vote=%d", w.ready.HardState.Term, w.ready.HardState.Vote))
+	if w.Set {
+		parts = append(parts, fmt.Sprintf("term=%d vote=%d", w.HardState.Term, w.HardState.Vote))
 	}
-	if w.ready.Truncate != 0 {
-		parts = append(parts, fmt.Sprintf("truncate=%d", w.ready.Truncate))
+	if w.Truncate != 0 {
+		parts = append(parts, fmt.Sprintf("truncate=%d", w.Truncate))
 	}
-	if len(w.ready.Entries) > 0 {
-		parts = append(parts, describeEntries(w.ready.Entries))
+	if len(w.Entries) > 0 {
+		parts = append(parts, describeEntries(w.Entries))
 	}
-	if w.ready.ChunkSet {
+	if w.Chunk != nil {
 		parts = append(parts, "a chunk")
 	}
-	if w.taken != nil {
-		parts = append(parts, fmt.Sprintf("snapshot %v", w.taken.EntryID))
+	if w.Taken != nil {
+		parts = append(parts, fmt.Sprintf("snapshot %v", w.Taken.EntryID))
 	}
-	for i := range w.held {
-		parts = append(parts, fmt.Sprintf("then -> %d %s", w.held[i].To, w.held[i].Name()))
+	for i := range w.Held {
+		parts = append(parts, fmt.Sprintf("then -> %d %s", w.Held[i].To, w.Held[i].Name()))
 	}
 	return strings.Join(parts, " ")
 }
