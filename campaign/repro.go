@@ -19,6 +19,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -252,16 +253,14 @@ func ReadRepro(name string) (*Repro, error) {
 	var head struct {
 		Version int `json:"version"`
 	}
-	if err := json.Unmarshal(text, &head); err != nil {
+	if err := strictjson.Peek(text, &head); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if head.Version != reproVersion {
 		return nil, fmt.Errorf("%s: version %d, but this program reads version %d; use the commit named in the file", name, head.Version, reproVersion)
 	}
 	r := &Repro{}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(r); err != nil {
+	if err := strictjson.Unmarshal(text, r); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if r.Tape == nil {

@@ -1,8 +1,6 @@
 package simtest
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -34,9 +33,7 @@ func readRegression(name string) (*regression, error) {
 		return nil, err
 	}
 	k := &regression{}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(k); err != nil {
+	if err := strictjson.Unmarshal(text, k); err != nil {
 		return nil, err
 	}
 	switch {

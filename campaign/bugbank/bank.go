@@ -13,7 +13,6 @@
 package bugbank
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -27,6 +26,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -109,9 +109,7 @@ func Open(root, dir string) (*Bank, error) {
 	var manifest struct {
 		Rows []*Bug `json:"rows"`
 	}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&manifest); err != nil {
+	if err := strictjson.Unmarshal(text, &manifest); err != nil {
 		return nil, fmt.Errorf("%s: %w", manifestName, err)
 	}
 	b := &Bank{Root: root, Bugs: manifest.Rows}

@@ -1,4 +1,5 @@
-// Package strictjson decodes requests in which nothing may be silently ignored.
+// Package strictjson decodes JSON that people write: nothing is silently ignored, and an error says where the mistake
+// is and what was expected.
 package strictjson
 
 import (
@@ -6,27 +7,69 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
-// Unmarshal is json.Unmarshal, but refuses unknown fields, repeated fields and invalid UTF-8. encoding/json would let a
-// second "if" replace the first, and so drop conditions.
+// Unmarshal is json.Unmarshal, but accepts a byte order mark, and refuses unknown fields, repeated fields and invalid
+// UTF-8. encoding/json would let a second "if" replace the first, and so drop conditions.
 func Unmarshal[T any](text []byte, into *T) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	in.DisallowUnknownFields()
-	if err := in.Decode(into); err != nil {
-		return err
+	text = textfile.Decode(text)
+	for at, valid := 0, utf8.Valid(text); !valid; {
+		r, size := utf8.DecodeRune(text[at:])
+		if r == utf8.RuneError && size == 1 {
+			return errorAt(text, at, errors.New("this is not UTF-8; save the text in that encoding"))
+		}
+		at += size
 	}
-	if _, err := in.Token(); !errors.Is(err, io.EOF) || !utf8.Valid(text) {
-		return errors.New("want one JSON object, in UTF-8")
+	if !json.Valid(text) {
+		return syntaxError(text)
 	}
-	return checkFields(json.NewDecoder(bytes.NewReader(text)))
+	if err := decode(text, into); err != nil {
+		return valueError[T](text, err)
+	}
+	return walk(text, func(f field) error {
+		if f.repeated {
+			return errorAt(text, f.end, fmt.Errorf("the field %q appears twice", f.name))
+		}
+		return nil
+	})
 }
 
-// checkFields reads one value, which is known to be well formed.
-func checkFields(in *json.Decoder) error {
+// Peek is like Unmarshal, but ignores the fields that T does not have. It serves to read a version first.
+func Peek[T any](text []byte, into *T) error {
+	if text = textfile.Decode(text); !json.Valid(text) {
+		return syntaxError(text)
+	}
+	if err := json.Unmarshal(text, into); err != nil {
+		return valueError[T](text, err)
+	}
+	return nil
+}
+
+func decode[T any](text []byte, into *T) error {
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.DisallowUnknownFields()
+	return in.Decode(into)
+}
+
+// field is the name of a member of an object.
+type field struct {
+	name     string
+	end      int  // the offset of its closing quote
+	repeated bool // within its object
+}
+
+// walk visits the fields of well-formed JSON in order, until visit returns an error.
+func walk(text []byte, visit func(field) error) error {
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.UseNumber()
+	return walkValue(in, visit)
+}
+
+func walkValue(in *json.Decoder, visit func(field) error) error {
 	open, err := in.Token()
 	if err != nil || open != json.Delim('{') && open != json.Delim('[') {
 		return err
@@ -35,13 +78,14 @@ func checkFields(in *json.Decoder) error {
 	for in.More() {
 		if open == json.Delim('{') {
 			token, _ := in.Token()
-			name := strings.ToLower(strings.ToUpper(fmt.Sprint(token))) // encoding/json ignores case
-			if seen[name] {
-				return fmt.Errorf("the field %q appears twice", token)
+			name := fmt.Sprint(token)
+			folded := strings.ToLower(strings.ToUpper(name)) // encoding/json ignores case
+			if err := visit(field{name, int(in.InputOffset()) - 1, seen[folded]}); err != nil {
+				return err
 			}
-			seen[name] = true
+			seen[folded] = true
 		}
-		if err := checkFields(in); err != nil {
+		if err := walkValue(in, visit); err != nil {
 			return err
 		}
 	}

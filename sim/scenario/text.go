@@ -1,27 +1,19 @@
 package scenario
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
 // ParseScenario parses a JSON object that has the fields in which a scenario differs from [Plain]. It returns an error
-// for an unknown field, and for a scenario that [Scenario.Check] rejects.
+// for an unknown or repeated field, and for a scenario that [Scenario.Check] rejects.
 func ParseScenario(text []byte) (*Scenario, error) {
 	s := Plain()
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&s); err != nil {
+	if err := strictjson.Unmarshal(text, &s); err != nil {
 		return nil, err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("there is more after the scenario")
 	}
 	if err := s.Check(); err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ func TestParseScenario(t *testing.T) {
 		return `{"schedule": [{"at_nanos": 1, "do": "crash", "replicas": ["r1"]}, {"at_nanos": 1000, ` + fields + `}]}`
 	}
 	for text, says := range map[string]string{
-		``:                                    "EOF",
+		``:                                    "it is empty",
 		`{"replica": 5}`:                      `unknown field "replica"`,
 		`{"limits": {"EntryBytes": 5}}`:       `unknown field "EntryBytes"`,
 		`{} {}`:                               "more after",

@@ -1,0 +1,85 @@
+package strictjson
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+type ship struct {
+	Name string `json:"name"`
+	Crew uint8  `json:"crew"`
+	Rig  rig    `json:"rig"`
+	Boat *struct {
+		Oars int8 `json:"oars"`
+	} `json:"boat"`
+}
+
+type rig []string
+
+func (r *rig) UnmarshalJSON(text []byte) error {
+	err := json.Unmarshal(text, (*[]string)(r))
+	if len(*r) > 1 {
+		return fmt.Errorf("no sail %q", (*r)[1])
+	}
+	return err
+}
+
+// In these texts, | is a line break.
+var mistakes = [][2]string{
+	{" |", "it is empty"},
+	{`{|"crew": 1,|}`, "line 2: remove the comma before '}'"},
+	{`{|"crew": 1||`, "line 2: the JSON ends too early"},
+	{`{|// few|"crew": 1}`, "line 2: JSON has no comments"},
+	{`{|'crew': 1}`, "line 2: use straight double quotes"},
+	{`{|“crew”: 1}`, "line 2: use straight double quotes"},
+	{"{|\u00a0}", "line 2: the character U+00A0"},
+	{`{|crew: 1}`, "line 2: want the name of a field in double quotes"},
+	{`{"crew": 1|"name": ""}`, "line 2: want a comma"},
+	{`{|"crew" = 1}`, "line 2: want a colon"},
+	{`{|"name": Fram}`, "line 2: unexpected 'F'"},
+	{`{"name": "Fram|}`, "line 1: a string has no closing quote"},
+	{`{"name": "C:\ships"}`, "line 1: a backslash"},
+	{`{}|{}`, "line 2: there is more after"},
+	{"{|\"name\": \"Gj\xf8a\"}", "line 2: this is not UTF-8"},
+	{`[]`, "line 1: the JSON has a list; want an object"},
+	{`{|"crew": "13"|}`, `line 2: the field "crew" has a string; want a whole number from 0 to 255`},
+	{`{"boat": {||"oars": 1e2}}`, `line 3: the field "boat.oars" has the number 1e2; want a whole number from -128 to 127`},
+	{`{"crew": 1,||"rig": "jib"}`, `line 3: the field "rig" has a string; want a list`},
+	{`{"rig": [|"jib",|"oar"]}`, `line 3: no sail "oar"`},
+	{`{"crew": 1,|"boat": {|"crew": 2},|"crew": 3}`, `line 3: unknown field "crew"`},
+	{`{"crew": 1,|"Crew": 2}`, `line 2: the field "Crew" appears twice`},
+}
+
+func TestMistakes(t *testing.T) {
+	for _, c := range mistakes {
+		for _, lineEnd := range []string{"\n", "\r\n"} {
+			text := strings.ReplaceAll(c[0], "|", lineEnd)
+			if err := Unmarshal([]byte(text), new(ship)); err == nil || !strings.HasPrefix(err.Error(), c[1]) {
+				t.Errorf("%q: %v, want %s", text, err, c[1])
+			}
+		}
+	}
+}
+
+func TestByteOrderMark(t *testing.T) {
+	for _, read := range []func([]byte, *ship) error{Unmarshal[ship], Peek[ship]} {
+		var s ship
+		if err := read([]byte("\ufeff"+`{"crew": 13}`), &s); err != nil || s.Crew != 13 {
+			t.Errorf("%+v, %v", s, err)
+		}
+	}
+}
+
+// No text causes a panic, or an error in the words of encoding/json.
+func FuzzUnmarshal(f *testing.F) {
+	for _, c := range mistakes {
+		f.Add([]byte(c[0]))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if err := Unmarshal(text, new(ship)); err != nil && strings.HasPrefix(err.Error(), "json: ") {
+			t.Error(err)
+		}
+	})
+}
