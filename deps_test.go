@@ -77,8 +77,12 @@ internal/address, internal/system < server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
 internal/cmdline < cmd/kvd
-internal/strictjson < kv
-internal/certs < cmd/kvd, cmd/kvctl
+internal/textfile < internal/strictjson < kv
+internal/textfile < internal/secrets < cmd/kvd, cmd/kvctl
+internal/testca < internal/secrets, nemesis
+internal/bearer < client, kvserver/internal/service
+internal/origin < kvserver/internal/httpapi
+internal/strictjson < sim/scenario
 core/ids < internal/kvapi < client, kvserver/internal/service
 core < internal/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/service, kvserver/internal/metrics

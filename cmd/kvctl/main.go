@@ -21,8 +21,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
-	"github.com/seaworthy-raft/seaworthy/internal/certs"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/secrets"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -130,14 +130,14 @@ Exit codes:
 			}
 			c := client.Config{Addresses: strings.Split(p.at, ",")}
 			if p.token != "" {
-				text, err := os.ReadFile(p.token)
+				tokens, err := secrets.LoadTokens(p.token)
 				if err != nil {
 					return err
 				}
-				c.Token = strings.TrimSpace(string(text))
+				c.Token = tokens[0]
 			}
 			if p.ca != "" {
-				pool, err := certs.LoadCA(p.ca)
+				pool, err := secrets.LoadCA(p.ca)
 				if err != nil {
 					return err
 				}

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/certs"
+	"github.com/seaworthy-raft/seaworthy/internal/secrets"
 )
 
 // credentials holds this replica's certificate, which it presents to peers and clients, and the CA that has signed the
@@ -34,7 +34,7 @@ func loadCredentials(cert, key, ca string) (*credentials, error) {
 	if cert == "" || key == "" || ca == "" {
 		return nil, errors.New("--tls-cert, --tls-key and --tls-ca must be given together")
 	}
-	pool, err := certs.LoadCA(ca)
+	pool, err := secrets.LoadCA(ca)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,80 @@
+// Package secrets reads the certificates and tokens of kvd and kvctl, and follows changes to their files.
+package secrets
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"strings"
+	"unicode"
+
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
+)
+
+// LoadCA returns a pool of the certificates in a PEM file. It fails if the file holds none, or an incomplete one.
+func LoadCA(name string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return parseCA(name, text)
+}
+
+func parseCA(name string, text []byte) (*x509.CertPool, error) {
+	text, err := completePEM(name, text)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s has no certificate in PEM form", name)
+	}
+	return pool, nil
+}
+
+// completePEM returns text in the form that package pem reads. That package silently skips a damaged block, which would
+// drop a CA or an intermediate certificate.
+func completePEM(name string, text []byte) ([]byte, error) {
+	const begin = "-----BEGIN "
+	// In concatenated files, a block may follow a byte order mark or a line without an end.
+	text = bytes.ReplaceAll(textfile.Decode(text), []byte("\ufeff"), nil)
+	text = bytes.ReplaceAll(text, []byte("-----"+begin), []byte("-----\n"+begin))
+	blocks := 0
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		blocks++
+	}
+	if blocks < bytes.Count(append([]byte("\n"), text...), []byte("\n"+begin)) {
+		return nil, fmt.Errorf("%s has an incomplete or damaged PEM block", name)
+	}
+	return text, nil
+}
+
+// LoadTokens returns the tokens in a file, which has one on each line. Blank lines are ignored. So are lines that begin
+// with #, unless that is the only line.
+func LoadTokens(name string) ([]string, error) {
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return parseTokens(name, text)
+}
+
+func parseTokens(name string, text []byte) (tokens []string, err error) {
+	all := strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(text)))
+	several := strings.Contains(strings.TrimSpace(all), "\n")
+	for i, line := range strings.Split(all, "\n") {
+		switch line = strings.TrimSpace(line); {
+		case line == "" || several && line[0] == '#':
+		case strings.ContainsFunc(line, func(r rune) bool { return r != '\t' && r < unicode.MaxASCII && unicode.IsControl(r) }):
+			return nil, fmt.Errorf("%s: line %d has a control character; save the token as plain text", name, i+1)
+		default:
+			tokens = append(tokens, line)
+		}
+	}
+	if len(tokens) == 0 {
+		return nil, fmt.Errorf("%s is empty: it needs a token", name)
+	}
+	return tokens, nil
+}
