@@ -13,8 +13,8 @@ import (
 
 // promFunctions lists the PromQL functions that a dashboard or an alert may use, and the keywords that precede a
 // parenthesis.
-var promFunctions = strings.Fields(`abs absent avg by changes count delta deriv group_left histogram_avg histogram_count histogram_quantile histogram_sum
-	ignoring increase label_values max min on rate round sum time topk vector without`)
+var promFunctions = strings.Fields(`abs absent absent_over_time avg by changes count delta deriv group_left histogram_avg histogram_count histogram_quantile histogram_sum
+	ignoring increase label_values last_over_time max min on rate round sum time topk vector without`)
 
 var (
 	promQuoted   = regexp.MustCompile(`"[^"]*"`)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -75,7 +76,7 @@ func serveRedis(t *testing.T, servers []*server.Server) (addresses []string, api
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := NewRedis(s, Options{})
+		r := NewRedis(s, Options{Secrets: func() SecretsStatus { return SecretsStatus{CAExpiry: time.Unix(1, 0)} }})
 		served := make(chan error, 1)
 		go func() { served <- r.Serve(l) }()
 		t.Cleanup(func() {
@@ -123,9 +124,9 @@ func TestRequests(t *testing.T) {
 			`200 {"version":7,"items":[{"key":"ship","value":"Gjoa!","version":5},{"key":"none","version":0}]}`},
 		{"POST /v1/txn", nil, `{"if":[{"key":"n","version":1}]}`, `412 {"code":"conflict","message":"condition 0 does not hold","applied":"no","version":7,"value":"1"}`},
 		{"POST /v1/txn", nil, `{"if":[{"key":"n"}]}`, `400 {"code":"bad_request","message":"each condition has a key and one of version, value and exists","applied":"no"}`},
-		{"POST /v1/txn", nil, `{"iff":[{"key":"n","version":1}],"write":[]}`, `400 {"code":"bad_request","message":"json: unknown field \"iff\"","applied":"no"}`},
+		{"POST /v1/txn", nil, `{"iff":[{"key":"n","version":1}],"write":[]}`, `400 {"code":"bad_request","message":"line 1: unknown field \"iff\"","applied":"no"}`},
 		{"POST /v1/txn", nil, `{"write":[{"put":"x"}]}`, `400 {"code":"bad_request","message":"a condition or a write has no key","applied":"no"}`},
-		{"POST /v1/txn", nil, "{\"read\":[\"\xff\"]}", `400 {"code":"bad_request","message":"want one JSON object, in UTF-8","applied":"no"}`},
+		{"POST /v1/txn", nil, "{\"read\":[\"\xff\"]}", `400 {"code":"bad_request","message":"line 1: this is not UTF-8; save the text in that encoding","applied":"no"}`},
 		{"DELETE /v1/kv/b", []string{`If-Match: "1"`}, "", `412 {"code":"conflict","message":"condition 0 does not hold","applied":"no","version":7,"value":"base64:AP8="}`},
 		{"DELETE /v1/kv/b", []string{"If-None-Match: *"}, "", `400 {"code":"bad_request","message":"If-None-Match is not supported here; a transaction can have any condition","applied":"no"}`},
 		{"POST /v1/kv/n?increment=1", []string{`If-Match: "1"`}, "", `400 {"code":"bad_request","message":"If-Match is not supported here; a transaction can have any condition","applied":"no"}`},

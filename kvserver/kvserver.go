@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -20,10 +21,21 @@ import (
 // Options configures the HTTP and Redis APIs of a replica. The zero value is valid.
 type Options struct {
 	// Token returns the token that clients must currently present: as "Authorization: Bearer TOKEN", or with AUTH. Only
-	// /livez and /readyz are served without it. If Token is nil, every client may do everything.
+	// /livez and /readyz are served without it. If Token and Tokens are nil, every client may do everything.
 	Token func() string
+	// Tokens replaces Token for a cluster that rotates its token: a client may present any of the returned ones.
+	// Requests to other replicas try them in order.
+	Tokens func() []string
+	// Hosts lists further names by which HTTP clients may address a replica that requires no token, over loopback and
+	// without TLS. IP addresses, localhost and the members' names are always allowed, and "*" allows any name. Others
+	// are refused, because a web site can point its own name at 127.0.0.1.
+	Hosts []string
 	// TLS is used to reach the client addresses of other replicas; nil means plain HTTP.
 	TLS *tls.Config
+	// DialTLS replaces TLS for a cluster that rotates its CA. It returns a verified TLS connection to a client address.
+	DialTLS func(ctx context.Context, address string) (net.Conn, error)
+	// Secrets reports the state of the certificate and the tokens, for /metrics. It may be nil.
+	Secrets func() SecretsStatus
 	// Logger receives membership changes, leadership transfers and, at debug level, every request. It may be nil.
 	Logger *slog.Logger
 	// Changes feeds watches. If it is nil, watches are refused.
@@ -32,8 +44,31 @@ type Options struct {
 	Profile bool
 }
 
+// SecretsStatus describes the secrets that a replica uses.
+type SecretsStatus struct {
+	// CertificateExpiry and CAExpiry are when the replica's certificate, and the chain that has signed it, expire. They
+	// are zero if there is none.
+	CertificateExpiry, CAExpiry time.Time
+	// Problem says why a secret is invalid or could not be reloaded, or is nil.
+	Problem error
+}
+
+func (o *Options) metrics(s *server.Server) *metrics.Metrics {
+	m := metrics.New(s)
+	if secrets := o.Secrets; secrets != nil {
+		m.ExportSecrets(func() (certificate, ca time.Time, valid bool) {
+			status := secrets()
+			return status.CertificateExpiry, status.CAExpiry, status.Problem == nil
+		})
+	}
+	return m
+}
+
 func (o *Options) service(s *server.Server) *service.Service {
-	options := service.Options{Token: o.Token, TLS: o.TLS, Logger: o.Logger}
+	options := service.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger}
+	if token := o.Token; token != nil && o.Tokens == nil {
+		options.Tokens = func() []string { return []string{token()} }
+	}
 	if o.Changes != nil {
 		options.Changes = o.Changes.feed
 	}
@@ -44,7 +79,7 @@ func (o *Options) service(s *server.Server) *service.Service {
 // address and its client address, separated by a space, as in "10.0.0.4:7000 10.0.0.4:8000".
 func New(s *server.Server, o Options) http.Handler {
 	v := o.service(s)
-	return httpapi.New(v, metrics.New(s), o.Profile, riotapi.Routes(v)...)
+	return httpapi.New(v, o.metrics(s), o.Profile, riotapi.Routes(v)...)
 }
 
 // Redis serves the store to Redis clients.
@@ -56,7 +91,7 @@ type Redis struct {
 // NewRedis returns the Redis API of a replica whose state machine is a kv.Machine. Call Serve to accept clients, and
 // Close to release it.
 func NewRedis(s *server.Server, o Options) *Redis {
-	v, m := o.service(s), metrics.New(s)
+	v, m := o.service(s), o.metrics(s)
 	r := &Redis{redisapi.New(v), httpapi.New(v, m, o.Profile, riotapi.Routes(v)...)}
 	m.Registry.MustRegister(r.server.Collector())
 	return r

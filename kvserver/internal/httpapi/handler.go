@@ -5,14 +5,17 @@ package httpapi
 import (
 	"net/http"
 	"net/http/pprof"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/origin"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // Handler serves the HTTP clients of one replica.
@@ -22,8 +25,7 @@ type Handler struct {
 	txns    openTxns
 	watches watches
 
-	origin http.CrossOriginProtection
-	mux    *http.ServeMux
+	mux *http.ServeMux
 	// byKey holds the routes whose paths end with a key, by pattern. They bypass mux, which would clean the path.
 	byKey    map[string]http.Handler
 	patterns []string
@@ -100,8 +102,8 @@ func (h *Handler) routes() []web.Route {
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	w.Header().Set("Cache-Control", "no-store") // a cached read is not linearizable
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	if err := h.origin.Check(q); err != nil { // a browser that has the token would also send it for other sites' pages
+	origin.SetHeaders(w.Header())
+	if err := h.checkOrigin(q); err != nil {
 		web.WriteError(w, service.NewError("cross_origin", err.Error()))
 		return
 	}
@@ -144,6 +146,23 @@ func (h *Handler) nameCluster(w http.ResponseWriter) {
 	if own.History != "" {
 		w.Header().Set(kvapi.HistoryHeader, own.History)
 	}
+}
+
+// checkOrigin refuses the requests that pages of other sites make a browser send.
+func (h *Handler) checkOrigin(q *http.Request) error {
+	if h.service.NeedsToken() {
+		return origin.CheckWrite(q)
+	}
+	if origin.CheckOpen(q, h.service.Hosts) == nil {
+		return nil
+	}
+	hosts := slices.Clone(h.service.Hosts)
+	status, _ := h.service.Server.Status(q.Context()) // a stopped replica has no members
+	for _, m := range status.Configuration.Members {
+		_, client := server.SplitAddress(m.Address)
+		hosts = append(hosts, client)
+	}
+	return origin.CheckOpen(q, hosts)
 }
 
 func (h *Handler) authenticated(q *http.Request) bool {

@@ -66,7 +66,7 @@ func unanswered(t *testing.T, address, command string) {
 // An unauthenticated client can only authenticate, and cannot make the server buffer much.
 func TestRedisToken(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{Token: func() string { return "secret" }})
+	addresses, _, _ := startRedis(t, 1, service.Options{Tokens: func() []string { return []string{"secret"} }})
 	c := testkit.DialRedis(t, addresses[0])
 	for _, s := range []struct{ command, want string }{
 		{"GET a", "-NOAUTH Authentication required."},

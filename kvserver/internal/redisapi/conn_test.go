@@ -15,7 +15,11 @@ import (
 
 // pipeToRedis connects a client to a server without a replica, for commands that need none.
 func pipeToRedis(t *testing.T, token func() string) (*testkit.RedisClient, *Server) {
-	r := New(service.New(nil, service.Options{Token: token}))
+	var o service.Options
+	if token != nil {
+		o.Tokens = func() []string { return []string{token()} }
+	}
+	r := New(service.New(nil, o))
 	ours, theirs := net.Pipe()
 	r.connect(ours)
 	return testkit.Dialed(t, theirs), r

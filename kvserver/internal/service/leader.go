@@ -142,8 +142,8 @@ func (s *Service) awaitOtherLeader(ctx context.Context, address string) {
 // peerRequest returns an authenticated request to another replica's client address.
 func (s *Service) peerRequest(ctx context.Context, address, method, path string, body []byte) (*http.Request, error) {
 	q, err := http.NewRequestWithContext(ctx, method, s.scheme+"://"+address+path, bytes.NewReader(body))
-	if err == nil && s.token != nil {
-		q.Header.Set("Authorization", "Bearer "+s.token())
+	if err == nil {
+		s.transport.Authorize(q)
 	}
 	return q, err
 }

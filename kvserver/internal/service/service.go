@@ -13,12 +13,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/seaworthy-raft/seaworthy/internal/bearer"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -35,8 +37,10 @@ const (
 
 // Options are those of package kvserver that concern all protocols.
 type Options struct {
-	Token   func() string
+	Tokens  func() []string
+	Hosts   []string
 	TLS     *tls.Config
+	DialTLS func(ctx context.Context, address string) (net.Conn, error)
 	Logger  *slog.Logger
 	Changes *Changes
 }
@@ -46,13 +50,15 @@ type Service struct {
 	Server  *server.Server
 	Logger  *slog.Logger
 	Changes *Changes // nil: watches are not available
+	Hosts   []string // as in kvserver.Options
 	// Replies is the memory budget of large replies; see Share.
 	Replies *semaphore.Weighted
 
-	token    func() string // nil: none is required
-	scheme   string
-	peers    *http.Client // to the client addresses of other replicas
-	identity atomic.Pointer[Identity]
+	tokens    func() []string // nil: none is required
+	scheme    string
+	peers     *http.Client      // to the client addresses of other replicas
+	transport *bearer.Transport // of peers
+	identity  atomic.Pointer[Identity]
 
 	uploads, longUploads uploadBudget
 }
@@ -60,14 +66,21 @@ type Service struct {
 // New returns the service of a replica whose state machine is a kv.Machine.
 func New(s *server.Server, o Options) *Service {
 	v := &Service{Server: s, Logger: o.Logger, Changes: o.Changes, Replies: semaphore.NewWeighted(RepliesBytesMax),
-		token: o.Token, scheme: "http", peers: &http.Client{
-			Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute,
-				TLSClientConfig: o.TLS},
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		}}
+		Hosts: o.Hosts, tokens: o.Tokens, scheme: "http"}
+	v.transport = &bearer.Transport{Tokens: o.Tokens,
+		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS}}
+	if o.DialTLS != nil {
+		v.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, RequestTime) // a dial outlives the request that started it
+			defer cancel()
+			return o.DialTLS(ctx, address)
+		}
+	}
+	v.peers = &http.Client{Transport: v.transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	v.uploads.bytes = semaphore.NewWeighted(UploadsBytesMax)
 	v.longUploads.bytes = semaphore.NewWeighted(LongUploadsBytesMax)
-	if o.TLS != nil {
+	if o.TLS != nil || o.DialTLS != nil {
 		v.scheme = "https"
 	}
 	if v.Logger == nil {
@@ -83,15 +96,19 @@ func (s *Service) Scheme() string { return s.scheme }
 func (s *Service) Close() { s.peers.CloseIdleConnections() }
 
 // NeedsToken reports whether clients must authenticate.
-func (s *Service) NeedsToken() bool { return s.token != nil }
+func (s *Service) NeedsToken() bool { return s.tokens != nil }
 
 // Accepts reports, in constant time, whether a client that presents this token is authenticated.
 func (s *Service) Accepts(token []byte) bool {
-	if s.token == nil {
+	if s.tokens == nil {
 		return true
 	}
-	got, want := sha256.Sum256(token), sha256.Sum256([]byte(s.token()))
-	return subtle.ConstantTimeCompare(got[:], want[:]) == 1
+	got, matches := sha256.Sum256(token), 0
+	for _, valid := range s.tokens() {
+		want := sha256.Sum256([]byte(valid))
+		matches |= subtle.ConstantTimeCompare(got[:], want[:])
+	}
+	return matches == 1
 }
 
 // Barrier returns when this replica has applied everything that was acknowledged before. It waits for a leader.

@@ -1,0 +1,67 @@
+package kvserver
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
+)
+
+// Both protocols accept every listed token, and no other.
+func TestSeveralTokens(t *testing.T) {
+	t.Parallel()
+	var tokens atomic.Pointer[[]string]
+	o := Options{Tokens: func() []string { return *tokens.Load() }}
+	urls, servers := start(t, 1, o)
+	for _, valid := range [][]string{{"old"}, {"old", "new"}, {"new"}, {}} {
+		tokens.Store(&valid)
+		api := o.service(servers[0])
+		for _, token := range []string{"old", "new", "", "ol"} {
+			want := slices.Contains(valid, token)
+			got := testkit.Ask(t, urls[0], "GET /v1/status", []string{"Authorization: Bearer " + token}, "")
+			if strings.HasPrefix(got, "200") != want || api.Accepts([]byte(token)) != want {
+				t.Errorf("the token %q, with %q valid: %.40s", token, valid, got)
+			}
+		}
+	}
+}
+
+// Without a token, a page of another site can neither read nor write, even if its name resolves to loopback.
+func TestForeignPages(t *testing.T) {
+	t.Parallel()
+	open, _ := start(t, 1, Options{Hosts: []string{"proxy.test"}})
+	guarded, _ := start(t, 1, Options{Token: func() string { return "secret" }})
+	for _, c := range []struct {
+		url, request, host, origin string
+		want                       int
+	}{
+		{open[0], "PUT /v1/kv/ship", "localhost:1", "", http.StatusOK},
+		{open[0], "PUT /v1/kv/ship", "proxy.test", "", http.StatusOK},
+		{open[0], "PUT /v1/kv/ship", "other.test", "http://other.test", http.StatusForbidden},
+		{open[0], "GET /v1/kv/ship", "other.test", "", http.StatusForbidden},
+		{open[0], "GET /metrics", "other.test", "", http.StatusForbidden},
+		{open[0], "GET /v1/backup", "", "http://other.test", http.StatusForbidden},
+		{guarded[0], "PUT /v1/kv/ship", "other.test", "", http.StatusOK},
+		{guarded[0], "PUT /v1/kv/ship", "", "http://other.test", http.StatusForbidden},
+	} {
+		method, path, _ := strings.Cut(c.request, " ")
+		q, err := http.NewRequest(method, c.url+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.Host, q.Close = c.host, true
+		q.Header.Set("Authorization", "Bearer secret")
+		q.Header.Set("Origin", c.origin)
+		r, err := http.DefaultClient.Do(q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = r.Body.Close()
+		if r.StatusCode != c.want || r.Header.Get("X-Content-Type-Options") != "nosniff" {
+			t.Errorf("%+v: %s, with headers %v", c, r.Status, r.Header)
+		}
+	}
+}
