@@ -4,6 +4,24 @@
 groups:
   - name: seaworthy
     rules:
+      # The series of a target end when it cannot be scraped, so no other rule fires when all replicas are down. This
+      # one covers every job that has reported within a week; silence it for a cluster that you have retired.
+      - alert: SeaworthyClusterDown
+        expr: count by (job) (last_over_time(seaworthy_term[7d])) unless count by (job) (seaworthy_term)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No replica of {{ $labels.job }} reports metrics"
+          description: "All replicas are down, or Prometheus has an outdated token or CA."
+
+      - alert: SeaworthyNoMetrics
+        expr: absent_over_time(seaworthy_term[7d])
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no metrics from any replica"
+          description: "Check the addresses, the token and the CA of the scrape job."
+
       - alert: SeaworthyNoLeader
         expr: sum by (job) (seaworthy_role{role="leader"}) == 0
         for: 30s
@@ -56,6 +74,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot save snapshots, so its log keeps growing"
           description: "The replica logs the cause."
+
+      # Shorten both periods if your certificates live for less than two months.
+      - alert: SeaworthyCertificateExpiresSoon
+        expr: seaworthy_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+
+      - alert: SeaworthyCertificateAboutToExpire
+        expr: seaworthy_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "After that, peers and clients cannot connect. See Rotate secrets in docs/operating.md."
+
+      - alert: SeaworthySecretsInvalid
+        expr: seaworthy_secrets_invalid == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate, key, CA or token file of {{ $labels.instance }} is invalid"
+          description: "The replica logs the cause. It keeps the previous secrets, but only until it restarts."
 
       - alert: SeaworthyBusy
         expr: rate(seaworthy_busy_seconds_total[5m]) > 0.9

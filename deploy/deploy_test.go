@@ -160,6 +160,36 @@ func TestUnit(t *testing.T) {
 	}
 }
 
+// The CA of an earlier version of the script, which strict clients refuse, is repaired without a rotation.
+func TestCertificatesRepairOldCA(t *testing.T) {
+	if _, err := exec.LookPath("openssl"); err != nil {
+		t.Skip(err)
+	}
+	cmd := exec.Command("sh", "-ec", `script=$PWD/certificates.sh; cd "$0"
+		openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out ca.key
+		openssl req -x509 -new -key ca.key -subj "/CN=kvd authority" -out ca.crt
+		cp ca.crt old.crt
+		"$script" . replica1
+		openssl verify -x509_strict -CAfile ca.crt replica1.crt
+		openssl verify -CAfile old.crt replica1.crt`, t.TempDir())
+	output(t, cmd)
+}
+
+func TestAlerts(t *testing.T) {
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip(err)
+	}
+	output(t, exec.Command("promtool", "test", "rules", "testdata/alerts_test.yml"))
+}
+
+// Services that build the same tag at the same time fail with "image already exists".
+func TestComposeBuildsOnce(t *testing.T) {
+	before, services, _ := strings.Cut(find(t, "compose/compose.yaml", `(?s).*`)[0][0], "\nservices:")
+	if strings.Contains(before, " build:") || strings.Count(services, " build:") != 1 {
+		t.Error("exactly one service must build the image, and not through the shared anchor")
+	}
+}
+
 func TestCertificates(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
@@ -181,6 +211,9 @@ func TestCertificates(t *testing.T) {
 	for name, hosts := range map[string][]string{
 		"replica1": {"10.0.0.1"}, "replica2": {"kvd2", "localhost", "::1"}, "replica3": {"replica3"},
 	} {
+		strict := exec.Command("openssl", "verify", "-x509_strict", "-CAfile", "ca.crt", name+".crt")
+		strict.Dir = dir
+		output(t, strict)
 		block, _ := pem.Decode(read(name + ".crt"))
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {

@@ -13,9 +13,7 @@ name: kvd
 
 x-replica: &replica
   image: kvd
-  build:
-    context: ../..
-    dockerfile: deploy/compose/Dockerfile
+  pull_policy: never # kvd1 builds it
   environment:
     KVD_MEMBER: 1=kvd1:7000,kvd1:8000 2=kvd2:7000,kvd2:8000 3=kvd3:7000,kvd3:8000
     KVD_FORBID_FOUNDING: ${KVD_FORBID_FOUNDING:-true}
@@ -36,6 +34,9 @@ x-replica: &replica
 services:
   kvd1:
     <<: *replica
+    build: # only here: parallel builds of one tag collide
+      context: ../..
+      dockerfile: deploy/compose/Dockerfile
     command: [start, --id, "1"]
     volumes: ["data1:/data"]
     ports: ["127.0.0.1:8001:8000"]

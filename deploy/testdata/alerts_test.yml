@@ -1,0 +1,52 @@
+# Unit tests of alerts.yml, for promtool test rules.
+rule_files: [../alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: all replicas go down, and stay down for days
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvd",instance="a"}', values: 1x4 0x3000}
+      - {series: 'up{job="kvd",instance="b"}', values: 1x4 0x3000}
+      - {series: 'seaworthy_term{job="kvd",instance="a"}', values: 1x4 stale}
+      - {series: 'seaworthy_term{job="kvd",instance="b"}', values: 1x4 stale}
+      - {series: 'up{job="printer",instance="c"}', values: 0x3000}
+    promql_expr_test:
+      - {eval_time: 4m, expr: ALERTS, exp_samples: []}
+      - eval_time: 10m
+        expr: &firing count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples: &down [{labels: '{alertname="SeaworthyClusterDown",job="kvd"}', value: 1}]
+      - {eval_time: 48h, expr: *firing, exp_samples: *down}
+
+  - name: the targets of one of two clusters disappear from service discovery
+    interval: 1m
+    input_series:
+      - {series: 'up{job="orders",instance="a"}', values: 1x4 stale}
+      - {series: 'seaworthy_term{job="orders",instance="a"}', values: 1x4 stale}
+      - {series: 'seaworthy_term{job="kvd",instance="b"}', values: 1x20}
+    promql_expr_test:
+      - {eval_time: 10m, expr: *firing, exp_samples: [{labels: '{alertname="SeaworthyClusterDown",job="orders"}', value: 1}]}
+
+  - name: no scrape has ever succeeded, for example because the token is wrong
+    interval: 1m
+    input_series:
+      - {series: 'up{job="orders",instance="a"}', values: 0x20}
+    promql_expr_test:
+      - {eval_time: 10m, expr: *firing, exp_samples: [{labels: '{alertname="SeaworthyNoMetrics"}', value: 1}]}
+
+  - name: a certificate has 20 days left, a CA has 2, and a replacement is invalid
+    interval: 1m
+    input_series:
+      - {series: 'seaworthy_term{job="kvd",instance="a"}', values: 1x20}
+      - {series: 'seaworthy_certificate_expiry_timestamp_seconds{job="kvd",instance="a",certificate="replica"}', values: 1728000x20}
+      - {series: 'seaworthy_certificate_expiry_timestamp_seconds{job="kvd",instance="a",certificate="ca"}', values: 172800x20}
+      - {series: 'seaworthy_certificate_expiry_timestamp_seconds{job="kvd",instance="b",certificate="ca"}', values: 9000000x20}
+      - {series: 'seaworthy_secrets_invalid{job="kvd",instance="a"}', values: 1x20}
+      - {series: 'seaworthy_secrets_invalid{job="kvd",instance="b"}', values: 0x20}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, certificate) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SeaworthyCertificateExpiresSoon",certificate="replica"}', value: 1}
+          - {labels: '{alertname="SeaworthyCertificateExpiresSoon",certificate="ca"}', value: 1}
+          - {labels: '{alertname="SeaworthyCertificateAboutToExpire",certificate="ca"}', value: 1}
+          - {labels: '{alertname="SeaworthySecretsInvalid"}', value: 1}
