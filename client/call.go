@@ -151,9 +151,7 @@ func (c *Client) request(ctx context.Context, at, method, path string, body []by
 	if err != nil {
 		return nil, err
 	}
-	if c.authorization != "" {
-		q.Header.Set("Authorization", c.authorization)
-	}
+	c.transport.Authorize(q)
 	c.pin.set(q.Header)
 	return q, nil
 }

@@ -44,15 +44,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/bearer"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // Client is a client of one cluster. It is safe for concurrent use, and should be reused.
 type Client struct {
-	addresses     []string
-	scheme        string
-	authorization string
-	http          *http.Client
+	addresses []string
+	scheme    string
+	transport *bearer.Transport // of http
+	http      *http.Client
 
 	pin pin
 
@@ -85,6 +86,9 @@ type Config struct {
 	TLS *tls.Config
 	// Token is the bearer token, if the cluster requires one.
 	Token string
+	// Tokens replaces Token for a client that outlives a rotation. It is called for each request, from any goroutine,
+	// and returns the current tokens. If a replica refuses one, the client tries the next.
+	Tokens func() []string
 	// Dial opens connections. The default is net.Dialer.DialContext.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -100,18 +104,16 @@ func New(config Config) (*Client, error) {
 			return nil, fmt.Errorf("client: %q is not a valid address: want HOST:PORT", a)
 		}
 	}
+	transport := &bearer.Transport{Tokens: config.Tokens, Transport: &http.Transport{MaxIdleConnsPerHost: 1024,
+		IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial}}
+	if tokens := []string{config.Token}; config.Tokens == nil {
+		transport.Tokens = func() []string { return tokens }
+	}
 	c := &Client{addresses: addresses, current: addresses[0], scheme: "http://",
 		failed: map[string]time.Time{}, working: map[string]bool{},
-		http: &http.Client{
-			CheckRedirect: keepMethod,
-			Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute,
-				TLSClientConfig: config.TLS, DialContext: config.Dial},
-		}}
+		transport: transport, http: &http.Client{CheckRedirect: keepMethod, Transport: transport}}
 	if config.TLS != nil {
 		c.scheme = "https://"
-	}
-	if config.Token != "" {
-		c.authorization = "Bearer " + config.Token
 	}
 	return c, nil
 }
