@@ -105,6 +105,18 @@ func TestNamespaces(t *testing.T) {
 	}
 }
 
+// secretFlags creates secrets for hosts, and returns flags that replace the paths in the deployment files.
+func secretFlags(t *testing.T, hosts ...string) []string {
+	t.Helper()
+	if _, err := exec.LookPath("openssl"); err != nil {
+		t.Skip(err)
+	}
+	dir := t.TempDir()
+	output(t, exec.Command("./certificates.sh", dir, "replica,"+strings.Join(hosts, ",")))
+	return []string{"--tls-cert", dir + "/replica.crt", "--tls-key", dir + "/replica.key", "--tls-ca", dir + "/ca.crt",
+		"--token-file", dir + "/token"}
+}
+
 // composeDefault matches ${NAME:-DEFAULT}.
 var composeDefault = regexp.MustCompile(`\$\{\w+:-(\w+)\}`)
 
@@ -117,12 +129,13 @@ func TestSettings(t *testing.T) {
 	if want := "/etc/kvd/kvd.toml"; unit[1] != want {
 		t.Errorf("kvd.service reads %s, and kvd.toml says that it is %s", unit[1], want)
 	}
-	settings := output(t, exec.Command(kvd, "start", "--config", "systemd/kvd.toml", "--print-config"))
+	secrets := secretFlags(t, "10.0.0.1", "kvd1")
+	settings := output(t, exec.Command(kvd, append([]string{"start", "--config", "systemd/kvd.toml", "--print-config"}, secrets...)...))
 	if !strings.Contains(settings, `"3=10.0.0.3:7000,10.0.0.3:8000"`) {
 		t.Errorf("kvd.toml has no third member:\n%s", settings)
 	}
 
-	start := exec.Command(kvd, "start", "--id", "1", "--print-config")
+	start := exec.Command(kvd, append([]string{"start", "--id", "1", "--print-config"}, secrets...)...)
 	start.Env = []string{}
 	for _, s := range append(
 		find(t, "compose/Dockerfile", `\b(KVD_\w+)=(\S+)`),

@@ -134,7 +134,7 @@ Exit codes:
 				if err != nil {
 					return err
 				}
-				c.Token = tokens[0]
+				c.Tokens = func() []string { return tokens }
 			}
 			if p.ca != "" {
 				pool, err := secrets.LoadCA(p.ca)

@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/connlimit"
+	"github.com/seaworthy-raft/seaworthy/internal/origin"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -51,6 +52,7 @@ The replicas keep their data in --dir, so it survives a restart.`,
 	cmd.Flags().StringVar(&d.dir, "dir", "kvd-dev", "data `directory`")
 	cmd.Flags().IntVar(&d.port, "port", 8000,
 		"first of ten `ports`: one to kill and start replicas, then three each for HTTP, peers and Redis")
+	readDecimal(cmd.Flags())
 	return cmd
 }
 
@@ -112,7 +114,7 @@ func (d *devCluster) start(id core.ReplicaID) error {
 	}
 	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
 		Founding: d.founding}
-	p, err := launch(c, memory, d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), nil, "", true, connlimit.Max()/devReplicas, quiet())
+	p, err := launch(c, memory, d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), openAccess(), true, connlimit.Max()/devReplicas, quiet())
 	if err == nil {
 		d.running[id] = p
 	}
@@ -173,5 +175,12 @@ func (d *devCluster) control() http.Handler {
 	}
 	handle("/kill/{id}", "was killed", d.kill)
 	handle("/start/{id}", "runs again", d.start)
-	return mux
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		origin.SetHeaders(w.Header())
+		if err := origin.CheckOpen(q, nil); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		mux.ServeHTTP(w, q)
+	})
 }

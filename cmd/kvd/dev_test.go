@@ -39,6 +39,21 @@ func TestDevCluster(t *testing.T) {
 		return c
 	}
 
+	for _, foreign := range []func(*http.Request){
+		func(q *http.Request) { q.Header.Set("Origin", "http://other.test") },
+		func(q *http.Request) { q.Host = "other.test" },
+	} {
+		q, err := http.NewRequest(http.MethodPost, "http://"+d.at(0)+"/kill/leader", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		foreign(q)
+		r, err := http.DefaultClient.Do(q)
+		if err != nil || r.Body.Close() != nil || r.StatusCode != http.StatusForbidden {
+			t.Fatalf("the request of a foreign page: %v, %v", r, err)
+		}
+	}
+
 	var killed int
 	text := control("/kill/leader")
 	if _, err := fmt.Sscanf(text, "replica %d was killed", &killed); err != nil {

@@ -23,13 +23,13 @@ const (
 
 // join asks the cluster to add this replica, unless the replica already has a configuration. It retries until the
 // cluster answers.
-func (p *process) join(ctx context.Context, self kvserver.Member, config client.Config, logger *slog.Logger) error {
+func (p *process) join(ctx context.Context, self kvserver.Member, addresses []string, logger *slog.Logger) error {
 	s, err := p.replica.Status(ctx)
 	if err != nil || len(s.Configuration.Voters) > 0 {
 		return cmp.Or(p.replica.Err(), err)
 	}
-	at := strings.Join(config.Addresses, ",")
-	c, err := client.New(config)
+	at := strings.Join(addresses, ",")
+	c, err := p.client(addresses...)
 	if err != nil {
 		return err
 	}

@@ -160,4 +160,27 @@ func TestLifeOfACluster(t *testing.T) {
 	p.start(fmt.Sprintf("start --id 3 --dir three --cluster tuesday --listen-peers %s", strings.Replace(three, ",", " --listen-clients ", 1)))
 	p.at = client(three)
 	p.want("kvctl get ship", "", 0, "Fram")
+
+	p.withoutLogReader()
+}
+
+// withoutLogReader runs a replica whose standard error is a broken pipe.
+func (p *programs) withoutLogReader() {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	member := addresses(p.t)
+	cmd := exec.Command(filepath.Join(p.bin, "kvd"), "start", "--id=1", "--dir=unread", "--member=1="+member)
+	cmd.Dir, cmd.Stderr = p.dir, writer
+	if err := errors.Join(reader.Close(), cmd.Start(), writer.Close()); err != nil {
+		p.t.Fatal(err)
+	}
+	defer func() {
+		if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
+			p.t.Errorf("a replica without a reader of its log: %v", err)
+		}
+	}()
+	_, p.at, _ = strings.Cut(member, ",")
+	p.want("kvctl put ship Fram", "", 0, "version 1")
 }

@@ -25,6 +25,7 @@ const (
 )
 
 func main() {
+	signal.Ignore(syscall.SIGPIPE) // a replica must outlive the reader of its log
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills the process
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))

@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/connlimit"
@@ -20,12 +18,12 @@ import (
 
 // process is a replica with its HTTP and Redis servers.
 type process struct {
+	access
 	replica *server.Server
 	engine  io.Closer // of the store
 	http    *http.Server
 	redis   *kvserver.Redis
-	token   atomic.Pointer[string] // that clients must present
-	done    sync.WaitGroup         // the goroutines that accept clients
+	done    sync.WaitGroup // the goroutines that accept clients
 }
 
 // What a client receives if there are too many connections.
@@ -37,8 +35,8 @@ const (
 )
 
 // launch starts a replica on the named engine. It listens for peers, for HTTP clients and, unless redis is empty, for
-// Redis clients. It uses TLS if creds is not nil, and requires the token unless that is empty.
-func launch(c server.Config, engine, peers, clients, redis string, creds *credentials, token string, profile bool, clientsMax int, logger *slog.Logger) (*process, error) {
+// Redis clients.
+func launch(c server.Config, engine, peers, clients, redis string, a access, profile bool, clientsMax int, logger *slog.Logger) (*process, error) {
 	var err error
 	if c.Listener, err = net.Listen("tcp", peers); err != nil {
 		return nil, err
@@ -54,24 +52,18 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 		}
 	}
 	limit, httpRefusal, redisRefusal := connlimit.New(clientsMax, logger), tooManyHTTP, tooManyRedis
-	if creds != nil { // a refusal would need a handshake
+	if a.secrets.HasTLS() { // a refusal would need a handshake
 		httpRefusal, redisRefusal = "", ""
 	}
 	if l = limit.Listen(l, 100, httpRefusal); redisListener != nil {
 		redisListener = limit.Listen(redisListener, 90, redisRefusal) // health checks still get through
 	}
-	p := &process{}
-	p.token.Store(&token)
+	p := &process{access: a}
 	o := kvserver.Options{Logger: logger, Profile: profile}
-	if token != "" {
-		o.Token = func() string { return *p.token.Load() }
-	}
-	if creds != nil {
-		c.Listener, c.Dial = tls.NewListener(c.Listener, creds.peers()), creds.dial
-		l, o.TLS = tls.NewListener(l, creds.clients()), creds.clients()
-		if redisListener != nil {
-			redisListener = tls.NewListener(redisListener, creds.clients())
-		}
+	a.configure(&c, &o)
+	c.Listener, l = a.secrets.Listen(c.Listener, true), a.secrets.Listen(l, false)
+	if redisListener != nil {
+		redisListener = a.secrets.Listen(redisListener, false)
 	}
 	var machine *kv.Machine
 	if machine, p.engine, err = newStore(engine, c.Dir); err != nil {
@@ -89,6 +81,7 @@ func launch(c server.Config, engine, peers, clients, redis string, creds *creden
 		}
 		return nil, errors.Join(err, l.Close())
 	}
+	go a.secrets.Watch(p.replica.Done())
 	p.redis = kvserver.NewRedis(p.replica, o)
 	p.http = &http.Server{
 		Handler:           p.redis.Web(),

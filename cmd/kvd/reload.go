@@ -9,13 +9,44 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// reloadable lists the settings that take effect without a restart. Certificates are reloaded automatically.
-var reloadable = map[string]bool{"log-level": true, "token-file": true, "election-ticks": true, "heartbeat-ticks": true}
+// reloadable lists the settings that take effect without a restart.
+var reloadable = map[string]bool{"log-level": true, "election-ticks": true, "heartbeat-ticks": true,
+	"token-file": true, "tls-cert": true, "tls-key": true, "tls-ca": true}
 
-// reload reads the environment and the configuration file again, and applies the reloadable settings.
+// reload reads the environment, the configuration file and the secrets again, and applies the reloadable settings.
+// Secrets and settings fail independently: a mistake in one must not keep a withdrawn token valid.
 func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *process, logger *slog.Logger) error {
-	reread := &startOptions{}
-	fresh := reread.command()
+	next, fresh, err := reread(cmd)
+	if err != nil {
+		return errors.Join(err, p.secrets.Reload(p.secrets.Files()))
+	}
+	secretsErr := p.secrets.Reload(next.secretFiles())
+	_, err = next.config()
+	level, levelErr := next.level()
+	if err = errors.Join(err, levelErr); err == nil {
+		err = o.changeTicks(ctx, p, next.electionTicks, next.heartbeatTicks)
+	}
+	if err != nil {
+		return errors.Join(err, secretsErr)
+	}
+	o.logLevel.Set(level)
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		now := fresh.Flags().Lookup(f.Name) // fresh has no --help
+		if now != nil && !reloadable[f.Name] && now.Value.String() != f.Value.String() {
+			logger.Warn("this setting has changed, and takes effect after a restart", "setting", f.Name)
+		}
+	})
+	if secretsErr == nil {
+		logger.Info("settings read again", "log-level", level, "election-ticks", next.electionTicks,
+			"heartbeat-ticks", next.heartbeatTicks)
+	}
+	return secretsErr
+}
+
+// reread returns the settings that the same command line would have now.
+func reread(cmd *cobra.Command) (*startOptions, *cobra.Command, error) {
+	next := &startOptions{}
+	fresh := next.command()
 	var failed []error
 	cmd.Flags().Visit(func(f *pflag.Flag) { // command-line flags still take precedence
 		values := []string{f.Value.String()}
@@ -26,43 +57,21 @@ func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *proces
 			failed = append(failed, fresh.Flags().Set(f.Name, v))
 		}
 	})
-	if err := errors.Join(append(failed, loadSettings(fresh))...); err != nil {
-		return err
-	}
-	_, err0 := reread.config()
-	token, err1 := readToken(reread.token)
-	level, err2 := reread.level()
-	if err := errors.Join(err0, err1, err2); err != nil {
-		return err
-	}
-	if (token == "") != (*p.token.Load() == "") {
-		return errors.New("the token cannot be enabled or disabled without a restart")
-	}
+	return next, fresh, errors.Join(append(failed, loadSettings(fresh))...)
+}
+
+// changeTicks gives the replica new timeouts. It cannot know that its peers have them too, so it keeps honoring those
+// of its start, which all replicas share. The core holds only one change at a time (core.Settings), so an earlier one
+// is withdrawn first.
+func (o *startOptions) changeTicks(ctx context.Context, p *process, election, heartbeat uint32) error {
 	s, err := p.replica.Settings(ctx)
-	if err != nil {
+	if err != nil || s.ElectionTicks == election && s.HeartbeatTicks == heartbeat {
 		return err
 	}
-	if s.ElectionTicks != reread.electionTicks || s.HeartbeatTicks != reread.heartbeatTicks {
-		// Leases also honor the old ticks until the next start, because peers may not have reloaded yet
-		// (core.Settings).
-		s.ElectionTicks, s.HeartbeatTicks, s.Everywhere = reread.electionTicks, reread.heartbeatTicks, false
-		if err := p.replica.Configure(ctx, s); err != nil {
-			return err
-		}
+	s.ElectionTicks, s.HeartbeatTicks = o.electionTicks, o.heartbeatTicks
+	if err := p.replica.Configure(ctx, s); err != nil {
+		return err
 	}
-	p.token.Store(&token)
-	o.logLevel.Set(level)
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		next := fresh.Flags().Lookup(f.Name)
-		if next == nil || next.Value.String() == f.Value.String() { // fresh has no --help
-			return
-		}
-		if reloadable[f.Name] {
-			_ = f.Value.Set(next.Value.String()) // validated above
-		} else {
-			logger.Warn("this setting has changed, and takes effect after a restart", "setting", f.Name)
-		}
-	})
-	logger.Info("settings read again", "level", level, "election-ticks", s.ElectionTicks, "heartbeat-ticks", s.HeartbeatTicks)
-	return nil
+	s.ElectionTicks, s.HeartbeatTicks = election, heartbeat
+	return p.replica.Configure(ctx, s)
 }

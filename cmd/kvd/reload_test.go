@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"path/filepath"
@@ -10,7 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 )
 
-// A reload applies new ticks, a new token and a new log level to the running replica. An invalid file changes nothing.
+// A reload applies new ticks, a new token and a new log level to the running replica. Invalid settings change
+// nothing, but do not hold back a token.
 func TestReloadTakesEffect(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -23,12 +25,11 @@ func TestReloadTakesEffect(t *testing.T) {
 	if err := errors.Join(cmd.ParseFlags(flags), loadSettings(cmd)); err != nil {
 		t.Fatal(err)
 	}
-	c, err1 := o.config()
-	logger, err2 := o.logger(t.Output())
-	if err := errors.Join(err1, err2); err != nil {
+	c, a, logger, err := o.prepare(t.Output())
+	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := launch(c, o.engine, o.peers, o.clients, "", nil, "first", false, 100, logger)
+	p, err := launch(c, o.engine, o.peers, o.clients, "", a, false, 100, logger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,10 +68,32 @@ func TestReloadTakesEffect(t *testing.T) {
 	}
 	check("after a reload", 60, 10, "second", true)
 
+	for _, ticks := range []uint32{90, 20, 30, 60} {
+		write(t, config, fmt.Sprintf("election-ticks = %d\n", ticks))
+		if err := o.reload(t.Context(), cmd, p, logger); err != nil {
+			t.Fatal(err)
+		}
+		check("after another reload", ticks, 5, "second", false)
+	}
+
 	write(t, config, "election-ticks = 30\nlog-level = \"loud\"\n")
 	write(t, tokenFile, "third\n")
 	if err := o.reload(t.Context(), cmd, p, logger); err == nil {
 		t.Error("an invalid log level is accepted")
 	}
-	check("after a failed reload", 60, 10, "second", true)
+	check("after a failed reload", 60, 5, "third", false)
+
+	write(t, config, "election-ticks =")
+	write(t, tokenFile, "first\n")
+	if err := o.reload(t.Context(), cmd, p, logger); err == nil {
+		t.Error("a malformed file is accepted")
+	}
+	check("after a malformed file", 60, 5, "first", false)
+
+	write(t, config, "election-ticks = 45")
+	write(t, tokenFile, "")
+	if err := o.reload(t.Context(), cmd, p, logger); err == nil {
+		t.Error("an empty token file is accepted")
+	}
+	check("after an empty token file", 45, 5, "first", false)
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -24,7 +23,7 @@ const relocateInterval = time.Second
 //   - A replica that has joined knows its peers only from the log. If they have moved too, the replicas at the --join
 //     addresses say where.
 //   - With TLS, peers refuse a certificate for an address that is not the member's. The token authorizes the update.
-func (p *process) relocate(ctx context.Context, self kvserver.Member, config client.Config, logger *slog.Logger) {
+func (p *process) relocate(ctx context.Context, self kvserver.Member, join []string, logger *slog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -36,16 +35,14 @@ func (p *process) relocate(ctx context.Context, self kvserver.Member, config cli
 		if err != nil || st.Leader != 0 && !moving || st.Configuration.Retired(st.ID) {
 			return
 		}
-		addresses := slices.Clone(config.Addresses)
+		addresses := slices.Clone(join)
 		for _, m := range st.Configuration.Members {
 			if _, at := server.SplitAddress(m.Address); m.ID != st.ID && moving && !slices.Contains(addresses, at) {
 				addresses = append(addresses, at)
 			}
 		}
 		for i, at := range addresses {
-			one := config
-			one.Addresses = []string{at}
-			if err := p.askForHelp(ctx, one, self, i < len(config.Addresses)); err != nil {
+			if err := p.askForHelp(ctx, at, self, i < len(join)); err != nil {
 				logger.Debug("cannot ask a replica about addresses", "at", at, "error", err)
 			}
 		}
@@ -53,8 +50,8 @@ func (p *process) relocate(ctx context.Context, self kvserver.Member, config cli
 }
 
 // askForHelp learns the address of one replica, if its client address was given, and asks it to update this one's.
-func (p *process) askForHelp(ctx context.Context, config client.Config, self kvserver.Member, given bool) error {
-	c, err := client.New(config)
+func (p *process) askForHelp(ctx context.Context, at string, self kvserver.Member, given bool) error {
+	c, err := p.client(at)
 	if err != nil {
 		return err
 	}

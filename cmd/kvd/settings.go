@@ -6,13 +6,18 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
 // envPrefix is the prefix of environment variables: --listen-peers is KVD_LISTEN_PEERS.
@@ -30,10 +35,32 @@ func loadSettings(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	given := map[string]bool{}
 	flags.Visit(func(f *pflag.Flag) { given[f.Name] = true })
+	if err := loadEnvironment(flags, given); err != nil {
+		return err
+	}
+	name, err := flags.GetString(configFlag)
+	if err != nil || name == "" {
+		return err
+	}
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	if err := loadFile(string(textfile.Decode(text)), flags, given); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// serviceLink matches the variables that Kubernetes sets in every pod for a Service named kvd or kvd-something.
+var serviceLink = regexp.MustCompile(`^KVD_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?=)`)
+
+// loadEnvironment sets the flags that are not in given, and adds them to it.
+func loadEnvironment(flags *pflag.FlagSet, given map[string]bool) error {
 	var errs []error
 	for _, set := range os.Environ() {
 		name, _, _ := strings.Cut(set, "=")
-		if flag, ours := strings.CutPrefix(name, envPrefix); ours && flags.Lookup(strings.ReplaceAll(strings.ToLower(flag), "_", "-")) == nil {
+		if flag, ours := strings.CutPrefix(name, envPrefix); ours && flags.Lookup(flagName(flag)) == nil && !serviceLink.MatchString(set) {
 			errs = append(errs, fmt.Errorf("%s: there is no such setting; kvd start --help lists them", name))
 		}
 	}
@@ -45,43 +72,135 @@ func loadSettings(cmd *cobra.Command) error {
 		}
 		given[f.Name] = true
 		words := []string{text}
-		if _, isList := f.Value.(pflag.SliceValue); isList {
+		if takesList(f) {
 			words = strings.Fields(text)
 		}
-		for _, one := range words {
-			if err := f.Value.Set(one); err != nil {
-				errs = append(errs, fmt.Errorf("%s=%s: %w", name, text, err))
-			}
+		if err := setFlag(f, words); err != nil {
+			errs = append(errs, fmt.Errorf("%s=%q: %w", name, text, err))
 		}
 	})
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	name, err := flags.GetString(configFlag)
-	if err != nil || name == "" {
-		return err
-	}
+	return errors.Join(errs...)
+}
+
+func flagName(spelling string) string { return strings.ReplaceAll(strings.ToLower(spelling), "_", "-") }
+
+// loadFile sets the flags that are not in given from TOML.
+func loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
 	var file map[string]any
-	if _, err := toml.DecodeFile(name, &file); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+	if _, err := toml.Decode(text, &file); err != nil {
+		if wrong, ok := errors.AsType[toml.ParseError](err); ok {
+			return fmt.Errorf("line %d: %s", wrong.Position.Line, wrong.Message)
+		}
+		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(file)) {
-		f := flags.Lookup(key)
-		if f == nil || key == configFlag || key == printFlag || key == "help" {
-			return fmt.Errorf("%s: there is no setting %q; kvd start --help lists them", name, key)
-		}
-		if given[key] {
-			continue
-		}
-		values, isList := file[key].([]any)
-		if !isList {
-			values = []any{file[key]}
-		}
-		for _, v := range values {
-			if err := f.Value.Set(fmt.Sprint(v)); err != nil {
-				return fmt.Errorf("%s: %s: %w", name, key, err)
+		var err error
+		switch f := flags.Lookup(flagName(key)); {
+		case f == nil || f.Name == configFlag || f.Name == printFlag || f.Name == "help":
+			err = fmt.Errorf("there is no setting %q; kvd start --help lists them", key)
+		case f.Name != key:
+			err = fmt.Errorf("there is no setting %q; write %s", key, f.Name)
+		case !given[key]:
+			if err = setFromTOML(f, file[key]); err != nil {
+				err = fmt.Errorf("%s: %w", key, err)
 			}
 		}
+		if err == nil {
+			continue
+		}
+		// The library does not export the positions of keys.
+		if at := regexp.MustCompile(`(?m)^[ \t\["']*` + regexp.QuoteMeta(key) + `[ \t"']*[=.\]]`).FindStringIndex(text); at != nil {
+			err = fmt.Errorf("line %d: %w", 1+strings.Count(text[:at[0]], "\n"), err)
+		}
+		return err
+	}
+	return nil
+}
+
+// setFromTOML sets a flag, unless the value would lose something on its way from a TOML type to text.
+func setFromTOML(f *pflag.Flag, value any) error {
+	values, isArray := value.([]any)
+	if !isArray {
+		values = []any{value}
+	}
+	if len(values) != 1 && !takesList(f) {
+		if f.Name == "tls-ca" || f.Name == "token-file" {
+			return errors.New("want one file, not a list; that file may hold several certificates or tokens")
+		}
+		return errors.New("want one value, not a list")
+	}
+	var words []string
+	for _, v := range values {
+		switch v := v.(type) {
+		case string, int64, bool:
+			words = append(words, fmt.Sprint(v))
+		case float64:
+			if strings.HasPrefix(f.Value.Type(), "string") {
+				return errors.New("want a string; put the value in quotes")
+			}
+			words = append(words, strconv.FormatFloat(v, 'f', -1, 64))
+		case time.Time:
+			return errors.New("this is a date or a time in TOML; put the value in quotes")
+		default:
+			return fmt.Errorf("want a line such as %s = VALUE, not a table or a nested list", f.Name)
+		}
+	}
+	return setFlag(f, words)
+}
+
+// takesList reports whether a flag has several values.
+func takesList(f *pflag.Flag) bool {
+	_, repeatable := f.Value.(pflag.SliceValue)
+	return repeatable || f.Name == "join"
+}
+
+// setFlag sets a flag to one word or, if it takes a list, to several.
+func setFlag(f *pflag.Flag, words []string) error {
+	if f.Name == "join" {
+		words = []string{strings.Join(splitList(strings.Join(words, ",")), ",")}
+	}
+	for _, word := range words {
+		if strings.ContainsFunc(word, unicode.IsControl) {
+			return fmt.Errorf("%q has a control character, perhaps from a Windows line end or a backslash in double quotes", word)
+		}
+		err := f.Value.Set(word)
+		switch kind := f.Value.Type(); {
+		case err == nil:
+		case kind == "bool":
+			return fmt.Errorf("want true or false, not %q", word)
+		case kind == "duration":
+			return fmt.Errorf(`want a duration with a unit, such as "10ms" or "1h", not %q`, word)
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// splitList splits at commas and spaces.
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+// readDecimal makes all integer flags read 010 as ten, as --member does. Package pflag would read it as octal.
+func readDecimal(flags *pflag.FlagSet) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if strings.HasPrefix(strings.TrimPrefix(f.Value.Type(), "u"), "int") {
+			f.Value = decimal{f.Value}
+		}
+	})
+}
+
+type decimal struct{ pflag.Value }
+
+var leadingZeros = regexp.MustCompile(`^\+?0[0_]*(\d)`)
+
+func (d decimal) Set(text string) error {
+	switch err := d.Value.Set(leadingZeros.ReplaceAllString(text, "$1")); {
+	case errors.Is(err, strconv.ErrRange):
+		return fmt.Errorf("%s is too large", text)
+	case err != nil:
+		return fmt.Errorf("want a whole number without a sign or a unit, not %q", text)
 	}
 	return nil
 }

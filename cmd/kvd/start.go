@@ -40,6 +40,7 @@ type startOptions struct {
 	redis           string
 	cert, key, ca   string
 	token           string
+	allowedHosts    []string
 	record          string
 	join            string
 	forbidFounding  bool
@@ -78,8 +79,9 @@ are unreachable, so set --forbid-founding once the cluster exists.
 
 Every flag can also be set in the environment (KVD_LISTEN_PEERS for --listen-peers;
 separate members with spaces) or in a TOML file (--config). Flags override the
-environment, which overrides the file. SIGHUP reloads log-level, token-file,
-election-ticks and heartbeat-ticks; other settings need a restart.`,
+environment, which overrides the file. SIGHUP reloads log-level, election-ticks,
+heartbeat-ticks and the TLS and token files; other settings need a restart. Those files
+are also reloaded whenever they change.`,
 		Example: `  kvd start --id 1 --dir /var/lib/kvd \
     --member 1=10.0.0.1:7000,10.0.0.1:8000 \
     --member 2=10.0.0.2:7000,10.0.0.2:8000 \
@@ -93,40 +95,29 @@ election-ticks and heartbeat-ticks; other settings need a restart.`,
 				return cli.Usage(err)
 			}
 			if print, _ := cmd.Flags().GetBool(printFlag); print {
-				return printSettings(cmd, cmd.OutOrStdout())
+				return o.printConfig(cmd)
 			}
-			c, err := o.config()
+			c, a, logger, err := o.prepare(cmd.ErrOrStderr())
 			if err != nil {
-				return cli.Usage(err)
-			}
-			creds, err1 := loadCredentials(o.cert, o.key, o.ca)
-			token, err2 := readToken(o.token)
-			logger, err3 := o.logger(cmd.ErrOrStderr())
-			if err := errors.Join(err1, err2, err3); err != nil {
 				return cli.Usage(err)
 			}
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
-			p, err := launch(c, o.engine, o.peers, o.clients, o.redis, creds, token, o.profile, o.tuning.clientsMax(), logger)
+			p, err := launch(c, o.engine, o.peers, o.clients, o.redis, a, o.profile, o.tuning.clientsMax(), logger)
 			if err != nil {
 				return err
 			}
 			logger.Info("this replica runs", "replica", c.ID, "version", buildinfo.Version(), "peers", o.peers, "clients", o.clients, "redis", o.redis)
-			others := client.Config{Token: token}
-			if creds != nil {
-				others.TLS = creds.clients()
-			}
 			if o.join != "" {
-				others.Addresses = strings.Split(o.join, ",")
-				switch err := p.join(cmd.Context(), o.self, others, logger); {
+				switch err := p.join(cmd.Context(), o.self, splitList(o.join), logger); {
 				case cmd.Context().Err() != nil:
 					return p.shutdown()
 				case err != nil:
 					return errors.Join(err, p.kill())
 				}
 			}
-			go p.relocate(cmd.Context(), o.self, others, logger)
+			go p.relocate(cmd.Context(), o.self, splitList(o.join), logger)
 			return o.serve(cmd, p, hangup, logger)
 		},
 	}
@@ -143,8 +134,10 @@ election-ticks and heartbeat-ticks; other settings need a restart.`,
 	f.StringVar(&o.redis, "listen-redis", "", "`address` to listen on for Redis clients (default: none)")
 	f.StringVar(&o.cert, "tls-cert", "", "`file` with this replica's TLS certificate, for peers and clients; reloaded when it changes")
 	f.StringVar(&o.key, "tls-key", "", "`file` with the certificate's private key")
-	f.StringVar(&o.ca, "tls-ca", "", "`file` with the CA certificate that has signed those of all replicas")
-	f.StringVar(&o.token, "token-file", "", "`file` with the bearer token that clients must present")
+	f.StringVar(&o.ca, "tls-ca", "", "`file` with the certificates of the CAs that sign those of the replicas")
+	f.StringVar(&o.token, "token-file", "", "`file` with the bearer tokens that clients may present, one on each line")
+	f.StringArrayVar(&o.allowedHosts, "allow-host", nil,
+		"also serve this host `name` on loopback without a token, as behind a proxy; repeatable")
 	f.StringVar(&o.record, "record", "",
 		"record all Raft inputs in this `directory`, for simrun replay; uses up to 3 GiB")
 	f.StringVar(&o.join, "join", "", "join the running cluster at these client `addresses`, separated by commas")
@@ -163,8 +156,34 @@ election-ticks and heartbeat-ticks; other settings need a restart.`,
 	f.BoolVar(&o.openToEverybody, "insecure-open-to-everybody", false,
 		"allow listening on non-loopback addresses without TLS or a token")
 	f.String(configFlag, "", "TOML `file` with settings named like these flags")
-	f.Bool(printFlag, false, "print the effective settings and exit")
+	f.Bool(printFlag, false, "print the effective settings, check them and their files, and exit")
+	readDecimal(f)
 	return cmd
+}
+
+// prepare checks all settings, and reads the files that they name.
+func (o *startOptions) prepare(log io.Writer) (c server.Config, a access, logger *slog.Logger, err error) {
+	c, err = o.config()
+	logger, loggerErr := o.logger(log)
+	if err = errors.Join(err, loggerErr); err == nil {
+		a, err = o.access(logger)
+	}
+	return c, a, logger, err
+}
+
+// printConfig prints the settings, even if they are invalid, and then returns what is wrong with them.
+func (o *startOptions) printConfig(cmd *cobra.Command) error {
+	if err := printSettings(cmd, cmd.OutOrStdout()); err != nil {
+		return err
+	}
+	_, a, _, err := o.prepare(io.Discard)
+	if err == nil {
+		err = a.secrets.Status().Problem
+	}
+	if err != nil {
+		return cli.Usage(err)
+	}
+	return nil
 }
 
 // serve runs until a stop signal arrives or the replica fails. SIGHUP reloads the settings.
@@ -180,7 +199,7 @@ func (o *startOptions) serve(cmd *cobra.Command, p *process, hangup <-chan os.Si
 		case <-hangup:
 			notify("RELOADING=1")
 			if err := o.reload(cmd.Context(), cmd, p, logger); err != nil {
-				logger.Error("cannot reload the settings; keeping the current ones", "error", err)
+				logger.Error("the reload has failed for some settings, which keep their values", "error", err)
 			}
 			notify("READY=1")
 		case <-cmd.Context().Done():
@@ -226,9 +245,9 @@ func (o *startOptions) config() (c server.Config, err error) {
 		return c, fmt.Errorf("--engine %s: want %s", o.engine, strings.Join(slices.Sorted(maps.Keys(engines)), " or "))
 	}
 	c.Cluster = clusterID(o.cluster)
-	if o.electionTicks <= o.heartbeatTicks || o.heartbeatTicks == 0 || o.tick <= 0 {
+	if o.electionTicks/3 < o.heartbeatTicks || o.electionTicks > 1<<20 || o.heartbeatTicks == 0 || o.tick <= 0 {
 		return c, errors.New("--tick, --election-ticks, --heartbeat-ticks: all must be positive, " +
-			"and the election timeout must be longer than the heartbeat interval")
+			"and the election timeout must be at least 3 heartbeat intervals and at most 1048576 ticks")
 	}
 	if err := o.tuning.apply(&c); err != nil {
 		return c, err
@@ -259,6 +278,9 @@ func (o *startOptions) config() (c server.Config, err error) {
 			return c, fmt.Errorf("--join needs exactly one --member %d=HOST:PORT,HOST:PORT, with this replica's addresses", c.ID)
 		}
 		c.Founding = nil
+		if _, err := client.New(client.Config{Addresses: splitList(o.join)}); err != nil {
+			return c, fmt.Errorf("--join: %w", err)
+		}
 	}
 	for _, l := range []struct{ flag, address string }{{"--listen-peers", o.peers}, {"--listen-clients", o.clients}, {"--listen-redis", o.redis}} {
 		if l.address == "" && l.flag == "--listen-redis" {
@@ -266,6 +288,11 @@ func (o *startOptions) config() (c server.Config, err error) {
 		}
 		if l.address == "" {
 			return c, fmt.Errorf("%s is missing: this replica is not listed in --member", l.flag)
+		}
+		if _, port, err := net.SplitHostPort(l.address); err != nil {
+			return c, fmt.Errorf("%s %s: want HOST:PORT", l.flag, l.address)
+		} else if _, err := net.LookupPort("tcp", port); err != nil {
+			return c, fmt.Errorf("%s %s: want a port from 0 to 65535", l.flag, l.address)
 		}
 		if !address.IsLoopback(l.address) && (o.cert == "" || o.token == "") && !o.openToEverybody {
 			return c, fmt.Errorf("%s: others can reach %s, and could read and change everything; "+

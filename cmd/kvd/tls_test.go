@@ -2,19 +2,14 @@ package main
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
+	"fmt"
 	"io"
 	"log/slog"
-	"math/big"
 	"net"
 	"net/http"
-	"os"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -23,57 +18,28 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// authority is a CA for tests.
-type authority struct {
-	t    *testing.T
-	dir  string
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+// install writes a certificate and its key to files.
+func install(t *testing.T, files secrets.Files, pair *testca.Pair) {
+	t.Helper()
+	write(t, files.Cert, string(pair.CertPEM))
+	write(t, files.Key, string(pair.KeyPEM))
 }
 
-func newAuthority(t *testing.T) *authority {
-	a := &authority{t: t, dir: t.TempDir()}
-	a.cert, a.key = a.sign(a.file("ca"), &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, time.Now().Add(time.Hour))
-	return a
-}
-
-func (a *authority) file(name string) string { return filepath.Join(a.dir, name) }
-
-// sign writes NAME.crt and NAME.key.
-func (a *authority) sign(name string, c *x509.Certificate, until time.Time) (*x509.Certificate, *ecdsa.PrivateKey) {
-	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	c.SerialNumber, c.Subject = big.NewInt(time.Now().UnixNano()), pkix.Name{CommonName: name}
-	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), until
-	parent, signer := a.cert, a.key
-	if parent == nil {
-		parent, signer = c, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	for file, block := range map[string]*pem.Block{name + ".crt": {Type: "CERTIFICATE", Bytes: der}, name + ".key": {Type: "PRIVATE KEY", Bytes: keyDER}} {
-		if err := os.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
-			a.t.Fatal(err)
-		}
-	}
-	signed, err := x509.ParseCertificate(der)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return signed, key
+// secretFiles writes the files of a replica whose token is "sesame".
+func secretFiles(t *testing.T, ca, pair *testca.Pair) secrets.Files {
+	t.Helper()
+	dir := t.TempDir() + string(filepath.Separator)
+	files := secrets.Files{Cert: dir + "replica.crt", Key: dir + "replica.key", CA: dir + "ca.crt", Token: dir + "token"}
+	install(t, files, pair)
+	write(t, files.CA, string(ca.CertPEM))
+	write(t, files.Token, "sesame\n")
+	return files
 }
 
 // logBuffer collects the logs of several replicas.
@@ -94,25 +60,14 @@ func (w *logBuffer) String() string {
 	return w.text.String()
 }
 
-func (a *authority) leaf(name string, until time.Time, ip net.IP) *credentials {
-	a.t.Helper()
-	a.sign(a.file(name), &x509.Certificate{IPAddresses: []net.IP{ip}}, until)
-	c, err := loadCredentials(a.file(name)+".crt", a.file(name)+".key", a.file("ca.crt"))
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return c
-}
-
 // A cluster works with TLS and a token. A certificate that has expired, names another address or is from another CA is
 // refused with that reason, and the replica connects without a restart once it is replaced. No log contains a token or
 // a value.
 func TestTLS(t *testing.T) {
 	t.Parallel()
-	a := newAuthority(t)
-	hour := time.Now().Add(time.Hour)
-	here, elsewhere := net.IPv4(127, 0, 0, 1), net.IPv4(10, 9, 9, 9)
-	all := []*credentials{a.leaf("1", hour, here), a.leaf("2", hour, here), a.leaf("3", time.Now().Add(-time.Minute), here)}
+	ca, valid := testca.New(), x509.Certificate{}
+	all := []secrets.Files{secretFiles(t, ca, ca.Issue(valid)), secretFiles(t, ca, ca.Issue(valid)),
+		secretFiles(t, ca, ca.Issue(x509.Certificate{NotAfter: time.Now().Add(-time.Minute)}))}
 	var founding []core.Member
 	var redis []string
 	for i := range all {
@@ -133,7 +88,11 @@ func TestTLS(t *testing.T) {
 	for i, m := range founding {
 		peers, clients, _ := strings.Cut(m.Address, " ")
 		c := server.Config{ID: m.ID, Cluster: 1, Dir: filepath.Join(t.TempDir(), "data"), Founding: founding}
-		p, err := launch(c, memory, peers, clients, redis[i], all[i], "secret", false, 100, debug)
+		store, err := secrets.Open(all[i], []string{"127.0.0.1"}, debug)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := launch(c, memory, peers, clients, redis[i], access{secrets: store}, false, 100, debug)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,9 +105,9 @@ func TestTLS(t *testing.T) {
 	}
 	testleader.Hold(t, []*server.Server{running[0].replica, running[1].replica})
 	_, clients, _ := strings.Cut(founding[1].Address, " ")
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: all[0].ca}}}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: testca.Pool(ca)}}}
 	defer web.CloseIdleConnections()
-	for token, want := range map[string]int{"secret": http.StatusOK, "guess": http.StatusUnauthorized} {
+	for token, want := range map[string]int{"sesame": http.StatusOK, "guess": http.StatusUnauthorized} {
 		q, err := http.NewRequest(http.MethodPut, "https://"+clients+"/v1/kv/ship", strings.NewReader("Fram"))
 		if err != nil {
 			t.Fatal(err)
@@ -163,12 +122,22 @@ func TestTLS(t *testing.T) {
 			t.Errorf("with the token %s: %s", token, r.Status)
 		}
 	}
+	metrics := httptest.NewRecorder()
+	scrape := httptest.NewRequest(http.MethodGet, "/metrics", nil)
+	scrape.SetBasicAuth("", "sesame")
+	running[2].http.Handler.ServeHTTP(metrics, scrape)
+	for _, want := range []string{"seaworthy_secrets_invalid 1",
+		fmt.Sprint(`seaworthy_certificate_expiry_timestamp_seconds{certificate="ca"} `, float64(ca.Leaf.NotAfter.Unix()))} {
+		if !strings.Contains(metrics.Body.String(), want) {
+			t.Errorf("the replica with an expired certificate does not export %s", want)
+		}
+	}
 	for _, address := range redis[:2] { // at least one is a follower, which forwards the write
-		c, err := tls.Dial("tcp", address, &tls.Config{RootCAs: all[0].ca})
+		c, err := tls.Dial("tcp", address, &tls.Config{RootCAs: testca.Pool(ca)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err1 := io.WriteString(c, "SET ship Maud\r\nAUTH secret\r\nSET ship Gjoa\r\nGET ship\r\nQUIT\r\n")
+		_, err1 := io.WriteString(c, "SET ship Maud\r\nAUTH sesame\r\nSET ship Gjoa\r\nGET ship\r\nQUIT\r\n")
 		got, err2 := io.ReadAll(c)
 		if want := "-NOAUTH Authentication required.\r\n+OK\r\n+OK\r\n$4\r\nGjoa\r\n+OK\r\n"; string(got) != want || err1 != nil || err2 != nil {
 			t.Errorf("%q, %v, %v", got, err1, err2)
@@ -192,15 +161,15 @@ func TestTLS(t *testing.T) {
 		t.Fatalf("the link from replica %d to %d is never %s %q", from, peer, state, refused)
 	}
 	wait(1, 3, server.LinkBackoff, "expired")
-	a.leaf("3", hour, elsewhere)
+	install(t, all[2], ca.Issue(x509.Certificate{IPAddresses: []net.IP{net.IPv4(10, 9, 9, 9)}}))
 	wait(3, 1, server.LinkBackoff, "its certificate does not name the address that replica 3 has as a member")
-	newAuthority(t).sign(a.file("3"), &x509.Certificate{IPAddresses: []net.IP{here}}, hour)
+	install(t, all[2], testca.New().Issue(valid))
 	wait(1, 3, server.LinkBackoff, "unknown authority")
-	a.leaf("3", hour, here)
+	install(t, all[2], ca.Issue(valid))
 	wait(1, 3, server.LinkConnected, "")
 	logs.mu.Lock()
 	defer logs.mu.Unlock()
-	for _, secret := range []string{"secret", "guess", "Fram", "Maud", "Gjoa"} {
+	for _, secret := range []string{"sesame", "guess", "Fram", "Maud", "Gjoa"} {
 		if bytes.Contains(logs.text.Bytes(), []byte(secret)) {
 			t.Errorf("the logs have %q", secret)
 		}

@@ -22,7 +22,7 @@ type Files struct{ Cert, Key, CA, Token string }
 
 // Store holds a replica's certificate, the CAs that it trusts and the tokens that it accepts, and keeps them up to date
 // with their files. A file that cannot be used never replaces a secret that works. Its methods are safe for concurrent
-// use.
+// use. The zero Store has no secrets.
 type Store struct {
 	hosts  []string
 	logger *slog.Logger

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"crypto/x509"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testca"
+)
+
+// A setting keeps its meaning or is refused, and --print-config refuses whatever a start would.
+func TestSettingsAsPeopleWriteThem(t *testing.T) {
+	const base = "dir = 'data'\nmember = ['010=127.0.0.1:1,127.0.0.1:2']\n"
+	ca := testca.New()
+	expired := secretFiles(t, ca, ca.Issue(x509.Certificate{NotAfter: time.Now().Add(-time.Hour)}))
+	for _, c := range []struct {
+		line, environment string
+		valid             bool
+		says              string
+	}{
+		{"", "", true, "\nid = 10\n"},
+		{`join = ["a:8000", "b:8000"]`, "", true, `join = "a:8000,b:8000"`},
+		{`join = "a:8000, b:8000,"`, "", true, `join = "a:8000,b:8000"`},
+		{`join = "http://a:8000"`, "", false, "want HOST:PORT"},
+		{`tls-ca = ["old.crt", "new.crt"]`, "", false, "line 3: tls-ca: want one file"},
+		{`cluster = []`, "", false, "want one value"},
+		{`cluster = 7`, "", true, `cluster = "7"`},
+		{`cluster = 1.10`, "", false, "line 3: cluster: want a string"},
+		{`cluster = 2024-01-02`, "", false, "put the value in quotes"},
+		{"[cluster]\nname = 'x'", "", false, "line 3: cluster: want a line such as"},
+		{`record = "C:\temp\new"`, "", false, "control character"},
+		{`log_level = "warn"`, "", false, "write log-level"},
+		{`log-level = warn`, "", false, "kvd.toml: line 3: "},
+		{`log-level = "loud"`, "", false, "--log-level loud"},
+		{`election-ticks = 1e2`, "", true, "election-ticks = 100\n"},
+		{`election-ticks = "0100"`, "", true, "election-ticks = 100\n"},
+		{`election-ticks = 30.5`, "", false, "want a whole number"},
+		{`election-ticks = 10`, "", false, "at least 3 heartbeat intervals"},
+		{`tick = 10`, "", false, "want a duration with a unit"},
+		{`profile = "yes"`, "", false, "want true or false"},
+		{`listen-redis = 6379`, "", false, "want HOST:PORT"},
+		{`listen-redis = "localhost:99999"`, "", false, "want a port"},
+		{`token-file = "nowhere"`, "", false, "nowhere"},
+		{fmt.Sprintf("tls-cert = %q\ntls-key = %q\ntls-ca = %q", expired.Cert, expired.Key, expired.CA), "", false, "it expired at"},
+		{"", "KVD_CLUSTER=harbour\r", false, "control character"},
+		{"", "KVD_JOIN=a:1 b:1", true, `join = "a:1,b:1"`},
+		{"", "KVD_PORT=8000", false, "KVD_PORT: there is no such setting"},
+		{"", "KVD_LISTEN_PORT=8000", false, "no such setting"},
+		{"", "KVD_SERVICE_HOST=10.0.0.1|KVD_SERVICE_PORT=80|KVD_SERVICE_PORT_HTTP_API=80|KVD_PORT=tcp://10.0.0.1:80|" +
+			"KVD_PORT_80_TCP=tcp://10.0.0.1:80|KVD_PORT_80_TCP_ADDR=10.0.0.1|KVD_PORT_80_TCP_PORT=80|KVD_PORT_80_TCP_PROTO=tcp|" +
+			"KVD_EU_1_SERVICE_HOST=::1|KVD_EU_1_PORT=udp://[::1]:53|KVD_EU_1_PORT_53_UDP_PROTO=udp", true, "\nid = 10\n"},
+	} {
+		t.Run("", func(t *testing.T) {
+			for variable := range strings.SplitSeq(c.environment, "|") {
+				if name, value, ok := strings.Cut(variable, "="); ok {
+					t.Setenv(name, value)
+				}
+			}
+			name := filepath.Join(t.TempDir(), "kvd.toml")
+			for _, text := range []string{base + c.line, "\ufeff" + strings.ReplaceAll(base+c.line, "\n", "\r\n")} {
+				write(t, name, text)
+				var out strings.Builder
+				code := run(t.Context(), []string{"start", "--id=010", "--config", name, "--print-config"}, &out, &out)
+				if (code == 0) != c.valid || !strings.Contains(out.String(), c.says) {
+					t.Errorf("%+v: exit code %d:\n%s", c, code, &out)
+				}
+			}
+		})
+	}
+}
