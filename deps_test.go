@@ -42,14 +42,15 @@ replica, wire, vfs < wal
 kv < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
 kv < kv/bolt < cmd/kvd
-replica < sim/check
+core < sim/internal/spec
+replica, sim/internal/spec < sim/check
 core, internal/choice < sim/internal/plan
 sim/internal/plan, netsim < sim/scenario
 sim/internal/plan, replica, linearizability < sim/workload
 sim/scenario, sim/workload, sim/check < sim/internal/kvload < sim
 sim/internal/plan < sim/internal/simclock < sim
 replica, netsim < sim/internal/show < sim
-wal < sim/internal/simdisk
+wal, sim/internal/spec < sim/internal/simdisk
 sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim
 campaign/pool < campaign
 sim < campaign/report < campaign

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // heartbeats returns the most heartbeats that a leader can have sent to each replica in the given number of ticks.
@@ -95,13 +96,13 @@ func (d *driller) drillCalm(leader int) bool {
 		return false
 	}
 	d.checkTraffic(leader, &c, h.clock.Delivered-ticks, last)
-	c.Each(func(id core.ReplicaID) {
+	for _, id := range spec.Members(&c) {
 		if at := int(id) - 1; d.hosts[at].replica != nil && !d.over() {
 			d.drilled.passed = false
 			d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
 			d.await(drillTimeouts, func() bool { return d.drilled.passed })
 		}
-	})
+	}
 	if !d.stays(leader, 1) || !s.on {
 		return false
 	}
@@ -131,14 +132,14 @@ func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, 
 	beats := 2 * h.heartbeats(ticks)
 	// One entry and some heartbeats may have been unanswered when counting began.
 	early := 2 + 2*d.traffic.wayNanos/(d.scenario.TickNanos*uint64(checkerWorld{d.clusterMonitor}.HeartbeatTicks()))
-	c.Each(func(id core.ReplicaID) {
+	for _, id := range spec.Members(c) {
 		to := int(id) - 1
 		if to == leader || d.hosts[to].replica == nil || d.over() {
-			return
+			continue
 		}
 		out, back := d.traffic.link(leader, to), d.traffic.link(to, leader)
 		if _, _, kept := h.replica.Core().Position(last); !kept && out.chunks > 0 {
-			return // a snapshot was taken before the entries reached this replica, and the log keeps no tail
+			continue // a snapshot was taken before the entries reached this replica, and the log keeps no tail
 		}
 		what := ""
 		switch {
@@ -156,7 +157,7 @@ func (d *driller) checkTraffic(leader int, c *core.Configuration, ticks uint64, 
 				"without faults, it sent replica %d %s, where %d for new entries and %d heartbeats were enough",
 				id, what, entries, beats))
 		}
-	})
+	}
 }
 
 // drillCatchUp isolates a replica, has the others commit writes, and reconnects it. It reports false if something else

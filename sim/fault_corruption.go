@@ -5,6 +5,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -77,7 +78,7 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 	case simdisk.SameState(&found.State, &before.State):
 		t.log.Put(files)
 		return true
-	case told && found.State.HardState.Missing.UpToDate(simdisk.EndOf(&before.State)):
+	case told && spec.UpToDate(found.State.HardState.Missing, simdisk.EndOf(&before.State)):
 	case survived:
 		t.log.Put(files)
 		return t.adopt(own, &found) == nil

@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simclock"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // awaitRecovery runs the healed cluster until it has recovered, and fails the run if that takes too long.
@@ -46,7 +47,7 @@ func (cm *clusterMonitor) settled() bool {
 	}
 	raft := cm.hosts[l].replica.Core()
 	st, c := raft.Status(), raft.Configuration()
-	if st.Successor != 0 || st.Commit < c.Index || c.IsJoint() || !c.Votes(st.ID) && !c.Promotes(st.ID) {
+	if st.Successor != 0 || st.Commit < c.Index || spec.Joint(&c) || !spec.Votes(&c, st.ID) && !spec.Promotes(&c, st.ID) {
 		return false
 	}
 	promotes := false
@@ -61,15 +62,15 @@ func (cm *clusterMonitor) settled() bool {
 	if !promotes {
 		return true
 	}
-	next := c.Enter()
+	next := spec.PlannedVoters(&c)
 	silent := 0
-	for _, id := range next.Voters {
+	for _, id := range next {
 		if !cm.inTouch(l, id) {
 			silent++
 		}
 	}
 	// The leader does not enter a configuration in which nothing could be committed.
-	return 2*silent >= len(next.Voters)
+	return 2*silent >= len(next)
 }
 
 // inTouch reports whether a replica can exchange messages with the leader, and has not lost its disk.

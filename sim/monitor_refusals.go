@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A client acts on a refusal: it follows the leader hint, backs off, or gives up. So each answer is compared with the
@@ -84,7 +85,7 @@ func (mon *replicaMonitor) unfounded(q *request, reason core.RefusalReason) stri
 	case core.RefusedNotVoter:
 		c := raft.Configuration()
 		// The replica may be installing a snapshot, or may still remember a slow write.
-		return says(c.Votes(mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost &&
+		return says(spec.Votes(&c, mon.id) && st.Commit >= c.Index && !mon.resigned && !st.Lost &&
 			st.Missing == (core.EntryID{}) &&
 			mon.writes.reported == mon.writes.submitted && !mon.diskStalled(), "it is a voter with all its data")
 	}
@@ -138,19 +139,19 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 	holds := true
 	switch reason {
 	case core.RefusedChangePending:
-		holds = c.Index > st.Commit || c.IsJoint()
+		holds = c.Index > st.Commit || spec.Joint(&c)
 	case core.RefusedConfigurationMoved:
 		holds = change.IfSet && change.If != c.EntryID
 	case core.RefusedNoChange:
 		holds = !some(adds)
 	case core.RefusedUsedID:
-		holds = some(func(op core.Operation) bool { return adds(op) && op.ID <= c.HighestID() })
+		holds = some(func(op core.Operation) bool { return adds(op) && op.ID <= spec.HighestID(&c) })
 	case core.RefusedFarID:
-		holds = some(func(op core.Operation) bool { return adds(op) && op.ID > c.HighestID()+confchange.IDLeapMax })
+		holds = some(func(op core.Operation) bool { return adds(op) && op.ID > spec.HighestID(&c)+confchange.IDLeapMax })
 	case core.RefusedNoMember:
 		holds = some(func(op core.Operation) bool {
-			return !adds(op) && !c.Has(op.ID) || op.Kind == confchange.Promote && !learns(&c, op.ID) ||
-				op.Kind == confchange.Demote && !c.Votes(op.ID) && !c.Promotes(op.ID)
+			return !adds(op) && !spec.Has(&c, op.ID) || op.Kind == confchange.Promote && !learns(&c, op.ID) ||
+				op.Kind == confchange.Demote && !spec.Votes(&c, op.ID) && !spec.Promotes(&c, op.ID)
 		})
 	case core.RefusedTwice:
 		seen := map[core.ReplicaID]bool{}
@@ -173,7 +174,9 @@ func (mon *replicaMonitor) unfoundedChange(change *core.Change, reason core.Refu
 		show.Change(change), c.EntryID, c.Index <= st.Commit)
 }
 
-func learns(c *core.Configuration, id core.ReplicaID) bool { return c.Has(id) && !c.Votes(id) }
+func learns(c *core.Configuration, id core.ReplicaID) bool {
+	return spec.Has(c, id) && !spec.Votes(c, id)
+}
 
 // checkAdminAnswer checks the answer to an administrative request.
 func (mon *replicaMonitor) checkAdminAnswer(q *adminRequest, a *replica.Answer) {

@@ -37,7 +37,7 @@ var mayUse = map[string][]string{
 // declares, and of wiring.go only wire. It does not feed the checker either. Fault drivers and monitors do not use
 // each other.
 func TestEngineUsesOnlyInterfaces(t *testing.T) {
-	fset, pkg, info := typeCheck(t)
+	fset, pkg, info := typeCheck(t, ".")
 	crossings := 0
 	for id, obj := range info.Uses {
 		use := fset.Position(id.Pos())
@@ -63,8 +63,8 @@ func TestEngineUsesOnlyInterfaces(t *testing.T) {
 	}
 }
 
-// typeCheck type-checks the package without its tests.
-func typeCheck(t *testing.T) (*token.FileSet, *types.Package, *types.Info) {
+// typeCheck type-checks the package in dir without its tests.
+func typeCheck(t *testing.T, dir string) (*token.FileSet, *types.Package, *types.Info) {
 	t.Helper()
 	out, err := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}}={{.Export}}").Output()
 	if err != nil {
@@ -75,7 +75,7 @@ func typeCheck(t *testing.T) (*token.FileSet, *types.Package, *types.Info) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), "=")
 		exports[path] = file
 	}
-	names, err := filepath.Glob("*.go")
+	names, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package check
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // observeCommit: the commit index never goes back, only a leader moves it beyond what was
@@ -168,7 +169,7 @@ func (c *Checker) checkDurableCommit(i int, j core.Index) *violation {
 }
 
 func (c *Checker) durableOnQuorum(j core.Index) bool {
-	return quorum(&c.configurations[c.decided].conf, func(id core.ReplicaID) bool {
+	return spec.Quorum(&c.configurations[c.decided].conf, func(id core.ReplicaID) bool {
 		k := c.position(id)
 		return c.holdsDurably(k, j, c.committed[j].digest) ||
 			k >= 0 && c.guards(k, core.EntryID{Term: c.committed[j].term, Index: j})
@@ -178,7 +179,7 @@ func (c *Checker) durableOnQuorum(j core.Index) bool {
 // guards reports whether replica k has lost that entry, knows it, and therefore votes for no candidate that lacks it.
 func (c *Checker) guards(k int, id core.EntryID) bool {
 	missing := c.replicas[k].disk.Durable().HardState.Missing
-	return missing != (core.EntryID{}) && missing.UpToDate(id)
+	return missing != (core.EntryID{}) && spec.UpToDate(missing, id)
 }
 
 // holdsDurably reports whether replica k has on disk the entry at j with this chain

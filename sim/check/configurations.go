@@ -8,13 +8,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // positions returns the members of conf, as bits by position.
-func (c *Checker) positions(conf *core.Configuration) (set uint64) {
-	conf.Each(func(id core.ReplicaID) { set |= c.bit(id) })
-	return set
-}
+func (c *Checker) positions(conf *core.Configuration) uint64 { return c.bits(spec.Members(conf)) }
 
 // record returns the latest configuration in the log of replica i, committed or not, as
 // of the previous observation.
@@ -157,9 +155,9 @@ func (c *Checker) checkOneStep(i int, st *core.Status, before, next *configurati
 func (c *Checker) plannedAt(i int, id core.ReplicaID) (at core.Index) {
 	for _, p := range slices.Backward(c.replicas[i].configurations) {
 		switch r := &c.configurations[p]; {
-		case r.conf.Votes(id):
+		case spec.Votes(&r.conf, id):
 			return 0
-		case r.conf.Promotes(id):
+		case spec.Promotes(&r.conf, id):
 			at = r.id.Index
 		}
 	}
@@ -173,18 +171,18 @@ func notOneStep(from, to *core.Configuration) string {
 		return "it has no voters"
 	case len(shared(to.Voters, to.Learners)) > 0:
 		return "a replica is both a voter and a learner"
-	case from.IsJoint() && to.IsJoint():
+	case spec.Joint(from) && spec.Joint(to):
 		return "a joint configuration follows a joint one"
-	case from.IsJoint() && (!slices.Equal(to.Voters, from.Voters) || !slices.Equal(to.Learners, from.Learners)):
+	case spec.Joint(from) && (!slices.Equal(to.Voters, from.Voters) || !slices.Equal(to.Learners, from.Learners)):
 		return "it leaves a joint configuration, but not for its incoming half"
-	case to.IsJoint() && !slices.Equal(to.Outgoing, from.Voters):
+	case spec.Joint(to) && !slices.Equal(to.Outgoing, from.Voters):
 		return "its outgoing half is not the previous set of voters"
-	case !from.IsJoint() && !to.IsJoint() && len(without(from.Voters, to.Voters))+len(without(to.Voters,
+	case !spec.Joint(from) && !spec.Joint(to) && len(without(from.Voters, to.Voters))+len(without(to.Voters,
 		from.Voters)) > 1:
 		return "more than one voter is added or removed without a joint configuration"
 	}
 	for _, id := range without(to.Voters, from.Voters) {
-		if !from.Promotes(id) {
+		if !spec.Promotes(from, id) {
 			return "a new voter was not a learner to be promoted"
 		}
 	}
@@ -195,10 +193,10 @@ func notOneStep(from, to *core.Configuration) string {
 // never inherits the data or the votes of an old one.
 func (c *Checker) checkIDsNeverReused(i int, before, next *configurationRecord) *violation {
 	if again := next.members &^ before.members & before.ever; again != 0 ||
-		next.conf.HighestID() < before.conf.HighestID() {
+		spec.HighestID(&next.conf) < spec.HighestID(&before.conf) {
 		return c.violation(i, PropertyIDsNeverReused,
 			"configuration entry %v has %s, highest ID %d; the previous one has %s, highest ID %d; removed replicas that are back, as bits by position: %#b",
-			next.id, members(&next.conf), next.conf.HighestID(), members(&before.conf), before.conf.HighestID(), again)
+			next.id, members(&next.conf), spec.HighestID(&next.conf), members(&before.conf), spec.HighestID(&before.conf), again)
 	}
 	return nil
 }
@@ -317,22 +315,6 @@ func (c *Checker) checkOperatorAnswer(i int, a *replica.Answer) *violation {
 	return nil
 }
 
-// quorum reports whether yes holds for a majority of the voters of conf, or for a
-// majority of each half if conf is joint (dissertation §4.3).
-func quorum(conf *core.Configuration, yes func(id core.ReplicaID) bool) bool {
-	return majority(conf.Voters, yes) && (!conf.IsJoint() || majority(conf.Outgoing, yes))
-}
-
-func majority(voters []core.ReplicaID, yes func(id core.ReplicaID) bool) bool {
-	n := 0
-	for _, id := range voters {
-		if yes(id) {
-			n++
-		}
-	}
-	return 2*n > len(voters)
-}
-
 // without returns the replicas of a that are not in b.
 func without(a, b []core.ReplicaID) (rest []core.ReplicaID) {
 	for _, id := range a {
@@ -356,14 +338,14 @@ func shared(a, b []core.ReplicaID) (both []core.ReplicaID) {
 // sameConfiguration compares everything but the addresses.
 func sameConfiguration(a, b *core.Configuration) bool {
 	return a.Index == b.Index && slices.Equal(a.Voters, b.Voters) && slices.Equal(a.Outgoing, b.Outgoing) &&
-		slices.Equal(a.Learners, b.Learners) && slices.Equal(a.Planned, b.Planned) && a.HighestID() == b.HighestID() &&
+		slices.Equal(a.Learners, b.Learners) && slices.Equal(a.Planned, b.Planned) && spec.HighestID(a) == spec.HighestID(b) &&
 		slices.Equal(a.Members, b.Members)
 }
 
 // members formats a configuration in one line, for violation texts.
 func members(conf *core.Configuration) string {
 	s := fmt.Sprintf("configuration %d: voters %v", conf.Index, conf.Voters)
-	if conf.IsJoint() {
+	if spec.Joint(conf) {
 		s += fmt.Sprintf(", outgoing %v", conf.Outgoing)
 	}
 	if len(conf.Learners) > 0 {

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // coverage detects the coverage marks that are visible in replicas and messages. It checks nothing. The checker calls
@@ -149,7 +150,7 @@ func (l *coverage) elected(c *Checker, i int, st *core.Status) {
 	l.markIf(s.led, MarkLedTwice)
 	s.led = true
 	conf := c.configuration(i)
-	l.markIf(len(conf.Voters) == 1 && !conf.IsJoint(), MarkSingleReplica)
+	l.markIf(len(conf.Voters) == 1 && !spec.Joint(conf), MarkSingleReplica)
 	l.electedBy(c, i, st)
 	clear(s.matched)
 	if t, _, ok := c.replicas[i].core.Position(st.Commit + 1); ok && t < st.Term {
@@ -161,7 +162,7 @@ func (l *coverage) elected(c *Checker, i int, st *core.Status) {
 			continue
 		}
 		l.markIf(o.st.Role == core.RoleLeader && o.st.Term < st.Term, MarkTwoLeaders)
-		l.markIf(o.st.Last.Index < c.top() && conf.Votes(o.id), MarkElectedVoterBehind)
+		l.markIf(o.st.Last.Index < c.top() && spec.Votes(conf, o.id), MarkElectedVoterBehind)
 	}
 }
 
@@ -169,7 +170,7 @@ func (l *coverage) elected(c *Checker, i int, st *core.Status) {
 func (l *coverage) deposed(c *Checker, i int, st *core.Status) {
 	r := &c.replicas[i]
 	old := &r.st
-	if st.Term == old.Term && old.Successor == 0 && !r.resigning && c.configuration(i).Votes(st.ID) {
+	if st.Term == old.Term && old.Successor == 0 && !r.resigning && spec.Votes(c.configuration(i), st.ID) {
 		l.mark(MarkStepDownNoQuorum)
 		for k := range c.replicas {
 			o := &c.replicas[k]
@@ -274,7 +275,7 @@ func campaigns(st *core.Status) bool {
 
 func (l *coverage) receiveRequestVote(s *replicaCoverage, st *core.Status, m *core.Message) {
 	v := &m.RequestVote
-	worthy := v.Last.UpToDate(st.Last)
+	worthy := spec.UpToDate(v.Last, st.Last)
 	s.asker, s.worthy, s.sticky = m.From, worthy, 0
 	if v.Transfer && v.For == st.Term+1 && st.Role == core.RoleFollower && st.Leader != 0 {
 		s.sticky = m.From
@@ -555,5 +556,5 @@ func (l *coverage) down(c *Checker, i int, power bool) {
 		return k >= 0 && l.replicas[k].noPower && l.up>>k&1 == 0
 	}
 	conf := &c.configurations[c.committedConfiguration(c.top())].conf
-	l.markIf(majority(conf.Voters, dark) || majority(conf.Outgoing, dark), MarkPowerLossMajority)
+	l.markIf(spec.Majority(conf.Voters, dark) || spec.Majority(conf.Outgoing, dark), MarkPowerLossMajority)
 }

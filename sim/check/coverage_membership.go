@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // This file detects the coverage marks for membership, leadership transfer and leases.
@@ -22,17 +23,17 @@ func (l *coverage) configurationAppended(c *Checker, i int, st *core.Status, bef
 	stay := shared(from.Learners, to.Learners)
 	l.markIf(len(stay) > 0 && len(come)+len(gone) > 0, MarkLearnerStays)
 	for _, id := range stay {
-		l.markIf(from.Member(id) != to.Member(id), MarkLearnerUpdated)
+		l.markIf(spec.Member(from, id) != spec.Member(to, id), MarkLearnerUpdated)
 	}
-	if from.Has(st.ID) {
-		l.markIf(!to.Has(st.ID), MarkLeaderRemoved)
+	if spec.Has(from, st.ID) {
+		l.markIf(!spec.Has(to, st.ID), MarkLeaderRemoved)
 		l.markIf(slices.Contains(shared(gone, to.Learners), st.ID), MarkLeaderDemoted)
 	}
-	if to.IsJoint() {
+	if spec.Joint(to) {
 		l.mark(MarkJointEntered)
 		l.markIf(len(come) > 0 && len(gone) > 0, MarkMembersReplaced)
 	}
-	if from.IsJoint() {
+	if spec.Joint(from) {
 		l.mark(MarkJointLeft)
 		l.markIf(before.id.Term != next.id.Term, MarkJointLeftByAnother)
 	}
@@ -55,7 +56,7 @@ func (l *coverage) configurationsReplaced(c *Checker, i int, base core.Index) {
 // snapshotTaken: replica i has taken a snapshot of its own.
 func (l *coverage) snapshotTaken(c *Checker, i int, st *core.Status) {
 	config := c.committedConfiguration(st.Snapshot.Index)
-	l.markIf(c.configurations[config].conf.IsJoint(), MarkSnapshotInJoint)
+	l.markIf(spec.Joint(&c.configurations[config].conf), MarkSnapshotInJoint)
 	if old := c.replicas[i].st.Snapshot.Index; old > 0 && config != foundingConfiguration {
 		l.markIf(c.committedConfiguration(old) == config, MarkSnapshotSameConfiguration)
 	}
@@ -63,8 +64,8 @@ func (l *coverage) snapshotTaken(c *Checker, i int, st *core.Status) {
 
 // campaigned: replica i has become a candidate or pre-candidate.
 func (l *coverage) campaigned(c *Checker, i int, st *core.Status) {
-	if conf := c.configuration(i); !conf.Votes(st.ID) {
-		promised := conf.Promotes(st.ID)
+	if conf := c.configuration(i); !spec.Votes(conf, st.ID) {
+		promised := spec.Promotes(conf, st.ID)
 		l.markIf(promised, MarkLearnerCampaigns)
 		l.markIf(!promised, MarkCandidateOfPreviousConfiguration)
 	}
@@ -74,8 +75,8 @@ func (l *coverage) campaigned(c *Checker, i int, st *core.Status) {
 func (l *coverage) electedBy(c *Checker, i int, st *core.Status) {
 	config := c.record(i)
 	l.markIf(config.id.Index > c.replicas[i].st.Commit, MarkConfigurationUncommittedAtElection)
-	l.markIf(config.conf.IsJoint(), MarkElectedWhileJoint)
-	l.markIf(config.conf.IsJoint() && !slices.Contains(config.conf.Voters, st.ID), MarkElectedOutgoing)
+	l.markIf(spec.Joint(&config.conf), MarkElectedWhileJoint)
+	l.markIf(spec.Joint(&config.conf) && !slices.Contains(config.conf.Voters, st.ID), MarkElectedOutgoing)
 	l.markIf(c.terms.at(st.Term-1).asked>>i&1 != 0, MarkTransferDone)
 	clear(l.replicas[i].targets)
 }
@@ -85,22 +86,22 @@ func (l *coverage) held(c *Checker, i int, j core.Index) {
 	conf, chain := c.configuration(i), c.replicas[i].digests[j]
 	has := func(id core.ReplicaID) bool { return c.holdsDurably(c.position(id), j, chain) }
 	voters, all := 0, 0
-	conf.Each(func(id core.ReplicaID) {
+	for _, id := range spec.Members(conf) {
 		if has(id) {
 			all++
 			if slices.Contains(conf.Voters, id) {
 				voters++
 			}
 		}
-	})
+	}
 	n := len(conf.Voters)
 	l.markIf(voters >= 2 && 2*voters < n, MarkMinorityHeld)
 	l.markIf(2*voters == n, MarkHalfHeld)
-	l.markIf(conf.IsJoint() && majority(conf.Voters, has) != majority(conf.Outgoing, has), MarkJointHalfHeld)
-	if 2*voters <= n && !conf.IsJoint() {
+	l.markIf(spec.Joint(conf) && spec.Majority(conf.Voters, has) != spec.Majority(conf.Outgoing, has), MarkJointHalfHeld)
+	if 2*voters <= n && !spec.Joint(conf) {
 		l.markIf(2*all > n, MarkLearnersHeld)
 		own := c.replicas[i].id
-		l.markIf(!conf.Votes(own) && has(own) && 2*(voters+1) > n, MarkRemovedLeaderShort)
+		l.markIf(!spec.Votes(conf, own) && has(own) && 2*(voters+1) > n, MarkRemovedLeaderShort)
 	}
 }
 
@@ -134,15 +135,15 @@ func (l *coverage) event(c *Checker, i int, e core.Event) {
 		s.stalled = true
 	case core.EventTransfer:
 		conf := c.configuration(i)
-		l.markIf(!s.stalled && conf.Votes(r.id) &&
-			conf.Member(e.Replica).Priority > conf.Member(r.id).Priority, MarkPriorityTransfer)
+		l.markIf(!s.stalled && spec.Votes(conf, r.id) &&
+			spec.Member(conf, e.Replica).Priority > spec.Member(conf, r.id).Priority, MarkPriorityTransfer)
 	}
 }
 
 // lease: a read that may be answered by a lease was handed to leader i.
 func (l *coverage) lease(c *Checker, i int, st *core.Status, released bool) {
-	switch joint := c.configuration(i).Joint(); {
-	case joint.Alone(st.ID): // it needs no lease
+	switch {
+	case spec.Alone(c.configuration(i), st.ID): // it needs no lease
 	case released:
 		l.mark(MarkLeaseRead)
 	case st.Commit <= c.top() && c.committed[st.Commit].term != st.Term:
@@ -178,7 +179,7 @@ func (l *coverage) sendVote(c *Checker, i int, m *core.Message) {
 	switch {
 	case v.Granted && !v.Pre:
 		l.markIf(m.To == c.replicas[0].id, MarkVoteForFirst)
-		l.markIf(!c.configuration(i).Votes(c.replicas[i].id), MarkVoteOfNonVoter)
+		l.markIf(!spec.Votes(c.configuration(i), c.replicas[i].id), MarkVoteOfNonVoter)
 		l.markIf(s.sticky == m.To, MarkVoteOverStickiness)
 	case !v.Granted && s.worthy && s.asker == m.To && v.For > m.Term:
 		l.mark(MarkVoteRefusedSticky)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // observeTerm: a replica's term never goes back and exceeds the highest term seen so far
@@ -179,7 +180,7 @@ func (c *Checker) noteVoteRequest(i int, m *core.Message) *violation {
 	least, most := c.view.ElectionTicks()
 	leads := st.Role == core.RoleLeader
 	again := !v.Pre && st.Term == v.For && st.Vote == m.From
-	worthy := v.Last.UpToDate(st.Last)
+	worthy := spec.UpToDate(v.Last, st.Last)
 	if again || v.Transfer || !leads && (l.free || quiet >= uint64(least)) {
 		p.free = max(p.free, v.For)
 	}
@@ -294,7 +295,7 @@ func (c *Checker) checkRefusal(i int, m *core.Message) *violation {
 // configuration that was in effect when it was elected (dissertation §3.4, §4.1).
 func (c *Checker) checkElected(i int, st *core.Status) *violation {
 	config := c.electedBy(i, st.Term)
-	if quorum(&config.conf, func(id core.ReplicaID) bool { return c.votedFor(id, st.Term, i) }) {
+	if spec.Quorum(&config.conf, func(id core.ReplicaID) bool { return c.votedFor(id, st.Term, i) }) {
 		return nil
 	}
 	var voted []core.ReplicaID
@@ -339,7 +340,7 @@ func (c *Checker) mayCampaign(i int, commit core.Index) bool {
 	configs := c.replicas[i].configurations
 	for n := len(configs) - 1; n >= 0; n-- {
 		config := &c.configurations[configs[n]]
-		if id := c.replicas[i].id; config.conf.Votes(id) || config.conf.Promotes(id) {
+		if id := c.replicas[i].id; spec.Votes(&config.conf, id) || spec.Promotes(&config.conf, id) {
 			return true
 		}
 		if config.id.Index <= commit {

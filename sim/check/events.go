@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A replica reports to its host what an operator would like to know (core.Event). It must report each thing once, by
@@ -178,8 +179,8 @@ func (c *Checker) checkEvent(i int, e core.Event) *violation {
 func (c *Checker) handsBack(i int, e core.Event, now, least uint64) string {
 	t, conf := &c.replicas[i].reports, c.configuration(i)
 	id := c.replicas[i].id
-	if e.Kind != core.EventTransfer || t.stalled || !conf.Votes(id) ||
-		conf.Member(e.Replica).Priority <= conf.Member(id).Priority {
+	if e.Kind != core.EventTransfer || t.stalled || !spec.Votes(conf, id) ||
+		spec.Member(conf, e.Replica).Priority <= spec.Member(conf, id).Priority {
 		return ""
 	}
 	last, soon := t.preferredAt, t.preferred == e.Replica && now-t.preferredAt < 16*least
@@ -198,7 +199,7 @@ func (c *Checker) notePeerReport(i int, e core.Event) (wrong string) {
 		return "" // it has stepped down since, in the same event
 	}
 	t := r.reports.of(r.st.Term, len(c.replicas))
-	if c.configuration(i).Has(e.Replica) { // one that was removed may have been dropped since, in the same event
+	if spec.Has(c.configuration(i), e.Replica) { // one that was removed may have been dropped since, in the same event
 		wrong = "it does not treat that replica so"
 	}
 	r.core.Peers(func(p *progress.Progress) {

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // The checks are tested on a fake cluster: statuses, disks and messages are made up,
@@ -368,7 +369,7 @@ func (w *fakeWorld) elect(i int, t core.Term, voters ...int) {
 func (w *fakeWorld) voteElsewhere(i int, t core.Term) {
 	conf := w.c.configuration(i)
 	for k := len(w.cores) - 1; k >= 0; k-- {
-		if quorum(conf, func(id core.ReplicaID) bool { return w.c.votedFor(id, t, i) }) {
+		if spec.Quorum(conf, func(id core.ReplicaID) bool { return w.c.votedFor(id, t, i) }) {
 			return
 		}
 		r := &w.c.replicas[k]

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A cluster without faults must make progress if it can. This file decides when it cannot, how long it may take
@@ -92,14 +93,14 @@ func electable(replicas []Standing, l Links) uint64 {
 func mayLead(replicas []Standing, l Links, c int) bool {
 	candidate := &replicas[c]
 	conf := &candidate.Configuration
-	if !candidate.Up || candidate.Missing != (core.EntryID{}) || !candidate.MayCampaign && !conf.Votes(candidate.ID) {
+	if !candidate.Up || candidate.Missing != (core.EntryID{}) || !candidate.MayCampaign && !spec.Votes(conf, candidate.ID) {
 		return false
 	}
 	var in, out int
 	for v := range replicas {
 		voter := &replicas[v]
-		if !voter.Up || !l.Both(c, v) || !candidate.Last.UpToDate(voter.Last) ||
-			!candidate.Last.UpToDate(voter.Missing) {
+		if !voter.Up || !l.Both(c, v) || !spec.UpToDate(candidate.Last, voter.Last) ||
+			!spec.UpToDate(candidate.Last, voter.Missing) {
 			continue
 		}
 		if slices.Contains(conf.Voters, voter.ID) {
@@ -120,7 +121,7 @@ func WithinReach(replicas []Standing, l Links, leader int) uint64 {
 	var set uint64
 	members := &replicas[leader].Configuration
 	for i := range replicas {
-		if replicas[i].Up && l.Both(leader, i) && members.Has(replicas[i].ID) {
+		if replicas[i].Up && l.Both(leader, i) && spec.Has(members, replicas[i].ID) {
 			set |= 1 << i
 		}
 	}

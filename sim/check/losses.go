@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // forget releases replica i from the votes and acknowledgements that its disk has lost.
@@ -34,7 +35,7 @@ func (c *Checker) MayForget(i int, before *replica.Durable) bool {
 	}
 	current := c.committedConfiguration(c.top())
 	conf := &c.configurations[current].conf
-	if conf.IsJoint() || !slices.Contains(conf.Voters, c.replicas[i].id) || len(conf.Voters) < 3 {
+	if spec.Joint(conf) || !slices.Contains(conf.Voters, c.replicas[i].id) || len(conf.Voters) < 3 {
 		return false
 	}
 	term := before.HardState.Term

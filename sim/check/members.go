@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A membership change must end in exactly what was requested: the voters, the learners, and their addresses and
@@ -91,10 +92,10 @@ func (c *Checker) checkOutcome(i int, next *configurationRecord) *violation {
 	conf, o := &next.conf, &next.outcome
 	n := 0
 	for _, m := range o.known {
-		if !conf.Has(m.ID) {
+		if !spec.Has(conf, m.ID) {
 			continue
 		}
-		if got := conf.Member(m.ID); got != m {
+		if got := spec.Member(conf, m.ID); got != m {
 			return c.violation(i, PropertyMembersAsked,
 				"configuration %v gives replica %d the address %q and priority %d, but it was to have %q and %d",
 				next.id, m.ID, got.Address, got.Priority, m.Address, m.Priority)
@@ -107,7 +108,7 @@ func (c *Checker) checkOutcome(i int, next *configurationRecord) *violation {
 	case n != len(conf.Members):
 		return c.violation(i, PropertyMembersAsked, "configuration %v has %v, but only %v was asked for",
 			next.id, conf.Members, o.known)
-	case conf.IsJoint() || len(conf.Planned) > 0:
+	case spec.Joint(conf) || len(conf.Planned) > 0:
 	case c.bits(conf.Voters) != o.voters || c.bits(conf.Learners) != o.learners:
 		return c.violation(i, PropertyMembersAsked,
 			"configuration %v ends a change, with %s, but asked for were, as bits by position, the voters %#b and the learners %#b",

@@ -3,6 +3,7 @@ package check
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A leader without a responsive majority cannot commit, and another replica may already lead. So it must step down one
@@ -50,7 +51,7 @@ func (c *Checker) checkLeaseMissed(i int, driftPPM uint32) *violation {
 		}
 	})
 	const spare = 3 // ticks
-	if quorum(c.configuration(i), func(id core.ReplicaID) bool {
+	if spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
 		k := c.position(id)
 		return k == i || k >= 0 && a.sent[k] != 0 && c.leaseLasts(i, now-a.sent[k]+spare, driftPPM)
 	}) {
@@ -68,7 +69,7 @@ func (c *Checker) checkAudience(i int, now uint64) *violation {
 	a := &r.audience
 	a.looked = now
 	_, most := c.view.ElectionTicks()
-	heard := a.term != r.st.Term || quorum(c.configuration(i), func(id core.ReplicaID) bool {
+	heard := a.term != r.st.Term || spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
 		k := c.position(id)
 		return k == i || k >= 0 && now-max(a.heard[k], a.since) <= uint64(most)
 	})

@@ -2,6 +2,7 @@ package check
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A read without a lease may be answered only after the leader has confirmed, since the read arrived, that it still
@@ -110,7 +111,7 @@ func (c *Checker) checkLeaseHolds(i int, driftPPM uint32) *violation {
 			"it leads term %d and relies on its lease, but replica %d has led term %d",
 			r.st.Term, c.replicas[c.terms.at(c.led).leader-1].id, c.led)
 	}
-	if c.terms.at(r.st.Term).asked != 0 && !c.configuration(i).Joint().Alone(r.id) {
+	if c.terms.at(r.st.Term).asked != 0 && !spec.Alone(c.configuration(i), r.id) {
 		return c.violation(i, PropertyLeaseValidity,
 			"it leads term %d and relies on its lease, but has asked another replica to take over, which may do so at any time",
 			r.st.Term)
@@ -132,7 +133,7 @@ func (c *Checker) ledFor(i int) uint64 { return c.view.Ticks(i) - c.replicas[i].
 // whole ticks, so each reading may be off by one.
 func (c *Checker) promised(i int, driftPPM uint32) bool {
 	now, t := c.ledFor(i), &c.replicas[i].contact
-	return quorum(c.configuration(i), func(id core.ReplicaID) bool {
+	return spec.Quorum(c.configuration(i), func(id core.ReplicaID) bool {
 		k := c.position(id)
 		if k < 0 || k == i {
 			return k == i
@@ -282,7 +283,7 @@ func (c *Checker) confirmed(i int, led *leaderAtRead) bool {
 	}
 	t := r.contact.in(led.term)
 	for _, p := range r.configurations[n:] {
-		if quorum(&c.configurations[p].conf, func(id core.ReplicaID) bool {
+		if spec.Quorum(&c.configurations[p].conf, func(id core.ReplicaID) bool {
 			k := c.position(id)
 			return k == i || k >= 0 && t.reached[k] > led.round
 		}) {

@@ -6,6 +6,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A replica that takes too few or too many snapshots, compacts its log too little or too much, or keeps unneeded
@@ -106,7 +107,7 @@ func (c *Checker) checkSubmit(i int, w *replica.Write) *violation {
 	if u.hard != old || w.ChangesLog() {
 		return nil
 	}
-	if conf := r.core.Configuration(); !conf.Has(r.id) {
+	if conf := r.core.Configuration(); !spec.Has(&conf, r.id) {
 		return nil
 	}
 	return c.violation(i, PropertyWritesHaveNews, "write %d has no news but the commit index %d", w.Seq, u.hard.Commit)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // observeTransfer: a leader that transfers its leadership takes no proposals until
@@ -111,5 +112,5 @@ func (c *Checker) checkResigned(i int) *violation {
 // MayResign reports whether replica i may stop leading although all replicas follow it, because it was asked to resign
 // or is not a voter.
 func (c *Checker) MayResign(i int) bool {
-	return c.replicas[i].resigning || !c.configuration(i).Votes(c.replicas[i].id)
+	return c.replicas[i].resigning || !spec.Votes(c.configuration(i), c.replicas[i].id)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -86,7 +87,7 @@ func LogEnd(st *core.State) core.EntryID {
 
 // EndOf returns the last entry that a state covers, in its log or in its snapshot.
 func EndOf(st *core.State) core.EntryID {
-	if last := LogEnd(st); last.UpToDate(st.Snapshot.EntryID) {
+	if last := LogEnd(st); spec.UpToDate(last, st.Snapshot.EntryID) {
 		return last
 	}
 	return st.Snapshot.EntryID

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // trySilence checks that a replica that receives nothing forgets its leader and, if it may campaign, starts one round
@@ -17,7 +18,7 @@ func (c *isolatedCore) trySilence(busyTicks uint64, resigned bool) error {
 	if st.Role == core.RoleCandidate {
 		wait = max(wait, 10*timeout) // a candidate waits for its voters' disks
 	}
-	campaigns := members.Votes(st.ID) && len(members.Voters) > 1 && !resigned && !st.Lost &&
+	campaigns := spec.Votes(&members, st.ID) && len(members.Voters) > 1 && !resigned && !st.Lost &&
 		st.Missing == (core.EntryID{})
 	round := uint64(0)
 	for range 2 {

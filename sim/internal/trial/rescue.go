@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // tryRescue assumes that all other replicas are lost. After a rescue and a power loss, this replica must lead alone and
@@ -22,7 +23,7 @@ func tryRescue(config core.Config, memory *replica.Memory) error {
 	if replica.Rescue(disk, []core.ReplicaID{members.HighestID() + 1}) == nil {
 		return errors.New("a rescue makes a non-member the only voter")
 	}
-	if !members.Has(config.ID) {
+	if !spec.Has(&members, config.ID) {
 		return nil
 	}
 	if err := replica.Rescue(disk, alone); err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/simdisk"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -89,5 +90,5 @@ func preserves(found *core.State, want *replica.Opened) bool {
 	if w.Missing == (core.EntryID{}) && (f.Missing.Term != core.TermUnknown || !simdisk.ReportsLoss(want)) {
 		return f.Term == w.Term && f.Vote == w.Vote && f.Missing == w.Missing && simdisk.SameLog(found, &want.State)
 	}
-	return f.Term == w.Term && f.Vote == w.Vote && f.Missing.UpToDate(w.Missing)
+	return f.Term == w.Term && f.Vote == w.Vote && spec.UpToDate(f.Missing, w.Missing)
 }
