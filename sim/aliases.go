@@ -18,6 +18,7 @@ type (
 	SettingsScenario = scenario.SettingsScenario
 	NemesisScenario  = scenario.NemesisScenario
 	Step             = scenario.Step
+	Reflex           = scenario.Reflex
 	Decision         = scenario.Decision
 	Focus            = scenario.Focus
 	Feature          = scenario.Feature

@@ -88,9 +88,22 @@ func (d *disk) startSync(h *host) bool {
 	return false
 }
 
+// replanSync draws a new duration for the sync in flight, if there is one.
+func (h *host) replanSync() {
+	if h.replica != nil && h.writes.syncing != h.writes.synced {
+		h.disk.plan(h, eventDisk, h.disk.takes(h.w, 0))
+	}
+}
+
 // endSync completes the sync in flight. If the process is paused, the writes still become durable, and the replica is
 // notified later.
 func (d *disk) endSync(h *host) {
+	if d.fuse != 0 && !h.writes.failing {
+		_ = d.burn(func() error { return d.own.Sync(h.writes.syncing) }) // the Sync below reports an error
+	}
+	if d.lastFiles != nil {
+		return // the power has failed
+	}
 	if h.writes.failing && d.failSync(h.writes.syncing) {
 		h.writes.failing, h.writes.failed = false, true
 		return

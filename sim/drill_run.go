@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A driller runs the drill of a scenario: it asks the recovered cluster for one thing, which must happen in time. While
@@ -53,6 +54,10 @@ func (d *driller) run() {
 
 // try repeats a drill until it succeeds, and fails the run if it does not.
 func (d *driller) try(kind plan.Drill) {
+	if kind >= plan.DrillResign {
+		d.succession(kind)
+		return
+	}
 	if kind >= plan.DrillCalm {
 		d.count(kind)
 		return
@@ -118,15 +123,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 	led := func() bool { l := d.leader(); return l >= 0 && l != leader && d.hosts[l].role.term > h.role.term }
 	switch kind {
 	case plan.DrillTransfer, plan.DrillPriority:
-		// A replica whose disk was slow does not take over until some writes have been fast. All members may report a
-		// change before it is committed, and the next change must wait for the commit.
-		for k := range 8 {
-			_, told := d.beginDrill(plan.DrillUpdate, leader, fmt.Sprint(address, ".", k))
-			if !d.await(drillTimeouts, func() bool { return told() && d.stable() }) {
-				return "", nil
-			}
-		}
-		if other == 0 || h.role.role != core.RoleLeader || kind == plan.DrillPriority && !mayPrefer(d.scenario) {
+		if !d.warmUp(leader, address) || other == 0 || kind == plan.DrillPriority && !mayPrefer(d.scenario) {
 			return "", nil
 		}
 		if kind == plan.DrillPriority {
@@ -146,11 +143,11 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 			ID: h.id, Address: address}}}, 0)
 		return "it was asked to change its address, which all members had to report", func() bool {
 			missing := 0
-			c.Each(func(id core.ReplicaID) {
+			for _, id := range spec.Members(&c) {
 				if o := &d.hosts[id-1]; o.replica != nil && d.drilled.announcedTo>>o.index&1 == 0 {
 					missing++
 				}
-			})
+			}
 			return missing == 0
 		}
 	case plan.DrillBarrier:
@@ -179,6 +176,19 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 	d.network.Partition(cut)
 	d.emitFault(leader, uint64(FaultIsolate), 0, 1<<leader, 0, false, show.Replica(uint64(h.id)))
 	return "it was cut off, another replica was to lead, and it was to notice", func() bool { return led() && h.role.role != core.RoleLeader }
+}
+
+// warmUp commits a few changes, because a replica whose disk was slow does not take over until some writes have been
+// fast. It reports whether the cluster is stable afterwards, with the same leader.
+func (d *driller) warmUp(leader int, address string) bool {
+	for k := range 8 {
+		// All members may report a change before it is committed, and the next change must wait for the commit.
+		_, told := d.beginDrill(plan.DrillUpdate, leader, fmt.Sprint(address, ".", k))
+		if !d.await(drillTimeouts, func() bool { return told() && d.stable() }) {
+			return false
+		}
+	}
+	return d.hosts[leader].role.role == core.RoleLeader
 }
 
 // failTransfer makes a leader transfer to an unreachable replica. The leader must abort the transfer and continue, but
@@ -272,7 +282,7 @@ func (d *driller) checkDue(leader int) {
 	for i := range d.hosts {
 		h := &d.hosts[i]
 		justStarted := h.clock.Delivered-h.begun < uint64(d.scenario.ElectionTicks)
-		if h.replica == nil || justStarted || !c.Has(h.id) || d.over() {
+		if h.replica == nil || justStarted || !spec.Has(&c, h.id) || d.over() {
 			continue
 		}
 		if due, command := h.machine.Due(); command != nil && due+lateTimeouts*uint64(d.scenario.ElectionTicks) < now {

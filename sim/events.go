@@ -31,7 +31,7 @@ const (
 
 	eventDriver // the first of the other kinds that belong to fault drivers
 
-	eventKinds = 32
+	eventKinds = 40
 )
 
 // An event is something scheduled to happen. The meaning of arg depends on the kind: it is the slot of a packet or a

@@ -283,13 +283,7 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 	h := &w.hosts[v]
 	if kind == FaultClockJump {
 		timeout := electionNanos(w.scenario)
-		nanos := w.source.ChooseLog(n.times, timeout/8, timeout*32)
-		if nanos > timeout {
-			w.mark(check.MarkClockJump)
-		}
-		w.fault(kind)
-		w.emitFault(v, uint64(kind), 0, nanos, 0, false, show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
-		h.jump(nanos)
+		n.jump(v, w.source.ChooseLog(n.times, timeout/8, timeout*32))
 		return
 	}
 	for i := range n.faults {
@@ -309,6 +303,17 @@ func (n *nemesis) skew(kind FaultKind, v int) {
 	h.setRate(f.rate * percent / 100)
 }
 
+// jump advances the clock of a replica.
+func (n *nemesis) jump(v int, nanos uint64) {
+	w := n.w
+	if nanos > electionNanos(w.scenario) {
+		w.mark(check.MarkClockJump)
+	}
+	w.fault(FaultClockJump)
+	w.emitFault(v, uint64(FaultClockJump), 0, nanos, 0, false, show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
+	w.hosts[v].jump(nanos)
+}
+
 // end handles an eventEnd.
 func (n *nemesis) end(slot uint32) {
 	f := &n.faults[slot]
@@ -326,11 +331,7 @@ func (n *nemesis) undo(f *fault, slot uint32) {
 	w := n.w
 	w.emitWith(TraceFaultEnd, int(f.host), uint64(f.kind), uint64(slot), 0, 0, func() string { return f.what })
 	if n.partition == slot+1 {
-		n.partition = 0
-		w.network.Partition(nil)
-		for i := range w.clients {
-			w.clients[i].reach = 1<<len(w.hosts) - 1
-		}
+		n.reconnect()
 	}
 	switch {
 	case f.kind == FaultDepose:

@@ -10,8 +10,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
 )
 
-// setRules puts the packet faults of the scenario into effect.
-func (w *world) setRules() {
+// setRules puts the packet faults of the scenario into effect, for the packets that the rules first do not cover.
+func (w *world) setRules(first ...netsim.Rule) {
 	s := w.scenario
 	l := &s.Links
 	on := func(k FaultKind, weight uint32) uint32 {
@@ -29,13 +29,13 @@ func (w *world) setRules() {
 	}
 	sum := weights.Lost + weights.Duplicated + weights.Reordered + weights.Straggling + weights.Corrupted
 	if sum == 0 {
-		w.network.SetRules()
+		w.network.SetRules(first...)
 		return
 	}
 	weights.OnTime = 10_000 - min(sum, 9_000)
-	w.network.SetRules(netsim.Rule{
+	w.network.SetRules(append(first, netsim.Rule{
 		Links: netsim.All(len(w.hosts)), Weights: weights, Reorder: l.ReorderNanos, Straggle: l.StraggleNanos,
-	})
+	})...)
 }
 
 // part starts a partition, which replaces the previous one, and decides on which side each client is.
@@ -69,6 +69,16 @@ func (n *nemesis) part(kind FaultKind, chosen int) {
 	n.partition = n.slotFor(kind, -1, nanos, show.Links(m)) + 1
 	w.network.Partition(m)
 	n.partClients(m)
+}
+
+// reconnect ends the current partition, for replicas and clients.
+func (n *nemesis) reconnect() {
+	w := n.w
+	n.partition = 0
+	w.network.Partition(nil)
+	for i := range w.clients {
+		w.clients[i].reach = 1<<len(w.hosts) - 1
+	}
 }
 
 // partClients puts each client on the side of one replica, or lets it reach all of them.

@@ -16,8 +16,7 @@ type staleReplies struct {
 
 // A pastAnswer is the response to the first ReadIndex request of a process.
 type pastAnswer struct {
-	bytes       []byte
-	from        uint8
+	packet
 	incarnation uint32
 }
 
@@ -26,7 +25,8 @@ func (s *staleReplies) sawDelivery(h *host, m *core.Message, p *packet) {
 	if r := &m.ReadIndexResponse; m.Kind == core.KindReadIndexResponse && r.ID.Counter == 1 &&
 		r.Refused == core.RefusedNone {
 		past := &s.past[h.index]
-		*past = pastAnswer{append(past.bytes[:0], p.bytes...), p.from, h.incarnation}
+		past.copyMessage(p)
+		past.incarnation = h.incarnation
 	}
 }
 
@@ -40,9 +40,7 @@ func (s *staleReplies) sawSend(h *host, m *core.Message) {
 		return
 	}
 	slot := w.packets.take()
-	p := &w.packets.slots[slot]
-	p.bytes = append(p.bytes[:0], past.bytes...)
-	p.kind, p.from = packetMessage, past.from
+	w.packets.slots[slot].copyMessage(&past.packet)
 	w.queue.push(w.now, eventPacket, uint8(h.index), slot)
 	if w.sink != nil {
 		w.traceReleased(&netsim.Released{Packet: netsim.Packet{To: netsim.End(h.index), Handle: uint64(slot)},

@@ -10,7 +10,7 @@ import (
 )
 
 // allTriggers lists the triggers that a fault may wait for.
-var allTriggers = func() (all [triggerCount - 1]trigger) {
+var allTriggers = func() (all [triggerTimeoutNow]trigger) {
 	for i := range all {
 		all[i] = trigger(i + 1)
 	}
@@ -54,8 +54,14 @@ func (a *triggerWait) saw(t trigger, h *host) {
 
 // sawWrite checks whether a write is the awaited trigger.
 func (a *triggerWait) sawWrite(h *host, wr *replica.Write) {
-	is := false
-	switch a.armed {
+	if h.writeIs(a.armed, wr) {
+		a.saw(a.armed, h)
+	}
+}
+
+// writeIs reports whether a write of this host is the trigger t.
+func (h *host) writeIs(t trigger, wr *replica.Write) (is bool) {
+	switch t {
 	case triggerEntries:
 		is = len(wr.Entries) > 0 && h.role.role != core.RoleLeader
 	case triggerVote:
@@ -79,11 +85,9 @@ func (a *triggerWait) sawWrite(h *host, wr *replica.Write) {
 		}
 		is = 2*unsynced > bits.OnesCount64(machines)
 	case triggerMembers, triggerJoint:
-		is = bringsMembers(wr, a.armed == triggerJoint)
+		is = bringsMembers(wr, t == triggerJoint)
 	}
-	if is {
-		a.saw(a.armed, h)
-	}
+	return is
 }
 
 // bringsMembers reports whether a write contains a configuration or, if joint is set, a joint configuration.

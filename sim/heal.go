@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
@@ -56,9 +58,7 @@ func (h *host) heal() {
 	if h.replica == nil {
 		return
 	}
-	if h.writes.syncing != h.writes.synced {
-		d.plan(h, eventDisk, d.takes(w, 0))
-	}
+	h.replanSync()
 	if h.work.busy {
 		a.plan(h, eventTask, a.takes(w, 0))
 	}
@@ -77,6 +77,10 @@ func (w *world) startAll() {
 	leave := min(w.scenario.LeaveDown, (len(order)-1)/2)
 	if leave > 0 {
 		choice.Shuffle(w.source, w.stream("leave-down", 0, 0), order)
+	}
+	if h := w.staysDown; h != nil && set>>h.index&1 != 0 {
+		k := slices.Index(order, h.index)
+		order[0], order[k] = order[k], order[0]
 	}
 	// After membership changes, a minority of the machines may be a majority of the voters.
 	standings := w.checker.Standings()

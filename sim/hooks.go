@@ -100,7 +100,7 @@ func (f *faultDrivers) handleError(h *host, op failedOp, err error) bool {
 	return slices.ContainsFunc(f.errors, func(d errorHandler) bool { return d.handleError(h, op, err) })
 }
 
-// A trigger is a moment at which a fault or a request does the most harm.
+// A trigger is a moment at which a fault or a request does the most harm. plan.MomentNames names them.
 type trigger uint8
 
 const (
@@ -120,6 +120,11 @@ const (
 	triggerCommitted          // a leader has committed a configuration
 	triggerTransfer           // a leader begins a transfer
 	triggerTimeoutNow         // a leader sends TimeoutNow
+	// Only reflexes use the following.
+	triggerPreCandidate // a replica became a pre-candidate
+	triggerStepDown     // a replica stopped leading
+	triggerStart        // a process has started
+	triggerRestore      // a replica has a snapshot to restore
 	triggerCount
 )
 

@@ -190,6 +190,7 @@ func (h *host) start() {
 			w.mark(check.MarkStateAhead)
 		}
 	}
+	w.faults.saw(triggerStart, h)
 	h.drain()
 }
 
@@ -463,6 +464,10 @@ func (w *world) noteRole(h *host) {
 		w.faults.saw(triggerLeader, h)
 	} else if now.role == core.RoleCandidate && h.role.role != core.RoleCandidate {
 		w.faults.saw(triggerCandidate, h)
+	} else if now.role == core.RolePreCandidate && h.role.role != core.RolePreCandidate {
+		w.faults.saw(triggerPreCandidate, h)
+	} else if h.role.role == core.RoleLeader {
+		w.faults.saw(triggerStepDown, h)
 	}
 	h.role = now
 	w.viewChanged = true
@@ -512,6 +517,9 @@ func (h *host) Apply(t *replica.Task) {
 		h.work.saves = append(h.work.saves, t)
 		h.w.queue.push(h.w.now+h.w.saveNanos, eventSave, uint8(h.index), h.incarnation)
 		return
+	}
+	if t.Kind == replica.TaskRestore {
+		h.w.faults.saw(triggerRestore, h)
 	}
 	h.work.tasks = append(h.work.tasks, t)
 }

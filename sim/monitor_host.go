@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // A replicaMonitor is the hostMonitor of one host. It feeds the checker of package check, and does the checks that need
@@ -39,6 +40,11 @@ type observed struct {
 	reads     readWaits
 	readsWait bool // reads were waiting when the current ticks became due
 	refusal   refusal
+
+	strict    bool // Scenario.Strict applies to this process
+	elections elections
+	tenure    tenure
+	written   core.Persisted // what is durable once the core's last write is
 }
 
 func (mon *replicaMonitor) fail(p check.Property, format string, args ...any) {
@@ -53,6 +59,9 @@ func (mon *replicaMonitor) beforeStart() {
 func (mon *replicaMonitor) afterStart() {
 	mon.announced = mon.replica.Core().SoftState().Configuration
 	mon.cluster.traffic.on = false
+	// A user's layer may hold back or drop messages, and the checks need the checker's standings.
+	mon.strict = mon.w.scenario.Strict && mon.layer == nil && !mon.w.options.ChecksOff && !mon.w.options.ClientsOnly
+	mon.elections.quietSince = mon.clock.Delivered
 	mon.w.checker.OnRestart(mon.index)
 	mon.w.checker.OnKept(mon.index, mon.machine.applied)
 }
@@ -76,7 +85,11 @@ func (mon *replicaMonitor) ticksDue(n uint64) {
 }
 
 func (mon *replicaMonitor) passTicks(n uint64, jitter uint32, withJitter bool) {
+	diskWasIdle := mon.diskIdle()
 	mon.tick(uint32(min(n, 1<<30)), jitter, withJitter)
+	if mon.strict && mon.replica.Halted() == nil {
+		mon.checkElectionTimer(diskWasIdle)
+	}
 	if mon.readsWait {
 		mon.reads.check(mon.host)
 	}
@@ -90,7 +103,21 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 		mon.maybeTryCore(m)
 	}
 	mon.w.checker.OnReceive(mon.index, m)
-	mon.react(m)
+	if !mon.strict {
+		mon.react(m)
+		return
+	}
+	before, diskWasIdle := mon.replica.Core().SoftState(), mon.diskIdle()
+	if !diskWasIdle {
+		mon.maybeTryCombined(m, m.Term > before.Term)
+	}
+	if m.Kind == core.KindRequestVote {
+		mon.elections.unanswered |= bitOf(m.From)
+	}
+	if mon.react(m); mon.replica.Halted() == nil {
+		mon.checkElectionMessage(m, &before)
+		mon.checkTransferMessage(m, &before, diskWasIdle)
+	}
 }
 
 func (mon *replicaMonitor) passRead(tag uint64, q *request) {
@@ -209,6 +236,9 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 	if m.Kind == core.KindReadIndex {
 		mon.reads.noteRequest(m, mon.clock.Delivered)
 	}
+	if mon.elections.noteSent(m); m.Kind == core.KindTimeoutNow {
+		mon.tenure.asked = m.To
+	}
 	mon.host.Send(m)
 }
 
@@ -218,6 +248,9 @@ func (mon *replicaMonitor) sentToLayer(m *core.Message) { mon.w.checker.OnSend(m
 func (mon *replicaMonitor) Submit(wr *replica.Write) {
 	mon.outputs++
 	mon.checkNotHalted("it writes")
+	if wr.HardState.Term != 0 {
+		mon.written = core.Persisted{Log: wr.Mark, Term: wr.HardState.Term, Vote: wr.HardState.Vote}
+	}
 	mon.host.Submit(wr)
 	mon.w.checker.OnSubmit(mon.index, wr)
 }
@@ -269,7 +302,7 @@ func (mon *replicaMonitor) Members(c *core.Configuration) {
 		mon.fail(check.PropertyTrueEvents, "it reports the members of configuration %v to its host again", c.EntryID)
 	}
 	mon.announced = c.EntryID
-	if d := &mon.cluster.drilled; d.id != 0 && c.Member(d.id).Address == d.address {
+	if d := &mon.cluster.drilled; d.id != 0 && spec.Member(c, d.id).Address == d.address {
 		d.announcedTo |= 1 << mon.index
 	}
 	mon.host.Members(c)
@@ -282,6 +315,8 @@ func (mon *replicaMonitor) Event(e core.Event) {
 	switch {
 	case e.Kind == core.EventDiskStalled:
 		mon.cluster.noteStalledDisk(mon.host)
+	case e.Kind == core.EventTransfer && mon.strict:
+		mon.checkTransferCause(e.Replica)
 	case e.Kind == core.EventEntriesMissing && !mon.w.hosts[e.Replica-1].torn:
 		mon.fail(check.PropertyTrueEvents,
 			"replica %d reports that replica %d is missing entries, but its disk has lost nothing",
@@ -335,6 +370,10 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 			mon.announced, s.Configuration)
 	}
 	before, now := mon.role, role{s.Role, s.Term, s.Leader}
+	if mon.strict {
+		mon.checkElectionTurn(now)
+		mon.checkTenure(&s)
+	}
 	if now == before {
 		return
 	}
@@ -348,4 +387,7 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 	}
 }
 
-func (mon *replicaMonitor) reconfigured() { mon.checkHeartbeatDue() }
+func (mon *replicaMonitor) reconfigured() {
+	mon.elections.quietSince = mon.clock.Delivered
+	mon.checkHeartbeatDue()
+}

@@ -15,8 +15,12 @@ type trials struct {
 	word     uint64
 	messages [core.KindTimeoutNow + 1]uint64 // delivered so far, by kind
 	starts   uint64
-	disks    int // counts the disk trials so far
+	disks    int    // counts the disk trials so far
+	busy     uint64 // counts the messages to replicas with writes pending
+	combined int    // counts the trials with several inputs in one step
 }
+
+const combinedTrialsMax = 16
 
 // diskTrialsMax bounds the number of disk trials in a run. With it and trial.BytesMax, trials take a few percent of a
 // hunt's time.
@@ -60,6 +64,19 @@ func (mon *replicaMonitor) maybeTryCore(m *core.Message) {
 		Idle: mon.writes.reported == mon.writes.submitted && mon.layer == nil, BusyTicks: mon.writes.busyTicksMax, Resigned: mon.resigned,
 	}
 	tried(mon.host, trial.Core(mon.replica.Core(), m, state, t.dice("core", uint64(m.Kind))))
+}
+
+// maybeTryCombined occasionally tries the core with m and its pending reports in one step, and more often if m will
+// change its term.
+func (mon *replicaMonitor) maybeTryCombined(m *core.Message, newerTerm bool) {
+	t := &mon.cluster.trials
+	if t.word == 0 || mon.replica.Halted() != nil || t.combined == combinedTrialsMax {
+		return
+	}
+	if t.busy++; newerTerm || (t.busy+t.word)%32 == 0 {
+		t.combined++
+		tried(mon.host, trial.Combined(mon.replica.Core(), m, mon.written))
+	}
 }
 
 // maybeTryDisk occasionally runs trials on the disk from which a process is about to start, and more often if the disk

@@ -22,7 +22,17 @@ type packet struct {
 	from    uint8 // replica or client
 	answer  reply // for packetReply
 	request uint32
-	epoch   uint32 // of the connection, for packetRequest and packetReply
+	epoch   uint32       // of the connection, for packetRequest and packetReply
+	sent    *sentMessage // for packetMessage in a Strict scenario; it is kept with the slot
+}
+
+// copyMessage makes p a copy of the message in o.
+func (p *packet) copyMessage(o *packet) {
+	p.bytes = append(p.bytes[:0], o.bytes...)
+	p.kind, p.from = o.kind, o.from
+	if o.sent != nil {
+		p.keep(&o.sent.Message)
+	}
 }
 
 type packetKind uint8
@@ -81,6 +91,9 @@ func (h *host) Send(m *core.Message) {
 	p := &w.packets.slots[slot]
 	p.bytes = wire.AppendMessage(p.bytes[:0], m)
 	p.kind, p.from = packetMessage, uint8(h.index)
+	if w.scenario.Strict {
+		p.keep(m)
+	}
 	out := &w.arrivals
 	n := w.network.Send(w.now, netsim.Packet{
 		From: netsim.End(h.index), To: netsim.End(to), Kind: uint8(m.Kind), Size: uint32(len(p.bytes)), Handle: uint64(slot),
@@ -115,9 +128,7 @@ func (w *world) deliverLater(slot uint32, to uint8, out []netsim.Delivery) {
 		at := slot
 		if d.Copy {
 			at = w.packets.take()
-			p, o := &w.packets.slots[at], &w.packets.slots[slot]
-			p.bytes = append(p.bytes[:0], o.bytes...)
-			p.kind, p.from = o.kind, o.from
+			w.packets.slots[at].copyMessage(&w.packets.slots[slot])
 		} else if d.Damage.Mask != 0 {
 			p := &w.packets.slots[slot]
 			d.Damage.Do(p.bytes)
@@ -147,6 +158,9 @@ func (h *host) receive(slot uint32, at uint64) {
 	case err != nil:
 		w.failAt(Safety, h.index, PropertyCodec, fmt.Sprintf("a message from replica %d cannot be decoded: %v",
 			p.from+1, err))
+	case p.sent != nil && !p.sent.equals(&w.message):
+		w.failAt(Safety, h.index, PropertyCodec, fmt.Sprintf("replica %d sent %s, which was decoded as %s",
+			p.from+1, fieldsText(&p.sent.Message), fieldsText(&w.message)))
 	default:
 		m := &w.message
 		sum := p.bytes[len(p.bytes)-4:]
@@ -157,6 +171,9 @@ func (h *host) receive(slot uint32, at uint64) {
 		}
 		for _, d := range w.faults.messages {
 			d.sawDelivery(h, m, p)
+		}
+		if w.options.Reached != nil && len(w.scenario.Reflexes) > 0 {
+			w.reached(h.situation(m))
 		}
 		h.monitor.passMessage(m)
 	}

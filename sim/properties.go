@@ -11,7 +11,11 @@ var (
 	PropertyRecovery = check.Property{Name: "Recovery",
 		Meaning: "Once the faults have ended, the cluster elects a leader, answers clients and converges within a bounded time."}
 	PropertyLeaderKept = check.Property{Name: "Leader Kept",
-		Meaning: "In a healed cluster, a leader that all replicas follow keeps leading, however slow disks are, unless it was asked to stop."}
+		Meaning: "A leader that a quorum follows keeps leading, however slow disks are, unless it has a reason to hand over."}
+	PropertyElectionProgress = check.Property{Name: "Election Progress",
+		Meaning: "A voter without a leader campaigns in time, vote requests are answered, and a campaign ends as its ballots say."}
+	PropertyTransferProgress = check.Property{Name: "Transfer Progress",
+		Meaning: "A leader that is to go asks a voter to take over as soon as it can, and a voter that is fit does so at once."}
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",
 		Meaning: "Each election timeout is based on a new random number."}
 	PropertyPromises = check.Property{Name: "Promises Kept",
@@ -64,7 +68,7 @@ var (
 	PropertyAddressee = check.Property{Name: "Addressee",
 		Meaning: "A message goes to a member of the cluster."}
 	PropertyCodec = check.Property{Name: "Codec",
-		Meaning: "Every message that a replica sends can be decoded by the others."}
+		Meaning: "Every message that a replica sends is decoded by the others as it was sent."}
 	PropertyFrames = check.Property{Name: "Frames",
 		Meaning: "A connection delivers whole messages in order, however its bytes are split, and reports why it ends."}
 	PropertyCorruption = check.Property{Name: "Corruption",

@@ -24,10 +24,17 @@ type Options struct {
 	// Focus restricts the random scenario to the listed features, in the syntax of [ParseFocus]. It cannot be combined
 	// with Scenario.
 	Focus string
+	// Lenient turns off Scenario.Strict in the random scenario, to replay a run that was recorded without it.
+	Lenient bool
 	// Scenario, if not nil, is run instead of a random scenario. The seed still makes all decisions during the run.
 	Scenario *Scenario
 	// Source, if not nil, makes the run's decisions instead of Seed, for example to record or replay them.
 	Source *Source
+	// Forks, in the order of their steps, replace the seed during the run. They do not affect a Source that replays.
+	Forks []Fork
+	// Reached, if not nil, is called when the fault phase first reaches a situation. Abstract states are reported only
+	// in scenarios with reflexes.
+	Reached func(s Situation, step uint64)
 	// Workload returns the state machine under test and its clients. It is called once per run. If it is nil, the run
 	// tests the store of package kv.
 	Workload func() Workload
@@ -209,6 +216,7 @@ func (w *world) build() {
 	} else {
 		focus, _ := ParseFocus(o.Focus) // Check has validated it
 		*s = Draw(w.source, focus)
+		s.Strict = !o.Lenient
 	}
 	if s.Decisions != nil {
 		// Check has validated the decisions.
@@ -219,7 +227,7 @@ func (w *world) build() {
 		s.FaultNanos = min(s.FaultNanos, o.MaxNanos)
 	}
 	w.scenario = s
-	w.sink = o.Trace
+	w.sink, w.forks, w.situations = o.Trace, o.Forks, map[Situation]bool{}
 	w.timeouts = timing{s.ElectionTicks, s.HeartbeatTicks}
 	w.timeoutNanos = s.Traffic.TimeoutNanos
 	w.saveNanos, w.restoreNanos = s.SaveNanos, s.RestoreNanos

@@ -50,6 +50,7 @@ type shadowedStorage struct {
 	tries          int              // counts starts that failed because the disk was full
 	snapshotBuffer []byte           // reused for the copy of each saved snapshot
 	ioBudget       simdisk.IOBudget // of the current process
+	pendingPowerLoss
 }
 
 // newShadowedStorage creates the disk of a host and its shadow.
@@ -155,10 +156,16 @@ func (t *shadowedStorage) survived(found *replica.Opened) (lost bool, err error)
 // ends simulates the end of the process that owns the storage, and reports whether writes were lost. With a user's
 // disk, that is known only at the next start.
 func (t *shadowedStorage) ends(w *world, power bool) bool {
+	files := t.lastFiles
+	t.pendingPowerLoss = pendingPowerLoss{}
 	if logs, hards := t.memory.Unsynced(); !power && logs+hards == 0 {
 		return false
 	}
-	t.beginSync(w)
+	if power && files != nil {
+		t.log.Put(files)
+	} else {
+		t.beginSync(w)
+	}
 	if power {
 		t.losePower(w)
 	}
@@ -258,7 +265,7 @@ func (t *shadowedStorage) rollBack(backup *vfs.Mem, keepBoot bool) {
 
 // Append implements replica.Storage. If the disk is full, it returns replica.ErrFull and has no effect.
 func (t *shadowedStorage) Append(wr *replica.Write) error {
-	err := t.own.Append(wr)
+	err := t.burn(func() error { return t.own.Append(wr) })
 	full := t.log != nil && t.log.Files.Room > 0
 	if full && errors.Is(err, replica.ErrFull) {
 		t.ioBudget.NoteFull()
@@ -330,7 +337,7 @@ func (t *shadowedStorage) failSync(upto uint64) bool {
 func (t *shadowedStorage) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	same := *s
 	from := &streamRecorder{from: src, copied: t.snapshotBuffer[:0]} // src can be read only once
-	err := t.own.SaveSnapshot(s, from)
+	err := t.burn(func() error { return t.own.SaveSnapshot(s, from) })
 	t.snapshotBuffer = from.copied
 	t.ioBudget.NoteSave(uint64(len(from.copied)))
 	if err != nil {

@@ -16,6 +16,7 @@ const (
 	eventRareFault                          // the next rare fault is due
 	eventSettings                           // the settings of some replica are to change
 	eventLoss                               // a disk loss enters its next stage
+	eventReflex                             // a delayed reflex strikes
 )
 
 // wire connects the monitors, the fault drivers and the drill to a world that has its hosts and its network.
@@ -51,6 +52,11 @@ func (w *world) wire() {
 	}
 	if w.scenario.Faults.Has(FaultStraggle) {
 		w.faults.messages = []messageObserver{&staleReplies{past: make([]pastAnswer, len(w.hosts))}}
+	}
+	if f := &w.faults; len(w.scenario.Reflexes) > 0 {
+		r := &reflexes{w: w, nemesis: nemesis, operator: operator, rare: rare}
+		f.beforeStart, f.toHeal, f.owner[eventReflex] = append(f.beforeStart, r), append(f.toHeal, r), r
+		f.ambushers, f.writes, f.messages = append(f.ambushers, r), append(f.writes, r), append(f.messages, r)
 	}
 
 	w.drill = (&driller{clusterMonitor: cluster, operator: operator, settings: settings}).run

@@ -27,6 +27,9 @@ type world struct {
 	steps uint64
 	queue queue
 
+	forks      []Fork             // those of Options.Forks that are still to come
+	situations map[Situation]bool // reported to Options.Reached
+
 	hosts     []host
 	installed int    // hosts[:installed] exist or have existed
 	timeouts  timing // what a replica is configured with when it starts
@@ -55,7 +58,8 @@ type world struct {
 	workNanos   uint64         // the longest sync or task since a monitor last reset this
 
 	phase          phase
-	faultsCutShort bool        // the run has reached Options.MaxDecisions
+	faultsCutShort bool        // the run has reached Options.MaxDecisions, or a reflex has ended the faults
+	staysDown      *host       // the first to stay down after the faults, or nil
 	timeoutNanos   uint64      // the clients' timeout in this phase
 	saveNanos      uint64      // the time to save a snapshot in this phase
 	restoreNanos   uint64      // the time to restore one
@@ -93,7 +97,10 @@ func (w *world) step() bool {
 		return false
 	}
 	w.now = e.at
-	w.steps++
+	if w.steps++; len(w.forks) > 0 && w.forks[0].Step <= w.steps {
+		w.source.Reseed(w.forks[0].Seed)
+		w.forks = w.forks[1:]
+	}
 	if w.livelock.count(w.now) > eventsPerSecondMax {
 		w.fail(Liveness, PropertyLivelock, "more than 1,000,000 events within a simulated second")
 	}
@@ -254,8 +261,6 @@ func (w *world) founding() core.Configuration {
 	}
 	return c
 }
-
-func (w *world) mark(m check.Mark) { w.result.Marks[m]++ }
 
 // fault counts a fault that had an effect.
 func (w *world) fault(k FaultKind) { w.result.Faults[k]++ }

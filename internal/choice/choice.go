@@ -95,7 +95,7 @@ func NewRecording(seed uint64) *Source {
 	return s
 }
 
-// Seed returns the seed that New or NewRecording was given, otherwise 0.
+// Seed returns the seed that New, NewRecording or Reseed was given, otherwise 0.
 func (s *Source) Seed() uint64 { return s.seed }
 
 // Stream returns the handle for a name, which is the same each time. Keep the handle, because a lookup costs more than
@@ -105,8 +105,7 @@ func (s *Source) Stream(name string, a, b uint64) Stream {
 	if st, ok := s.handles[id]; ok {
 		return st
 	}
-	key := digest.Word(digest.Word(digest.String(digest.Word(0, s.seed), name), a), b)
-	s.streams = append(s.streams, stream{key: digest.Finish(key)})
+	s.streams = append(s.streams, stream{key: s.keyOf(id)})
 	s.names = append(s.names, id)
 	st := Stream(len(s.streams))
 	s.handles[id] = st
@@ -114,6 +113,18 @@ func (s *Source) Stream(name string, a, b uint64) Stream {
 		s.replay.open(id)
 	}
 	return st
+}
+
+func (s *Source) keyOf(id Name) uint64 {
+	return digest.Finish(digest.Word(digest.Word(digest.String(digest.Word(0, s.seed), id.Name), id.A), id.B))
+}
+
+// Reseed makes all further decisions depend on another seed. It has no effect on those that a tape or bytes make.
+func (s *Source) Reseed(seed uint64) {
+	s.seed = seed
+	for i := range s.streams {
+		s.streams[i].key = s.keyOf(s.names[i])
+	}
 }
 
 // NameOf returns the name of a stream.

@@ -57,6 +57,7 @@ func (s *Scenario) Check() error {
 		s.Operator.check(),
 		s.checkFaults(),
 		s.checkSchedule(),
+		s.checkReflexes(),
 		s.checkDecisions(),
 	)
 }

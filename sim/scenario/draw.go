@@ -10,18 +10,27 @@ import (
 // Draw draws a random scenario, with decisions from source. If focus requires features, the scenario has those and few
 // others, and its fault phase is short and intense. If focus only excludes features, the rest of the scenario is the
 // same as without a focus.
+//
+// The feature "rough" is an exception. It does not make other features rare, but makes the scenario short, with tiny
+// logs and limits, and with [Reflex] rules.
 func Draw(source *choice.Source, focus Focus) Scenario {
 	d := draw{plan.Drawer{Source: source}}
 	out := focus >> outBits
 	focus &= 1<<outBits - 1
-	s := Scenario{}
-	d.cluster(&s, focus)
+	rough := focus.has(focusRough)
+	focus &^= focusRough
+	s := Scenario{Strict: true}
+	if d.cluster(&s, focus); rough {
+		d.roughCluster(&s, focus)
+	}
 	d.devices(&s, focus)
 	d.links(&s, focus)
 	d.traffic(&s, focus)
 	d.faults(&s, focus)
 	d.lateRepeats(&s, focus)
-	d.sizes(&s)
+	if !rough {
+		d.sizes(&s)
+	}
 	d.leases(&s, focus)
 	d.operator(&s, focus)
 	d.length(&s, focus)
@@ -29,6 +38,10 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	s.Drill = oneOf(d, "drill", plan.DrillNames[:plan.DrillExpire]...)
 	if d.Chance("drill/expire", 1, 10) {
 		s.Drill = plan.DrillNames[plan.DrillExpire]
+	}
+	if rough {
+		d.roughen(&s, focus)
+		d.sizes(&s)
 	}
 	out.leaveOut(&s)
 	return s

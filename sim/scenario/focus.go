@@ -38,6 +38,7 @@ const (
 	focusDamage
 	focusBeyond
 	focusSwarm
+	focusRough
 )
 
 // A Feature is something that a [Focus] can require or exclude.
@@ -73,10 +74,11 @@ var Features = []Feature{
 	{"G", "transfer", "leadership transfers on request", focusTransfer, nil},
 	{"H", "recovery", "recovery after the faults (every run has this)", focusRecovery, nil},
 	{"F", "few", "a random subset of the faults (every run has this)", focusSwarm, nil},
+	{"N", "rough", "a short run with tiny logs, and faults at narrow windows (most seeds of a plain hunt)", focusRough, nil},
 }
 
 // leavable holds the features that have no faults of their own and can still be excluded.
-const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm
+const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm | focusRough
 
 // ParseFocus parses a list of [Features], given as comma-separated words or as capital letters: "partition,power" or
 // "PU". A leading minus excludes features: "-clock" or "PU,-KM". It returns an error for an unknown feature, for one
@@ -116,6 +118,10 @@ func ParseFocus(text string) (Focus, error) {
 	}
 	return f, nil
 }
+
+// MayBeRough reports whether f neither requires any feature nor excludes the feature "rough". A hunt with such a focus
+// adds that feature for most of its seeds.
+func (f Focus) MayBeRough() bool { return f&(1<<outBits-1) == 0 && !(f >> outBits).has(focusRough) }
 
 // canBeLeftOut reports whether all features in f can be excluded.
 func (f Focus) canBeLeftOut() bool {
@@ -162,6 +168,8 @@ func (f Focus) leaveOut(s *Scenario) {
 var drillNeeds = [plan.DrillCount]Focus{
 	plan.DrillTransfer: focusTransfer | focusMembers, plan.DrillPriority: focusTransfer | focusMembers, plan.DrillUpdate: focusMembers,
 	plan.DrillSnapshot: focusSnapshot, plan.DrillStop: focusCrash, plan.DrillIsolate: focusPartition, plan.DrillCatchUp: focusPartition,
+	plan.DrillResign: focusTransfer | focusMembers, plan.DrillRemove: focusTransfer | focusMembers,
+	plan.DrillStall: focusDevices | focusTransfer | focusMembers, plan.DrillFound: focusMembers,
 }
 
 // featureNamed returns the feature with this word or letter.

@@ -73,6 +73,8 @@ type Scenario struct {
 	Nemesis    NemesisScenario `json:"nemesis"`
 	// Schedule lists faults and changes that occur at fixed times.
 	Schedule []Step `json:"schedule,omitempty"`
+	// Reflexes lists faults and requests that strike whenever a replica reaches a certain moment.
+	Reflexes []Reflex `json:"reflexes,omitempty"`
 	// Beyond allows disks to lose more data than the cluster can recover. The cluster may then stall permanently.
 	Beyond bool `json:"beyond,omitempty"`
 	// LeaveDown is the number of replicas that stay down after the faults end. It must be a minority.
@@ -81,10 +83,13 @@ type Scenario struct {
 	// progress under it. Empty means none.
 	LeaveCut string `json:"leave_cut,omitempty"`
 	// Drill names a check that runs after the cluster has recovered: transfer, update, snapshot, barrier, stop,
-	// isolate, priority, calm, catch-up or expire. Empty means none.
+	// isolate, priority, calm, catch-up, expire, resign, remove, stall or found. Empty means none.
 	Drill string `json:"drill,omitempty"`
 	// Small makes the run also check its history by exhaustive search, without the help of log indexes.
 	Small bool `json:"small"`
+	// Strict adds checks of every step of elections and transfers, and compares each decoded message with the one that
+	// was sent. Drawn scenarios have it. It is optional so that a saved failure is not preempted by one of these checks.
+	Strict bool `json:"strict,omitempty"`
 
 	// Decisions, if not nil, replaces the seed and sim.Options.Source. Every decision that is not listed is benign. A
 	// sim.Result has them on its tape, not in its scenario.

@@ -139,6 +139,9 @@ func (s *Scenario) String() string {
 	for i := range s.Schedule {
 		p("\n%-8s %v", [...]string{"schedule", ""}[min(i, 1)], &s.Schedule[i])
 	}
+	for i, r := range s.Reflexes {
+		p("%s %s: %s %d %%", [...]string{"\nreflexes", ","}[min(i, 1)], r.On, r.Do, r.Percent)
+	}
 	if s.Decisions != nil {
 		p("\ndirected the seed decides nothing; decisions that are not benign: %d", len(s.Decisions))
 	}

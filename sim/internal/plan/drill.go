@@ -15,9 +15,13 @@ const (
 	DrillCalm           // messages are counted in an idle cluster, and then during single writes
 	DrillCatchUp        // messages are counted while a replica catches up
 	DrillExpire         // a key must expire in an idle cluster
+	DrillResign         // the leader resigns, and must hand over
+	DrillRemove         // a voter is removed, and must learn of it; a leader must hand over
+	DrillStall          // the leader's disk stalls, and it must hand over
+	DrillFound          // replicas that have recovered their missing entries must say so
 	DrillCount
 )
 
 // DrillNames holds the values of scenario.Scenario.Drill.
 var DrillNames = [DrillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority",
-	"calm", "catch-up", "expire"}
+	"calm", "catch-up", "expire", "resign", "remove", "stall", "found"}

@@ -1,0 +1,261 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+)
+
+// reflexes is the driver of Scenario.Reflexes. scenario.Reflex describes the moments and the reactions, and
+// fault_reflex_network.go has the reactions that concern the network.
+type reflexes struct {
+	w        *world
+	nemesis  *nemesis
+	operator *operator
+	rare     *rareFaults
+	details  choice.Stream
+	stopped  bool
+
+	list []reflex
+	due  []blow // the reflexes that strike after the current event
+
+	leader, previous int        // the last two replicas that were elected, or -1
+	held             []heldSync // by host
+	inboxes          []inbox    // by host; nil unless a reflex needs them
+	filters          uint32     // counts the filters; only the latest is in effect
+}
+
+type reflex struct {
+	on      trigger
+	do      plan.Reaction
+	percent uint32
+	stream  choice.Stream
+}
+
+// A blow is a reaction at one replica.
+type blow struct {
+	do   plan.Reaction
+	host int
+}
+
+// A heldSync is a disk that stalls until its replica's log is truncated, or its term exceeds term.
+type heldSync struct {
+	active bool
+	term   core.Term
+}
+
+// These reactions are the later stages of others.
+const (
+	reactCampaign = plan.ReactionCount + iota
+	reactRelease
+	reactUnfilter
+)
+
+func (r *reflexes) begin() {
+	w := r.w
+	r.leader, r.previous = -1, -1
+	r.details = w.stream("reflex/detail", 0, 0)
+	r.held = make([]heldSync, len(w.hosts))
+	for _, x := range w.scenario.Reflexes {
+		on, do := slices.Index(plan.MomentNames[:], x.On), slices.Index(plan.ReactionNames[:], x.Do)
+		// The stream does not depend on the reflex's position, so that the shrinker can remove others.
+		r.list = append(r.list, reflex{trigger(on), plan.Reaction(do), uint32(x.Percent),
+			w.stream("reflex/"+x.On+"/"+x.Do, 0, 0)})
+		if plan.Reaction(do) == plan.ReactEcho {
+			r.inboxes = make([]inbox, len(w.hosts))
+		}
+	}
+}
+
+// saw implements ambusher. Most reflexes strike after the current event, and some a little later, when its messages
+// have arrived or its writes are durable.
+func (r *reflexes) saw(t trigger, h *host) {
+	if t == triggerLeader && h.index != r.leader {
+		r.leader, r.previous = h.index, r.leader
+	}
+	if r.stopped {
+		return
+	}
+	for i := range r.list {
+		if x := &r.list[i]; x.on == t {
+			r.maybeStrike(x, h)
+		}
+	}
+}
+
+func (r *reflexes) maybeStrike(x *reflex, h *host) {
+	w := r.w
+	switch timeout := electionNanos(w.scenario); {
+	case !w.source.Chance(x.stream, x.percent, 100):
+	case w.source.Chance(x.stream, 1, 3):
+		r.later(w.source.ChooseLog(x.stream, max(timeout/64, 1), timeout), x.do, h.index, 0)
+	default:
+		r.due, w.ambushDue = append(r.due, blow{x.do, h.index}), true
+	}
+}
+
+// later schedules a reaction. serial is for the reaction's own use.
+func (r *reflexes) later(nanos uint64, do plan.Reaction, host int, serial uint32) {
+	r.w.queue.push(r.w.now+nanos, eventReflex, uint8(host), serial<<8|uint32(do))
+}
+
+// sawWrite implements writeObserver.
+func (r *reflexes) sawWrite(h *host, wr *replica.Write) {
+	if r.stopped {
+		return
+	}
+	for i := range r.list {
+		if x := &r.list[i]; h.writeIs(x.on, wr) {
+			r.maybeStrike(x, h)
+		}
+	}
+	if s := &r.held[h.index]; s.active && (wr.Truncate != 0 || wr.ChunkSet && wr.Chunk.Last ||
+		wr.HardStateSet && wr.HardState.Term > s.term) {
+		s.active = false
+		r.later(r.upTo(2), reactRelease, h.index, 0)
+	}
+}
+
+// upTo draws a duration of at most that many eighths of the minimum election timeout.
+func (r *reflexes) upTo(eighths uint64) uint64 {
+	return electionNanos(r.w.scenario) * eighths / 128 * uint64(1+r.w.source.Choose(r.details, 16))
+}
+
+// fire implements ambusher.
+func (r *reflexes) fire() {
+	r.cutPower()
+	due := r.due
+	r.due = nil
+	for _, b := range due {
+		r.strike(b.do, &r.w.hosts[b.host])
+	}
+}
+
+func (r *reflexes) handle(e event) {
+	if do := plan.Reaction(e.arg); do != reactUnfilter {
+		r.strike(do, &r.w.hosts[e.who])
+	} else if !r.stopped && e.arg>>8 == r.filters {
+		r.w.setRules()
+	}
+}
+
+// strike carries out a reaction to a moment at h.
+func (r *reflexes) strike(do plan.Reaction, h *host) {
+	w, n := r.w, r.nemesis
+	if r.stopped || w.failure != nil || h.retired {
+		return
+	}
+	has := w.scenario.Faults.Has
+	switch l := w.leader(); {
+	case do == plan.ReactFault && len(n.kinds) > 1:
+		n.start(n.kinds[1+w.source.Choose(r.details, len(n.kinds)-1)], h.index)
+	case do == plan.ReactCutOff && has(FaultIsolate):
+		r.cutOff(h.index, -1)
+	case do == plan.ReactFlap && has(FaultIsolate) && l >= 0:
+		r.flap(l)
+	case do == plan.ReactHandBack && r.requests(plan.OpTransfer) && l >= 0 && r.previous >= 0:
+		r.operator.send(plan.OpTransfer, l, core.Change{}, w.hosts[r.previous].id)
+	case do == plan.ReactStrand && has(FaultIsolate) && l >= 0:
+		r.strand(l)
+	case do == plan.ReactReconnect && n.partition != 0 && n.faults[n.partition-1].kind != FaultDepose:
+		n.reconnect()
+	case do == plan.ReactFilter:
+		r.filter(h)
+	case do == plan.ReactEcho && has(FaultStraggle):
+		r.echo(h)
+	case do == plan.ReactHoldSync && has(FaultDiskStall):
+		r.holdSync(h)
+	case do == plan.ReactStallApply && has(FaultApplyStall):
+		n.slow(FaultApplyStall, h.index)
+	case do == plan.ReactCrash && has(FaultCrash):
+		n.kill(FaultCrash, 1<<h.index, downCrash)
+	case do == plan.ReactPowerLoss && has(FaultPowerOne):
+		n.kill(FaultPowerOne, 1<<h.index, downPower)
+	case do == plan.ReactTear && has(FaultPowerOne) && h.replica != nil:
+		h.disk.fuse = 1 + w.source.Choose(r.details, 12)
+	case do == plan.ReactDamage:
+		if kind := FaultDiskSector + FaultKind(w.source.Choose(r.details, 3)); has(kind) {
+			r.rare.damage(h.index, kind)
+		}
+	case do == plan.ReactTimeOut && has(FaultClockJump):
+		n.jump(h.index, 2*electionNanos(w.scenario))
+	case do == plan.ReactSnapshot && w.scenario.SnapshotBytes != 0 && l >= 0:
+		w.queue.push(w.now, eventSnapshot, uint8(l), w.hosts[l].incarnation)
+	case do == plan.ReactRequest:
+		r.request(-1)
+	case do == plan.ReactBurst:
+		r.burst(h.index)
+	case do == plan.ReactEnd && w.now >= w.scenario.FaultNanos/3:
+		w.faultsCutShort, w.staysDown = true, h
+		if l >= 0 && w.source.Chance(r.details, 1, 2) {
+			w.staysDown = &w.hosts[l]
+		}
+	case do == reactCampaign:
+		r.operator.send(plan.OpCampaign, h.index, core.Change{}, 0)
+	case do == reactRelease:
+		h.disk.stalledUntil = 0
+		h.replanSync()
+	}
+}
+
+// requests reports whether the scenario's operator makes requests of this kind.
+func (r *reflexes) requests(kind plan.Request) bool { return slices.Contains(r.operator.kinds, kind) }
+
+// request has the operator send any of its requests to the replica at position at, or to the leader if at is -1.
+func (r *reflexes) request(at int) {
+	if o := r.operator; o.odds != nil {
+		if kind := o.kinds[r.w.source.Pick(r.details, o.odds)]; kind != plan.OpNone {
+			o.ask(kind, at)
+		}
+	}
+}
+
+// burst has all idle clients send their next operation to one replica now.
+func (r *reflexes) burst(at int) {
+	for i := range r.w.clients {
+		if c := &r.w.clients[i]; c.state == clientIdle {
+			c.target = at
+			c.wake(r.w.now)
+		}
+	}
+}
+
+// holdSync stalls a disk, including the sync in flight, until just after the replica has overwritten what that sync
+// covers. The acknowledgement then concerns entries, or a vote, that the replica no longer has.
+func (r *reflexes) holdSync(h *host) {
+	w := r.w
+	if h.replica == nil || h.disk.stalled(w) {
+		return
+	}
+	nanos := 2*electionNanos(w.scenario) + r.upTo(32)
+	r.nemesis.slotFor(FaultDiskStall, h.index, nanos, "until it overwrites something")
+	h.disk.stalledUntil = w.now + nanos
+	r.held[h.index] = heldSync{true, h.role.term + core.Term(w.source.Choose(r.details, 4))}
+	h.replanSync()
+}
+
+// cutPower ends the processes whose power has failed in the middle of their file operations.
+func (r *reflexes) cutPower() {
+	for i := range r.w.hosts {
+		if h := &r.w.hosts[i]; h.disk.lastFiles != nil {
+			r.w.emitFault(i, uint64(FaultPowerOne), 0, 1<<i, 0, false,
+				show.Replica(uint64(h.id))+", between operations on two files")
+			r.w.fault(FaultPowerOne)
+			h.stop(downPower)
+			r.w.queue.push(r.w.now+r.nemesis.duration(), eventStart, uint8(i), h.incarnation)
+		}
+	}
+}
+
+// heal implements faultDriver.
+func (r *reflexes) heal() {
+	r.cutPower()
+	r.stopped = true
+	for i := range r.w.hosts {
+		r.w.hosts[i].disk.fuse = 0
+	}
+}

@@ -1,0 +1,148 @@
+package sim
+
+import (
+	"fmt"
+	"math/bits"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+)
+
+// cutOff replaces the current partition with one that separates the replica at position at from the others. It may take
+// other replicas along, but not the one at position spare. Its messages in flight to the other side are lost, so that
+// only its own side knows what it has just done.
+func (r *reflexes) cutOff(at, spare int) {
+	w, n := r.w, r.nemesis
+	side := uint64(1) << at
+	for range w.source.Choose(r.details, 1+(bits.OnesCount64(w.machines())-1)/2) {
+		if other := w.source.Choose(r.details, w.installed); other != spare {
+			side |= 1 << other
+		}
+	}
+	m := netsim.TwoSides(w.installed, side)
+	nanos := electionNanos(w.scenario) + r.upTo(32)
+	n.reconnect()
+	n.partition = n.slotFor(FaultIsolate, -1, nanos, show.Links(m)) + 1
+	w.network.Partition(m)
+	if w.source.Chance(r.details, 1, 4) {
+		return
+	}
+	w.queue.remove(func(e *event) bool {
+		if e.kind != eventPacket || side>>e.who&1 != 0 {
+			return false
+		}
+		if p := &w.packets.slots[e.arg]; p.kind != packetMessage || int(p.from) != at {
+			return false
+		}
+		w.packets.release(e.arg)
+		return true
+	})
+}
+
+// flap cuts off the leader, and has the previous one campaign as soon as the others are free to vote.
+func (r *reflexes) flap(leader int) {
+	r.cutOff(leader, r.previous)
+	if r.previous >= 0 {
+		r.later(electionNanos(r.w.scenario)+r.upTo(2), reactCampaign, r.previous, 0)
+	}
+}
+
+// strand cuts off the leader, and gives it entries that the next leader will overwrite.
+func (r *reflexes) strand(leader int) {
+	r.cutOff(leader, -1)
+	r.request(leader)
+	r.burst(leader)
+	if r.w.scenario.Faults.Has(FaultDiskStall) && r.w.source.Chance(r.details, 1, 3) {
+		r.holdSync(&r.w.hosts[leader])
+	}
+}
+
+// filter loses or delays the messages of some kinds from or to h. Unlike a partition, it can let a replica win an
+// election and then keep its entries to itself, or make all votes arrive a term late.
+func (r *reflexes) filter(h *host) {
+	w := r.w
+	kind, rule := FaultLoss, netsim.Rule{Links: netsim.None(len(w.hosts)), Weights: netsim.Weights{OnTime: 1, Lost: 15}}
+	if w.source.Chance(r.details, 1, 2) {
+		kind, rule.Weights = FaultReorder, netsim.Weights{OnTime: 1, Reordered: 15}
+		rule.Reorder = min(electionNanos(w.scenario)<<w.source.Choose(r.details, 3), netsim.DelayMax)
+	}
+	if !w.scenario.Faults.Has(kind) {
+		return
+	}
+	// Each kind of message is affected with probability 1/2, and so is each direction.
+	rule.Kinds = w.source.ChooseRange(r.details, 1, 1<<core.KindTimeoutNow-1) << 1
+	ways := 1 + w.source.Choose(r.details, 3)
+	for i := range rule.Links {
+		switch {
+		case i == h.index && ways&1 != 0:
+			rule.Links[i] = 1<<len(w.hosts) - 1
+		case i != h.index && ways&2 != 0:
+			rule.Links[i] = 1 << h.index
+		}
+	}
+	nanos := r.upTo(32)
+	w.setRules(rule)
+	r.filters++
+	r.later(nanos, reactUnfilter, h.index, r.filters)
+	w.emitFault(h.index, uint64(kind), 0, rule.Kinds, nanos, false, fmt.Sprintf("some kinds of message %s %s, for %s",
+		[...]string{1: "from", 2: "to", 3: "from and to"}[ways], show.Replica(uint64(h.id)), show.Seconds(nanos)))
+}
+
+// An inbox keeps a few of the messages of each kind that a host has received.
+type inbox [core.KindTimeoutNow]struct {
+	received, terms uint
+	// kept holds the latest message, three of growing age, the last ones of three earlier terms, and the first.
+	kept [8]packet
+	term core.Term // of the latest
+}
+
+// sawDelivery implements messageObserver.
+func (r *reflexes) sawDelivery(h *host, m *core.Message, p *packet) {
+	if r.inboxes == nil || r.stopped {
+		return
+	}
+	box := &r.inboxes[h.index][m.Kind-1]
+	switch box.received++; {
+	case box.received == 1:
+		box.kept[7].copyMessage(p)
+	case m.Term < box.term:
+		return
+	case m.Term > box.term:
+		box.terms++
+		box.kept[4+box.terms%3].copyMessage(&box.kept[0])
+	case box.received%4 == 0:
+		box.kept[min(bits.TrailingZeros(box.received)/2, 3)].copyMessage(p)
+	}
+	box.term = m.Term
+	box.kept[0].copyMessage(p)
+}
+
+// sawSend implements messageObserver.
+func (r *reflexes) sawSend(*host, *core.Message) {}
+
+// echo delivers some of the messages that h has received again, as very late duplicates.
+func (r *reflexes) echo(h *host) {
+	w := r.w
+	for i := range w.hosts {
+		if w.hosts[i].lost {
+			return // no message from or to its lost disk may be in flight: see diskLoss
+		}
+	}
+	spread := uint64(1) << w.source.Choose(r.details, 5)
+	for kind := range r.inboxes[h.index] {
+		box := &r.inboxes[h.index][kind]
+		for n := range box.kept {
+			if len(box.kept[n].bytes) == 0 || !w.source.Chance(r.details, 1, 3) {
+				continue
+			}
+			slot := w.packets.take()
+			w.packets.slots[slot].copyMessage(&box.kept[n])
+			w.fault(FaultStraggle)
+			w.release([]netsim.Released{{
+				Packet:   netsim.Packet{From: netsim.End(box.kept[n].from), To: netsim.End(h.index), Handle: uint64(slot)},
+				Delivery: netsim.Delivery{At: w.now + r.upTo(spread)},
+			}})
+		}
+	}
+}

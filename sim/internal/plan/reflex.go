@@ -1,0 +1,39 @@
+package plan
+
+// MomentNames holds the values of scenario.Reflex.On, in the order of the simulator's triggers. The first means none.
+var MomentNames = [...]string{
+	"", "proposal", "entries", "vote", "candidate", "leader", "truncate", "chunk", "install", "publish", "unsynced",
+	"members", "joint", "committed", "transfer", "timeout-now", "pre-candidate", "step-down", "start", "restore",
+}
+
+// A Reaction is what a scenario.Reflex does.
+type Reaction uint8
+
+const (
+	ReactFault Reaction = iota
+	ReactCutOff
+	ReactFlap
+	ReactHandBack
+	ReactStrand
+	ReactReconnect
+	ReactFilter
+	ReactEcho
+	ReactHoldSync
+	ReactStallApply
+	ReactCrash
+	ReactPowerLoss
+	ReactTear
+	ReactDamage
+	ReactTimeOut
+	ReactSnapshot
+	ReactRequest
+	ReactBurst
+	ReactEnd
+	ReactionCount
+)
+
+// ReactionNames holds the values of scenario.Reflex.Do.
+var ReactionNames = [ReactionCount]string{
+	"fault", "cut-off", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync", "stall-apply",
+	"crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
+}

@@ -1,0 +1,70 @@
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// A Reflex strikes a replica whenever it reaches a certain moment, such as "cut off every new leader". The nemesis
+// waits for such a moment now and then. A reflex repeats its blow, and so builds states that need several in a row.
+//
+// On names the moment:
+//
+//	pre-candidate, candidate, leader  the replica takes that role
+//	step-down                         it stops leading
+//	start                             its process starts
+//	proposal                          it accepts a command
+//	entries, truncate, vote           it writes entries as a follower, replaces the end of its log, or writes a vote
+//	unsynced                          it writes, and a majority now has unsynced writes
+//	chunk, install                    it writes a chunk of the leader's snapshot, or the last chunk
+//	publish, restore                  it publishes a snapshot of its own, or is about to restore one
+//	members, joint, committed         it writes a configuration, or a joint one; it commits one as the leader
+//	transfer, timeout-now             it begins a leadership transfer, or sends TimeoutNow
+//
+// Do names the reaction. It has no effect unless the scenario enables the fault or the request in parentheses:
+//
+//	fault        any fault of the nemesis
+//	cut-off      the replica, perhaps with a minority, is cut off, and its messages in flight are lost (isolate)
+//	flap         the leader is cut off, and the previous leader is reconnected and asked to campaign (isolate)
+//	hand-back    the leader is asked to transfer leadership to the previous leader (transfer)
+//	strand       the leader is cut off, and then gets commands and a request of the operator (isolate)
+//	reconnect    the current partition ends
+//	filter       messages of some kinds, from or to the replica, are lost or delayed for a while (loss, reorder)
+//	echo         messages that the replica received earlier arrive again (straggle)
+//	hold-sync    its disk stalls until it replaces the end of its log or enters another term (disk-stall)
+//	stall-apply  its state machine stalls (apply-stall)
+//	crash        its process exits (crash)
+//	power-loss   it loses power (power-one)
+//	tear         it loses power a little later, between operations on two files (power-one)
+//	damage       it stops, and its disk is corrupted (disk-sector, disk-sectors, disk-tail)
+//	time-out     its clock jumps ahead by a maximum election timeout (clock-jump)
+//	snapshot     the leader is asked for a snapshot, unless the scenario has none
+//	request      the operator sends the leader any of its requests
+//	burst        all idle clients send it their next operation at once
+//	end          the faults end, unless the first third of their time is not over; see also [Scenario.LeaveDown]
+type Reflex struct {
+	On      string `json:"on"`
+	Do      string `json:"do"`
+	Percent int    `json:"percent"` // of the moments at which it strikes
+}
+
+// reflexesMax bounds the reflexes of a scenario, all of which are consulted for every write.
+const reflexesMax = 64
+
+func (s *Scenario) checkReflexes() error {
+	err := within("reflexes length", len(s.Reflexes), 0, reflexesMax)
+	for i, r := range s.Reflexes {
+		switch field := fmt.Sprintf("reflexes[%d]", i); {
+		case !slices.Contains(plan.MomentNames[1:], r.On):
+			return fmt.Errorf("%s.on is %q, want one of %q", field, r.On, plan.MomentNames[1:])
+		case !slices.Contains(plan.ReactionNames[:], r.Do):
+			return fmt.Errorf("%s.do is %q, want one of %q", field, r.Do, plan.ReactionNames)
+		default:
+			err = cmp.Or(err, percent(field+".percent", r.Percent))
+		}
+	}
+	return err
+}

@@ -1,0 +1,230 @@
+package scenario
+
+import (
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/netsim"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
+)
+
+// Most bugs that survive a first hunt need a narrow window, and a long run spends nearly all its time outside any such
+// window. A rough run lasts a few dozen election timeouts. It has few clients, tiny logs and limits, and reflexes that
+// strike again and again at the moments when replicas change.
+//
+// A rough scenario starts as an ordinary one, so everything that an ordinary scenario can have may be in it. It then
+// gets some themes, each of which tightens the parameters of one subject and adds reflexes for it.
+
+// A theme is one subject of a rough scenario.
+type theme struct {
+	name      string
+	focus     Focus  // the features that call for it
+	percent   uint32 // of the rough scenarios that have it
+	tighten   func(draw, *Scenario)
+	moments   []string
+	reactions []string
+}
+
+var themes = [...]theme{
+	{"elections", focusPartition | focusOneWay, 40, draw.roughElections,
+		[]string{"leader", "leader", "candidate", "pre-candidate", "vote", "step-down"},
+		[]string{"cut-off", "flap", "flap", "filter", "filter", "echo", "time-out", "hold-sync", "crash", "fault"}},
+	{"divergence", focusDevices, 40, draw.roughDisks,
+		[]string{"leader", "proposal", "entries", "truncate", "unsynced", "step-down"},
+		[]string{"strand", "strand", "flap", "hold-sync", "hold-sync", "reconnect", "filter", "power-loss"}},
+	{"snapshots", focusSnapshot, 50, draw.roughSnapshots,
+		[]string{"chunk", "chunk", "install", "publish", "restore", "leader", "step-down"},
+		[]string{"snapshot", "snapshot", "strand", "cut-off", "flap", "hand-back", "echo", "filter", "hold-sync",
+			"stall-apply", "crash", "tear"}},
+	{"members", focusMembers, 50, draw.roughMembers,
+		[]string{"members", "joint", "joint", "committed", "leader"},
+		[]string{"cut-off", "strand", "strand", "filter", "crash", "snapshot", "request", "burst", "end"}},
+	{"transfers", focusTransfer, 25, draw.roughTransfers,
+		[]string{"transfer", "timeout-now", "candidate", "leader"},
+		[]string{"hand-back", "hand-back", "request", "filter", "echo", "hold-sync", "cut-off", "crash"}},
+	{"power", focusPower | focusCrash, 30, draw.roughPower,
+		[]string{"truncate", "vote", "install", "publish", "entries", "unsynced", "start"},
+		[]string{"tear", "tear", "power-loss", "crash"}},
+	{"damage", focusDamage | focusBeyond, 15, draw.roughDamage,
+		[]string{"entries", "leader", "publish", "install", "start", "committed"},
+		[]string{"damage", "damage", "echo", "flap"}},
+	{"reads", focusTraffic, 25, draw.roughReads,
+		[]string{"leader", "step-down", "start", "members", "timeout-now"},
+		[]string{"burst", "burst", "echo", "flap", "filter", "stall-apply"}},
+}
+
+// reactionFaults lists the faults that each reaction needs.
+var reactionFaults = [plan.ReactionCount][]FaultKind{
+	plan.ReactCutOff: {FaultIsolate}, plan.ReactFlap: {FaultIsolate}, plan.ReactStrand: {FaultIsolate},
+	plan.ReactFilter: {FaultLoss, FaultReorder}, plan.ReactEcho: {FaultStraggle}, plan.ReactHoldSync: {FaultDiskStall},
+	plan.ReactStallApply: {FaultApplyStall}, plan.ReactCrash: {FaultCrash}, plan.ReactPowerLoss: {FaultPowerOne},
+	plan.ReactTear: {FaultPowerOne}, plan.ReactTimeOut: {FaultClockJump},
+}
+
+// frequentMoments occur many times in each election timeout.
+var frequentMoments = []string{"proposal", "entries", "unsynced", "chunk", "publish"}
+
+var roughSizeWeights = choice.NewWeights(54, 20, 16, 6, 1, 2, 1)
+
+// roughCluster draws the size and the timeouts of a rough cluster, on which all other parameters depend.
+func (d draw) roughCluster(s *Scenario, focus Focus) {
+	if !focus.has(focusEven) {
+		s.Replicas = sizes[d.Pick("rough/replicas", roughSizeWeights)]
+	}
+	if !d.Chance("rough/election/long", 1, 8) {
+		s.ElectionTicks = uint32(d.Between("rough/election", 10, 14))
+	}
+	s.HeartbeatTicks = uint32(d.Between("rough/heartbeat", uint64(s.ElectionTicks/5), uint64(s.ElectionTicks/3)))
+	s.BatchNanos = d.Mostly("rough/batch", 1, 3, 0, s.heartbeatNanos()/32, s.heartbeatNanos()/2)
+}
+
+// roughen turns an ordinary scenario into a rough one.
+func (d draw) roughen(s *Scenario, focus Focus) {
+	timeout := s.electionNanos()
+	s.FaultNanos = timeout * d.Magnitude("rough/length", 16, 63)
+	s.Sleepy = d.Chance("rough/sleepy", 1, 2)
+	s.SaveNanos, s.RestoreNanos = min(s.SaveNanos, 4*timeout), min(s.RestoreNanos, 4*timeout)
+	s.SegmentBytes = d.Magnitude("rough/segment", 4<<10, 32<<10)
+	if !d.Chance("rough/huge", 1, 8) {
+		s.HugeBytes = 0
+	}
+	if !d.Chance("rough/slow-disk", 1, 3) {
+		s.SlowDisk = SlowDiskScenario{}
+	}
+
+	t := &s.Traffic
+	if !s.Small {
+		t.Clients = int(d.Between("rough/clients", 2, 6))
+	}
+	t.RatePerSecond = max(d.Magnitude("rough/rate", 2, 15)*1e9/timeout, 1)
+	t.TimeoutNanos = min(t.TimeoutNanos, 2*timeout)
+	t.Keys = int(d.Magnitude("rough/keys", 1, 15))
+	if !focus.has(focusValues) && !d.Chance("rough/large-values", 1, 8) {
+		t.ValueBytes = int(d.Magnitude("rough/value", 8, 127))
+	}
+	t.SessionsMax = min(t.SessionsMax, d.Mostly("rough/sessions", 1, 4, 1024, 1, uint64(t.Clients)+2))
+
+	// The nemesis has fewer kinds of fault, so that each occurs, and the cluster gets something done in between.
+	for k := range FaultCount {
+		if d.Chance("rough/without/"+FaultNames[k], 1, 2) {
+			s.Faults &^= 1 << k
+		}
+	}
+	if !d.Chance("rough/clocks", 1, 4) {
+		s.Faults &^= ClockFaults // without them, leases are checked
+	}
+	s.Faults |= focus.faults()
+	s.Nemesis.EveryNanos = d.Magnitude("rough/nemesis/every", 2*timeout, 16*timeout-1)
+	s.Nemesis.DurationNanos = d.Magnitude("rough/nemesis/duration", 2*timeout, 8*timeout-1)
+	s.Links.StraggleNanos = min(s.Links.StraggleNanos, 16*timeout)
+	s.LeaveDown = int(d.Between("rough/leave-down", 0, uint64(s.Replicas-1)/2))
+	if d.Chance("rough/leave-cut", 1, 8) {
+		s.LeaveCut = oneOf(d, "rough/leave-cut/shape", netsim.ShapeAny, netsim.ShapeOneWay, netsim.ShapeBridge,
+			netsim.ShapeRing, netsim.ShapeChain, netsim.ShapeStar).String()
+	}
+	if d.Chance("rough/drill", 1, 3) {
+		s.Drill = oneOf(d, "rough/drill/kind", plan.DrillNames[plan.DrillResign:]...)
+	}
+
+	for i := range themes {
+		if th := &themes[i]; d.Chance("rough/"+th.name, th.percent, 100) || focus.has(th.focus) {
+			th.tighten(d, s)
+			for range d.Between("rough/"+th.name+"/reflexes", 1, 3) {
+				d.reflex(s, th.name, th.moments, th.reactions)
+			}
+		}
+	}
+	// Any reaction may follow any moment, because the themes know only the windows that someone has thought of.
+	for range d.Between("rough/any/reflexes", 1, 2) {
+		d.reflex(s, "any", plan.MomentNames[1:], plan.ReactionNames[:])
+	}
+	if t.LeaseReads != 0 {
+		s.Faults &^= ClockFaults
+	}
+}
+
+// reflex adds a reflex, and the faults that it needs.
+func (d draw) reflex(s *Scenario, theme string, moments, reactions []string) {
+	what := "rough/" + theme
+	r := Reflex{On: oneOf(d, what+"/on", moments...), Do: oneOf(d, what+"/do", reactions...)}
+	if r.Percent = oneOf(d, what+"/percent", 20, 40, 70); slices.Contains(frequentMoments, r.On) {
+		r.Percent /= 5
+	}
+	s.Faults = s.Faults.With(reactionFaults[slices.Index(plan.ReactionNames[:], r.Do)]...)
+	s.Reflexes = append(s.Reflexes, r)
+}
+
+// roughElections makes messages slow enough for candidates to meet.
+func (d draw) roughElections(s *Scenario) {
+	l, timeout := &s.Links, s.electionNanos()
+	l.BaseNanosMax = max(l.BaseNanosMax, d.Magnitude("rough/elections/link", timeout/40, timeout/10))
+	s.Faults = s.Faults.With(oneOf(d, "rough/elections/fault", FaultSplit, FaultMatrix, FaultClog, FaultReorder))
+	l.Reorder, l.ReorderNanos = max(l.Reorder, 500), max(l.ReorderNanos, timeout)
+}
+
+// roughDisks makes syncs slow enough for messages to overtake them.
+func (d draw) roughDisks(s *Scenario) {
+	timeout := s.electionNanos()
+	s.Disk.BaseNanos = d.Magnitude("rough/disk", timeout/64, timeout/8)
+	s.Disk.Slow, s.Disk.SlowFactor = uint32(d.Magnitude("rough/disk/slow", 100, 2000)), 16
+	if s.SlowDisk.Replica == 0 {
+		s.Limits.MessageBytes = d.Mostly("rough/message", 1, 2, s.Limits.MessageBytes, 32, 511)
+	}
+}
+
+// roughSnapshots keeps only a few entries in each log, and sends snapshots in several chunks.
+func (d draw) roughSnapshots(s *Scenario) {
+	entry := uint64(s.Traffic.ValueBytes) + 64
+	s.SnapshotBytes = entry * d.Magnitude("rough/snapshot", 1, 15)
+	s.Limits.TrailingBytes = d.Mostly("rough/trailing", 1, 4, 0, entry, 4*entry)
+	s.Limits.ChunkBytes = uint32(d.Mostly("rough/chunk", 3, 4, 64<<10, entry, 8*entry))
+	s.Faults = s.Faults.With(oneOf(d, "rough/snapshot/fault", FaultIsolate, FaultCrash, FaultSplit, FaultClog))
+}
+
+// roughMembers has the operator change the membership all the time, often through joint configurations.
+func (d draw) roughMembers(s *Scenario) {
+	s.Spares = max(s.Spares, 2)
+	d.roughOperator(s, plan.OpReplace, plan.OpShuffle, plan.OpPromote,
+		oneOf(d, "rough/members/request", plan.OpShuffle, plan.OpAddVoter, plan.OpRemove, plan.OpRemoveLeader))
+}
+
+// roughTransfers has the operator move leadership all the time.
+func (d draw) roughTransfers(s *Scenario) {
+	d.roughOperator(s, plan.OpTransfer, oneOf(d, "rough/transfers/request", plan.TransferRequests[:]...))
+}
+
+// roughOperator makes these requests frequent.
+func (d draw) roughOperator(s *Scenario, requests ...plan.Request) {
+	o := &s.Operator
+	if o.Requests == nil {
+		o.Requests = make([]uint32, plan.OpCount)
+	}
+	for _, k := range requests {
+		o.Requests[k] += 4
+	}
+	o.EveryNanos = d.Magnitude("rough/operator/every", s.electionNanos()/2, 4*s.electionNanos()-1)
+}
+
+// roughPower makes the log move to another file every few writes.
+func (d draw) roughPower(s *Scenario) {
+	s.SegmentBytes = d.Magnitude("rough/power/segment", 4<<10, 8<<10)
+	s.Disk.BaseNanos = max(s.Disk.BaseNanos, s.electionNanos()/64)
+	s.KeepsState = d.Chance("rough/keeps-state", 1, 2)
+}
+
+// roughDamage lets disks lose entries, and sometimes everything.
+func (d draw) roughDamage(s *Scenario) {
+	s.Faults = s.Faults.With(FaultDiskSectors, FaultDiskTail,
+		oneOf(d, "rough/damage/fault", FaultDiskSector, FaultDiskWiped, FaultDiskRolledBack))
+}
+
+// roughReads makes most operations reads that bypass the log, and lets half of these scenarios use leases.
+func (d draw) roughReads(s *Scenario) {
+	t := &s.Traffic
+	t.Operations[plan.KVGet], t.ReadsInLog = uint32(sum(t.Operations)), 0
+	t.RatePerSecond *= 2
+	s.Faults = s.Faults.With(FaultDepose)
+	if t.LeaseReads == 0 && s.Faults&ClockFaults == 0 && d.Chance("rough/leases", 1, 2) {
+		t.LeaseReads, t.FollowerReads, s.LeaseDriftPPM = 80, min(t.FollowerReads, 20), plan.TrueDriftPPM(s.DriftPPM)
+	}
+}
