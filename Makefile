@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping arch scale
+.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale
 
 all: check test
 
@@ -111,6 +111,11 @@ stopping:
 		.cache/simrun hunt --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (coverage|mark pairs|known bugs) )' .cache/hunt.txt; \
 	done; echo '```'; } > .cache/stopping.md
 	mv .cache/stopping.md docs/results
+
+# List the situations that rough runs often reach; a hunt branches at all others. Takes a minute, and is needed when
+# TestFewRunsAreRare fails.
+situations:
+	$(GO) test ./campaign -run TestFewRunsAreRare -situations
 
 bench:
 	$(GO) test -run '^$$' -bench . -benchmem ./...

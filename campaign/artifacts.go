@@ -70,7 +70,7 @@ func CheckDir(dir string) error {
 // becomes nondeterminism, whatever else was wrong. Files that could not be written are listed in out.NotWritten. If the
 // usual directory must not be overwritten, the new one gets a numbered name.
 func (o *Options) leaveFolder(out *Outcome) {
-	so := o.simOptions(out.Seed)
+	so := o.again(out)
 	so.Source = choice.NewRecording(out.Seed)
 	o.record(out, so, output.RunDir(filepath.Join(o.Dir, SeedFolder(out.Seed))))
 }

@@ -46,6 +46,7 @@ type Options struct {
 	// constant FailuresMax.
 	FailuresMax int
 	// Focus names features that every scenario must have (see sim.ParseFocus). If it is empty, each seed picks its own.
+	// Unless it requires a feature, or Scenario, Workload, Disk or Host is set, most seeds get the feature "rough".
 	Focus string
 	// Scenario, if not nil, is run with every seed, in place of one drawn from the seed.
 	Scenario *sim.Scenario
@@ -216,19 +217,19 @@ func (o Options) RunSeed(seed uint64) *Outcome {
 	case o.Dir != "":
 		o.leaveFolder(out)
 	default:
-		o.addTimeline(out, o.simOptions(seed))
+		o.addTimeline(out, o.again(out))
 	}
 	return out
 }
 
-// runSeed runs one seed. It runs one seed in twenty a second time, to detect nondeterminism.
+// runSeed runs one seed with its branches. It runs one seed in twenty a second time, to detect nondeterminism.
 func (o *Options) runSeed(seed uint64) *Outcome {
-	first := OutcomeOf(o.simulate(o.simOptions(seed)), o.Focus)
+	first := o.search(seed)
 	if o.Command != nil {
 		first.Command = o.Command(seed)
 	}
 	if runsTwice(seed) {
-		second := OutcomeOf(o.simulate(o.simOptions(seed)), o.Focus)
+		second := OutcomeOf(o.simulate(o.again(first)), first.Focus)
 		first.Twice = true
 		if what := first.differs(second); what != "" {
 			first.becomeNondeterministic(what)
@@ -238,6 +239,13 @@ func (o *Options) runSeed(seed uint64) *Outcome {
 }
 
 func (o *Options) simOptions(seed uint64) *sim.Options {
-	return &sim.Options{Seed: seed, Focus: o.Focus, Scenario: o.Scenario, Workload: o.Workload, Disk: o.Disk, Host: o.Host,
-		OnCall: o.OnCall}
+	return &sim.Options{Seed: seed, Focus: o.focusOf(seed), Scenario: o.Scenario, Workload: o.Workload, Disk: o.Disk,
+		Host: o.Host, OnCall: o.OnCall}
+}
+
+// again returns the options that repeat the run that out describes.
+func (o *Options) again(out *Outcome) *sim.Options {
+	so := o.simOptions(out.Seed)
+	so.Forks = out.Forks
+	return so
 }

@@ -553,7 +553,7 @@ func TestSummaryText(t *testing.T) {
 		}
 		text := b.String()
 		passed := fmt.Sprintf("passed %d, safety %d", 9-len(seeds), len(seeds))
-		first := fmt.Sprintf("go run ./cmd/simrun run --seed %d\n", seeds[0])
+		first := fmt.Sprintf("go run ./cmd/simrun run --seed %d --focus rough\n", seeds[0])
 		for _, want := range []string{
 			"9 seeds from 1", fmt.Sprintf("%d failed", len(seeds)), passed, "safety Election Safety", "missing " + check.MarkNames[1], first,
 		} {

@@ -21,7 +21,7 @@ func (s *Single) Explain(w io.Writer, out *SingleOutcome) error {
 		}
 		so.Workload, so.Disk, so.Host = s.Workload, s.Disk, s.Host
 	} else {
-		so.Source = choice.New(s.Seed)
+		so.Source, so.Forks = choice.New(s.Seed), out.Forks
 	}
 	events := report.NewRecorder(out.Failure)
 	so.Trace, so.KeepHistory = events.Add, true

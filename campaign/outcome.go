@@ -19,10 +19,13 @@ const (
 	ExitInterrupted    = 130
 )
 
-// Outcome is what a campaign keeps of one run: a few hundred bytes.
+// Outcome is what a campaign keeps of one run: a few kilobytes.
 type Outcome struct {
-	Seed    uint64
-	Focus   string // the focus with which the scenario was drawn
+	Seed  uint64
+	Focus string // the focus with which the scenario was drawn
+	// Forks is empty unless the seed's own run passed and one of its branches failed. The outcome then describes that
+	// branch, which sim.Options.Forks repeats.
+	Forks   []sim.Fork
 	Verdict string
 	// ExitCode is the exit code of a command that runs this seed alone.
 	ExitCode int
@@ -47,6 +50,7 @@ type Outcome struct {
 
 	TraceHash uint64
 	sim.Tally
+	others branchTotals
 }
 
 // Failed reports whether the run has a nonzero exit code.

@@ -36,6 +36,8 @@ type Repro struct {
 	Version int    `json:"version"`
 	Seed    uint64 `json:"seed"`
 	Focus   string `json:"focus,omitempty"`
+	// Forks is set if the run was a branch of the seed. A replay does not need it, because the tape has all decisions.
+	Forks []sim.Fork `json:"forks,omitempty"`
 
 	// The result of the run. TraceHash is 16 hexadecimal digits.
 	Verdict   string `json:"verdict"`
@@ -66,7 +68,7 @@ type Repro struct {
 // reproOf returns the Repro for the run with options so, outcome out and result r.
 func reproOf(out *Outcome, so *sim.Options, r *sim.Result) *Repro {
 	p := &Repro{
-		Version: reproVersion, Seed: out.Seed, Focus: so.Focus,
+		Version: reproVersion, Seed: out.Seed, Focus: so.Focus, Forks: out.Forks,
 		Verdict: out.Verdict, TraceHash: hashText(out.TraceHash), Steps: out.Steps,
 		Code: ThisCode(), MaxNanos: so.MaxNanos, MaxDecisions: so.MaxDecisions,
 		Scenario: r.Scenario, ScenarioGiven: so.Scenario != nil, Tape: r.Tape,
@@ -308,6 +310,7 @@ func (r *Repro) Options() (*sim.Options, error) {
 		return nil, err
 	}
 	drawn := sim.Draw(choice.Replay(r.Tape), focus)
+	drawn.Strict, o.Lenient = r.Scenario.Strict, !r.Scenario.Strict
 	same, err := sameJSON(drawn, r.Scenario)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Single describes one run: a seed, or the replay of a recorded run.
+// Single describes one run: a seed, or the replay of a recorded run. If a branch of the seed fails in a campaign, the
+// run is that branch.
 type Single struct {
 	Seed  uint64
 	Focus string
@@ -110,12 +111,16 @@ func (s *Single) Run() (*SingleOutcome, error) {
 			scenario := begunWith(so, choice.New(s.Seed))
 			s.Begin(&scenario)
 		}
+		if o.steers() && len(begunWith(so, choice.New(s.Seed)).Reflexes) > 0 {
+			so.Forks = o.search(s.Seed).Forks
+		}
 	}
 	so.Until = s.Until
 	so.Trace = s.Trace
 	r := o.simulate(so)
 	out := &SingleOutcome{Outcome: OutcomeOf(r, so.Focus), Result: r, Repro: s.Repro, Watched: s.Trace != nil}
 	out.Loose = s.Repro != nil && !s.Repro.ScenarioGiven && so.Scenario != nil
+	out.Forks = so.Forks
 	out.Command, out.Folder = s.Command, s.Folder
 	out.Stopped = s.Until != 0 && r.Steps+1 >= s.Until
 	switch {

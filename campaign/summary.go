@@ -63,6 +63,10 @@ type Totals struct {
 	Steps      uint64 `json:"steps"`
 	Deliveries uint64 `json:"deliveries"`
 
+	// Branches is the number of runs besides the seeds' own. Steps, deliveries, operations, faults and coverage marks
+	// include them.
+	Branches uint64 `json:"branches,omitempty"`
+
 	// Client operations.
 	Operations   uint64 `json:"operations"`
 	Acknowledged uint64 `json:"acknowledged"`
@@ -80,6 +84,7 @@ type Totals struct {
 // add adds the counts of other seeds.
 func (t *Totals) add(u *Totals) {
 	t.Steps += u.Steps
+	t.Branches += u.Branches
 	t.Deliveries += u.Deliveries
 	t.Operations += u.Operations
 	t.Acknowledged += u.Acknowledged
@@ -119,23 +124,26 @@ func (s *Summary) add(o *Outcome) {
 	if o.Twice {
 		s.Twice++
 	}
-	s.Steps += o.Steps
-	s.Deliveries += o.Deliveries
-	s.SimulatedNanos += o.SimulatedNanos
-	s.Operations += uint64(o.Operations)
-	s.Acknowledged += uint64(o.Acknowledged)
-	s.UnknownOps += uint64(o.UnknownOps)
+	s.Branches += o.others.runs
+	all := o.others
+	all.add(&o.Tally)
+	s.Steps += all.Steps
+	s.Deliveries += all.Deliveries
+	s.SimulatedNanos += all.SimulatedNanos
+	s.Operations += uint64(all.Operations)
+	s.Acknowledged += uint64(all.Acknowledged)
+	s.UnknownOps += uint64(all.UnknownOps)
 	if o.SearchCut {
 		s.SearchCut++
 	}
 	s.pairs.add(&o.Marks)
-	for i, n := range o.Marks {
+	for i, n := range all.Marks {
 		if n > 0 {
 			s.MarkHits[i] += uint64(n)
 			s.MarkSeeds[i]++
 		}
 	}
-	for i, n := range o.Faults {
+	for i, n := range all.Faults {
 		if n > 0 {
 			s.FaultHits[i] += n
 			s.FaultSeeds[i]++

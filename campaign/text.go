@@ -348,6 +348,9 @@ func (s *Summary) WriteText(w io.Writer, st Style) error {
 	}
 	row("seeds with", "leader changed twice or more %s, snapshot installed %s, unsynced writes lost %s",
 		share(s.LeaderChangedAgain, s.Seeds), share(s.SnapshotInstalled, s.Seeds), share(s.UnsyncedLost, s.Seeds))
+	if s.Branches > 0 {
+		row("branches", "%s from rare situations", counted(s.Branches, "further run"))
+	}
 	alike := ", with identical results"
 	if s.Twice == 0 || s.Verdicts[nondeterminism] > 0 {
 		alike = ""

@@ -60,7 +60,8 @@ func (k *regression) options() (*sim.Options, error) {
 	if k.Tape != nil {
 		return k.Options()
 	}
-	o := &sim.Options{Seed: k.Seed, Focus: k.Focus, MaxNanos: k.MaxNanos, MaxDecisions: k.MaxDecisions}
+	o := &sim.Options{Seed: k.Seed, Focus: k.Focus, Forks: k.Forks, MaxNanos: k.MaxNanos,
+		MaxDecisions: k.MaxDecisions}
 	if !reflect.ValueOf(k.Scenario).IsZero() {
 		o.Scenario = &k.Scenario
 	}

@@ -120,7 +120,9 @@ func Seeds(t *testing.T, c Config) {
 				text, first := tally.add(out)
 				t.Error(text)
 				if first && !testing.Short() {
-					t.Log(smaller(t, out, c.recording(seed)))
+					again := c.recording(seed)
+					again.Focus, again.Forks = out.Focus, out.Forks
+					t.Log(smaller(t, out, again))
 				}
 			} else if out.Drift != "" {
 				// This is not an error: the fix that the scenario was kept for may have changed the sequence of

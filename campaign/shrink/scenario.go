@@ -93,6 +93,9 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	add(func(one *sim.Scenario) { one.FaultNanos = min(one.FaultNanos, s.best.Failure.At+1) })
 	to := plain()
 	leaves(reflect.ValueOf(&to).Elem(), nil, func(path []int, value reflect.Value) {
+		if field := value.Addr().Interface(); field == &to.Strict || field == &to.Reflexes {
+			return // fewer checks make no run simpler, and reflexes go one at a time
+		}
 		add(func(one *sim.Scenario) {
 			to.Name, to.FaultNanos = one.Name, one.FaultNanos
 			reflect.ValueOf(one).Elem().FieldByIndex(path).Set(value)
@@ -108,6 +111,13 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	for _, n := range [...]int{2, 3, 5} {
 		add(func(one *sim.Scenario) { one.Traffic.Clients = min(one.Traffic.Clients, n) })
 		add(func(one *sim.Scenario) { one.Replicas = min(one.Replicas, n) })
+	}
+	for _, r := range s.best.Scenario.Reflexes {
+		add(func(one *sim.Scenario) {
+			if i := slices.Index(one.Reflexes, r); i >= 0 {
+				one.Reflexes = slices.Concat(one.Reflexes[:i], one.Reflexes[i+1:])
+			}
+		})
 	}
 	rand.New(rand.NewPCG(s.round, 0)).Shuffle(len(changes), reflect.Swapper(changes))
 	return changes

@@ -33,6 +33,10 @@ under --out, so the same command resumes after an interruption or a crash. A
 Slurm array task or a pod of a Kubernetes Indexed Job finds its shard in the
 environment. simrun merge combines the results of all shards.
 
+Five seeds in six are rough runs: short, with tiny logs and limits, and with
+faults at narrow windows. If one reaches a rare situation, the hunt also runs
+branches of it. --focus=-rough runs only the long, ordinary scenarios.
+
 --focus names features that every scenario must have, as comma-separated words
 or as letters. Focused runs are short and dense with faults. A leading minus
 removes a feature and changes nothing else: --focus=-clock. The features are:
