@@ -20,8 +20,7 @@ var timeOnly = []string{
 	".clock", ".ticks", ".jitter", ".election", ".contactTicks", ".diskMeasured", ".diskWrites", ".preference.ledTicks",
 	".candidate.elapsedTicks", ".follower.reads.elapsedTicks", ".follower.reads.ageTicks", ".transfer.elapsedTicks",
 	".transfer.askedTicks", ".lead.heartbeatElapsed", ".lead.preferredTicks", ".lead.peers[].QuietTicks",
-	".lead.peers[].Stream.AgeTicks", ".lead.peers[].CatchUp.Ticks",
-	".writtenCommit", ".configurations[].Highest", ".snapshot.Configuration.Highest",
+	".lead.peers[].Stream.AgeTicks", ".lead.peers[].CatchUp.Ticks", ".writtenCommit",
 }
 
 // Whatever differs between two replicas, so do their hashes: each number in a state is changed, one at a time.

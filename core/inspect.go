@@ -263,11 +263,7 @@ func (h *hasher) configuration(c *Configuration) {
 		h.word(uint64(m.Priority))
 		h.sum = digest.String(h.sum, m.Address)
 	})
-	if h.exact {
-		h.word(uint64(c.Highest))
-	} else {
-		h.word(uint64(c.HighestID()))
-	}
+	h.word(uint64(c.Highest))
 }
 
 func (h *hasher) snapshot(s *Snapshot) {

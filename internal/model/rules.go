@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
@@ -230,7 +231,7 @@ func (s *step) checkMembership() {
 		if from.Index > s.after.Commit {
 			violate(membershipRule, "replica %d appends configuration %v before %v is committed", s.ID(), to.EntryID, from.EntryID)
 		}
-		if !follows(&to, &from) {
+		if !follows(&to, &from, &s.in.Change) {
 			violate(membershipRule, "replica %d goes from configuration %+v to %+v", s.ID(), from, to)
 		}
 	}
@@ -260,13 +261,15 @@ func (s *step) mayCampaign() bool {
 }
 
 // follows reports whether to may come right after from: every quorum of one overlaps every quorum of the other (§4.1,
-// §4.3), new voters were being promoted (§4.2.1), and new members have ids that were never used.
-func follows(to, from *core.Configuration) bool {
-	differences, ok := 0, len(to.Voters) > 0 && to.HighestID() >= from.HighestID()
+// §4.3), new voters were being promoted (§4.2.1), and ids are never used twice. asked is the change that the step was
+// given, if any.
+func follows(to, from *core.Configuration, asked *core.Change) bool {
+	differences, ok := 0, len(to.Voters) > 0 && to.Highest >= from.Highest
 	for _, id := range to.Voters {
 		if !slices.Contains(from.Voters, id) {
 			differences++
-			ok = ok && from.Promotes(id)
+			now := slices.Contains(asked.Operations, core.Operation{Kind: confchange.PromoteNow, ID: id})
+			ok = ok && (from.Promotes(id) || now && from.Has(id))
 		}
 	}
 	for _, id := range from.Voters {
@@ -274,7 +277,10 @@ func follows(to, from *core.Configuration) bool {
 			differences++
 		}
 	}
-	to.Each(func(id core.ReplicaID) { ok = ok && (from.Has(id) || id > from.HighestID()) })
+	from.Each(func(id core.ReplicaID) { ok = ok && (to.Has(id) || id <= to.Highest) })
+	to.Each(func(id core.ReplicaID) {
+		ok = ok && (from.Has(id) || id > from.HighestID() || asked.AnyOrder && id > from.Highest)
+	})
 	switch {
 	case from.IsJoint():
 		return ok && !to.IsJoint() && differences == 0

@@ -200,12 +200,13 @@ func (a *arguments) change() (change core.Change) {
 	if v, ok := a.option("if"); ok {
 		change.If, change.IfSet = entryID(v), true
 	}
+	change.AnyOrder = a.flag("any-order")
 	address, _ := a.option("address")
 	priority := uint8(a.number("priority", 0))
 	for _, o := range a.options {
 		kind := confchange.AddLearner
 		for kind.String() != o[0] {
-			if kind++; kind > confchange.Update {
+			if kind++; kind > confchange.PromoteNow {
 				fail("there is no operation %q", o[0])
 			}
 		}
