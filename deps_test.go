@@ -34,7 +34,8 @@ const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 replica < replica/storagetest
 core < core/coretest
-core < internal/model < internal/script
+core < internal/model < internal/script < internal/explore
+internal/cputime, internal/humanize, internal/output < internal/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
 vfs < vfs/osfs

@@ -1,0 +1,2 @@
+// Package cputime measures the CPU time of this process.
+package cputime
