@@ -34,7 +34,7 @@ const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 replica < replica/storagetest
 core < core/coretest
-core < internal/model < internal/script < internal/explore
+core < internal/model < internal/script < internal/explore < cmd/simrun
 internal/cputime, internal/humanize, internal/output < internal/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
