@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale
+.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale openapi
 
 all: check test
 
@@ -70,6 +70,10 @@ arch:
 	else echo "386         skipped: this kernel runs no 32-bit programs"; fi; \
 	if command -v qemu-aarch64-static > /dev/null; then same "arm64      " qemu-aarch64-static $$dir/arm64; \
 	else echo "arm64       skipped: no qemu-aarch64-static (package qemu-user-static)"; fi
+
+# Generate a client from kvserver/openapi.yaml, and use every operation against kvd (in a separate module).
+openapi:
+	cd kvserver/openapitest && $(GO) generate . && $(GO) test -count 1 .
 
 # Run a hunt under a real Slurm, with preempted tasks, and validate the Kubernetes manifests with Kubernetes' own code
 # (in a separate module). Needs root and the packages slurmctld, slurmd, slurm-client and munge.

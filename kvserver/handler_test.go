@@ -4,11 +4,9 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,7 +17,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -225,46 +222,6 @@ func TestToken(t *testing.T) {
 		if got := testkit.Ask(t, urls[0], c.request, c.headers, ""); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s %v: %s, want %s", c.request, c.headers, got, c.want)
 		}
-	}
-}
-
-// openapi.yaml lists exactly the routes and error codes that exist.
-func TestDescription(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile("openapi.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	described := map[string]bool{}
-	path := ""
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimRight(line, "\n")
-		if at, ok := strings.CutPrefix(line, "  /"); ok {
-			path = "/" + strings.TrimSuffix(at, ":")
-		}
-		for _, method := range []string{"get", "put", "post", "delete"} {
-			if line == "    "+method+":" {
-				described[strings.ToUpper(method)+" "+path] = true
-			}
-		}
-	}
-	s := testkit.Start(t, 1)[0]
-	there := append(New(s, Options{}).(*httpapi.Handler).Patterns(), "GET /metrics")
-	there = slices.DeleteFunc(there, func(pattern string) bool { return strings.HasPrefix(pattern, "HEAD ") })
-	for _, r := range there {
-		if !described[r] {
-			t.Errorf("%s is not described", r)
-		}
-		delete(described, r)
-	}
-	for r := range described {
-		t.Errorf("there is no %s", r)
-	}
-	_, list, _ := strings.Cut(string(text), "code: {type: string, enum: [")
-	list, _, _ = strings.Cut(list, "]")
-	listed := strings.Split(list, ", ")
-	if slices.Sort(listed); !slices.Equal(listed, slices.Sorted(maps.Keys(service.Codes))) {
-		t.Errorf("the codes are %q", slices.Sorted(maps.Keys(service.Codes)))
 	}
 }
 

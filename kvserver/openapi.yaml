@@ -9,237 +9,815 @@ info:
 
     A condition, parameter or body that a route does not honour is refused with bad_request. Every response names its
     cluster in the headers Seaworthy-Cluster and Seaworthy-History. If a request repeats them, any other cluster refuses
-    it with other_cluster.
+    it with other_cluster. With the header "Forward: no", a follower redirects a write to the leader (307). Since these
+    four request headers apply to all routes, the operations do not list them.
+servers:
+  - {url: "http://127.0.0.1:8001", description: The first replica of kvd dev}
 security:
   - token: []
+  - {}
+paths:
+  /v1/kv/{key}:
+    parameters: [{$ref: "#/components/parameters/key"}]
+    get:
+      operationId: getKey
+      tags: [keys]
+      summary: Get the raw value of a key
+      parameters:
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxAge"}
+        - {$ref: "#/components/parameters/ifMatch"}
+        - {$ref: "#/components/parameters/ifNoneMatch"}
+      responses:
+        "200": {$ref: "#/components/responses/Value"}
+        "304": {description: If-None-Match matches the key's version.}
+        "404": {$ref: "#/components/responses/Error"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    head:
+      operationId: headKey
+      tags: [keys]
+      summary: Get the version and size of a key, without its value
+      parameters:
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxAge"}
+        - {$ref: "#/components/parameters/ifMatch"}
+        - {$ref: "#/components/parameters/ifNoneMatch"}
+      responses:
+        "200": {description: The key exists., headers: {ETag: {$ref: "#/components/headers/ETag"}}}
+        default: {description: The status that GET would have.}
+    put:
+      operationId: putKey
+      tags: [keys]
+      summary: Set a key to the request body
+      description: The key expires only if the request has a ttl. If-None-Match must be *, and excludes If-Match.
+      parameters:
+        - {$ref: "#/components/parameters/ttl"}
+        - {$ref: "#/components/parameters/ifMatch"}
+        - {$ref: "#/components/parameters/ifNoneMatch"}
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      requestBody: {$ref: "#/components/requestBodies/Value"}
+      responses:
+        "200": {$ref: "#/components/responses/Written"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: updateKey
+      tags: [keys]
+      summary: Append to a key, increment it, or change its expiry
+      description: The request has exactly one of append, increment and ttl.
+      parameters:
+        - {name: append, in: query, schema: {type: boolean}, description: Append the body to the value.}
+        - {name: increment, in: query, schema: {type: integer, format: int64}, description: Add this to a decimal integer. A missing key counts as 0.}
+        - {name: ttl, in: query, schema: {type: string}, description: "The new time to live, such as 30s, or never."}
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      requestBody: {$ref: "#/components/requestBodies/Value"}
+      responses:
+        "200": {$ref: "#/components/responses/Written"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteKey
+      tags: [keys]
+      summary: Delete a key
+      parameters:
+        - {$ref: "#/components/parameters/ifMatch"}
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      responses:
+        "200": {$ref: "#/components/responses/Written"}
+        "404": {$ref: "#/components/responses/Error"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/scan:
+    parameters:
+      - {$ref: "#/components/parameters/prefix"}
+      - {$ref: "#/components/parameters/start"}
+      - {$ref: "#/components/parameters/end"}
+    get:
+      operationId: scan
+      tags: [keys]
+      summary: List the keys of a prefix or a range, in order
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The most items in a page. The default and maximum is 1,024."}
+        - {name: reverse, in: query, schema: {type: boolean}, description: List in descending order.}
+        - {name: keys, in: query, schema: {type: boolean}, description: Omit the values.}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxAge"}
+      responses:
+        "200":
+          description: One page.
+          headers:
+            Index: {$ref: "#/components/headers/Index"}
+            Consistency: {$ref: "#/components/headers/Consistency"}
+            Age-Ms: {$ref: "#/components/headers/AgeMs"}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Page"}}}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteRange
+      tags: [keys]
+      summary: Delete the keys of a prefix or a range, atomically
+      parameters:
+        - {name: all, in: query, schema: {type: boolean}, description: Required to delete all keys.}
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      responses:
+        "200": {$ref: "#/components/responses/Written"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/watch:
+    get:
+      operationId: watch
+      tags: [keys]
+      summary: Watch changes in log order, starting at an index
+      description: |
+        With "Accept: text/event-stream", the response has one event for each entry that has changed the range. Its id is
+        the entry's index, and its data a list of Change. An event of the type progress has an empty list, and only
+        advances the id.
+
+        Otherwise the request is a long poll. It returns as soon as there is a change, or with no changes after wait.
+
+        The changes of one entry are delivered together, with each key at most once. To miss no change, read the keys
+        with /v1/scan, and watch from the header Index of the first page, plus one. All replicas deliver the same
+        changes; one that lags delivers them later. An empty poll, or a progress event after the first, guarantees that
+        no write acknowledged before it is still undelivered.
+
+        The error compacted (410) means that this replica has changes only from the index oldest on. Read the keys again.
+      parameters:
+        - {name: key, in: query, schema: {type: string}, description: "One key, instead of a prefix or a range. The default is all keys."}
+        - {$ref: "#/components/parameters/prefix"}
+        - {$ref: "#/components/parameters/start"}
+        - {$ref: "#/components/parameters/end"}
+        - {name: from, in: query, schema: {type: integer, format: int64}, description: "The first log index to deliver. By default, the watch starts now."}
+        - {name: wait, in: query, schema: {type: string}, description: "How long a poll waits. The default is 10s, and the maximum 1m."}
+        - {name: Last-Event-ID, in: header, schema: {type: integer, format: int64}, description: The index after which to resume. It overrides from.}
+      responses:
+        "200":
+          description: The changes.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Changes"}}
+            text/event-stream: {schema: {type: string}}
+        "410": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/txn:
+    post:
+      operationId: transact
+      tags: [transactions]
+      summary: Read and write several keys atomically, if all conditions hold
+      parameters:
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxAge"}
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Transaction"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Committed"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/txns:
+    post:
+      operationId: openTxn
+      tags: [transactions]
+      summary: Open an interactive transaction on this replica
+      responses:
+        "200":
+          description: The transaction is open.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OpenedTxn"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/txns/{txn}:
+    parameters: [{$ref: "#/components/parameters/txn"}]
+    post:
+      operationId: commitTxn
+      tags: [transactions]
+      summary: Commit the transaction, unless a key that it has read has changed
+      parameters:
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      responses:
+        "200": {$ref: "#/components/responses/Committed"}
+        "412": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: abortTxn
+      tags: [transactions]
+      summary: Abort the transaction
+      responses:
+        "200": {description: The transaction is aborted., content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/txns/{txn}/kv/{key}:
+    parameters: [{$ref: "#/components/parameters/txn"}, {$ref: "#/components/parameters/key"}]
+    get:
+      operationId: txnGetKey
+      tags: [transactions]
+      summary: Get a key, as this transaction sees it; the read is linearizable at any consistency
+      parameters:
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxAge"}
+      responses:
+        "200": {$ref: "#/components/responses/Bytes"}
+        "404": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: txnPutKey
+      tags: [transactions]
+      summary: Set the key to the body when the transaction commits; a ttl counts from then
+      parameters: [{$ref: "#/components/parameters/ttl"}]
+      requestBody: {$ref: "#/components/requestBodies/Value"}
+      responses:
+        "200": {description: The write is buffered.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: txnDeleteKey
+      tags: [transactions]
+      summary: Delete the key when the transaction commits
+      responses:
+        "200": {description: The deletion is buffered.}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/command:
+    post:
+      operationId: execute
+      tags: [keys]
+      summary: Execute any command, in the binary encoding of package kv
+      description: The response is the encoded reply, whatever its status.
+      parameters:
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxAge"}
+        - {$ref: "#/components/parameters/ttl"}
+        - {$ref: "#/components/parameters/session"}
+        - {$ref: "#/components/parameters/serial"}
+      requestBody:
+        required: true
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        "200": {$ref: "#/components/responses/Bytes"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/sessions:
+    post:
+      operationId: openSession
+      tags: [sessions]
+      summary: Open a session
+      responses:
+        "200":
+          description: The session is open.
+          content: {application/json: {schema: {$ref: "#/components/schemas/OpenedSession"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/sessions/{session}:
+    delete:
+      operationId: closeSession
+      tags: [sessions]
+      summary: Close a session
+      parameters:
+        - {name: session, in: path, required: true, schema: {type: integer, format: int64}}
+      responses:
+        "200": {$ref: "#/components/responses/Written"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/status:
+    get:
+      operationId: getStatus
+      tags: [cluster]
+      summary: Get the status of this replica and its peer connections
+      responses:
+        "200":
+          description: The status.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/cluster:
+    get:
+      operationId: getCluster
+      tags: [cluster]
+      summary: Get the status of all members
+      responses:
+        "200":
+          description: One status for each member.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/leader:
+    get:
+      operationId: getLeader
+      tags: [cluster]
+      summary: Get the leader
+      responses:
+        "200": {$ref: "#/components/responses/Leader"}
+        "503": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: transferLeadership
+      tags: [cluster]
+      summary: Transfer leadership
+      parameters:
+        - {name: to, in: query, schema: {type: integer, format: int64}, description: The id of the next leader. The default is the most up-to-date voter.}
+      responses:
+        "200": {$ref: "#/components/responses/Leader"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/members:
+    get:
+      operationId: listMembers
+      tags: [cluster]
+      summary: List the members
+      responses:
+        "200": {$ref: "#/components/responses/Members"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: addMember
+      tags: [cluster]
+      summary: Add a replica; unless its kind is learner, it becomes a voter once it has caught up
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Members"}
+        "409": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/members/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: integer, format: int64}}
+    post:
+      operationId: changeMember
+      tags: [cluster]
+      summary: Promote or demote a member
+      parameters:
+        - {name: promote, in: query, schema: {type: boolean}, description: Make a learner a voter once it has caught up.}
+        - {name: demote, in: query, schema: {type: boolean}, description: Make a voter a learner.}
+      responses:
+        "200": {$ref: "#/components/responses/Members"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: updateMember
+      tags: [cluster]
+      summary: Change the addresses of a member
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Addresses"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Members"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: removeMember
+      tags: [cluster]
+      summary: Remove a replica permanently
+      responses:
+        "200": {$ref: "#/components/responses/Members"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/snapshot:
+    post:
+      operationId: takeSnapshot
+      tags: [cluster]
+      summary: Take a snapshot and compact the log of this replica
+      responses:
+        "200":
+          description: The snapshot is durable.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Snapshot"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/backup:
+    get:
+      operationId: getBackup
+      tags: [cluster]
+      summary: Download a backup with every acknowledged write, for kvd restore
+      responses:
+        "200": {$ref: "#/components/responses/Bytes"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/events:
+    get:
+      operationId: streamStatus
+      tags: [monitoring]
+      summary: Stream the leader and each replica's progress, once a second, as server-sent events
+      description: The response ends after three events. An EventSource then reconnects by itself.
+      responses:
+        "200": {description: The events., content: {text/event-stream: {schema: {type: string}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /:
+    get:
+      operationId: getStatusPage
+      tags: [monitoring]
+      summary: Show the status page; a browser prompts for the token as the password
+      responses:
+        "200": {description: The page., content: {text/html: {schema: {type: string}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /livez:
+    get:
+      operationId: checkLive
+      tags: [monitoring]
+      summary: Liveness check; succeeds unless the replica has failed
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        default: {$ref: "#/components/responses/Error"}
+  /readyz:
+    get:
+      operationId: checkReady
+      tags: [monitoring]
+      summary: Readiness check; succeeds if this replica has a quorum and has applied every acknowledged write
+      security: []
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        default: {$ref: "#/components/responses/Error"}
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [monitoring]
+      summary: Get the Prometheus metrics
+      responses:
+        "200": {$ref: "#/components/responses/Text"}
+        default: {$ref: "#/components/responses/Error"}
+  /riot:
+    description: This route and the following ones serve programs written for github.com/laohanlinux/riot.
+    parameters:
+      - {name: key, in: query, required: true, schema: {type: string}}
+      - {$ref: "#/components/parameters/qs"}
+    get:
+      operationId: riotGet
+      tags: [riot]
+      summary: Get the raw value
+      responses:
+        "200": {$ref: "#/components/responses/Bytes"}
+        default: {$ref: "#/components/responses/RiotFailure"}
+    post:
+      operationId: riotSet
+      tags: [riot]
+      summary: Set the key to the body, which must not be empty
+      requestBody: {$ref: "#/components/requestBodies/Value"}
+      responses:
+        "200": {description: The key is set.}
+        default: {$ref: "#/components/responses/RiotFailure"}
+    delete:
+      operationId: riotDelete
+      tags: [riot]
+      summary: Delete the key, if it exists
+      responses:
+        "200": {description: The key does not exist any more.}
+        default: {$ref: "#/components/responses/RiotFailure"}
+  /riot/bucket:
+    parameters: [{$ref: "#/components/parameters/qs"}]
+    post:
+      operationId: riotCreateBucket
+      tags: [riot]
+      summary: Create the bucket named by the body; it holds the keys that begin with its name and a slash
+      requestBody: {$ref: "#/components/requestBodies/Value"}
+      responses:
+        "200": {$ref: "#/components/responses/RiotBucket"}
+        default: {$ref: "#/components/responses/RiotBucket"}
+  /riot/bucket/{bucket}:
+    parameters: [{$ref: "#/components/parameters/bucket"}, {$ref: "#/components/parameters/qs"}]
+    get:
+      operationId: riotGetBucket
+      tags: [riot]
+      summary: Count the keys of a bucket; data is an object with the count in KeyN
+      responses:
+        "200": {$ref: "#/components/responses/RiotBucket"}
+        default: {$ref: "#/components/responses/RiotBucket"}
+    delete:
+      operationId: riotDeleteBucket
+      tags: [riot]
+      summary: Delete the bucket and all its keys atomically
+      responses:
+        "200": {$ref: "#/components/responses/RiotBucket"}
+        default: {$ref: "#/components/responses/RiotBucket"}
+  /riot/bucket/{bucket}/key/{key}:
+    parameters:
+      - {$ref: "#/components/parameters/bucket"}
+      - {$ref: "#/components/parameters/key"}
+      - {$ref: "#/components/parameters/qs"}
+    get:
+      operationId: riotBucketGet
+      tags: [riot]
+      summary: Get the value, in data
+      responses:
+        "200": {$ref: "#/components/responses/RiotBucket"}
+        default: {$ref: "#/components/responses/RiotBucket"}
+    post:
+      operationId: riotBucketSet
+      tags: [riot]
+      summary: Set the key to the body, if the bucket exists
+      requestBody: {$ref: "#/components/requestBodies/Value"}
+      responses:
+        "200": {$ref: "#/components/responses/RiotBucket"}
+        default: {$ref: "#/components/responses/RiotBucket"}
+    delete:
+      operationId: riotBucketDelete
+      tags: [riot]
+      summary: Delete the key, if it exists
+      responses:
+        "200": {$ref: "#/components/responses/RiotBucket"}
+        default: {$ref: "#/components/responses/RiotBucket"}
+  /admin/{command}:
+    get:
+      operationId: riotQuery
+      tags: [riot]
+      summary: Get this replica's role, the peer addresses, the leader's peer address, or this replica's client address
+      parameters:
+        - {name: command, in: path, required: true, schema: {type: string, enum: [status, peer, leader, lrpc]}}
+      responses: {"200": {$ref: "#/components/responses/RiotAdmin"}}
+  /admin/join:
+    post:
+      operationId: riotJoin
+      tags: [riot]
+      summary: Add a member, unless it exists; a new one needs id and client
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/RiotMember"}}}
+      responses: {"200": {$ref: "#/components/responses/RiotAdmin"}}
+  /admin/remove:
+    delete:
+      operationId: riotRemove
+      tags: [riot]
+      summary: Remove a member, if it exists
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/RiotMember"}}}
+      responses: {"200": {$ref: "#/components/responses/RiotAdmin"}}
 components:
   securitySchemes:
     token: {type: http, scheme: bearer, description: "Required only if the cluster was started with --token-file."}
   parameters:
-    key: {name: key, in: path, required: true, schema: {type: string}, description: "Up to 1 KiB. Slashes need no escaping."}
+    key: {name: key, in: path, required: true, schema: {type: string}, description: "Up to 1 KiB. Slashes may be escaped, but need not be."}
+    prefix: {name: prefix, in: query, schema: {type: string}, description: The keys that begin with this. It excludes start and end.}
+    start: {name: start, in: query, schema: {type: string}, description: The first key of the range.}
+    end: {name: end, in: query, schema: {type: string}, description: "The end of the range, exclusive. By default there is none."}
+    ttl: {name: ttl, in: query, schema: {type: string}, description: "The time after which the key expires, such as 30s or 1h30m."}
     consistency:
       name: consistency
       in: query
       description: |
         linearizable is the default. lease is faster, and linearizable as long as clock drift stays within the configured
-        bound. stale returns this replica's current state. In the response, the header Consistency is the level that was
-        used, and Index the last applied entry. For a stale read, Age-Ms is an upper bound on the age of the state.
-        With max_age=2s, a stale read becomes linearizable if that bound is higher.
-      schema: {type: string, enum: [linearizable, lease, stale]}
-    session: {name: Session, in: header, schema: {type: integer}}
-    serial: {name: Serial, in: header, schema: {type: integer}, description: "Starts at 1, and increases with each command of the session. Reusing it for another command is refused with serial_reused."}
-    txn: {name: txn, in: path, required: true, schema: {type: integer}}
-    id: {name: id, in: path, required: true, schema: {type: integer}}
+        bound. stale returns this replica's current state.
+      schema: {$ref: "#/components/schemas/Consistency"}
+    maxAge: {name: max_age, in: query, schema: {type: string}, description: "A duration, such as 2s. A stale read becomes linearizable if its Age-Ms would be higher."}
+    ifMatch: {name: If-Match, in: header, schema: {type: string}, description: "The key must have one of these ETags, or any version for *. A write takes up to 16, or one with a session."}
+    ifNoneMatch: {name: If-None-Match, in: header, schema: {type: string}, description: "The key must have none of these ETags, or not exist for *."}
+    session: {name: Session, in: header, schema: {type: integer, format: int64}, description: A session from POST /v1/sessions. It needs Serial.}
+    serial: {name: Serial, in: header, schema: {type: integer, format: int64}, description: "Starts at 1, and increases with each command of the session. Reusing it for another command is refused with serial_reused."}
+    txn: {name: txn, in: path, required: true, schema: {type: integer, format: int64}}
+    bucket: {name: bucket, in: path, required: true, schema: {type: string}}
+    qs: {name: qs, in: query, schema: {type: integer, minimum: 0, maximum: 1}, description: 0 allows a stale read.}
+  headers:
+    ETag: {schema: {type: string}, description: "The version, in quotes."}
+    Index: {schema: {type: integer, format: int64}, description: The last log entry in the state that answered.}
+    Consistency: {schema: {$ref: "#/components/schemas/Consistency"}, description: The level that was used.}
+    AgeMs: {schema: {type: integer, format: int64}, description: "For a stale read, an upper bound on the age of the state."}
+    TtlMs: {schema: {type: integer, format: int64}, description: "If the key expires, a lower bound on its remaining time to live."}
+  requestBodies:
+    Value:
+      description: Up to 512 KiB.
+      content: {application/octet-stream: {schema: {type: string, format: binary}}}
+  responses:
+    Error:
+      description: The request has failed. The field applied says whether it may have taken effect.
+      headers:
+        Retry-After: {schema: {type: integer}, description: The seconds after which another attempt may succeed.}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    Value:
+      description: The raw value.
+      headers:
+        ETag: {$ref: "#/components/headers/ETag"}
+        Index: {$ref: "#/components/headers/Index"}
+        Consistency: {$ref: "#/components/headers/Consistency"}
+        Age-Ms: {$ref: "#/components/headers/AgeMs"}
+        Ttl-Ms: {$ref: "#/components/headers/TtlMs"}
+      content: {application/octet-stream: {schema: {type: string, format: binary}}}
+    Bytes:
+      description: Raw bytes.
+      content: {application/octet-stream: {schema: {type: string, format: binary}}}
+    Text:
+      description: Plain text.
+      content: {text/plain: {schema: {type: string}}}
+    Written:
+      description: The write was applied.
+      headers:
+        ETag: {$ref: "#/components/headers/ETag"}
+        Index: {$ref: "#/components/headers/Index"}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Written"}}}
+    Committed:
+      description: The transaction was applied.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Committed"}}}
+    Leader:
+      description: The leader.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
+    Members:
+      description: The members.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Members"}}}
+    RiotFailure:
+      description: The request has failed.
+      content: {application/json: {schema: {$ref: "#/components/schemas/RiotError"}}}
+    RiotBucket:
+      description: The outcome. ret is 0 on success.
+      content: {application/json: {schema: {$ref: "#/components/schemas/RiotBucketResult"}}}
+    RiotAdmin:
+      description: The outcome. After a failure, error is not 0, and results is a message.
+      content: {application/json: {schema: {$ref: "#/components/schemas/RiotAdminResult"}}}
   schemas:
-    Written: {type: object, properties: {version: {type: integer}, number: {type: integer}, count: {type: integer}}}
+    Text:
+      type: string
+      description: |
+        A key or value. Bytes that are not UTF-8, and text that itself begins with "base64:", are encoded as "base64:"
+        followed by base64.
+    Consistency: {type: string, enum: [linearizable, lease, stale]}
     Error:
       type: object
+      required: [code, message, applied]
       properties:
         code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, busy, no_leader, not_leader, stopped, unknown, timeout]}
         message: {type: string}
         applied: {type: string, enum: ["no", unknown], description: "no: the request had no effect and never will. unknown: it may have taken effect, or may do so later."}
-        leader: {type: string}
-        version: {type: integer}
-        oldest: {type: integer}
-        value: {type: string, description: "The key's value, if a condition does not hold. In all JSON, bytes that are not UTF-8 are encoded in base64, with the prefix base64:."}
-paths:
-  /v1/kv/{key}:
-    parameters: [{$ref: "#/components/parameters/key"}]
-    get:
-      summary: Get the raw value of a key
-      description: The ETag is the key's version. If the key expires, Ttl-Ms is a lower bound on its remaining time to live.
-      parameters: [{$ref: "#/components/parameters/consistency"}]
-      responses: {"200": {description: value}, "304": {description: If-None-Match matches the version}, "404": {description: no such key}, "412": {description: If-Match does not match the version}}
-    put:
-      summary: Set a key to the request body
-      description: |
-        With If-Match, the key must have one of the listed versions, or any version for *. With "If-None-Match: *", it
-        must not exist. With ?ttl=30s the key expires after that time; otherwise it does not expire.
-      responses: {"200": {description: Written}, "412": {description: the condition does not hold}}
-    post:
-      summary: Modify a key
-      description: "?append appends the body, ?increment=N adds N to an integer, and ?ttl=30s or ?ttl=never changes the expiry."
-      responses: {"200": {description: Written}}
-    delete:
-      summary: Delete a key; with If-Match, only if it has that version
-      responses: {"200": {description: Written}, "404": {description: no such key}, "412": {description: the condition does not hold}}
-  /v1/scan:
-    get:
-      summary: List keys in order
-      description: |
-        Select the range with ?prefix, or with ?start and ?end. ?limit bounds the page, ?reverse reverses the order, and
-        ?keys omits the values. If more is true, next is the URL of the next page.
-      parameters: [{$ref: "#/components/parameters/consistency"}]
-      responses: {"200": {description: "items, more, next"}}
-    delete:
-      summary: Delete a range of keys atomically; deleting all keys needs ?all
-      responses: {"200": {description: Written}}
-  /v1/watch:
-    get:
-      summary: Watch changes in log order, starting at an index
-      description: |
-        With "Accept: text/event-stream", the response has one event for each entry that has changed the range. Its id is
-        the entry's index, and its data a list of changes. An event without data is a progress notification.
-
-        Otherwise the request is a long poll. It returns {changes, next} as soon as there is a change, or with no changes
-        after ?wait. Pass next as ?from to continue.
-
-        A change has index, key, version, and either value or gone ("deleted" or "expired"). The changes of one entry are
-        delivered together, with each key at most once.
-
-        To miss no change, read the keys with /v1/scan, and watch from the header Index of the first page, plus one. All
-        replicas deliver the same changes; one that lags delivers them later. An empty poll or a progress notification
-        guarantees that no write acknowledged before it is still undelivered.
-      parameters:
-        - {name: prefix, in: query, schema: {type: string}, description: "Alternatively key for a single key, or start and end for a range. The default is all keys."}
-        - {name: from, in: query, schema: {type: integer}, description: "The first log index to deliver. Without it and without the header Last-Event-ID, the watch starts now."}
-        - {name: wait, in: query, schema: {type: string}, description: "How long a poll waits. The default is 10s, and the maximum 1m."}
-      responses: {"200": {description: changes}, "410": {description: "compacted: this replica has changes only from the index oldest on; read the keys again"}}
-  /v1/txn:
-    post:
-      summary: Read and write several keys atomically, if all conditions hold
-      description: |
-        The body is {if: [{key, version|value|exists}], read: [key], write: [{key, put|append|increment|delete}]}. A put
-        may have a ttl, such as 30s. A write with only a ttl changes the key's expiry.
-      responses: {"200": {description: "version, items"}, "412": {description: a condition does not hold}}
-  /v1/txns:
-    post:
-      summary: Open an interactive transaction on this replica; it expires after an idle minute
-      responses: {"200": {description: "txn: its ID"}}
-  /v1/txns/{txn}:
-    parameters: [{$ref: "#/components/parameters/txn"}]
-    post:
-      summary: Commit the transaction, unless a key that it has read has changed
-      responses: {"200": {description: version}, "412": {description: a key has changed; retry the transaction}}
-    delete:
-      summary: Abort the transaction
-      responses: {"200": {description: aborted}}
-  /v1/txns/{txn}/kv/{key}:
-    parameters: [{$ref: "#/components/parameters/txn"}, {$ref: "#/components/parameters/key"}]
-    get:
-      summary: Get a key, as this transaction sees it
-      responses: {"200": {description: value}, "404": {description: no such key}}
-    put:
-      summary: Set the key to the body when the transaction commits; with ?ttl=30s it expires that long after the commit
-      responses: {"200": {description: buffered}}
-    delete:
-      summary: Delete the key when the transaction commits
-      responses: {"200": {description: buffered}}
-  /v1/command:
-    post:
-      summary: Execute any command, in the binary encoding of package kv
-      description: The response is an encoded reply. With ?ttl=30s, the key that the command sets expires after that time.
-      responses: {"200": {description: reply}}
-  /v1/sessions:
-    post:
-      summary: Open a session
-      responses: {"200": {description: session}}
-  /v1/sessions/{session}:
-    delete:
-      summary: Close a session
-      responses: {"200": {description: closed}}
-  /v1/status:
-    get:
-      summary: Get the status of this replica and its peer connections
-      responses: {"200": {description: status}}
-  /v1/cluster:
-    get:
-      summary: Get the status of all members
-      responses: {"200": {description: replicas}}
-  /v1/leader:
-    get:
-      summary: Get the leader
-      responses: {"200": {description: member}, "503": {description: no leader is known}}
-    post:
-      summary: Transfer leadership to the replica ?to=ID, or to the most up-to-date voter
-      responses: {"200": {description: member}}
-  /v1/members:
-    get:
-      summary: List the members
-      responses: {"200": {description: members}}
-    post:
-      summary: "Add a replica: {id, address, client, kind}"
-      responses: {"200": {description: members}, "409": {description: refused}}
-  /v1/members/{id}:
-    parameters: [{$ref: "#/components/parameters/id"}]
-    post:
-      summary: Make a learner a voter with ?promote, or a voter a learner with ?demote
-      responses: {"200": {description: members}}
-    put:
-      summary: "Change the addresses of a member: {address, client}"
-      responses: {"200": {description: members}}
-    delete:
-      summary: Remove a replica permanently
-      responses: {"200": {description: members}}
-  /v1/snapshot:
-    post:
-      summary: Take a snapshot and compact the log of this replica
-      responses: {"200": {description: "index: the last entry in the snapshot"}}
-  /v1/backup:
-    get:
-      summary: Download a backup with every acknowledged write, for kvd restore
-      responses: {"200": {description: backup}}
-  /v1/events:
-    get:
-      summary: Stream updates of the status page, once a second, as server-sent events
-      responses: {"200": {description: "text/event-stream"}}
-  /{$}:
-    get:
-      summary: Show the status page; a browser prompts for the token as the password
-      responses: {"200": {description: page}}
-  /livez:
-    get:
-      summary: Liveness check; succeeds unless the replica has failed
-      responses: {"200": {description: ok}}
-  /readyz:
-    get:
-      summary: Readiness check; succeeds if this replica has a quorum and has applied every acknowledged write
-      responses: {"200": {description: ok}}
-  /metrics:
-    get:
-      summary: Prometheus metrics
-      responses: {"200": {description: text}}
-  /riot:
-    description: "This route and the following ones serve programs written for github.com/laohanlinux/riot. The key is ?key=KEY, and an error is {errCode, msg}."
-    get:
-      summary: Get the raw value; ?qs=0 allows a stale read
-      responses: {"200": {description: value}, "404": {description: no such key}}
-    post:
-      summary: Set the key to the body, which must not be empty
-      responses: {"200": {description: done}}
-    delete:
-      summary: Delete the key, if it exists
-      responses: {"200": {description: done}}
-  /riot/bucket:
-    post:
-      summary: "Create the bucket named by the body. It holds the keys that begin with its name and a slash. Responses are {ret, data}"
-      responses: {"200": {description: done}}
-  /riot/bucket/{bucket}:
-    get:
-      summary: Count the keys of a bucket
-      responses: {"200": {description: KeyN}, "404": {description: no such bucket}}
-    delete:
-      summary: Delete the bucket and all its keys atomically
-      responses: {"200": {description: done}}
-  /riot/bucket/{bucket}/key/{key}:
-    get:
-      summary: Get the value
-      responses: {"200": {description: value}, "404": {description: no such key}}
-    post:
-      summary: Set the key to the body
-      responses: {"200": {description: done}, "404": {description: no such bucket}}
-    delete:
-      summary: Delete the key, if it exists
-      responses: {"200": {description: done}}
-  /admin/{command}:
-    get:
-      summary: "status, peer, leader or lrpc: {results, error, time}; error is 0 on success"
-      responses: {"200": {description: answer}}
-  /admin/join:
-    post:
-      summary: "Add the member {ip, port}, unless it exists; a new one also needs id, and client for its client address"
-      responses: {"200": {description: answer}}
-  /admin/remove:
-    delete:
-      summary: "Remove the member {ip, port}"
-      responses: {"200": {description: answer}}
+        leader: {type: string, description: "The leader's client address, for not_leader."}
+        version: {type: integer, format: int64, description: The version of the key whose condition does not hold.}
+        value: {$ref: "#/components/schemas/Text"}
+        oldest: {type: integer, format: int64, description: "The oldest index that can be watched, for compacted."}
+    Written:
+      type: object
+      required: [version]
+      properties:
+        version: {type: integer, format: int64, description: "The store's revision after the write, which is the key's new version. It is 0 if nothing has changed."}
+        number: {type: integer, format: int64, description: The sum of an increment.}
+        count: {type: integer, format: int64, description: The number of keys deleted from a range. It is omitted if it is 0.}
+    Item:
+      type: object
+      required: [key, version]
+      properties:
+        key: {$ref: "#/components/schemas/Text"}
+        value: {$ref: "#/components/schemas/Text"}
+        version: {type: integer, format: int64, description: It is 0 if the key does not exist.}
+    Page:
+      type: object
+      required: [items, more]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Item"}}
+        more: {type: boolean, description: Whether the range has further keys.}
+        next: {type: string, description: The path and query of the next page.}
+    Change:
+      type: object
+      required: [index, key, version]
+      properties:
+        index: {type: integer, format: int64, description: The log entry that has made the change.}
+        key: {$ref: "#/components/schemas/Text"}
+        value: {$ref: "#/components/schemas/Text"}
+        version: {type: integer, format: int64}
+        gone: {type: string, enum: [deleted, expired], description: Why the key no longer exists. There is no value then.}
+    Changes:
+      type: object
+      required: [changes, next]
+      properties:
+        changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
+        next: {type: integer, format: int64, description: The value of from for the next poll.}
+    Transaction:
+      type: object
+      description: If all conditions hold, the keys in read are read, and then the writes are applied in order.
+      properties:
+        if: {type: array, maxItems: 128, items: {$ref: "#/components/schemas/Condition"}}
+        read: {type: array, maxItems: 128, items: {$ref: "#/components/schemas/Text"}}
+        write: {type: array, maxItems: 128, items: {$ref: "#/components/schemas/Write"}}
+    Condition:
+      type: object
+      description: It has exactly one of version, value and exists.
+      required: [key]
+      properties:
+        key: {$ref: "#/components/schemas/Text"}
+        version: {type: integer, format: int64, description: 0 requires that the key does not exist.}
+        value: {$ref: "#/components/schemas/Text"}
+        exists: {type: boolean}
+    Write:
+      type: object
+      description: It has exactly one of put, append, increment and delete, or only a ttl.
+      required: [key]
+      properties:
+        key: {$ref: "#/components/schemas/Text"}
+        put: {$ref: "#/components/schemas/Text"}
+        append: {$ref: "#/components/schemas/Text"}
+        increment: {type: integer, format: int64}
+        delete: {type: boolean}
+        ttl: {type: string, description: "A duration, such as 30s, or never. It applies to a put, or on its own to the existing key."}
+    Committed:
+      type: object
+      required: [version, items]
+      properties:
+        version: {type: integer, format: int64, description: "The revision of the writes, or 0 if they changed nothing."}
+        items: {type: array, items: {$ref: "#/components/schemas/Item"}}
+    OpenedTxn:
+      type: object
+      required: [txn, idle_seconds]
+      properties:
+        txn: {type: integer, format: int64}
+        idle_seconds: {type: number, description: The transaction is aborted after this long without a request.}
+    OpenedSession:
+      type: object
+      required: [session]
+      properties:
+        session: {type: integer, format: int64}
+    Snapshot:
+      type: object
+      required: [index]
+      properties:
+        index: {type: integer, format: int64, description: The last entry in the snapshot.}
+    Member:
+      type: object
+      required: [id, address, client]
+      properties:
+        id: {type: integer, format: int64}
+        kind: {type: string, enum: [voter, learner]}
+        address: {type: string, description: "HOST:PORT for peers."}
+        client: {type: string, description: "HOST:PORT for clients."}
+        cluster: {type: string, description: "In a request, the only cluster that the replica may join, as in Seaworthy-Cluster."}
+    Addresses:
+      type: object
+      required: [address, client]
+      properties:
+        address: {type: string, description: "HOST:PORT for peers."}
+        client: {type: string, description: "HOST:PORT for clients."}
+    Members:
+      type: object
+      required: [members]
+      properties:
+        members: {type: array, items: {$ref: "#/components/schemas/Member"}}
+    Cluster:
+      type: object
+      required: [replicas]
+      properties:
+        replicas: {type: array, items: {$ref: "#/components/schemas/Status"}}
+    Status:
+      type: object
+      required: [replica, role, term, leader, commit, applied, last, snapshot]
+      properties:
+        replica: {type: integer, format: int64}
+        role: {type: string, description: "follower, pre-candidate, candidate, leader or removed. It is empty if error is set."}
+        term: {type: integer, format: int64}
+        leader: {type: integer, format: int64, description: It is 0 if no leader is known.}
+        commit: {type: integer, format: int64}
+        applied: {type: integer, format: int64}
+        last: {type: integer, format: int64, description: The last entry in the log.}
+        snapshot: {type: integer, format: int64, description: The last entry in the latest snapshot.}
+        missing: {type: boolean, description: The replica is fetching entries that its disk has lost.}
+        peers: {type: [array, "null"], items: {$ref: "#/components/schemas/Link"}}
+        events: {type: array, items: {$ref: "#/components/schemas/Event"}, description: "The latest events, newest first."}
+        followers: {type: array, items: {$ref: "#/components/schemas/Follower"}, description: Only the leader has them.}
+        error: {type: string, description: "In /v1/cluster, why the replica could not be asked."}
+        cluster: {type: string, description: As in the header Seaworthy-Cluster.}
+        history: {type: string, description: As in the header Seaworthy-History.}
+        address: {type: string, description: The peer address that the replica was started with.}
+        client: {type: string, description: The client address that the replica was started with.}
+        build: {type: string}
+        cluster_version: {type: integer, description: The cluster version in effect.}
+        supported_version: {type: integer, description: The highest cluster version that the build supports.}
+    Link:
+      type: object
+      description: The connection to a peer.
+      required: [peer, address, state, round_trip_ns, lost, sent_bytes]
+      properties:
+        peer: {type: integer, format: int64}
+        address: {type: string}
+        state: {type: string, enum: [idle, dialing, connected, backoff, closed]}
+        round_trip_ns: {type: integer, format: int64}
+        lost: {type: integer, format: int64, description: The batches of messages that were dropped.}
+        sent_bytes: {type: integer, format: int64}
+        refused: {type: string, description: The error of the last failed attempt to connect.}
+        clock_ppm: {type: integer, description: A lower bound on the drift between the two clocks.}
+        build: {type: string}
+        supported_version: {type: integer}
+    Follower:
+      type: object
+      required: [replica, match, state, quiet_ticks]
+      properties:
+        replica: {type: integer, format: int64}
+        match: {type: integer, format: int64, description: The last entry that the leader knows to be durable on the follower.}
+        state: {type: string, enum: [probe, replicate, snapshot]}
+        quiet_ticks: {type: integer, format: int64, description: The ticks since the follower's last message.}
+    Event:
+      type: object
+      required: [time, kind]
+      properties:
+        time: {type: string, format: date-time}
+        kind: {type: string, description: "For example leader, members, snapshot, connected or disconnected."}
+        replica: {type: integer, format: int64}
+        term: {type: integer, format: int64}
+        index: {type: integer, format: int64}
+        lost: {type: integer, format: int64, description: The events that were dropped just before this one.}
+    RiotError:
+      type: object
+      required: [errCode, msg]
+      properties:
+        errCode: {type: integer}
+        msg: {type: string}
+        applied: {type: string, description: "It is unknown if the request may have taken effect, and is otherwise omitted."}
+    RiotBucketResult:
+      type: object
+      required: [ret]
+      properties:
+        ret: {type: integer}
+        data: {}
+        applied: {type: string, description: As in RiotError.}
+    RiotAdminResult:
+      type: object
+      required: [error, time]
+      properties:
+        results: {}
+        error: {type: integer}
+        time: {type: number, description: The seconds that the request took.}
+        applied: {type: string, description: As in RiotError.}
+    RiotMember:
+      type: object
+      required: [ip, port]
+      properties:
+        ip: {type: string}
+        port: {type: string, description: The port for peers.}
+        id: {type: integer, format: int64}
+        client: {type: string, description: "HOST:PORT for clients."}

@@ -46,6 +46,9 @@ func httpAPI(dir string) (surface, error) {
 	}
 	var s surface
 	for path, operations := range spec.Paths {
+		if path == "/" {
+			path = "/{$}" // the first release recorded the root as a pattern of net/http
+		}
 		for method := range operations {
 			if slices.Contains([]string{"get", "head", "put", "post", "patch", "delete", "options"}, method) {
 				s.add(strings.ToUpper(method)+" "+pathParameter.ReplaceAllString(path, "{}"), "route")

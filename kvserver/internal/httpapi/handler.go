@@ -27,16 +27,16 @@ type Handler struct {
 
 	mux *http.ServeMux
 	// byKey holds the routes whose paths end with a key, by pattern. They bypass mux, which would clean the path.
-	byKey    map[string]http.Handler
-	patterns []string
+	byKey  map[string]http.Handler
+	routes []web.Route
 }
 
 // New returns a handler that also serves the routes of other protocols, and pprof if profile is set.
 func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Route) *Handler {
 	h := &Handler{service: s, metrics: m, watches: newWatches(), mux: http.NewServeMux(),
 		byKey: map[string]http.Handler{}}
-	for _, r := range append(h.routes(), others...) {
-		h.patterns = append(h.patterns, r.Pattern)
+	h.routes = append(h.ownRoutes(), others...)
+	for _, r := range h.routes {
 		if strings.HasSuffix(r.Pattern, "/kv/{key}") {
 			h.byKey[r.Pattern] = h.observe(r)
 		} else {
@@ -53,12 +53,12 @@ func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Rou
 	return h
 }
 
-// Patterns returns the patterns of all routes, except /metrics and pprof.
-func (h *Handler) Patterns() []string { return h.patterns }
+// Routes returns all routes, except /metrics and pprof.
+func (h *Handler) Routes() []web.Route { return h.routes }
 
 const keyPath = "/v1/kv/"
 
-func (h *Handler) routes() []web.Route {
+func (h *Handler) ownRoutes() []web.Route {
 	route := func(pattern string, serve func(*web.Request) error, traits web.Traits, params ...string) web.Route {
 		return web.Route{Pattern: pattern, Serve: serve, Traits: traits, Params: params}
 	}

@@ -43,7 +43,7 @@ func TestUploadsAreBounded(t *testing.T) {
 		reserve(t, h.service, kv.CommandBytesMax)
 	}
 	reserve(t, h.service, service.LongUploadsBytesMax)
-	for _, route := range h.routes() {
+	for _, route := range h.ownRoutes() {
 		for _, length := range []int64{kv.ValueBytesMax, -1} {
 			method, path, _ := strings.Cut(route.Pattern, " ")
 			if path = strings.TrimSuffix(path, "{$}"); route.Pattern == "POST /v1/kv/{key}" {

@@ -1,0 +1,3 @@
+package: openapitest
+output: client.gen.go
+generate: {models: true, client: true}

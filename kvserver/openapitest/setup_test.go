@@ -1,0 +1,133 @@
+package openapitest
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+	"github.com/getkin/kin-openapi/routers/gorillamux"
+)
+
+const token = "a-token-for-the-generated-client"
+
+// validator sends requests, and fails the test unless they and their responses match the description.
+type validator struct {
+	t      *testing.T
+	router routers.Router
+	// unused holds the operations that have not succeeded yet.
+	unused map[string]bool
+}
+
+func newValidator(t *testing.T, url string) *validator {
+	doc, err := openapi3.NewLoader().LoadFromFile("../openapi.yaml")
+	if err == nil {
+		err = doc.Validate(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	v := &validator{t: t, unused: map[string]bool{}}
+	for _, path := range doc.Paths.Map() {
+		for _, operation := range path.Operations() {
+			v.unused[operation.OperationID] = true
+		}
+	}
+	for _, schema := range doc.Components.Schemas { // the file allows later fields, but must list today's
+		if len(schema.Value.Properties) > 0 {
+			schema.Value.AdditionalProperties.Has = new(false)
+		}
+	}
+	doc.Servers = openapi3.Servers{{URL: url}}
+	if v.router, err = gorillamux.NewRouter(doc); err != nil {
+		t.Fatal(err)
+	}
+	openapi3filter.RegisterBodyDecoder("text/html", openapi3filter.FileBodyDecoder)
+	openapi3filter.RegisterBodyDecoder("text/event-stream", openapi3filter.FileBodyDecoder)
+	return v
+}
+
+// Do implements HttpRequestDoer.
+func (v *validator) Do(q *http.Request) (*http.Response, error) {
+	q.Header.Set("Authorization", "Bearer "+token)
+	route, params, err := v.router.FindRoute(q)
+	if err != nil {
+		return nil, err
+	}
+	options := &openapi3filter.Options{IncludeResponseStatus: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc}
+	request := &openapi3filter.RequestValidationInput{Request: q, PathParams: params, Route: route, Options: options}
+	if err := openapi3filter.ValidateRequest(q.Context(), request); err != nil {
+		v.t.Errorf("%s: %v", route.Operation.OperationID, err)
+	}
+	r, err := http.DefaultClient.Do(q)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Body.Close()
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	response := &openapi3filter.ResponseValidationInput{RequestValidationInput: request, Status: r.StatusCode,
+		Header: r.Header, Options: options}
+	if err := openapi3filter.ValidateResponse(q.Context(), response.SetBodyBytes(body)); err != nil {
+		v.t.Errorf("%s: %v", route.Operation.OperationID, err)
+	}
+	if r.StatusCode == http.StatusOK {
+		delete(v.unused, route.Operation.OperationID)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return r, nil
+}
+
+// startReplica builds kvd, starts a cluster of one replica, and returns its URL once it is ready.
+func startReplica(t *testing.T) string {
+	dir := t.TempDir()
+	kvd, tokenFile := filepath.Join(dir, "kvd"), filepath.Join(dir, "token")
+	if out, err := exec.Command("go", "build", "-C", "../..", "-o", kvd, "./cmd/kvd").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	at := freeAddresses(t, 2)
+	ctx, kill := context.WithCancel(context.Background())
+	cmd := exec.CommandContext(ctx, kvd, "start", "--id", "1", "--dir", filepath.Join(dir, "data"),
+		"--member", "1="+at[0]+","+at[1], "--token-file", tokenFile)
+	cmd.Stderr = t.Output()
+	t.Cleanup(func() {
+		kill()
+		_ = cmd.Wait() // it reports the kill
+	})
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		if r, err := http.Get("http://" + at[1] + "/readyz"); err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK {
+			return "http://" + at[1]
+		}
+	}
+	t.Fatal("kvd does not become ready")
+	return ""
+}
+
+func freeAddresses(t *testing.T, n int) (addresses []string) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		addresses = append(addresses, l.Addr().String())
+	}
+	return addresses
+}
