@@ -90,6 +90,7 @@ core < internal/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/service, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit
 kvserver/internal/service < kvserver/internal/web < kvserver/internal/riotapi < kvserver
+kvserver/internal/service, internal/humanize < kvserver/internal/statuspage < kvserver/internal/httpapi
 kvserver/internal/web, kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/service, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 kv, wire < client < cmd/kvctl, cmd/kvd

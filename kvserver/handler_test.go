@@ -225,7 +225,7 @@ func TestToken(t *testing.T) {
 	}
 }
 
-// The status page shows the leader without JavaScript, and its update events agree.
+// The status page shows the leader without JavaScript, and the event stream agrees.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	urls, _ := start(t, 1, Options{})
@@ -250,6 +250,28 @@ func TestPage(t *testing.T) {
 		}
 	}
 	t.Error("no event")
+}
+
+// Every replica samples the requests of its clients, and the others can ask for them.
+func TestActivity(t *testing.T) {
+	t.Parallel()
+	urls, _ := start(t, 2, Options{})
+	wantPrefix(t, "the write", testkit.Ask(t, urls[1], "PUT /v1/kv/ship", nil, ""), "200")
+	var all struct{ Replicas []Status }
+	wrote := func(s service.Sample) bool { return s.Writes > 0 && s.WriteP99 > 0 }
+	for deadline := time.Now().Add(time.Minute); len(all.Replicas) == 0 || !slices.ContainsFunc(all.Replicas[1].Activity, wrote); {
+		time.Sleep(service.SampleInterval / 10)
+		text := strings.TrimPrefix(testkit.Ask(t, urls[0], "GET /v1/cluster?activity", nil, ""), "200")
+		if err := json.Unmarshal([]byte(text), &all); err != nil || time.Now().After(deadline) {
+			t.Fatalf("%s: %v", text, err)
+		}
+	}
+	if slices.ContainsFunc(all.Replicas[0].Activity, wrote) || all.Replicas[1].Disk.UsedBytes == 0 {
+		t.Errorf("%+v, %+v", all.Replicas[0].Activity, all.Replicas[1].Disk)
+	}
+	if got := testkit.Ask(t, urls[0], "GET /v1/cluster", nil, ""); strings.Contains(got, "activity") {
+		t.Errorf("activity that was not requested: %s", got)
+	}
 }
 
 // The Go client decodes every field of an error response that it declares.

@@ -278,6 +278,7 @@ paths:
       operationId: getStatus
       tags: [cluster]
       summary: Get the status of this replica and its peer connections
+      parameters: [{$ref: "#/components/parameters/activity"}]
       responses:
         "200":
           description: The status.
@@ -288,6 +289,7 @@ paths:
       operationId: getCluster
       tags: [cluster]
       summary: Get the status of all members
+      parameters: [{$ref: "#/components/parameters/activity"}]
       responses:
         "200":
           description: One status for each member.
@@ -548,6 +550,7 @@ components:
     ifNoneMatch: {name: If-None-Match, in: header, schema: {type: string}, description: "The key must have none of these ETags, or not exist for *."}
     session: {name: Session, in: header, schema: {type: integer, format: int64}, description: A session from POST /v1/sessions. It needs Serial.}
     serial: {name: Serial, in: header, schema: {type: integer, format: int64}, description: "Starts at 1, and increases with each command of the session. Reusing it for another command is refused with serial_reused."}
+    activity: {name: activity, in: query, schema: {type: boolean}, description: Include the activity of the last five minutes.}
     txn: {name: txn, in: path, required: true, schema: {type: integer, format: int64}}
     bucket: {name: bucket, in: path, required: true, schema: {type: string}}
     qs: {name: qs, in: query, schema: {type: integer, minimum: 0, maximum: 1}, description: 0 allows a stale read.}
@@ -758,6 +761,31 @@ components:
         build: {type: string}
         cluster_version: {type: integer, description: The cluster version in effect.}
         supported_version: {type: integer, description: The highest cluster version that the build supports.}
+        disk: {$ref: "#/components/schemas/Disk"}
+        activity: {type: array, items: {$ref: "#/components/schemas/Sample"}, description: "One sample for every two seconds, oldest first."}
+    Disk:
+      type: object
+      required: [used_bytes, free_bytes, snapshot_bytes, snapshots, snapshots_failed]
+      properties:
+        full: {type: boolean, description: The replica waits for disk space or file descriptors.}
+        used_bytes: {type: integer, format: int64, description: "The size of the data directory, up to two seconds ago."}
+        free_bytes: {type: integer, format: int64, description: "The space available there, or 0 if that is unknown."}
+        snapshot_bytes: {type: integer, format: int64, description: The uncompressed size of the latest snapshot since the replica started.}
+        snapshots: {type: integer, format: int64, description: The snapshots saved since the replica started.}
+        snapshots_failed: {type: integer, format: int64}
+    Sample:
+      type: object
+      description: |
+        The requests to one replica, in all protocols. Redis commands that are executed together count once. A failure
+        is a request that the store did not answer. Quantiles are up to 19% too high. Fields that are 0 are omitted.
+      properties:
+        reads_per_second: {type: number}
+        writes_per_second: {type: number}
+        failures_per_second: {type: number}
+        read_p99_ns: {type: integer, format: int64}
+        write_p50_ns: {type: integer, format: int64}
+        write_p99_ns: {type: integer, format: int64}
+        sync_p99_ns: {type: integer, format: int64, description: The latency of fsync on the log.}
     Link:
       type: object
       description: The connection to a peer.

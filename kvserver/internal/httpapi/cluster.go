@@ -25,13 +25,17 @@ func callerOf(q *web.Request) service.Caller {
 	return service.Caller{Address: web.Client(q.Request), LeaderOnly: leaderOnly(q)}
 }
 
+func detailOf(q *web.Request) service.StatusDetail {
+	return service.StatusDetail(q.Params.Has("activity"))
+}
+
 func (h *Handler) status(q *web.Request) error {
-	own, err := h.service.Status(q.Context())
+	own, err := h.service.Status(q.Context(), detailOf(q))
 	return respond(h, q, own, err)
 }
 
 func (h *Handler) cluster(q *web.Request) error {
-	all, err := h.service.ClusterStatus(q.Context())
+	all, err := h.service.ClusterStatus(q.Context(), detailOf(q))
 	return respond(h, q, map[string][]*service.Status{"replicas": all}, err)
 }
 

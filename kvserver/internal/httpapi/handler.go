@@ -50,6 +50,7 @@ func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Rou
 		h.mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
 	h.mux.HandleFunc("/", h.noRoute)
+	s.StartSampling()
 	return h
 }
 
@@ -81,8 +82,8 @@ func (h *Handler) ownRoutes() []web.Route {
 		route("POST /v1/command", h.command, web.Body|web.Session, "consistency", "max_age", "ttl"),
 		route("POST /v1/sessions", h.register, 0),
 		route("DELETE /v1/sessions/{session}", h.closeSession, 0),
-		route("GET /v1/status", h.status, web.Local),
-		route("GET /v1/cluster", h.cluster, web.Local),
+		route("GET /v1/status", h.status, web.Local, "activity"),
+		route("GET /v1/cluster", h.cluster, web.Local, "activity"),
 		route("GET /v1/leader", h.leader, web.Local),
 		route("POST /v1/leader", h.transfer, 0, "to"),
 		route("GET /v1/members", h.members, web.Local),

@@ -1,25 +1,36 @@
 package httpapi
 
 import (
-	_ "embed"
 	"encoding/json"
 	"fmt"
-	"html/template"
 	"net/http"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/statuspage"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-//go:embed page.html
-var pageText string
+// page serves the status page.
+func (h *Handler) page(q *web.Request) error {
+	c := statuspage.Cluster{Now: time.Now()}
+	own, err := h.service.Server.Status(q.Context())
+	if err != nil {
+		return err
+	}
+	c.Members = service.MembersOf(&own.Configuration)
+	if c.Own, err = h.service.Status(q.Context(), service.Brief); err != nil {
+		return err
+	}
+	if c.Replicas, err = h.service.ClusterStatus(q.Context(), service.WithActivity); err != nil {
+		return err
+	}
+	q.W.Header().Set("Content-Type", "text/html; charset=utf-8")
+	return statuspage.Write(q.W, &c)
+}
 
-var pageTemplate = template.Must(template.New("page").Parse(pageText))
-
-// view is the content of the status page, and of each event that updates it.
+// view is the data of an event of /v1/events.
 type view struct {
 	Leader   core.ReplicaID `json:"leader"`
 	Replicas []viewRow      `json:"replicas"`
@@ -38,24 +49,10 @@ type viewRow struct {
 }
 
 func viewOf(all []*service.Status) view {
-	v := view{Replicas: []viewRow{}}
-	committed, term := core.Index(0), core.Term(0)
-	for _, s := range all {
-		committed = max(committed, s.Commit)
-		if s.Role == core.RoleLeader.String() && s.Term >= term {
-			v.Leader, term = s.Replica, s.Term
-		}
-	}
+	v := view{Leader: statuspage.Leader(all), Replicas: []viewRow{}}
 	for _, s := range all {
 		r := viewRow{Replica: s.Replica, Role: s.Role, Term: s.Term, Commit: s.Commit, Applied: s.Applied,
-			Lag: committed - s.Applied}
-		up := 0
-		for _, k := range s.Peers {
-			if k.State == server.LinkConnected {
-				up++
-			}
-		}
-		r.Links = fmt.Sprintf("%d of %d", up, len(s.Peers))
+			Lag: statuspage.Lag(s, all), Links: statuspage.Links(s)}
 		switch {
 		case s.Error != "":
 			r.Role, r.Class, r.Links, r.Lag = "no answer", "silent", "", 0
@@ -67,17 +64,7 @@ func viewOf(all []*service.Status) view {
 	return v
 }
 
-// page serves the status page, which shows the leader and each replica's progress. Without JavaScript it is static.
-func (h *Handler) page(q *web.Request) error {
-	all, err := h.service.ClusterStatus(q.Context())
-	if err != nil {
-		return err
-	}
-	q.W.Header().Set("Content-Type", "text/html; charset=utf-8")
-	return pageTemplate.Execute(q.W, viewOf(all))
-}
-
-// eventInterval is the time between updates of the page. eventsMax keeps each response short, because a server that
+// eventInterval is the time between events. eventsMax keeps each response short, because a server that
 // shuts down waits for it.
 const (
 	eventInterval = time.Second
@@ -92,7 +79,7 @@ func (h *Handler) events(q *web.Request) error {
 		return nil // the client has disconnected
 	}
 	for range eventsMax {
-		all, err := h.service.ClusterStatus(q.Context())
+		all, err := h.service.ClusterStatus(q.Context(), service.Brief)
 		if err != nil {
 			return nil // this replica has stopped, or the request has timed out
 		}

@@ -18,7 +18,7 @@ var clusterCommands = []command{
 	{name: "raft|leader", arity: 2, flags: flagNoMulti,
 		summary: "Return the leader", do: report((*service.Service).Leader)},
 	{name: "raft|status", arity: 2, flags: flagNoMulti,
-		summary: "Return the status of this replica and its peer connections", do: report((*service.Service).Status)},
+		summary: "Return the status of this replica and its peer connections", do: report(briefStatus)},
 	{name: "raft|members", arity: 2, flags: flagNoMulti,
 		summary: "Return the members and their addresses", do: report((*service.Service).Members)},
 	{name: "raft|add", arity: 5, flags: flagNoMulti,
@@ -152,4 +152,8 @@ func replyJSON(out *resp.Reply, in *json.Decoder) error {
 		out.Text(fmt.Sprint(t))
 	}
 	return nil
+}
+
+func briefStatus(s *service.Service, ctx context.Context) (*service.Status, error) {
+	return s.Status(ctx, service.Brief)
 }

@@ -38,10 +38,14 @@ type Result struct {
 func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) (*Result, error) {
 	r := &Result{}
 	var err error
+	began := time.Now()
 	if c.ReadOnly() && c.Session == 0 {
 		r.Server, err = s.query(ctx, kv.AppendCommand(nil, c), &opts)
 	} else {
 		r.Server, err = s.write(ctx, c, &opts)
+	}
+	if err == nil || ctx.Err() != context.Canceled { // a client that has left, as after a hedged read, is no failure
+		s.activity.record(c.ReadOnly(), time.Since(began), err)
 	}
 	if err != nil {
 		return nil, err

@@ -59,6 +59,7 @@ type Service struct {
 	peers     *http.Client      // to the client addresses of other replicas
 	transport *bearer.Transport // of peers
 	identity  atomic.Pointer[Identity]
+	activity  activity
 
 	uploads, longUploads uploadBudget
 }

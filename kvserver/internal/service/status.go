@@ -46,7 +46,35 @@ type Status struct {
 	// ClusterVersion is the one in effect, and SupportedVersion the highest that this build supports.
 	ClusterVersion   uint32 `json:"cluster_version,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
+
+	// Disk is nil if the replica could not be asked, or runs an older build.
+	Disk *Disk `json:"disk,omitempty"`
+	// Activity covers the last five minutes, oldest first. It is included only on request.
+	Activity []Sample `json:"activity,omitempty"`
 }
+
+// Disk describes a replica's data directory and snapshots.
+type Disk struct {
+	// Full is set while the replica waits for disk space or file descriptors.
+	Full bool `json:"full,omitempty"`
+	// UsedBytes and FreeBytes may be a few seconds old. Zero means unknown.
+	UsedBytes int64 `json:"used_bytes"`
+	FreeBytes int64 `json:"free_bytes"`
+	// SnapshotBytes is the uncompressed size of the latest snapshot since the replica started.
+	SnapshotBytes int64 `json:"snapshot_bytes"`
+	// Snapshots and SnapshotsFailed count the saves since the replica started.
+	Snapshots       uint64 `json:"snapshots"`
+	SnapshotsFailed uint64 `json:"snapshots_failed"`
+}
+
+// StatusDetail says how much a status includes.
+type StatusDetail bool
+
+// The levels of detail.
+const (
+	Brief        StatusDetail = false
+	WithActivity StatusDetail = true
+)
 
 // removed reports whether the replica was a member and no longer is.
 func removed(s *server.Status) bool {
@@ -54,15 +82,15 @@ func removed(s *server.Status) bool {
 }
 
 // Status returns this replica's status.
-func (s *Service) Status(ctx context.Context) (*Status, error) {
+func (s *Service) Status(ctx context.Context, detail StatusDetail) (*Status, error) {
 	st, err := s.Server.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.statusOf(&st), nil
+	return s.statusOf(&st, detail), nil
 }
 
-func (s *Service) statusOf(st *server.Status) *Status {
+func (s *Service) statusOf(st *server.Status, detail StatusDetail) *Status {
 	role := st.Role.String()
 	if removed(st) {
 		role = "removed"
@@ -70,6 +98,11 @@ func (s *Service) statusOf(st *server.Status) *Status {
 	own := s.Identity()
 	both, _ := s.Server.Address()
 	peers, clients := server.SplitAddress(both)
+	var samples []Sample
+	if detail == WithActivity {
+		samples = s.activity.recent()
+	}
+	usage, measures := s.activity.diskUsage(), s.Server.Measures()
 	return &Status{
 		Address: peers, Client: clients,
 		Replica: st.ID, Role: role, Term: st.Term, Leader: st.Leader, Commit: st.Commit, Applied: st.Applied,
@@ -77,11 +110,15 @@ func (s *Service) statusOf(st *server.Status) *Status {
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
+		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
+			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
+			SnapshotsFailed: measures.SnapshotsFailed.Load()},
+		Activity: samples,
 	}
 }
 
 // ClusterStatus asks all members for their status.
-func (s *Service) ClusterStatus(ctx context.Context) ([]*Status, error) {
+func (s *Service) ClusterStatus(ctx context.Context, detail StatusDetail) ([]*Status, error) {
 	st, err := s.Server.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -91,12 +128,12 @@ func (s *Service) ClusterStatus(ctx context.Context) ([]*Status, error) {
 	var asked sync.WaitGroup
 	for i, m := range members {
 		if m.ID == st.ID {
-			all[i] = s.statusOf(&st)
+			all[i] = s.statusOf(&st, detail)
 			continue
 		}
 		asked.Go(func() {
 			all[i] = &Status{}
-			if err := s.peerStatus(ctx, m, all[i]); err != nil {
+			if err := s.peerStatus(ctx, m, detail, all[i]); err != nil {
 				all[i] = &Status{Replica: m.ID, Error: err.Error(), Cluster: all[i].Cluster, History: all[i].History}
 			}
 		})
@@ -107,13 +144,17 @@ func (s *Service) ClusterStatus(ctx context.Context) ([]*Status, error) {
 
 const statusBytesMax = 1 << 20
 
-func (s *Service) peerStatus(ctx context.Context, m Member, into *Status) error {
+func (s *Service) peerStatus(ctx context.Context, m Member, detail StatusDetail, into *Status) error {
 	ctx, cancel := context.WithTimeout(ctx, RetryTime)
 	defer cancel()
 	if m.Client == "" {
 		return errors.New("its client address is not known")
 	}
-	q, err := s.peerRequest(ctx, m.Client, http.MethodGet, "/v1/status", nil)
+	path := "/v1/status"
+	if detail == WithActivity {
+		path += "?activity" // the first release ignores it
+	}
+	q, err := s.peerRequest(ctx, m.Client, http.MethodGet, path, nil)
 	if err != nil {
 		return err
 	}

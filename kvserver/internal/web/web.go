@@ -141,7 +141,7 @@ func (r *Route) check(q *Request) (err error) {
 }
 
 // switches are parameters that are on or off: ?all, or ?all=true.
-var switches = []string{"all", "append", "demote", "keys", "promote", "reverse"}
+var switches = []string{"activity", "all", "append", "demote", "keys", "promote", "reverse"}
 
 func parseQuery(query string, names []string) (url.Values, error) {
 	params, err := url.ParseQuery(query)
