@@ -23,6 +23,8 @@ type Workload struct {
 	start  time.Time
 	suffix string // of its keys
 
+	credentials *credentials // nil without TLS
+
 	mu      sync.Mutex
 	answers []answered
 	err     error
@@ -56,8 +58,8 @@ func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-ch
 		// Each reader sticks to one replica, and waits however long that takes. A paused replica thus finds reads
 		// waiting when it resumes, which exposes stale leases.
 		at := i % len(addresses)
-		reads, err1 := client.New(client.Config{Addresses: addresses[at : at+1], Dial: lossyDial})
-		writes, err2 := client.New(client.Config{Addresses: addresses, Dial: lossyDial})
+		reads, err1 := w.credentials.client(client.Config{Addresses: addresses[at : at+1], Dial: lossyDial})
+		writes, err2 := w.credentials.client(client.Config{Addresses: addresses, Dial: lossyDial})
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
@@ -67,7 +69,7 @@ func (w *Workload) Run(ctx context.Context, addresses []string, n int, stop <-ch
 	if w.err != nil {
 		return w.err
 	}
-	c, err := client.New(client.Config{Addresses: addresses})
+	c, err := w.credentials.client(client.Config{Addresses: addresses})
 	for i := 0; i < counters+registers && err == nil; i++ {
 		err = w.one(ctx, c, 0, &kv.Command{Op: kv.OpGet, Key: key(i)}, false)
 	}

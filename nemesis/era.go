@@ -30,6 +30,7 @@ func (r *run) beginEra() {
 	if r.eras++; r.eras > 1 {
 		e.work.suffix = fmt.Sprintf("-era-%d", r.eras)
 	}
+	e.work.credentials, e.redis.credentials = r.cluster.credentials, r.cluster.credentials
 	e.redis.suffix = e.work.suffix
 	e.redis.pause = time.Second * 2 * redisClients / time.Duration(max(2, r.Rate)) // half as many commands as the others
 	r.era = e

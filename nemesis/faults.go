@@ -19,6 +19,8 @@ type fault struct {
 	longest time.Duration
 	// exclusive faults are injected only into a healthy cluster, as an operator would do.
 	exclusive bool
+	// secure faults make the whole run use TLS and a token.
+	secure bool
 	// begin injects the fault. It may ignore the suggested victim.
 	begin func(*run, int) (activeFault, error)
 	// impossible returns why the fault is unavailable here, or "". If it is nil, the fault is always available.
@@ -131,7 +133,7 @@ func (r *run) ask(what, method, path, at string) (activeFault, error) {
 	c := r.operator
 	if at != "" {
 		var err error
-		if c, err = client.New(client.Config{Addresses: []string{at}}); err != nil {
+		if c, err = r.cluster.credentials.client(client.Config{Addresses: []string{at}}); err != nil {
 			return activeFault{}, err
 		}
 	}

@@ -127,7 +127,7 @@ func (r *run) fork(i int, disaster func(context.Context) error) (err error) {
 	}
 	f.epoch = uint64(status.Snapshot)
 	r.veterans.note(func() { r.veterans.forks = append(r.veterans.forks, f) })
-	if r.operator, err = client.New(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
+	if r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
 		return err
 	}
 	if err := each(r.others(i), func(k int) error { return r.cluster.join(ctx, k) }); err != nil {

@@ -126,7 +126,11 @@ func (r *run) callReplica(ctx context.Context, i int, method, path string, into 
 		return err
 	}
 	q.Header.Set("Forward", "no")
-	a, err := http.DefaultTransport.RoundTrip(q) // does not follow redirects
+	if k := r.cluster.credentials; k != nil {
+		q.URL.Scheme = "https"
+		q.SetBasicAuth("", k.tokens()[0])
+	}
+	a, err := r.cluster.transport.RoundTrip(q) // does not follow redirects
 	if err != nil {
 		return err
 	}

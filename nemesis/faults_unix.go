@@ -21,6 +21,8 @@ var systemFaults = append([]fault{
 		begin: func(r *run, _ int) (activeFault, error) {
 			return activeFault{what: "all, one after the other", majority: true}, r.restart()
 		}},
+	{name: "rotate", exclusive: true, secure: true, begin: rotate,
+		description: "the CA, all certificates and the token are replaced; with this fault, the whole run uses TLS"},
 	{name: "upgrade", exclusive: true,
 		description: "replicas move, one at a time, between an older build of kvd and this one",
 		begin:       upgrade, impossible: func(r *run) string {

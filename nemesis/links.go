@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -31,8 +32,11 @@ type Links struct {
 	end    sync.Once
 	run    sync.WaitGroup
 
+	credentials atomic.Pointer[credentials] // nil without TLS
+
 	mu     sync.Mutex
 	places map[core.ReplicaID]int
+	open   map[net.Conn][2]int // the places at both ends of each connection
 }
 
 // route is one direction between two replicas.
@@ -44,7 +48,7 @@ type route struct {
 
 // NewLinks returns healthy links between n replicas.
 func NewLinks(n int) *Links {
-	l := &Links{n: n, closed: make(chan struct{}), places: map[core.ReplicaID]int{}}
+	l := &Links{n: n, closed: make(chan struct{}), places: map[core.ReplicaID]int{}, open: map[net.Conn][2]int{}}
 	for range n * n {
 		l.routes = append(l.routes, &route{changed: make(chan struct{})})
 	}
@@ -100,14 +104,22 @@ func (l *Links) Listen(to int, address string) (string, error) {
 }
 
 // connect proxies one connection to address, until either side closes.
-func (l *Links) connect(c net.Conn, to int, address string) {
-	defer c.Close()
+func (l *Links) connect(accepted net.Conn, to int, address string) {
+	defer accepted.Close()
+	k := l.credentials.Load()
+	c := k.acceptAs(accepted, to)
 	_ = c.SetReadDeadline(time.Now().Add(time.Second))
 	id, hello, err := server.Caller(c)
 	_ = c.SetReadDeadline(time.Time{})
 	l.mu.Lock()
 	from, known := l.places[id]
+	l.open[accepted] = [2]int{from, to}
 	l.mu.Unlock()
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.open, accepted)
+	}()
 	if err != nil || !known || l.pass(l.route(from, to), nil, nil) != nil {
 		return
 	}
@@ -116,12 +128,24 @@ func (l *Links) connect(c net.Conn, to int, address string) {
 		return
 	}
 	defer other.Close()
+	other = k.dialAs(other, c)
 	ended := make(chan struct{}, 2)
 	l.run.Go(func() { l.carry(l.route(from, to), other, c, hello); ended <- struct{}{} })
 	l.run.Go(func() { l.carry(l.route(to, from), c, other, nil); ended <- struct{}{} })
 	select {
 	case <-ended:
 	case <-l.closed:
+	}
+}
+
+// disconnect closes the connections of the replica at place i.
+func (l *Links) disconnect(i int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c, ends := range l.open {
+		if ends[0] == i || ends[1] == i {
+			_ = c.Close()
+		}
 	}
 }
 

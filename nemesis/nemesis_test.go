@@ -101,13 +101,13 @@ func TestKilledReplicasWithStoresInFiles(t *testing.T) {
 	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Flags: []string{"--engine=bbolt"}})
 }
 
-// No fault is visible to clients, except as latency. The quick size injects only a leadership transfer and
-// the three kinds of data loss.
+// No fault is visible to clients, except as latency. The quick size injects only a leadership transfer, a
+// rotation of the secrets and the three kinds of data loss.
 func TestEveryFault(t *testing.T) {
 	t.Parallel()
 	o := Options{Most: len(faults) + len(systemFaults), Rate: 500}
 	if !testsize.Full() {
-		o.Faults = []string{"transfer", "wipe", "restore", "recover"}
+		o.Faults = []string{"transfer", "rotate", "wipe", "restore", "recover"}
 		o.Most, o.Rate = len(o.Faults), 200
 	}
 	runFaults(t, o)

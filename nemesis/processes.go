@@ -31,6 +31,9 @@ type Cluster struct {
 	dir   string
 	last  core.ReplicaID // the highest ID assigned so far
 
+	credentials *credentials      // nil without TLS
+	transport   http.RoundTripper // for single requests
+
 	mu       sync.Mutex
 	program  string // kvd
 	replicas []*process
@@ -50,7 +53,7 @@ type process struct {
 // NewCluster prepares a cluster of n replicas without starting them. Each runs the kvd binary program with the given
 // flags, in which "DIR" stands for the replica's own output directory.
 func NewCluster(program, dir string, n int, flags ...string) (*Cluster, error) {
-	c := &Cluster{Links: NewLinks(n), program: program, flags: flags, dir: dir}
+	c := &Cluster{Links: NewLinks(n), program: program, flags: flags, dir: dir, transport: http.DefaultTransport}
 	var members []string
 	for i := range n {
 		clients, err1 := loopback.Free()
@@ -140,6 +143,7 @@ func (c *Cluster) Start(i int) error {
 	}
 	defer log.Close()
 	args := append([]string{"start", fmt.Sprintf("--id=%d", p.id), "--dir=" + data, p.listen, "--listen-redis=" + p.redis}, p.members...)
+	args = append(args, c.credentials.flags(i)...)
 	for _, f := range c.flags {
 		args = append(args, strings.ReplaceAll(f, "DIR", dir))
 	}
@@ -178,7 +182,7 @@ func (c *Cluster) end(i int, how func(*os.Process) error) error {
 func (c *Cluster) Replace(ctx context.Context, i int) error {
 	old, others := c.ID(i), c.Addresses()
 	others = append(others[:i], others[i+1:]...)
-	cl, err := client.New(client.Config{Addresses: others})
+	cl, err := c.credentials.client(client.Config{Addresses: others})
 	if err != nil {
 		return err
 	}
@@ -204,7 +208,7 @@ func (c *Cluster) renew(i int) (p *process, member string, err error) {
 // join starts a new replica at place i, and waits until it is a voter.
 func (c *Cluster) join(ctx context.Context, i int) error {
 	others := slices.Delete(c.Addresses(), i, i+1)
-	cl, err1 := client.New(client.Config{Addresses: others})
+	cl, err1 := c.credentials.client(client.Config{Addresses: others})
 	p, member, err2 := c.renew(i)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
@@ -239,7 +243,7 @@ func untilVoter(ctx context.Context, cl *client.Client, id core.ReplicaID) error
 
 // Ready waits until the replica at place i has applied every write that was acknowledged before the call.
 func (c *Cluster) Ready(ctx context.Context, i int) error {
-	single, err := client.New(client.Config{Addresses: c.Addresses()[i : i+1]})
+	single, err := c.credentials.client(client.Config{Addresses: c.Addresses()[i : i+1]})
 	if err != nil {
 		return err
 	}

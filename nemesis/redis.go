@@ -3,6 +3,7 @@ package nemesis
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +23,8 @@ type redisWork struct {
 	pause  time.Duration // between two commands of a client, on average
 	start  time.Time
 	suffix string // of its keys
+
+	credentials *credentials // nil without TLS
 
 	mu   sync.Mutex
 	keys []redisKey // the last ones are in use
@@ -44,7 +47,7 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 	var all sync.WaitGroup
 	for i := range redisClients {
 		all.Go(func() {
-			c := redisClient{addresses: addresses}
+			c := redisClient{addresses: addresses, credentials: w.credentials}
 			defer c.disconnect()
 			for k := 0; ; k++ {
 				select {
@@ -116,20 +119,36 @@ func (w *redisWork) check() (redisKey, error) {
 
 // redisClient is one client, connected to a random replica.
 type redisClient struct {
-	addresses []string
-	conn      net.Conn // nil while disconnected
-	in        *bufio.Reader
+	addresses   []string
+	credentials *credentials // nil without TLS
+	conn        net.Conn     // nil while disconnected
+	in          *bufio.Reader
 }
 
 // redisTimeout is how long a client waits for a reply before it disconnects.
 const redisTimeout = 5 * time.Second
 
-func (c *redisClient) connect(ctx context.Context) (err error) {
+func (c *redisClient) connect(ctx context.Context) error {
 	if c.conn != nil {
 		return nil
 	}
-	if c.conn, err = lossyDial(ctx, "tcp", c.addresses[rand.IntN(len(c.addresses))]); err == nil {
-		c.in = bufio.NewReader(c.conn)
+	var token string
+	if c.credentials != nil {
+		token, _ = c.credentials.current()
+	}
+	return c.connectWith(ctx, token)
+}
+
+// connectWith connects and, if the cluster uses TLS, authenticates.
+func (c *redisClient) connectWith(ctx context.Context, token string) (err error) {
+	if c.conn, err = lossyDial(ctx, "tcp", c.addresses[rand.IntN(len(c.addresses))]); err != nil {
+		return err
+	}
+	if c.credentials != nil {
+		c.conn = tls.Client(c.conn, c.credentials.clientTLS())
+	}
+	if c.in = bufio.NewReader(c.conn); c.credentials != nil {
+		_, _, err = c.do("AUTH " + token)
 	}
 	return err
 }

@@ -111,6 +111,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if r.cluster, err = NewCluster(o.Program, o.Dir, r.n, append(o.Flags, "--lease-drift-ppm=1000")...); err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(choice, func(f fault) bool { return f.secure }) {
+		if err := r.cluster.secure(); err != nil {
+			return nil, errors.Join(err, r.cluster.Close())
+		}
+	}
 	err = r.injectFaults(ctx, choice)
 	return &r.report, errors.Join(err, r.cluster.Close())
 }
@@ -148,7 +153,7 @@ func (r *run) injectFaults(ctx context.Context, choice []fault) error {
 	defer cancel()
 	r.ctx = own
 	var err error
-	if r.operator, err = client.New(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
+	if r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
 		return err
 	}
 	for _, p := range r.cluster.replicas {
@@ -157,7 +162,7 @@ func (r *run) injectFaults(ctx context.Context, choice []fault) error {
 	if err := each(r.all(), r.cluster.Start); err != nil {
 		return err
 	}
-	r.start, r.veterans.addresses = time.Now(), r.cluster.Addresses()
+	r.start, r.veterans.addresses, r.veterans.credentials = time.Now(), r.cluster.Addresses(), r.cluster.credentials
 	r.beginEra()
 	serving, retire := context.WithCancel(own)
 	retired := make(chan error, 1)

@@ -15,7 +15,8 @@ import (
 // veterans are a writer and a watcher that never pause, and so outlive restores and recoveries with their sessions and
 // positions. The writer increments a new key each time, so a key's value shows how often its write was applied.
 type veterans struct {
-	addresses []string
+	addresses   []string
+	credentials *credentials // nil without TLS
 
 	mu       sync.Mutex
 	writes   []veteranWrite
@@ -59,7 +60,7 @@ func (v *veterans) keep(ctx context.Context, step func(context.Context, *client.
 		if replaced > restores {
 			return fmt.Errorf("a client has met another cluster %d times, after %d restores", replaced, restores)
 		}
-		c, err := client.New(client.Config{Addresses: v.addresses, Dial: lossyDial})
+		c, err := v.credentials.client(client.Config{Addresses: v.addresses, Dial: lossyDial})
 		if err != nil {
 			return err
 		}
