@@ -1,3 +1,5 @@
+//go:build unix
+
 package main
 
 import (
@@ -110,6 +112,10 @@ func TestProcedures(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", bin, ".", "../kvctl", "../waldump").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	t.Run("Rotate secrets", func(t *testing.T) {
+		t.Parallel()
+		rotateSecrets(t, bin)
+	})
 	for _, c := range []struct {
 		heading string
 		lost    []string // hosts
