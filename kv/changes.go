@@ -20,26 +20,42 @@ func (r *KeyRange) Has(key []byte) bool {
 	return bytes.Compare(key, r.Start) >= 0 && (len(r.End) == 0 || bytes.Compare(key, r.End) < 0)
 }
 
+func (r *KeyRange) overlaps(o *KeyRange) bool { return below(r.Start, o.End) && below(o.Start, r.End) }
+
 // Changes is an Observer that buffers a Machine's recent changes for watchers. The buffer is in memory and bounded in
 // bytes. Older changes are dropped; a watcher that still needs them gets a *CompactedError and must read the keys
-// again.
+// again. The same holds for the watchers of a range that is deleted with too many keys to list.
 //
 //	begin                                      end    positions of the changes, counted from process start
 //	  | 7 ship | 7 crew | 9 ship | 12 ship |          entry index and changed key
 //	first                          last               entry 8 is covered too: it changed nothing
 //
-// Changed may run concurrently with any method except Applied and Restored. All other calls must be serialized.
+// Changed and SkipRange may run concurrently with any method except Applied and Restored. All other calls must be
+// serialized.
 type Changes struct {
 	most int // capacity of list, in bytes
 
 	open      []EntryChange // of the entry that is being applied
 	openBytes int
+	openGap   *KeyRange
 
 	list  changeList
 	bytes int    // of list
 	first uint64 // the changes of all entries from this index on are in list
 	last  uint64 // the latest entry that has changed something
+	gaps  []gap  // in order
+	// lostGap is the index of the latest gap that is no longer in gaps. It may have had any range.
+	lostGap uint64
 }
+
+// gap is a range that the entry at index has deleted, and whose keys are not in the list.
+type gap struct {
+	KeyRange
+	index uint64
+}
+
+// gapsMax bounds the gaps. Beyond it, no reader can pass the oldest one.
+const gapsMax = 16
 
 // NewChanges returns an empty Changes with a capacity of bytes.
 func NewChanges(bytes int) *Changes { return &Changes{most: bytes} }
@@ -67,11 +83,31 @@ func (c *Changes) Changed(change Change) {
 	c.open = append(c.open, EntryChange{Change: change})
 }
 
+// listedBytesFactor bounds the size of a deleted range whose keys are listed, as a multiple of the capacity. An engine
+// must read the values too, in order to verify the keys.
+const listedBytesFactor = 4
+
+// SkipRange implements RangeObserver. It skips a range whose keys cannot fit into the buffer, or would take
+// too long to list.
+func (c *Changes) SkipRange(r KeyRange, keys int, size uint64) bool {
+	if keys <= c.most/ChangeBytes && size <= listedBytesFactor*uint64(c.most) {
+		return false
+	}
+	c.openGap = &KeyRange{bytes.Clone(r.Start), bytes.Clone(r.End)}
+	return true
+}
+
 // openKeep is the largest capacity of open that is kept for the next entry.
 const openKeep = 256
 
 // Applied implements Observer.
 func (c *Changes) Applied(index uint64) {
+	if c.openGap != nil {
+		if len(c.gaps) == gapsMax {
+			c.lostGap, c.gaps = c.gaps[0].index, c.gaps[1:]
+		}
+		c.gaps, c.openGap = append(c.gaps, gap{*c.openGap, index}), nil
+	}
 	if c.openBytes > c.most {
 		c.forget(index)
 	} else {
@@ -97,6 +133,7 @@ func (c *Changes) Restored(index uint64) { c.forget(index) }
 func (c *Changes) forget(index uint64) {
 	c.list.clear()
 	c.bytes, c.first, c.last = 0, index+1, index
+	c.gaps, c.lostGap = nil, 0
 }
 
 // trim drops the changes of the oldest entries, whole entries at a time, until the rest fit.
@@ -133,6 +170,9 @@ func (e *CompactedError) Error() string {
 // found.Index is zero and more reports whether unexamined changes remain. The returned key and value are immutable. The
 // only error is a *CompactedError.
 func (c *Changes) Next(r *ChangeReader, look int) (found EntryChange, more bool, err error) {
+	if missed := c.missed(r); missed != 0 {
+		return found, false, &CompactedError{max(missed+1, c.first)}
+	}
 	if r.place < c.list.begin { // a new reader, or a lagging replica restored a snapshot, possibly one that the reader is past
 		if r.From < c.first {
 			return found, false, &CompactedError{c.first}
@@ -155,8 +195,21 @@ func (c *Changes) Next(r *ChangeReader, look int) (found EntryChange, more bool,
 	return found, false, nil
 }
 
+// missed returns the index of the latest gap that r cannot pass, or zero.
+func (c *Changes) missed(r *ChangeReader) uint64 {
+	for i := len(c.gaps) - 1; i >= 0 && c.gaps[i].index >= r.From; i-- {
+		if c.gaps[i].overlaps(&r.Within) {
+			return c.gaps[i].index
+		}
+	}
+	if c.lostGap >= r.From {
+		return c.lostGap
+	}
+	return 0
+}
+
 // More reports whether there are changes that r has not examined.
-func (c *Changes) More(r *ChangeReader) bool { return r.place < c.list.end }
+func (c *Changes) More(r *ChangeReader) bool { return r.place < c.list.end || c.missed(r) != 0 }
 
 // changeList holds the changes at the positions from begin to end. It is paged, because copying a large list to grow it
 // would stall the state machine.

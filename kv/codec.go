@@ -17,6 +17,7 @@ type decoder struct {
 	b        []byte
 	failed   bool // the input is malformed
 	tooLarge bool // well formed so far, but a bound is exceeded
+	hasClock bool // a time to live may be absolute
 }
 
 func (d *decoder) byte() byte {
@@ -72,7 +73,7 @@ func (d *decoder) count(max int) int {
 // ttl reads a time to live of at most max ticks.
 func (d *decoder) ttl(max uint64) uint64 {
 	v := d.uvarint()
-	d.tooLarge = d.tooLarge || v > max
+	d.tooLarge = d.tooLarge || ttlTooLong(v, max, d.hasClock)
 	return v
 }
 

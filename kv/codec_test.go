@@ -87,7 +87,8 @@ func sameCommand(a, b *Command) bool {
 func plain(c Command) Command {
 	text := func(b []byte) []byte { return append([]byte{}, b...) }
 	out := Command{Op: c.Op, Session: c.Session, Serial: c.Serial, Version: c.Version, Delta: c.Delta,
-		Limit: c.Limit, Reverse: c.Reverse, TTL: c.TTL, When: c.When, Key: text(c.Key), End: text(c.End), Value: text(c.Value)}
+		Limit: c.Limit, Reverse: c.Reverse, TTL: c.TTL, When: c.When, Clock: c.Clock, Quota: c.Quota,
+		Key: text(c.Key), End: text(c.End), Value: text(c.Value)}
 	for _, k := range c.Reads {
 		out.Reads = append(out.Reads, text(k))
 	}
@@ -107,6 +108,9 @@ func TestCommandsComeBack(t *testing.T) {
 		if rapid.Bool().Draw(t, "in session") {
 			c.Session = rapid.Uint64Min(1).Draw(t, "session")
 			c.Serial = rapid.Uint64Min(1).Draw(t, "serial")
+		}
+		if rapid.Bool().Draw(t, "version 3") {
+			drawBounds(t, c, rapid.Uint64Range(1, 1<<62).Draw(t, "clock"))
 		}
 		b := AppendCommand([]byte("front"), c)[len("front"):]
 		if err := DecodeCommand(b, &back); err != nil || !sameCommand(&back, c) {
@@ -276,6 +280,8 @@ func TestEveryKindHasItsName(t *testing.T) {
 
 func FuzzDecodeCommand(f *testing.F) {
 	for _, c := range sampleCommands() {
+		f.Add(AppendCommand(nil, &c))
+		c.Clock, c.Quota, c.TTL = 5, 6, ExpiresAt(7)
 		f.Add(AppendCommand(nil, &c))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -26,10 +26,33 @@ const (
 	TxnWritesMax     = 128
 	// TTLTicksMax is the longest time to live, in ticks. With 10 ms ticks it is 89,000 years.
 	TTLTicksMax = 1<<48 - 1
+	// KeyOverheadBytes is what each key counts against Command.Quota, in addition to its own bytes and its value.
+	KeyOverheadBytes = 128
+	// ClockSkewMillisMax is how far a Command.Clock may be behind the store's without setting it back.
+	ClockSkewMillisMax = 10_000
 )
 
 // KeepTTL, as the TTL of a put, leaves the key's deadline unchanged.
 const KeepTTL = TTLTicksMax + 1
+
+// absolute marks a TTL or a deadline whose other bits are a Unix time in milliseconds.
+const absolute = 1 << 63
+
+// ExpiresAt returns the TTL of a key that expires at a Unix time in milliseconds, instead of after a number of ticks.
+// Only a command with a Clock may have such a TTL. It becomes the key's deadline as it is.
+func ExpiresAt(unixMilli int64) uint64 { return absolute | uint64(max(unixMilli, 1)) }
+
+// UnixDeadline is the inverse of ExpiresAt. It reports false for a TTL in ticks, or a deadline in log time.
+func UnixDeadline(deadline uint64) (unixMilli int64, ok bool) {
+	if deadline < absolute {
+		return 0, false
+	}
+	return int64(deadline - absolute), true
+}
+
+func ttlTooLong(ttl, max uint64, hasClock bool) bool {
+	return ttl > max && !(hasClock && ttl > absolute)
+}
 
 var (
 	// ErrBadCommand means that a command is malformed, or has a field that its Op does not allow.
@@ -116,7 +139,8 @@ type Command struct {
 
 	// TTL is the value's time to live, in ticks of log time. Zero means that it never expires. The key's deadline is
 	// the command's log time plus TTL, and the key does not exist for any command at or after that time. TTL must be at
-	// most TTLTicksMax, except that a command that sets a value may use KeepTTL.
+	// most TTLTicksMax, except that a command that sets a value may use KeepTTL, and one with a Clock
+	// may use ExpiresAt.
 	TTL  uint64
 	When ExpireWhen
 
@@ -142,10 +166,25 @@ type Command struct {
 	// Revision makes a successful transaction reply with the store's revision as Version, even if
 	// it changed nothing. It needs cluster version 2, except in a query.
 	Revision bool
+
+	// Clock is the sender's wall clock, as Unix time in milliseconds; zero means none. Before the command is executed,
+	// it advances the store's clock, and the keys whose absolute deadline that reaches expire. The store's clock goes
+	// back only for a Clock that is more than ClockSkewMillisMax behind, so that it recovers from a sender whose clock
+	// was wrong. An expired key never exists again.
+	//
+	// A query cannot advance the clock. If it would have to, it gets StatusClockBehind. Clock needs cluster version 3,
+	// except in a query.
+	Clock uint64
+	// Quota bounds Usage.Bytes; zero means no bound. A command that would add bytes, and leave the store above the
+	// quota, gets StatusFull. For a transaction, the net effect counts. Quota needs cluster version 3.
+	Quota uint64
 }
 
 // codec returns the lowest version of the encoding, and of the cluster, that can express c.
 func (c *Command) codec() byte {
+	if c.Clock != 0 || c.Quota != 0 {
+		return versionBounded
+	}
 	checked := c.Fingerprint != 0 && c.Serial != 0
 	if c.Op == OpTxn {
 		checked = checked || c.Revision
@@ -172,7 +211,7 @@ func (c *Command) ReadOnly() bool {
 }
 
 // ExpireWhen is the condition under which OpExpire changes a deadline. In comparisons, no deadline counts as later than
-// any deadline.
+// any deadline. An absolute deadline and one in log time are neither earlier nor later than each other.
 type ExpireWhen uint8
 
 const (
@@ -200,8 +239,8 @@ const (
 
 	// ConditionAbsentSince: the key does not exist, and was not written after the revision in
 	// Version (see Command.Revision). It also fails if more than 8,192 keys written after that
-	// revision were removed, because the store no longer knows which. It needs cluster version 2,
-	// except in a query.
+	// revision were removed, because the store no longer knows which, and may fail if a large range
+	// around the key was deleted. It needs cluster version 2, except in a query.
 	ConditionAbsentSince ConditionKind = 0x21
 )
 
@@ -252,6 +291,9 @@ func (w ExpireWhen) String() string { return name(whenNames[:], uint8(w)) }
 // Check returns nil if the machine would accept the command, and otherwise ErrBadCommand or
 // ErrTooLarge. Clients call it before sending.
 func (c *Command) Check() error {
+	if c.Clock >= absolute {
+		return ErrBadCommand
+	}
 	switch c.Op {
 	case OpRegister, OpPassTime:
 		if c.Session != 0 || c.Serial != 0 {
@@ -270,14 +312,14 @@ func (c *Command) Check() error {
 	large := false
 	switch c.Op {
 	case OpPut, OpCompareAndSet, OpPutIfAbsent:
-		large = len(c.Value) > ValueBytesMax || c.TTL > KeepTTL
+		large = len(c.Value) > ValueBytesMax || ttlTooLong(c.TTL, KeepTTL, c.Clock != 0)
 	case OpAppend:
 		large = len(c.Value) > ValueBytesMax
 	case OpExpire:
 		if c.When >= expireEnd {
 			return ErrBadCommand
 		}
-		large = c.TTL > TTLTicksMax
+		large = ttlTooLong(c.TTL, TTLTicksMax, c.Clock != 0)
 	case OpScan, OpDeleteRange:
 		large = len(c.End) > KeyBytesMax
 	case OpTxn:
@@ -298,6 +340,9 @@ func (c *Command) checkTransaction() error {
 		return ErrTooLarge
 	}
 	size, key, value, ttl := around, 0, 0, false // lengths of the longest key and value; a TTL is too long
+	if c.Clock != 0 || c.Quota != 0 {
+		size += around
+	}
 	for _, k := range c.Reads {
 		size += around + len(k)
 		key = max(key, len(k))
@@ -323,12 +368,12 @@ func (c *Command) checkTransaction() error {
 		case OpPut, OpAppend:
 			size += len(w.Value)
 			value = max(value, len(w.Value))
-			ttl = ttl || w.Op == OpPut && w.TTL > KeepTTL
+			ttl = ttl || w.Op == OpPut && ttlTooLong(w.TTL, KeepTTL, c.Clock != 0)
 		case OpExpire:
 			if w.When >= expireEnd {
 				return ErrBadCommand
 			}
-			ttl = ttl || w.TTL > TTLTicksMax
+			ttl = ttl || ttlTooLong(w.TTL, TTLTicksMax, c.Clock != 0)
 		case OpDelete, OpIncrement:
 		default:
 			return ErrBadCommand
@@ -360,7 +405,12 @@ func (c *Command) checkTransaction() error {
 //	                                 The op of a put with a ttl has 128 added, and u(ttl), never 0, follows its value.
 //	  register, close-session, pass-time   none
 //
-// The version is 2 exactly if the command has one of these parts:
+// The version is 3 exactly if the command has one of these parts, which follow in this order before the fields:
+//
+//	flags     32: u(clock), from 1 to 2^63-1   64: u(quota), never 0
+//
+// With a clock, a ttl above 2^63 is an absolute time. Otherwise the version is 2 exactly if the command has one of
+// these parts:
 //
 //	flags     8: u(fingerprint), never 0, follows the serial   16: Revision (txn only)
 //	txn       a condition absent-since, which is followed by u(version)
@@ -370,8 +420,10 @@ const (
 	flagTTL
 	flagFingerprint
 	flagRevision
+	flagClock
+	flagQuota
 
-	flagsAll = flagSession | flagReverse | flagTTL | flagFingerprint | flagRevision
+	flagsAll = flagSession | flagReverse | flagTTL | flagFingerprint | flagRevision | flagClock | flagQuota
 
 	writeTTL = 128 // added to the op of a write
 )
@@ -398,6 +450,12 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	if c.Revision && c.Op == OpTxn {
 		flags |= flagRevision
 	}
+	if c.Clock != 0 {
+		flags |= flagClock
+	}
+	if c.Quota != 0 {
+		flags |= flagQuota
+	}
 	dst = append(dst, c.codec(), byte(c.Op), flags)
 	if flags&flagSession != 0 {
 		dst = binary.AppendUvarint(dst, c.Session)
@@ -405,6 +463,12 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	}
 	if flags&flagFingerprint != 0 {
 		dst = binary.AppendUvarint(dst, c.Fingerprint)
+	}
+	if flags&flagClock != 0 {
+		dst = binary.AppendUvarint(dst, c.Clock)
+	}
+	if flags&flagQuota != 0 {
+		dst = binary.AppendUvarint(dst, c.Quota)
 	}
 	switch c.Op {
 	case OpGet, OpDelete:
@@ -495,7 +559,8 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 	if d.failed || version == 0 || uint32(version) > latest || op == 0 || op >= uint8(opEnd) || flags&^flagsAll != 0 {
 		return ErrBadCommand
 	}
-	if version == codecVersion && flags&(flagFingerprint|flagRevision) != 0 {
+	if version == codecVersion && flags&(flagFingerprint|flagRevision) != 0 ||
+		(version == versionBounded) != (flags&(flagClock|flagQuota) != 0) {
 		return ErrBadCommand
 	}
 	c.Op = Op(op)
@@ -509,6 +574,16 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 	}
 	if flags&flagFingerprint != 0 {
 		if c.Fingerprint = d.uvarint(); c.Fingerprint == 0 || c.Serial == 0 {
+			return ErrBadCommand
+		}
+	}
+	if d.hasClock = flags&flagClock != 0; d.hasClock {
+		if c.Clock = d.uvarint(); c.Clock == 0 || c.Clock >= absolute {
+			return ErrBadCommand
+		}
+	}
+	if flags&flagQuota != 0 {
+		if c.Quota = d.uvarint(); c.Quota == 0 {
 			return ErrBadCommand
 		}
 	}

@@ -136,7 +136,7 @@ func TestFailedTransactionLeavesDeadlines(t *testing.T) {
 	s.sweepMax = sweepKeys
 	s.passTo(50)
 	equal(t, "keys", s.keys(Command{Op: OpScan}), "text")
-	equal(t, "deadlines", s.expiring.Len(), 0)
+	equal(t, "deadlines", s.records.total.deadlines, 0)
 }
 
 // Stores without deadlines have the snapshots that they always had.
@@ -172,4 +172,52 @@ func BenchmarkManyKeysExpireAtOnce(b *testing.B) {
 	for range b.N {
 		apply(1, Command{Op: OpPassTime})
 	}
+}
+
+func (s *store) putUntil(key string, at int64, clock uint64) {
+	s.t.Helper()
+	s.do(Command{Op: OpPut, Key: []byte(key), Value: []byte("1"), TTL: ExpiresAt(at), Clock: clock})
+}
+
+func TestAbsoluteDeadline(t *testing.T) {
+	s := newStore(t, DefaultLimits()).latest()
+	key := []byte("k")
+	s.putUntil("k", 5000, 1000)
+	s.putUntil("last", 1<<63-1, 1000)
+	s.passTo(1 << 40)
+	s = s.restored()
+	equal(t, "deadline", s.query(Command{Op: OpGet, Key: key, Clock: 4999}).Deadline, ExpiresAt(5000))
+	for _, c := range []Command{{Op: OpGet, Key: key}, {Op: OpScan}, {Op: OpTxn, Reads: [][]byte{key}},
+		{Op: OpTxn, Conditions: []Condition{{Kind: ConditionExists, Key: key}}}} {
+		c.Clock = 5000
+		equal(t, c.Op.String()+" at the deadline", s.query(c).Status, StatusClockBehind)
+	}
+	equal(t, "another key", s.query(Command{Op: OpGet, Key: []byte("last"), Clock: 5000}).Status, StatusOK)
+	if _, command := s.Due(); command != nil {
+		t.Error("something is due in log time")
+	}
+	equal(t, "before", s.do(Command{Op: OpGet, Key: key, Clock: 4999}).Status, StatusOK)
+	equal(t, "at the deadline", s.do(Command{Op: OpGet, Key: key, Clock: 5000}).Status, StatusNotFound)
+	equal(t, "by a slower clock", s.do(Command{Op: OpGet, Key: key, Clock: 4000}).Status, StatusNotFound)
+	due, command := s.Due()
+	equal(t, "due", due, s.tick)
+	s.bytes(command)
+	equal(t, "records", s.records.len(), 1)
+
+	c := Command{Op: OpPut, TTL: ExpiresAt(5000)}
+	equal(t, "without a clock", c.Check(), ErrTooLarge)
+	equal(t, "without a clock", s.bytes(AppendCommand(nil, &c)).Status, StatusTooLarge)
+}
+
+// One sender with a wrong clock expires the keys of its day, but not those that are written after it was corrected.
+func TestClockRecovers(t *testing.T) {
+	const now, future = 1_000_000, 9_000_000
+	s := newStore(t, DefaultLimits()).latest()
+	s.putUntil("old", now+5, now)
+	s.do(Command{Op: OpTxn, Clock: future})
+	s.do(Command{Op: OpTxn, Clock: now})
+	equal(t, "an expired key after the clock is corrected", s.get("old"), "")
+	s.passTo(0)
+	s.putUntil("new", now+5, now)
+	equal(t, "keys", s.keys(Command{Op: OpScan}), "new")
 }

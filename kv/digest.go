@@ -47,7 +47,7 @@ func stateDigest(l Limits, time, revision, keySum, sessionSum uint64) uint64 {
 	return digest.Finish(digest.Word(h, sessionSum))
 }
 
-// versionDigest covers the state that cluster version 2 adds. It is a term of the sum over sessions, and zero at
+// versionDigest covers the state that cluster versions 2 and 3 add. It is a term of the sum over sessions, and zero at
 // version 1.
 func (m *Machine) versionDigest() uint64 {
 	if m.version == versionFirst {
@@ -55,20 +55,23 @@ func (m *Machine) versionDigest() uint64 {
 	}
 	h := digest.Word(digest.Word(digestState, uint64(m.version)), m.history)
 	h = digest.Word(digest.Word(h, m.epoch), m.removals.floor)
+	if m.version >= versionBounded {
+		h = digest.Word(h, m.clock)
+	}
 	return digest.Finish(digest.Word(h, m.removals.sum))
 }
 
 // Digest returns a hash of the whole state. It is maintained incrementally, and is equal on replicas that have applied
 // the same entries.
 func (m *Machine) Digest() uint64 {
-	return stateDigest(m.limits, m.time, m.revision, m.keySum, m.table.sum+m.versionDigest())
+	return stateDigest(m.limits, m.time, m.revision, m.records.total.sum, m.table.sum+m.versionDigest())
 }
 
 // DigestFull recomputes Digest from every key and session. A difference between the two means a bug in the incremental
 // update or corrupt memory.
 func (m *Machine) DigestFull() uint64 {
 	var keySum, sessionSum uint64
-	m.records.ascend(nil, nil, func(r *record) bool {
+	m.records.peek(nil, nil, func(r *record) bool {
 		keySum += recordDigest(r)
 		return true
 	})

@@ -3,7 +3,7 @@
 // [Command] with [AppendCommand] and decode the [Reply] with [DecodeReply]. Package kvserver serves the store over HTTP
 // and the Redis protocol.
 //
-// The machine is a pure function of the log. Its only clock is log time, the timestamp in ticks that the leader puts on
+// The machine is a pure function of the log. Its time is log time, the timestamp in ticks that the leader puts on
 // each entry, and it uses no random numbers. Replicas that have applied the same entries produce the same replies,
 // digest and snapshot bytes, whether they started empty or from a snapshot.
 //
@@ -18,6 +18,8 @@
 //
 // A key may have a deadline in log time. From then on the key does not exist: a command at or after that time, and any
 // query after such a command, finds version 0. Expiry does not advance the revision.
+//
+// A deadline may instead be a Unix time; see [ExpiresAt]. The machine learns that time only from the commands.
 //
 // # Sessions
 //
@@ -38,7 +40,10 @@
 //	text.go             keys and values in JSON
 //	transactionjson.go  transactions in JSON
 //	machine.go          Machine: Apply, and one function per operation
-//	records.go          the ordered map, in a B-tree or an engine
+//	records.go          the ordered map, in memory or in an engine
+//	leaves.go           its index, which counts and drops ranges without reading them
+//	ranges.go           deleting a range
+//	usage.go            the size of the store, and the quota
 //	engine.go           the Engine interface
 //	transaction.go      executing transactions atomically
 //	query.go            gets and scans

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -35,6 +36,15 @@ type Engine interface {
 	Descend(from, end []byte, visit func(key, value []byte) bool) error
 }
 
+// RangeDeleter is an Engine that can delete many keys at once. On any other engine, a machine deletes a range key by
+// key, and applies no other command meanwhile.
+type RangeDeleter interface {
+	Engine
+	// DeleteRange removes the keys in [from, end), whose bounds are as for Ascend. It does not affect existing views.
+	// It blocks commands, so its time should not depend on the number of keys.
+	DeleteRange(from, end []byte) error
+}
+
 // View is a read-only, point-in-time view of an Engine. An open view must not block operations on the engine.
 type View interface {
 	Ranger
@@ -60,12 +70,13 @@ const (
 var ErrDamaged = errors.New("kv: the engine has lost or changed stored data")
 
 // NewOn is like New, but returns a store that keeps its keys and values in e. It clears e, and nothing else may use e
-// afterwards. Deadlines and sessions stay in memory. Replies, digests and snapshots are the same as without an engine.
+// afterwards. Sessions, the keys that have a deadline, and a sparse index stay in memory. Replies, digests and
+// snapshots are the same as without an engine.
 //
 // If the engine fails, so does the machine; see Err.
 func NewOn(limits Limits, e Engine) *Machine {
 	m := New(limits)
-	m.records = records{engine: newEngineRecords(e)}
+	m.records.engine = newEngineRecords(e)
 	return m
 }
 
@@ -84,7 +95,6 @@ func (m *Machine) Err() error { return m.records.failure() }
 type engineRecords struct {
 	engine Engine
 	err    error
-	n      int
 	// Memory that is reused.
 	key, value []byte
 }
@@ -118,26 +128,27 @@ func (s *engineRecords) get(key []byte) *record {
 		s.note(err)
 		return nil
 	}
-	r, err := decodeRecord(bytes.Clone(key), b)
-	if err != nil {
+	r := new(record)
+	if err := r.decode(bytes.Clone(key), b); err != nil {
 		s.note(err)
 		return nil
 	}
 	return r
 }
 
-// decodeRecord returns a record that shares both slices.
-func decodeRecord(key, b []byte) (*record, error) {
+// decode makes r the record that an engine has stored as b. It shares both slices.
+func (r *record) decode(key, b []byte) error {
 	if len(b) < 8 {
-		return nil, fmt.Errorf("%w: key %q", ErrDamaged, key)
+		return fmt.Errorf("%w: key %q", ErrDamaged, key)
 	}
 	d := decoder{b: b[8:]}
-	r := &record{head: headOf(key), key: key, digest: binary.LittleEndian.Uint64(b), version: d.uvarint(), deadline: d.uvarint()}
+	*r = record{head: headOf(key), key: key, digest: binary.LittleEndian.Uint64(b), version: d.uvarint(),
+		deadline: d.uvarint()}
 	r.value = d.b
 	if d.failed || recordDigest(r) != r.digest {
-		return nil, fmt.Errorf("%w: key %q", ErrDamaged, key)
+		return fmt.Errorf("%w: key %q", ErrDamaged, key)
 	}
-	return r, nil
+	return nil
 }
 
 // put stores r.
@@ -151,13 +162,41 @@ func (s *engineRecords) put(r *record) {
 	s.note(s.engine.Put(s.name(r.key), s.value))
 }
 
-func (s *engineRecords) remove(key []byte) *record {
-	old := s.get(key)
-	if old != nil {
+func (s *engineRecords) remove(key []byte) {
+	if s.err == nil {
 		s.note(s.engine.Delete(s.name(key)))
-		s.n--
 	}
-	return old
+}
+
+// drop removes the records of a range that is not empty.
+func (s *engineRecords) drop(from, end []byte) {
+	if e, ok := s.engine.(RangeDeleter); ok && s.err == nil {
+		s.note(e.DeleteRange(engineRange(from, end)))
+		return
+	}
+	s.scan(from, end, false, func(r *record) bool {
+		s.remove(r.key)
+		return s.err == nil
+	})
+}
+
+// peek implements records.peek.
+func (s *engineRecords) peek(from, end []byte, visit func(*record) bool) {
+	if s.err == nil && below(from, end) {
+		s.note(peekRecords(s.engine, from, end, visit))
+	}
+}
+
+// peekRecords visits the records of a range without copying them. Each is valid only during its call to visit.
+func peekRecords(in Ranger, from, end []byte, visit func(*record) bool) error {
+	var r record
+	var damage error
+	lower, upper := engineRange(from, end)
+	err := in.Ascend(lower, upper, func(key, value []byte) bool {
+		damage = r.decode(key[1:], value)
+		return damage == nil && visit(&r)
+	})
+	return cmp.Or(err, damage)
 }
 
 // A range is read in pages, which start small, so that a visitor may use the engine. These constants bound a page in
@@ -168,38 +207,29 @@ const (
 	pageBytes      = 64 << 10
 )
 
-// ascend visits the records from from to before end; an empty end is no bound.
-func (s *engineRecords) ascend(from, end []byte, visit func(*record) bool) {
+// scan visits copies of the records from from to before end, where an empty end is no bound. It reports whether visit
+// has always returned true.
+func (s *engineRecords) scan(from, end []byte, reverse bool, visit func(*record) bool) bool {
 	lower, upper := engineRange(from, end)
+	read := s.engine.Ascend
+	if reverse {
+		read = s.engine.Descend
+	}
 	for most, more := pageRecordsMin, true; more; most = min(4*most, pageRecordsMax) {
 		var page []*record
-		page, more = s.page(s.engine.Ascend, lower, upper, most)
+		page, more = s.page(read, lower, upper, most)
 		for _, r := range page {
 			if !visit(r) {
-				return
+				return false
 			}
 		}
-		if more {
+		if more && reverse {
+			upper = append(append(upper[:0], engineKey), page[len(page)-1].key...)
+		} else if more {
 			lower = append(append(lower[:1], page[len(page)-1].key...), 0)
 		}
 	}
-}
-
-// descend is like ascend, in descending order.
-func (s *engineRecords) descend(from, end []byte, visit func(*record) bool) {
-	lower, upper := engineRange(from, end)
-	for most, more := pageRecordsMin, true; more; most = min(4*most, pageRecordsMax) {
-		var page []*record
-		page, more = s.page(s.engine.Descend, lower, upper, most)
-		for _, r := range page {
-			if !visit(r) {
-				return
-			}
-		}
-		if more {
-			upper = append(append(upper[:0], engineKey), page[len(page)-1].key...)
-		}
-	}
+	return true
 }
 
 // engineRange returns the bounds of a range as engine keys.
@@ -220,8 +250,8 @@ func (s *engineRecords) page(visit func(from, end []byte, visit func(key, value 
 	var damage error
 	err := visit(lower, upper, func(key, value []byte) bool {
 		own := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
-		var r *record
-		if r, damage = decodeRecord(own[1:len(key):len(key)], own[len(key):]); damage != nil {
+		r := new(record)
+		if damage = r.decode(own[1:len(key):len(key)], own[len(key):]); damage != nil {
 			return false
 		}
 		page = append(page, r)

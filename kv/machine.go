@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strconv"
-
-	"github.com/google/btree"
 )
 
 // Limits bounds the session table. The limits are part of the replicated state, because replicas with different limits
@@ -69,6 +67,8 @@ const (
 	// EventBadCommand, EventTooLarge: the command was rejected as malformed or too large.
 	EventBadCommand
 	EventTooLarge
+	// EventRangeDropped: a range was large enough to be deleted as a whole instead of key by key.
+	EventRangeDropped
 )
 
 // Machine is the store's state machine. It implements replica.StateMachine. Its methods, including Query, must not be
@@ -81,9 +81,8 @@ type Machine struct {
 	index    uint64 // of the last entry applied
 	time     uint64 // log time of the last valid command, ticks
 	revision uint64
-	records  records               // includes expired records that are not removed yet; see deadline.go
-	expiring *btree.BTreeG[expiry] // the deadlines of all records that have one
-	keySum   uint64                // sum of the records' digests
+	clock    uint64  // the wall clock of absolute deadlines, Unix milliseconds
+	records  records // includes expired records that are not removed yet; see deadline.go
 	table    sessionTable
 	owner    *owner
 
@@ -96,6 +95,9 @@ type Machine struct {
 	changed bool // a key was changed; the revision has not grown yet
 	inTxn   bool // replaced records go to undo
 	undo    []undo
+	was     footprint // of the record that is being changed, from writable to seal
+	growth  int64     // net bytes that a transaction's writes have added
+	overdue bool      // a query has met a key that has expired by Command.Clock, but not by clock
 
 	observer Observer // nil: there is none
 	notified bool     // the observer has been notified of a change by the current command
@@ -106,7 +108,8 @@ type Machine struct {
 	bound   []byte
 	doomed  []*record
 
-	sweepMax int // expired keys that one command removes: sweepKeys, except in tests
+	// Only tests use other values than sweepKeys and dropRecords.
+	sweepMax, dropMin int
 }
 
 // owner identifies, by its address, the machine that may change a record or a session in place.
@@ -131,15 +134,6 @@ type undo struct {
 	old *record
 }
 
-// treeDegree gives branches of up to 31 pointers: copy-on-write copies little, and a few thousand
-// keys need only three levels.
-const treeDegree = 16
-
-// recordLess orders records by key. Most comparisons are decided by the heads, without loading the keys.
-func recordLess(a, b *record) bool {
-	return a.head < b.head || a.head == b.head && bytes.Compare(a.key, b.key) < 0
-}
-
 // headOf returns the first eight bytes of key as a number, with zeros where it is shorter. If a
 // key comes before another, its head is not greater.
 func headOf(key []byte) (head uint64) {
@@ -152,12 +146,6 @@ func headOf(key []byte) (head uint64) {
 	return head << (8 * (8 - len(key)))
 }
 
-// seek makes r the search key for key.
-func (r *record) seek(key []byte) *record {
-	r.head, r.key = headOf(key), key
-	return r
-}
-
 // New returns an empty in-memory store at revision 0. It panics if limits.SessionsMax is 0.
 func New(limits Limits) *Machine {
 	if limits.SessionsMax == 0 {
@@ -166,11 +154,11 @@ func New(limits Limits) *Machine {
 	return &Machine{
 		limits:   limits,
 		records:  newRecords(),
-		expiring: btree.NewG(treeDegree, expiryLess),
 		table:    newSessionTable(),
 		owner:    new(owner),
 		version:  versionFirst,
 		sweepMax: sweepKeys,
+		dropMin:  dropRecords,
 	}
 }
 
@@ -212,7 +200,8 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 		return AppendReply(reply, &m.reply)
 	}
 	m.time = time
-	m.sweep()
+	m.setClock(c.Clock)
+	m.sweep(m.sweepBudget(c, len(command)))
 	m.expireSessions()
 	reply = m.run(c, reply)
 	if m.notified && m.records.failure() == nil {
@@ -244,7 +233,7 @@ func (m *Machine) panicOrder(index, time uint64) {
 
 // begin forgets the previous command.
 func (m *Machine) begin() {
-	m.events = 0
+	m.events, m.overdue = 0, false
 	items := m.reply.Items
 	clear(items) // they would keep deleted values alive
 	m.reply = Reply{Items: items[:0]}
@@ -270,7 +259,7 @@ func (m *Machine) execute(c *Command) {
 	case OpGet:
 		m.get(c.Key)
 	case OpPut:
-		m.put(m.find(c.Key), c.Key, c.Value, c.TTL)
+		r.Status = m.put(m.find(c.Key), c.Key, c.Value, c.TTL)
 	case OpDelete:
 		if !m.remove(c.Key) {
 			r.Status = StatusNotFound
@@ -289,7 +278,7 @@ func (m *Machine) execute(c *Command) {
 	case OpScan, OpScanPrefix:
 		m.scan(c)
 	case OpDeleteRange:
-		r.Count = m.removeRange(c.Key, c.End)
+		r.Count = m.deleteRange(c.Key, c.End)
 	case OpTxn:
 		m.transaction(c)
 	default:
@@ -309,58 +298,56 @@ func (m *Machine) execute(c *Command) {
 // find returns the record of key, or nil if the key does not exist.
 func (m *Machine) find(key []byte) *record {
 	r := m.records.get(key)
-	if r != nil && m.expired(r) {
+	if r == nil || m.expired(r) {
 		return nil
 	}
+	m.noteRead(r)
 	return r
 }
 
 // put sets key, whose record is r, to value.
-func (m *Machine) put(r *record, key, value []byte, ttl uint64) {
+func (m *Machine) put(r *record, key, value []byte, ttl uint64) Status {
+	if !m.admits(r, key, len(value)) {
+		return StatusFull
+	}
 	w := m.writable(r, key)
 	w.value = refill(w.value, value)
 	if ttl != KeepTTL {
-		m.setDeadline(w, m.deadline(ttl))
+		w.deadline = m.deadline(ttl)
 	}
 	m.seal(w)
+	return StatusOK
 }
 
-// writable returns a record of key that may be changed now, and puts it among the records in place
-// of r, which is nil if key does not exist. If this machine owns r, the result is r itself,
-// except within a transaction; otherwise it is a new record without a value, but with the deadline
-// of r. Call seal once the new value is in place.
+// writable returns a record of key that may be changed now, and that seal then stores in place of r, which is nil if
+// key does not exist. If this machine owns r, the result is r itself, except within a transaction; otherwise it is a
+// new record without a value, but with the deadline of r.
 func (m *Machine) writable(r *record, key []byte) *record {
+	old, deadline := r, uint64(0)
 	if r != nil {
-		m.keySum -= r.digest
-		if r.owner == m.owner && !m.inTxn {
-			return r
-		}
-		key = r.key
+		m.growth -= int64(r.size())
+		key, deadline = r.key, r.deadline
 	} else {
 		key = bytes.Clone(key)
+		if old = m.findExpired(key); old != nil {
+			m.notify(old, GoneExpired)
+		}
 	}
-	w := &record{head: headOf(key), key: key, owner: m.owner}
-	if r != nil {
-		w.deadline = r.deadline
-	}
-	old := m.records.replace(w, r)
-	if r == nil && old != nil { // it has expired
-		m.keySum -= old.digest
-		m.unlist(old)
-		m.notify(old, GoneExpired)
-	}
+	m.was = footprintOf(old)
 	if m.inTxn {
 		m.undo = append(m.undo, undo{key: key, old: old})
+	} else if r != nil && r.owner == m.owner {
+		return r
 	}
-	return w
+	return &record{head: headOf(key), key: key, deadline: deadline, owner: m.owner}
 }
 
 // seal completes a change that writable began.
 func (m *Machine) seal(w *record) {
 	w.version = m.revision + 1
 	w.digest = recordDigest(w)
-	m.records.put(w)
-	m.keySum += w.digest
+	m.records.put(w, m.was)
+	m.growth += int64(w.size())
 	m.changed = true
 	m.notify(w, "")
 }
@@ -380,8 +367,6 @@ func (m *Machine) remove(key []byte) bool {
 	if old == nil {
 		return false
 	}
-	m.keySum -= old.digest
-	m.unlist(old)
 	if m.inTxn {
 		m.undo = append(m.undo, undo{key: old.key, old: old})
 	}
@@ -390,6 +375,7 @@ func (m *Machine) remove(key []byte) bool {
 		m.notify(old, GoneExpired)
 		return false
 	}
+	m.growth -= int64(old.size())
 	m.changed = true
 	m.notify(old, GoneDeleted)
 	return true
@@ -403,6 +389,9 @@ func (m *Machine) append(key, suffix []byte) Status {
 	}
 	if len(old)+len(suffix) > ValueBytesMax {
 		return StatusTooLarge
+	}
+	if !m.admits(r, key, len(old)+len(suffix)) {
+		return StatusFull
 	}
 	w := m.writable(r, key)
 	if w == r {
@@ -433,9 +422,10 @@ func (m *Machine) increment(key []byte, delta int64) (int64, Status) {
 	if delta > 0 && sum < n || delta < 0 && sum > n {
 		return 0, StatusOverflow
 	}
-	w := m.writable(r, key)
-	w.value = strconv.AppendInt(w.value[:0], sum, 10)
-	m.seal(w)
+	var digits [numberBytesMax]byte
+	if status := m.put(r, key, strconv.AppendInt(digits[:0], sum, 10), KeepTTL); status != StatusOK {
+		return 0, status
+	}
 	return sum, StatusOK
 }
 
@@ -446,7 +436,7 @@ func (m *Machine) compareAndSet(key []byte, version uint64, value []byte, ttl ui
 		m.events |= EventConflict
 		return
 	}
-	m.put(r, key, value, ttl)
+	m.reply.Status = m.put(r, key, value, ttl)
 }
 
 // versionOf returns the version of r, or 0 if r is nil.
@@ -465,37 +455,6 @@ func (m *Machine) conflict(r *record) {
 	}
 }
 
-// removeRange collects and removes keys in batches of about doomedBytes, so that a large range need not fit into memory
-// and leaves no large buffer behind. Batches are small so that ordinary ranges exercise the multi-batch path too.
-const (
-	doomedBytes    = 1 << 10
-	doomedOverhead = 64 // a lower bound on the size of a record without its value
-)
-
-// removeRange deletes a range and returns how many keys it removed.
-func (m *Machine) removeRange(from, end []byte) (n uint64) {
-	for more := true; more; {
-		size := 0
-		more = false
-		m.records.ascend(from, end, func(r *record) bool {
-			if !m.expired(r) {
-				m.doomed = append(m.doomed, r)
-				size += doomedOverhead + len(r.value)
-				more = size >= doomedBytes
-			}
-			return !more
-		})
-		for _, r := range m.doomed {
-			m.remove(r.key)
-			from = r.key
-		}
-		n += uint64(len(m.doomed))
-		clear(m.doomed)
-		m.doomed = m.doomed[:0]
-	}
-	return n
-}
-
 // Clone returns an independent machine with the same state. It is about as cheap as Snapshot, unless m uses an engine:
 // then it copies all keys into memory, and the clone is valid only if m.Err is nil afterwards.
 func (m *Machine) Clone() *Machine {
@@ -505,9 +464,8 @@ func (m *Machine) Clone() *Machine {
 		index:    m.index,
 		time:     m.time,
 		revision: m.revision,
+		clock:    m.clock,
 		records:  m.records.clone(),
-		expiring: m.expiring.Clone(),
-		keySum:   m.keySum,
 		table:    m.table.clone(),
 		owner:    new(owner),
 		version:  m.version,
@@ -516,5 +474,6 @@ func (m *Machine) Clone() *Machine {
 		removals: m.removals.shared(),
 		events:   m.events,
 		sweepMax: m.sweepMax,
+		dropMin:  m.dropMin,
 	}
 }

@@ -19,6 +19,7 @@ type model struct {
 	limits   Limits
 	index    uint64
 	time     uint64
+	clock    uint64
 	revision uint64
 	keys     map[string]modelValue
 	sessions map[uint64]*modelSession
@@ -40,14 +41,14 @@ func newModel(limits Limits) *model {
 }
 
 func (m *model) apply(index, time uint64, c *Command) []byte {
-	m.index, m.time = index, time
+	m.index, m.time, m.clock = index, time, max(m.clock, c.Clock)
 	for id, s := range m.sessions {
 		if time-s.active > m.limits.SessionTicks {
 			delete(m.sessions, id)
 		}
 	}
 	for key, v := range m.keys {
-		if v.deadline != 0 && v.deadline <= time {
+		if m.passed(v.deadline) {
 			delete(m.keys, key)
 		}
 	}
@@ -84,6 +85,13 @@ func (m *model) apply(index, time uint64, c *Command) []byte {
 		}
 	}
 	return s.reply
+}
+
+func (m *model) passed(deadline uint64) bool {
+	if at, ok := UnixDeadline(deadline); ok {
+		return uint64(at) <= m.clock
+	}
+	return deadline != 0 && deadline <= m.time
 }
 
 func (m *model) replyBytes() (n uint64) {
@@ -126,6 +134,10 @@ func (m *model) execute(c *Command) (r Reply) {
 		if ttl != 0 {
 			deadline = m.time + ttl
 		}
+		_, isAbsolute := UnixDeadline(ttl)
+		if isAbsolute {
+			deadline = ttl
+		}
 		if ttl == KeepTTL {
 			deadline = old.deadline
 		}
@@ -137,6 +149,9 @@ func (m *model) execute(c *Command) (r Reply) {
 			}
 			longer := was != 0 && (deadline == 0 || deadline > was)
 			shorter := deadline != 0 && (was == 0 || deadline < was)
+			if _, wasAbsolute := UnixDeadline(was); was != 0 && deadline != 0 && wasAbsolute != isAbsolute {
+				longer, shorter = false, false
+			}
 			if when == ExpireIfNone && was != 0 || when == ExpireIfAny && was == 0 ||
 				when == ExpireIfLater && !longer || when == ExpireIfSooner && !shorter {
 				return StatusConflict, 0
@@ -264,6 +279,15 @@ func (m *model) execute(c *Command) (r Reply) {
 	if r.Status != StatusOK {
 		return Reply{Status: r.Status}
 	}
+	size := func(keys map[string]modelValue) (n int) {
+		for key, v := range keys {
+			n += len(key) + len(v.value) + KeyOverheadBytes
+		}
+		return n
+	}
+	if after := size(next); c.Quota != 0 && after > size(m.keys) && uint64(after) > c.Quota {
+		return Reply{Status: StatusFull}
+	}
 	m.keys = next
 	if changed {
 		m.revision++
@@ -365,6 +389,21 @@ func drawCommand(t *rapid.T, revision uint64) *Command {
 	return c
 }
 
+// drawBounds gives a command the parts of cluster version 3. The model does not know which expired keys still count
+// against a quota, so the quota is one that no key fits into.
+func drawBounds(t *rapid.T, c *Command, clock uint64) {
+	c.Clock, c.Quota = clock, rapid.SampledFrom([]uint64{0, 0, 0, 1}).Draw(t, "quota")
+	convert := func(ttl *uint64) {
+		if *ttl != 0 && *ttl < TTLTicksMax && rapid.Bool().Draw(t, "absolute") {
+			*ttl = ExpiresAt(int64(clock + *ttl))
+		}
+	}
+	convert(&c.TTL)
+	for i := range c.Writes {
+		convert(&c.Writes[i].TTL)
+	}
+}
+
 // drawSession gives a command a session, known, forgotten or made up, and a
 // serial, next, repeated, old or too far; or makes it one about sessions.
 func drawSession(t *rapid.T, c *Command, m *model, ids []uint64) {
@@ -457,10 +496,14 @@ func TestMachineIsTheModel(t *testing.T) {
 		straight, m, want := New(limits), New(limits), newModel(limits)
 		// With few keys, only a bound that is so low leaves some that have expired.
 		straight.sweepMax = rapid.SampledFrom([]int{0, 1, 2, sweepKeys}).Draw(t, "sweep")
-		m.sweepMax = straight.sweepMax
+		straight.dropMin = rapid.SampledFrom([]int{0, 2, dropRecords}).Draw(t, "drop")
+		m.sweepMax, m.dropMin, m.records.leafMax = straight.sweepMax, straight.dropMin, 2
 		var heard listener
 		m.Observe(&heard)
-		var index, time uint64
+		index, time := uint64(1), uint64(0)
+		upgrade := m.UpgradeCommand(uint32(rapid.SampledFrom([]int{1, versionLatest}).Draw(t, "cluster version")), 1)
+		m.Apply(index, time, upgrade, nil)
+		straight.Apply(index, time, upgrade, nil)
 		var ids []uint64
 		type kept struct { // snapshot, or clone
 			snapshot io.WriterTo
@@ -472,12 +515,17 @@ func TestMachineIsTheModel(t *testing.T) {
 			index += uint64(rapid.SampledFrom([]int{1, 1, 1, 2}).Draw(t, "index"))
 			time += uint64(rapid.SampledFrom([]int{0, 0, 1, 1, 2, 5, 12}).Draw(t, "ticks"))
 			c := drawCommand(t, want.revision)
+			pass := &Command{Op: OpPassTime}
+			if m.version >= versionBounded {
+				drawBounds(t, c, time+1)
+				pass.Clock = c.Clock
+			}
 			query := AppendCommand(nil, c)
 			if time > m.Time() {
-				m.Apply(index, time, passTime, nil)
+				m.Apply(index, time, AppendCommand(nil, pass), nil)
 				seen |= m.Events()
-				straight.Apply(index, time, passTime, nil)
-				want.apply(index, time, &Command{Op: OpPassTime})
+				straight.Apply(index, time, AppendCommand(nil, pass), nil)
+				want.apply(index, time, pass)
 				index++
 			}
 			queried := m.Query(query, nil)
@@ -524,7 +572,7 @@ func TestMachineIsTheModel(t *testing.T) {
 					t.Fatalf("equal states, other snapshots")
 				}
 				m = New(limits)
-				m.sweepMax = straight.sweepMax
+				m.sweepMax, m.dropMin, m.records.leafMax = straight.sweepMax, straight.dropMin, 3
 				m.Observe(&heard)
 				if err := m.Restore(bytes.NewReader(b)); err != nil {
 					t.Fatalf("Restore: %v", err)

@@ -42,6 +42,15 @@ type Observer interface {
 	Restored(index uint64)
 }
 
+// RangeObserver is an Observer that may decline to be told of each key when a large range is deleted. The machine
+// applies no other command while it lists the keys.
+type RangeObserver interface {
+	Observer
+	// SkipRange announces that a range with that many keys is being deleted; bytes is their share of Usage.Bytes. If it
+	// returns true, Changed is not called for them. The range is valid only during the call.
+	SkipRange(r KeyRange, keys int, bytes uint64) bool
+}
+
 // Observe registers o for all future changes, and immediately calls o.Restored. The observer is not part of the state:
 // snapshots and clones do not include it, and Restore keeps it.
 func (m *Machine) Observe(o Observer) {
@@ -63,6 +72,22 @@ func (m *Machine) notify(r *record, gone Gone) {
 	}
 	m.observer.Changed(c)
 	m.notified = true
+}
+
+// notifyRange reports the records of a range that is about to be dropped.
+func (m *Machine) notifyRange(r KeyRange, all tally) {
+	if o, ok := m.observer.(RangeObserver); ok && o.SkipRange(r, all.n, all.bytes) {
+		m.notified = true
+	} else if m.observer != nil {
+		m.records.peek(r.Start, r.End, func(r *record) bool {
+			if m.expired(r) {
+				m.notify(r, GoneExpired)
+			} else {
+				m.notify(r, GoneDeleted)
+			}
+			return true
+		})
+	}
 }
 
 // notifyTransaction reports the net changes of a transaction.

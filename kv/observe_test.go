@@ -47,7 +47,7 @@ func (l *listener) read(m *Machine) {
 // recordsOf returns all keys, also those that have expired and are not removed yet.
 func recordsOf(m *Machine) map[string]string {
 	all := map[string]string{}
-	m.records.ascend(nil, nil, func(r *record) bool {
+	m.records.peek(nil, nil, func(r *record) bool {
 		all[string(r.key)] = fmt.Sprintf("%s@%d", r.value, r.version)
 		return true
 	})

@@ -15,8 +15,9 @@ func TestOrderOfKeys(t *testing.T) {
 		if rapid.Bool().Draw(t, "one begins with the other") {
 			b = append(bytes.Clone(a), b...)
 		}
-		x, y := new(record).seek(a), new(record).seek(b)
-		if got, want := recordLess(x, y), bytes.Compare(a, b) < 0; got != want {
+		x, y := &leaf{head: headOf(a), start: a}, &leaf{head: headOf(b), start: b}
+		at, _ := (&leaf{records: []*record{{head: x.head, key: a}}}).search(b)
+		if got, want := leafLess(x, y), bytes.Compare(a, b) < 0; got != want || (at == 1) != want {
 			t.Errorf("%q before %q: %t", a, b, got)
 		}
 	})

@@ -3,7 +3,7 @@ package kv
 // Query answers an encoded command from the current state, appends the encoded reply to reply, and returns the result.
 // The command must be ReadOnly and have no session; otherwise the reply is StatusNotRead. The reply is the one that
 // Apply would give now, but Query changes nothing. For a linearizable read, the caller must first ensure that the state
-// is recent enough.
+// is recent enough. See Command.Clock for keys with an absolute deadline.
 func (m *Machine) Query(query, reply []byte) []byte {
 	m.begin()
 	c := &m.command
@@ -14,6 +14,10 @@ func (m *Machine) Query(query, reply []byte) []byte {
 		m.reply.Status = StatusNotRead
 	default:
 		m.execute(c)
+	}
+	if m.overdue {
+		m.begin()
+		m.reply.Status = StatusClockBehind
 	}
 	return AppendReply(reply, &m.reply)
 }
@@ -40,9 +44,7 @@ func (m *Machine) scan(c *Command) {
 	}
 	size := replyBytes
 	visit := func(r *record) bool {
-		if m.expired(r) {
-			return true
-		}
+		m.noteRead(r)
 		it := Item{Key: r.key, Value: r.value, Version: r.version, Deadline: r.deadline}
 		size += it.bytes()
 		if len(m.reply.Items) == limit || size > ReplyBytesMax {
@@ -54,9 +56,9 @@ func (m *Machine) scan(c *Command) {
 		return true
 	}
 	if c.Reverse {
-		m.records.descend(from, end, visit)
+		m.records.descend(from, end, m.now(), visit)
 	} else {
-		m.records.ascend(from, end, visit)
+		m.records.ascend(from, end, m.now(), visit)
 	}
 }
 

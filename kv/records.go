@@ -2,113 +2,205 @@ package kv
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 
 	"github.com/google/btree"
 )
 
-// records holds a machine's keys in order, either in an in-memory tree or in an Engine. In the tree, a record's owner
-// changes it in place.
-//
-// A change has two steps: replace, which is skipped for a record that may be changed in place, and then put, once the
-// record is complete.
+// records holds a machine's keys in order, either in the leaves themselves (see leaves.go) or in an Engine. In memory,
+// a record's owner changes it in place.
 type records struct {
-	tree         *btree.BTreeG[*record]
-	lower, upper record         // search keys for the tree
-	engine       *engineRecords // nil: the records are in tree
+	leaves *btree.BTreeG[*leaf] // cover every key
+	due    [clocks]*btree.BTreeG[expiry]
+	total  tally
+	engine *engineRecords // nil: the records are in the leaves
+	owner  *owner         // of the leaves that may be changed in place
+
+	// A command usually finds a key and then changes it. recent and at remember the leaf and the position in it.
+	recent *leaf
+	at     int
+	probe  leaf // search key for leaves
+
+	leafMax int // leafRecords, except in tests
 }
 
-func newRecords() records { return records{tree: btree.NewG(treeDegree, recordLess)} }
-
-func (s *records) len() int {
-	if s.engine != nil {
-		return s.engine.n
+func newRecords() records {
+	s := records{leaves: btree.NewG(treeDegree, leafLess), owner: new(owner), leafMax: leafRecords}
+	for clock := range clocks {
+		s.due[clock] = newDue()
 	}
-	return s.tree.Len()
+	s.link(&leaf{})
+	return s
 }
+
+func (s *records) len() int { return s.total.n }
 
 // get returns the record of key, or nil.
 func (s *records) get(key []byte) *record {
 	if s.engine != nil {
 		return s.engine.get(key)
 	}
-	r, _ := s.tree.Get(s.lower.seek(key))
-	return r
+	l, found := s.leafOf(key), false
+	if s.at, found = l.search(key); !found {
+		return nil
+	}
+	return l.records[s.at]
 }
 
-// add adds the record of a key that is not there yet.
+// add adds a record whose key is greater than all others.
 func (s *records) add(r *record) {
-	if s.engine == nil {
-		s.tree.ReplaceOrInsert(r)
-		return
+	if l := s.leafOf(r.key); l.n >= s.leafMax || l.n > 0 && l.bytes+r.size() > leafBytes {
+		s.split(l, bytes.Clone(r.key), l.tally) // which need not read the engine, as halving would
 	}
-	s.engine.n++
-	s.engine.put(r)
+	s.put(r, footprint{})
 }
 
-// replace puts w in place of the record with the same key, and returns the old record or nil. known is the old record,
-// if the caller has it.
-func (s *records) replace(w, known *record) *record {
-	if s.engine == nil {
-		old, _ := s.tree.ReplaceOrInsert(w)
-		return old
-	}
-	if known == nil {
-		known = s.engine.get(w.key)
-	}
-	if known == nil {
-		s.engine.n++
-	}
-	return known
-}
-
-// put completes a change of w.
-func (s *records) put(w *record) {
+// put stores w, which is complete. was is the footprint of the record that it replaces or, if w was changed in place,
+// its own earlier one.
+func (s *records) put(w *record, was footprint) {
+	l := s.own(s.leafOf(w.key))
 	if s.engine != nil {
 		s.engine.put(w)
+	} else if s.at >= len(l.records) || l.records[s.at] != w {
+		if at, found := l.search(w.key); found {
+			l.records[at] = w
+		} else {
+			l.records = slices.Insert(l.records, at, w)
+		}
 	}
+	s.account(l, w.key, was, footprintOf(w))
+	s.maybeSplit(l)
 }
 
 // remove removes key, and returns its record, or nil.
 func (s *records) remove(key []byte) *record {
-	if s.engine != nil {
-		return s.engine.remove(key)
+	old := s.get(key)
+	if old == nil {
+		return nil
 	}
-	old, _ := s.tree.Delete(s.lower.seek(key))
+	l := s.own(s.leafOf(key))
+	if s.engine != nil {
+		s.engine.remove(key)
+	} else {
+		l.records = slices.Delete(l.records, s.at, s.at+1)
+	}
+	s.account(l, old.key, footprintOf(old), footprint{})
+	s.maybeMerge(l)
 	return old
 }
 
-// ascend visits the records from from, inclusive, to end, exclusive; an empty end is no bound.
-func (s *records) ascend(from, end []byte, visit btree.ItemIteratorG[*record]) {
-	switch {
-	case s.engine != nil:
-		s.engine.ascend(from, end, visit)
-	case len(end) == 0:
-		s.tree.AscendGreaterOrEqual(s.lower.seek(from), visit)
-	default:
-		s.tree.AscendRange(s.lower.seek(from), s.upper.seek(end), visit)
+// measure returns the totals of the records in a range, and how many of them have not expired at now.
+func (s *records) measure(from, end []byte, now moment) (all tally, live int) {
+	s.eachLeaf(from, end, func(l *leaf) bool {
+		lower, upper, whole := l.clip(from, end)
+		if whole {
+			all.add(l.tally)
+			live += l.n - l.expired(now)
+			return true
+		}
+		s.peek(lower, upper, func(r *record) bool {
+			if all.add(footprintOf(r).tally); !now.passed(r.deadline) {
+				live++
+			}
+			return true
+		})
+		return true
+	})
+	return all, live
+}
+
+// drop removes all records in a range that is not empty.
+func (s *records) drop(from, end []byte) {
+	if len(from) != 0 {
+		s.splitAt(from)
+	}
+	if len(end) != 0 {
+		s.splitAt(end)
+	}
+	var doomed []*leaf
+	s.eachLeaf(from, end, func(l *leaf) bool {
+		doomed = append(doomed, l)
+		return true
+	})
+	for _, l := range doomed {
+		s.unlink(l)
+	}
+	empty := &leaf{start: doomed[0].start, end: doomed[len(doomed)-1].end}
+	s.link(empty)
+	s.maybeMerge(empty)
+	if s.engine != nil {
+		s.engine.drop(from, end)
 	}
 }
 
-// descend visits the same records in descending order.
-func (s *records) descend(from, end []byte, visit btree.ItemIteratorG[*record]) {
+// peek visits all records from from, inclusive, to end, exclusive; an empty end is no bound. visit must not use s, and
+// a record is valid only during its call.
+func (s *records) peek(from, end []byte, visit func(*record) bool) {
 	if s.engine != nil {
-		s.engine.descend(from, end, visit)
+		s.engine.peek(from, end, visit)
 		return
 	}
-	within := func(r *record) bool {
-		if bytes.Compare(r.key, from) < 0 {
+	s.eachLeaf(from, end, func(l *leaf) bool {
+		for _, r := range l.between(from, end) {
+			if !visit(r) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// ascend visits the records of a range that have not expired at now. visit may keep them.
+func (s *records) ascend(from, end []byte, now moment, visit func(*record) bool) {
+	s.eachLeaf(from, end, func(l *leaf) bool { return s.visitLeaf(l, from, end, now, false, visit) })
+}
+
+// descend visits the same records in descending order.
+func (s *records) descend(from, end []byte, now moment, visit func(*record) bool) {
+	if !below(from, end) {
+		return
+	}
+	l := s.leafBefore(end)
+	for s.visitLeaf(l, from, end, now, true, visit) && bytes.Compare(from, l.start) < 0 {
+		l = s.leafBefore(l.start)
+	}
+}
+
+// visitLeaf does the part of ascend or descend that lies in l, and reports whether to continue.
+func (s *records) visitLeaf(l *leaf, from, end []byte, now moment, reverse bool, visit func(*record) bool) bool {
+	if l.expired(now) == l.n {
+		return true
+	}
+	live := func(r *record) bool { return now.passed(r.deadline) || visit(r) }
+	if s.engine != nil {
+		lower, upper, _ := l.clip(from, end)
+		return s.engine.scan(lower, upper, reverse, live)
+	}
+	within := l.between(from, end)
+	for i := range within {
+		if reverse {
+			i = len(within) - 1 - i
+		}
+		if !live(within[i]) {
 			return false
 		}
-		if len(end) != 0 && bytes.Equal(r.key, end) {
+	}
+	return true
+}
+
+// expired returns how many records have expired at now.
+func (s *records) expired(now moment) (n int) {
+	for clock, due := range s.due {
+		due.Ascend(func(e expiry) bool {
+			if !now.passed(e.deadline) {
+				return false
+			}
+			n += s.leafOf(e.key).expiredBy(clock, now)
 			return true
-		}
-		return visit(r)
+		})
 	}
-	if len(end) == 0 {
-		s.tree.Descend(within)
-		return
-	}
-	s.tree.DescendLessOrEqual(s.upper.seek(end), within)
+	return n
 }
 
 // failure returns why the records cannot be used any more.
@@ -119,42 +211,51 @@ func (s *records) failure() error {
 	return s.engine.err
 }
 
-// fail marks the records as unusable. It has no effect on an in-memory tree.
+// fail marks the records as unusable. It has no effect if they are in memory.
 func (s *records) fail(err error) {
 	if s.engine != nil {
 		s.engine.note(err)
 	}
 }
 
-// clone returns the records in a new tree. The records themselves are shared, so the caller must ensure that no machine
-// owns them any more.
+// damaged reports that the engine's content contradicts the leaves at key.
+func (s *records) damaged(key []byte) { s.fail(fmt.Errorf("%w: key %q", ErrDamaged, key)) }
+
+// clone returns an in-memory copy. The records themselves are shared, so the caller must ensure that no machine owns
+// them any more.
 func (s *records) clone() records {
-	if s.engine == nil {
-		return records{tree: s.tree.Clone()}
+	if s.engine != nil {
+		c := newRecords()
+		s.engine.scan(nil, nil, false, func(r *record) bool {
+			c.add(r)
+			return true
+		})
+		return c
 	}
-	c := newRecords()
-	s.ascend(nil, nil, func(r *record) bool {
-		c.tree.ReplaceOrInsert(r)
-		return true
-	})
+	s.owner = new(owner)
+	c := records{leaves: s.leaves.Clone(), total: s.total, owner: new(owner), leafMax: s.leafMax}
+	for clock, due := range s.due {
+		c.due[clock] = due.Clone()
+	}
 	return c
 }
 
 // recordsView is a point-in-time view of records.
 type recordsView struct {
-	tree *btree.BTreeG[*record]
-	view View // nil: the records are in tree
-	n    int
-	err  error
+	leaves *btree.BTreeG[*leaf]
+	view   View // nil: the records are in leaves
+	n      int
+	err    error
 }
 
 // view returns a view of the current records. As with clone, no machine may own them any more.
 func (s *records) view() (v recordsView) {
 	if s.engine == nil {
-		return recordsView{tree: s.tree.Clone(), n: s.tree.Len()}
+		s.owner = new(owner)
+		return recordsView{leaves: s.leaves.Clone(), n: s.total.n}
 	}
 	if v.err = s.engine.err; v.err == nil {
-		v.n = s.engine.n
+		v.n = s.total.n
 		v.view, v.err = s.engine.engine.View()
 		s.engine.note(v.err)
 	}
@@ -162,24 +263,17 @@ func (s *records) view() (v recordsView) {
 }
 
 // ascend visits all records. Each is valid only during its call to visit.
-func (v *recordsView) ascend(visit btree.ItemIteratorG[*record]) error {
+func (v *recordsView) ascend(visit func(*record) bool) error {
 	if v.err != nil {
 		return v.err
 	}
-	if v.view == nil {
-		v.tree.Ascend(visit)
-		return nil
+	if v.view != nil {
+		return peekRecords(v.view, nil, nil, visit)
 	}
-	var damage error
-	err := v.view.Ascend([]byte{engineKey}, []byte{engineKey + 1}, func(key, value []byte) bool {
-		var r *record
-		r, damage = decodeRecord(key[1:], value)
-		return damage == nil && visit(r)
+	v.leaves.Ascend(func(l *leaf) bool {
+		return !slices.ContainsFunc(l.records, func(r *record) bool { return !visit(r) })
 	})
-	if err == nil {
-		err = damage
-	}
-	return err
+	return nil
 }
 
 func (v *recordsView) close() error {

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -15,8 +16,18 @@ type removals struct {
 	list []removal
 	// floor is the highest version of a removed key that is no longer listed.
 	floor uint64
-	sum   uint64 // of the digests of list
+	sum   uint64 // of the digests of list and ranges
+	// ranges are the latest ranges that were dropped as a whole. Like list, it is only appended to or replaced.
+	ranges []removedRange
 }
+
+type removedRange struct {
+	KeyRange
+	version uint64 // no key in the range had a higher one
+}
+
+// removedRangesMax bounds the ranges. The oldest one beyond it raises the floor.
+const removedRangesMax = 16
 
 type removal struct {
 	key      uint64 // hash; a collision causes a conflict, never a missed one
@@ -40,6 +51,22 @@ func (s *removals) add(r removal) {
 	s.sum += r.digest()
 }
 
+func (r *removedRange) digest() uint64 {
+	return digest.Finish(digest.Bytes(digest.Bytes(digest.Word(digestRemoval, r.version), r.Start), r.End))
+}
+
+// addRange records that the keys of a range, none with a higher version than the given one, were deleted.
+func (s *removals) addRange(from, end []byte, version uint64) {
+	if len(s.ranges) == removedRangesMax {
+		s.floor = max(s.floor, s.ranges[0].version)
+		s.sum -= s.ranges[0].digest()
+		s.ranges = s.ranges[1:]
+	}
+	r := removedRange{KeyRange{bytes.Clone(from), bytes.Clone(end)}, version}
+	s.ranges = append(s.ranges, r)
+	s.sum += r.digest()
+}
+
 // trim keeps the list within its bound. It must not run inside a transaction, which may still be undone.
 func (s *removals) trim() {
 	if len(s.list) < removalsMax {
@@ -57,7 +84,9 @@ func (s *removals) trim() {
 func (s *removals) reset(revision uint64) { *s = removals{floor: revision} }
 
 // shared returns a copy that appending to either leaves unchanged.
-func (s *removals) shared() removals { return removals{slices.Clip(s.list), s.floor, s.sum} }
+func (s *removals) shared() removals {
+	return removals{slices.Clip(s.list), s.floor, s.sum, slices.Clip(s.ranges)}
+}
 
 // noteRemoved records that r was deleted or has expired.
 func (m *Machine) noteRemoved(r *record) {
@@ -74,6 +103,11 @@ func (m *Machine) absentSince(key []byte, revision uint64) bool {
 	}
 	if revision < m.removals.floor || revision > m.revision {
 		return false
+	}
+	for i := range m.removals.ranges {
+		if r := &m.removals.ranges[i]; r.version > revision && r.Has(key) {
+			return false
+		}
 	}
 	hash := hashKey(key)
 	for _, r := range slices.Backward(m.removals.list) {
@@ -105,5 +139,24 @@ func (s *removals) read(r *blockReader) {
 	}
 	for ; n > 0 && r.err == nil; n-- {
 		s.add(removal{key: r.uint64(), version: r.uvarint(), revision: r.uvarint()})
+	}
+}
+
+func (s *removals) writeRanges(w *blockWriter) {
+	w.uvarint(uint64(len(s.ranges)))
+	for _, r := range s.ranges {
+		w.bytes(r.Start)
+		w.bytes(r.End)
+		w.uvarint(r.version)
+	}
+}
+
+func (s *removals) readRanges(r *blockReader) {
+	n := r.uvarint()
+	if n > removedRangesMax {
+		r.fail("%d removed ranges are too many", n)
+	}
+	for ; n > 0 && r.err == nil; n-- {
+		s.addRange(r.bytes(KeyBytesMax), r.bytes(KeyBytesMax), r.uvarint())
 	}
 }

@@ -46,6 +46,11 @@ const (
 	// StatusSerialReused: the session has used this serial for a command with another
 	// Fingerprint. This command was not applied.
 	StatusSerialReused
+	// StatusFull: the command would make the store larger than its Quota; nothing was changed.
+	StatusFull
+	// StatusClockBehind: the query has met a key that has expired by the query's Clock, but not yet by the store's.
+	// Apply any command with that Clock, and repeat the query.
+	StatusClockBehind
 
 	statusEnd
 )
@@ -66,7 +71,8 @@ type Reply struct {
 	Session uint64
 	Count   uint64
 	Failed  uint32 // position, from 0, of the condition or write that failed
-	// Deadline is the log time at which the key expires, or 0 if it never does.
+	// Deadline is the log time at which the key expires, or 0 if it never does. See UnixDeadline for a key that
+	// was given an absolute time.
 	Deadline uint64
 	More     bool
 	Items    []Item
@@ -86,7 +92,7 @@ var statusNames = [...]string{
 	StatusTooLarge: "too large", StatusReplyTooLarge: "reply too large",
 	StatusBadCommand: "bad command", StatusNotRead: "not a read",
 	StatusSessionUnknown: "session unknown", StatusSerialOld: "serial old",
-	StatusSerialReused: "serial reused",
+	StatusSerialReused: "serial reused", StatusFull: "quota exceeded", StatusClockBehind: "clock behind",
 }
 
 func (s Status) String() string { return name(statusNames[:], uint8(s)) }

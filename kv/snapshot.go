@@ -16,11 +16,15 @@ package kv
 // That is format 1. If any key has a deadline, the format is 2, and each key ends with u(deadline),
 // where 0 is none. So a store without deadlines can be read by versions that know none.
 //
-// From cluster version 2 on the format is 3. Keys are as in format 2, each session ends with
+// At cluster version 2 the format is 3. Keys are as in format 2, each session ends with
 // u(fingerprint), and this follows the digest:
 //
 //	u(cluster version) u(history) u(epoch)
 //	u(floor) u(n) n × { u64(hash of key) u(version) u(revision) }   see removals.go
+//
+// From cluster version 3 on the format is 4. A deadline may be absolute (see ExpiresAt), and this follows the removals:
+//
+//	u(clock) u(n) n × { bytes(start) bytes(end) u(version) }
 //
 // Each block holds exactly blockBytes of the body, except for the last, which holds the rest,
 // at least one byte, and has lastBlock set in its size. crc is the CRC-32C of all bytes before
@@ -49,6 +53,7 @@ const (
 	snapshotFormat         = 1
 	snapshotFormatDeadline = 2
 	snapshotFormatVersion  = 3
+	snapshotFormatClock    = 4
 
 	// blockBytes is how much of the body a block holds, in bytes.
 	blockBytes = 32 << 10
@@ -76,32 +81,27 @@ type Snapshot struct {
 	sessions *btree.BTreeG[*session]
 	format   uint32
 
-	// Format 3 only.
+	// From format 3 on.
 	version        uint32
 	history, epoch uint64
 	removals       *removals
 	versionDigest  uint64
+	clock          uint64
 }
 
 // Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each key is copied before
 // its next change (copy-on-write).
 func (m *Machine) Snapshot() io.WriterTo {
 	m.owner = new(owner)
-	format := uint32(snapshotFormat)
-	if m.expiring.Len() > 0 {
-		format = snapshotFormatDeadline
-	}
-	if m.version > versionFirst {
-		format = snapshotFormatVersion
-	}
 	return &Snapshot{
 		version:       m.version,
 		history:       m.history,
 		epoch:         m.epoch,
 		removals:      new(m.removals.shared()),
 		versionDigest: m.versionDigest(),
+		clock:         m.clock,
 
-		format:   format,
+		format:   m.snapshotFormat(),
 		limits:   m.limits,
 		index:    m.index,
 		time:     m.time,
@@ -110,6 +110,19 @@ func (m *Machine) Snapshot() io.WriterTo {
 		records:  m.records.view(),
 		sessions: m.table.byID.Clone(),
 	}
+}
+
+// snapshotFormat returns the oldest format that can hold the state.
+func (m *Machine) snapshotFormat() uint32 {
+	switch {
+	case m.version >= versionBounded:
+		return snapshotFormatClock
+	case m.version == versionChecked:
+		return snapshotFormatVersion
+	case m.records.total.deadlines > 0:
+		return snapshotFormatDeadline
+	}
+	return snapshotFormat
 }
 
 // Index returns the index of the last entry that the snapshot includes.
@@ -134,11 +147,15 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 	} {
 		w.uint64(v)
 	}
-	if s.format == snapshotFormatVersion {
+	if s.format >= snapshotFormatVersion {
 		w.uvarint(uint64(s.version))
 		w.uvarint(s.history)
 		w.uvarint(s.epoch)
 		s.removals.write(w)
+	}
+	if s.format >= snapshotFormatClock {
+		w.uvarint(s.clock)
+		s.removals.writeRanges(w)
 	}
 	keySum, sessionSum := uint64(0), s.versionDigest
 	s.sessions.Ascend(func(x *session) bool {
@@ -146,7 +163,7 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 		w.uvarint(x.serial)
 		w.uvarint(x.active)
 		w.bytes(x.reply)
-		if s.format == snapshotFormatVersion {
+		if s.format >= snapshotFormatVersion {
 			w.uvarint(x.fingerprint)
 		}
 		sessionSum += sessionDigest(x)
@@ -210,9 +227,9 @@ func (m *Machine) restored(s *blockReader) (*Machine, error) {
 		return nil, fmt.Errorf("%w: %+v, want %+v", ErrOtherLimits, got, m.limits)
 	}
 	fresh := New(m.limits)
-	fresh.sweepMax = m.sweepMax
+	fresh.sweepMax, fresh.dropMin, fresh.records.leafMax = m.sweepMax, m.dropMin, m.records.leafMax
 	if e := m.records.engine; e != nil {
-		fresh.records = records{engine: newEngineRecords(e.engine)}
+		fresh.records.engine = newEngineRecords(e.engine)
 		if err := fresh.Err(); err != nil {
 			return nil, err
 		}
@@ -248,7 +265,16 @@ func (m *Machine) restoreVersion(s *blockReader, format uint32) error {
 		return badSnapshot("cluster version %d, but this build supports at most %d: upgrade it", version, versionLatest)
 	}
 	m.version, m.history, m.epoch = uint32(version), s.uvarint(), s.uvarint()
+	if s.err == nil && format != m.snapshotFormat() {
+		return badSnapshot("format %d at cluster version %d", format, version)
+	}
 	m.removals.read(s)
+	if format >= snapshotFormatClock {
+		if m.clock = s.uvarint(); m.clock >= absolute {
+			return badSnapshot("the clock shows %d", m.clock)
+		}
+		m.removals.readRanges(s)
+	}
 	return s.err
 }
 
@@ -309,18 +335,17 @@ func (m *Machine) restoreRecords(s *blockReader, n uint64, format uint32) error 
 		if r.version == 0 || r.version > m.revision {
 			return badSnapshot("key %q with version %d at revision %d", r.key, r.version, m.revision)
 		}
-		if r.deadline > m.time && r.deadline-m.time > TTLTicksMax {
+		isAbsolute := format >= snapshotFormatClock && clockOf(r.deadline) == wallClock
+		if !isAbsolute && r.deadline > m.time && r.deadline-m.time > TTLTicksMax {
 			return badSnapshot("key %q expires at %d, but the log time is %d", r.key, r.deadline, m.time)
 		}
 		r.head, r.digest = headOf(r.key), recordDigest(r)
-		m.keySum += r.digest
 		m.records.add(r)
-		m.list(r)
 		if err := m.records.failure(); err != nil {
 			return err
 		}
 	}
-	if format == snapshotFormatDeadline && m.expiring.Len() == 0 {
+	if format == snapshotFormatDeadline && m.records.total.deadlines == 0 {
 		return badSnapshot("format %d, but no key has a deadline", format)
 	}
 	return nil
@@ -454,8 +479,8 @@ func (r *blockReader) start() uint32 {
 		return 0
 	}
 	f := binary.LittleEndian.Uint32(b[len(snapshotMagic):])
-	if f < snapshotFormat || f > snapshotFormatVersion {
-		r.fail("format %d, want at most %d", f, snapshotFormatVersion)
+	if f < snapshotFormat || f > snapshotFormatClock {
+		r.fail("format %d, want at most %d", f, snapshotFormatClock)
 	}
 	return f
 }

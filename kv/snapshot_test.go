@@ -170,7 +170,7 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 			m.table.sum += sessionDigest(&sessions[i])
 		}
 		for i := range records {
-			m.keySum += recordDigest(&records[i])
+			m.records.total.sum += recordDigest(&records[i])
 		}
 		h := []uint64{2, 10, 10, 20, 30, 7, uint64(len(sessions)), uint64(len(records)), m.Digest()}
 		for i, v := range more {
@@ -278,6 +278,8 @@ func FuzzRestore(f *testing.F) {
 		f.Add(true, stream(f, m.Snapshot()))
 		f.Add(false, body(f, m))
 	}
+	m.Apply(m.Index()+1, m.Time(), m.UpgradeCommand(versionLatest, 1), nil)
+	f.Add(true, stream(f, m.Snapshot()))
 	f.Fuzz(func(t *testing.T, whole bool, b []byte) {
 		if !whole {
 			b = inBlocks(b)

@@ -60,8 +60,8 @@ func (m *Machine) answerReads(keys [][]byte) bool {
 
 // writeAll does all the writes, or none of them.
 func (m *Machine) writeAll(writes []TxnWrite) {
-	keySum, removed := m.keySum, m.removals
-	m.inTxn = true
+	removed := m.removals
+	m.inTxn, m.growth = true, 0
 	for i := range writes {
 		w := &writes[i]
 		status := StatusOK
@@ -77,12 +77,14 @@ func (m *Machine) writeAll(writes []TxnWrite) {
 		case OpExpire:
 			m.setExpiry(m.find(w.Key), w.When, w.TTL)
 		}
+		if status == StatusOK && i == len(writes)-1 && m.exceedsQuota(m.growth, m.Size()) {
+			status, i = StatusFull, 0 // no write is to blame on its own
+		}
 		if status != StatusOK {
 			if len(m.undo) > 0 {
 				m.events |= EventTxnUndone
 			}
 			m.undoWrites()
-			m.keySum = keySum
 			m.changed = false
 			m.reply.Items = m.reply.Items[:0]
 			m.reply.Status, m.reply.Failed = status, uint32(i)
@@ -104,18 +106,10 @@ func (m *Machine) writeAll(writes []TxnWrite) {
 func (m *Machine) undoWrites() {
 	for i := len(m.undo) - 1; i >= 0; i-- {
 		u := &m.undo[i]
-		var now *record
 		if u.old != nil {
-			now = m.records.replace(u.old, nil)
-			m.records.put(u.old)
+			m.records.put(u.old, footprintOf(m.records.get(u.key)))
 		} else {
-			now = m.records.remove(u.key)
-		}
-		if now != nil {
-			m.unlist(now)
-		}
-		if u.old != nil {
-			m.list(u.old)
+			m.records.remove(u.key)
 		}
 	}
 }

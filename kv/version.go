@@ -11,7 +11,10 @@ const (
 	versionFirst = 1
 	// versionChecked adds Command.Fingerprint, Command.Revision, ConditionAbsentSince and the history id.
 	versionChecked = 2
-	versionLatest  = versionChecked
+	// versionBounded adds Command.Quota, Command.Clock and absolute deadlines. It bounds the work of deleting a range
+	// and of removing expired keys.
+	versionBounded = 3
+	versionLatest  = versionBounded
 )
 
 // An upgrade command is upgradeMagic, u32(version) and u64(history), little-endian. DecodeCommand rejects it, so a

@@ -149,9 +149,32 @@ func TestGoldenVersion2(t *testing.T) {
 	c.Writes = []TxnWrite{{Op: OpPut, Key: []byte("a"), Value: []byte("1"), TTL: 9}, {Op: OpPut, Key: []byte("b")}}
 	s.do(c)
 	s.do(Command{Op: OpDelete, Key: []byte("b")})
-	for name, got := range map[string][]byte{
+	checkGolden(t, map[string][]byte{
 		"snapshot-3": stream(t, s.Snapshot()), "command-2": AppendCommand(nil, &c), "upgrade-2": s.UpgradeCommand(2, 77),
-	} {
+	})
+}
+
+// The golden files pin the encodings of cluster version 3, and what dropping a range and removing expired keys leave.
+func TestGoldenVersion3(t *testing.T) {
+	s := upgradedStore(t)
+	c := Command{Op: OpTxn, Session: s.register(), Serial: 1, Fingerprint: 0xabcdef, Clock: 1_700_000_000_000, Quota: 1 << 30,
+		Writes: []TxnWrite{{Op: OpPut, Key: []byte("a"), TTL: ExpiresAt(4_000_000_000_000)}, {Op: OpPut, Key: []byte("b"), TTL: 9}}}
+	equal(t, "at version 2", s.do(c).Status, StatusBadCommand)
+	s.bytes(s.UpgradeCommand(3, 78))
+	equal(t, "at version 3", s.do(c).Status, StatusOK)
+	s.fill("dropped", 513, 0, 0)
+	s.do(deletePrefix("dropped"))
+	s.fill("expired", 5, 0, 1)
+	s.tick++
+	s.putFor("c", "removes two of them", 9)
+	saved := stream(t, s.Snapshot())
+	checkGolden(t, map[string][]byte{"snapshot-4": saved, "command-3": AppendCommand(nil, &c)})
+	equal(t, "restored", string(stream(t, s.restored().Snapshot())), string(saved))
+}
+
+func checkGolden(t *testing.T, files map[string][]byte) {
+	t.Helper()
+	for name, got := range files {
 		if *updateGolden {
 			if err := os.WriteFile("testdata/"+name, got, 0o644); err != nil {
 				t.Fatal(err)

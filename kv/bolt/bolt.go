@@ -3,6 +3,9 @@
 //
 // The file is scratch space: Open creates it and Close removes it. It is never synced and is not used after a crash,
 // because the machine is rebuilt from the latest snapshot and the log.
+//
+// Deleting a range takes no time per key. A background goroutine then frees the pages, and replaces a file that is
+// largely free by a compact copy.
 package bolt
 
 import (
@@ -10,56 +13,42 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/bits"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"sync"
-
-	"go.etcd.io/bbolt"
+	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Engine is a kv.Engine.
+// CompactSuffix is appended to the name of an engine's file to name its copy during a compaction.
+const CompactSuffix = ".compact"
+
+// Engine is a kv.Engine and a kv.RangeDeleter.
 type Engine struct {
-	file string
-	db   *bbolt.DB
+	name   string
+	closed chan struct{}
+	worker sync.WaitGroup
 
-	// The current write transaction. It is committed periodically, to bound its memory, and before each view.
-	tx      *bbolt.Tx // nil: none is open
-	keys    *bbolt.Bucket
-	changes int  // number of changes in tx
-	bytes   int  // size of the changes in tx
-	deleted bool // tx has deleted a key
-
-	// stuck is set while bbolt begins or ends a transaction. If it panics there, it holds its locks forever.
-	stuck bool
-
-	mu    sync.Mutex
-	views map[*view]bool // the open views
+	mu      sync.Mutex
+	file    *file
+	err     error // the engine has failed permanently
+	onFull  func() bool
+	reclaim reclaimer
 }
 
-// A transaction is committed after this many changes or bytes. Commands wait for the commit, and until then each change
-// may cost a page of memory.
-const (
-	changesMax = 512
-	bytesMax   = 1 << 20
-)
+var _ kv.RangeDeleter = (*Engine)(nil)
 
-var bucket = []byte("keys")
-
-// Open creates an empty engine in file. It unlinks any existing file first, so a process that still has the old one
-// open is unaffected.
+// Open creates an empty engine in file. It first unlinks any existing file, and any with CompactSuffix, so a process
+// that still has the old one open is unaffected.
 func Open(file string) (*Engine, error) {
-	if err := remove(file); err != nil {
+	if err := errors.Join(remove(file), remove(file+CompactSuffix)); err != nil {
 		return nil, err
 	}
-	e := &Engine{file: file, views: map[*view]bool{}}
-	var err error
+	e := &Engine{name: file, closed: make(chan struct{}), reclaim: reclaimer{settle: settleTime}}
 	for size := mapBytes(); ; size >>= 4 {
-		o := bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, InitialMmapSize: size}
-		if e.db, err = bbolt.Open(file, 0o600, &o); err == nil {
+		var err error
+		if e.file, err = create(file, size); err == nil {
 			return e, nil
 		}
 		if size == 0 {
@@ -68,36 +57,34 @@ func Open(file string) (*Engine, error) {
 	}
 }
 
-// mapBytes returns the initial size of the memory map. When a file outgrows its map, bbolt remaps it and must first
-// wait for all readers, so a snapshot that is being written would block all commands. A large map costs address space
-// but no memory; if it fails, Open tries a smaller one. Windows grows the file to the size of the map, and 32-bit
-// systems lack the address space. On those, and once the file outgrows the map, commands may wait for snapshots.
-func mapBytes() int {
-	if runtime.GOOS == "windows" || bits.UintSize == 32 {
-		return 0
-	}
-	return 1 << (bits.UintSize - 26) // 256 GiB
+// OnFull makes the engine wait while its disk is full, instead of failing. It calls wait after each failed write, and
+// tries again if wait returns true. wait should sleep, and must return false before the engine can be closed.
+func (e *Engine) OnFull(wait func() bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.onFull = wait
 }
 
 // Close closes the engine and all views that are still open, and removes the file.
 func (e *Engine) Close() error {
 	e.mu.Lock()
-	var open []*view
-	for v := range e.views {
-		open = append(open, v)
-	}
+	again := e.err == fs.ErrClosed
+	e.err = fs.ErrClosed
 	e.mu.Unlock()
+	if again {
+		return nil
+	}
+	close(e.closed)
+	e.worker.Wait()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	var err error
-	for _, v := range open {
-		err = errors.Join(err, v.Close())
+	for _, f := range []*file{e.file, e.reclaim.next, e.reclaim.retired} {
+		if f != nil {
+			err = errors.Join(err, f.close())
+		}
 	}
-	if e.tx != nil {
-		err = errors.Join(err, e.rollback())
-	}
-	if !e.stuck { // otherwise the file stays open until the process exits
-		err = errors.Join(err, e.db.Close())
-	}
-	return errors.Join(err, remove(e.file))
+	return err
 }
 
 func remove(file string) error {
@@ -107,209 +94,134 @@ func remove(file string) error {
 	return nil
 }
 
-func (e *Engine) rollback() (err error) {
-	defer e.guard(debug.SetPanicOnFault(true), nil, &err)
-	if e.stuck {
-		return nil
+// guarded runs f, and turns a panic into an error. bbolt reads through a memory map, so corruption and I/O errors
+// surface as panics. A panic while *visiting is a visitor's own, and is passed on.
+func guarded(name string, visiting *bool, f func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		what := recover()
+		if what == nil {
+			return
+		}
+		if _, fault := what.(interface{ Addr() uintptr }); !fault && visiting != nil && *visiting {
+			panic(what)
+		}
+		err = fmt.Errorf("bolt: %s is damaged or cannot be read: %v", name, what)
+	}()
+	return f()
+}
+
+func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+
+// do runs an operation on the file, with a transaction open.
+func (e *Engine) do(visiting *bool, f func() error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.err != nil {
+		return e.err
 	}
-	e.stuck = true
-	err = e.tx.Rollback()
-	e.stuck = false
+	err := guarded(e.name, visiting, func() error {
+		if err := e.file.begin(); err != nil {
+			return err
+		}
+		return f()
+	})
+	if !isFull(err) {
+		e.err = err
+	}
+	e.maybeReclaim()
 	return err
 }
 
-// guard turns a panic into an error. Every function that reads the file defers it, with the result of
-// debug.SetPanicOnFault(true). bbolt reads through a memory map, so corruption and I/O errors surface as panics. A
-// panic from a visitor is passed on.
-func (e *Engine) guard(before bool, visiting *bool, err *error) {
-	debug.SetPanicOnFault(before)
-	what := recover()
-	if what == nil {
-		return
-	}
-	if _, fault := what.(interface{ Addr() uintptr }); !fault && visiting != nil && *visiting {
-		panic(what)
-	}
-	*err = fmt.Errorf("bolt: %s is damaged or cannot be read: %v", e.file, what)
-}
-
-// begin makes sure that there is a transaction.
-func (e *Engine) begin() (err error) {
-	if e.tx != nil {
-		return nil
-	}
-	e.stuck = true
-	tx, err := e.db.Begin(true)
-	e.stuck = false
-	if err != nil {
-		return err
-	}
-	e.tx, e.changes, e.bytes, e.deleted = tx, 0, 0, false
-	e.keys, err = tx.CreateBucketIfNotExists(bucket)
-	return err
-}
-
+// commit commits the file's transaction. On a full disk it gives up a compaction, and then waits if it may.
 func (e *Engine) commit() error {
-	if e.tx == nil {
-		return nil
+	for {
+		err := e.file.commit()
+		if !isFull(err) || !e.failCompaction() && (e.onFull == nil || !e.onFull()) {
+			return err
+		}
 	}
-	tx := e.tx
-	e.tx, e.keys = nil, nil
-	e.stuck = true
-	err := tx.Commit()
-	e.stuck = false
-	return err
-}
-
-// changed counts a change, and commits if there are many.
-func (e *Engine) changed(n int) error {
-	e.changes++
-	e.bytes += n
-	if e.changes < changesMax && e.bytes < bytesMax {
-		return nil
-	}
-	return e.commit()
 }
 
 // Get implements kv.Engine.
 func (e *Engine) Get(key []byte) (value []byte, err error) {
-	defer e.guard(debug.SetPanicOnFault(true), nil, &err)
-	if err := e.begin(); err != nil {
-		return nil, err
-	}
-	return bytes.Clone(e.keys.Get(key)), nil
+	err = e.do(nil, func() error {
+		value = bytes.Clone(e.file.keys.Get(e.file.spans.locate(key)))
+		return nil
+	})
+	return value, err
 }
 
 // Put implements kv.Engine.
-func (e *Engine) Put(key, value []byte) (err error) {
-	defer e.guard(debug.SetPanicOnFault(true), nil, &err)
-	if err := e.begin(); err != nil {
-		return err
-	}
-	if err := e.keys.Put(key, bytes.Clone(value)); err != nil { // bbolt copies the key, but keeps the value
-		return err
-	}
-	return e.changed(len(key) + len(value))
+func (e *Engine) Put(key, value []byte) error {
+	return e.set(key, append([]byte{}, value...)) // bbolt keeps the value until the commit
 }
 
 // Delete implements kv.Engine.
-func (e *Engine) Delete(key []byte) (err error) {
-	defer e.guard(debug.SetPanicOnFault(true), nil, &err)
-	if err := e.begin(); err != nil {
-		return err
-	}
-	if err := e.keys.Delete(key); err != nil {
-		return err
-	}
-	e.deleted = true
-	return e.changed(len(key))
+func (e *Engine) Delete(key []byte) error { return e.set(key, nil) }
+
+func (e *Engine) set(key, value []byte) error {
+	return e.do(nil, func() error {
+		if err := e.file.set(key, value); err != nil {
+			return err
+		}
+		if e.mirror(key, value); e.file.due() {
+			return e.commit()
+		}
+		return nil
+	})
+}
+
+// DeleteRange implements kv.RangeDeleter.
+func (e *Engine) DeleteRange(from, end []byte) error {
+	return e.do(nil, func() error {
+		e.file.drop(from, end)
+		if next := e.reclaim.next; next != nil {
+			next.drop(from, end)
+		}
+		return nil
+	})
 }
 
 // Clear implements kv.Engine.
-func (e *Engine) Clear() (err error) {
-	defer e.guard(debug.SetPanicOnFault(true), nil, &err)
-	if err := e.begin(); err != nil {
-		return err
-	}
-	if err := e.tx.DeleteBucket(bucket); err != nil {
-		return err
-	}
-	return e.commit()
+func (e *Engine) Clear() error {
+	return e.do(nil, func() error {
+		e.abandonCompaction()
+		e.file.drop(nil, lastKey)
+		e.file.cleared = e.file.used >= wasteBytesMin
+		return nil
+	})
 }
 
 // Ascend implements kv.Engine.
-func (e *Engine) Ascend(from, end []byte, visit func(key, value []byte) bool) (err error) {
+func (e *Engine) Ascend(from, end []byte, visit func(key, value []byte) bool) error {
 	visiting := false
-	defer e.guard(debug.SetPanicOnFault(true), &visiting, &err)
-	if err := e.begin(); err != nil {
-		return err
-	}
-	ascend(e.keys, from, end, visit, &visiting)
-	return nil
-}
-
-func ascend(keys *bbolt.Bucket, from, end []byte, visit func(key, value []byte) bool, visiting *bool) {
-	c := keys.Cursor()
-	for k, v := c.Seek(from); k != nil && bytes.Compare(k, end) < 0; k, v = c.Next() {
-		*visiting = true
-		if !visit(k, v) {
-			break
-		}
-		*visiting = false
-	}
+	return e.do(&visiting, func() error {
+		e.file.ascend(from, end, flagged(&visiting, visit))
+		return nil
+	})
 }
 
 // Descend implements kv.Engine.
-func (e *Engine) Descend(from, end []byte, visit func(key, value []byte) bool) (err error) {
+func (e *Engine) Descend(from, end []byte, visit func(key, value []byte) bool) error {
 	visiting := false
-	defer e.guard(debug.SetPanicOnFault(true), &visiting, &err)
-	if e.deleted { // until a commit there may be empty pages, which a reverse cursor mistakes for the end
-		if err := e.commit(); err != nil {
-			return err
+	return e.do(&visiting, func() error {
+		if e.file.deleted { // until a commit there may be empty pages, which a reverse cursor mistakes for the end
+			if err := e.commit(); err != nil {
+				return err
+			}
 		}
-	}
-	if err := e.begin(); err != nil {
-		return err
-	}
-	c := e.keys.Cursor()
-	var v []byte
-	k, _ := c.Seek(end)
-	if k == nil {
-		k, v = c.Last()
-	} else {
-		k, v = c.Prev()
-	}
-	for ; k != nil && bytes.Compare(k, from) >= 0; k, v = c.Prev() {
-		visiting = true
-		if !visit(k, v) {
-			break
-		}
-		visiting = false
-	}
-	return nil
+		e.file.descend(from, end, flagged(&visiting, visit))
+		return nil
+	})
 }
 
-// view is a read-only transaction.
-type view struct {
-	engine *Engine
-	tx     *bbolt.Tx
-}
-
-// View implements kv.Engine.
-func (e *Engine) View() (_ kv.View, err error) {
-	defer e.guard(debug.SetPanicOnFault(true), nil, &err)
-	if err := e.commit(); err != nil {
-		return nil, err
+// flagged returns a visitor that sets *visiting while it calls visit.
+func flagged(visiting *bool, visit func(key, value []byte) bool) func(key, value []byte) bool {
+	return func(key, value []byte) bool {
+		*visiting = true
+		more := visit(key, value)
+		*visiting = false
+		return more
 	}
-	tx, err := e.db.Begin(false)
-	if err != nil {
-		return nil, err
-	}
-	v := &view{e, tx}
-	e.mu.Lock()
-	e.views[v] = true
-	e.mu.Unlock()
-	return v, nil
-}
-
-// Ascend implements kv.View.
-func (v *view) Ascend(from, end []byte, visit func(key, value []byte) bool) (err error) {
-	visiting := false
-	defer v.engine.guard(debug.SetPanicOnFault(true), &visiting, &err)
-	if keys := v.tx.Bucket(bucket); keys != nil { // just after Clear there is none
-		ascend(keys, from, end, visit, &visiting)
-	}
-	return nil
-}
-
-// Close implements kv.View.
-func (v *view) Close() error {
-	v.engine.mu.Lock()
-	open := v.engine.views[v]
-	delete(v.engine.views, v)
-	v.engine.mu.Unlock()
-	if !open {
-		return nil // the engine was closed
-	}
-	return v.tx.Rollback()
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// TestEngine runs the test suite. open must return a new engine and arrange to close it with t.Cleanup.
+// TestEngine runs the test suite. open must return a new engine and arrange to close it with t.Cleanup. If the
+// engine is a kv.RangeDeleter, that is tested too.
 func TestEngine(t *testing.T, open func(t *testing.T) kv.Engine) {
 	for _, one := range []struct {
 		name string
@@ -28,6 +29,7 @@ func TestEngine(t *testing.T, open func(t *testing.T) kv.Engine) {
 		t.Run(one.name, func(t *testing.T) { one.test(t, open(t)) })
 	}
 	t.Run("the store on it is the same", func(t *testing.T) { testStore(t, open(t)) })
+	t.Run("the store on it deletes large ranges", func(t *testing.T) { testLargeRanges(t, open(t)) })
 }
 
 // fataler is implemented by testing.T and rapid.T.
@@ -193,6 +195,16 @@ func testHistory(t *testing.T, e kv.Engine) {
 			delete(c, string(key))
 			must(t, e.Delete(key))
 		}
+		bounds := func() (from, end []byte) {
+			from, end = key.Draw(t, "from"), key.Draw(t, "end")
+			switch bytes.Compare(from, end) {
+			case 1:
+				return end, from
+			case 0:
+				return []byte{0}, after
+			}
+			return from, end
+		}
 		some := func(do func(key []byte)) {
 			from := rapid.IntRange(0, 999).Draw(t, "the first of many")
 			for i := range rapid.IntRange(1, 1000-from).Draw(t, "how many") {
@@ -200,7 +212,7 @@ func testHistory(t *testing.T, e kv.Engine) {
 			}
 		}
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
-			switch rapid.SampledFrom([]string{"put", "put", "delete", "get", "range", "range", "view", "close", "clear", "put many", "delete many"}).Draw(t, "step") {
+			switch rapid.SampledFrom([]string{"put", "put", "delete", "get", "range", "range", "view", "close", "clear", "put many", "delete many", "delete range"}).Draw(t, "step") {
 			case "put":
 				value := rapid.StringMatching("[a-z]{1,30}").Draw(t, "value")
 				if rapid.IntRange(0, 9).Draw(t, "long") == 9 {
@@ -217,14 +229,14 @@ func testHistory(t *testing.T, e kv.Engine) {
 					t.Fatalf("Get: %s, want %s, there: %t", show(k, got), show(k, []byte(want)), there)
 				}
 			case "range":
-				from, end := key.Draw(t, "from"), key.Draw(t, "end")
-				switch bytes.Compare(from, end) {
-				case 1:
-					from, end = end, from
-				case 0:
-					from, end = []byte{0}, after
-				}
+				from, end := bounds()
 				c.check(t, e, from, end)
+			case "delete range":
+				if e, ok := e.(kv.RangeDeleter); ok {
+					from, end := bounds()
+					maps.DeleteFunc(c, func(key, _ string) bool { return key >= string(from) && key < string(end) })
+					must(t, e.DeleteRange(from, end))
+				}
 			case "view":
 				v, err := e.View()
 				must(t, err)

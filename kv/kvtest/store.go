@@ -73,6 +73,32 @@ func testStore(t *testing.T, e kv.Engine) {
 	})
 }
 
+// testLargeRanges deletes overlapping ranges that are large enough to be deleted as a whole, and refills them.
+func testLargeRanges(t *testing.T, e kv.Engine) {
+	want, got := kv.New(kv.DefaultLimits()), kv.NewOn(kv.DefaultLimits(), e)
+	apply := func(command []byte) {
+		index := want.Index() + 1
+		if a, b := got.Apply(index, 0, command, nil), want.Apply(index, 0, command, nil); !bytes.Equal(a, b) {
+			t.Fatalf("%s, want %s (%v)", showReply(a), showReply(b), got.Err())
+		}
+	}
+	_, latest := want.Versions()
+	apply(want.UpgradeCommand(latest, 1))
+	for round, r := range [][2]string{{"0100", "1100"}, {"", "0900"}, {"0700", ""}, {"", ""}} {
+		for i := range 1500 {
+			apply(kv.AppendCommand(nil, &kv.Command{Op: kv.OpPutIfAbsent, Key: fmt.Appendf(nil, "%04d", i),
+				Value: fmt.Append(nil, round)}))
+		}
+		held, heldBytes := got.Snapshot(), snapshot(t, want)
+		apply(kv.AppendCommand(nil, &kv.Command{Op: kv.OpDeleteRange, Key: []byte(r[0]), End: []byte(r[1])}))
+		apply(kv.AppendCommand(nil, &kv.Command{Op: kv.OpScan, Reverse: true}))
+		if !bytes.Equal(snapshot(t, got), snapshot(t, want)) || !bytes.Equal(written(t, held), heldBytes) {
+			t.Fatalf("the snapshots differ after deleting %q", r)
+		}
+		must(t, held.(io.Closer).Close())
+	}
+}
+
 // drawCommand draws a command of any kind, sometimes in a session.
 func drawCommand(t *rapid.T, m *kv.Machine, index uint64) *kv.Command {
 	key := rapid.SampledFrom(storeKeys)

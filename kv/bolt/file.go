@@ -1,0 +1,229 @@
+package bolt
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/bits"
+	"os"
+	"runtime"
+
+	"go.etcd.io/bbolt"
+)
+
+// file is one bbolt database. Engine.mu guards it.
+type file struct {
+	name string // empty once another file has taken it
+	db   *bbolt.DB
+
+	// The write transaction. It is committed periodically, to bound its memory, and before each view. bbolt discards
+	// a transaction whose commit fails, so begin replays the changes.
+	tx       *bbolt.Tx // nil after a failed commit
+	keys     *bbolt.Bucket
+	changes  []change
+	bytes    int  // size of changes
+	deleted  bool // changes delete a key
+	shuffled bool // changes are not in the order of their keys
+	largest  int  // length of the longest value ever written
+
+	// stuck is set while bbolt begins or ends a transaction. If it panics there, it holds its locks forever.
+	stuck bool
+
+	spans      spans
+	generation uint64  // the latest that was issued, to a span or to a view
+	views      []*view // the open ones, oldest first
+	garbage    []garbage
+
+	used, peak int64 // bytes in pages that are not free: as of the last commit, and the most ever
+	cleared    bool  // most of them are garbage
+}
+
+// change sets a name in the file to value, or deletes it if value is nil.
+type change struct{ name, value []byte }
+
+// garbage is an extent that only views older than generation can still read.
+type garbage struct {
+	extent
+	generation uint64
+}
+
+// A transaction is committed after this many changes or bytes, or when the commit may have to write dirtyBytesMax.
+// Commands wait for the commit.
+const (
+	changesMax    = 512
+	bytesMax      = 1 << 20
+	dirtyBytesMax = 32 << 20
+	// leafValuesMax is the number of values, however large, that bbolt keeps in one leaf and rewrites together.
+	leafValuesMax = 4
+)
+
+var bucket = []byte("keys")
+
+// create creates an empty file, and maps mapSize bytes of it.
+func create(name string, mapSize int) (*file, error) {
+	created := false
+	o := bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
+		InitialMmapSize: mapSize,
+		OpenFile: func(name string, flag int, mode os.FileMode) (*os.File, error) {
+			f, err := os.OpenFile(name, flag|os.O_EXCL, mode)
+			created = err == nil
+			return f, err
+		}}
+	db, err := bbolt.Open(name, 0o600, &o)
+	if err != nil && created {
+		return nil, errors.Join(err, remove(name))
+	} else if err != nil {
+		return nil, err
+	}
+	f := &file{name: name, db: db, spans: spans{{}}}
+	if err := f.commit(); err != nil { // which creates the bucket
+		return nil, errors.Join(err, f.close())
+	}
+	return f, nil
+}
+
+// mapBytes returns the initial size of the memory map. When a file outgrows its map, commands wait while bbolt maps it
+// again. A large map costs address space but no memory; if it fails, Open tries a smaller one. Windows grows the file
+// to the size of the map, and 32-bit systems lack the address space.
+func mapBytes() int {
+	if runtime.GOOS == "windows" || bits.UintSize == 32 {
+		return 0
+	}
+	return 1 << (bits.UintSize - 26) // 256 GiB
+}
+
+// close closes and removes the file.
+func (f *file) close() error {
+	var err error
+	if f.tx != nil && !f.stuck {
+		err = guarded(f.name, nil, func() error { return f.locking(f.tx.Rollback) })
+	}
+	if !f.stuck { // otherwise the file stays open until the process exits
+		err = errors.Join(err, f.db.Close())
+	}
+	if f.name != "" {
+		err = errors.Join(err, remove(f.name))
+	}
+	return err
+}
+
+// locking runs an operation of bbolt that takes its locks.
+func (f *file) locking(operation func() error) error {
+	if f.stuck {
+		return fmt.Errorf("bolt: %s is damaged", f.db.Path())
+	}
+	f.stuck = true
+	err := operation()
+	f.stuck = false
+	return err
+}
+
+// begin makes sure that there is a transaction.
+func (f *file) begin() (err error) {
+	if f.tx != nil {
+		return nil
+	}
+	if err := f.locking(func() error { f.tx, err = f.db.Begin(true); return err }); err != nil {
+		return err
+	}
+	f.used = f.tx.Size() - int64(f.db.Stats().FreeAlloc)
+	f.peak = max(f.peak, f.used)
+	f.keys, err = f.tx.CreateBucketIfNotExists(bucket)
+	for i := 0; i < len(f.changes) && err == nil; i++ {
+		err = f.apply(f.changes[i])
+	}
+	return err
+}
+
+func (f *file) apply(c change) error {
+	if c.value == nil {
+		return f.keys.Delete(c.name)
+	}
+	return f.keys.Put(c.name, c.value)
+}
+
+// write adds a change to the transaction, which keeps both slices.
+func (f *file) write(name, value []byte) error {
+	f.shuffled = f.shuffled || len(f.changes) > 0 && bytes.Compare(name, f.changes[len(f.changes)-1].name) < 0
+	f.changes = append(f.changes, change{name, value})
+	f.bytes += len(name) + len(value)
+	f.deleted = f.deleted || value == nil
+	f.largest = max(f.largest, len(value))
+	return f.apply(change{name, value})
+}
+
+// due reports whether the transaction should be committed. Even a small change rewrites the large values next to it.
+func (f *file) due() bool {
+	stats := f.tx.Stats()
+	return len(f.changes) >= changesMax || f.bytes >= bytesMax ||
+		stats.GetNodeCount()*leafValuesMax*int64(f.largest) >= dirtyBytesMax
+}
+
+// commit commits the transaction, and begins the next.
+func (f *file) commit() error {
+	if err := f.begin(); err != nil {
+		return err
+	}
+	if !f.shuffled && !f.deleted {
+		f.keys.FillPercent = 0.9 // as in a restore or a compaction, nothing is likely to be inserted in between
+	}
+	tx := f.tx
+	f.tx, f.keys = nil, nil
+	if err := f.locking(tx.Commit); err != nil {
+		return err
+	}
+	clear(f.changes)
+	f.changes, f.bytes, f.deleted, f.shuffled = f.changes[:0], 0, false, false
+	return f.begin()
+}
+
+// set sets key to value, which it keeps, or deletes key if value is nil.
+func (f *file) set(key, value []byte) error {
+	generation := f.spans.generation(key)
+	for _, v := range f.views {
+		if err := v.preserve(generation, key); err != nil {
+			return err
+		}
+	}
+	return f.write(stored(generation, key), value)
+}
+
+// drop deletes a range.
+func (f *file) drop(from, end []byte) {
+	f.generation++
+	for i := f.spans.find(from); i <= f.spans.find(end); i++ {
+		f.garbage = append(f.garbage, garbage{f.spans.extent(i, from, end), f.generation})
+	}
+	f.spans = f.spans.with(from, end, f.generation)
+}
+
+func (f *file) ascend(from, end []byte, visit func(key, value []byte) bool) {
+	c := f.keys.Cursor()
+	for i, last := f.spans.find(from), f.spans.find(end); i <= last; i++ {
+		x := f.spans.extent(i, from, end)
+		for k, v := c.Seek(x.from); k != nil && bytes.Compare(k, x.end) < 0; k, v = c.Next() {
+			if !visit(k[x.prefix:], v) {
+				return
+			}
+		}
+	}
+}
+
+// descend needs a transaction that has deleted nothing.
+func (f *file) descend(from, end []byte, visit func(key, value []byte) bool) {
+	c := f.keys.Cursor()
+	for first, i := f.spans.find(from), f.spans.find(end); i >= first; i-- {
+		x := f.spans.extent(i, from, end)
+		k, v := c.Seek(x.end)
+		if k == nil {
+			k, v = c.Last()
+		} else {
+			k, v = c.Prev()
+		}
+		for ; k != nil && bytes.Compare(k, x.from) >= 0; k, v = c.Prev() {
+			if !visit(k[x.prefix:], v) {
+				return
+			}
+		}
+	}
+}
