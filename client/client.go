@@ -146,6 +146,9 @@ func (e *Error) Is(target error) bool { return target == ErrCompacted && e.Code 
 
 // retryable reports whether the same request may succeed later, or at another replica.
 func (e *Error) retryable() bool {
+	if e.Code == "quota_exceeded" {
+		return false
+	}
 	return e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests
 }
 

@@ -61,6 +61,14 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full; its writes wait until space is freed"
 
+      - alert: SeaworthyStoreNearlyFull
+        expr: seaworthy_store_bytes / (seaworthy_store_quota_bytes > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.instance }} has passed 90% of its quota"
+          description: "At the quota, writes that add data are refused. Delete keys, or raise --quota-bytes."
+
       - alert: SeaworthyManyElections
         expr: max by (job) (changes(seaworthy_term[15m])) > 3
         labels: {severity: warning}

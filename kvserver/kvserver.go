@@ -42,6 +42,12 @@ type Options struct {
 	Changes *Changes
 	// Profile serves pprof under /debug/pprof/.
 	Profile bool
+	// QuotaBytes bounds the size of the store, as kv.Usage.Bytes counts it; zero means no bound. A write through this
+	// replica that would grow the store beyond it is refused. Reads and deletes are not affected.
+	QuotaBytes uint64
+	// MemoryBytes does the same for kv.Usage.MemoryBytes, which is what a store on an engine still keeps in memory. It is
+	// checked five times a second.
+	MemoryBytes uint64
 }
 
 // SecretsStatus describes the secrets that a replica uses.
@@ -53,8 +59,9 @@ type SecretsStatus struct {
 	Problem error
 }
 
-func (o *Options) metrics(s *server.Server) *metrics.Metrics {
-	m := metrics.New(s)
+func (o *Options) metrics(v *service.Service) *metrics.Metrics {
+	m := metrics.New(v.Server)
+	m.Registry.MustRegister(metrics.StoreCollector{Usage: v.Usage, QuotaBytes: v.Quota()})
 	if secrets := o.Secrets; secrets != nil {
 		m.ExportSecrets(func() (certificate, ca time.Time, valid bool) {
 			status := secrets()
@@ -65,7 +72,8 @@ func (o *Options) metrics(s *server.Server) *metrics.Metrics {
 }
 
 func (o *Options) service(s *server.Server) *service.Service {
-	options := service.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger}
+	options := service.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger,
+		QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
 	if token := o.Token; token != nil && o.Tokens == nil {
 		options.Tokens = func() []string { return []string{token()} }
 	}
@@ -79,7 +87,7 @@ func (o *Options) service(s *server.Server) *service.Service {
 // address and its client address, separated by a space, as in "10.0.0.4:7000 10.0.0.4:8000".
 func New(s *server.Server, o Options) http.Handler {
 	v := o.service(s)
-	return httpapi.New(v, o.metrics(s), o.Profile, riotapi.Routes(v)...)
+	return httpapi.New(v, o.metrics(v), o.Profile, riotapi.Routes(v)...)
 }
 
 // Redis serves the store to Redis clients.
@@ -91,7 +99,8 @@ type Redis struct {
 // NewRedis returns the Redis API of a replica whose state machine is a kv.Machine. Call Serve to accept clients, and
 // Close to release it.
 func NewRedis(s *server.Server, o Options) *Redis {
-	v, m := o.service(s), o.metrics(s)
+	v := o.service(s)
+	m := o.metrics(v)
 	r := &Redis{redisapi.New(v), httpapi.New(v, m, o.Profile, riotapi.Routes(v)...)}
 	m.Registry.MustRegister(r.server.Collector())
 	return r
@@ -121,6 +130,11 @@ func (c *Changes) Close() { c.feed.Close() }
 
 // Changed implements kv.Observer.
 func (c *Changes) Changed(change kv.Change) { c.feed.Changed(change) }
+
+// SkipRange implements kv.RangeObserver.
+func (c *Changes) SkipRange(r kv.KeyRange, keys int, bytes uint64) bool {
+	return c.feed.SkipRange(r, keys, bytes)
+}
 
 // Applied implements kv.Observer.
 func (c *Changes) Applied(index uint64) { c.feed.Applied(index) }

@@ -620,7 +620,7 @@ components:
       type: object
       required: [code, message, applied]
       properties:
-        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, busy, no_leader, not_leader, stopped, unknown, timeout]}
+        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, quota_exceeded, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, busy, no_leader, not_leader, stopped, unknown, timeout]}
         message: {type: string}
         applied: {type: string, enum: ["no", unknown], description: "no: the request had no effect and never will. unknown: it may have taken effect, or may do so later."}
         leader: {type: string, description: "The leader's client address, for not_leader."}
@@ -761,6 +761,9 @@ components:
         build: {type: string}
         cluster_version: {type: integer, description: The cluster version in effect.}
         supported_version: {type: integer, description: The highest cluster version that the build supports.}
+        keys: {type: integer, format: int64, description: "The number of keys in this replica's state."}
+        store_bytes: {type: integer, format: int64, description: "Their size, as the quota counts it."}
+        quota_bytes: {type: integer, format: int64, description: The size beyond which writes get quota_exceeded.}
         disk: {$ref: "#/components/schemas/Disk"}
         activity: {type: array, items: {$ref: "#/components/schemas/Sample"}, description: "One sample for every two seconds, oldest first."}
     Disk:

@@ -61,7 +61,7 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error
 	head.Set("Consistency", result.Level.String())
 	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
 	if c.ReadOnly() && c.Session == 0 && r.Deadline > 0 { // log time does not advance in an idle state
-		left := service.TimeLeft(r.Deadline, result.Time, h.service.Server.Tick())
+		left := h.service.TimeLeft(r.Deadline, result.Time)
 		head.Set("Ttl-Ms", strconv.FormatInt(left.Milliseconds(), 10))
 	}
 	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {

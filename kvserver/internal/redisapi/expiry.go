@@ -13,7 +13,8 @@ import (
 )
 
 // Clients count in seconds or milliseconds, and the store counts ticks of log time. Within this package, the TTLs in
-// commands and the deadlines in replies are milliseconds from now. execute converts both.
+// commands and the deadlines in replies are milliseconds from now. execute converts both. A Unix time stays
+// as kv.ExpiresAt encodes it.
 
 // expiryCommands read and set times to live.
 var expiryCommands = []command{
@@ -48,7 +49,7 @@ var expiryCommands = []command{
 // execute runs a command of the store. Reads use a lease if there is one.
 func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, error) {
 	tick := c.server.service.Server.Tick()
-	limited := func(w kv.TxnWrite) bool { return w.TTL != 0 && w.TTL != kv.KeepTTL }
+	limited := func(w kv.TxnWrite) bool { return w.TTL != 0 && w.TTL < kv.KeepTTL }
 	if slices.ContainsFunc(p.Writes, limited) {
 		ticks := *p
 		ticks.Writes = slices.Clone(p.Writes) // a pipeline's replies still need the milliseconds
@@ -64,7 +65,7 @@ func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, err
 		return nil, err
 	}
 	for i := range r.Items {
-		if it := &r.Items[i]; it.Deadline != 0 {
+		if it := &r.Items[i]; it.Deadline != 0 && !isAbsolute(it.Deadline) {
 			it.Deadline = uint64(max(service.TimeLeft(it.Deadline, r.Server.Time, tick).Milliseconds(), 1))
 		}
 	}
@@ -86,12 +87,17 @@ var timeUnits = map[string]lifetime{
 	"setex": {seconds: true}, "psetex": {},
 }
 
-// left returns the milliseconds from now, which are zero or less for a time in the past. If positive is set, the
-// client's number must be positive.
-func (l *lifetime) left(command string, positive bool) (ms int64, refused string) {
+// expiry is a parsed lifetime.
+type expiry struct {
+	ttl uint64 // zero: the time has passed
+	end int64  // Unix milliseconds
+}
+
+// parse checks the client's number. If positive is set, it must be positive.
+func (l *lifetime) parse(command string, positive bool) (e expiry, refused string) {
 	n, ok := resp.ParseInt(l.number)
 	if !ok {
-		return 0, errValueNumber
+		return e, errValueNumber
 	}
 	now := time.Now().UnixMilli()
 	invalid := positive && n <= 0
@@ -100,9 +106,14 @@ func (l *lifetime) left(command string, positive bool) (ms int64, refused string
 		n *= 1000
 	}
 	if l.absolute {
-		return n - now, refuseTime(command, invalid || n < math.MinInt64+now)
+		e = expiry{kv.ExpiresAt(n), n}
+	} else {
+		e, invalid = expiry{uint64(min(n, ttlMillisMax)), now + n}, invalid || n > math.MaxInt64-now
 	}
-	return n, refuseTime(command, invalid || n > math.MaxInt64-now)
+	if e.end <= now {
+		e.ttl = 0
+	}
+	return e, refuseTime(command, invalid)
 }
 
 func refuseTime(command string, invalid bool) string {
@@ -112,29 +123,41 @@ func refuseTime(command string, invalid bool) string {
 	return ""
 }
 
-// ttlMillisMax is the longest time to live: a hundred years. Longer ones are capped.
+// ttlMillisMax is the longest relative time to live: a hundred years. Longer ones are capped.
 const ttlMillisMax = 100 * 365 * 24 * 60 * 60 * 1000
 
-// ttlFor caps a positive number of milliseconds.
-func ttlFor(ms int64) uint64 { return uint64(min(ms, ttlMillisMax)) }
+func isAbsolute(ttl uint64) bool {
+	_, ok := kv.UnixDeadline(ttl)
+	return ok
+}
+
+// endOf returns the Unix time in milliseconds at which a key with a non-zero ttl expires.
+func endOf(ttl uint64, now int64) int64 {
+	if end, ok := kv.UnixDeadline(ttl); ok {
+		return end
+	}
+	return now + int64(ttl)
+}
 
 func answerTTL(out *resp.Reply, args [][]byte, r *kv.Reply) {
-	it := &r.Items[0]
-	ms := int64(it.Deadline)
+	it, now := &r.Items[0], time.Now().UnixMilli()
+	end := endOf(it.Deadline, now)
+	left := max(end-now, 1)
+	seconds := func(ms int64) int64 { return ms/1000 + ms%1000/500 }
 	var short [24]byte
 	switch name := string(lower(args[0], &short)); {
 	case it.Version == 0:
 		out.Int(-2)
-	case ms == 0:
+	case it.Deadline == 0:
 		out.Int(-1)
 	case name == "pttl":
-		out.Int(ms)
+		out.Int(left)
 	case name == "ttl":
-		out.Int((ms + 500) / 1000)
+		out.Int(seconds(left))
 	case name == "expiretime":
-		out.Int((time.Now().UnixMilli() + ms + 500) / 1000)
+		out.Int(seconds(end))
 	default:
-		out.Int(time.Now().UnixMilli() + ms)
+		out.Int(end)
 	}
 }
 
@@ -158,9 +181,9 @@ func planSetEx(p *kv.Command, args [][]byte) string {
 	name := string(lower(args[0], new([24]byte)))
 	l := timeUnits[name]
 	l.number = args[2]
-	ms, refused := l.left(name, true)
+	e, refused := l.parse(name, true)
 	if refused == "" {
-		p.Writes = append(p.Writes, kv.TxnWrite{Op: kv.OpPut, Key: args[1], Value: args[3], TTL: ttlFor(ms)})
+		p.Writes = append(p.Writes, kv.TxnWrite{Op: kv.OpPut, Key: args[1], Value: args[3], TTL: e.ttl})
 	}
 	return refused
 }
@@ -192,10 +215,17 @@ func parseExpire(args [][]byte) (o expireOptions, refused string) {
 	return o, ""
 }
 
-// hold reports whether the conditions allow changing a TTL from before to after. A before of zero means no expiry.
-func (o *expireOptions) hold(before uint64, after int64) bool {
-	has := before != 0
-	return !(o.none && has) && !(o.any && !has) && !(o.sooner && (!has || after <= int64(before))) && !(o.later && has && after >= int64(before))
+// hold reports whether the conditions allow changing a TTL. A TTL of zero means no expiry.
+func (o *expireOptions) hold(ttl uint64, to expiry) bool {
+	if ttl == 0 {
+		return !o.any && !o.sooner
+	}
+	now := time.Now().UnixMilli()
+	before, after := endOf(ttl, now), to.end
+	if to.ttl != 0 {
+		after = endOf(to.ttl, now)
+	}
+	return !o.none && !(o.sooner && after <= before) && !(o.later && after >= before)
 }
 
 func expire(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
@@ -203,9 +233,9 @@ func expire(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	o, refused := parseExpire(args[3:])
 	l := timeUnits[name]
 	l.number = args[2]
-	ms := int64(0)
+	var e expiry
 	if refused == "" {
-		ms, refused = l.left(name, false)
+		e, refused = l.parse(name, false)
 	}
 	if refused != "" {
 		out.Error(refused)
@@ -215,20 +245,20 @@ func expire(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	if err != nil {
 		return err
 	}
-	yes := exists && o.hold(tx.TTL(args[1]), ms)
+	yes := exists && o.hold(tx.TTL(args[1]), e)
 	out.Int(oneIf(yes))
 	if !yes {
 		return nil
 	}
-	return expireAfter(tx, args[1], ms)
+	return expireAfter(tx, args[1], e)
 }
 
-// expireAfter sets the TTL of an existing key, or deletes the key if ms is not positive.
-func expireAfter(tx *service.TxnBuffer, key []byte, ms int64) error {
-	if ms <= 0 {
+// expireAfter sets the TTL of an existing key, or deletes the key if the time has passed.
+func expireAfter(tx *service.TxnBuffer, key []byte, e expiry) error {
+	if e.ttl == 0 {
 		return tx.Put(key, nil, false)
 	}
-	tx.Expire(key, ttlFor(ms))
+	tx.Expire(key, e.ttl)
 	return nil
 }
 
@@ -255,13 +285,13 @@ func getEx(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 		return err
 	}
 	if l.number != nil {
-		ms, refused := l.left("getex", true)
+		e, refused := l.parse("getex", true)
 		if refused != "" {
 			out.Error(refused)
 			return nil
 		}
 		out.Bulk(value)
-		return expireAfter(tx, args[1], ms)
+		return expireAfter(tx, args[1], e)
 	}
 	out.Bulk(value)
 	if persists && tx.TTL(args[1]) != 0 {

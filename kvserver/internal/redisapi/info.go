@@ -46,7 +46,6 @@ var configValues = [][2]string{
 	{"appendonly", "yes"},
 	{"databases", "1"},
 	{"maxclients", strconv.Itoa(connsMax)},
-	{"maxmemory", "0"},
 	{"maxmemory-policy", "noeviction"},
 	{"proto-max-bulk-len", strconv.Itoa(kv.ValueBytesMax)},
 	{"save", ""},
@@ -55,7 +54,7 @@ var configValues = [][2]string{
 
 func (c *clientConn) configuration(args [][]byte) {
 	var found [][2]string
-	for _, s := range configValues {
+	for _, s := range append(slices.Clip(configValues), [2]string{"maxmemory", fmt.Sprint(c.server.service.Quota())}) {
 		if slices.ContainsFunc(args[2:], func(a []byte) bool { return matches([]byte(strings.ToLower(string(a))), []byte(s[0])) }) {
 			found = append(found, s)
 		}
@@ -86,9 +85,10 @@ func (c *clientConn) info(args [][]byte) {
 	ctx, cancel := c.context()
 	defer cancel()
 	s, err := c.server.service.Server.Status(ctx)
-	keys := 0
+	var usage kv.Usage
+	var deadlines []uint64
 	if err == nil {
-		keys, err = c.server.count(ctx)
+		usage, deadlines, err = c.server.measure(ctx, ttlSamples)
 	}
 	if err != nil {
 		c.out.Error(errorReply(err))
@@ -101,10 +101,12 @@ func (c *clientConn) info(args [][]byte) {
 	for _, section := range []struct{ name, text string }{
 		{"Server", fmt.Sprintf("redis_version:%s\r\nserver_name:seaworthy\r\nseaworthy_version:%s\r\nredis_mode:standalone\r\nuptime_in_seconds:%d\r\n", redisVersion, buildinfo.Version(), int(time.Since(c.server.started).Seconds()))},
 		{"Clients", fmt.Sprintf("connected_clients:%d\r\nmaxclients:%d\r\n", clients, connsMax)},
+		{"Memory", fmt.Sprintf("used_memory:%d\r\nmaxmemory:%d\r\nmaxmemory_policy:noeviction\r\n", usage.Bytes,
+			c.server.service.Quota())},
 		{"Persistence", "loading:0\r\naof_enabled:1\r\n"},
 		{"Replication", "role:" + redisLeader + "\r\n"},
 		{"Raft", fmt.Sprintf("raft_replica:%d\r\nraft_role:%v\r\nraft_term:%d\r\nraft_leader:%d\r\nraft_commit:%d\r\nraft_applied:%d\r\n", s.ID, s.Role, s.Term, s.Leader, s.Commit, s.Applied)},
-		{"Keyspace", keyspace(keys)},
+		{"Keyspace", c.keyspace(&usage, deadlines, s.Clock)},
 	} {
 		if wanted := func(a []byte) bool {
 			return strings.EqualFold(string(a), section.name) || slices.Contains([]string{"all", "default", "everything"}, strings.ToLower(string(a)))
@@ -119,9 +121,17 @@ func (c *clientConn) info(args [][]byte) {
 	c.out.Text(out.String())
 }
 
-func keyspace(keys int) string {
-	if keys == 0 {
+// ttlSamples is the number of keys from which INFO estimates the average time to live.
+const ttlSamples = 256
+
+// keyspace formats the section of that name. deadlines is a sample, and now the log time.
+func (c *clientConn) keyspace(u *kv.Usage, deadlines []uint64, now uint64) string {
+	if u.Keys == 0 {
 		return ""
 	}
-	return fmt.Sprintf("db0:keys=%d\r\n", keys)
+	var sum int64
+	for _, deadline := range deadlines {
+		sum += c.server.service.TimeLeft(deadline, now).Milliseconds()
+	}
+	return fmt.Sprintf("db0:keys=%d,expires=%d,avg_ttl=%d\r\n", u.Keys, u.Expiring, sum/int64(max(len(deadlines), 1)))
 }

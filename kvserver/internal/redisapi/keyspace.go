@@ -197,15 +197,15 @@ func (c *clientConn) countKeys(_ [][]byte) {
 	ctx, cancel := c.context()
 	defer cancel()
 	_, _, err := c.fetch(ctx, [][]byte{nil}, new(int)) // a barrier: this replica now has every acknowledged write
-	n := 0
+	var usage kv.Usage
 	if err == nil {
-		n, err = c.server.count(ctx)
+		usage, _, err = c.server.measure(ctx, 0)
 	}
 	if err != nil {
 		c.out.Error(errorReply(err))
 		return
 	}
-	c.out.Int(int64(n))
+	c.out.Int(int64(usage.Keys))
 }
 
 func (c *clientConn) deleteAll(args [][]byte) {
@@ -288,12 +288,22 @@ func matchOne(pattern []byte, b byte) (n int, ok bool) {
 	return 1, pattern[0] == b
 }
 
-// count returns the number of keys in this replica's state.
-func (r *Server) count(ctx context.Context) (n int, err error) {
-	err = r.service.Server.State(ctx, func(m replica.StateMachine) {
-		if m, ok := m.(interface{ Len() int }); ok {
-			n = m.Len()
+// measurable is a kv.Machine, or a state machine that embeds one.
+type measurable interface {
+	Usage() kv.Usage
+	SampleDeadlines(n int) []uint64
+}
+
+// measure returns the size of this replica's state, and the deadlines of up to samples keys.
+func (r *Server) measure(ctx context.Context, samples int) (kv.Usage, []uint64, error) {
+	var usage kv.Usage
+	var deadlines []uint64
+	if err := r.service.Server.State(ctx, func(m replica.StateMachine) {
+		if m, ok := m.(measurable); ok {
+			usage, deadlines = m.Usage(), m.SampleDeadlines(samples)
 		}
-	})
-	return n, err
+	}); err != nil {
+		return kv.Usage{}, nil, err // the function may still run
+	}
+	return usage, deadlines, nil
 }

@@ -55,7 +55,7 @@ func (m *merged) add(call *invocation) bool {
 	part := kv.Command{Op: kv.OpTxn, Reads: m.Reads[before.reads:], Conditions: m.Conditions[before.conditions:],
 		Writes: m.Writes[before.writes:]}
 	size := sizeOf(&part)
-	if part.Check() != nil {
+	if service.Check(&part) != nil {
 		call.refused, size = errPartLarge, 0
 		m.cut(before)
 	}
@@ -385,7 +385,7 @@ func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 		}
 	}
 	m.Conditions = watched.conditions
-	if m.Check() != nil {
+	if service.Check(&m.Command) != nil {
 		return false
 	}
 	ctx, cancel := c.context()

@@ -157,6 +157,8 @@ func errorReply(err error) string {
 		return "UNKNOWN " + e.Message
 	case e.Code == "busy":
 		return "BUSY the request queue is full, and nothing was done; try again later"
+	case e.Code == "quota_exceeded":
+		return "OOM command not allowed: " + e.Message
 	case e.Code == "timeout":
 		return "CLUSTERDOWN no answer in time from the cluster, and nothing was done"
 	case status == service.Codes["no_leader"]:

@@ -135,13 +135,11 @@ func planSet(p *kv.Command, args [][]byte) string {
 			write.TTL = kv.KeepTTL
 		}
 		if o.life.number != nil {
-			ms, refused := o.life.left("set", true)
+			e, refused := o.life.parse("set", true)
 			if refused != "" {
 				return refused
 			}
-			if ends = ms <= 0; !ends {
-				write.TTL = ttlFor(ms)
-			}
+			write.TTL, ends = e.ttl, e.ttl == 0
 		}
 	}
 	if p.Writes = append(p.Writes, write); ends {

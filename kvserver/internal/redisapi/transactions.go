@@ -233,7 +233,7 @@ func (c *clientConn) commit() string {
 	case err != nil:
 	case !watched.addTo(p):
 		return errConflict
-	case p.Check() != nil:
+	case service.Check(p) != nil:
 		return errPartLarge
 	}
 	if err == nil && len(p.Conditions)+len(p.Writes) > 0 {

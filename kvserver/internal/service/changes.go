@@ -51,6 +51,11 @@ func (c *Changes) Ended(stopped <-chan struct{}) bool {
 // Changed implements kv.Observer.
 func (c *Changes) Changed(change kv.Change) { c.kept.Changed(change) }
 
+// SkipRange implements kv.RangeObserver.
+func (c *Changes) SkipRange(r kv.KeyRange, keys int, bytes uint64) bool {
+	return c.kept.SkipRange(r, keys, bytes)
+}
+
 // Applied implements kv.Observer.
 func (c *Changes) Applied(index uint64) {
 	c.mu.Lock()

@@ -44,6 +44,7 @@ var Codes = map[string]int{
 	"not_a_number":    http.StatusUnprocessableEntity,
 	"overflow":        http.StatusUnprocessableEntity,
 	"too_large":       http.StatusRequestEntityTooLarge,
+	"quota_exceeded":  http.StatusInsufficientStorage,
 	"compacted":       http.StatusGone,
 	"session_unknown": http.StatusGone,
 	"serial_old":      http.StatusGone,
@@ -87,7 +88,9 @@ func WithStatus(e *Error, status int) *Error {
 }
 
 var (
-	errNoLeader     = NewError("no_leader", "no replica leads at the moment")
+	errNoLeader = NewError("no_leader", "no replica leads at the moment")
+	errQuota    = NewError("quota_exceeded",
+		"the store has reached its quota or its share of memory; delete keys, or raise the limit")
 	errSerialReused = NewError("serial_reused",
 		"the session has used this serial for another command, which was executed; only a new command needs the next serial")
 )
@@ -149,6 +152,8 @@ func ReplyError(r *kv.Reply) *Error {
 		e = NewError("overflow", "the sum has more than 64 bits")
 	case kv.StatusTooLarge, kv.StatusReplyTooLarge:
 		e = NewError("too_large", r.Status.String())
+	case kv.StatusFull:
+		e = NewError(errQuota.Code, errQuota.Message)
 	case kv.StatusSessionUnknown:
 		e = NewError("session_unknown",
 			"the session has expired or was closed; this copy of the request had no effect, an earlier one may have had")

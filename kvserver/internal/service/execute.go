@@ -3,6 +3,7 @@ package service
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,8 +13,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// checkedVersion is the cluster version from which the log may hold fingerprints and kv.ConditionAbsentSince.
-const checkedVersion = 2
+// The cluster versions from which the log may hold certain parts of a command.
+const (
+	checkedVersion = 2 // fingerprints and kv.ConditionAbsentSince
+	boundedVersion = 3 // a clock, a quota and absolute deadlines
+)
 
 // ExecOptions configures Execute. The zero value is a linearizable read, or a write through any replica.
 type ExecOptions struct {
@@ -40,7 +44,7 @@ func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) 
 	var err error
 	began := time.Now()
 	if c.ReadOnly() && c.Session == 0 {
-		r.Server, err = s.query(ctx, kv.AppendCommand(nil, c), &opts)
+		r.Server, err = s.query(ctx, *c, &opts)
 	} else {
 		r.Server, err = s.write(ctx, c, &opts)
 	}
@@ -59,27 +63,55 @@ func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) 
 	return r, nil
 }
 
-func (s *Service) query(ctx context.Context, query []byte, opts *ExecOptions) (result server.Result, err error) {
+func (s *Service) query(ctx context.Context, c kv.Command, opts *ExecOptions) (result server.Result, err error) {
 	err = s.withLeader(ctx, func() (err error) {
-		result, err = s.read(ctx, query, opts.Level, opts.Share)
+		result, err = s.readNow(ctx, &c, opts.Level, opts.Share)
 		if err == nil && opts.MaxAge != nil && result.Age > *opts.MaxAge {
-			result, err = s.read(ctx, query, server.Linearizable, opts.Share)
+			result, err = s.readNow(ctx, &c, server.Linearizable, opts.Share)
 		}
 		return err
 	})
 	return result, err
 }
 
-func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (result server.Result, err error) {
-	// A registration is a client's first write. Its response must name the history, which is known once checked
-	// returns.
-	checked := false
-	if c.Serial != 0 || c.Op == kv.OpRegister {
-		if checked, err = s.checked(ctx); err != nil {
+// clockBehind is the encoded reply to a query that has met a key whose absolute deadline has just passed.
+var clockBehind = kv.AppendReply(nil, &kv.Reply{Status: kv.StatusClockBehind})
+
+// readNow answers a query as of this replica's wall clock, unless the read is stale. A key's expiry goes through the
+// log before any client sees it, so that a replica with a slower clock cannot return the key afterwards.
+func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level, share *Share) (server.Result, error) {
+	if c.Clock = 0; level != server.Stale {
+		c.Clock = s.clock()
+	}
+	for query := kv.AppendCommand(nil, c); ; {
+		result, err := s.read(ctx, query, level, share)
+		if err != nil || !bytes.Equal(result.Reply, clockBehind) {
 			return result, err
 		}
+		pass := kv.AppendCommand(nil, &kv.Command{Op: kv.OpPassTime, Clock: c.Clock})
+		// The read has no effect, whatever becomes of this command.
+		if _, err := s.Server.Submit(ctx, pass); errors.Is(err, server.ErrUnknown) {
+			if !pause(ctx) {
+				return server.Result{}, ctx.Err()
+			}
+		} else if err != nil {
+			return server.Result{}, err
+		}
 	}
-	command := encode(*c, checked)
+}
+
+func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (result server.Result, err error) {
+	version, err := s.versionFor(ctx, c)
+	if err != nil {
+		return result, err
+	}
+	if version < boundedVersion && s.monitor.refuses(c) {
+		if c.Serial != 0 { // a reply would claim that no earlier copy was applied either
+			return result, errQuota
+		}
+		return server.Result{Reply: kv.AppendReply(nil, &kv.Reply{Status: kv.StatusFull})}, nil
+	}
+	command := s.encode(*c, version)
 	if opts.LeaderOnly {
 		err = s.leaderOnly(ctx, func() (err error) {
 			result, err = s.Server.Propose(ctx, command)
@@ -97,32 +129,53 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 	return result, err
 }
 
-// checked reports whether the cluster has checkedVersion. This replica's own state may lag behind the upgrade.
-func (s *Service) checked(ctx context.Context) (bool, error) {
-	if v := s.Server.Version(); v.Cluster < checkedVersion && v.Supported >= checkedVersion {
-		if err := s.Barrier(ctx); err != nil {
-			return false, err
-		}
+// versionFor returns the cluster version for which c is encoded. This replica's own state may lag behind an upgrade.
+// Catching up costs a round trip for as long as the cluster stays at an old version, so it is done only for the first
+// write, and for those whose meaning depends on the version.
+func (s *Service) versionFor(ctx context.Context, c *kv.Command) (uint32, error) {
+	switch {
+	case !s.caughtUp.Load() || hasAbsoluteTTL(c):
+		return s.version(ctx, boundedVersion)
+	case c.Serial != 0 || c.Op == kv.OpRegister: // the response to a registration must name the history
+		return s.version(ctx, checkedVersion)
 	}
-	return s.Server.Version().Cluster >= checkedVersion, nil
+	return s.Server.Version().Cluster, nil
 }
 
-// encode encodes a command, with a fingerprint if the cluster can check it. Retries may pass through other builds, so
-// the fingerprint of a request must never change.
-func encode(c kv.Command, checked bool) []byte {
-	fingerprint := c.Fingerprint
-	c.Fingerprint = 0
-	plain := kv.AppendCommand(nil, &c)
-	if !checked || c.Serial == 0 {
-		return plain
+// version returns the cluster version. It is below wanted only if the whole cluster's is.
+func (s *Service) version(ctx context.Context, wanted uint32) (uint32, error) {
+	if v := s.Server.Version(); v.Cluster < min(wanted, v.Supported) {
+		if err := s.Barrier(ctx); err != nil {
+			return 0, err
+		}
+		s.caughtUp.Store(true)
 	}
-	if c.Fingerprint = fingerprint; fingerprint == 0 {
-		c.Fingerprint = Fingerprint(plain)
+	return s.Server.Version().Cluster, nil
+}
+
+// encode encodes a command with the parts that the cluster version allows: a fingerprint, this replica's clock, and its
+// quota. Retries may pass through other replicas and builds, so the fingerprint covers only what the client has sent.
+func (s *Service) encode(c kv.Command, version uint32) []byte {
+	c.Clock = 0
+	if version < checkedVersion || c.Serial == 0 {
+		c.Fingerprint = 0
+	} else if c.Fingerprint == 0 {
+		c.Fingerprint = Fingerprint(kv.AppendCommand(nil, &c))
 	}
-	if full := kv.AppendCommand(nil, &c); len(full) <= kv.CommandBytesMax {
-		return full
+	if version >= boundedVersion {
+		c.Clock = s.clock()
+		if own := s.monitor.commandQuota(); own != 0 && (c.Quota == 0 || own < c.Quota) {
+			c.Quota = own
+		}
+	} else if hasAbsoluteTTL(&c) {
+		s.makeRelative(&c)
 	}
-	return plain
+	command := kv.AppendCommand(nil, &c)
+	if len(command) > kv.CommandBytesMax && c.Fingerprint != 0 {
+		c.Fingerprint = 0
+		command = kv.AppendCommand(command[:0], &c)
+	}
+	return command
 }
 
 // Fingerprint returns a kv.Command.Fingerprint for the parts of a request.
@@ -159,9 +212,9 @@ func (s *Service) Commit(ctx context.Context, c *kv.Command, opts ExecOptions) (
 	if c.ReadOnly() && c.Session == 0 || !slices.ContainsFunc(c.Conditions, since) {
 		return s.Execute(ctx, c, opts)
 	}
-	if checked, err := s.checked(ctx); err != nil {
+	if version, err := s.version(ctx, checkedVersion); err != nil {
 		return nil, err
-	} else if checked {
+	} else if version >= checkedVersion {
 		return s.Execute(ctx, c, opts)
 	}
 	r, err := s.Execute(ctx, &kv.Command{Op: kv.OpTxn, Conditions: c.Conditions}, opts)

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/seaworthy-raft/seaworthy/internal/bearer"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -43,6 +44,10 @@ type Options struct {
 	DialTLS func(ctx context.Context, address string) (net.Conn, error)
 	Logger  *slog.Logger
 	Changes *Changes
+
+	QuotaBytes, MemoryBytes uint64
+	// Now is the wall clock; nil means time.Now.
+	Now func() time.Time
 }
 
 // Service serves the store through one replica.
@@ -62,6 +67,10 @@ type Service struct {
 	activity  activity
 
 	uploads, longUploads uploadBudget
+
+	now      func() time.Time
+	monitor  monitor
+	caughtUp atomic.Bool // this replica has once applied everything that was acknowledged
 }
 
 // New returns the service of a replica whose state machine is a kv.Machine.
@@ -86,6 +95,14 @@ func New(s *server.Server, o Options) *Service {
 	}
 	if v.Logger == nil {
 		v.Logger = slog.New(slog.DiscardHandler)
+	}
+	if v.now = o.Now; v.now == nil {
+		v.now = time.Now
+	}
+	v.monitor.quota, v.monitor.memory, v.monitor.refresh = o.QuotaBytes, o.MemoryBytes, make(chan chan struct{})
+	v.monitor.latest.Store(&kv.Usage{})
+	if s != nil {
+		go v.watchUsage()
 	}
 	return v
 }

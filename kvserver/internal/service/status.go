@@ -47,6 +47,11 @@ type Status struct {
 	ClusterVersion   uint32 `json:"cluster_version,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
 
+	// Keys is the number of keys in this replica's state, and StoreBytes what they count against QuotaBytes.
+	Keys       int    `json:"keys"`
+	StoreBytes uint64 `json:"store_bytes"`
+	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
+
 	// Disk is nil if the replica could not be asked, or runs an older build.
 	Disk *Disk `json:"disk,omitempty"`
 	// Activity covers the last five minutes, oldest first. It is included only on request.
@@ -87,15 +92,15 @@ func (s *Service) Status(ctx context.Context, detail StatusDetail) (*Status, err
 	if err != nil {
 		return nil, err
 	}
-	return s.statusOf(&st, detail), nil
+	return s.statusOf(ctx, &st, detail), nil
 }
 
-func (s *Service) statusOf(st *server.Status, detail StatusDetail) *Status {
+func (s *Service) statusOf(ctx context.Context, st *server.Status, detail StatusDetail) *Status {
 	role := st.Role.String()
 	if removed(st) {
 		role = "removed"
 	}
-	own := s.Identity()
+	own, store := s.Identity(), s.Usage(ctx)
 	both, _ := s.Server.Address()
 	peers, clients := server.SplitAddress(both)
 	var samples []Sample
@@ -110,6 +115,7 @@ func (s *Service) statusOf(st *server.Status, detail StatusDetail) *Status {
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
+		Keys: store.Keys, StoreBytes: store.Bytes, QuotaBytes: s.Quota(),
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},
@@ -128,7 +134,7 @@ func (s *Service) ClusterStatus(ctx context.Context, detail StatusDetail) ([]*St
 	var asked sync.WaitGroup
 	for i, m := range members {
 		if m.ID == st.ID {
-			all[i] = s.statusOf(&st, detail)
+			all[i] = s.statusOf(ctx, &st, detail)
 			continue
 		}
 		asked.Go(func() {

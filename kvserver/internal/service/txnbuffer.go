@@ -259,7 +259,7 @@ func (tx *TxnBuffer) Commit() (*kv.Command, error) {
 			c.Writes = append(c.Writes, kv.TxnWrite{Op: kv.OpExpire, Key: []byte(key), TTL: e.ttl})
 		}
 	}
-	if c.Check() != nil {
+	if Check(c) != nil {
 		return nil, errTxnParts
 	}
 	return c, nil
