@@ -197,7 +197,7 @@ func TestLeavesDoNotShow(t *testing.T) {
 			for i, m := range machines[1:] {
 				got := m.Apply(index, index/5, command, nil)
 				if !bytes.Equal(got, want) || m.Digest() != machines[0].Digest() || m.Len() != machines[0].Len() ||
-					m.Size() != machines[0].Size() || m.Err() != nil {
+					m.StateBytes() != machines[0].StateBytes() || m.Err() != nil {
 					t.Fatalf("version %d, machine %d, %+v: %s, want %s (%v)", version, i+1, c, showReply(got),
 						showReply(want), m.Err())
 				}
@@ -209,7 +209,7 @@ func TestLeavesDoNotShow(t *testing.T) {
 			for i, m := range machines {
 				heard[i].check(t, m)
 				equal(t, "snapshot", string(stream(t, m.Snapshot())), string(saved))
-				equal(t, "size", m.Size(), sizeOfRecords(m))
+				equal(t, "size", m.StateBytes(), sizeOfRecords(m))
 			}
 			i := int(index / 100 % 4)
 			if err := machines[i].Restore(bytes.NewReader(saved)); err != nil {

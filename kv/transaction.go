@@ -77,7 +77,7 @@ func (m *Machine) writeAll(writes []TxnWrite) {
 		case OpExpire:
 			m.setExpiry(m.find(w.Key), w.When, w.TTL)
 		}
-		if status == StatusOK && i == len(writes)-1 && m.exceedsQuota(m.growth, m.Size()) {
+		if status == StatusOK && i == len(writes)-1 && m.exceedsQuota(m.growth, m.StateBytes()) {
 			status, i = StatusFull, 0 // no write is to blame on its own
 		}
 		if status != StatusOK {

@@ -41,8 +41,8 @@ func (m *Machine) Usage() Usage {
 // have not been removed yet.
 func (m *Machine) Len() int { return m.records.len() - m.records.expired(m.now()) }
 
-// Size returns Usage().Bytes in constant time.
-func (m *Machine) Size() uint64 { return m.records.total.bytes }
+// StateBytes implements server.Sized. It returns Usage().Bytes in constant time.
+func (m *Machine) StateBytes() uint64 { return m.records.total.bytes }
 
 // SampleDeadlines returns the deadlines of up to n keys, evenly spread over those that have one.
 func (m *Machine) SampleDeadlines(n int) (sample []uint64) {
@@ -77,7 +77,7 @@ func (m *Machine) admits(r *record, key []byte, valueBytes int) bool {
 	if r != nil {
 		growth -= int64(r.size())
 	}
-	return m.inTxn || !m.exceedsQuota(growth, m.Size()+uint64(growth))
+	return m.inTxn || !m.exceedsQuota(growth, m.StateBytes()+uint64(growth))
 }
 
 // exceedsQuota reports whether the current command must be refused for growing the store to size.

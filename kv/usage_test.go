@@ -38,7 +38,7 @@ func TestQuota(t *testing.T) {
 				equal(t, what+", digest", s.Digest(), before)
 			} else {
 				equal(t, what, r.Status, StatusOK)
-				equal(t, what+", size", int(s.Size()), used+c.growth)
+				equal(t, what+", size", int(s.StateBytes()), used+c.growth)
 			}
 		}
 	}
@@ -68,8 +68,8 @@ func TestUsage(t *testing.T) {
 			MemoryBytes: u.MemoryBytes, NextExpiry: 7000})
 		equal(t, "sample", fmt.Sprint(s.SampleDeadlines(4)), fmt.Sprint([]uint64{50, ExpiresAt(7000)}))
 	}
-	equal(t, "in memory", memory.Usage().MemoryBytes, memory.Size())
-	if got := engine.Usage().MemoryBytes; got < 400*expiryMemoryBytes || got > engine.Size()/10 {
+	equal(t, "in memory", memory.Usage().MemoryBytes, memory.StateBytes())
+	if got := engine.Usage().MemoryBytes; got < 400*expiryMemoryBytes || got > engine.StateBytes()/10 {
 		t.Errorf("%d bytes of memory with an engine", got)
 	}
 }

@@ -16,11 +16,11 @@ const leaderLagElections = 4
 
 // fitness tracks how far the state machine lags behind the commit index.
 type fitness struct {
-	target core.Index    // the commit index at since
-	since  time.Duration // when the state machine last reached its target
-	restores int // that the state machine has not finished
-	unfit  bool
-	tried  time.Duration // the last transfer
+	target   core.Index    // the commit index at since
+	since    time.Duration // when the state machine last reached its target
+	restores int           // that the state machine has not finished
+	unfit    bool
+	tried    time.Duration // the last transfer
 }
 
 // checkFitness updates the lag, and starts a transfer if this replica should not lead.

@@ -408,7 +408,9 @@ func (l *loop) Submit(w *replica.Write) {
 	if w.PublishSet {
 		l.retention.publishing, l.retention.published = w.Seq, w.Publish.Index
 		// Spare segments are kept for reuse, unless the state has shrunk, space is short, or an operator wants it back.
-		if d := &l.s.disk; int64(w.Publish.Size) < d.snapshotBytes.Load()/2 || l.s.shortages.any() || len(l.saves) > 0 {
+		d := &l.s.disk
+		shrunk := l.retention.shrunk || int64(w.Publish.Size) < d.snapshotBytes.Load()/2
+		if l.retention.shrunk = false; shrunk || l.s.shortages.any() || len(l.saves) > 0 {
 			d.trim.Store(true)
 		}
 	}

@@ -17,6 +17,8 @@ type machine struct {
 	applied core.Index
 	// readBytes is the size of the reads in the queue. Their callers may have given up, so nothing else bounds them.
 	readBytes atomic.Uint64
+	// stateBytes is the latest size of a Sized state machine.
+	stateBytes atomic.Uint64
 }
 
 // queuedReadBytes bounds machine.readBytes; one read always fits.
@@ -73,6 +75,9 @@ func (m *machine) runTask(t *replica.Task) {
 	}
 	if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
 		s.versions.noteState()
+		if sized, ok := s.config.Machine.(Sized); ok {
+			m.stateBytes.Store(sized.StateBytes())
+		}
 	}
 	s.inbox.apply(t)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // The core keeps the whole log since the latest snapshot in memory. Config.LogMemoryBytes is divided like this:
@@ -23,6 +24,17 @@ const (
 	smallCommandBytes = 1 << 10
 )
 
+// Sized is a state machine that knows its size. When the state has shrunk by a third, and by at least 8 MiB, the server
+// takes a snapshot, which returns the disk space of the previous snapshot and of the log.
+type Sized interface {
+	replica.StateMachine
+	// StateBytes estimates the size of the state. It is called after each batch of commands, and must be fast.
+	StateBytes() uint64
+}
+
+// shrinkBytesMin keeps a small state that grows and shrinks from causing a stream of snapshots.
+const shrinkBytesMin = 8 << 20
+
 // retention decides when to take snapshots and how much of the log to keep.
 type retention struct {
 	bytesMax   uint64
@@ -30,6 +42,8 @@ type retention struct {
 	failing    bool          // the latest attempt to save a snapshot has failed
 	publishing uint64        // the Seq of the write that publishes a snapshot, or zero
 	published  core.Index    // of that snapshot
+	peakBytes  uint64        // the largest size of the state since it last caused a snapshot by shrinking
+	shrunk     bool          // that snapshot is not published yet
 
 	held      []*request // proposals that wait for memory, oldest first
 	heldBytes uint64
@@ -38,12 +52,17 @@ type retention struct {
 func (r *retention) share() uint64   { return r.bytesMax / 5 * 2 }
 func (r *retention) reserve() uint64 { return r.bytesMax / 8 }
 
-// maybeSnapshot takes a snapshot if the log in memory or Config.SnapshotInterval calls for one. The disk goroutine
-// watches the log on disk.
+// maybeSnapshot takes a snapshot if the log in memory, Config.SnapshotInterval or a smaller state calls for one. The
+// disk goroutine watches the log on disk.
 func (l *loop) maybeSnapshot() {
 	r, interval := &l.retention, l.s.config.SnapshotInterval
 	if r.failing { // the replica retries with backoff
 		return
+	}
+	size := l.s.machine.stateBytes.Load()
+	r.peakBytes = max(r.peakBytes, size)
+	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) && l.replica.TakeSnapshot() {
+		r.peakBytes, r.shrunk = size, true
 	}
 	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval {
 		l.replica.TakeSnapshot()

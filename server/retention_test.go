@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,6 +106,41 @@ func TestSnapshotReturnsDiskSpace(t *testing.T) {
 		m := &hooked{}
 		if l.write(l.start(1, foundedBy(1), running(m)), 1); m.count.Load() != 41 {
 			t.Errorf("%d commands after a restart", m.count.Load())
+		}
+	})
+}
+
+type sized struct {
+	hooked
+	bytes atomic.Uint64
+}
+
+func (m *sized) StateBytes() uint64 { return m.bytes.Load() }
+
+// A state that shrinks returns its disk space without an operator, also if a snapshot is being saved at that moment.
+func TestShrinkingStateCausesASnapshot(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var saves atomic.Int64
+		m := &sized{hooked: hooked{save: func() { saves.Add(1); time.Sleep(time.Second) }}}
+		s := l.start(1, foundedBy(1), func(c *Config) { c.Machine = m })
+		for range 20 {
+			l.write(s, 1_000_000)
+		}
+		for _, step := range []struct {
+			mebibytes []uint64
+			saves     int64
+		}{{[]uint64{7, 0, 90, 70}, 0}, {[]uint64{50, 1}, 2}, {[]uint64{2, 1}, 2}} {
+			for _, n := range step.mebibytes {
+				m.bytes.Store(n << 20)
+				l.write(s, 1)
+				time.Sleep(time.Millisecond)
+			}
+			if time.Sleep(time.Minute); saves.Load() != step.saves {
+				t.Errorf("after %v MiB: %d snapshots, want %d", step.mebibytes, saves.Load(), step.saves)
+			}
+		}
+		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), logName, "log-*")); len(segments) != 1 {
+			t.Errorf("segments: %v", segments)
 		}
 	})
 }
