@@ -114,7 +114,8 @@ func (d *devCluster) start(id core.ReplicaID) error {
 	}
 	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
 		Founding: d.founding}
-	p, err := launch(c, memory, d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), openAccess(), true, connlimit.Max()/devReplicas, quiet())
+	p, err := launch(c, storeOptions{engine: memory, memory: memoryLimit() / devReplicas},
+		d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), openAccess(), true, connlimit.Max()/devReplicas, quiet())
 	if err == nil {
 		d.running[id] = p
 	}

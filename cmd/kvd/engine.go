@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
@@ -37,11 +40,10 @@ const (
 	boltMagicOffset = 16
 )
 
-// isScratch reports whether the engine file in dir was left by a replica: dir is a data directory, and the file begins
+// isScratch reports whether an engine's file was left by a replica: it is in a data directory, and it begins
 // with bbolt's magic number, or with the zeros that a power loss leaves of a file that was never synced.
-func isScratch(dir string) bool {
-	file := filepath.Join(dir, engineFile)
-	if _, err := os.Stat(filepath.Join(dir, "log", "LOCK")); err != nil {
+func isScratch(file string) bool {
+	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "log", "LOCK")); err != nil {
 		return false
 	}
 	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
@@ -62,17 +64,19 @@ func isScratch(dir string) bool {
 // newStore returns an empty store on the named engine, and the engine to close afterwards.
 func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 	file := filepath.Join(dir, engineFile)
-	if isScratch(dir) {
-		if err := os.Remove(file); err != nil {
-			return nil, nil, err
+	for _, file := range []string{file, file + bolt.CompactSuffix} {
+		if isScratch(file) {
+			if err := os.Remove(file); err != nil {
+				return nil, nil, err
+			}
+		}
+		if _, err := os.Lstat(file); err == nil && engines[name] != nil {
+			return nil, nil, fmt.Errorf("%w: the engine needs the name %s, which kvd has not created; move that away, "+
+				"or choose another --dir", server.ErrDirectory, file)
 		}
 	}
 	if engines[name] == nil {
 		return kv.New(kv.DefaultLimits()), io.NopCloser(nil), nil
-	}
-	if _, err := os.Lstat(file); err == nil {
-		return nil, nil, fmt.Errorf("%w: the engine needs the name %s, which kvd has not created; move that away, "+
-			"or choose another --dir", server.ErrDirectory, file)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
@@ -82,4 +86,25 @@ func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 		return nil, nil, err
 	}
 	return kv.NewOn(kv.DefaultLimits(), e), e, nil
+}
+
+// waitWhenFull makes an engine wait for disk space instead of failing, until ctx is done.
+func waitWhenFull(ctx context.Context, engine io.Closer, logger *slog.Logger) {
+	e, ok := engine.(interface{ OnFull(wait func() bool) })
+	if !ok {
+		return
+	}
+	var logged time.Time
+	e.OnFull(func() bool {
+		if time.Since(logged) > time.Minute {
+			logger.Error("the disk is full; the store applies no commands until space is freed")
+			logged = time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(200 * time.Millisecond):
+			return true
+		}
+	})
 }

@@ -15,7 +15,7 @@ func write(t *testing.T, name, text string) {
 }
 
 func TestForeignEngineFilesSurvive(t *testing.T) {
-	for _, name := range []string{"engine", "engine/src/main.c"} {
+	for _, name := range []string{"engine", "engine/src/main.c", "engine.compact"} {
 		for _, used := range []bool{false, true} {
 			for engine := range engines {
 				dir := t.TempDir()

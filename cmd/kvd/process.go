@@ -20,7 +20,8 @@ import (
 type process struct {
 	access
 	replica *server.Server
-	engine  io.Closer // of the store
+	engine  io.Closer          // of the store
+	stop    context.CancelFunc // ends the engine's wait for disk space
 	http    *http.Server
 	redis   *kvserver.Redis
 	done    sync.WaitGroup // the goroutines that accept clients
@@ -34,9 +35,9 @@ const (
 	tooManyRedis = "-ERR max number of clients reached\r\n"
 )
 
-// launch starts a replica on the named engine. It listens for peers, for HTTP clients and, unless redis is empty, for
+// launch starts a replica on the given store. It listens for peers, for HTTP clients and, unless redis is empty, for
 // Redis clients.
-func launch(c server.Config, engine, peers, clients, redis string, a access, profile bool, clientsMax int, logger *slog.Logger) (*process, error) {
+func launch(c server.Config, store storeOptions, peers, clients, redis string, a access, profile bool, clientsMax int, logger *slog.Logger) (*process, error) {
 	var err error
 	if c.Listener, err = net.Listen("tcp", peers); err != nil {
 		return nil, err
@@ -65,8 +66,9 @@ func launch(c server.Config, engine, peers, clients, redis string, a access, pro
 	if redisListener != nil {
 		redisListener = a.secrets.Listen(redisListener, false)
 	}
+	store.limit(&c, &o)
 	var machine *kv.Machine
-	if machine, p.engine, err = newStore(engine, c.Dir); err != nil {
+	if machine, p.engine, err = newStore(store.engine, c.Dir); err != nil {
 		err = errors.Join(err, c.Listener.Close())
 	} else {
 		o.Changes = kvserver.NewChanges(machine)
@@ -82,6 +84,9 @@ func launch(c server.Config, engine, peers, clients, redis string, a access, pro
 		return nil, errors.Join(err, l.Close())
 	}
 	go a.secrets.Watch(p.replica.Done())
+	var running context.Context
+	running, p.stop = context.WithCancel(context.Background())
+	waitWhenFull(running, p.engine, logger)
 	p.redis = kvserver.NewRedis(p.replica, o)
 	p.http = &http.Server{
 		Handler:           p.redis.Web(),
@@ -147,6 +152,7 @@ func (p *process) shutdown() error {
 
 // kill stops immediately, like a crash.
 func (p *process) kill() error {
+	p.stop()
 	err := errors.Join(p.http.Close(), p.redis.Close())
 	p.done.Wait()
 	return errors.Join(err, p.replica.Close(), p.engine.Close())

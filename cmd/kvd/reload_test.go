@@ -29,7 +29,7 @@ func TestReloadTakesEffect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := launch(c, o.engine, o.peers, o.clients, "", a, false, 100, logger)
+	p, err := launch(c, storeOptions{engine: memory}, o.peers, o.clients, "", a, false, 100, logger)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,6 +35,7 @@ type startOptions struct {
 	self            kvserver.Member // this replica's advertised addresses
 	dir, cluster    string
 	engine          string
+	quota           cli.Size
 	members         []string
 	peers, clients  string
 	redis           string
@@ -104,7 +105,8 @@ are also reloaded whenever they change.`,
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
-			p, err := launch(c, o.engine, o.peers, o.clients, o.redis, a, o.profile, o.tuning.clientsMax(), logger)
+			store := storeOptions{o.engine, uint64(o.quota), memoryLimit()}
+			p, err := launch(c, store, o.peers, o.clients, o.redis, a, o.profile, o.tuning.clientsMax(), logger)
 			if err != nil {
 				return err
 			}
@@ -126,6 +128,8 @@ are also reloaded whenever they change.`,
 	f.Uint64Var(&o.id, "id", 0, "this replica's id: a `number` from 1 up, never reused for another replica")
 	f.StringVar(&o.dir, "dir", "", "data `directory`")
 	f.StringVar(&o.engine, "engine", memory, "storage `engine`: btree (in memory) or bbolt (in a file, for stores larger than memory)")
+	f.Var(&o.quota, "quota-bytes",
+		"refuse writes that grow the store beyond this `size` (default: a quarter of the memory for btree, none for bbolt)")
 	f.StringVar(&o.cluster, "cluster", "kvd", "`name` of the cluster: the same on all its replicas, and unique among clusters")
 	f.StringArrayVar(&o.members, "member", nil,
 		"a founding member with its peer and client address, as `ID=PEERS,CLIENTS`; repeatable")

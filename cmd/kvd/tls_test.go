@@ -92,7 +92,7 @@ func TestTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, err := launch(c, memory, peers, clients, redis[i], access{secrets: store}, false, 100, debug)
+		p, err := launch(c, storeOptions{engine: memory}, peers, clients, redis[i], access{secrets: store}, false, 100, debug)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package main
+
+// processLimit returns zero, for no limit.
+func processLimit() uint64 { return 0 }
