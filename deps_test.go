@@ -60,6 +60,8 @@ sim < campaign/shrink < campaign
 sim < internal/faulty < campaign/shrink, campaign/fate, simtest
 campaign/shrink, campaign/pool < campaign/fate < cmd/simrun
 campaign, campaign/fate < internal/fateline < cmd/simrun, simtest
+core/digest < simtest/internal/deep
+replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/script < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/loopback < internal/cmd/apicheck

@@ -7,8 +7,16 @@
 //
 // # Getting started
 //
-// Implement [sim.Workload], which supplies your state machine, a generator of client operations, and a model of the
-// correct replies. Then write one test:
+// [Machine] needs only a constructor and a function that returns a random command:
+//
+//	func TestStore(t *testing.T) {
+//		simtest.Machine(t, simtest.Spec[*store]{New: newStore, Command: command})
+//	}
+//
+// Module adapter does the same for the state machines of hashicorp/raft and dragonboat.
+//
+// For full control, implement [sim.Workload], which supplies your state machine, a generator of client operations, and
+// a model of the correct replies:
 //
 //	func TestSeeds(t *testing.T) {
 //		simtest.Seeds(t, simtest.Config{Workload: newWorkload})
@@ -19,8 +27,9 @@
 //
 // # When a seed fails
 //
-// The test prints the violated property, the faults and elections that led up to it, a shrunk version of the run, and
-// the command that reproduces it. You can run any seed by name, even one outside the configured range:
+// If the state machine is to blame, the test prints the kind of bug, the field that differs, and the few commands that
+// lead there. Otherwise it prints the violated property, and the faults and elections that led up to it. Both reports
+// end with commands that repeat the failure. You can run any seed by name, even one outside the configured range:
 //
 //	go test -run 'TestSeeds/seed=12345$'
 //
@@ -30,9 +39,13 @@
 //
 // Unlike test flags, these apply to every package in go test ./...:
 //
-//	SEAWORTHY_SEEDS      the number of seeds that each test runs
-//	SEAWORTHY_BASE       the first seed
-//	SEAWORTHY_ARTIFACTS  the directory under which failing seeds leave their files
+//	SEAWORTHY_SEEDS         the number of seeds that each test runs
+//	SEAWORTHY_BASE          the first seed
+//	SEAWORTHY_ARTIFACTS     the directory under which failing seeds leave their files
+//	SEAWORTHY_REPLAY        a failure's directory or script, to replay instead of running seeds
+//	SEAWORTHY_TRACE         1 prints the trace of a single run
+//	SEAWORTHY_FATE          1 finds the decision at which a single run's failure became likely
+//	SEAWORTHY_CALL_TIMEOUT  how long a call into your code may take before it counts as stuck; the default is 5s
 //
 // # Other ways to test
 //

@@ -1,11 +1,14 @@
 package simtest
 
 import (
+	"os"
+	"sync"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
 // Bounds of one fuzzed run. They keep runs short enough for a worker to do a few hundred per second, and inputs short
@@ -27,11 +30,13 @@ const (
 // run for each kind of failure.
 func FuzzSchedule(f *testing.F, c Config) {
 	f.Helper()
-	pkg := callerPackage()
-	if err := c.check(); err != nil {
-		f.Fatal(err)
-	}
+	s := newSuite(f, &c)
 	f.Add([]byte{})
+	if os.Getenv(envReplay) != "" {
+		var once sync.Once
+		f.Fuzz(func(t *testing.T, _ []byte) { once.Do(func() { s.inspectWorkload(t, s.inspected(t, nil)) }) })
+		return
+	}
 	for seed := range uint64(fuzzSeeds) {
 		o := c.fuzzOptions(choice.NewRecording(seed))
 		sim.Run(o)
@@ -40,22 +45,30 @@ func FuzzSchedule(f *testing.F, c Config) {
 	told := map[string]bool{}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		run := func() *sim.Options { return c.fuzzOptions(choice.FromBytes(b, fuzzDecisionsMax)) }
-		out := campaign.OutcomeOf(sim.Run(run()), c.Focus)
-		out.Command = testCommand(pkg, t.Name())
+		var out *campaign.Outcome
+		s.watch(t, "this input", func(dog *watchdog.Dog) {
+			o := run()
+			o.OnCall = announceTo(dog)
+			out = campaign.OutcomeOf(sim.Run(o), c.Focus)
+		})
+		out.Command = testCommand(s.pkg, t.Name())
 		if !out.Failed() {
 			return
 		}
 		if dir := artifacts(t); dir != "" {
 			campaign.WriteArtifacts(out, run(), dir)
 		}
-		t.Error(failureText(out))
+		text := failureText(out)
 		switch {
 		case flagIsOn("test.fuzzworker"): // a worker is killed if one input takes ten seconds
-			t.Log("that command also shrinks the run, and prints its timeline")
-		case !told[out.Fingerprint()] && !testing.Short():
+			text += "that command also shrinks the run, and explains it"
+		case !told[out.Fingerprint()]:
 			told[out.Fingerprint()] = true
-			t.Log(smaller(t, out, run()))
+			ctx, cancel := halfOfTimeLeft(t)
+			defer cancel()
+			s.watch(t, "this input", func(dog *watchdog.Dog) { text = s.explain(ctx, dog, out, run, !testing.Short()) })
 		}
+		fail(t, text)
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
 const (
@@ -88,16 +89,10 @@ func ScenarioFile(t testing.TB, name string) *sim.Scenario {
 // invalid Config fails the test at once.
 func Seeds(t *testing.T, c Config) {
 	t.Helper()
-	pkg := callerPackage()
-	if err := c.check(); err != nil {
-		t.Fatal(err)
-	}
-	seeds, err := c.seeds(os.Getenv, testing.Short())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if seed, ok := seedNamed(runPattern(), t.Name()); ok {
-		seeds = seedRange{seed, 1}
+	s := newSuite(t, &c)
+	if single := s.inspected(t, c.Scenario); single != nil {
+		s.inspectWorkload(t, single)
+		return
 	}
 	tally := newTally(c.FailuresMax)
 	t.Cleanup(func() {
@@ -105,34 +100,43 @@ func Seeds(t *testing.T, c Config) {
 			t.Log(text)
 		}
 	})
-	for n := range seeds.n {
-		seed := seeds.first + n
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			t.Parallel()
-			if failed, ok := tally.full(); ok {
-				t.Skipf("enough seeds have failed: %d", failed)
+	s.each(t, func(t *testing.T, seed uint64) {
+		if failed, ok := tally.full(); ok {
+			t.Skipf("enough seeds have failed: %d", failed)
+		}
+		var out *campaign.Outcome
+		var text string
+		o := campaign.Options{
+			Focus: c.Focus, Scenario: c.Scenario, Workload: c.Workload, Disk: c.Disk, Host: c.Host, Dir: artifacts(t),
+			Command: func(uint64) string { return testCommand(s.pkg, t.Name()) },
+		}
+		ctx, cancel := halfOfTimeLeft(t)
+		defer cancel()
+		s.watch(t, fmt.Sprintf("seed %d", seed), func(dog *watchdog.Dog) {
+			o.OnCall = announceTo(dog)
+			if out = o.RunSeed(seed); !out.Failed() {
+				return
 			}
-			o := campaign.Options{
-				Focus: c.Focus, Scenario: c.Scenario, Workload: c.Workload, Disk: c.Disk, Host: c.Host, Dir: artifacts(t),
-				Command: func(uint64) string { return testCommand(pkg, t.Name()) },
+			again := func() *sim.Options {
+				run := c.recording(seed)
+				run.Focus, run.Forks = out.Focus, out.Forks
+				return run
 			}
-			if out := o.RunSeed(seed); out.Failed() {
-				text, first := tally.add(out)
-				t.Error(text)
-				if first && !testing.Short() {
-					again := c.recording(seed)
-					again.Focus, again.Forks = out.Focus, out.Forks
-					t.Log(smaller(t, out, again))
-				}
-			} else if out.Drift != "" {
-				// This is not an error: the fix that the scenario was kept for may have changed the sequence of
-				// decisions.
-				t.Skipf("the run passes, but is not the one that the scenario's decisions were made for: %s", out.Drift)
-			} else if out.Unasked > 0 {
-				t.Logf("the run did not reach %d of the scenario's decisions", out.Unasked)
+			var first bool
+			if text, first = tally.add(out); first {
+				text = s.explain(ctx, dog, out, again, !testing.Short())
 			}
 		})
-	}
+		switch {
+		case out.Failed():
+			fail(t, text)
+		case out.Drift != "":
+			// This is not an error: the fix that the scenario was kept for may have changed the sequence of decisions.
+			t.Skipf("the run passes, but is not the one that the scenario's decisions were made for: %s", out.Drift)
+		case out.Unasked > 0:
+			t.Logf("the run did not reach %d of the scenario's decisions", out.Unasked)
+		}
+	})
 }
 
 // A seedRange is n seeds starting at first. n is not 0, and the range does not overflow.
@@ -228,13 +232,15 @@ func seedNamed(pattern, test string) (uint64, bool) {
 	return seed, true
 }
 
-// callerPackage returns the package that called the exported function that calls this one.
+// callerPackage returns the package of the test function that is running, however many helpers are in between.
 func callerPackage() string {
-	pc, _, _, ok := runtime.Caller(2)
-	if !ok {
-		return "."
+	callers := make([]uintptr, 64)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers)])
+	pkg := "."
+	for f, more := frames.Next(); more && packageOf(f.Function) != "testing"; f, more = frames.Next() {
+		pkg = packageOf(f.Function)
 	}
-	return packageOf(runtime.FuncForPC(pc).Name())
+	return pkg
 }
 
 // packageOf returns the package in the full name of a function, such as
@@ -242,7 +248,7 @@ func callerPackage() string {
 func packageOf(function string) string {
 	slash := strings.LastIndexByte(function, '/') + 1
 	last, _, _ := strings.Cut(function[slash:], ".")
-	return function[:slash] + strings.TrimSuffix(last, "_test")
+	return function[:slash] + strings.ReplaceAll(strings.TrimSuffix(last, "_test"), "%2e", ".")
 }
 
 // testCommand returns the command that runs this test and no other.

@@ -25,7 +25,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 		if !out.Failed() {
 			continue
 		}
-		text := smaller(t, out, c.recording(seed))
+		_, text := (&suite{config: &c}).smaller(t.Context(), out, c.recording(seed))
 		if !strings.HasPrefix(text, "the same with ") {
 			t.Error(text)
 		}
@@ -58,7 +58,7 @@ func TestFailureOfAFuzzerIsMadeSmaller(t *testing.T) {
 		}
 		out := campaign.OutcomeOf(failed, "")
 		out.Folder = t.TempDir()
-		text := smaller(t, out, c.fuzzOptions(choice.Replay(failed.Tape)))
+		_, text := (&suite{config: &c}).smaller(t.Context(), out, c.fuzzOptions(choice.Replay(failed.Tape)))
 		small, err := campaign.ReadRepro(filepath.Join(out.Folder, campaign.SmallName))
 		if err != nil {
 			t.Fatal(err)

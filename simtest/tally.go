@@ -31,7 +31,7 @@ func (y *tally) full() (failed int, ok bool) {
 	return len(y.failed), len(y.failed) >= y.most
 }
 
-// add records a failure, and returns what its subtest reports, and whether it is the first of its kind.
+// add records a failure, and reports whether it is the first of its kind. text is the least that its subtest reports.
 func (y *tally) add(out *campaign.Outcome) (text string, first bool) {
 	y.mu.Lock()
 	defer y.mu.Unlock()

@@ -1,0 +1,165 @@
+package deep
+
+import (
+	"bytes"
+	"container/list"
+	"log"
+	"math"
+	"math/big"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+type ring struct {
+	name string
+	next *ring
+}
+
+// ringOf returns a cycle, and a map through which a walk may enter it anywhere.
+func ringOf(names ...string) map[string]*ring {
+	all := map[string]*ring{}
+	for _, name := range names {
+		all[name] = &ring{name: name}
+	}
+	for i, name := range names {
+		all[name].next = all[names[(i+1)%len(names)]]
+	}
+	return all
+}
+
+type guarded struct {
+	mu     sync.RWMutex
+	logger *log.Logger
+	done   chan int
+	notify func()
+	count  atomic.Int64
+	byName sync.Map
+	order  list.List
+}
+
+func guardedOf(count int64, names ...string) *guarded {
+	g := &guarded{}
+	g.count.Store(count)
+	for _, name := range names {
+		g.byName.Store(name, true)
+		g.order.PushBack(name)
+	}
+	return g
+}
+
+func TestEqualValues(t *testing.T) {
+	busy := guardedOf(1, "a")
+	busy.mu.Lock()
+	busy.logger, busy.done, busy.notify = log.Default(), make(chan int), func() {}
+	read := bytes.NewBufferString("xab")
+	read.Next(1)
+	now, shared := time.Now(), new(1)
+	for name, pair := range map[string][2]any{
+		"locks, loggers, channels and functions": {busy, guardedOf(1, "a")},
+
+		"nil and empty slice": {[]int(nil), make([]int, 0, 9)},
+		"nil and empty map":   {map[int]int(nil), map[int]int{}},
+		"sharing":             {[]*int{shared, shared}, []*int{new(1), new(1)}},
+		"cycle":               {ringOf("a", "b", "c", "d"), ringOf("c", "d", "a", "b")},
+		"time":                {now, now.Round(0).In(time.FixedZone("", 3600))},
+		"NaN":                 {math.NaN(), -math.NaN()},
+		"buffer":              {read, bytes.NewBufferString("ab")},
+		"big number":          {new(big.Int).Sub(big.NewInt(7), big.NewInt(7)), new(big.Int)},
+	} {
+		for range 20 { // The order of a map varies.
+			a, _ := Digest(pair[0], Options{})
+			b, _ := Digest(pair[1], Options{})
+			if found := Diff(Capture(pair[0], Options{}), Capture(pair[1], Options{}), 1); a != b || len(found) > 0 {
+				t.Fatalf("%s: digests %x and %x, differences %v", name, a, b, found)
+			}
+		}
+	}
+}
+
+func TestDifferences(t *testing.T) {
+	type job struct {
+		owner string
+		tags  []string
+		extra any
+	}
+	type state struct{ jobs map[int]*job }
+	of := func(j job) state { return state{map[int]*job{1: {}, 3: &j}} }
+	long := strings.Repeat("x", 500)
+	for _, c := range []struct {
+		a, b any
+		want Difference
+	}{
+		{1, 2, Difference{"", "", "1", "2"}},
+		{of(job{owner: "ann"}), of(job{}), Difference{"jobs[3].owner", "jobs.owner", `"ann"`, `""`}},
+		{of(job{tags: []string{"a", "b"}}), of(job{tags: []string{"b", "a"}}),
+			Difference{"jobs[3].tags", "jobs.tags", `["a", "b"]`, `["b", "a"]`}},
+		{of(job{extra: 1}), of(job{extra: 1.0}), Difference{"jobs[3].extra", "jobs.extra", "int(1)", "float64(1)"}},
+		{map[string]int{"a": 1}, map[string]int{}, Difference{`["a"]`, "", "1", Absent}},
+		{guardedOf(1), guardedOf(2), Difference{"count", "count", "1", "2"}},
+		{guardedOf(1, "a", "b"), guardedOf(1, "b", "a"), Difference{"order", "order", `["a", "b"]`, `["b", "a"]`}},
+		{long + "a", long + "b", Difference{"", "", "…" + long[:50] + `a"`, "…" + long[:50] + `b"`}},
+	} {
+		a, _ := Digest(c.a, Options{})
+		b, _ := Digest(c.b, Options{})
+		got := Diff(Capture(c.a, Options{}), Capture(c.b, Options{}), 3)
+		if a == b || !slices.Equal(got, []Difference{c.want}) {
+			t.Errorf("digests %x and %x, differences %q; want %q", a, b, got, c.want)
+		}
+	}
+	a, _ := Digest(ringOf("a", "b", "c"), Options{})
+	if b, _ := Digest(ringOf("a", "c", "b"), Options{}); a == b {
+		t.Error("two different cycles have the same digest")
+	}
+}
+
+func TestOptions(t *testing.T) {
+	type stats struct{ hits int }
+	v := struct {
+		hits, whits int
+		stats       stats
+		file        string
+	}{1, 2, stats{3}, "/d/log"}
+	for pattern, want := range map[string]string{
+		"hits":       `{whits: 2, stats: {}, file: "$DIR/log"}`,
+		"stats.hits": `{hits: 1, whits: 2, stats: {}, file: "$DIR/log"}`,
+		".hits":      `{whits: 2, stats: {hits: 3}, file: "$DIR/log"}`,
+	} {
+		if got := Capture(v, Options{Ignore: []string{pattern}, Dir: "/d"}).Text(100); got != want {
+			t.Errorf("without %s: %s, want %s", pattern, got, want)
+		}
+	}
+}
+
+func TestOpenFileIsReported(t *testing.T) {
+	f, err := os.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, h := Digest(struct{ out, data *os.File }{os.Stderr, f}, Options{}); h == nil || *h != (Handle{"data", "*os.File"}) {
+		t.Errorf("the handle is %v", h)
+	}
+}
+
+// This value has 2^60 paths, so the test ends only if shared parts are visited once.
+func TestSharedPartsAreVisitedOnce(t *testing.T) {
+	type fork struct {
+		left, right *fork
+		n           int
+	}
+	build := func(n int) *Node {
+		f := &fork{n: n}
+		for range 60 {
+			f = &fork{left: f, right: f}
+		}
+		return Capture(f, Options{})
+	}
+	if found := Diff(build(1), build(2), 3); len(found) != 1 || len(build(1).Text(50)) > 60 {
+		t.Errorf("differences: %v", found)
+	}
+}

@@ -1,0 +1,54 @@
+package watchdog
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestWatch(t *testing.T) {
+	var over atomic.Bool
+	var mu sync.Mutex
+	mu.Lock()
+	defer mu.Unlock()
+	defer over.Store(true)
+	for kind, stuck := range map[Kind]func(){
+		Loop: func() {
+			for !over.Load() {
+				time.Sleep(time.Millisecond)
+			}
+		},
+		Deadlock: func() {
+			mu.Lock()
+			defer mu.Unlock()
+			over.Load()
+		},
+	} {
+		stall := Watch(200*time.Millisecond, func(d *Dog) {
+			for replica, input := range []string{"other", "first", "other"} {
+				d.Enter(Call{Replica: replica % 2, Method: "Apply", Input: []byte(input)})
+				d.Leave()
+			}
+			d.Enter(Call{Replica: 1, Method: "Apply", Input: []byte("last")})
+			stuck()
+		})
+		if stall == nil || stall.Kind != kind || len(stall.Calls) != 2 || string(stall.Calls[1].Input) != "last" ||
+			!strings.Contains(strings.Join(stall.Goroutine.Lines(), "\n"), "watchdog_test.go:") {
+			t.Errorf("want kind %d, got %+v", kind, stall)
+		}
+	}
+}
+
+func TestRestIsNoStall(t *testing.T) {
+	rested := make(chan struct{})
+	stall := Watch(2*tick, func(d *Dog) {
+		d.Rest()
+		time.Sleep((2*outsideFactor + 4) * tick)
+		close(rested)
+	})
+	if <-rested; stall != nil {
+		t.Errorf("%+v", stall)
+	}
+}

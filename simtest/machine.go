@@ -1,0 +1,199 @@
+package simtest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+)
+
+// StateMachine is replica.StateMachine without Digest, which [Machine] does not need. If a state machine does have that
+// method, or those of replica.EntryApplier, replica.Timed or replica.Fallible, they are tested too.
+type StateMachine interface {
+	Apply(index, time uint64, command, reply []byte) []byte
+	Query(query, reply []byte) []byte
+	Snapshot() io.WriterTo
+	Restore(r io.Reader) error
+}
+
+// A Spec describes a state machine of type M to [Machine]. Only New or Open, and Command, are required.
+//
+// Seeds run in parallel, so the functions are called from several goroutines, though never with the same M.
+type Spec[M any] struct {
+	// New returns a new, empty state machine.
+	New func() M
+	// Open replaces New for a state machine that has files. dir is an empty directory, which is removed afterwards.
+	Open func(dir string) (M, error)
+	// Close releases a state machine. The default is its Close method, if it has one.
+	Close func(M)
+
+	// Command returns a random command. It must depend only on r, and must return only commands that the state machine
+	// accepts in any state, if only by replying with an error. Few distinct keys find more bugs than many. See also
+	// [FromRapid].
+	Command func(r *rand.Rand) []byte
+	// Query, if not nil, returns a random query in the same way.
+	Query func(r *rand.Rand) []byte
+	// Read, if not nil, answers queries instead of the state machine's Query method.
+	Read func(m M, query []byte) []byte
+	// Caller replaces Command and Query if a client's requests depend on its earlier requests or replies. It is as in
+	// sim.Workload. Failures then shrink only by removing commands.
+	Caller func(n int, c *sim.Choices) sim.Caller
+	// Repeated is as in sim.Sessions. It is required if Caller sets Operation.Once.
+	Repeated func(M) bool
+
+	// State returns the value that must be equal on all replicas. The default is the state machine itself. Values are
+	// compared by reflection, including unexported fields; locks, channels, functions, loggers and metrics are left
+	// out. Set State if the state is in a database, or in a structure whose layout depends on its history.
+	State func(M) any
+	// Ignore lists the struct fields that are not replicated state, such as caches and statistics. "hits" matches every
+	// field of that name, and "stats.hits" only those within a field "stats". Replies are still compared, so a stale
+	// cache is still found.
+	Ignore []string
+
+	// Model, if not nil, specifies the correct replies. Without it, replies only have to be the same on all replicas.
+	// It is used by several goroutines at once.
+	Model linearizability.Model
+	// Invariant, if not nil, returns an error if a state is invalid. It is called after each command and each restore.
+	Invariant func(M) error
+	// Describe, if not nil, formats a command or a query for reports. The default quotes the bytes.
+	Describe func(input []byte) string
+
+	// Operations is the number of commands and queries in the longest runs. Zero means 400.
+	Operations int
+	// Config selects seeds and faults. Its Workload and FailuresMax must be zero.
+	Config Config
+}
+
+// Machine tests a state machine in simulated clusters, with no need for a model or a digest.
+//
+// After every call, a replica's state and reply must equal those of a reference: a copy of the state machine that
+// applies the same entries, and never sees a query, a snapshot or a fault. The first failure ends the test. Machine
+// reduces it to a few commands, and reports the kind of bug, the field that differs, and both values.
+//
+// Seeds are parallel subtests, as in [Seeds], so they run after Machine has returned. Unless their number is set, no
+// more are started after six seconds. There are two more kinds of subtest: "clock" applies commands at two different
+// times, and "script=NAME" replays each failure that has been copied to testdata/simtest/TESTNAME/NAME.json.
+func Machine[M StateMachine](t *testing.T, spec Spec[M]) {
+	t.Helper()
+	Adapted(t, spec, Adapter[M]{Wrap: func(m M) StateMachine { return m }})
+}
+
+// An Adapter makes a state machine with another interface testable. Module adapter has those for hashicorp/raft and
+// dragonboat.
+type Adapter[M any] struct {
+	// Wrap returns a StateMachine that calls m. If the result is an io.Closer, it is closed instead of m.
+	Wrap func(m M) StateMachine
+	// The names of M's methods, for reports. Each defaults to the name of its field.
+	Apply, Query, Snapshot, WriteTo, Restore string
+	// SnapshotHeader is the number of bytes that the wrapper writes before M's snapshot. Reports omit them.
+	SnapshotHeader int
+}
+
+// Adapted is [Machine] for a state machine that needs an adapter. It compares the states of the M, not of the wrappers.
+func Adapted[M any](t *testing.T, spec Spec[M], adapter Adapter[M]) {
+	t.Helper()
+	if err := spec.check(); err != nil {
+		t.Fatal(err)
+	}
+	if adapter.Wrap == nil {
+		t.Fatal("simtest: the Adapter has no Wrap")
+	}
+	m := &machineTest{subject: spec.subject(adapter), caller: spec.Caller, sessions: spec.Repeated != nil,
+		operations: spec.Operations}
+	m.run(t, spec.Config)
+}
+
+func (s *Spec[M]) check() error {
+	switch {
+	case (s.New == nil) == (s.Open == nil):
+		return errors.New("simtest: the Spec needs New or Open, but not both")
+	case (s.Command == nil) == (s.Caller == nil) || s.Caller != nil && s.Query != nil:
+		return errors.New("simtest: the Spec needs Command, with an optional Query, or else Caller")
+	case s.Operations < 0 || s.Operations > operationsMax:
+		return fmt.Errorf("simtest: Spec.Operations is %d: it must be from 1 to %d, or 0 for the default of %d",
+			s.Operations, operationsMax, operationsDefault)
+	case s.Config.Workload != nil || s.Config.FailuresMax != 0:
+		return errors.New("simtest: Spec.Config must not set Workload or FailuresMax; use Seeds for those")
+	}
+	return nil
+}
+
+func (s *Spec[M]) subject(a Adapter[M]) *script.Subject {
+	subject := &script.Subject{
+		Files: s.Open != nil, Ignore: slices.Clone(s.Ignore), Describe: s.Describe, Command: s.Command, Query: s.Query,
+		SnapshotHeader: max(0, a.SnapshotHeader),
+		Names: script.Names{
+			Apply: cmp.Or(a.Apply, nativeNames.Apply), Query: cmp.Or(a.Query, nativeNames.Query),
+			Snapshot: cmp.Or(a.Snapshot, nativeNames.Snapshot), Write: cmp.Or(a.WriteTo, nativeNames.Write),
+			Restore: cmp.Or(a.Restore, nativeNames.Restore),
+		},
+	}
+	if s.Model != nil {
+		subject.NewModel = func() linearizability.Model { return s.Model }
+	}
+	subject.Open = func(dir string) (instance script.Instance, err error) {
+		var m M
+		if s.New != nil {
+			m = s.New()
+		} else if m, err = s.Open(dir); err != nil {
+			return instance, err
+		}
+		return s.instance(m, a.Wrap(m)), nil
+	}
+	return subject
+}
+
+func (s *Spec[M]) instance(m M, wrapped StateMachine) script.Instance {
+	in := script.Instance{Machine: wrapped, State: func() any { return m }, Close: closerOf(wrapped)}
+	if s.State != nil {
+		in.State = func() any { return s.State(m) }
+	}
+	if s.Read != nil {
+		in.Read = func(query []byte) []byte { return s.Read(m, query) }
+	}
+	if s.Invariant != nil {
+		in.Check = func() error { return s.Invariant(m) }
+	}
+	if s.Repeated != nil {
+		in.Repeated = func() bool { return s.Repeated(m) }
+	}
+	if s.Close != nil {
+		in.Close = func() { s.Close(m) }
+	} else if in.Close == nil {
+		in.Close = closerOf(m)
+	}
+	return in
+}
+
+// closerOf returns a function that calls the Close method of m, or nil if there is none.
+func closerOf[M any](m M) func() {
+	switch c := any(m).(type) {
+	case io.Closer:
+		return func() { _ = c.Close() }
+	case interface{ Close() }:
+		return c.Close
+	}
+	return nil
+}
+
+// FromRapid turns a generator of package rapid into a [Spec.Command] or [Spec.Query].
+func FromRapid(g *rapid.Generator[[]byte]) func(*rand.Rand) []byte {
+	return func(r *rand.Rand) []byte { return g.Example(int(r.Int32() ^ r.Int32()>>1 ^ r.Int32()>>2)) }
+}
+
+// Format prints a value much like a Go literal, for use as a reply in [Spec.Read] or in an [Adapter]. Values have the
+// same text if they are equal in the sense of [Spec.State]: pointers are followed, and maps are sorted.
+func Format(v any) []byte {
+	const bytesMax = 1 << 10
+	return []byte(deep.Capture(v, deep.Options{}).Whole(bytesMax))
+}

@@ -1,0 +1,282 @@
+package simtest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
+	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
+)
+
+const (
+	operationsDefault = 400
+	operationsMax     = 1_000_000
+	// scriptName is the file that holds a shrunk failure.
+	scriptName = "script.json"
+)
+
+// defaultTime is how long seeds are started if their number is not set.
+const defaultTime = 6 * time.Second
+
+// A machineTest is one call of Machine.
+type machineTest struct {
+	*suite
+	subject    *script.Subject
+	caller     func(n int, c *sim.Choices) sim.Caller
+	sessions   bool
+	operations int
+
+	failed atomic.Bool
+}
+
+func (m *machineTest) run(t *testing.T, c Config) {
+	t.Helper()
+	m.suite = newSuite(t, &c)
+	m.describe = m.subject.Text
+	var local []string
+	var failure *script.Failure
+	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { local, failure = m.subject.IgnoreLocal(dog) })
+	if failure != nil {
+		t.Fatal(failure)
+	}
+	if len(local) > 0 {
+		t.Logf("not compared, because they differ between two new state machines: %s", strings.Join(local, ", "))
+	}
+	if name := scriptAt(os.Getenv(envReplay)); name != "" {
+		m.replay(t, name, true)
+		return
+	}
+	c.Workload = func() sim.Workload { return nil } // tells inspected that this test has a workload
+	if single := m.inspected(t, m.scenario(m.seeds.first)); single != nil {
+		m.inspect(t, single)
+		return
+	}
+
+	kept, _ := filepath.Glob(filepath.Join(m.keptDir(), "*.json")) // The pattern is valid.
+	for _, name := range kept {
+		t.Run("script="+strings.TrimSuffix(filepath.Base(name), ".json"), func(t *testing.T) { m.replay(t, name, false) })
+	}
+	var ran, late atomic.Uint64
+	t.Cleanup(func() {
+		if late.Load() > 0 {
+			t.Logf("ran %d of %d seeds in the default time; set Spec.Config.Seeds or SEAWORTHY_SEEDS to run them all",
+				ran.Load(), m.seeds.n)
+		}
+		if why := m.subject.Vacuous(); why != "" && ran.Load() >= seedsShort && !t.Failed() {
+			t.Error(why)
+		}
+	})
+	limited := c.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""
+	end := sync.OnceValue(func() time.Time { return time.Now().Add(defaultTime) })
+	m.each(t, func(t *testing.T, seed uint64) {
+		if time.Now().After(end()) && limited {
+			late.Add(1)
+			t.Skip("the default time is over")
+		}
+		m.seed(t, seed)
+		ran.Add(1)
+	})
+	if !testing.Short() {
+		t.Run("clock", m.clock)
+	}
+}
+
+// keptDir returns the directory of the scripts that the test replays.
+func (m *machineTest) keptDir() string {
+	return filepath.Join("testdata", "simtest", strings.Map(plainRune, m.test))
+}
+
+// scenario returns the scenario of a seed. Comparing whole states after each call is expensive, and bugs of a state
+// machine need snapshots rather than time, so a drawn scenario is made short, with frequent snapshots.
+func (m *machineTest) scenario(seed uint64) *sim.Scenario {
+	if given := m.config.Scenario; given != nil {
+		s := *given
+		s.KeepsState = false
+		return &s
+	}
+	focus, _ := sim.ParseFocus(m.config.Focus) // newSuite has validated it
+	s := sim.Draw(choice.New(seed), focus)
+	operations := uint64(max(1, cmp.Or(m.operations, operationsDefault)>>(seed%4)))
+	s.FaultNanos = min(s.FaultNanos, max(30*uint64(s.ElectionTicks)*s.TickNanos, operations*10e6))
+	s.Traffic.OperationsMax = int(operations)
+	s.Traffic.RatePerSecond = min(1+operations*3e9/2/s.FaultNanos, 400)
+	s.SnapshotBytes = max(128, operations*4) << (seed / 4 % 4)
+	s.Limits.TrailingBytes = min(s.Limits.TrailingBytes, s.SnapshotBytes)
+	s.KeepsState, s.HugeBytes, s.Small, s.Drill = false, 0, false, ""
+	// The drawn speeds suit the commands of package kv. The user's may have any size.
+	s.Links.BytesPerSecond, s.Links.QueueBytes, s.Disk.NanosPerByte, s.Applier.NanosPerByte = 0, 0, 0, 0
+	return &s
+}
+
+// options returns the options of a seed, whose workloads are added to all.
+func (m *machineTest) options(seed uint64, all *workloads) *sim.Options {
+	return &sim.Options{Seed: seed, Scenario: m.scenario(seed), Source: choice.NewRecording(seed), Workload: all.add,
+		Disk: m.config.Disk, Host: m.config.Host}
+}
+
+func (m *machineTest) seed(t *testing.T, seed uint64) {
+	if m.failed.Load() {
+		t.Skip("the test has failed")
+	}
+	dir, text := artifacts(t), ""
+	ctx, cancel := halfOfTimeLeft(t)
+	defer cancel()
+	m.watch(t, fmt.Sprintf("seed %d", seed), func(dog *watchdog.Dog) {
+		all := &workloads{test: m, dog: dog}
+		defer all.close()
+		run := func() *sim.Options { return m.options(seed, all) }
+		out := campaign.OutcomeOf(sim.Run(run()), "")
+		failed := all.failedRun()
+		if failed == nil && !out.Failed() || m.failed.Swap(true) {
+			return
+		}
+		out.Command = m.seedCommand(seed)
+		if dir != "" && out.Verdict != sim.Misuse.String() {
+			campaign.WriteArtifacts(out, run(), output.RunDir(filepath.Join(dir, campaign.SeedFolder(seed))))
+		}
+		if failed != nil {
+			text = m.report(failed, out.Folder) + "repeat the whole seed:\n  " + out.Command
+		} else if text = failureText(out); out.Verdict != sim.Misuse.String() && !testing.Short() {
+			_, small := m.smaller(ctx, out, run())
+			text += small
+		}
+	})
+	if text != "" {
+		fail(t, text)
+	}
+}
+
+// clock applies commands twice, at different seconds of real time.
+func (m *machineTest) clock(t *testing.T) {
+	if t.Parallel(); m.failed.Load() {
+		t.Skip("the test has failed")
+	}
+	dir, text := artifacts(t), ""
+	m.watch(t, "the test of clocks", func(dog *watchdog.Dog) {
+		const commands, gap = 100, 100
+		all := &workloads{test: m, dog: dog}
+		defer all.close()
+		var log []core.Entry
+		if m.subject.Command != nil {
+			log = script.RandomLog(m.subject, dog, rand.New(rand.NewPCG(1, 1)), commands, gap)
+		} else if sim.Run(m.options(2, all)); len(all.list) > 0 {
+			log = all.list[0].run.Script().Log
+		}
+		if failed := script.Play(m.subject, dog, script.Later(log), 1); failed != nil && !m.failed.Swap(true) {
+			text = m.report(failed, dir)
+		}
+	})
+	if text != "" {
+		fail(t, text)
+	}
+}
+
+// report shrinks and explains a failure, and writes its script below dir or, if that is "", in a temporary directory.
+func (m *machineTest) report(failed *script.Run, dir string) string {
+	if f := failed.Failure(); f.Misuse() {
+		return f.Error() + "\n"
+	}
+	small := script.Shrink(failed)
+	text := script.Explain(small, failed) + "\n"
+	name, err := m.write(small, dir)
+	if err != nil {
+		return text + "these steps could not be written: " + err.Error() + "\n"
+	}
+	return text + "repeat these steps, or copy the file to " + m.keptDir() + " to keep them as a test:\n  " +
+		m.replayCommand(name) + "\n"
+}
+
+func (m *machineTest) write(s script.Script, dir string) (name string, err error) {
+	text, err := script.Encode(s, m.test)
+	if err != nil {
+		return "", err
+	}
+	if dir, err = smallDir(dir); err != nil {
+		return "", err
+	}
+	name = filepath.Join(dir, scriptName)
+	isScript := func(old []byte) bool { _, _, err := script.Decode(old); return err == nil }
+	if err := errors.Join(output.CheckFile(name, "a script", isScript), os.MkdirAll(dir, 0o755)); err != nil {
+		return "", err
+	}
+	return name, os.WriteFile(name, text, 0o644)
+}
+
+// scriptAt returns the script that a value of SEAWORTHY_REPLAY names, or "" if it names a simulated run.
+func scriptAt(name string) string {
+	info, err := os.Stat(name)
+	if err != nil || filepath.Base(name) == "repro.json" {
+		return ""
+	}
+	if !info.IsDir() {
+		return name
+	}
+	name = filepath.Join(name, scriptName)
+	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return name
+}
+
+// replay plays the script in a file. If ownOnly is set, it skips the script of another test.
+func (m *machineTest) replay(t *testing.T, name string, ownOnly bool) {
+	t.Helper()
+	content, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, test, err := script.Decode(content)
+	switch {
+	case err != nil:
+		t.Fatalf("%s: %v", name, err)
+	case ownOnly && test != m.test:
+		t.Skipf("%s names a script of the test %q", envReplay, test)
+	case ownOnly && (isSet(envTrace) || isSet(envFate)):
+		t.Fatalf("a script has no cluster to trace or analyze; use %s and %s with the command that repeats the whole seed",
+			envTrace, envFate)
+	}
+	text := ""
+	m.watch(t, name, func(dog *watchdog.Dog) {
+		if failed := script.Play(m.subject, dog, s, 2*script.Tries); failed == nil {
+			return
+		} else if text = failed.Failure().Error(); !failed.Failure().Misuse() {
+			text = script.Explain(failed.Script(), failed)
+		}
+	})
+	if text != "" {
+		m.failed.Store(true)
+		fail(t, text)
+	}
+}
+
+// inspect runs the one simulation that the environment asks for.
+func (m *machineTest) inspect(t *testing.T, single *campaign.Single) {
+	t.Helper()
+	var in inspection
+	ctx := t.Context()
+	m.watch(t, "the replayed run", func(dog *watchdog.Dog) {
+		all := &workloads{test: m, dog: dog}
+		defer all.close()
+		single.Workload = all.add
+		in = inspect(ctx, dog, single)
+		if failed := all.failedRun(); failed != nil && !failed.Failure().Misuse() {
+			in.cause = script.Explain(script.Shrink(failed), failed)
+		}
+	})
+	in.report(t)
+}

@@ -1,0 +1,191 @@
+package simtest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
+)
+
+const (
+	envCallTimeout     = "SEAWORTHY_CALL_TIMEOUT"
+	callTimeoutDefault = 5 * time.Second
+)
+
+// A suite is what the seeds of one test share.
+type suite struct {
+	config      *Config
+	pkg, test   string
+	seeds       seedRange
+	callTimeout time.Duration
+	describe    func(input []byte) string
+
+	progress         io.Writer // t.Log would show nothing until the test ends
+	progressInterval time.Duration
+
+	stalled atomic.Bool // a run has been abandoned, and may still use a core
+}
+
+// newSuite fails the test if c or the environment is invalid.
+func newSuite(t testing.TB, c *Config) *suite {
+	t.Helper()
+	s := &suite{config: c, pkg: callerPackage(), test: t.Name(), callTimeout: callTimeoutDefault,
+		describe: (&script.Subject{}).Text, progress: os.Stderr, progressInterval: 10 * time.Second}
+	err := c.check()
+	if err == nil {
+		s.seeds, err = c.seeds(os.Getenv, testing.Short())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if seed, ok := seedNamed(runPattern(), t.Name()); ok {
+		s.seeds = seedRange{seed, 1}
+	}
+	if text := os.Getenv(envCallTimeout); text != "" {
+		if s.callTimeout, err = time.ParseDuration(text); err != nil || s.callTimeout <= 0 || s.callTimeout > 24*time.Hour {
+			t.Fatalf("%s=%s is not a duration such as 30s, of at most 24h", envCallTimeout, text)
+		}
+	}
+	return s
+}
+
+// each calls body in a parallel subtest for each seed, and shows the progress of a long test.
+func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
+	var done, failed atomic.Uint64
+	var begin sync.Once
+	ended := make(chan struct{})
+	t.Cleanup(func() { close(ended) })
+	progress := func() {
+		ticker := time.NewTicker(s.progressInterval)
+		defer ticker.Stop()
+		for start := time.Now(); ; {
+			select {
+			case <-ended:
+				return
+			case <-ticker.C:
+				fmt.Fprintf(s.progress, "simtest: %s: %d of %d seeds done, %d failed, after %v\n", s.test, done.Load(),
+					s.seeds.n, failed.Load(), time.Since(start).Round(time.Second))
+			}
+		}
+	}
+	for n := range s.seeds.n {
+		seed := s.seeds.first + n
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			t.Parallel()
+			begin.Do(func() { go progress() })
+			defer func() {
+				if done.Add(1); t.Failed() {
+					failed.Add(1)
+				}
+			}()
+			body(t, seed)
+		})
+	}
+}
+
+// watch runs f, which calls the user's code, in another goroutine. If f gets stuck, watch reports where, and ends the
+// subtest t, so f must not use t. what names the run.
+func (s *suite) watch(t *testing.T, what string, f func(*watchdog.Dog)) {
+	t.Helper()
+	if s.stalled.Load() {
+		t.Skip("an earlier run is stuck")
+	}
+	returned := false
+	stall := watchdog.Watch(s.callTimeout, func(dog *watchdog.Dog) {
+		f(dog)
+		returned = true
+	})
+	switch {
+	case stall == nil && returned:
+	case stall == nil:
+		t.Fatalf("%s: your code ended its goroutine, as t.Fatal does; panic instead, to get the failure explained", what)
+	case stall.Kind == watchdog.Overflow:
+		// Nothing can stop the goroutine, and its crash would discard the test's buffered output.
+		fmt.Printf("--- FAIL: %s\n    %s\n", t.Name(), strings.ReplaceAll(s.stallText(t, what, stall), "\n", "\n    "))
+		os.Exit(1)
+	case s.stalled.Swap(true):
+		t.Skip("this run is stuck too")
+	default:
+		fail(t, s.stallText(t, what, stall))
+		t.FailNow()
+	}
+}
+
+func (s *suite) stallText(t *testing.T, what string, stall *watchdog.Stall) string {
+	const earlierMax = 5
+	callText := func(c watchdog.Call) string {
+		if c.Input == nil {
+			return c.Method
+		}
+		return c.Method + " of " + s.describe(c.Input)
+	}
+	call, earlier := "the code below", stall.Calls
+	if n := len(earlier); n > 0 {
+		call, earlier = callText(earlier[n-1]), earlier[:n-1]
+	}
+	var b strings.Builder
+	switch stall.Kind {
+	case watchdog.Overflow:
+		fmt.Fprintf(&b, "stack overflow: %s recurses without end", call)
+	case watchdog.Deadlock:
+		fmt.Fprintf(&b, "deadlock: %s has been blocked for %v (%s)", call, stall.After, stall.Goroutine.State)
+	default:
+		fmt.Fprintf(&b, "endless loop: %s has not returned after %v", call, stall.After)
+	}
+	fmt.Fprintf(&b, ", in %s\n  %s\n", what, strings.Join(stall.Goroutine.Lines(), "\n  "))
+	var lines []string
+	for _, c := range earlier {
+		if !script.IsCheck(c.Method) {
+			lines = append(lines, callText(c))
+		}
+	}
+	if len(lines) > 0 {
+		fmt.Fprintf(&b, "the last calls to this state machine before that:\n  %s\n",
+			strings.Join(lines[max(0, len(lines)-earlierMax):], "\n  "))
+	}
+	if stall.Kind != watchdog.Overflow {
+		fmt.Fprintf(&b, "if the call is only slow, set %s=1m\n", envCallTimeout)
+	}
+	command := testCommand(s.pkg, t.Name())
+	if name := os.Getenv(envReplay); name != "" {
+		command = s.replayCommand(name)
+	}
+	return b.String() + "repeat it:\n  " + command
+}
+
+// fail is t.Error without the file and line, which would be this package's.
+func fail(t *testing.T, report string) {
+	fmt.Fprintln(t.Output(), strings.TrimRight(report, "\n"))
+	t.Fail()
+}
+
+// announceTo returns a sim.Options.OnCall that tells dog.
+func announceTo(dog *watchdog.Dog) func(sim.Call) {
+	return func(c sim.Call) {
+		switch c.Method {
+		case "":
+			dog.Leave()
+		case "Apply":
+			dog.Enter(watchdog.Call{Replica: c.Replica, Method: c.Method, Input: c.Entry.Data})
+		default:
+			dog.Enter(watchdog.Call{Replica: c.Replica, Method: c.Method, Input: c.Query})
+		}
+	}
+}
+
+// halfOfTimeLeft returns a context that leaves time to report a result before go test times out.
+func halfOfTimeLeft(t *testing.T) (context.Context, context.CancelFunc) {
+	if end, ok := t.Deadline(); ok {
+		return context.WithTimeout(t.Context(), time.Until(end)/2)
+	}
+	return context.WithCancel(t.Context())
+}
