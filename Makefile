@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale openapi
+.PHONY: adapter states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale openapi
 
 all: check test
 
@@ -26,9 +26,14 @@ check:
 fix:
 	gofmt -w .
 	$(GO) mod tidy
+	cd adapter && $(GO) mod tidy
 
 test:
 	$(GO) test ./...
+
+# The adapters for other Raft libraries are a separate module, which ./... does not include.
+adapter:
+	cd adapter && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./... && $(GO) test ./...
 
 # The simulator is single-threaded, so the race detector matters only for campaign and the code around it.
 race:

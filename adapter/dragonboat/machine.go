@@ -1,0 +1,94 @@
+// Package dragonboat runs an unchanged statemachine.IStateMachine of github.com/lni/dragonboat/v4 as a seaworthy state
+// machine. Pass a [Machine] as server.Config.Machine. Package smtest tests one in the simulator.
+package dragonboat
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/lni/dragonboat/v4/statemachine"
+
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// A Machine is a replica.StateMachine that calls an IStateMachine as dragonboat does. Only SM is required. Do not
+// change or copy a Machine after its first use, and close it after its server.
+//
+// An error from Update, SaveSnapshot or RecoverFromSnapshot halts the replica, except that
+// statemachine.ErrSnapshotAborted only postpones the snapshot. SaveSnapshot never runs during Update, so its output is
+// held in memory until it is on disk. There are no client sessions: every proposal is like one with a no-op session.
+type Machine struct {
+	SM statemachine.IStateMachine
+	// Dir is where the external files of a snapshot are unpacked. They stay until the next restore or Close. The
+	// default is the directory for temporary files.
+	Dir string
+	// Encode turns what Lookup returns, or its error, into the bytes of a reply. By default nil is empty, a []byte or a
+	// string is unchanged, an error is "error: " and its message, and anything else is JSON.
+	Encode func(result any) []byte
+
+	err      error
+	unpacked string // the directory of the files of the last restore
+}
+
+var _ replica.Fallible = (*Machine)(nil)
+
+// Apply implements replica.StateMachine. The reply is Result.Value in decimal, followed by a space and Result.Data if
+// there is any; see [ParseResult].
+func (m *Machine) Apply(index, _ uint64, command, reply []byte) []byte {
+	if m.err != nil {
+		return reply
+	}
+	result, err := m.SM.Update(statemachine.Entry{Index: index, Cmd: command})
+	if err != nil {
+		m.err = fmt.Errorf("update at index %d: %w", index, err)
+		return reply
+	}
+	if reply = strconv.AppendUint(reply, result.Value, 10); len(result.Data) > 0 {
+		reply = append(append(reply, ' '), result.Data...)
+	}
+	return reply
+}
+
+// ParseResult returns what Update has returned, given the reply to a command. Data is part of reply.
+func ParseResult(reply []byte) (statemachine.Result, error) {
+	number, data, _ := bytes.Cut(reply, []byte(" "))
+	value, err := strconv.ParseUint(string(number), 10, 64)
+	if err != nil {
+		return statemachine.Result{}, fmt.Errorf("dragonboat: %.32q is not the reply to a command", reply)
+	}
+	return statemachine.Result{Value: value, Data: data}, nil
+}
+
+// Query implements replica.StateMachine. It calls Lookup with the query as a []byte. For a query of another type, call
+// server.Server.Barrier, and then call Lookup from server.Server.State.
+func (m *Machine) Query(query, dst []byte) []byte {
+	result, err := m.SM.Lookup(query)
+	if err != nil {
+		result = err
+	}
+	if m.Encode != nil {
+		return append(dst, m.Encode(result)...)
+	}
+	return append(dst, reply.Encode(result, reply.JSON)...)
+}
+
+// Digest implements replica.StateMachine. It is the result of GetHash if SM is a statemachine.IHash, and otherwise
+// zero.
+func (m *Machine) Digest() uint64 {
+	if h, ok := m.SM.(statemachine.IHash); ok {
+		if sum, err := h.GetHash(); err == nil {
+			return sum
+		}
+	}
+	return 0
+}
+
+// Err implements replica.Fallible.
+func (m *Machine) Err() error { return m.err }
+
+// Close closes SM, and removes the unpacked files.
+func (m *Machine) Close() error { return errors.Join(m.SM.Close(), os.RemoveAll(m.unpacked)) }

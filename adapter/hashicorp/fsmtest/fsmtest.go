@@ -1,0 +1,39 @@
+// Package fsmtest tests an unchanged raft.FSM of github.com/hashicorp/raft in simulated clusters.
+//
+//	func TestFSM(t *testing.T) {
+//		fsmtest.Run(t, fsmtest.Spec[*store]{New: newStore, Command: command})
+//	}
+//
+// It finds an Apply that is not deterministic, a snapshot that is incomplete or shares memory with the live state, and
+// a Restore that keeps old state. Your program can stay on hashicorp/raft.
+package fsmtest
+
+import (
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seaworthy-raft/seaworthy/adapter/hashicorp"
+	"github.com/seaworthy-raft/seaworthy/adapter/internal/reply"
+	"github.com/seaworthy-raft/seaworthy/simtest"
+)
+
+// A Spec describes an FSM of type F. See simtest.Spec for its fields.
+//
+// An FSM has no queries of its own, so Query needs Read, which calls the methods through which your program reads the
+// FSM. Model sees responses as bytes: nothing for nil, a []byte or a string unchanged, "error: " and the message for an
+// error, and anything else as simtest.Format prints it.
+type Spec[F raft.FSM] = simtest.Spec[F]
+
+// Run tests an FSM as simtest.Machine does, calling it as [hashicorp.Machine] describes.
+func Run[F raft.FSM](t *testing.T, spec Spec[F]) {
+	t.Helper()
+	if spec.Query != nil && spec.Read == nil {
+		t.Fatal("fsmtest: Spec.Query needs Spec.Read, because an FSM has no method that answers queries")
+	}
+	encode := func(response any) []byte { return reply.Encode(response, simtest.Format) }
+	simtest.Adapted(t, spec, simtest.Adapter[F]{
+		Wrap:  func(fsm F) simtest.StateMachine { return &hashicorp.Machine{FSM: fsm, Encode: encode} },
+		Query: "Spec.Read", WriteTo: "Persist",
+	})
+}

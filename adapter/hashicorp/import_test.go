@@ -1,0 +1,102 @@
+package hashicorp_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seaworthy-raft/seaworthy/adapter/hashicorp"
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// oldCluster runs a real hashicorp/raft in dir, applies the commands and takes a snapshot.
+func oldCluster(t *testing.T, dir string, commands ...string) {
+	c, logs := raft.DefaultConfig(), raft.NewInmemStore()
+	c.LocalID, c.LogOutput = "old", io.Discard
+	const timeout = 50 * time.Millisecond
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = timeout, timeout, timeout
+	store, err := raft.NewFileSnapshotStore(dir, 1, io.Discard)
+	must(t, err)
+	address, transport := raft.NewInmemTransport("")
+	r, err := raft.NewRaft(c, &journal{}, logs, logs, store, transport)
+	must(t, err)
+	must(t, r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{{ID: "old", Address: address}}}).Error())
+	<-r.LeaderCh()
+	for _, command := range commands {
+		must(t, r.Apply([]byte(command), 0).Error())
+	}
+	must(t, errors.Join(r.Snapshot().Error(), r.Shutdown().Error()))
+}
+
+// migrate imports the snapshot in oldDir, and starts the first replica of the new cluster.
+func migrate(oldDir, dir string, fsm raft.FSM, listener net.Listener) (*server.Server, error) {
+	config := server.Config{ID: 1, Cluster: 0x5ea, Dir: dir, Machine: &hashicorp.Machine{FSM: fsm}, Listener: listener}
+	snapshots, err := raft.NewFileSnapshotStore(oldDir, 1, io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := hashicorp.Import(snapshots, config, listener.Addr().String()); err != nil {
+		return nil, err
+	}
+	return server.Start(config)
+}
+
+func TestImportAndGrow(t *testing.T) {
+	old, first, second := t.TempDir(), &journal{}, &journal{}
+	oldCluster(t, old, "a", "b")
+	s, err := migrate(old, t.TempDir(), first, listen(t))
+	must(t, err)
+	defer s.Close()
+	_, err = s.Submit(t.Context(), []byte("c"))
+	must(t, err)
+	logs := first.copy().Logs
+	b, c := logs[1], logs[2]
+	if c.Index <= b.Index || c.Term <= b.Term || c.AppendedAt.Before(b.AppendedAt.Add(-time.Second)) {
+		t.Errorf("%+v follows %+v", c, b)
+	}
+
+	listener := listen(t)
+	joined, err := server.Start(server.Config{ID: 2, Cluster: 0x5ea, Dir: t.TempDir(), Listener: listener,
+		Machine: &hashicorp.Machine{FSM: second, Read: func([]byte) []byte { return []byte(second.text()) }}})
+	must(t, err)
+	defer joined.Close()
+	add := core.Operation{Kind: confchange.AddVoter, ID: 2, Address: listener.Addr().String()}
+	_, err = s.SubmitChange(t.Context(), core.Change{Operations: []core.Operation{add}})
+	must(t, err)
+	want := raft.Server{Suffrage: raft.Voter, ID: "2", Address: raft.ServerAddress(add.Address)}
+	eventually(t, func(ctx context.Context) error {
+		r, err := joined.Read(ctx, nil, server.Linearizable)
+		if servers := second.copy().Servers; string(r.Reply) != "abc" || len(servers) != 2 || servers[1] != want {
+			return fmt.Errorf("the new replica has %q and the servers %v; %v", r.Reply, servers, err)
+		}
+		return nil
+	})
+}
+
+func TestImportRefusesDamage(t *testing.T) {
+	old, dir, listener := t.TempDir(), t.TempDir(), listen(t)
+	defer listener.Close()
+	if _, err := migrate(old, dir, &journal{}, listener); err == nil || !strings.Contains(err.Error(), "has no snapshot") {
+		t.Errorf("an empty store: %v", err)
+	}
+	oldCluster(t, old, "a")
+	names, _ := filepath.Glob(filepath.Join(old, "snapshots", "*", "state.bin"))
+	must(t, os.WriteFile(names[0], []byte("{}"), 0o600))
+	if _, err := migrate(old, dir, &journal{}, listener); err == nil || !strings.Contains(err.Error(), "CRC") {
+		t.Errorf("a damaged snapshot: %v", err)
+	}
+	if files, _ := os.ReadDir(dir); len(files) > 0 {
+		t.Errorf("the failed imports left %v", files)
+	}
+}

@@ -1,0 +1,34 @@
+// Package reply turns the Go values that other libraries' state machines return into bytes.
+package reply
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+)
+
+// Encode returns nothing for nil, bytes and strings as they are, "error: " and the message for an error, and the result
+// of other for any other value.
+func Encode(v any, other func(any) []byte) []byte {
+	if r := reflect.ValueOf(v); v == nil || r.Kind() == reflect.Pointer && r.IsNil() {
+		return nil
+	}
+	switch v := v.(type) {
+	case []byte:
+		return append([]byte(nil), v...) // The next command of a batch may overwrite it.
+	case string:
+		return []byte(v)
+	case error:
+		return []byte("error: " + v.Error())
+	}
+	return other(v)
+}
+
+// JSON encodes v as JSON or, if that is impossible, as an error that says so.
+func JSON(v any) []byte {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Appendf(nil, "error: a reply of type %T cannot be encoded as JSON", v)
+	}
+	return text
+}
