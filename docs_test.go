@@ -67,13 +67,15 @@ func goTokens(source string) string {
 
 // Every block of Go in the manual is an excerpt of a test or an example, so it is known to run. Comments may differ.
 func TestDocsShowCodeThatRuns(t *testing.T) {
-	const lock = "simtest/example/lock_test.go"
+	const lock, fsm = "simtest/example/lock_test.go", "adapter/hashicorp/fsmtest/example_test.go"
 	sources := map[string][]string{
-		"README.md":        {lock, "examples_test.go"},
+		"README.md":        {fsm, "examples_test.go"},
 		"docs/http-api.md": {"examples_test.go"},
 		"docs/embedding.md": {"examples_test.go", "core/example_test.go", "core/coretest/disk.go",
 			"replica/example_test.go", "kv/kvtest/sorted_test.go"},
-		"docs/testing-your-state-machine.md": {lock, "examples_test.go", "sim/example_test.go", "simtest/outbox_test.go"},
+		"docs/testing-your-state-machine.md": {lock, "examples_test.go", "sim/example_test.go", "simtest/outbox_test.go",
+			"simtest/machine_test.go"},
+		"docs/coming-from-hashicorp-raft.md": {fsm, "adapter/hashicorp/import_test.go"},
 	}
 	for _, page := range projectFiles(t, ".md") {
 		if dir := path.Dir(page); dir != "." && dir != "docs" {
