@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: adapter states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale openapi
+.PHONY: adapter states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
 
 all: check test
 
@@ -79,6 +79,10 @@ arch:
 # Generate a client from kvserver/openapi.yaml, and use every operation against kvd (in a separate module).
 openapi:
 	cd kvserver/openapitest && $(GO) generate . && $(GO) test -count 1 .
+
+# Test the Windows build under Wine. .ci/wine lists the packages that it needs.
+wine:
+	.ci/wine ./vfs/osfs ./wal ./server/... ./cmd/kvd ./cmd/kvctl
 
 # Run a hunt under a real Slurm, with preempted tasks, and validate the Kubernetes manifests with Kubernetes' own code
 # (in a separate module). Needs root and the packages slurmctld, slurmd, slurm-client and munge.

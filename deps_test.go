@@ -66,6 +66,7 @@ campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/loopback < internal/cmd/apicheck
 wal, vfs/osfs < cmd/waldump
+server < cmd/kvctl
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
 internal/testsize
@@ -107,7 +108,7 @@ var foreign = map[string][]string{
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis"},
 	"github.com/klauspost/compress":         {"wal"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
-	"golang.org/x/sys":                      {"nemesis"},
+	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
 	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi"},
 	"github.com/prometheus/client_model":    {"kvserver/internal/metrics"},

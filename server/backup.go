@@ -49,6 +49,27 @@ func (h backupHead) line() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
+// readBackupHead reads and verifies the header.
+func readBackupHead(in *bufio.Reader) (head backupHead, err error) {
+	line, err := in.ReadSlice('\n')
+	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
+		return head, err
+	}
+	if err != nil || json.Unmarshal(line, &head) != nil || head.Backup == 0 || head.Index == 0 {
+		return head, errors.New("server: not a backup file: missing header")
+	}
+	right, err := head.line()
+	switch {
+	case err != nil:
+		return head, err
+	case head.Backup > backupFormat:
+		return head, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
+	case !bytes.Equal(line, right):
+		return head, errors.New("server: the backup is damaged: header checksum mismatch")
+	}
+	return head, nil
+}
+
 // Snapshot takes a snapshot now and compacts the log. Once the snapshot is durable, Snapshot returns the index of its
 // last entry. Replicas also take snapshots automatically; see Config.SnapshotBytes.
 func (s *Server) Snapshot(ctx context.Context) (core.Index, error) {
@@ -103,19 +124,10 @@ func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
 // index that clients may have seen is reused; see [replica.Forker].
 func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Reader) (core.Index, error) {
 	in := bufio.NewReaderSize(backup, 1<<16)
-	line, err := in.ReadSlice('\n')
-	var head backupHead
-	if err != nil || json.Unmarshal(line, &head) != nil || head.Backup == 0 || head.Index == 0 {
-		return 0, errors.New("server: not a backup file: missing header")
-	}
-	right, err := head.line()
+	head, err := readBackupHead(in)
 	switch {
 	case err != nil:
 		return 0, err
-	case head.Backup > backupFormat:
-		return 0, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
-	case !bytes.Equal(line, right):
-		return 0, errors.New("server: the backup is damaged: header checksum mismatch")
 	case head.Cluster == cluster:
 		return 0, errors.New("server: the backup is from a cluster of this name; " +
 			"give the new one another name, so that replicas of the two never mix")
@@ -142,7 +154,7 @@ const importedMax = 1 << 55
 func foundFrom(dir string, cluster core.ClusterID, first core.Member, head *backupHead, in io.Reader) (core.Index, error) {
 	// dir may be a mount point, which cannot be renamed, so the log is built in a subdirectory. The log is moved into
 	// place after the identity file is written, because it must never be opened without the fork plan.
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := osfs.MakeDir(dir); err != nil {
 		return 0, err
 	}
 	files, err := os.ReadDir(dir)
@@ -169,7 +181,7 @@ func foundFrom(dir string, cluster core.ClusterID, first core.Member, head *back
 	if err := os.Rename(filepath.Join(part, logName), log); err != nil {
 		return 0, err
 	}
-	return head.Index, errors.Join(os.Remove(part), syncDir(dir))
+	return head.Index, errors.Join(os.Remove(part), osfs.SyncDir(dir))
 }
 
 // isUnfinishedRestore reports whether part holds nothing but what an interrupted Restore leaves.
@@ -200,7 +212,7 @@ func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader)
 		return err
 	}
 	if head.Backup != 0 && (s.Size != head.Size || s.Checksum != head.Checksum) {
-		return errors.New("server: the backup is damaged, or not complete")
+		return errBackupDamaged
 	}
 	err = log.Append(&replica.Write{Seq: 1, PublishSet: true, Publish: s, Reset: true, ResetTo: s,
 		Mark:         core.LogMark{Term: at.Term, Index: at.Index},

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
@@ -67,7 +66,7 @@ func (d *disk) run() {
 // write makes as many writes durable as fit on the disk, and returns their number.
 func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	s := d.s
-	if err := d.recordIdentity(writes); errors.Is(err, syscall.ENOSPC) || errors.Is(err, vfs.ErrFull) || resources.OutOfDescriptors(err) {
+	if err := d.recordIdentity(writes); errors.Is(err, vfs.ErrFull) || resources.OutOfDescriptors(err) {
 		return 0, replica.ErrFull
 	} else if err != nil {
 		return 0, err

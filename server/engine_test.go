@@ -44,7 +44,7 @@ func TestEngineFails(t *testing.T) {
 			t.Run(fmt.Sprint(calls, level), func(t *testing.T) {
 				dir := t.TempDir()
 				start := func(calls int) *Server {
-					file, err := bolt.Open(filepath.Join(dir, "engine"))
+					file, err := bolt.Open(filepath.Join(t.TempDir(), "engine"))
 					if err != nil {
 						t.Fatal(err)
 					}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // An empty data directory means either a first start or lost data, and the replica itself cannot tell which. Its peers
@@ -122,7 +123,7 @@ func (s *Server) supersede(why string) {
 		return
 	}
 	s.inbox.nudge()
-	if err := replaceFile(s.config.Dir, supersededName, []byte(why+"\n")); err != nil {
+	if err := osfs.ReplaceFile(filepath.Join(s.config.Dir, supersededName), []byte(why+"\n")); err != nil {
 		s.logger.Error("cannot mark the data directory as superseded", "error", err)
 	}
 }

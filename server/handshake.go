@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"syscall"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -117,7 +116,7 @@ func (s *Server) dial(ctx context.Context, k *link, address string) (*conn, erro
 	used, err := s.greet(c, k)
 	if err != nil {
 		_ = c.Close()
-		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // a proxy with no replica behind it
+		if errors.Is(err, io.EOF) || errors.Is(err, errConnReset) { // a proxy with no replica behind it
 			err = unreachableError{err}
 		}
 		return nil, err

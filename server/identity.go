@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -190,24 +191,7 @@ func (i *identity) save() error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(i.dir, identityName, append(text, '\n'))
-}
-
-// replaceFile atomically and durably sets the content of a file in dir.
-func replaceFile(dir, name string, content []byte) error {
-	name = filepath.Join(dir, name)
-	f, err := os.OpenFile(name+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(name+".new", name); err != nil {
-		return err
-	}
-	return syncDir(dir)
+	return osfs.ReplaceFile(filepath.Join(i.dir, identityName), append(text, '\n'))
 }
 
 // isForeignLog reports whether dir holds anything other than a write-ahead log. A partly created log consists of the
@@ -226,13 +210,4 @@ func isForeignLog(dir string) bool {
 		}
 	}
 	return others || len(files) > 0 && !locked
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(name string) error {
-	d, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // backupsName is the directory of the snapshots that Config.RetainSnapshots keeps, within the data directory.
@@ -47,7 +48,7 @@ func (s *Server) retain(at *core.Snapshot) error {
 	if _, err := os.Lstat(name); err == nil { // from before a restart
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := osfs.MakeDir(dir); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -57,7 +58,7 @@ func (s *Server) retain(at *core.Snapshot) error {
 	if err := errors.Join(s.writeBackup(f, at), f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
-	if err := errors.Join(os.Rename(part, name), syncDir(dir)); err != nil {
+	if err := errors.Join(os.Rename(part, name), osfs.SyncDir(dir)); err != nil {
 		return err
 	}
 	files, err := os.ReadDir(dir) // sorted

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -354,7 +354,7 @@ func (s *Server) openDir() (isNew bool, err error) {
 	if err := checkNotSuperseded(c.Dir); err != nil {
 		return false, err
 	}
-	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+	if err := osfs.MakeDir(c.Dir); err != nil {
 		return false, err
 	}
 	s.dir, err = system.At(c.Dir).OpenLog(log)

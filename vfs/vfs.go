@@ -21,7 +21,7 @@ type Dir interface {
 	Create(name string) (File, error)
 	// Open opens an existing file. It returns fs.ErrNotExist if there is none.
 	Open(name string) (File, error)
-	// Rename renames a file, replacing any existing file named to.
+	// Rename renames a file, replacing any existing file named to. For Windows' sake, that file must not be open.
 	Rename(from, to string) error
 	// Remove removes a name. The file's data is freed once it is no longer open.
 	Remove(name string) error

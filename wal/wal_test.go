@@ -30,20 +30,40 @@ func TestStorage(t *testing.T) {
 
 // realDisk is a directory of the operating system, whose power never fails.
 type realDisk struct {
-	t    testing.TB
-	path string
-	dir  *osfs.Dir
+	*osfs.Dir
+	t     testing.TB
+	path  string
+	files []vfs.File
 }
 
 func (d *realDisk) Start() replica.Storage {
-	if d.dir != nil {
-		_ = d.dir.Close()
-	}
+	d.exit()
 	var err error
-	if d.dir, err = osfs.Open(d.path); err != nil {
+	if d.Dir, err = osfs.Open(d.path); err != nil {
 		d.t.Fatal(err)
 	}
-	return New(d.dir, testOptions)
+	return New(d, testOptions)
+}
+
+func (d *realDisk) Create(name string) (vfs.File, error) { return d.track(d.Dir.Create(name)) }
+
+func (d *realDisk) Open(name string) (vfs.File, error) { return d.track(d.Dir.Open(name)) }
+
+func (d *realDisk) track(f vfs.File, err error) (vfs.File, error) {
+	if err == nil {
+		d.files = append(d.files, f)
+	}
+	return f, err
+}
+
+// exit closes all files, as the end of a process does. Windows cannot replace a file that is open.
+func (d *realDisk) exit() {
+	for _, f := range d.files {
+		_ = f.Close()
+	}
+	if d.files = nil; d.Dir != nil {
+		_ = d.Dir.Close()
+	}
 }
 
 func (*realDisk) PowerLoss(func(int) int) {}
@@ -61,7 +81,7 @@ func TestStorageOnRealFiles(t *testing.T) {
 			}
 		}
 		d := &realDisk{t: t, path: filepath.Join(t.TempDir(), "data")}
-		t.Cleanup(func() { _ = d.dir.Close() })
+		t.Cleanup(d.exit)
 		return d
 	})
 }

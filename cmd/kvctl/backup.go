@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 func (p *program) snapshot() *cobra.Command {
@@ -54,9 +56,52 @@ available meanwhile. To create a new cluster from the backup:
 			if err := publish(part, args[0]); err != nil {
 				return err
 			}
+			// A drop directory cannot be opened, and so cannot be synced.
+			if err := osfs.SyncDir(filepath.Dir(args[0])); err != nil && !errors.Is(err, os.ErrPermission) {
+				return fmt.Errorf("%s is complete, but may not survive a power loss: %w", args[0], err)
+			}
 			return p.print(map[string]any{"file": args[0], "bytes": n}, fmt.Sprintf("%d bytes in %s", n, args[0]))
 		},
 	}
+}
+
+func (p *program) checkBackup() *cobra.Command {
+	return &cobra.Command{
+		Use:   "check-backup FILE",
+		Short: "Verify a backup file; a FILE of - reads standard input",
+		Long: `check-backup reads a whole backup and verifies its checksums. It needs no cluster. It
+exits with 1 if the file is damaged, incomplete, not a backup, or from a newer version.`,
+		Example: `  kvctl check-backup monday
+  gunzip < monday.gz | kvctl check-backup -`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			in := p.in
+			if args[0] != "-" {
+				f, err := os.Open(args[0])
+				if err != nil {
+					return err
+				}
+				defer f.Close()
+				in = f
+			} else if p.inShell {
+				return errShellInput
+			}
+			info, err := server.CheckBackup(in)
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[0], err)
+			}
+			b := checkedBackup{args[0], fmt.Sprintf("%016x", uint64(info.Cluster)), uint64(info.Last.Index), info.Bytes}
+			return p.print(b, fmt.Sprintf("%s is intact: cluster %s up to entry %d, %d bytes of state",
+				b.File, b.Cluster, b.Index, b.StateBytes))
+		},
+	}
+}
+
+type checkedBackup struct {
+	File       string `json:"file"`
+	Cluster    string `json:"cluster"` // as in the header Seaworthy-Cluster
+	Index      uint64 `json:"index"`
+	StateBytes uint64 `json:"state_bytes"`
 }
 
 // createPart creates the file for an unfinished backup, which only its owner can read. It overwrites nothing.

@@ -54,10 +54,12 @@ type item struct {
 	TTL     *int64   `json:"ttl_ms,omitempty"` // remaining time to live; set only by get
 }
 
+var errShellInput = cli.Usage(errors.New("in a shell, - would read the commands that follow"))
+
 // input reads standard input, up to one byte beyond limit, so that an input that is too large is refused later.
 func (p *program) input(limit int64) ([]byte, error) {
 	if p.inShell {
-		return nil, cli.Usage(errors.New("in a shell, - would read the commands that follow"))
+		return nil, errShellInput
 	}
 	return io.ReadAll(io.LimitReader(p.in, limit+1))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // engine is an open storage engine.
@@ -78,7 +79,7 @@ func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 	if engines[name] == nil {
 		return kv.New(kv.DefaultLimits()), io.NopCloser(nil), nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := osfs.MakeDir(dir); err != nil {
 		return nil, nil, err
 	}
 	e, err := engines[name](file)

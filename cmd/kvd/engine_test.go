@@ -35,11 +35,16 @@ func TestForeignEngineFilesSurvive(t *testing.T) {
 func TestEngineFileOfACrashIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "log", "LOCK"), "")
-	for range 2 { // the first is not closed, as after a crash
+	file := filepath.Join(dir, engineFile)
+	for range 2 {
 		_, engine, err := newStore("bbolt", dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer engine.Close()
+		left, err := os.ReadFile(file)
+		if err := errors.Join(err, engine.Close()); err != nil {
+			t.Fatal(err)
+		}
+		write(t, file, string(left)) // as after a crash
 	}
 }

@@ -1,4 +1,7 @@
-// Package osfs implements vfs.Dir on the operating system's file system.
+// Package osfs implements vfs.Dir on the operating system's file system, and the other durable file operations that a
+// data directory needs.
+//
+// On Windows, Rename cannot replace a file that is open, and new files inherit the permissions of their directory.
 package osfs
 
 import (
@@ -17,6 +20,9 @@ import (
 // lockName is the lock file that guards the directory. Names does not list it.
 const lockName = "LOCK"
 
+// removedPrefix begins the name of a file that was removed while it was open, on Windows. Names does not list it.
+const removedPrefix = ".osfs-removed-"
+
 // ErrLocked is returned if another process, or another Dir in this process, holds the directory's lock.
 var ErrLocked = errors.New("osfs: another process uses this directory; stop it first")
 
@@ -33,26 +39,27 @@ type Dir struct {
 // Open opens the directory, creating it if necessary, and locks it exclusively until Close. It returns ErrLocked if the
 // directory is in use.
 func Open(path string) (*Dir, error) {
-	switch err := os.Mkdir(path, 0o700); {
-	case err == nil:
-		if err := syncDir(filepath.Dir(path)); err != nil {
-			return nil, err
-		}
-	case !errors.Is(err, fs.ErrExist):
+	if err := MakeDir(path); err != nil {
 		return nil, err
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, err
+		return nil, full(err)
 	}
 	if err := takeLock(lock); err != nil {
 		_ = lock.Close()
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	self, err := os.Open(path)
+	self, err := openDir(path)
 	if err != nil {
 		_ = lock.Close()
 		return nil, err
+	}
+	entries, _ := os.ReadDir(path) // Names reports a failure
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), removedPrefix) { // left by a crash
+			_ = os.Remove(filepath.Join(path, e.Name()))
+		}
 	}
 	return &Dir{path: path, self: self, lock: lock}, nil
 }
@@ -88,16 +95,7 @@ func openToRead(path string) (*os.File, error) {
 	case !s.Mode().IsRegular():
 		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.New("not a regular file")}
 	}
-	return os.Open(path)
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	return openFile(path, os.O_RDONLY)
 }
 
 // Close releases the directory and its lock. It does not close the files that were opened in it.
@@ -113,11 +111,13 @@ func (d *Dir) name(op, name string) (string, error) {
 	if d.readOnly && op != "open" {
 		return "", &fs.PathError{Op: op, Path: name, Err: fs.ErrPermission}
 	}
-	if name == "" || name == "." || name == ".." || name == lockName || strings.ContainsAny(name, `/\`) {
+	if name == "" || name == "." || name == ".." || isReserved(name) || strings.ContainsAny(name, `/\`) {
 		return "", &fs.PathError{Op: op, Path: name, Err: fs.ErrInvalid}
 	}
 	return filepath.Join(d.path, name), nil
 }
+
+func isReserved(name string) bool { return name == lockName || strings.HasPrefix(name, removedPrefix) }
 
 // Create implements vfs.Dir.
 func (d *Dir) Create(name string) (vfs.File, error) {
@@ -136,7 +136,7 @@ func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
 	if d.readOnly {
 		f, err = openToRead(path)
 	} else {
-		f, err = os.OpenFile(path, os.O_RDWR|flags, 0o600)
+		f, err = openFile(path, os.O_RDWR|flags)
 	}
 	if err != nil {
 		return nil, full(err)
@@ -154,7 +154,7 @@ func (d *Dir) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	return full(os.Rename(a, b))
+	return full(rename(a, b))
 }
 
 // Remove implements vfs.Dir.
@@ -163,7 +163,7 @@ func (d *Dir) Remove(name string) error {
 	if err != nil {
 		return err
 	}
-	return os.Remove(path)
+	return remove(path)
 }
 
 // Names implements vfs.Dir.
@@ -180,7 +180,7 @@ func (d *Dir) Names() ([]string, error) {
 				mode = s.Mode()
 			}
 		}
-		if mode.IsRegular() && e.Name() != lockName {
+		if mode.IsRegular() && !isReserved(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}
@@ -192,7 +192,7 @@ func (d *Dir) Sync() error {
 	d.syncing.Lock()
 	defer d.syncing.Unlock()
 	if d.failed == nil && !d.readOnly {
-		d.failed = d.self.Sync()
+		d.failed = syncDir(d.self)
 	}
 	return d.failed
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -40,6 +41,7 @@ func TestLikeMemory(t *testing.T) {
 		defer real.Close()
 		p := &pair{dirs: [2]vfs.Dir{real, vfs.NewMem()}}
 		name := rapid.SampledFrom([]string{"a", "b", "c"})
+		defer p.close()
 		for range rapid.IntRange(1, 40).Draw(t, "operations") {
 			p.same(t, rapid.IntRange(0, 11).Draw(t, "operation"), name.Draw(t, "name"), name.Draw(t, "to"),
 				int64(rapid.IntRange(0, 1500).Draw(t, "offset")), rapid.IntRange(0, 1200).Draw(t, "bytes"))
@@ -51,6 +53,13 @@ func TestLikeMemory(t *testing.T) {
 type pair struct {
 	dirs  [2]vfs.Dir
 	files [2]map[string]vfs.File
+	all   []vfs.File // every file that was opened
+}
+
+func (p *pair) close() {
+	for _, f := range p.all {
+		_ = f.Close()
+	}
 }
 
 // same does one operation in both places, and compares what it says and reads.
@@ -60,6 +69,10 @@ func (p *pair) same(t *rapid.T, op int, name, to string, off int64, n int) {
 		names []string
 		data  string
 		class error
+	}
+	if names, _ := p.dirs[1].Names(); op == 2 && runtime.GOOS == "windows" && slices.Contains(names, to) {
+		p.close() // Windows cannot replace an open file
+		p.files = [2]map[string]vfs.File{}
 	}
 	var got [2]result
 	for i, d := range p.dirs {
@@ -108,6 +121,9 @@ func (p *pair) same(t *rapid.T, op int, name, to string, off int64, n int) {
 		}
 		if err == nil && (op < 2 || op == 10) {
 			p.files[i][name] = f
+		}
+		if err == nil && op < 2 {
+			p.all = append(p.all, f)
 		}
 		for _, class := range []error{fs.ErrExist, fs.ErrNotExist, fs.ErrClosed, fs.ErrInvalid} {
 			if errors.Is(err, class) {
@@ -222,6 +238,9 @@ func TestLinksAreFiles(t *testing.T) {
 		if err := os.Symlink(target, filepath.Join(path, link)); err != nil {
 			t.Skip(err)
 		}
+		if _, err := os.Lstat(filepath.Join(path, link)); err != nil {
+			t.Skip(err) // Wine reports success, but creates no link
+		}
 	}
 	if names, err := open(t, path).Names(); err != nil || len(names) != 1 || names[0] != "a" {
 		t.Errorf("%v, %v", names, err)
@@ -230,7 +249,11 @@ func TestLinksAreFiles(t *testing.T) {
 
 // A full disk is reported as such. The test uses /dev/full where it exists.
 func TestFull(t *testing.T) {
-	f, err := os.OpenFile("/dev/full", os.O_RDWR, 0)
+	device := "/dev/full"
+	if runtime.GOOS == "windows" {
+		device = `Z:\dev\full` // under Wine
+	}
+	f, err := os.OpenFile(device, os.O_RDWR, 0)
 	if err != nil {
 		t.Skip("no /dev/full:", err)
 	}
