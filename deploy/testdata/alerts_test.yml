@@ -50,3 +50,18 @@ tests:
           - {labels: '{alertname="SeaworthyCertificateExpiresSoon",certificate="ca"}', value: 1}
           - {labels: '{alertname="SeaworthyCertificateAboutToExpire",certificate="ca"}', value: 1}
           - {labels: '{alertname="SeaworthySecretsInvalid"}', value: 1}
+
+  - name: one store is at 95% of its quota, one at 50%, and one has no quota
+    interval: 1m
+    input_series:
+      - {series: 'seaworthy_term{job="kvd",instance="a"}', values: 1x20}
+      - {series: 'seaworthy_store_bytes{job="kvd",instance="a"}', values: 95x20}
+      - {series: 'seaworthy_store_quota_bytes{job="kvd",instance="a"}', values: 100x20}
+      - {series: 'seaworthy_store_bytes{job="kvd",instance="b"}', values: 95x20}
+      - {series: 'seaworthy_store_quota_bytes{job="kvd",instance="b"}', values: 190x20}
+      - {series: 'seaworthy_store_bytes{job="kvd",instance="c"}', values: 95x20}
+      - {series: 'seaworthy_store_quota_bytes{job="kvd",instance="c"}', values: 0x20}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples: [{labels: '{alertname="SeaworthyStoreNearlyFull",instance="a"}', value: 1}]

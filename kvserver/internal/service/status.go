@@ -48,7 +48,7 @@ type Status struct {
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
 
 	// Keys is the number of keys in this replica's state, and StoreBytes what they count against QuotaBytes.
-	Keys       int    `json:"keys"`
+	Keys       uint64 `json:"keys"`
 	StoreBytes uint64 `json:"store_bytes"`
 	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
 
@@ -115,7 +115,7 @@ func (s *Service) statusOf(ctx context.Context, st *server.Status, detail Status
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
-		Keys: store.Keys, StoreBytes: store.Bytes, QuotaBytes: s.Quota(),
+		Keys: uint64(store.Keys), StoreBytes: store.Bytes, QuotaBytes: s.Quota(),
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},

@@ -59,6 +59,7 @@ func (c *Cluster) problems() []problem {
 		}
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
+		checkQuota(&p, name, s)
 		checkActivity(&p, name, s.Activity)
 	}
 	slices.SortStableFunc(p, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
@@ -146,6 +147,13 @@ func checkDisk(p *problems, name string, s *service.Status) {
 	}
 	if d.SnapshotsFailed > 0 {
 		p.add(warning, name, "has failed to save", humanize.Comma(d.SnapshotsFailed), "of its snapshots. Its log says why.")
+	}
+}
+
+func checkQuota(p *problems, name string, s *service.Status) {
+	if s.QuotaBytes != 0 && s.StoreBytes > s.QuotaBytes/10*9 {
+		p.add(warning, name, "stores", formatBytes(int64(s.StoreBytes)), "and refuses writes beyond its quota of",
+			formatBytes(int64(s.QuotaBytes))+".")
 	}
 }
 
