@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"math"
+	"os"
 	"runtime/debug"
 	"sync"
 
@@ -34,6 +35,14 @@ var memoryLimit = sync.OnceValue(func() uint64 {
 	}
 	return limit
 })
+
+// tuneCollector halves the garbage collector's headroom for a store on disk, unless GOGC is set. That heap is mostly the
+// log, which has few pointers and is cheap to collect.
+func tuneCollector(engine string) {
+	if engine != memory && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(50)
+	}
+}
 
 // smallest returns the smallest limit, where zero is none.
 func smallest(limits ...uint64) (least uint64) {

@@ -105,6 +105,7 @@ are also reloaded whenever they change.`,
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
+			tuneCollector(o.engine)
 			store := storeOptions{o.engine, uint64(o.quota), memoryLimit()}
 			p, err := launch(c, store, o.peers, o.clients, o.redis, a, o.profile, o.tuning.clientsMax(), logger)
 			if err != nil {
