@@ -64,13 +64,14 @@ func TestProblems(t *testing.T) {
 			[]string{"not connected to replica 1: bad certificate"}},
 		{func(_ *Cluster, s *service.Status) { s.Disk.FreeBytes = 1 << 30 }, []string{"1 GiB of free disk space"}},
 		{func(_ *Cluster, s *service.Status) { s.StoreBytes, s.QuotaBytes = 1000<<20, 1<<30 }, []string{"quota of 1 GiB"}},
+		{func(_ *Cluster, s *service.Status) { s.Activity = []service.Sample{{Failures: 1}} }, nil},
 		{func(_ *Cluster, s *service.Status) { s.Disk.SnapshotsFailed = 2 }, []string{"save 2 of its snapshots"}},
 		{func(_ *Cluster, s *service.Status) {
-			s.Activity = []service.Sample{{SyncP99: time.Second, Reads: 3, Failures: 1}}
+			s.Activity = []service.Sample{{SyncP99: time.Second, Reads: 30, Failures: 10}}
 		},
 			[]string{"an fsync took 1 s", "25% of its requests"}},
 		{func(_ *Cluster, s *service.Status) {
-			s.Activity = append([]service.Sample{{SyncP99: time.Second, Failures: 1}}, make([]service.Sample, recentSamples)...)
+			s.Activity = append([]service.Sample{{SyncP99: time.Second, Failures: 10}}, make([]service.Sample, recentSamples)...)
 		}, nil},
 	} {
 		c := healthy()

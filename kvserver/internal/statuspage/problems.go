@@ -17,6 +17,8 @@ import (
 const (
 	lagEntries = 10_000
 	slowSync   = 500 * time.Millisecond
+	// failures is a number of requests in the last minute. A few retries at an otherwise idle replica are no problem.
+	failures = 20
 	// logBytes is the space that the log needs besides the next snapshot.
 	logBytes = 128 << 20
 	// elections is a number of leaders within electionsWindow.
@@ -166,7 +168,7 @@ func checkActivity(p *problems, name string, samples []service.Sample) {
 	if sync >= slowSync {
 		p.add(warning, name, "has a slow disk: an fsync took", formatSeconds(sync.Seconds()), "in the last minute.")
 	}
-	if failed > all/100 {
+	if failed > all/100 && failed*service.SampleInterval.Seconds() >= failures {
 		p.add(warning, name, "could not answer", formatNumber(100*failed/all)+"% of its requests in the last minute.")
 	}
 }
