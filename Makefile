@@ -82,7 +82,7 @@ openapi:
 
 # Test the Windows build under Wine. .ci/wine lists the packages that it needs.
 wine:
-	.ci/wine ./vfs/osfs ./wal ./server/... ./cmd/kvd ./cmd/kvctl
+	.ci/wine ./vfs/osfs ./wal ./server/... ./kv/bolt ./cmd/kvd ./cmd/kvctl
 
 # Run a hunt under a real Slurm, with preempted tasks, and validate the Kubernetes manifests with Kubernetes' own code
 # (in a separate module). Needs root and the packages slurmctld, slurmd, slurm-client and munge.
