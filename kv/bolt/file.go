@@ -214,7 +214,8 @@ func (f *file) descend(from, end []byte, visit func(key, value []byte) bool) {
 	c := f.keys.Cursor()
 	for first, i := f.spans.find(from), f.spans.find(end); i >= first; i-- {
 		x := f.spans.extent(i, from, end)
-		k, v := c.Seek(x.end)
+		var v []byte
+		k, _ := c.Seek(x.end)
 		if k == nil {
 			k, v = c.Last()
 		} else {
