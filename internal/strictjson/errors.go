@@ -129,6 +129,10 @@ func describeType(t reflect.Type) string {
 		return "a string in double quotes"
 	case t.Kind() == reflect.Bool:
 		return "true or false"
+	case v.CanInt() && t.Bits() == 64:
+		return "a whole number, in digits only"
+	case v.CanUint() && t.Bits() == 64:
+		return "a whole number from 0 up, in digits only"
 	case v.CanUint():
 		return fmt.Sprintf("a whole number from 0 to %d, in digits only", ^uint64(0)>>(64-t.Bits()))
 	case v.CanInt():
