@@ -129,7 +129,7 @@ func TestSettings(t *testing.T) {
 	if want := "/etc/kvd/kvd.toml"; unit[1] != want {
 		t.Errorf("kvd.service reads %s, and kvd.toml says that it is %s", unit[1], want)
 	}
-	secrets := secretFlags(t, "10.0.0.1", "kvd1")
+	secrets := secretFlags(t, "10.0.0.1", "kvd1", "*.kvd-peers")
 	settings := output(t, exec.Command(kvd, append([]string{"start", "--config", "systemd/kvd.toml", "--print-config"}, secrets...)...))
 	if !strings.Contains(settings, `"3=10.0.0.3:7000,10.0.0.3:8000"`) {
 		t.Errorf("kvd.toml has no third member:\n%s", settings)
@@ -142,7 +142,14 @@ func TestSettings(t *testing.T) {
 		find(t, "compose/compose.yaml", `(?m)^ +(KVD_\w+): (.+)$`)...) {
 		start.Env = append(start.Env, s[1]+"="+composeDefault.ReplaceAllString(s[2], "$1"))
 	}
-	for _, printed := range []string{settings, output(t, start)} {
+	pod := exec.Command(kvd, start.Args[1:]...)
+	pod.Env = []string{"KVD_MEMBER=" + find(t, "kubernetes/kvd.yaml", `KVD_MEMBER: >-((?:\n +\d=.*){3})`)[0][1]}
+	for _, s := range find(t, "kubernetes/kvd.yaml", `\b(KVD_\w+)(?:, value)?: "?([^">}\n]+)`) {
+		if s[1] != "KVD_MEMBER" {
+			pod.Env = append(pod.Env, s[1]+"="+s[2])
+		}
+	}
+	for _, printed := range []string{settings, output(t, start), output(t, pod)} {
 		if !strings.Contains(printed, "forbid-founding = true") {
 			t.Errorf("these settings would found a cluster in an empty directory:\n%s", printed)
 		}

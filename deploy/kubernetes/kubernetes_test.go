@@ -1,4 +1,5 @@
-// Package kubernetes runs a hunt as an Indexed Job. Its test is a separate module, because it imports Kubernetes.
+// Package kubernetes runs kvd as a StatefulSet, and a hunt as an Indexed Job. Its test is a separate module, because it
+// imports Kubernetes.
 package kubernetes
 
 import (
@@ -7,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,12 +18,20 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/kubernetes/pkg/api/legacyscheme"
+	"k8s.io/kubernetes/pkg/apis/apps"
+	_ "k8s.io/kubernetes/pkg/apis/apps/install"
 	"k8s.io/kubernetes/pkg/apis/batch"
 	_ "k8s.io/kubernetes/pkg/apis/batch/install"
 	"k8s.io/kubernetes/pkg/apis/core"
 	_ "k8s.io/kubernetes/pkg/apis/core/install"
+	"k8s.io/kubernetes/pkg/apis/policy"
+	_ "k8s.io/kubernetes/pkg/apis/policy/install"
+	"k8s.io/kubernetes/pkg/registry/apps/statefulset"
 	"k8s.io/kubernetes/pkg/registry/batch/job"
+	"k8s.io/kubernetes/pkg/registry/core/configmap"
 	"k8s.io/kubernetes/pkg/registry/core/persistentvolumeclaim"
+	"k8s.io/kubernetes/pkg/registry/core/service"
+	"k8s.io/kubernetes/pkg/registry/policy/poddisruptionbudget"
 )
 
 // create decodes and validates an object as an API server does.
@@ -32,11 +42,22 @@ func create(text []byte) (runtime.Object, error) {
 		return nil, err
 	}
 	var strategy rest.RESTCreateStrategy
-	switch obj.(type) {
+	switch obj := obj.(type) {
 	case *batch.Job:
 		strategy = job.Strategy
 	case *core.PersistentVolumeClaim:
 		strategy = persistentvolumeclaim.Strategy
+	case *apps.StatefulSet:
+		strategy = statefulset.Strategy
+	case *core.Service:
+		strategy = service.Strategy
+		if obj.Spec.ClusterIP != "" { // the API server's storage does this before it validates
+			obj.Spec.ClusterIPs = []string{obj.Spec.ClusterIP}
+		}
+	case *core.ConfigMap:
+		strategy = configmap.Strategy
+	case *policy.PodDisruptionBudget:
+		strategy = poddisruptionbudget.Strategy
 	default:
 		return nil, fmt.Errorf("an unexpected %T", obj)
 	}
@@ -95,6 +116,43 @@ func TestManifests(t *testing.T) {
 	}
 	if hunt != 2 {
 		t.Error("there is no Indexed Job whose JOB_COMPLETIONS are its completions")
+	}
+}
+
+// An API server accepts the manifests of kvd, and the founders are exactly the pods, under the names that DNS gives
+// them before they are ready.
+func TestStatefulSet(t *testing.T) {
+	var set *apps.StatefulSet
+	var members string
+	services := map[string]*core.Service{}
+	for _, text := range objects(t, "kvd.yaml") {
+		obj, err := create(text)
+		switch obj := obj.(type) {
+		case nil:
+			t.Fatal(err)
+		case *apps.StatefulSet:
+			set = obj
+			if _, err := create(bytes.Replace(text, []byte("Policy: Parallel"), []byte("Policy: Together"), 1)); err == nil {
+				t.Error("an invalid StatefulSet was taken")
+			}
+		case *core.Service:
+			services[obj.Name] = obj
+		case *core.ConfigMap:
+			members = obj.Data["KVD_MEMBER"]
+		}
+	}
+	var want []string
+	for i := range set.Spec.Replicas {
+		id := set.Spec.Ordinals.Start + i
+		want = append(want, fmt.Sprintf("%d=%s-%[1]d.%[3]s:7000,%[2]s-%[1]d.%[3]s:8000", id, set.Name, set.Spec.ServiceName))
+	}
+	if members != strings.Join(want, " ") {
+		t.Errorf("the members are %s, and the pods %s", members, want)
+	}
+	peers := services[set.Spec.ServiceName]
+	if peers == nil || peers.Spec.ClusterIP != core.ClusterIPNone || !peers.Spec.PublishNotReadyAddresses ||
+		set.Spec.PodManagementPolicy != apps.ParallelPodManagement {
+		t.Error("the pods would wait for each other to be ready")
 	}
 }
 
