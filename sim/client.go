@@ -397,6 +397,9 @@ func (c *client) answered(host int, a *reply, bytes []byte) {
 	if !c.read && c.refusedBy>>host&1 != 0 {
 		w.mark(check.MarkRefusedThenApplied)
 	}
+	if bytes == nil { // An empty reply is still a reply, and nil would mean that there was none.
+		bytes = []byte{}
+	}
 	outcome := linearizability.OutcomeUnknown
 	if c.notifyCaller(bytes) {
 		outcome = linearizability.OutcomeKnown

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -43,5 +44,39 @@ func TestEntryApplierAndOnCall(t *testing.T) {
 		if r.Verdict != sim.Passed || seed == 30 {
 			t.Fatalf("seed %d: %v: %+v; calls %v, kinds of entry %v", seed, r.Verdict, r.Failure, methods, kinds)
 		}
+	}
+}
+
+// mute has only empty replies.
+type mute struct{ counter }
+
+func (s *mute) Apply(_, _ uint64, _, reply []byte) []byte { return reply }
+func (s *mute) Query(_, reply []byte) []byte              { return reply }
+
+// muteWorkload counts the outputs with which its model is told of no reply.
+type muteWorkload struct {
+	counterWorkload
+	unanswered *int
+}
+
+func (w muteWorkload) Model() linearizability.Model { return w }
+func (muteWorkload) Init() any                      { return 0 }
+
+func (w muteWorkload) Step(state any, _, output []byte) (any, bool, error) {
+	if output == nil {
+		*w.unanswered++
+	}
+	return state, len(output) == 0, nil
+}
+
+func TestEmptyReplyIsAReply(t *testing.T) {
+	s, unanswered := sim.Plain(), 0
+	s.Replicas, s.FaultNanos = 1, 1e9
+	r := sim.Run(&sim.Options{Seed: 1, Scenario: &s, Workload: func() sim.Workload {
+		return muteWorkload{counterWorkload{func() replica.StateMachine { return &mute{} }}, &unanswered}
+	}})
+	if r.Verdict != sim.Passed || r.Acknowledged == 0 || r.UnknownOps > 0 || unanswered > 0 {
+		t.Errorf("%v: %+v; %d operations acknowledged, %d unknown, %d without an output", r.Verdict, r.Failure,
+			r.Acknowledged, r.UnknownOps, unanswered)
 	}
 }
