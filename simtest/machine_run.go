@@ -191,6 +191,7 @@ func (m *machineTest) report(failed *script.Run, dir string) string {
 	if f := failed.Failure(); f.Misuse() {
 		return f.Error() + "\n"
 	}
+	defer m.shrinks()()
 	small := script.Shrink(failed)
 	text := script.Explain(small, failed) + "\n"
 	name, err := m.write(small, dir)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
@@ -27,6 +28,7 @@ type smallRun struct {
 // smaller shrinks the failing run out, writes the result to a directory, and returns it with its timeline. run must
 // reproduce out with a fresh recording source; smaller returns nil if it does not.
 func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Options) (*smallRun, string) {
+	defer s.shrinks()()
 	failed := sim.Run(run)
 	if shrink.Fingerprint(failed.Verdict.String(), failed.Failure) != out.Fingerprint() {
 		return nil, ""
@@ -34,7 +36,8 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
 	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
 	small := shrink.Run(ctx, failed, o)
-	if run.Workload != nil {
+	// In a run that does not recover, the operations are the probes that go unanswered.
+	if run.Workload != nil && small.Verdict != sim.Liveness {
 		small = fewerOperations(ctx, small, o)
 	}
 	told := campaign.OutcomeOf(small, "")
@@ -78,9 +81,12 @@ func fewerOperations(ctx context.Context, best *sim.Result, o shrink.Options) *s
 		stepsMax   = 4_000_000
 		setUpSteps = 200 // what a run costs besides its steps
 		few        = 4
+		timeMax    = 20 * time.Second // matters only for a slow state machine
 	)
+	deadline := time.Now().Add(timeMax)
 	first, random := best, rand.New(rand.NewPCG(1, 2))
-	for steps := uint64(0); steps < stepsMax && best.Operations > few && ctx.Err() == nil; {
+	for steps := uint64(0); steps < stepsMax && best.Operations > few && ctx.Err() == nil &&
+		time.Now().Before(deadline); {
 		scenario := best.Scenario
 		t := &scenario.Traffic
 		t.OperationsMax = 1 + random.IntN(min(best.Operations-1, few<<random.IntN(6)))

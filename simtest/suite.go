@@ -32,7 +32,8 @@ type suite struct {
 	progress         io.Writer // t.Log would show nothing until the test ends
 	progressInterval time.Duration
 
-	stalled atomic.Bool // a run has been abandoned, and may still use a core
+	shrinking atomic.Int32
+	stalled   atomic.Bool // a run has been abandoned, and may still use a core
 }
 
 // newSuite fails the test if c or the environment is invalid.
@@ -72,8 +73,12 @@ func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
 			case <-ended:
 				return
 			case <-ticker.C:
-				fmt.Fprintf(s.progress, "simtest: %s: %d of %d seeds done, %d failed, after %v\n", s.test, done.Load(),
-					s.seeds.n, failed.Load(), time.Since(start).Round(time.Second))
+				also := ""
+				if s.shrinking.Load() > 0 {
+					also = "; shrinking a failure"
+				}
+				fmt.Fprintf(s.progress, "simtest: %s: %d of %d seeds done, %d failed, after %v%s\n", s.test,
+					done.Load(), s.seeds.n, failed.Load(), time.Since(start).Round(time.Second), also)
 			}
 		}
 	}
@@ -90,6 +95,12 @@ func (s *suite) each(t *testing.T, body func(t *testing.T, seed uint64)) {
 			body(t, seed)
 		})
 	}
+}
+
+// shrinks makes the lines of progress say that a failure is being shrunk, until done is called.
+func (s *suite) shrinks() (done func()) {
+	s.shrinking.Add(1)
+	return func() { s.shrinking.Add(-1) }
 }
 
 // watch runs f, which calls the user's code, in another goroutine. If f gets stuck, watch reports where, and ends the

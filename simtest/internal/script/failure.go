@@ -88,18 +88,31 @@ const quotedBytesMax = 160
 func Quote(b []byte) string {
 	more := ""
 	if len(b) > quotedBytesMax {
-		b, more = b[:quotedBytesMax], fmt.Sprintf("… (%d bytes)", len(b))
+		cut := quotedBytesMax
+		for utf8.Valid(b) && !utf8.RuneStart(b[cut]) {
+			cut--
+		}
+		b, more = b[:cut], fmt.Sprintf("… (%d bytes)", len(b))
 	}
 	if text := string(b); utf8.Valid(b) && text != "" && text == plain(text) && !strings.Contains(text, "`") {
 		return "`" + text + "`" + more
+	}
+	if !utf8.Valid(b) { // Some bytes of a binary format look like letters by chance.
+		var text strings.Builder
+		for i := range b {
+			quoted := strconv.Quote(string(b[i : i+1]))
+			text.WriteString(quoted[1 : len(quoted)-1])
+		}
+		return `"` + text.String() + `"` + more
 	}
 	return strconv.Quote(string(b)) + more
 }
 
 // plain escapes what a terminal would interpret.
 func plain(text string) string {
-	if !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return text
 	}
-	return strings.Trim(strconv.Quote(text), `"`)
+	quoted := strconv.Quote(text)
+	return quoted[1 : len(quoted)-1]
 }
