@@ -59,6 +59,9 @@ type Spec[M any] struct {
 	// field of that name, and "stats.hits" only those within a field "stats". Replies are still compared, so a stale
 	// cache is still found.
 	Ignore []string
+	// FuzzySnapshots declares that a snapshot reads the live state on purpose, and so may include the effects of later
+	// commands. A restored state is then compared only after those commands have been replayed on it.
+	FuzzySnapshots bool
 
 	// Model, if not nil, specifies the correct replies. Without it, replies only have to be the same on all replicas.
 	// It is used by several goroutines at once.
@@ -122,6 +125,8 @@ func (s *Spec[M]) check() error {
 	case s.Operations < 0 || s.Operations > operationsMax:
 		return fmt.Errorf("simtest: Spec.Operations is %d: it must be from 1 to %d, or 0 for the default of %d",
 			s.Operations, operationsMax, operationsDefault)
+	case s.FuzzySnapshots && s.Repeated != nil:
+		return errors.New("simtest: Spec.FuzzySnapshots cannot be combined with Repeated")
 	case s.Config.Workload != nil || s.Config.FailuresMax != 0:
 		return errors.New("simtest: Spec.Config must not set Workload or FailuresMax; use Seeds for those")
 	}
@@ -131,7 +136,7 @@ func (s *Spec[M]) check() error {
 func (s *Spec[M]) subject(a Adapter[M]) *script.Subject {
 	subject := &script.Subject{
 		Files: s.Open != nil, Ignore: slices.Clone(s.Ignore), Describe: s.Describe, Command: s.Command, Query: s.Query,
-		SnapshotHeader: max(0, a.SnapshotHeader),
+		SnapshotHeader: max(0, a.SnapshotHeader), Fuzzy: s.FuzzySnapshots,
 		Names: script.Names{
 			Apply: cmp.Or(a.Apply, nativeNames.Apply), Query: cmp.Or(a.Query, nativeNames.Query),
 			Snapshot: cmp.Or(a.Snapshot, nativeNames.Snapshot), Write: cmp.Or(a.WriteTo, nativeNames.Write),

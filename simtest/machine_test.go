@@ -132,3 +132,14 @@ func TestMachineWithFilesAndRapid(t *testing.T) {
 		Config:     simtest.Config{Seeds: 3},
 	})
 }
+
+// liveTable is its own snapshot. Setting or deleting a key twice does no harm.
+type liveTable struct{ *table }
+
+func (l liveTable) Snapshot() io.WriterTo              { return l }
+func (l liveTable) WriteTo(w io.Writer) (int64, error) { return l.table.Snapshot().WriteTo(w) }
+
+func TestFuzzySnapshots(t *testing.T) {
+	simtest.Machine(t, simtest.Spec[liveTable]{New: func() liveTable { return liveTable{newTable()} }, Command: command,
+		FuzzySnapshots: mistake != "live"})
+}

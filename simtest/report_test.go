@@ -42,6 +42,8 @@ func (t *table) makeMistake(verb, key string) {
 	switch mistake {
 	case "clock":
 		t.values["deleted"] = int(time.Now().UnixMilli())
+	case "count":
+		t.values["deleted"]++
 	case "panic":
 		panic("no\x1b[2J way")
 	case "loop":
@@ -179,6 +181,13 @@ func TestReportsOfMachine(t *testing.T) {
 			user{t, "TestMistakenMachine", mistake}.fails(nil, patterns...)
 		})
 	}
+}
+
+func TestReportsOfLiveSnapshots(t *testing.T) {
+	t.Parallel()
+	const kind = "snapshot shares memory with live state: field table.values"
+	user{t, "TestFuzzySnapshots", "live"}.fails(nil, kind, commands(1), "Spec.FuzzySnapshots to test")
+	user{t, "TestFuzzySnapshots", "count"}.fails(nil, kind, commands(2), "which has replayed")
 }
 
 func TestScriptIsReplayed(t *testing.T) {

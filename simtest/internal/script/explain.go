@@ -56,7 +56,7 @@ func Explain(script Script, original *Run) string {
 	if x.f.replica != reference {
 		section("\nsteps:", r.stepLines(x.kind == kindIncomplete || x.f.crashed()))
 	}
-	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.effect())))
+	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.effect()), wrap(x.healing())))
 	return b.String()
 }
 
@@ -170,6 +170,8 @@ func (x *explainer) evidence() (lines []string) {
 	switch {
 	case x.kind == kindQueryMutates && f.method == names.Query:
 		here, there = "after the query "+x.subject.Text(f.input), "before it"
+	case x.kind == kindShared && x.fuzzy:
+		here += ", which has replayed the commands after the snapshot"
 	case x.kind == kindShared && f.method == names.Restore:
 		here, there = here+", after "+names.Restore, "when the snapshot was taken"
 	case f.symptom == answerDiffers:
@@ -264,6 +266,10 @@ func (x *explainer) advice() string {
 			"Either the value is left out of the snapshot or written ambiguously (%s), or %s does not read it back or "+
 			"rebuild it.", methodList(n.Snapshot, n.Write), n.Restore)
 	case kindShared:
+		if x.fuzzy {
+			return "The snapshot already has the effect of a later command, and replaying that command changes the " +
+				"state again. Spec.FuzzySnapshots is right only if such a replay is harmless."
+		}
 		return fmt.Sprintf("The snapshot is right if it is written at once, but not if the replica continues between %s "+
 			"and %s, as it may. %[1]s must copy the maps, slices and pointed-to values that it hands over, at every depth.",
 			n.Snapshot, n.Write)
@@ -339,6 +345,19 @@ func (x *explainer) effect() string {
 		return fmt.Sprintf("If %s is not replicated state but a cache or a statistic, list it in Spec.Ignore.", field)
 	}
 	return ""
+}
+
+// healing says so if a snapshot that is too new does no harm once the later commands have been replayed.
+func (x *explainer) healing() string {
+	if x.kind != kindShared || x.fuzzy || x.subject.ByDigest {
+		return ""
+	}
+	r := NewRun(x.subject, x.dog)
+	if r.fuzzy = true; r.play(x.script).failure != nil {
+		return ""
+	}
+	return "In this example, replaying the later commands repairs the state. If your snapshots rely on that by design, " +
+		"set Spec.FuzzySnapshots to test that it always does."
 }
 
 // extensions returns the script with one more query or command, for some of those that the original run had.

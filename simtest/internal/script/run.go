@@ -26,6 +26,7 @@ type Run struct {
 	model   linearizability.Model
 	detail  bool // keep states and events, to explain a failure
 	blind   bool // compare replies only
+	fuzzy   bool // see Subject.Fuzzy
 
 	log       []core.Entry
 	results   []result // results[n] is the reference after n entries
@@ -81,7 +82,7 @@ type answer struct {
 
 // NewRun returns a run with an empty log. dog may be nil.
 func NewRun(s *Subject, dog *watchdog.Dog) *Run {
-	return &Run{subject: s, dog: dog, replicas: map[int]*replica{}, snapshots: map[int]*snapshot{},
+	return &Run{subject: s, dog: dog, fuzzy: s.Fuzzy, replicas: map[int]*replica{}, snapshots: map[int]*snapshot{},
 		answered: map[question]int{}, due: map[string]bool{}}
 }
 

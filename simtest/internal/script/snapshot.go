@@ -17,6 +17,7 @@ type snapshot struct {
 	source   io.WriterTo // nil once it is finished
 	replica  int
 	at       int
+	written  int // the replica's position when it released the snapshot
 	bytes    []byte
 	err      error
 	panicked *recovered
@@ -89,7 +90,7 @@ func (r *Run) release(c *replica, id int, write bool) {
 	case write:
 		r.subject.written.Store(true)
 	}
-	s.usable = write
+	s.usable, s.written = write, c.at
 	r.compare(c, method, nil)
 }
 
@@ -108,6 +109,9 @@ func (r *Run) restore(c *replica, id int) {
 	var err error
 	if r.call(c, method, nil, func() { err = c.Machine.Restore(&chunks{s.bytes}) }) && err != nil {
 		r.fail(c, &Failure{symptom: failed, method: method, text: err.Error()})
+	}
+	for r.fuzzy && c.at < s.written && r.failure == nil { // Until then, its states and replies may be anything.
+		r.apply(c, c.at+1)
 	}
 	r.compare(c, method, nil)
 	r.checkInvariant(c, method)

@@ -51,6 +51,8 @@ type Subject struct {
 	SnapshotHeader int
 	// ByDigest makes Machine's Digest method the only judge of whether states are equal. Reflection then only explains.
 	ByDigest bool
+	// Fuzzy allows a snapshot to include the effects of entries that were applied before it was written.
+	Fuzzy    bool
 	Ignore   []string                     // see deep.Options
 	NewModel func() linearizability.Model // may be nil
 	Describe func(input []byte) string    // may be nil
