@@ -35,10 +35,12 @@ func (s *suite) smaller(ctx context.Context, out *campaign.Outcome, run *sim.Opt
 	}
 	o := shrink.Options{Run: *run, Runs: smallerRuns, Workers: runtime.GOMAXPROCS(0)}
 	o.Run.MaxDecisions = shrink.DecisionsLeft(run.MaxDecisions, failed.Tape)
-	small := shrink.Run(ctx, failed, o)
-	// In a run that does not recover, the operations are the probes that go unanswered.
-	if run.Workload != nil && small.Verdict != sim.Liveness {
-		small = fewerOperations(ctx, small, o)
+	// Short runs are cheap to shrink, and a scenario that has been shrunk makes short runs fail more often.
+	small := shrink.Run(ctx, fewerOperations(ctx, failed, o), o)
+	if fewer := fewerOperations(ctx, small, o); fewer != small {
+		if small = shrink.Run(ctx, fewer, o); small.Operations > fewer.Operations {
+			small = fewer
+		}
 	}
 	told := campaign.OutcomeOf(small, "")
 	campaign.Tell(told, o.Again(small))
@@ -74,43 +76,55 @@ func smallDir(original string) (dir string, err error) {
 	return filepath.Abs(filepath.Join(original, campaign.SmallName))
 }
 
-// fewerOperations looks for a run that fails like best with fewer client operations. Package shrink cannot remove one,
-// because its decisions only say what a client asks, not whether. So this tries other seeds with little traffic.
+// fewerOperations looks for a run of the user's workload that fails like best with fewer client operations. Package
+// shrink cannot remove one, because its decisions only say what a client asks, not whether. So this tries other seeds
+// with little traffic.
 func fewerOperations(ctx context.Context, best *sim.Result, o shrink.Options) *sim.Result {
 	const (
-		stepsMax   = 4_000_000
-		setUpSteps = 200 // what a run costs besides its steps
-		few        = 4
+		stepsMax   = 1_500_000
+		setUpSteps = 200              // what a run costs besides its steps
 		timeMax    = 20 * time.Second // matters only for a slow state machine
+		few        = 4
 	)
-	deadline := time.Now().Add(timeMax)
-	first, random := best, rand.New(rand.NewPCG(1, 2))
-	for steps := uint64(0); steps < stepsMax && best.Operations > few && ctx.Err() == nil &&
-		time.Now().Before(deadline); {
-		scenario := best.Scenario
-		t := &scenario.Traffic
-		t.OperationsMax = 1 + random.IntN(min(best.Operations-1, few<<random.IntN(6)))
-		t.Clients = 1 + random.IntN(min(4, first.Scenario.Traffic.Clients+1))
-		t.RatePerSecond = 1 << random.IntN(7)
-		if needs := uint64(t.OperationsMax+1) * 1e9 / t.RatePerSecond; scenario.Faults == 0 || needs > scenario.FaultNanos {
-			scenario.FaultNanos = needs + 1e9
-		}
-		if scenario.SnapshotBytes > 0 && random.IntN(2) == 0 {
-			scenario.SnapshotBytes = 32 << random.IntN(5)
-		}
+	// In a run that does not recover, the operations are the probes that go unanswered.
+	if o.Run.Workload == nil || best.Verdict == sim.Liveness {
+		return best
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeMax)
+	defer cancel()
+	random := rand.New(rand.NewPCG(best.TraceHash, 0))
+	for steps := uint64(0); steps < stepsMax && best.Operations > few && ctx.Err() == nil; {
 		run := o.Run
-		run.Focus, run.Scenario, run.Source = "", &scenario, choice.NewRecording(random.Uint64())
+		operations := 1 + random.IntN(min(best.Operations-1, few<<random.IntN(6)))
+		run.Scenario = withTraffic(best.Scenario, operations, random)
+		run.Focus, run.Forks, run.Source = "", nil, choice.NewRecording(random.Uint64())
 		r := sim.Run(&run)
 		if steps += r.Steps + setUpSteps; shrink.Same(best, r) && r.Operations < best.Operations {
 			best = r
 		}
 	}
-	if best != first {
-		if r := shrink.Run(ctx, best, o); r.Operations <= best.Operations {
-			return r
-		}
-	}
 	return best
+}
+
+// withTraffic returns a random variant of s with at most that many operations. Some variants have no faults.
+func withTraffic(s sim.Scenario, operations int, random *rand.Rand) *sim.Scenario {
+	if random.IntN(2) == 0 {
+		plain := sim.Plain()
+		plain.Replicas, plain.TickNanos = 1, s.TickNanos
+		s = plain
+	}
+	t := &s.Traffic
+	t.OperationsMax, t.Clients, t.RatePerSecond = operations, 1+random.IntN(4), 1<<random.IntN(7)
+	needs := uint64(operations+1)*1e9/t.RatePerSecond + 1e9
+	if s.Faults == 0 && len(s.Schedule) == 0 || needs > s.FaultNanos {
+		s.FaultNanos = needs
+	} else if len(s.Schedule) == 0 {
+		s.FaultNanos = max(needs, s.FaultNanos>>random.IntN(5))
+	}
+	if s.SnapshotBytes > 0 && random.IntN(2) == 0 {
+		s.SnapshotBytes = 32 << random.IntN(5)
+	}
+	return &s
 }
 
 // recording returns the options with which the run of a seed records its decisions.
