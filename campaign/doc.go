@@ -2,6 +2,9 @@
 // hunt. This package holds the simulator's goroutines, clocks and files; each run is single-threaded and independent of
 // the others.
 //
+// Most seeds of a campaign get short, rough scenarios. When such a run reaches a rare situation, the campaign also runs
+// branches of it, and the seed fails if one of those does.
+//
 // The result of a campaign does not depend on the number of workers. Outcomes are put back into seed order before they
 // are counted, printed or folded into the campaign's trace hash. A campaign that stops early (its time is up, ten seeds
 // have failed, or the user pressed Ctrl-C) counts only consecutive seeds from the first.

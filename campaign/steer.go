@@ -41,8 +41,8 @@ func parseSituations(text string) map[sim.Situation]bool {
 }
 
 const (
-	branchesEach = 3  // for a run that has reached something rare
-	branchesMax  = 12 // for one seed
+	branchesEach = 2 // for a run that has reached something rare
+	branchesMax  = 6 // for one seed
 	// A branch begins up to this many steps before the rare situation, so that it may also meet it in another way.
 	branchLeadSteps = 64
 )
@@ -53,7 +53,7 @@ func (o *Options) steers() bool {
 	return o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil
 }
 
-// One seed in ordinaryOneIn keeps its ordinary scenario. Those runs take about a third of a hunt's time, and are needed
+// One seed in ordinaryOneIn keeps its ordinary scenario. Those runs take almost half of a hunt's time, and are needed
 // for what is slow to build up: large logs, long expiries and backoffs, counters that drift.
 const ordinaryOneIn = 6
 

@@ -33,7 +33,8 @@
 //   - [Options.Disk]: the storage. See [Disk].
 //   - [Options.Host]: the code that handles a replica's output. See [Layer].
 //
-// [Options.Trace] receives every event of a run. [Connectivity] runs clusters whose links stay cut.
+// [Options.Trace] receives every event of a run. [Options.Reached] and [Options.Forks] let a search branch off a run.
+// [Connectivity] runs clusters whose links stay cut.
 //
 // # Source layout
 //

@@ -108,7 +108,11 @@ func (l *diskLoss) handle(event) {
 			l.backup = h.disk.log.Files.Durable()
 			l.stage = lossToStrike
 		}
-		l.later(timeout * uint64(1+w.source.Choose(l.st, 64)))
+		ageMax := 64 // of the backup, in election timeouts
+		if len(w.scenario.Reflexes) > 0 {
+			ageMax = 4 // a rough run would be over
+		}
+		l.later(timeout * uint64(1+w.source.Choose(l.st, ageMax)))
 	case lossToStrike:
 		l.strike()
 		l.later(timeout)
@@ -299,7 +303,8 @@ func (l *diskLoss) watch() {
 // answerable reports whether the leader can have sent a heartbeat since the last check, and the victim can answer it.
 func (l *diskLoss) answerable(leader, victim *host) bool {
 	w := l.w
-	if l.nemesis.partition != 0 || w.network.Clogged() || leader.paused || victim.replica == nil || victim.paused {
+	if l.nemesis.partition != 0 || w.network.Clogged() || w.filtered || leader.paused || victim.replica == nil ||
+		victim.paused {
 		return false
 	}
 	// The victim has forgotten the leader's term, and sends nothing until that term is durable again.

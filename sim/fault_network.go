@@ -14,6 +14,7 @@ import (
 func (w *world) setRules(first ...netsim.Rule) {
 	s := w.scenario
 	l := &s.Links
+	w.filtered = len(first) > 0
 	on := func(k FaultKind, weight uint32) uint32 {
 		if s.Faults.Has(k) {
 			return weight

@@ -24,6 +24,7 @@ type reflexes struct {
 	due  []blow // the reflexes that strike after the current event
 
 	leader, previous int        // the last two replicas that were elected, or -1
+	untilLeader      bool       // the current partition ends after the next election
 	held             []heldSync // by host
 	inboxes          []inbox    // by host; nil unless a reflex needs them
 	filters          uint32     // counts the filters; only the latest is in effect
@@ -79,6 +80,10 @@ func (r *reflexes) saw(t trigger, h *host) {
 	}
 	if r.stopped {
 		return
+	}
+	if t == triggerLeader && r.untilLeader {
+		r.untilLeader = false
+		r.later(r.upTo(8), plan.ReactReconnect, h.index, 0)
 	}
 	for i := range r.list {
 		if x := &r.list[i]; x.on == t {
@@ -155,6 +160,10 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		n.start(n.kinds[1+w.source.Choose(r.details, len(n.kinds)-1)], h.index)
 	case do == plan.ReactCutOff && has(FaultIsolate):
 		r.cutOff(h.index, -1)
+	case do == plan.ReactCutHalf && has(FaultIsolate) && h.replica != nil:
+		r.cutHalf(h)
+	case do == plan.ReactRival:
+		r.rival(h)
 	case do == plan.ReactFlap && has(FaultIsolate) && l >= 0:
 		r.flap(l)
 	case do == plan.ReactHandBack && r.requests(plan.OpTransfer) && l >= 0 && r.previous >= 0:
@@ -224,6 +233,21 @@ func (r *reflexes) burst(at int) {
 	}
 }
 
+// rival has another replica campaign against h. If the disks of the rest stall, both candidates wait for their votes.
+func (r *reflexes) rival(h *host) {
+	w := r.w
+	other := (h.index + 1 + w.source.Choose(r.details, max(w.installed-1, 1))) % w.installed
+	r.strike(reactCampaign, &w.hosts[other])
+	if !w.scenario.Faults.Has(FaultDiskStall) || !w.source.Chance(r.details, 1, 2) {
+		return
+	}
+	for i := range w.installed {
+		if i != h.index && i != other {
+			r.holdSync(&w.hosts[i])
+		}
+	}
+}
+
 // holdSync stalls a disk, including the sync in flight, until just after the replica has overwritten what that sync
 // covers. The acknowledgement then concerns entries, or a vote, that the replica no longer has.
 func (r *reflexes) holdSync(h *host) {
@@ -231,7 +255,7 @@ func (r *reflexes) holdSync(h *host) {
 	if h.replica == nil || h.disk.stalled(w) {
 		return
 	}
-	nanos := 2*electionNanos(w.scenario) + r.upTo(32)
+	nanos := 2*electionNanos(w.scenario) + r.upTo(48)
 	r.nemesis.slotFor(FaultDiskStall, h.index, nanos, "until it overwrites something")
 	h.disk.stalledUntil = w.now + nanos
 	r.held[h.index] = heldSync{true, h.role.term + core.Term(w.source.Choose(r.details, 4))}

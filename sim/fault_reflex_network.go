@@ -3,25 +3,55 @@ package sim
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
 // cutOff replaces the current partition with one that separates the replica at position at from the others. It may take
-// other replicas along, but not the one at position spare. Its messages in flight to the other side are lost, so that
-// only its own side knows what it has just done.
+// other replicas along, but not the one at position spare.
 func (r *reflexes) cutOff(at, spare int) {
-	w, n := r.w, r.nemesis
+	w := r.w
 	side := uint64(1) << at
 	for range w.source.Choose(r.details, 1+(bits.OnesCount64(w.machines())-1)/2) {
 		if other := w.source.Choose(r.details, w.installed); other != spare {
 			side |= 1 << other
 		}
 	}
+	r.separate(at, side)
+}
+
+// cutHalf cuts off h with as many members as possible that are still no quorum of its configuration. If that is joint,
+// they may be a majority of one half.
+func (r *reflexes) cutHalf(h *host) {
+	c := h.replica.Core().Configuration()
+	first, second := c.Voters, c.Outgoing
+	if r.w.source.Chance(r.details, 1, 2) {
+		first, second = second, first
+	}
+	own := slices.DeleteFunc(slices.Clone(first), func(id core.ReplicaID) bool { return slices.Contains(second, id) })
+	side := bitOf(h.id)
+	for _, id := range slices.Concat(own, first, c.Learners) {
+		if !spec.Quorum(&c, func(voter core.ReplicaID) bool { return (side|bitOf(id))&bitOf(voter) != 0 }) {
+			side |= bitOf(id)
+		}
+	}
+	r.separate(h.index, side)
+}
+
+// separate replaces the current partition with one between side and the rest. The messages in flight from the replica
+// at position at to the rest are usually lost, so that only its own side knows what it has just done. Half of these
+// partitions end just after the next election, when the two sides differ most and nothing has been repaired.
+func (r *reflexes) separate(at int, side uint64) {
+	w, n := r.w, r.nemesis
 	m := netsim.TwoSides(w.installed, side)
 	nanos := electionNanos(w.scenario) + r.upTo(32)
+	if r.untilLeader = w.source.Chance(r.details, 1, 2); r.untilLeader {
+		nanos += 2 * electionNanos(w.scenario)
+	}
 	n.reconnect()
 	n.partition = n.slotFor(FaultIsolate, -1, nanos, show.Links(m)) + 1
 	w.network.Partition(m)
@@ -53,7 +83,7 @@ func (r *reflexes) strand(leader int) {
 	r.cutOff(leader, -1)
 	r.request(leader)
 	r.burst(leader)
-	if r.w.scenario.Faults.Has(FaultDiskStall) && r.w.source.Chance(r.details, 1, 3) {
+	if r.w.scenario.Faults.Has(FaultDiskStall) && r.w.source.Chance(r.details, 1, 2) {
 		r.holdSync(&r.w.hosts[leader])
 	}
 }

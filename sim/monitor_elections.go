@@ -33,8 +33,6 @@ type tally struct {
 // heldSafely is how many responses can wait for the disk before a replica may drop some.
 const heldSafely = 256
 
-func bitOf(id core.ReplicaID) uint64 { return 1 << (id - 1) }
-
 // won reports whether the replica self has a quorum of c.
 func (t *tally) won(c *core.Configuration, self core.ReplicaID) bool {
 	return spec.Quorum(c, func(id core.ReplicaID) bool { return id == self || t.open && t.yes&bitOf(id) != 0 })

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // Each case tells the monitor of something that the replica never saw or did, so the replica seems to misbehave.
@@ -31,6 +32,15 @@ func TestStrictChecks(t *testing.T) {
 		"does not campaign after": func(l, f *replicaMonitor) {
 			f.checkTakesOver(&core.Message{Kind: core.KindTimeoutNow, From: l.id, Term: f.role.term,
 				TimeoutNow: core.TimeoutNow{Last: f.replica.Core().Status().Last}})
+		},
+		"which is not on its disk": func(_, f *replicaMonitor) {
+			f.writes.submitted++
+			f.disk.memory = replica.NewMemory(core.Configuration{})
+			st := f.replica.Core().Status()
+			_ = f.disk.memory.Append(&replica.Write{Seq: 1, HardStateSet: true,
+				HardState: core.HardState{Term: st.Term, Vote: st.Vote}})
+			_ = f.disk.memory.Sync(1)
+			f.checkDurable()
 		},
 		"unasked": func(l, f *replicaMonitor) { l.checkTransferCause(f.id) },
 		"has responded within its election timeout": func(l, _ *replicaMonitor) {

@@ -373,6 +373,8 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 	if mon.strict {
 		mon.checkElectionTurn(now)
 		mon.checkTenure(&s)
+		mon.checkDurable()
+		mon.maybeTryChanges(&s)
 	}
 	if now == before {
 		return

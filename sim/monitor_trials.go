@@ -18,9 +18,13 @@ type trials struct {
 	disks    int    // counts the disk trials so far
 	busy     uint64 // counts the messages to replicas with writes pending
 	combined int    // counts the trials with several inputs in one step
+
+	changes int          // counts the trials of membership changes
+	changed core.EntryID // the configuration of the last of those
 }
 
-const combinedTrialsMax = 16
+// These bound the trials of each kind in a run.
+const combinedTrialsMax, changeTrialsMax = 16, 8
 
 // diskTrialsMax bounds the number of disk trials in a run. With it and trial.BytesMax, trials take a few percent of a
 // hunt's time.
@@ -76,6 +80,16 @@ func (mon *replicaMonitor) maybeTryCombined(m *core.Message, newerTerm bool) {
 	if t.busy++; newerTerm || (t.busy+t.word)%32 == 0 {
 		t.combined++
 		tried(mon.host, trial.Combined(mon.replica.Core(), m, mon.written))
+	}
+}
+
+// maybeTryChanges tries invalid membership changes on a leader that has committed a new configuration.
+func (mon *replicaMonitor) maybeTryChanges(s *core.SoftState) {
+	t := &mon.cluster.trials
+	if t.word != 0 && t.changes < changeTrialsMax && s.Role == core.RoleLeader && s.Configuration != t.changed &&
+		s.Commit >= s.Configuration.Index && mon.replica.Halted() == nil {
+		t.changes, t.changed = t.changes+1, s.Configuration
+		tried(mon.host, trial.Changes(mon.replica.Core()))
 	}
 }
 

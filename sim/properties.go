@@ -16,6 +16,8 @@ var (
 		Meaning: "A voter without a leader campaigns in time, vote requests are answered, and a campaign ends as its ballots say."}
 	PropertyTransferProgress = check.Property{Name: "Transfer Progress",
 		Meaning: "A leader that is to go asks a voter to take over as soon as it can, and a voter that is fit does so at once."}
+	PropertyTrueDurability = check.Property{Name: "True Durability",
+		Meaning: "The entries, the term and the vote that a replica takes to be durable are on its disk."}
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",
 		Meaning: "Each election timeout is based on a new random number."}
 	PropertyPromises = check.Property{Name: "Promises Kept",

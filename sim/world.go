@@ -59,6 +59,7 @@ type world struct {
 
 	phase          phase
 	faultsCutShort bool        // the run has reached Options.MaxDecisions, or a reflex has ended the faults
+	filtered       bool        // a reflex drops or delays nearly all messages of some kinds
 	staysDown      *host       // the first to stay down after the faults, or nil
 	timeoutNanos   uint64      // the clients' timeout in this phase
 	saveNanos      uint64      // the time to save a snapshot in this phase
@@ -289,3 +290,6 @@ func (l *livelock) count(now uint64) uint64 {
 	l.events++
 	return l.events
 }
+
+// bitOf returns the bit of a replica in a set of positions.
+func bitOf(id core.ReplicaID) uint64 { return 1 << (id - 1) }

@@ -295,6 +295,9 @@ func (c *Checker) checkLeader(i int, now uint64) (v *violation) {
 	if r.st.Successor != 0 {
 		v = c.checkTransferEnds(i)
 	}
+	if v == nil {
+		v = c.checkNoEarlyLease(i)
+	}
 	if v == nil && r.leaseAt != now {
 		v = c.checkLeased(i, now)
 	}

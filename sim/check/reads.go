@@ -103,6 +103,17 @@ func (c *Checker) checkLeased(i int, now uint64) *violation {
 	return c.checkLeaseHolds(i, ppm)
 }
 
+// checkNoEarlyLease checks that leader i has no lease before it has committed an entry of its term. Until then its
+// commit index may be behind that of its predecessor (§6.4).
+func (c *Checker) checkNoEarlyLease(i int) *violation {
+	r := &c.replicas[i]
+	if r.st.Commit > c.top() || c.committed[r.st.Commit].term == r.st.Term || !r.core.Leased(0) {
+		return nil
+	}
+	return c.violation(i, PropertyLeaseValidity,
+		"it leads term %d and relies on its lease, but has not committed an entry of that term", r.st.Term)
+}
+
 // checkLeaseHolds returns a violation if a read that leader i answered now by its lease could be stale.
 func (c *Checker) checkLeaseHolds(i int, driftPPM uint32) *violation {
 	r := &c.replicas[i]

@@ -28,6 +28,8 @@ import (
 //
 //	fault        any fault of the nemesis
 //	cut-off      the replica, perhaps with a minority, is cut off, and its messages in flight are lost (isolate)
+//	cut-half     it is cut off with members that are no quorum: one half of a joint configuration, or learners (isolate)
+//	rival        another replica is asked to campaign, and the disks of the rest may stall (disk-stall)
 //	flap         the leader is cut off, and the previous leader is reconnected and asked to campaign (isolate)
 //	hand-back    the leader is asked to transfer leadership to the previous leader (transfer)
 //	strand       the leader is cut off, and then gets commands and a request of the operator (isolate)

@@ -28,7 +28,7 @@ type theme struct {
 var themes = [...]theme{
 	{"elections", focusPartition | focusOneWay, 40, draw.roughElections,
 		[]string{"leader", "leader", "candidate", "pre-candidate", "vote", "step-down"},
-		[]string{"cut-off", "flap", "flap", "filter", "filter", "echo", "time-out", "hold-sync", "crash", "fault"}},
+		[]string{"cut-off", "flap", "flap", "rival", "rival", "filter", "filter", "time-out", "hold-sync", "crash", "fault"}},
 	{"divergence", focusDevices, 40, draw.roughDisks,
 		[]string{"leader", "proposal", "entries", "truncate", "unsynced", "step-down"},
 		[]string{"strand", "strand", "flap", "hold-sync", "hold-sync", "reconnect", "filter", "power-loss"}},
@@ -38,7 +38,7 @@ var themes = [...]theme{
 			"stall-apply", "crash", "tear"}},
 	{"members", focusMembers, 50, draw.roughMembers,
 		[]string{"members", "joint", "joint", "committed", "leader"},
-		[]string{"cut-off", "strand", "strand", "filter", "crash", "snapshot", "request", "burst", "end"}},
+		[]string{"cut-off", "cut-half", "cut-half", "strand", "strand", "filter", "crash", "snapshot", "request", "burst", "end"}},
 	{"transfers", focusTransfer, 25, draw.roughTransfers,
 		[]string{"transfer", "timeout-now", "candidate", "leader"},
 		[]string{"hand-back", "hand-back", "request", "filter", "echo", "hold-sync", "cut-off", "crash"}},
@@ -48,14 +48,21 @@ var themes = [...]theme{
 	{"damage", focusDamage | focusBeyond, 15, draw.roughDamage,
 		[]string{"entries", "leader", "publish", "install", "start", "committed"},
 		[]string{"damage", "damage", "echo", "flap"}},
+	{"losses", focusBeyond, 10, draw.roughLosses,
+		[]string{"start", "leader"},
+		[]string{"burst", "request", "snapshot"}},
 	{"reads", focusTraffic, 25, draw.roughReads,
 		[]string{"leader", "step-down", "start", "members", "timeout-now"},
 		[]string{"burst", "burst", "echo", "flap", "filter", "stall-apply"}},
+	{"duplicates", focusReorder, 30, func(draw, *Scenario) {},
+		[]string{"publish", "restore", "truncate", "start", "leader", "candidate", "committed", "entries"},
+		[]string{"echo"}},
 }
 
 // reactionFaults lists the faults that each reaction needs.
 var reactionFaults = [plan.ReactionCount][]FaultKind{
 	plan.ReactCutOff: {FaultIsolate}, plan.ReactFlap: {FaultIsolate}, plan.ReactStrand: {FaultIsolate},
+	plan.ReactCutHalf: {FaultIsolate}, plan.ReactRival: {FaultDiskStall},
 	plan.ReactFilter: {FaultLoss, FaultReorder}, plan.ReactEcho: {FaultStraggle}, plan.ReactHoldSync: {FaultDiskStall},
 	plan.ReactStallApply: {FaultApplyStall}, plan.ReactCrash: {FaultCrash}, plan.ReactPowerLoss: {FaultPowerOne},
 	plan.ReactTear: {FaultPowerOne}, plan.ReactTimeOut: {FaultClockJump},
@@ -122,8 +129,14 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 		s.LeaveCut = oneOf(d, "rough/leave-cut/shape", netsim.ShapeAny, netsim.ShapeOneWay, netsim.ShapeBridge,
 			netsim.ShapeRing, netsim.ShapeChain, netsim.ShapeStar).String()
 	}
-	if d.Chance("rough/drill", 1, 3) {
-		s.Drill = oneOf(d, "rough/drill/kind", plan.DrillNames[plan.DrillResign:]...)
+	if d.Chance("rough/drill", 1, 2) {
+		s.Drill = plan.DrillNames[oneOf(d, "rough/drill/kind", plan.DrillRemove, plan.DrillRemove, plan.DrillResign,
+			plan.DrillStall)]
+		// These drills need all voters, and no transfers that priorities cause.
+		s.LeaveDown, s.LeaveCut, s.Priorities = 0, "", nil
+		if s.Operator.Requests != nil {
+			s.Operator.Requests[plan.OpUpdate] = 0
+		}
 	}
 
 	for i := range themes {
@@ -212,10 +225,18 @@ func (d draw) roughPower(s *Scenario) {
 	s.KeepsState = d.Chance("rough/keeps-state", 1, 2)
 }
 
-// roughDamage lets disks lose entries, and sometimes everything.
+// roughDamage lets disks lose entries.
 func (d draw) roughDamage(s *Scenario) {
-	s.Faults = s.Faults.With(FaultDiskSectors, FaultDiskTail,
-		oneOf(d, "rough/damage/fault", FaultDiskSector, FaultDiskWiped, FaultDiskRolledBack))
+	s.Faults = s.Faults.With(FaultDiskSector, FaultDiskSectors, FaultDiskTail)
+	if d.Chance("rough/damage/drill", 1, 2) {
+		s.Drill = plan.DrillNames[plan.DrillFound]
+	}
+}
+
+// roughLosses lets a replica lose its whole disk. The nemesis holds back, so that the same leader meets it again.
+func (d draw) roughLosses(s *Scenario) {
+	s.Faults = s.Faults&^DiskLossFaults | FaultSet(0).With(FaultDiskWiped, FaultDiskRolledBack)
+	s.Nemesis.EveryNanos *= 2
 }
 
 // roughReads makes most operations reads that bypass the log, and lets half of these scenarios use leases.

@@ -12,6 +12,8 @@ type Reaction uint8
 const (
 	ReactFault Reaction = iota
 	ReactCutOff
+	ReactCutHalf
+	ReactRival
 	ReactFlap
 	ReactHandBack
 	ReactStrand
@@ -34,6 +36,6 @@ const (
 
 // ReactionNames holds the values of scenario.Reflex.Do.
 var ReactionNames = [ReactionCount]string{
-	"fault", "cut-off", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync", "stall-apply",
-	"crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
+	"fault", "cut-off", "cut-half", "rival", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync",
+	"stall-apply", "crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
 }

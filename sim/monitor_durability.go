@@ -1,0 +1,25 @@
+package sim
+
+// An acknowledgement from the disk may arrive after the replica has overwritten what it covers. If the replica credits
+// it to the new entries, nothing goes wrong unless it also counts them and then loses power. So in a Strict scenario the
+// monitor compares what the core takes to be durable with the disk.
+
+// checkDurable is called at the end of each turn.
+func (mon *replicaMonitor) checkDurable() {
+	if mon.diskIdle() || mon.replica.Halted() != nil {
+		return
+	}
+	raft, disk := mon.replica.Core(), mon.disk.memory
+	st, held := raft.Status(), disk.Durable()
+	if hard := held.HardState; st.DurableTerm > hard.Term ||
+		st.DurableTerm == hard.Term && st.DurableVote != 0 && st.DurableVote != hard.Vote {
+		mon.fail(PropertyTrueDurability, "it takes term %d and vote %d to be durable, but its disk has term %d and vote %d",
+			st.DurableTerm, st.DurableVote, hard.Term, hard.Vote)
+	}
+	term, want, inLog := raft.Position(st.Persisted)
+	if _, got, onDisk := disk.DurableEntry(st.Persisted); inLog && st.Persisted > held.Snapshot.Index &&
+		(!onDisk || got != want) {
+		mon.fail(PropertyTrueDurability, "it takes its log to be durable up to entry %d@%d, which is not on its disk",
+			st.Persisted, term)
+	}
+}
