@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
@@ -25,7 +27,12 @@ func (d *driller) succession(kind plan.Drill) {
 		return
 	}
 	leader := d.leader()
-	if !d.warmUp(leader, "drill") || !mayPrefer(d.scenario) {
+	if !mayPrefer(d.scenario) || !transfersInTime(d.scenario) || !d.warmUp(leader, "drill") {
+		return
+	}
+	// A very slow write is remembered for longer.
+	slow := func(h host) bool { return h.writes.busyTicksMax > 2*uint64(d.scenario.ElectionTicks) }
+	if slices.ContainsFunc(d.hosts, slow) && !d.warmUp(leader, "drill.again") {
 		return
 	}
 	h := &d.hosts[leader]
@@ -54,9 +61,16 @@ func (d *driller) succession(kind plan.Drill) {
 	}
 }
 
-// awaitSuccessor waits for another leader than h. It fails the run if there is none after that many election timeouts.
-func (d *driller) awaitSuccessor(h *host, timeouts uint64, why string) {
-	term := h.role.term
+// transfersInTime reports whether links and disks are fast enough for a whole transfer within an election timeout: an
+// entry and its response, TimeoutNow, and a round of votes.
+func transfersInTime(s *Scenario) bool {
+	ticks := uint64(cmp.Or(s.Settings.ElectionTicks, s.ElectionTicks))
+	return 5*(s.Links.BaseNanosMax+s.Links.JitterNanos+s.Disk.BaseNanos)+s.BatchNanos+2*s.TickNanos <= ticks*s.TickNanos
+}
+
+// awaitSuccessor waits for a successor of h, which led term. It fails the run if there is none after that many election
+// timeouts.
+func (d *driller) awaitSuccessor(h *host, term core.Term, timeouts uint64, why string) {
 	if d.await(timeouts, func() bool { l := d.leader(); return l >= 0 && l != h.index && d.hosts[l].role.term > term }) {
 		d.mark(check.MarkDrilled)
 	} else if !d.over() {
@@ -70,7 +84,7 @@ func (d *driller) drillResign(h *host) {
 		d.beginDrill(plan.DrillUpdate, h.index, "drill.last") // the target then lacks an entry, and must get it first
 	}
 	d.operator.send(plan.OpResign, h.index, core.Change{}, 0)
-	if d.awaitSuccessor(h, transferTimeouts, "it was asked to resign"); !d.over() {
+	if d.awaitSuccessor(h, h.role.term, transferTimeouts, "it was asked to resign"); !d.over() {
 		h.stop(downOrderly)
 		d.restart(h.index, h.incarnation)
 	}
@@ -98,7 +112,7 @@ func (d *driller) drillRemove(leader, h *host) {
 	switch {
 	case !d.await(drillTimeouts, committed): // the drill "update" checks that changes are committed
 	case h == leader:
-		d.awaitSuccessor(h, transferTimeouts, "it committed its own removal")
+		d.awaitSuccessor(h, before.Term, transferTimeouts, "it committed its own removal")
 	case d.await(drillTimeouts, knows(h)):
 		d.mark(check.MarkDrilled)
 	case !d.over() && raft.Status().Term == before.Term && raft.Status().First == before.First:
@@ -115,7 +129,7 @@ func (d *driller) drillStall(h *host) {
 	h.disk.stalledUntil = d.now + nanos
 	d.emitFault(h.index, uint64(FaultDiskStall), 0, 1<<h.index, nanos, false, show.Replica(uint64(h.id)))
 	d.beginDrill(plan.DrillUpdate, h.index, "drill.stalled")
-	d.awaitSuccessor(h, timeouts, "its disk stalled")
+	d.awaitSuccessor(h, h.role.term, timeouts, "its disk stalled")
 	h.disk.stalledUntil = 0
 	h.replanSync()
 }

@@ -33,13 +33,9 @@ func TestStrictChecks(t *testing.T) {
 			f.checkTakesOver(&core.Message{Kind: core.KindTimeoutNow, From: l.id, Term: f.role.term,
 				TimeoutNow: core.TimeoutNow{Last: f.replica.Core().Status().Last}})
 		},
-		"which is not on its disk": func(_, f *replicaMonitor) {
+		"to be durable, but its disk has": func(_, f *replicaMonitor) {
 			f.writes.submitted++
 			f.disk.memory = replica.NewMemory(core.Configuration{})
-			st := f.replica.Core().Status()
-			_ = f.disk.memory.Append(&replica.Write{Seq: 1, HardStateSet: true,
-				HardState: core.HardState{Term: st.Term, Vote: st.Vote}})
-			_ = f.disk.memory.Sync(1)
 			f.checkDurable()
 		},
 		"unasked": func(l, f *replicaMonitor) { l.checkTransferCause(f.id) },
