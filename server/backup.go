@@ -4,19 +4,17 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	crand "crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -154,54 +152,53 @@ const importedMax = 1 << 55
 func foundFrom(dir string, cluster core.ClusterID, first core.Member, head *backupHead, in io.Reader) (core.Index, error) {
 	// dir may be a mount point, which cannot be renamed, so the log is built in a subdirectory. The log is moved into
 	// place after the identity file is written, because it must never be opened without the fork plan.
-	if err := osfs.MakeDir(dir); err != nil {
+	sys := system.At(dir)
+	if err := sys.MakeDir(dir); err != nil {
 		return 0, err
 	}
-	files, err := os.ReadDir(dir)
+	files, err := sys.ReadDir(dir)
 	if err != nil {
 		return 0, err
 	}
 	part, log := filepath.Join(dir, "restoring"), filepath.Join(dir, logName)
 	for _, f := range files {
-		if name := f.Name(); name != "lost+found" && (name != "restoring" || !isUnfinishedRestore(part)) {
+		if name := f.Name; name != "lost+found" && (name != "restoring" || !isUnfinishedRestore(part)) {
 			return 0, fmt.Errorf("server: a new cluster needs an empty directory, and %s has %s in it", dir, name)
 		}
 	}
-	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
+	if err := errors.Join(sys.RemoveAll(part), sys.MakeDir(part)); err != nil {
 		return 0, err
 	}
 	if err := restoreLog(filepath.Join(part, logName), first, head, in); err != nil {
-		return 0, errors.Join(err, os.RemoveAll(part))
+		return 0, errors.Join(err, sys.RemoveAll(part))
 	}
 	i := &identity{dir: dir, identityFile: identityFile{Cluster: cluster, ID: first.ID, Tick: head.Tick,
 		Fork: &forkPlan{After: head.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}}
 	if err := i.save(); err != nil {
 		return 0, err
 	}
-	if err := os.Rename(filepath.Join(part, logName), log); err != nil {
+	if err := sys.Rename(filepath.Join(part, logName), log); err != nil {
 		return 0, err
 	}
-	return head.Index, errors.Join(os.Remove(part), osfs.SyncDir(dir))
+	return head.Index, errors.Join(sys.RemoveAll(part), sys.SyncDir(dir))
 }
 
 // isUnfinishedRestore reports whether part holds nothing but what an interrupted Restore leaves.
 func isUnfinishedRestore(part string) bool {
-	files, err := os.ReadDir(part)
+	files, err := system.At(part).ReadDir(part)
 	return err == nil && (len(files) == 0 ||
-		len(files) == 1 && files[0].Name() == logName && files[0].IsDir() && !isForeignLog(filepath.Join(part, logName)))
+		len(files) == 1 && files[0] == system.Entry{Name: logName, IsDir: true} && !isForeignLog(filepath.Join(part, logName)))
 }
 
 // restoreLog creates the log of a single-member cluster whose state is the backup.
 func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader) (err error) {
-	files, err := osfs.Open(dir)
+	files, err := system.At(dir).OpenLog(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	var life wal.Life
-	_, _ = crand.Read(life[:]) // never fails
 	members := core.Configuration{Voters: []core.ReplicaID{first.ID}, Members: []core.Member{first}}
-	log := wal.New(files, wal.Options{New: true, Life: life, Founding: members})
+	log := wal.New(files, wal.Options{New: true, Life: newLife(), Founding: members, SegmentBytes: system.At(dir).SegmentBytes()})
 	if _, err := log.Open(); err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -14,8 +13,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -97,11 +96,11 @@ func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
 	if !slices.Contains(voters, i.ID) {
 		return i.ID, fmt.Errorf("server: %s belongs to replica %d, which must be among the voters %v", dir, i.ID, voters)
 	}
-	files, err := osfs.Open(filepath.Join(dir, logName))
+	files, err := system.At(dir).OpenLog(filepath.Join(dir, logName))
 	if err != nil {
 		return i.ID, err
 	}
-	log := wal.New(files, wal.Options{})
+	log := wal.New(files, wal.Options{SegmentBytes: system.At(dir).SegmentBytes()})
 	opened, err := log.Open()
 	if err == nil {
 		err = i.planRescue(&opened.State, voters)
@@ -121,10 +120,7 @@ func (i *identity) planRescue(st *core.State, voters []core.ReplicaID) error {
 	if err := i.save(); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(i.dir, supersededName)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return system.At(i.dir).RemoveAll(filepath.Join(i.dir, supersededName))
 }
 
 // endOf returns the last entry of a state, and its log time.
@@ -166,7 +162,7 @@ func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, err
 // zero if an interrupted startup had already written the snapshot.
 func (s *Server) fork() (applied core.EntryID, err error) {
 	plan := s.identity.Fork
-	log := wal.New(s.dir, wal.Options{})
+	log := wal.New(s.dir, wal.Options{SegmentBytes: system.At(s.config.Dir).SegmentBytes()})
 	opened, err := log.Open()
 	if err != nil {
 		return applied, err

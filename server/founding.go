@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
 // An empty data directory means either a first start or lost data, and the replica itself cannot tell which. Its peers
@@ -123,7 +122,8 @@ func (s *Server) supersede(why string) {
 		return
 	}
 	s.inbox.nudge()
-	if err := osfs.ReplaceFile(filepath.Join(s.config.Dir, supersededName), []byte(why+"\n")); err != nil {
+	dir := s.config.Dir
+	if err := system.At(dir).ReplaceFile(filepath.Join(dir, supersededName), []byte(why+"\n")); err != nil {
 		s.logger.Error("cannot mark the data directory as superseded", "error", err)
 	}
 }
@@ -131,7 +131,7 @@ func (s *Server) supersede(why string) {
 // checkNotSuperseded returns the reason that an earlier start has left in dir.
 func checkNotSuperseded(dir string) error {
 	name := filepath.Join(dir, supersededName)
-	why, err := os.ReadFile(name)
+	why, err := system.At(dir).ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {

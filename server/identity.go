@@ -7,14 +7,14 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
+	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -77,7 +77,7 @@ func openIdentity(dir string, cluster core.ClusterID, id core.ReplicaID) (i *ide
 // readIdentity reads the identity file in dir.
 func readIdentity(dir string) (*identity, error) {
 	i := &identity{dir: dir}
-	text, err := os.ReadFile(filepath.Join(dir, identityName))
+	text, err := system.At(dir).ReadFile(filepath.Join(dir, identityName))
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +107,15 @@ func (i *identity) recordPeer(id core.ReplicaID, life wal.Life) (same bool, err 
 		return true, err
 	}
 	return true, nil
+}
+
+// newLife returns the ID for a new directory. It must be unique, not secret, so it comes from the generator that a
+// simulation can seed.
+func newLife() (life wal.Life) {
+	for i := range life {
+		life[i] = byte(rand.Uint32())
+	}
+	return life
 }
 
 func lifeText(life wal.Life) string { return hex.EncodeToString(life[:]) }
@@ -191,16 +200,16 @@ func (i *identity) save() error {
 	if err != nil {
 		return err
 	}
-	return osfs.ReplaceFile(filepath.Join(i.dir, identityName), append(text, '\n'))
+	return system.At(i.dir).ReplaceFile(filepath.Join(i.dir, identityName), append(text, '\n'))
 }
 
 // isForeignLog reports whether dir holds anything other than a write-ahead log. A partly created log consists of the
 // lock file, which is created first, and log files.
 func isForeignLog(dir string) bool {
-	files, _ := os.ReadDir(dir) // opening the log reports what else is wrong
+	files, _ := system.At(dir).ReadDir(dir) // opening the log reports what else is wrong
 	locked, others := false, false
 	for _, f := range files {
-		switch name := f.Name(); {
+		switch name := f.Name; {
 		case name == "vote-0" || name == "vote-1":
 			return false
 		case name == "LOCK":

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/recording"
 )
 
@@ -65,7 +66,7 @@ func (r *recorder) Start(config *core.Config, state *core.State) {
 		r.file, err = os.OpenFile(filepath.Join(r.dir, fmt.Sprintf("%s%06d", r.prefix, config.Boot)), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	if err == nil {
-		r.next, err = recording.AppendStart(nil, bootID(), config, state)
+		r.next, err = recording.AppendStart(nil, system.BootID(), config, state)
 	}
 	if err != nil {
 		r.stop("it could not be started", err)
@@ -112,7 +113,7 @@ func (r *recorder) flush(hash func() uint64, last bool) {
 	if r.stopped {
 		return
 	}
-	if now := sinceBoot(); now-r.timed >= timeEvery && len(r.next) > 0 {
+	if now := system.SinceBoot(); now-r.timed >= timeEvery && len(r.next) > 0 {
 		r.timed = now
 		r.next = recording.AppendTime(r.next, uint64(now))
 	}

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,7 +20,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -226,7 +224,7 @@ func Start(c Config) (_ *Server, err error) {
 	c.setDefaults()
 	s := &Server{
 		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1),
-		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(),
+		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(system.At(c.Dir)),
 		links: map[core.ReplicaID]*link{}, conns: map[*conn]bool{},
 		closed: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -259,7 +257,8 @@ func Start(c Config) (_ *Server, err error) {
 	s.disk.s, s.machine.s, s.machine.applied = s, s, st.Applied
 	s.disk.gate.diskFree = func() int64 { return system.At(c.Dir).DiskFree(c.Dir) }
 	s.files.started.Store(true)
-	l.clock = startClock()
+	l.clock = startClock(system.At(c.Dir))
+	s.registerBudgets()
 	for _, run := range []func(){s.disk.run, s.machine.run, s.accept, s.monitorConns} {
 		s.running.Go(run)
 	}
@@ -289,9 +288,8 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 			return nil, refuseDamaged(err)
 		}
 	}
-	var life wal.Life
-	_, _ = crand.Read(life[:]) // never fails
-	s.storage = wal.New(s.files, wal.Options{New: isNew, Life: life, Founding: c.founding(), Lock: new(sync.Mutex)})
+	s.storage = wal.New(s.files, wal.Options{New: isNew, Life: newLife(), Founding: c.founding(),
+		SegmentBytes: system.At(c.Dir).SegmentBytes(), Lock: new(sync.Mutex)})
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
 	if c.Record != "" {
@@ -354,7 +352,7 @@ func (s *Server) openDir() (isNew bool, err error) {
 	if err := checkNotSuperseded(c.Dir); err != nil {
 		return false, err
 	}
-	if err := osfs.MakeDir(c.Dir); err != nil {
+	if err := system.At(c.Dir).MakeDir(c.Dir); err != nil {
 		return false, err
 	}
 	s.dir, err = system.At(c.Dir).OpenLog(log)

@@ -1,15 +1,14 @@
-// Package system is what a replica needs from the machine that holds its data directory. Tests and simulations mount
-// another implementation at a directory, so that the code that starts the replica needs no change.
+// Package system is what a replica needs from the machine that holds its data directory: files and a clock. Tests and
+// simulations mount another implementation at a directory, so that the code that starts the replica needs no change.
 package system
 
 import (
 	"io"
 	"path/filepath"
 	"sync"
+	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/vfs"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // System is a machine.
@@ -18,6 +17,27 @@ type System interface {
 	OpenLog(path string) (LogDir, error)
 	// DiskFree returns the bytes available at path, or zero if that is unknown.
 	DiskFree(path string) int64
+	// SegmentBytes returns the size of the log's segments, or zero for the default.
+	SegmentBytes() int64
+
+	// MakeDir, SyncDir and ReplaceFile are as in package osfs, and the others as in package os.
+	MakeDir(path string) error
+	SyncDir(path string) error
+	ReplaceFile(path string, content []byte) error
+	ReadDir(path string) ([]Entry, error)
+	ReadFile(path string) ([]byte, error)
+	Rename(from, to string) error
+	RemoveAll(path string) error
+
+	// ClockOffset returns how far the machine's clock is ahead of Go's monotonic clock, which stops while the machine
+	// is suspended. Only differences between its results have a meaning.
+	ClockOffset() time.Duration
+}
+
+// Entry is a name in a directory.
+type Entry struct {
+	Name  string
+	IsDir bool
 }
 
 // LogDir is a locked directory. Close releases the lock.
@@ -25,21 +45,6 @@ type LogDir interface {
 	vfs.Dir
 	io.Closer
 }
-
-// OS is the real machine.
-type OS struct{}
-
-// OpenLog implements System.
-func (OS) OpenLog(path string) (LogDir, error) {
-	d, err := osfs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	return d, nil
-}
-
-// DiskFree implements System.
-func (OS) DiskFree(path string) int64 { return resources.DiskFree(path) }
 
 var mounts sync.Map // from a cleaned path to its System
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/origin"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
@@ -35,6 +36,7 @@ type Handler struct {
 func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Route) *Handler {
 	h := &Handler{service: s, metrics: m, watches: newWatches(), mux: http.NewServeMux(),
 		byKey: map[string]http.Handler{}}
+	audit.Register(s.Server, "transactions and watches", func() bool { return h.txns.leaked() || len(h.watches.large) > 0 })
 	h.routes = append(h.ownRoutes(), others...)
 	for _, r := range h.routes {
 		if strings.HasSuffix(r.Pattern, "/kv/{key}") {

@@ -57,6 +57,13 @@ func (o *openTxns) open() (uint64, error) {
 	return id, nil
 }
 
+// leaked reports whether budget is in use without an open transaction.
+func (o *openTxns) leaked() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.all) == 0 && o.budget.Used() != 0
+}
+
 func (o *openTxns) drop(id uint64) {
 	if t := o.all[id]; t != nil {
 		t.buffer.Discard()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
@@ -52,6 +53,7 @@ func New(s *service.Service) *Server {
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
 	r.budget.Max, r.timeout = budgetBytes, commandTimeout
+	audit.Register(s.Server, "Redis clients", func() bool { return r.budget.Used() != 0 })
 	r.context, r.stop = context.WithCancel(context.Background())
 	return r
 }

@@ -99,6 +99,17 @@ func (s *Share) keep(reply int) {
 	}
 }
 
+// inUse returns a function that reports whether any of a budget of the given size is reserved.
+func inUse(budget *semaphore.Weighted, size int64) func() bool {
+	return func() bool {
+		if !budget.TryAcquire(size) {
+			return true
+		}
+		budget.Release(size)
+		return false
+	}
+}
+
 // Budget is a memory limit that many holders share.
 type Budget struct {
 	Max  int64

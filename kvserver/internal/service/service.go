@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/bearer"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -90,6 +91,9 @@ func New(s *server.Server, o Options) *Service {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	v.uploads.bytes = semaphore.NewWeighted(UploadsBytesMax)
 	v.longUploads.bytes = semaphore.NewWeighted(LongUploadsBytesMax)
+	audit.Register(s, "replies", inUse(v.Replies, RepliesBytesMax))
+	audit.Register(s, "uploads", inUse(v.uploads.bytes, UploadsBytesMax))
+	audit.Register(s, "long uploads", inUse(v.longUploads.bytes, LongUploadsBytesMax))
 	if o.TLS != nil || o.DialTLS != nil {
 		v.scheme = "https"
 	}

@@ -1,4 +1,4 @@
-package server
+package system
 
 import (
 	"os"
@@ -21,11 +21,11 @@ func suspended() time.Duration {
 	return readClock(clockBoottime) - readClock(clockMonotonic)
 }
 
-// sinceBoot returns the time since the machine was booted. It is the same for all processes.
-func sinceBoot() time.Duration { return readClock(clockBoottime) }
+// SinceBoot returns the time since the machine was booted. It is the same for all processes.
+func SinceBoot() time.Duration { return readClock(clockBoottime) }
 
-// bootID identifies this boot and time namespace. Processes with the same bootID share their clocks.
-func bootID() string {
+// BootID identifies this boot and time namespace. Processes with the same BootID share their clocks.
+func BootID() string {
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return "" // timestamps will not be compared with those of other processes
@@ -37,7 +37,7 @@ func bootID() string {
 func readClock(id uintptr) time.Duration {
 	var t syscall.Timespec
 	if _, _, e := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, id, uintptr(unsafe.Pointer(&t)), 0); e != 0 {
-		panic("server: clock_gettime: " + e.Error())
+		panic("system: clock_gettime: " + e.Error())
 	}
 	return time.Duration(t.Nano())
 }

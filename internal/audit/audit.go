@@ -1,0 +1,55 @@
+// Package audit lets a simulation check that an idle replica has released its memory budgets. Outside a simulation,
+// Register does nothing.
+package audit
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// An Owner is a *server.Server, which this package cannot import.
+type Owner interface{ Done() <-chan struct{} }
+
+type budget struct {
+	name string
+	held func() bool
+}
+
+var (
+	enabled atomic.Bool
+	mu      sync.Mutex
+	budgets = map[Owner][]budget{}
+)
+
+// Enable makes Register keep its arguments, until Forget.
+func Enable() { enabled.Store(true) }
+
+// Register adds a budget of a replica. held reports whether any of it is in use, and must be safe for concurrent use.
+func Register(o Owner, name string, held func() bool) {
+	if enabled.Load() {
+		mu.Lock()
+		defer mu.Unlock()
+		budgets[o] = append(budgets[o], budget{name, held})
+	}
+}
+
+// Held returns the names of a replica's budgets that are in use.
+func Held(o Owner) (names []string) {
+	mu.Lock()
+	all := slices.Clone(budgets[o])
+	mu.Unlock()
+	for _, b := range all {
+		if b.held() {
+			names = append(names, b.name)
+		}
+	}
+	return names
+}
+
+// Forget drops a replica's budgets.
+func Forget(o Owner) {
+	mu.Lock()
+	defer mu.Unlock()
+	delete(budgets, o)
+}
