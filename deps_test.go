@@ -96,6 +96,13 @@ kvserver/internal/service < kvserver/internal/web < kvserver/internal/riotapi < 
 kvserver/internal/service, internal/humanize < kvserver/internal/statuspage < kvserver/internal/httpapi
 kvserver/internal/web, kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/service, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
+internal/audit < server
+internal/system < internal/serversim/machine < internal/serversim
+core/digest < internal/serversim/streams < internal/serversim
+internal/serversim/plan, server < internal/serversim
+internal/serversim, internal/serversim/toolchain, linearizability < server/servertest
+internal/serversim, kvserver, client, linearizability < internal/serversim/kvload < internal/cmd/simworker
+internal/serversim/plan, internal/serversim/toolchain, campaign < internal/serversim/runner < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `

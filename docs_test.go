@@ -75,6 +75,7 @@ func TestDocsShowCodeThatRuns(t *testing.T) {
 			"replica/example_test.go", "kv/kvtest/sorted_test.go"},
 		"docs/testing-your-state-machine.md": {lock, "examples_test.go", "sim/example_test.go", "simtest/outbox_test.go",
 			"simtest/machine_test.go"},
+		"docs/simulating-the-server.md":      {"server/servertest/simulate_test.go"},
 		"docs/coming-from-hashicorp-raft.md": {fsm, "adapter/hashicorp/import_test.go"},
 	}
 	for _, page := range projectFiles(t, ".md") {

@@ -58,6 +58,9 @@ type Options struct {
 	Host func(core.ReplicaID, replica.Host) replica.Host
 	// OnCall is sim.Options.OnCall. Run calls it from several goroutines.
 	OnCall func(sim.Call)
+	// Execute, if not nil, runs a seed in place of the simulator, and is called from several goroutines. The campaign
+	// then only schedules the seeds and sums up their outcomes: it writes no files and repeats no seed.
+	Execute func(seed uint64) *Outcome
 	// Dir is the directory under which each failing seed gets its own directory. If it is empty, nothing is written.
 	Dir string
 
@@ -189,7 +192,7 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	}
 	run := func(n uint64) *Outcome { return o.runSeed(o.Shard.seed(o.Base, done+n)) }
 	s.Interrupted = pool.Run(ctx, p, run, func(_ uint64, out *Outcome) (more bool) {
-		if out.Failed() && !out.misused() && o.Dir != "" {
+		if out.Failed() && !out.misused() && o.Dir != "" && o.Execute == nil {
 			o.leaveFolder(out) // The workers keep running meanwhile.
 		}
 		s.add(out)
@@ -213,7 +216,7 @@ func (o Options) RunSeed(seed uint64) *Outcome {
 	o.setDefaults()
 	out := o.runSeed(seed)
 	switch {
-	case !out.Failed() || out.misused():
+	case !out.Failed() || out.misused() || o.Execute != nil:
 	case o.Dir != "":
 		o.leaveFolder(out)
 	default:
@@ -224,6 +227,9 @@ func (o Options) RunSeed(seed uint64) *Outcome {
 
 // runSeed runs one seed with its branches. It runs one seed in twenty a second time, to detect nondeterminism.
 func (o *Options) runSeed(seed uint64) *Outcome {
+	if o.Execute != nil {
+		return o.Execute(seed)
+	}
 	first := o.search(seed)
 	if o.Command != nil {
 		first.Command = o.Command(seed)

@@ -30,10 +30,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
-// Dir is the bank's directory, relative to the module root. ProcessesDir holds bugs in the real server, which no
-// simulation can find. manifestName is the file in each that lists its bugs.
+// Dir is the bank's directory, relative to the module root. ServerDir holds bugs for the simulation of the whole server,
+// and ProcessesDir those for real processes. manifestName is the file in each that lists its bugs.
 const (
 	Dir          = "testdata/bugs"
+	ServerDir    = "testdata/bugs/server"
 	ProcessesDir = "testdata/bugs/processes"
 	manifestName = "manifest.json"
 )

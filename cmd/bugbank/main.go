@@ -90,13 +90,14 @@ returns its exit code.`,
 		SilenceUsage:  true,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(check(), build(), hunt(), table(), shrink(), ablate(), replay(), branches(), mutants())
+	root.AddCommand(check(), build(), hunt(), table(), shrink(), ablate(), replay(), branches(), mutants(), serverBugs())
 	return root
 }
 
 // openBank opens the bank. A missing bank is a usage error, and an unreadable one is an internal error.
-func openBank() (*bugbank.Bank, error) {
-	dir := filepath.FromSlash(bugbank.Dir)
+func openBank() (*bugbank.Bank, error) { return openBankIn(filepath.FromSlash(bugbank.Dir)) }
+
+func openBankIn(dir string) (*bugbank.Bank, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, fmt.Errorf("%w (run bugbank at the root of the module)", err)
 	}
@@ -107,7 +108,11 @@ func openBank() (*bugbank.Bank, error) {
 // withBugs calls use with the named bugs, or all bugs if there are no names, and with a temporary directory for builds.
 // It removes the directory when use returns.
 func withBugs(names []string, use func(bugs []*bugbank.Bug, tmp string) error) error {
-	b, err := openBank()
+	return withBugsOf(filepath.FromSlash(bugbank.Dir), names, use)
+}
+
+func withBugsOf(dir string, names []string, use func(bugs []*bugbank.Bug, tmp string) error) error {
+	b, err := openBankIn(dir)
 	if err != nil {
 		return err
 	}
@@ -148,9 +153,14 @@ func check() *cobra.Command {
 		Use:   "check [BUG...]",
 		Short: "Check that every patch applies exactly and compiles",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return withBugs(names, func(bugs []*bugbank.Bug, tmp string) error {
-				return internal(bugbank.CheckAll(cmd.Context(), bugs, tmp))
-			})
+			check := func(bugs []*bugbank.Bug, tmp string) error { return internal(bugbank.CheckAll(cmd.Context(), bugs, tmp)) }
+			err := withBugs(names, check)
+			if dir := filepath.FromSlash(bugbank.ServerDir); err == nil && len(names) == 0 {
+				if _, missing := os.Stat(dir); missing == nil {
+					err = withBugsOf(dir, nil, check)
+				}
+			}
+			return err
 		},
 	}
 }

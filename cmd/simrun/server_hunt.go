@@ -1,0 +1,179 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/runner"
+)
+
+// serverHunt holds the options and the state of simrun server hunt.
+type serverHunt struct {
+	*program
+	options campaign.Options
+	twice   bool
+	runs    int
+
+	runner *runner.Runner
+	failed sync.Map        // from a seed to its *runner.Run, until it is reported
+	shown  map[string]bool // the kinds of failure that have been reported in full
+	firsts []*runner.Run   // the first run of each kind
+	dirs   []string        // of those
+}
+
+func (p *program) serverHunt() *cobra.Command {
+	h := &serverHunt{program: p, shown: map[string]bool{}}
+	o := &h.options
+	cmd := &cobra.Command{
+		Use:   "hunt",
+		Short: "Search many seeds of the whole server for a failure, on all cores",
+		Long: `hunt runs consecutive seeds, each in its own process. Without --seeds and --for it
+runs until it is interrupted. One seed in twenty is run twice, to check that runs
+repeat. Each failing seed gets a directory with its plan, and a timeline with the
+replicas' logs. At the end, hunt shrinks the first run of each kind of failure.`,
+		Example: "  simrun server hunt --seeds 2000\n  simrun server hunt --base 1000000 --for 10m\n  simrun server hunt --seeds 300 --twice",
+		Args:    noArguments("--seeds"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, name := range []string{"for", "failures"} {
+				if f := cmd.Flags().Lookup(name); f.Changed && strings.TrimSuffix(f.Value.String(), "s") == "0" {
+					return fmt.Errorf("--%s: must be more than zero", name)
+				}
+			}
+			if err := errors.Join(o.Check(), campaign.CheckDir(o.Dir)); err != nil {
+				return err
+			}
+			return p.withRunner(h.run)
+		},
+	}
+	f := cmd.Flags()
+	f.SortFlags = false
+	f.Uint64Var(&o.Seeds, "seeds", 0, "`number` of seeds to run; 0 means no limit")
+	f.Uint64Var(&o.Base, "base", 1, "the first `seed`")
+	f.DurationVar(&o.For, "for", 0, "start new seeds for this `duration`, such as 90s or 10m")
+	f.IntVar(&o.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
+	f.BoolVar(&h.twice, "twice", false, "run every seed twice")
+	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
+	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
+	f.IntVar(&h.runs, "shrink", serverShrinkRuns, "`number` of runs to spend on shrinking each kind of failure")
+	return cmd
+}
+
+func (h *serverHunt) execute(seed uint64) *campaign.Outcome {
+	run := h.runner.Run(plan.New(seed))
+	twice := h.runner.Inexact == nil && (h.twice || seed%20 == 0)
+	if twice {
+		h.runner.Repeat(run)
+	}
+	out := run.Outcome()
+	if out.Twice = twice; out.Failed() {
+		h.failed.Store(seed, run)
+	}
+	return out
+}
+
+func (h *serverHunt) run(ctx context.Context, r *runner.Runner) error {
+	o, line := h.options, newStatusLine(h.stderr, h.json)
+	var broken error
+	h.runner, o.Execute = r, h.execute
+	o.Each = func(out *campaign.Outcome) {
+		line.clear()
+		broken = errors.Join(broken, h.report(out))
+	}
+	if line.on {
+		o.Progress = func(s *campaign.Summary) {
+			line.show(fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations)))
+		}
+	} else if !h.json {
+		fmt.Fprintf(h.stderr, "simrun: %s\n", o.String())
+	}
+	s, err := campaign.Run(ctx, o)
+	line.clear()
+	if err != nil {
+		return err
+	}
+	cpu := r.CPU()
+	for i, run := range h.firsts {
+		if h.runs > 0 && run.Property != plan.Determinism && ctx.Err() == nil {
+			broken = errors.Join(broken, h.shrinkServerRun(ctx, r, run, h.dirs[i], h.runs))
+		}
+	}
+	h.code = s.ExitCode()
+	return internal(errors.Join(broken, h.summarize(s, cpu)))
+}
+
+func (h *serverHunt) report(out *campaign.Outcome) error {
+	if value, failed := h.failed.LoadAndDelete(out.Seed); failed {
+		run := value.(*runner.Run)
+		saveServerRun(run, out, serverFolder(h.options.Dir, out.Seed))
+		if kind := out.Property(); !h.shown[kind] {
+			h.shown[kind], h.firsts, h.dirs = true, append(h.firsts, run), append(h.dirs, out.Folder)
+			return h.printServerRun(out)
+		}
+	}
+	if h.json {
+		return campaign.WriteLine(h.stdout, out.Line())
+	}
+	if out.Failed() {
+		_, err := fmt.Fprint(h.stdout, out.BriefText(styleFor(h.stdout)))
+		return err
+	}
+	return nil
+}
+
+func serverFolder(out string, seed uint64) string {
+	if out == "" {
+		return ""
+	}
+	return filepath.Join(out, fmt.Sprint("server-seed-", seed))
+}
+
+// serverSummaryLine is the last line of simrun server hunt --json. Its fields are those of campaign.SummaryLine.
+type serverSummaryLine struct {
+	Type             string                  `json:"type"`
+	Base             uint64                  `json:"base"`
+	Seeds            uint64                  `json:"seeds"`
+	Failures         int                     `json:"failures"`
+	Failed           []campaign.FailureGroup `json:"failed"`
+	Twice            uint64                  `json:"seeds_run_twice"`
+	Operations       uint64                  `json:"operations"`
+	SimulatedSeconds float64                 `json:"simulated_seconds"`
+	CPUSeconds       float64                 `json:"cpu_seconds"`
+	TraceHash        string                  `json:"trace_hash"`
+	Exact            bool                    `json:"exact"`
+	Interrupted      bool                    `json:"interrupted"`
+	ExitCode         int                     `json:"exit_code"`
+}
+
+func (h *serverHunt) summarize(s *campaign.Summary, cpu time.Duration) error {
+	l := s.Line()
+	if h.json {
+		return campaign.WriteLine(h.stdout, serverSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
+			l.SimulatedSeconds, cpu.Seconds(), l.TraceHash, h.runner.Inexact == nil, l.Interrupted, l.ExitCode})
+	}
+	verdict := "all passed"
+	if s.Failures > 0 {
+		verdict = fmt.Sprint(s.Failures, " failed")
+	}
+	if s.Interrupted {
+		verdict += ", interrupted"
+	}
+	_, err := fmt.Fprintf(h.stdout, `%s seeds of the whole server from %d: %s
+  simulated    %v in %v of CPU, with %s faults and procedures
+  requests     %s; %s acknowledged, %s with unknown outcome
+  run twice    %s seeds
+  trace hash   %s
+%s`, humanize.Comma(s.Seeds), s.Base, verdict, time.Duration(s.SimulatedNanos).Round(time.Second), cpu.Round(time.Second),
+		humanize.Comma(s.Steps), humanize.Comma(s.Operations), humanize.Comma(s.Acknowledged), humanize.Comma(s.UnknownOps),
+		humanize.Comma(s.Twice), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(h.stdout)))
+	return err
+}

@@ -1,0 +1,114 @@
+package kvload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// goClient is a client.Client that several users share.
+type goClient struct{ *client.Client }
+
+// newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
+func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
+	config := client.Config{Dial: l.dial}
+	for slot := range serversim.Slots {
+		config.Addresses = append(config.Addresses, serversim.ClientAddress(slot))
+	}
+	c, err := client.New(config)
+	if err != nil {
+		panic(err) // the addresses are constants
+	}
+	context.AfterFunc(l.world.Context(), c.Close)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if _, err := c.Do(ctx, &kv.Command{Op: kv.OpGet, Key: []byte("hello")}); err != nil {
+		return nil
+	}
+	return &goClient{c}
+}
+
+func (c *goClient) request(u *user) {
+	u.name = "the Go client"
+	put := func(key string, w *write) kv.TxnWrite {
+		return kv.TxnWrite{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)}
+	}
+	switch u.random.IntN(10) {
+	case 7:
+		c.call(u, u.newWrite(u.counter()))
+	case 0, 1:
+		w := u.newWrite(u.guarded())
+		c.write(u, w, &kv.Command{Op: kv.OpPut, Key: []byte(w.keys[0]), Value: []byte(w.value)})
+	case 2:
+		w := u.newWrite(u.counter())
+		c.write(u, w, &kv.Command{Op: kv.OpIncrement, Key: []byte(w.keys[0]), Delta: int64(w.number)})
+	case 3:
+		if r := c.read(u, u.register()); r != nil {
+			w := u.newWrite(r.key)
+			w.guard = r
+			c.write(u, w, &kv.Command{Op: kv.OpCompareAndSet, Key: []byte(r.key), Value: []byte(w.value), Version: r.version})
+		}
+	case 4, 5:
+		w := u.newWrite(u.twoRegisters()...)
+		c.write(u, w, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{put(w.keys[0], w), put(w.keys[1], w),
+			{Op: kv.OpDelete, Key: []byte(u.key(flickers, 0))}}})
+	case 6:
+		w, key := u.newExpiring()
+		c.write(u, w, &kv.Command{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)})
+	default:
+		c.read(u, u.readable())
+	}
+}
+
+func (c *goClient) write(u *user, w *write, command *kv.Command) {
+	u.world.Bounded("a write of the Go client", u.timeout(), func(ctx context.Context) {
+		r, err := c.DoFor(ctx, command, w.ttl)
+		if err == nil {
+			err = r.Err()
+		}
+		if err == nil {
+			w.version, w.sum = r.Version, r.Number
+		}
+		u.finishWith(w, fmt.Sprint("version ", r.Version), err)
+	})
+}
+
+// call increments a counter without a session.
+func (c *goClient) call(u *user, w *write) {
+	u.world.Bounded("a call of the Go client", u.timeout(), func(ctx context.Context) {
+		body, err := c.Call(ctx, http.MethodPost, fmt.Sprintf("/v1/kv/%s?increment=%d", w.keys[0], w.number), nil)
+		u.finishWith(w, string(body), err)
+	})
+}
+
+func (u *user) finishWith(w *write, answer string, err error) {
+	switch {
+	case err == nil:
+		u.finish(w, acknowledged, answer)
+	case errors.Is(err, client.ErrUnknown):
+		u.finish(w, unknown, err.Error())
+	default:
+		u.finish(w, refused, err.Error())
+	}
+}
+
+// read returns nil if the read has failed.
+func (c *goClient) read(u *user, key string) (done *read) {
+	options := client.ReadOptions{Consistency: [...]string{"", "lease"}[u.random.IntN(2)],
+		Hedge: time.Duration(u.random.IntN(2)) * 3 * time.Millisecond}
+	r := &read{request: u.begin(), key: key}
+	u.world.Bounded("a read of the Go client", u.timeout(), func(ctx context.Context) {
+		reply, err := c.Read(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}, options)
+		if err == nil && (reply.Status == kv.StatusOK || reply.Status == kv.StatusNotFound) {
+			r.version, r.lives = reply.Version, reply.Lives
+			done = u.record(r, string(reply.Value))
+		}
+	})
+	return done
+}

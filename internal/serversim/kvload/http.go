@@ -1,0 +1,242 @@
+package kvload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+)
+
+// response is a complete HTTP response.
+type response struct {
+	status int
+	header http.Header
+	body   string
+}
+
+func (r *response) String() string { return fmt.Sprint(r.status, " ", strings.TrimSpace(r.body)) }
+
+// fields are those of a JSON body that the clients look at.
+type fields struct {
+	Code, Applied         string
+	Version, Session, Txn uint64
+}
+
+func (r *response) fields() (f fields) {
+	_ = json.Unmarshal([]byte(r.body), &f) // other bodies have none
+	return f
+}
+
+// send makes one attempt at a request. header holds names and values in turn.
+func (u *user) send(ctx context.Context, slot int, method, path, body string, header ...string) (*response, error) {
+	if u.transport == nil {
+		u.transport = &http.Transport{DialContext: u.history.cluster.Dial}
+	}
+	q, err := http.NewRequestWithContext(ctx, method, "http://"+serversim.ClientAddress(slot)+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; i < len(header); i += 2 {
+		q.Header.Set(header[i], header[i+1])
+	}
+	if deadline, ok := ctx.Deadline(); ok && !u.patient && u.random.IntN(2) == 0 { // the replica gives up first, and must say how far it got
+		q.Header.Set("Timeout-Ms", fmt.Sprint(1+time.Until(deadline).Milliseconds()/2))
+	}
+	r, err := u.transport.RoundTrip(q)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	return &response{r.StatusCode, r.Header, string(text)}, err
+}
+
+// claim returns what a response says about the effect of a write.
+func claim(r *response, err error) (outcome, string) {
+	switch {
+	case err != nil:
+		return unknown, err.Error()
+	case r.status/100 == 2:
+		return acknowledged, r.String()
+	case r.fields().Applied == "no":
+		return refused, r.String()
+	}
+	return unknown, r.String()
+}
+
+func (u *user) httpWrite(ctx context.Context, slot int, w *write, method, path, body string, header ...string) {
+	r, err := u.send(ctx, slot, method, path, body, header...)
+	o, answer := claim(r, err)
+	if o == acknowledged {
+		w.version = r.fields().Version
+	}
+	u.finish(w, o, answer)
+}
+
+func (u *user) httpRead(ctx context.Context, slot int, key, query string) error {
+	_, err := u.httpGet(ctx, slot, "/v1", key, query)
+	return err
+}
+
+// httpGet reads a key below a path, with a query such as "?consistency=stale".
+func (u *user) httpGet(ctx context.Context, slot int, path, key, query string) (*read, error) {
+	get := &read{request: u.begin(), key: key}
+	r, err := u.send(ctx, slot, http.MethodGet, path+"/kv/"+key+query, "")
+	if err != nil {
+		return nil, err
+	}
+	if r.status != http.StatusOK {
+		if r.fields().Code != "not_found" {
+			return nil, errors.New("GET: " + r.String())
+		}
+		r.body = ""
+	}
+	milliseconds := func(name string) time.Duration {
+		n, _ := strconv.ParseInt(r.header.Get(name), 10, 64)
+		return time.Duration(min(n, 1<<40)) * time.Millisecond
+	}
+	get.version, _ = strconv.ParseUint(strings.Trim(r.header.Get("ETag"), `"`), 10, 64)
+	if get.lives = milliseconds("Ttl-Ms"); strings.Contains(query, "stale") {
+		get.age, get.lives = milliseconds("Age-Ms"), 0
+	}
+	if strings.Contains(query, "max_age") {
+		get.age = min(get.age, maxAge)
+	}
+	return u.record(get, r.body), nil
+}
+
+const maxAge = 300 * time.Millisecond
+
+// httpRequest makes a request as curl would, at any member and without a library's retries.
+func (u *user) httpRequest() {
+	ctx, cancel := u.withTimeout()
+	defer cancel()
+	slot := u.slot()
+	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
+	switch u.random.IntN(12) {
+	case 0, 1:
+		w := u.newWrite(u.guarded())
+		u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+w.keys[0], w.value)
+	case 2:
+		w := u.newWrite(u.counter())
+		u.httpWrite(ctx, slot, w, http.MethodPost, fmt.Sprintf("/v1/kv/%s?increment=%d", w.keys[0], w.number), "")
+	case 3:
+		w, key := u.newExpiring()
+		u.httpWrite(ctx, slot, w, http.MethodPut, fmt.Sprintf("/v1/kv/%s?ttl=%v", key, w.ttl), w.value)
+	case 4:
+		u.conditionalPut(ctx, slot)
+	case 5:
+		u.httpTransaction(ctx, slot)
+	case 6:
+		u.retriedPut()
+	case 7:
+		_ = u.httpRead(ctx, slot, u.register(), "?consistency=stale")
+	case 8:
+		_ = u.httpRead(ctx, slot, u.register(), fmt.Sprint("?consistency=stale&max_age=", maxAge))
+	case 9, 10:
+		_ = u.httpRead(ctx, slot, u.readable(), "?consistency=lease")
+	default:
+		_ = u.httpRead(ctx, slot, u.readable(), "")
+	}
+}
+
+// readExpiring is what all clients do during a lull.
+func (u *user) readExpiring() {
+	ctx, cancel := u.withTimeout()
+	defer cancel()
+	slot := u.slot()
+	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
+	_ = u.httpRead(ctx, slot, u.recentExpiring(), "")
+}
+
+func (u *user) conditionalPut(ctx context.Context, slot int) {
+	r, err := u.httpGet(ctx, slot, "/v1", u.register(), "")
+	if err != nil {
+		return
+	}
+	w, condition := u.newWrite(r.key), []string{"If-Match", fmt.Sprintf(`"%d"`, r.version)}
+	if w.guard = r; r.value == "" {
+		condition = []string{"If-None-Match", "*"}
+	}
+	u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+r.key, w.value, condition...)
+}
+
+// think lets other clients write in the middle of a transaction.
+func (u *user) think() {
+	serversim.Sleep(u.world.Context(), time.Duration(u.random.Int64N(int64(3*u.world.Plan.Pause))))
+}
+
+// httpTransaction reads one key and writes another in an interactive transaction.
+func (u *user) httpTransaction(ctx context.Context, slot int) {
+	opened, err := u.send(ctx, slot, http.MethodPost, "/v1/txns", "")
+	if err != nil || opened.status != http.StatusOK {
+		return
+	}
+	path := fmt.Sprint("/v1/txns/", opened.fields().Txn)
+	r, err := u.httpGet(ctx, slot, path, u.guarded(), "")
+	if err != nil {
+		return
+	}
+	u.think()
+	var w *write
+	var query string
+	if u.random.IntN(3) == 0 {
+		w, _ = u.newExpiring()
+		query = fmt.Sprint("?ttl=", w.ttl)
+	} else {
+		w = u.newWrite(u.register())
+	}
+	if o, answer := claim(u.send(ctx, slot, http.MethodPut, path+"/kv/"+w.keys[0]+query, w.value)); o != acknowledged {
+		u.finish(w, refused, "never committed: "+answer)
+		return
+	}
+	w.guard = r
+	u.httpWrite(ctx, slot, w, http.MethodPost, path, "")
+}
+
+// retriedPut sends a write to several members in a session, and then reuses its serial for another write.
+func (u *user) retriedPut() {
+	attempt := func(method, path, body string, header ...string) (*response, error) {
+		ctx, cancel := u.withTimeout()
+		defer cancel()
+		return u.send(ctx, u.slot(), method, path, body, header...)
+	}
+	if u.session == "" {
+		r, err := attempt(http.MethodPost, "/v1/sessions", "")
+		if err != nil || r.status != http.StatusOK {
+			return
+		}
+		u.session = fmt.Sprint(r.fields().Session)
+	}
+	u.serial++
+	put := func(w *write) (outcome, string) {
+		return claim(attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial)))
+	}
+	w := u.newWrite(u.register())
+	if u.repeat(w, put); w.outcome == acknowledged && u.random.IntN(2) == 0 {
+		other := u.newWrite(w.keys[0])
+		o, answer := put(other)
+		u.finish(other, o, answer)
+	}
+}
+
+// repeat sends a write twice. Copies that are acknowledged must get the same answer.
+func (u *user) repeat(w *write, send func(*write) (outcome, string)) {
+	first, answer := send(w)
+	second, again := send(w)
+	switch {
+	case first == acknowledged && second == acknowledged && answer != again:
+		u.world.Fail(plan.ExactlyOnce, fmt.Sprintf("%v was answered with %s, and its retry with %s", w, answer, again))
+	case first == refused || second == acknowledged:
+		first, answer = second, again
+	}
+	u.finish(w, first, answer)
+}

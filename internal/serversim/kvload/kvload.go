@@ -1,0 +1,109 @@
+// Package kvload is the serversim workload of the key-value store: the HTTP and Redis servers, the Go client, plain
+// HTTP and Redis clients, and watches.
+//
+// Every write carries a unique value. The changes that the state machines make therefore say which writes took effect,
+// when and how often, and each answer that a client received is checked against them.
+package kvload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+type workload struct {
+	world *serversim.World
+
+	mu        sync.Mutex
+	histories []*history // one per cluster, oldest first
+	writes    []*write   // by number
+	reads     []*read
+	watchers  []*watcher
+}
+
+// New returns the workload for one run.
+func New(w *serversim.World) serversim.Workload { return &workload{world: w} }
+
+func redisAddress(slot int) string {
+	return strings.TrimSuffix(serversim.ClientAddress(slot), "8000") + "6379"
+}
+
+// Launch implements serversim.Workload. It wires a replica as kvd does.
+func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
+	machine := kv.New(kv.DefaultLimits())
+	changes := kvserver.NewChanges(machine)
+	machine.Observe(&tap{load: l, process: p, history: l.historyOf(p.Cluster), next: changes})
+	return machine, func() func(context.Context) {
+		redis := kvserver.NewRedis(p.Server, kvserver.Options{Changes: changes, Logger: p.Logger})
+		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
+			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
+			ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelWarn)}
+		web.RegisterOnShutdown(changes.Close)
+		httpListener, redisListener := p.Host.Listen(serversim.ClientAddress(p.Slot)), p.Host.Listen(redisAddress(p.Slot))
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = web.Serve(httpListener) })
+		serving.Go(func() { _ = redis.Serve(redisListener) })
+		return func(ctx context.Context) {
+			_, _ = web.Shutdown(ctx), redis.Shutdown(ctx) // a timeout is no error
+			_, _ = web.Close(), redis.Close()
+			serving.Wait()
+		}
+	}
+}
+
+// Clients implements serversim.Workload.
+func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
+	h := l.historyOf(c)
+	shared := l.newGoClient(ctx, h)
+	if shared == nil {
+		return
+	}
+	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
+		(*user).redisRequest, (*user).redisRequest} {
+		u := &user{workload: l, history: h, random: l.world.NewRandom()}
+		l.world.Go(func() {
+			defer u.disconnect()
+			for serversim.Sleep(ctx, time.Duration(u.random.Int64N(int64(2*l.world.Plan.Pause)))) {
+				if l.world.Lull() {
+					u.readExpiring()
+				} else {
+					run(u)
+				}
+			}
+		})
+	}
+	l.startWatchers(h, shared)
+}
+
+// Probe implements serversim.Workload.
+func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
+	u := &user{workload: l, history: l.historyOf(p.Cluster), random: l.world.NewRandom(), name: fmt.Sprint("probe at ", p),
+		patient: true}
+	defer u.disconnect()
+	key := u.register()
+	w := u.newWrite(key)
+	if u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value); w.outcome != acknowledged {
+		return errors.New("PUT: " + w.answer)
+	}
+	return u.httpRead(ctx, p.Slot, key, "")
+}
+
+// dial connects the Go client, which must tell clusters apart by itself.
+func (l *workload) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := l.world.Host.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}

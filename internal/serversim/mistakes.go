@@ -1,0 +1,122 @@
+package serversim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// wipe restarts a member on an empty disk with its old flags. It must do no harm, and is then replaced.
+func (c *Cluster) wipe(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if len(n.founding) == 1 { // only reachable peers can keep a sole founder from founding again
+		w.awaitLastFault()
+	}
+	if len(c.members()) < 3 || !w.await("convergence before a wipe", c.converged) {
+		return
+	}
+	n.wipe()
+	w.forbidLeading(s.For, n)
+	n.retire(kill)
+	c.expel(n)
+	c.join(1, true)
+}
+
+func (n *node) wipe() {
+	w := n.cluster.world
+	defer n.down(kill)()
+	disk := w.newDisk()
+	w.locked(func() { n.disk, n.doomed = disk, true })
+	w.Logf("operator: the disk of %v is wiped", n)
+}
+
+// forbidLeading waits, and reports a violation if one of the nodes, which have started on empty disks, leads meanwhile.
+func (w *World) forbidLeading(d time.Duration, nodes ...*node) {
+	for until := w.Now() + d; w.Now() < until && Sleep(w.context, 20*time.Millisecond); {
+		for _, n := range nodes {
+			if p := n.serving(); p != nil {
+				if st, err := p.Server.Status(w.context); err == nil && st.Role == core.RoleLeader {
+					w.Fail(plan.Refusals, fmt.Sprintf("%v has started on an empty disk, and leads a second cluster", n))
+				}
+			}
+		}
+	}
+}
+
+// startWithOldFlags starts the other members of a restored cluster's parent on empty disks, with the new cluster's ID
+// but their old list of founders.
+func (c *Cluster) startWithOldFlags(first *node) {
+	w := c.world
+	w.awaitLastFault()
+	if !w.await("convergence before a wrong start", c.converged) {
+		return
+	}
+	var mistaken []*node
+	for _, old := range c.Parent.members() {
+		knows := slices.ContainsFunc(old.founding, func(m core.Member) bool { return m.Address == first.member().Address })
+		if old.slot != first.slot && knows {
+			n := &node{cluster: c, id: old.id, slot: old.slot, disk: w.newDisk(), peerAddress: old.peerAddress,
+				founding: old.founding, doomed: true}
+			n.supervise()
+			mistaken = append(mistaken, n)
+		}
+	}
+	w.forbidLeading(3*time.Second, mistaken...)
+	for _, n := range mistaken {
+		n.retire(kill)
+	}
+}
+
+// startWithWrongFlags starts a member once with flags that contradict its data directory.
+func (c *Cluster) startWithWrongFlags(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if !w.await("convergence before a wrong start", c.converged) {
+		return
+	}
+	defer n.down(shutDown)()
+	var p *Process
+	w.locked(func() {
+		p = n.boot()
+		n.process = p
+	})
+	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
+	what := [...]string{"tick", "ID", "cluster ID"}[s.Variant%3]
+	err := p.run(func(config *server.Config) {
+		switch config.Founding = nil; what {
+		case "tick":
+			config.Tick = time.Millisecond
+		case "ID":
+			config.ID += 100
+		default:
+			config.Cluster += 100
+		}
+	})
+	w.Logf("operator: a start with another %s: %v", what, err)
+	if p.Server != nil && !errors.Is(err, server.ErrDirectory) {
+		w.Fail(plan.Refusals, fmt.Sprintf("%v has started on its data directory with another %s", n, what))
+	}
+}
+
+// hostStranger stops a member, and runs a second cluster at its addresses for a while. That cluster has the same ID in
+// some variants, as it has if an operator reuses the name.
+func (c *Cluster) hostStranger(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if len(c.members()) < 2 || w.Plan.Replicas < 2 && s.Variant%2 == 0 || !w.await("convergence before a second cluster", c.converged) {
+		return
+	}
+	defer n.down(kill)()
+	other := w.newCluster(Stranger, nil, c.id+core.ClusterID(1000*(s.Variant%2)))
+	stranger := &node{cluster: other, id: n.id, slot: n.slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
+	stranger.founding = []core.Member{stranger.member()}
+	stranger.supervise()
+	Sleep(w.context, s.For+time.Second)
+	stranger.retire(kill)
+}

@@ -1,0 +1,165 @@
+// Package plan describes a run of the whole server: what a seed decides before it, and its result. It does not import
+// the server, so that simrun can handle plans without linking the code under test.
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// Format is the version of a plan's JSON encoding.
+const Format = 1
+
+// Plan holds the settings and the fault schedule of a run. Durations are nanoseconds in JSON.
+type Plan struct {
+	Format int `json:"format"`
+	// Seed determines everything that the plan leaves open: requests, latencies and the order of goroutines.
+	Seed     uint64 `json:"seed"`
+	Replicas int    `json:"replicas"`
+	// Duration is how long clients run. Recovery is checked afterwards.
+	Duration time.Duration `json:"duration"`
+	// Pause is the mean time between two requests of a client.
+	Pause    time.Duration `json:"pause"`
+	Latency  time.Duration `json:"latency"`
+	SyncTime time.Duration `json:"sync_time"`
+	// SnapshotBytes is server.Config's. Tight makes the limits on queues and messages small enough to be reached.
+	SnapshotBytes uint64 `json:"snapshot_bytes"`
+	Tight         bool   `json:"tight"`
+	// Large makes some values tens of kilobytes long.
+	Large bool   `json:"large"`
+	Steps []Step `json:"steps"`
+}
+
+// Step is a fault or an operator's procedure. Procedures run one at a time, so they may begin later than At.
+type Step struct {
+	At   time.Duration `json:"at"`
+	Kind Kind          `json:"kind"`
+	// Target selects a member, modulo their number. Leader selects whichever leads at the time.
+	Target int           `json:"target"`
+	For    time.Duration `json:"for"`
+	// Variant selects among the forms that the kind can take.
+	Variant int `json:"variant"`
+}
+
+// Leader is a Step's Target.
+const Leader = -1
+
+// Kind is a type of step.
+type Kind string
+
+// Faults.
+const (
+	Crash       Kind = "crash"        // the process is killed
+	PowerLoss   Kind = "power-loss"   // of one machine, in some variants between two changes to a directory
+	Blackout    Kind = "blackout"     // a power loss of all machines
+	Isolate     Kind = "isolate"      // from its peers, in one or both directions; clients still reach it
+	CutLink     Kind = "cut-link"     // between two replicas
+	Freeze      Kind = "freeze"       // its network and disk stall, as in a paused virtual machine
+	Reset       Kind = "reset"        // connections are reset
+	LoseAnswers Kind = "lose-answers" // connections drop what the replica sends
+	Throttle    Kind = "throttle"     // its links are slow
+	DiskStall   Kind = "disk-stall"
+	DiskFull    Kind = "disk-full"
+	DiskError   Kind = "disk-error"
+	Descriptors Kind = "descriptors" // no file can be opened
+	SlowApply   Kind = "slow-apply"  // the state machine is stuck
+	Lull        Kind = "lull"        // clients stop writing, so that no entry carries the time
+)
+
+// Procedures.
+const (
+	Restart     Kind = "restart" // a graceful shutdown
+	Transfer    Kind = "transfer"
+	Snapshot    Kind = "snapshot"
+	Reload      Kind = "reload" // limits and timeouts change
+	Join        Kind = "join"
+	Remove      Kind = "remove"
+	Move        Kind = "move"         // one or all replicas restart at new addresses
+	Wipe        Kind = "wipe"         // a replica restarts on an empty disk, and is then replaced
+	WrongFlags  Kind = "wrong-flags"  // a replica restarts with another tick, ID or cluster
+	Stranger    Kind = "stranger"     // a second cluster runs at a replica's addresses
+	IdleLearner Kind = "idle-learner" // a member is added and never started
+	Restore     Kind = "restore"      // a new cluster is founded from a backup, at the same addresses
+	Recover     Kind = "recover"      // a majority is lost, and a survivor is recovered
+)
+
+// Faults and Procedures list all kinds.
+var (
+	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, Throttle, DiskStall, DiskFull,
+		DiskError, Descriptors, SlowApply, Lull}
+	Procedures = []Kind{Restart, Transfer, Snapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, Stranger, IdleLearner,
+		Restore, Recover}
+)
+
+// String describes the step without its time.
+func (s Step) String() string {
+	target := "the leader"
+	if s.Target != Leader {
+		target = fmt.Sprint("target ", s.Target)
+	}
+	return fmt.Sprintf("%s (variant %d) at %s for %v", s.Kind, s.Variant, target, s.For)
+}
+
+// New draws the plan of a seed. Each plan uses only a few kinds of step, so that rare combinations come up often.
+func New(seed uint64) *Plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	const ms = time.Millisecond
+	p := &Plan{Format: Format, Seed: seed, Replicas: pick(r, 3, 3, 3, 3, 3, 3, 5, 1), Duration: 8 * time.Second,
+		Pause: pick(r, 60*ms, 120*ms, 240*ms), Latency: pick(r, ms/10, ms, 5*ms), SyncTime: pick(r, ms/5, 2*ms, 10*ms),
+		SnapshotBytes: pick[uint64](r, 16<<10, 256<<10, 4<<20), Tight: r.IntN(3) == 0, Large: r.IntN(4) == 0}
+	var kinds []Kind
+	for range 1 + r.IntN(4) {
+		kinds = append(kinds, pick(r, Faults...))
+	}
+	for range r.IntN(4) {
+		kinds = append(kinds, pick(r, Procedures...))
+	}
+	steps, longest := 3+r.IntN(12), 3*time.Second
+	if r.IntN(5) == 0 { // a few long faults test availability while a majority is healthy
+		steps, longest, p.Duration, p.Pause = 1+r.IntN(3), 30*time.Second, 14*time.Second, 400*ms
+	}
+	for range steps {
+		s := Step{At: time.Duration(r.Int64N(int64(6*time.Second/ms))) * ms, Kind: pick(r, kinds...), Target: Leader,
+			For: min(12*time.Second, 50*ms+time.Duration(r.Int64N(int64(longest/ms)))*ms), Variant: r.IntN(12)}
+		if r.IntN(2) == 0 {
+			s.Target = r.IntN(60)
+		}
+		if n := len(p.Steps); n > 0 && r.IntN(3) == 0 { // it strikes in the middle of the previous step's first requests
+			s.At = p.Steps[n-1].At + time.Duration(r.Int64N(int64(8*p.Latency+2*p.SyncTime)))
+		}
+		if disaster := func(s Step) bool { return s.Kind == Restore || s.Kind == Recover }; !disaster(s) ||
+			!slices.ContainsFunc(p.Steps, disaster) || r.IntN(4) == 0 {
+			p.Steps = append(p.Steps, s)
+		}
+	}
+	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
+	return p
+}
+
+func pick[T comparable](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+// Check returns an error if a plan, which a user may have edited, cannot be run.
+func (p *Plan) Check() error {
+	within := func(d, low time.Duration) bool { return d >= low && d <= time.Hour }
+	switch {
+	case p.Format != Format:
+		return fmt.Errorf("the plan has format %d, and this build reads format %d", p.Format, Format)
+	case p.Replicas < 1 || p.Replicas > 5:
+		return errors.New("replicas must be from 1 to 5")
+	case !within(p.Duration, 0) || !within(p.Pause, time.Millisecond) || !within(p.Latency, 0) || !within(p.SyncTime, 0):
+		return errors.New("duration, latency and sync_time must be from 0 to 1 h, and pause from 1 ms to 1 h, in nanoseconds")
+	}
+	for i, s := range p.Steps {
+		if !slices.Contains(Faults, s.Kind) && !slices.Contains(Procedures, s.Kind) {
+			return fmt.Errorf("step %d has the unknown kind %q; the kinds are %v and %v", i+1, s.Kind, Faults, Procedures)
+		}
+		if !within(s.At, 0) || !within(s.For, 0) || s.Target < Leader || s.Variant < 0 {
+			return fmt.Errorf("step %d: at and for must be from 0 to 1 h, target at least -1, and variant at least 0", i+1)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,202 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// perform carries out a procedure, retrying as an operator would. serving ends the clients of any new cluster.
+func (w *World) perform(serving context.Context, s plan.Step) {
+	c := w.current()
+	n := c.target(s.Target)
+	w.Logf("operator: %s (variant %d) at %v", s.Kind, s.Variant, n)
+	switch s.Kind {
+	case plan.Restart:
+		defer w.disturb(n.slot)()
+		defer n.down(shutDown)()
+		Sleep(w.context, s.For/4)
+	case plan.Transfer:
+		w.attempt(n, func(ctx context.Context, p *Process) error { return w.admin.Transfer(ctx, p, c.target(s.Variant).id) })
+	case plan.Snapshot:
+		w.attempt(n, func(ctx context.Context, p *Process) error {
+			_, err := p.Server.Snapshot(ctx)
+			return err
+		})
+	case plan.Reload:
+		w.attempt(n, func(ctx context.Context, p *Process) error {
+			settings, err := p.Server.Settings(ctx)
+			settings.Limits, settings.HeartbeatTicks = limits(s.Variant%2 == 0), 3+uint32(s.Variant%4)
+			return errors.Join(err, p.Server.Configure(ctx, settings))
+		})
+	case plan.Join:
+		c.join(1+s.Variant%2, s.Variant%4 < 2)
+	case plan.Remove:
+		c.remove(n, s.Variant%2 == 0)
+	case plan.IdleLearner:
+		c.addIdleLearner()
+	case plan.Move:
+		c.move(n, s)
+	case plan.Wipe:
+		c.wipe(n, s)
+	case plan.WrongFlags:
+		c.startWithWrongFlags(n, s)
+	case plan.Stranger:
+		c.hostStranger(n, s)
+	case plan.Restore:
+		c.restore(serving, n, s)
+	case plan.Recover:
+		c.recover(serving, n, s)
+	}
+}
+
+// attempt tries a request once, and records its outcome.
+func (w *World) attempt(n *node, request func(context.Context, *Process) error) {
+	if p := n.serving(); p != nil {
+		w.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) { w.Logf("operator: result %v", request(ctx, p)) })
+	}
+}
+
+// atAnyMember retries a request at random members until it succeeds.
+func (c *Cluster) atAnyMember(what string, request func(context.Context, *Process) error) bool {
+	return c.world.await(what, func(ctx context.Context) error {
+		all := c.Processes()
+		if len(all) == 0 {
+			return errors.New("all members are down")
+		}
+		p := all[c.world.intN(len(all))]
+		if err := request(ctx, p); err != nil {
+			return fmt.Errorf("at %v: %w", p, err)
+		}
+		return nil
+	})
+}
+
+// reflects reports whether a configuration contains an operation's effect.
+func reflects(c *core.Configuration, op core.Operation) bool {
+	if op.Kind == confchange.Remove {
+		return c.Retired(op.ID)
+	}
+	return c.Has(op.ID) && c.Member(op.ID).Address == op.Address
+}
+
+func (c *Cluster) change(kind confchange.OperationKind, m core.Member) bool {
+	op := core.Operation{Kind: kind, ID: m.ID, Address: m.Address}
+	what := fmt.Sprintf("the change %v %d", kind, m.ID)
+	var possible bool // some attempt may have taken effect
+	ok := c.atAnyMember(what, func(ctx context.Context, p *Process) error {
+		err := c.world.admin.Change(ctx, p, op)
+		if possible = possible || err == nil || errors.Is(err, server.ErrUnknown); !possible {
+			c.checkNoEffect(op, fmt.Sprintf("%v has refused %s (%v)", p, what, err))
+		}
+		return err
+	})
+	c.world.Logf("operator: %s is acknowledged", what)
+	return ok
+}
+
+// checkNoEffect reports a violation if a member's log has a change that was refused.
+func (c *Cluster) checkNoEffect(op core.Operation, refusal string) {
+	for _, p := range c.Processes() {
+		if st, err := p.Server.Status(c.world.context); err == nil && reflects(&st.Configuration, op) {
+			c.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s, but the change is in the log of %v", refusal, p))
+		}
+	}
+}
+
+// join adds up to count voters, in descending order of ID. They start before or after they are added.
+func (c *Cluster) join(count int, startFirst bool) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	var joining []*node
+	for _, slot := range c.freeSlots() {
+		if len(joining) < count {
+			joining = append(joining, c.newNode(slot))
+		}
+	}
+	for _, n := range slices.Backward(joining) {
+		if startFirst {
+			n.supervise()
+		}
+		if !c.change(confchange.AddVoter, n.member()) {
+			return
+		}
+		if !startFirst {
+			n.supervise()
+		}
+		w.locked(func() { c.nodes = append(c.nodes, n) })
+	}
+	w.await("the promotion of new members", c.converged)
+}
+
+// remove removes a member, which is stopped before or some time after.
+func (c *Cluster) remove(n *node, stopFirst bool) {
+	w := c.world
+	if len(c.members()) < 3 {
+		return
+	}
+	defer w.disturb(allSlots...)()
+	if stopFirst {
+		n.retire(shutDown)
+	}
+	c.expel(n)
+}
+
+func (c *Cluster) expel(n *node) {
+	w := c.world
+	w.locked(func() { n.doomed = true })
+	if !c.change(confchange.Remove, core.Member{ID: n.id}) {
+		return
+	}
+	w.locked(func() { c.nodes = slices.DeleteFunc(c.nodes, func(m *node) bool { return m == n }) })
+	w.await("the removal", c.converged)
+	n.retire(kill)
+}
+
+// addIdleLearner adds a voter that never starts. It must stay a learner, and block no other change.
+func (c *Cluster) addIdleLearner() {
+	w := c.world
+	n := c.newNode(0)
+	if c.change(confchange.AddVoter, core.Member{ID: n.id, Address: n.peerAddress + " " + w.newPeerAddress()}) {
+		w.locked(func() { c.idle = append(c.idle, n.id) })
+	}
+}
+
+// move restarts one member, or all at once, at new peer addresses.
+func (c *Cluster) move(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if !w.await("convergence before a move", c.converged) {
+		return
+	}
+	moving, all := []*node{n}, s.Variant%2 == 0
+	if all {
+		moving = c.members()
+	}
+	var start undo
+	var flags []core.Member
+	for _, n := range moving {
+		start.add(n.down(ending(s.Variant % 3)))
+		w.network.Abandon(n.peerAddress)
+		address := w.newPeerAddress()
+		w.locked(func() { n.peerAddress = address })
+		flags = append(flags, n.member())
+	}
+	for _, n := range moving {
+		w.locked(func() {
+			if n.founding = nil; all { // otherwise the replica finds its peers where they were
+				n.founding = flags
+			}
+		})
+	}
+	Sleep(w.context, min(s.For/4, time.Second))
+	start.run()
+	w.await("the move", c.converged)
+}

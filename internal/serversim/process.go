@@ -1,0 +1,284 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// node is a replica across restarts. A supervisor keeps it running, as an init system would.
+type node struct {
+	cluster *Cluster
+	id      core.ReplicaID
+	slot    int
+
+	// The world's lock guards the following fields.
+	disk        *machine.Disk
+	peerAddress string
+	founding    []core.Member
+	process     *Process // the latest
+	holds       int      // reasons to stay down
+	retired     bool     // the supervisor exits
+	doomed      bool     // it may refuse to run, because it was wiped or removed
+	stuck       int      // reasons for the state machine to wait
+}
+
+func (n *node) String() string { return fmt.Sprint(n.cluster.Name, n.id) }
+
+func (n *node) member() (m core.Member) {
+	n.cluster.world.locked(func() { m = core.Member{ID: n.id, Address: n.peerAddress + " " + ClientAddress(n.slot)} })
+	return m
+}
+
+func (n *node) latest() (p *Process) {
+	n.cluster.world.locked(func() { p = n.process })
+	return p
+}
+
+func (n *node) currentDisk() (d *machine.Disk) {
+	n.cluster.world.locked(func() { d = n.disk })
+	return d
+}
+
+// serving returns the node's process if it has started and is alive, or nil.
+func (n *node) serving() *Process {
+	if p := n.latest(); p != nil && p.started.Load() && p.Alive() {
+		return p
+	}
+	return nil
+}
+
+// restartDelay is how long a supervisor waits before it starts a process again.
+const restartDelay = 100 * time.Millisecond
+
+func (n *node) supervise() {
+	w := n.cluster.world
+	w.supervisors.Go(func() {
+		for retired := false; !retired && w.context.Err() == nil; Sleep(w.context, restartDelay) {
+			var p *Process
+			w.locked(func() {
+				if retired = n.retired; !retired && n.holds == 0 {
+					p = n.boot()
+					n.process = p
+				}
+			})
+			if p != nil {
+				p.judgeExit(p.run(func(*server.Config) {}))
+			}
+		}
+	})
+}
+
+// hold keeps the node from starting until release is called, and returns its latest process, or nil.
+func (n *node) hold() (p *Process, release func()) {
+	w := n.cluster.world
+	w.locked(func() { n.holds, p = n.holds+1, n.process })
+	return p, func() { w.locked(func() { n.holds-- }) }
+}
+
+// An ending is a way to stop a process.
+type ending int
+
+const (
+	kill ending = iota
+	powerOff
+	shutDown
+)
+
+// down stops the node, and keeps it down until release is called. The process has lost its disk and network on return.
+func (n *node) down(how ending) (release func()) {
+	p, release := n.hold()
+	switch {
+	case p == nil:
+	case how == shutDown && p.started.Load():
+		p.terminate()
+		select {
+		case <-p.dead.Done():
+		case <-p.world.context.Done():
+		}
+	default:
+		p.kill(how == powerOff)
+	}
+	return release
+}
+
+// retire stops the node permanently.
+func (n *node) retire(how ending) {
+	n.down(how)
+	n.cluster.world.locked(func() { n.retired = true })
+}
+
+// Process is one start of a replica.
+type Process struct {
+	Cluster *Cluster
+	Slot    int
+	Host    *streams.Host
+	Logger  *slog.Logger
+	// Server is set before the Workload's serve function is called.
+	Server *server.Server
+
+	world            *World
+	node             *node
+	config           server.Config
+	peerAddress      string
+	disk             *machine.Disk
+	system           *machine.Process
+	started          atomic.Bool
+	dead, terminated context.Context
+	die, terminate   context.CancelFunc
+}
+
+func (p *Process) String() string { return p.node.String() }
+
+// boot prepares a process. The caller holds the world's lock. Each process sees its data directory at another path, so
+// that goroutines of a killed one cannot reach the disk through its successor.
+func (n *node) boot() *Process {
+	w := n.cluster.world
+	w.starts++
+	dir := filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
+	p := &Process{Cluster: n.cluster, Slot: n.slot, world: w, node: n, peerAddress: n.peerAddress, disk: n.disk,
+		Host: w.network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
+	p.dead, p.die = context.WithCancel(context.Background())
+	p.terminated, p.terminate = context.WithCancel(w.context)
+	p.Logger = p.logger()
+	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
+		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.dial, LeaseDriftPPM: ClockDriftPPM,
+		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: 1 << 20, Limits: limits(w.Plan.Tight)}
+	return p
+}
+
+func limits(tight bool) core.Limits {
+	l := core.DefaultLimits()
+	if l.TrailingBytes = 4 << 10; tight {
+		l.MessageBytes, l.InflightMessages, l.UnappliedBytes, l.ApplyBytes = 512, 4, 2<<10, 256
+		l.TrailingBytes, l.ChunkBytes, l.Reads = 0, 4<<10, 4
+	}
+	return l
+}
+
+func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := p.Host.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}
+
+// Alive reports whether the process has neither exited nor been killed. Whatever it does afterwards does not count.
+func (p *Process) Alive() bool { return p.dead.Err() == nil }
+
+func (p *Process) kill(powerLoss bool) {
+	p.die()
+	p.system.Kill(powerLoss)
+	p.Host.Kill(powerLoss)
+}
+
+// AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.
+func (p *Process) AwaitApply() {
+	for stuck := true; stuck; stuck = stuck && Sleep(p.dead, 20*time.Millisecond) {
+		p.world.locked(func() { stuck = p.node.stuck > 0 })
+	}
+}
+
+// drainTime is the timeout of a graceful shutdown.
+const drainTime = time.Second
+
+// run runs the process to its end. It returns the error with which the replica refused to start or halted, or nil.
+func (p *Process) run(change func(*server.Config)) (err error) {
+	w, c := p.world, &p.config
+	defer system.Mount(c.Dir, p.system)()
+	defer p.terminate()
+	defer p.kill(false)
+	var serve func() func(context.Context)
+	c.Machine, serve = w.workload.Launch(p)
+	c.Listener = p.Host.Listen(p.peerAddress)
+	change(c)
+	w.Logf("%v starts", p)
+	if p.Server, err = server.Start(*c); err != nil {
+		return p.unlessKilled(err)
+	}
+	defer audit.Forget(p.Server)
+	stop := serve()
+	p.started.Store(true)
+	select {
+	case <-p.dead.Done():
+	case <-p.Server.Done():
+		err = p.unlessKilled(p.Server.Err())
+	case <-p.terminated.Done():
+		p.shutDown(stop)
+		return nil
+	}
+	p.kill(false)
+	stop(p.dead)
+	_ = p.Server.Close() // it cannot sync
+	return err
+}
+
+func (p *Process) unlessKilled(err error) error {
+	if !p.Alive() {
+		return nil
+	}
+	return err
+}
+
+// shutDown stops the process as kvd does on SIGTERM, and checks that it releases everything.
+func (p *Process) shutDown(stop func(context.Context)) {
+	w := p.world
+	ctx, cancel := context.WithTimeout(p.dead, drainTime)
+	defer cancel()
+	late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
+		w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
+		p.kill(false)
+	})
+	_ = p.Server.Resign(ctx) // Shutdown repeats it
+	stop(ctx)
+	err := p.Server.Shutdown(ctx)
+	late.Stop()
+	if err == nil && Sleep(p.dead, time.Millisecond) && p.system.Open()+p.Host.Open() > 0 {
+		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
+			p, p.system.Open(), p.Host.Open()))
+	}
+	p.kill(false)
+	_ = p.Server.Close() // this waits for a Shutdown that has run out of time
+}
+
+// judgeExit reports a violation if the replica has stopped by itself without good reason.
+func (p *Process) judgeExit(err error) {
+	w, injected := p.world, p.disk.TakeFailure()
+	if err == nil {
+		return
+	}
+	w.Logf("%v exits: %v", p, err)
+	var doomed bool
+	w.locked(func() { doomed = p.node.doomed })
+	w.impair(p.Slot)()
+	// A start may fail during a shortage. The supervisor retries it.
+	if temporary := p.Server == nil && !errors.Is(err, server.ErrDirectory); !doomed && !temporary &&
+		(!injected || errors.Is(err, server.ErrDirectory)) {
+		w.Fail(plan.NoHalt, fmt.Sprintf("%v has stopped: %v", p, err))
+	}
+}
+
+// offline calls f with the data directory of a node that is down, as an operator's command would.
+func (n *node) offline(f func(dir string) error) error {
+	var p *Process
+	n.cluster.world.locked(func() { p = n.boot() })
+	defer system.Mount(p.config.Dir, p.system)()
+	defer p.terminate()
+	defer p.kill(false)
+	defer context.AfterFunc(p.terminated, func() { p.kill(false) })()
+	return f(p.config.Dir)
+}

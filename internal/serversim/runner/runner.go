@@ -1,0 +1,108 @@
+// Package runner builds the worker program of the whole-server simulation, and runs plans with it, one process each.
+// It connects the simulation to package campaign, writes failure directories, and shrinks plans.
+package runner
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/toolchain"
+)
+
+const workerPackage = "github.com/seaworthy-raft/seaworthy/internal/cmd/simworker"
+
+// Runner runs plans. It is safe for concurrent use.
+type Runner struct {
+	// Inexact is the reason why runs do not repeat exactly, or nil.
+	Inexact error
+
+	program string
+	cpu     atomic.Int64
+}
+
+// Build builds the worker into tmp, which must outlive the Runner. replace maps source files to their replacements.
+func Build(ctx context.Context, tmp string, replace map[string]string) (*Runner, error) {
+	dir, err := sourceDir(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tools, err := toolchain.Prepare(ctx, dir, tmp, replace)
+	if err != nil {
+		return nil, err
+	}
+	r := &Runner{Inexact: tools.Inexact, program: filepath.Join(tmp, "simworker.exe")}
+	if out, err := tools.Command(ctx, "build", "-buildvcs=false", "-ldflags=-w", "-o", r.program, workerPackage).CombinedOutput(); err != nil {
+		return nil, fmt.Errorf("building the simulation: %w\n%s", err, bytes.TrimSpace(out))
+	}
+	return r, nil
+}
+
+// sourceDir returns a directory in which the go command finds this module: the current one if it is within a checkout,
+// or else the one that this program was built from.
+func sourceDir(ctx context.Context) (string, error) {
+	_, self, _, _ := runtime.Caller(0)
+	for _, dir := range []string{".", filepath.Dir(self)} {
+		cmd := exec.CommandContext(ctx, "go", "list", "-find", "-f", "{{.Module.Main}}", workerPackage)
+		cmd.Dir = dir
+		if out, err := cmd.Output(); errors.Is(err, exec.ErrNotFound) {
+			return "", fmt.Errorf("the simulation of the server is built from source, which needs Go: %w", err)
+		} else if string(bytes.TrimSpace(out)) == "true" {
+			return dir, nil
+		}
+	}
+	return "", errors.New("the simulation of the server is built from source; run this command in a checkout of seaworthy")
+}
+
+// CPU returns the CPU time of all runs so far.
+func (r *Runner) CPU() time.Duration { return time.Duration(r.cpu.Load()) }
+
+// Run is a finished run.
+type Run struct {
+	Plan *plan.Plan
+	plan.Result
+	// Timeline has the steps and the replicas' logs.
+	Timeline []byte
+}
+
+// runTimeout is the real time after which a run counts as hung. A run usually takes less than a second.
+const runTimeout = 3 * time.Minute
+
+// Run runs a plan. A crash of the worker is a violation of plan.NoCrash.
+func (r *Runner) Run(p *plan.Plan) *Run {
+	input, _ := json.Marshal(p) // a plan has only numbers and strings
+	ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, r.program)
+	var stdout, stderr bytes.Buffer
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &stdout, &stderr
+	if r.Inexact == nil {
+		cmd.Env = append(os.Environ(), toolchain.RunEnvironment...)
+	}
+	isolate(cmd)
+	err := cmd.Run()
+	if s := cmd.ProcessState; s != nil {
+		r.cpu.Add(int64(s.UserTime() + s.SystemTime()))
+	}
+	out := stdout.Bytes()
+	end := bytes.LastIndexByte(bytes.TrimRight(out, "\n"), '\n') + 1
+	run := &Run{Plan: p, Timeline: out[:end]}
+	if err = cmp.Or(err, json.Unmarshal(out[end:], &run.Result)); err != nil {
+		if ctx.Err() != nil {
+			err = fmt.Errorf("the run has not ended within %v of real time", runTimeout)
+		}
+		run.Timeline = append(out, stderr.Bytes()...)
+		run.Result = plan.Result{Property: plan.NoCrash, Detail: fmt.Sprintf("%v\n%s", err, stderr.Bytes()), Exact: r.Inexact == nil}
+	}
+	return run
+}

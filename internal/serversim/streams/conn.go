@@ -1,0 +1,266 @@
+package streams
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+)
+
+type addr string
+
+func (addr) Network() string  { return "tcp" }
+func (a addr) String() string { return string(a) }
+
+type listener struct {
+	host    *Host
+	address string
+	backlog []*Conn
+	closed  bool
+	changed signal
+}
+
+func (l *listener) Addr() net.Addr { return addr(l.address) }
+
+func (l *listener) Accept() (net.Conn, error) {
+	n := l.host.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for ; !l.closed; n.wait(&l.changed, time.Time{}, nil) {
+		if len(l.backlog) > 0 {
+			c := l.backlog[0]
+			l.backlog = l.backlog[1:]
+			return c, nil
+		}
+	}
+	return nil, net.ErrClosed
+}
+
+func (l *listener) Close() error {
+	l.host.n.mu.Lock()
+	defer l.host.n.mu.Unlock()
+	l.stop()
+	return nil
+}
+
+func (l *listener) stop() {
+	if l.host.n.listeners[l.address] == l {
+		delete(l.host.n.listeners, l.address)
+	}
+	for _, c := range l.backlog {
+		c.close()
+	}
+	l.closed, l.backlog = true, nil
+	l.changed.broadcast()
+}
+
+// connect returns the dialer's end of a new connection.
+func (l *listener) connect(from *Host) *Conn {
+	there, back, local := new(pipe), new(pipe), addr(from.Label+":1")
+	near := &Conn{host: from, in: back, out: there, local: local}
+	far := &Conn{host: l.host, in: there, out: back, local: addr(l.address), peer: near}
+	near.peer = far
+	from.n.conns, l.backlog = append(from.n.conns, near, far), append(l.backlog, far)
+	l.changed.broadcast()
+	return near
+}
+
+// pipe is one direction of a connection.
+type pipe struct {
+	segments []segment
+	bytes    int
+	last     time.Time // the arrival of the latest segment
+	muted    bool
+	changed  signal
+}
+
+// segment is data or, if end is set, the end of the stream.
+type segment struct {
+	arrival time.Time
+	data    []byte
+	end     error
+}
+
+// Conn is one end of a connection. It implements net.Conn.
+type Conn struct {
+	host                        *Host
+	peer                        *Conn
+	in, out                     *pipe
+	local                       addr
+	readDeadline, writeDeadline time.Time
+	closed, reset               bool
+	vanished                    bool // in a power loss, so that the peer was not notified
+}
+
+// PeerLabel returns the Label of the host at the other end.
+func (c *Conn) PeerLabel() string { return c.peer.host.Label }
+
+// LocalAddr implements net.Conn.
+func (c *Conn) LocalAddr() net.Addr { return c.local }
+
+// RemoteAddr implements net.Conn.
+func (c *Conn) RemoteAddr() net.Addr { return c.peer.local }
+
+func (c *Conn) fail(op string, err error) (int, error) {
+	if err == io.EOF {
+		return 0, err
+	}
+	return 0, &net.OpError{Op: op, Net: "tcp", Addr: c.peer.local, Err: err}
+}
+
+func passed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
+
+// Read implements net.Conn.
+func (c *Conn) Read(b []byte) (int, error) {
+	n, p := c.host.n, c.in
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for {
+		until := c.readDeadline
+		switch {
+		case c.closed:
+			return c.fail("read", net.ErrClosed)
+		case passed(until):
+			return c.fail("read", os.ErrDeadlineExceeded)
+		case len(p.segments) == 0 || n.cut[c.peer.host.site][c.host.site] > 0:
+		case !passed(p.segments[0].arrival):
+			if next := p.segments[0].arrival; until.IsZero() || next.Before(until) {
+				until = next
+			}
+		case p.segments[0].end != nil:
+			return c.fail("read", p.segments[0].end)
+		default:
+			return p.take(b), nil
+		}
+		n.wait(&p.changed, until, nil)
+	}
+}
+
+// take moves the data that has arrived into b.
+func (p *pipe) take(b []byte) (taken int) {
+	for taken < len(b) && len(p.segments) > 0 && p.segments[0].end == nil && passed(p.segments[0].arrival) {
+		s := &p.segments[0]
+		n := copy(b[taken:], s.data)
+		if taken, s.data = taken+n, s.data[n:]; len(s.data) == 0 {
+			p.segments = p.segments[1:]
+		}
+	}
+	p.bytes -= taken
+	p.changed.broadcast()
+	return taken
+}
+
+// segmentBytes is the most data that arrives at once, so that a throttled stream makes steady progress.
+const segmentBytes = 8 << 10
+
+// Write implements net.Conn.
+func (c *Conn) Write(b []byte) (int, error) {
+	n := c.host.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for ; ; n.wait(&c.out.changed, c.writeDeadline, nil) {
+		switch {
+		case c.closed:
+			return c.fail("write", net.ErrClosed)
+		case c.reset:
+			return c.fail("write", syscall.EPIPE)
+		case passed(c.writeDeadline):
+			return c.fail("write", os.ErrDeadlineExceeded)
+		}
+		if c.peer.closed && !n.off[c.peer.host.site] { // the peer's kernel responds with a reset
+			c.peer.send(segment{end: syscall.ECONNRESET})
+			c.reset = true
+			return len(b), nil
+		}
+		if limit := n.options.BufferBytes; limit == 0 || c.out.bytes < limit {
+			break
+		}
+	}
+	n.record(c.host.site, c.peer.host.site, b)
+	for rest := bytes.Clone(b); len(rest) > 0 && !c.out.muted; {
+		size := min(len(rest), segmentBytes)
+		if n.random.IntN(16) == 0 { // a reader must cope with any split
+			size = 1 + n.random.IntN(size)
+		}
+		c.send(segment{data: rest[:size]})
+		rest = rest[size:]
+	}
+	return len(b), nil
+}
+
+func (c *Conn) send(s segment) {
+	n, p := c.host.n, c.out
+	if s.arrival = time.Now().Add(n.latency()); s.arrival.Before(p.last) {
+		s.arrival = p.last
+	}
+	if rate := max(n.slow[c.host.site], n.slow[c.peer.host.site]); rate > 0 {
+		s.arrival = s.arrival.Add(time.Duration(len(s.data)) * time.Second / time.Duration(rate))
+	}
+	p.segments, p.bytes, p.last = append(p.segments, s), p.bytes+len(s.data), s.arrival
+	p.changed.broadcast()
+}
+
+// loseTail drops a random part of what this end has sent and the peer has not read.
+func (c *Conn) loseTail() {
+	p, random := c.out, c.host.n.random
+	p.segments = p.segments[:random.IntN(len(p.segments)+1)]
+	if last := len(p.segments) - 1; last >= 0 && len(p.segments[last].data) > 1 && random.IntN(2) == 0 {
+		s := &p.segments[last]
+		s.data = s.data[:1+random.IntN(len(s.data))]
+	}
+}
+
+// sever resets both ends.
+func (c *Conn) sever() {
+	for _, end := range []*Conn{c, c.peer} {
+		end.loseTail()
+		end.reset = true
+		end.send(segment{end: syscall.ECONNRESET})
+	}
+}
+
+// Close implements net.Conn.
+func (c *Conn) Close() error {
+	c.host.n.mu.Lock()
+	defer c.host.n.mu.Unlock()
+	c.close()
+	return nil
+}
+
+func (c *Conn) close() {
+	if c.closed {
+		return
+	}
+	n := c.host.n
+	c.closed, n.conns = true, slices.DeleteFunc(n.conns, func(open *Conn) bool { return open == c })
+	if c.vanished {
+		c.loseTail()
+	} else if !c.out.muted {
+		c.send(segment{end: io.EOF})
+	}
+	c.in.changed.broadcast()
+	c.out.changed.broadcast()
+}
+
+// SetDeadline implements net.Conn.
+func (c *Conn) SetDeadline(t time.Time) error {
+	_ = c.SetReadDeadline(t)
+	return c.SetWriteDeadline(t)
+}
+
+// SetReadDeadline implements net.Conn.
+func (c *Conn) SetReadDeadline(t time.Time) error { return c.setDeadline(&c.readDeadline, c.in, t) }
+
+// SetWriteDeadline implements net.Conn.
+func (c *Conn) SetWriteDeadline(t time.Time) error { return c.setDeadline(&c.writeDeadline, c.out, t) }
+
+func (c *Conn) setDeadline(deadline *time.Time, p *pipe, t time.Time) error {
+	c.host.n.mu.Lock()
+	defer c.host.n.mu.Unlock()
+	*deadline = t
+	p.changed.broadcast()
+	return nil
+}

@@ -1,0 +1,92 @@
+package toolchain
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// Tag is the build tag that tells package serversim that the runtime is patched.
+const Tag = "seaworthy_exact"
+
+// RunEnvironment holds the settings with which a program must run to be deterministic.
+var RunEnvironment = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=off", "GODEBUG=asyncpreemptoff=1"}
+
+// Toolchain runs the go command with an overlay.
+type Toolchain struct {
+	// Inexact is the reason why the runtime is not patched, or nil. It matches ErrUnsupported.
+	Inexact error
+
+	program, dir string
+	env, flags   []string
+}
+
+// Prepare patches the runtime of the go command that is in effect in dir. It writes its files to tmp, which must outlive
+// the Toolchain. replace maps further source files to their replacements. If the runtime cannot be patched, Prepare
+// succeeds and sets Inexact.
+func Prepare(ctx context.Context, dir, tmp string, replace map[string]string) (*Toolchain, error) {
+	cmd := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE")
+	cmd.Dir = dir
+	out, err := cmd.Output()
+	var env struct{ GOROOT, GOVERSION, GOMODCACHE string }
+	if err == nil {
+		err = json.Unmarshal(out, &env)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the go command is needed to build the simulation; install Go %s: %w", release[2:], err)
+	}
+	t := &Toolchain{program: "go", dir: dir, env: os.Environ()}
+	overlay := map[string]string{}
+	maps.Copy(overlay, replace)
+	version, _, _ := strings.Cut(env.GOVERSION, " ")
+	files, err := patch(version, filepath.Join(env.GOROOT, "src"))
+	if t.Inexact = err; err == nil && env.GOMODCACHE != "" && strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
+		env.GOROOT, t.Inexact = t.linkRoot(env.GOROOT)
+	}
+	if t.Inexact == nil {
+		t.flags = []string{"-tags", Tag}
+		for name, text := range files {
+			copied := filepath.Join(tmp, strings.ReplaceAll(name, "/", "-"))
+			if err := os.WriteFile(copied, []byte(text), 0o644); err != nil {
+				return nil, err
+			}
+			overlay[filepath.Join(env.GOROOT, "src", filepath.FromSlash(name))] = copied
+		}
+	}
+	name := filepath.Join(tmp, "overlay.json")
+	text, err := json.Marshal(struct{ Replace map[string]string }{overlay})
+	if err == nil {
+		err = os.WriteFile(name, text, 0o644)
+	}
+	t.flags = append(t.flags, "-overlay", name)
+	return t, err
+}
+
+// linkRoot switches to a symbolic link to a downloaded toolchain, because the go command refuses overlays inside the
+// module cache. The link has a fixed name, so that the build cache stays valid.
+func (t *Toolchain) linkRoot(root string) (string, error) {
+	cache, err := os.UserCacheDir()
+	link := filepath.Join(cache, "seaworthy", filepath.Base(root))
+	if target, _ := os.Readlink(link); err == nil && target != root {
+		_ = os.Remove(link) // if that fails, so does Symlink
+		err = errors.Join(os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(root, link))
+	}
+	if err != nil {
+		return root, fmt.Errorf("%w: it is inside the module cache, and cannot be linked elsewhere: %w", ErrUnsupported, err)
+	}
+	t.program, t.env = filepath.Join(link, "bin", "go"), append(t.env, "GOROOT="+link, "GOTOOLCHAIN=local")
+	return link, nil
+}
+
+// Command returns a go command, such as "build" or "test", with the overlay.
+func (t *Toolchain) Command(ctx context.Context, verb string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, t.program, append(append([]string{verb}, t.flags...), args...)...)
+	cmd.Dir, cmd.Env = t.dir, t.env
+	return cmd
+}

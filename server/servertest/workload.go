@@ -1,0 +1,164 @@
+package servertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// workload adapts a Service to serversim.Workload.
+type workload struct {
+	*Service
+	world *serversim.World
+	// history holds the requests to the first cluster. A restore or a recovery may lose writes, so later clusters
+	// cannot be checked against a model that starts empty.
+	history linearizability.History
+
+	mu     sync.Mutex
+	counts plan.Requests
+}
+
+func (s *Service) workload(w *serversim.World) serversim.Workload { return &workload{Service: s, world: w} }
+
+func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
+	return l.New(), func() func(context.Context) {
+		if l.Serve == nil {
+			return func(context.Context) {}
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		listener := p.Host.Listen(serversim.ClientAddress(p.Slot))
+		var serving sync.WaitGroup
+		serving.Go(func() { l.Serve(ctx, p.Server, listener) })
+		return func(context.Context) {
+			cancel()
+			serving.Wait()
+		}
+	}
+}
+
+const (
+	clients = 3
+	// unknownMax bounds the writes of unknown outcome, each of which can double the cost of the check. After that many,
+	// clients only read.
+	unknownMax     = 10
+	requestTimeout = 2 * time.Second
+)
+
+func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
+	for client := range clients {
+		r := l.world.NewRandom()
+		l.world.Go(func() {
+			for serversim.Sleep(ctx, time.Duration(r.Int64N(int64(2*l.world.Plan.Pause)))) && !c.Ended() {
+				l.request(c, client, r)
+			}
+		})
+	}
+}
+
+func (l *workload) request(c *serversim.Cluster, client int, r *rand.Rand) {
+	input, read := l.Request(r)
+	l.mu.Lock()
+	skip := !read && l.Model != nil && l.counts.Unknown >= unknownMax
+	l.mu.Unlock()
+	if skip {
+		return
+	}
+	h := &l.history
+	if c.Origin != serversim.Founded {
+		h = new(linearizability.History)
+	}
+	id := h.Call(client, uint64(l.world.Now()), input)
+	var reply []byte
+	var err error
+	l.world.Bounded("a request", requestTimeout, func(ctx context.Context) { reply, err = l.send(ctx, c, r, input, read) })
+	now := uint64(l.world.Now())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.counts.Operations++
+	switch {
+	case err == nil && !c.Ended():
+		l.counts.Acknowledged++
+		h.Return(id, now, append([]byte{}, reply...))
+	case !read && (err == nil || errors.Is(err, server.ErrUnknown)):
+		l.counts.Unknown++
+		h.GiveUp(id, now)
+	default:
+		h.Refuse(id, now)
+	}
+}
+
+func (l *workload) send(ctx context.Context, c *serversim.Cluster, r *rand.Rand, input []byte, read bool) ([]byte, error) {
+	if l.Call != nil {
+		network, slots := Network{Dial: c.Dial}, c.Slots()
+		for _, i := range r.Perm(len(slots)) {
+			network.Addresses = append(network.Addresses, serversim.ClientAddress(slots[i]))
+		}
+		return l.Call(ctx, network, input, read)
+	}
+	running := c.Processes()
+	if len(running) == 0 {
+		return nil, server.ErrClosed
+	}
+	p := running[r.IntN(len(running))]
+	var result server.Result
+	var err error
+	if read {
+		result, err = p.Server.Read(ctx, input, server.Linearizable)
+	} else {
+		result, err = p.Server.Submit(ctx, input)
+	}
+	if !p.Alive() { // the answer of a killed process would never have left it
+		err = server.ErrUnknown
+	}
+	return result.Reply, err
+}
+
+// Probe reads only: a command might change the state in a way that the history does not record.
+func (l *workload) Probe(ctx context.Context, p *serversim.Process) error { return p.Server.Barrier(ctx) }
+
+func (l *workload) Settled(*serversim.Cluster) error { return nil }
+
+func (l *workload) Check() plan.Requests {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.Model == nil {
+		return l.counts
+	}
+	checker := linearizability.NewChecker(l.Model)
+	switch result, err := checker.Whole(&l.history, linearizability.WholeStepsMax); {
+	case err != nil:
+		l.world.Fail(plan.Linearizability, "the model cannot check the history: "+err.Error())
+	case result.Verdict == linearizability.Illegal:
+		l.world.Fail(plan.Linearizability, l.explain(checker))
+	}
+	return l.counts
+}
+
+// explain lists the requests whose answers contradict each other.
+func (l *workload) explain(checker *linearizability.Checker) string {
+	c, err := checker.Contradiction(&l.history, linearizability.WholeStepsMax)
+	if err != nil {
+		return "no order of the requests explains their replies"
+	}
+	lines := []string{"no order of the requests explains these replies:"}
+	for _, id := range c.Ops {
+		op := l.history.Op(id)
+		text := fmt.Sprintf("%q -> %q", op.Input, op.Output)
+		if d, ok := l.Model.(linearizability.Describer); ok {
+			text = d.Describe(op.Input, op.Output)
+		}
+		lines = append(lines, fmt.Sprintf("  from %.3f to %.3f s: %s", time.Duration(op.Call.Nanos).Seconds(),
+			time.Duration(op.Return.Nanos).Seconds(), text))
+	}
+	return strings.Join(lines, "\n")
+}
