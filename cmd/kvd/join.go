@@ -56,10 +56,13 @@ func (p *process) join(ctx context.Context, self kvserver.Member, addresses []st
 		case err == nil:
 			logger.Info("this replica has joined the cluster", "at", at)
 			return nil
+		case errors.Is(err, client.ErrOtherCluster):
+			return fmt.Errorf("cannot join the cluster at %s: it is not the one that --cluster names; "+
+				"check --join, or correct --cluster and start again with an empty --dir: %w", at, err)
 		case errors.As(err, &refused) && refused.Code != "refused" && refused.Applied == "no", ctx.Err() != nil:
 			return fmt.Errorf("cannot join the cluster at %s (--join takes client addresses): %w", at, err)
 		}
-		logger.Warn("not a member yet", "at", at, "error", err)
+		logger.Warn("not a member yet; --join needs the client addresses of running replicas", "at", at, "error", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):

@@ -127,6 +127,7 @@ func TestLifeOfACluster(t *testing.T) {
 
 	p.watch("a", `{"index":\d+,"key":"a b","value":"c d","version":4}`)
 
+	p.want("kvd start --id 2 --dir stray --cluster other --join "+client(one)+" --member 2="+two, "", 1, "correct --cluster")
 	_, _, endTwo := p.start("start --id 2 --dir two --join " + client(one) + " --member 2=" + two)
 	p.want("kvctl members", "", 0, "2        voter")
 

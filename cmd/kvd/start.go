@@ -287,17 +287,27 @@ func (o *startOptions) config() (c server.Config, err error) {
 			return c, fmt.Errorf("--join: %w", err)
 		}
 	}
-	for _, l := range []struct{ flag, address string }{{"--listen-peers", o.peers}, {"--listen-clients", o.clients}, {"--listen-redis", o.redis}} {
+	listeners := []struct{ flag, address string }{
+		{"--listen-peers", o.peers}, {"--listen-clients", o.clients}, {"--listen-redis", o.redis}}
+	for i, l := range listeners {
 		if l.address == "" && l.flag == "--listen-redis" {
 			continue
 		}
 		if l.address == "" {
 			return c, fmt.Errorf("%s is missing: this replica is not listed in --member", l.flag)
 		}
-		if _, port, err := net.SplitHostPort(l.address); err != nil {
+		_, portText, err := net.SplitHostPort(l.address)
+		if err != nil {
 			return c, fmt.Errorf("%s %s: want HOST:PORT", l.flag, l.address)
-		} else if _, err := net.LookupPort("tcp", port); err != nil {
+		}
+		port, err := net.LookupPort("tcp", portText)
+		if err != nil {
 			return c, fmt.Errorf("%s %s: want a port from 0 to 65535", l.flag, l.address)
+		}
+		for _, earlier := range listeners[:i] {
+			if port != 0 && address.Same(earlier.address, l.address) {
+				return c, fmt.Errorf("%s and %s are both %s: give each its own port", earlier.flag, l.flag, l.address)
+			}
 		}
 		if !address.IsLoopback(l.address) && (o.cert == "" || o.token == "") && !o.openToEverybody {
 			return c, fmt.Errorf("%s: others can reach %s, and could read and change everything; "+
