@@ -221,6 +221,8 @@ func TestMemberCommands(t *testing.T) {
 	fifth, start := c.prepare()
 	start(nil)
 	c.want("", exitFailed, `kvctl: .*the next free one is 5\n`, "members", "add", "3", fifth.Address, fifth.Client)
+	c.want("", exitFailed, `kvctl: replica 4 .* other addresses; update them .* is 5\n`, "members", "add", "4", fifth.Address, fifth.Client)
+	c.want("", exitFailed, `kvctl: replica 4 .*; promote or demote it\n`, "members", "add", "4", fourth.Address, fourth.Client)
 	c.want("", exitUsage, `kvctl: "five" is not a replica id`+anything, "members", "add", "five", fifth.Address, fifth.Client)
 	c.ok(fmt.Sprintf("members add 5 %s %s", fifth.Address, fifth.Client), anything)
 	await("1:voter 2:voter 5:voter 4:learner")

@@ -176,8 +176,7 @@ func (s *Service) change(ctx context.Context, by Caller, c change) (answer Membe
 		case c.done(&committed):
 			return s.confirm(ctx, &c)
 		case refused.Reason == core.RefusedUsedID:
-			return NewError("id_used", fmt.Sprintf("this id belongs to another member, or is not above all removed ones; "+
-				"the next free one is %d", committed.HighestID()+1))
+			return usedID(&committed, &c.op)
 		}
 		return err
 	}
@@ -193,6 +192,19 @@ func (s *Service) change(ctx context.Context, by Caller, c change) (answer Membe
 	s.Logger.Info("a client changes the members", "operation", c.op.Kind, "replica", c.op.ID, "address", c.op.Address,
 		"client", by.Address, "error", err)
 	return answer, err
+}
+
+// usedID explains why op cannot add its replica to a configuration.
+func usedID(c *core.Configuration, op *core.Operation) *Error {
+	why := "this id was removed, or is not above all removed ones"
+	switch {
+	case !c.Has(op.ID) || c.Retired(op.ID):
+	case c.Member(op.ID).Address == op.Address:
+		return NewError("id_used", fmt.Sprintf("replica %d is already a member of the other kind; promote or demote it", op.ID))
+	default:
+		why = fmt.Sprintf("replica %d is already a member with other addresses; update them if it has moved, or use a new id", op.ID)
+	}
+	return NewError("id_used", fmt.Sprintf("%s; the next free one is %d", why, c.HighestID()+1))
 }
 
 // confirm checks that a leader which has found a change made already was not a deposed one. A removal is never undone.
