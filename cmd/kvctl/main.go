@@ -73,13 +73,29 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		return 0
 	}
 	if !errors.As(err, new(shownError)) {
-		fmt.Fprintf(stderr, "kvctl: %v\n", err)
+		fmt.Fprintf(stderr, "kvctl: %s\n", explain(err))
 	}
 	code := exitCode(err, p.client == nil)
 	if code == exitUsage {
 		fmt.Fprintf(stderr, "run '%s --help' for usage\n", cmd.CommandPath())
 	}
 	return code
+}
+
+// explain returns the text of an error. It adds the remedy where package client cannot know it, such as a flag.
+func explain(err error) string {
+	text := err.Error()
+	refused, _ := errors.AsType[*client.Error](err)
+	status, _ := errors.AsType[*client.StatusError](err)
+	switch {
+	case status != nil && status.Status == kv.StatusFull:
+		return text + "; delete keys, or raise kvd's --quota-bytes or its memory"
+	case refused != nil && refused.Status == http.StatusUnauthorized:
+		return text + "; give a current token with --token-file"
+	case refused != nil && strings.Contains(refused.Message, "HTTP request to an HTTPS server"):
+		return strings.TrimSuffix(text, ".") + "; give the cluster's CA with --tls-ca"
+	}
+	return text
 }
 
 // exitCode returns the exit code for an error. An early error, from before the client was created, is a usage error.
@@ -128,7 +144,10 @@ Exit codes:
 			if p.timeout <= 0 {
 				return fmt.Errorf("--timeout %s: must be positive", p.timeout)
 			}
-			c := client.Config{Addresses: strings.Split(p.at, ",")}
+			c := client.Config{Addresses: strings.Fields(strings.ReplaceAll(p.at, ",", " "))}
+			if len(c.Addresses) == 0 {
+				return errors.New("--at is empty: want HOST:PORT, or several separated by commas")
+			}
 			if p.token != "" {
 				tokens, err := secrets.LoadTokens(p.token)
 				if err != nil {

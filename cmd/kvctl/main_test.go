@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 func kvctl(t *testing.T, args ...string) (code int, output string) {
@@ -71,5 +74,32 @@ func TestBackupOverwritesNothing(t *testing.T) {
 		if got, err := os.ReadFile(file); string(got) != want {
 			t.Errorf("%s has %q (%v)", file, got, err)
 		}
+	}
+}
+
+func TestAddressListsAsPeopleWriteThem(t *testing.T) {
+	a, b := fake(t, replica{Replica: 1}), fake(t, replica{Replica: 2})
+	for _, at := range []string{a + ", " + b, a + "," + b + ",", a + " " + b} {
+		if code, output := kvctl(t, "--at", at, "barrier", "--all"); code != 0 || strings.Count(output, "has applied") != 2 {
+			t.Errorf("--at %q: exit code %d: %s", at, code, output)
+		}
+	}
+	if code, output := kvctl(t, "--at", ",", "status"); code != exitUsage || !strings.Contains(output, "--at is empty") {
+		t.Errorf("without an address: exit code %d: %s", code, output)
+	}
+}
+
+func TestErrorsNameTheRemedy(t *testing.T) {
+	refuse := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	for flag, s := range map[string]*httptest.Server{"--token-file": httptest.NewServer(refuse), "--tls-ca": httptest.NewTLSServer(refuse)} {
+		t.Cleanup(s.Close)
+		code, output := kvctl(t, "--at", s.Listener.Addr().String(), "members")
+		if code != exitFailed || !strings.Contains(output, flag) {
+			t.Errorf("without %s: exit code %d: %s", flag, code, output)
+		}
+	}
+	full := client.Reply{Reply: kv.Reply{Status: kv.StatusFull}}
+	if text := explain(full.Err()); !strings.Contains(text, "--quota-bytes") {
+		t.Errorf("a full store: %s", text)
 	}
 }

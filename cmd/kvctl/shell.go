@@ -40,7 +40,7 @@ at the end of the input or at "exit". Its exit code is that of the last error.`,
 				}
 				if err != nil {
 					last = shownError{err}
-					fmt.Fprintf(cmd.ErrOrStderr(), "%v\n", err)
+					fmt.Fprintln(cmd.ErrOrStderr(), explain(err))
 				}
 				if end != nil {
 					if prompt != "" {
