@@ -34,7 +34,7 @@ type Options struct {
 	TLS *tls.Config
 	// DialTLS replaces TLS for a cluster that rotates its CA. It returns a verified TLS connection to a client address.
 	DialTLS func(ctx context.Context, address string) (net.Conn, error)
-	// Secrets reports the state of the certificate and the tokens, for /metrics. It may be nil.
+	// Secrets reports the state of the certificate and the tokens, for /metrics and the status. It may be nil.
 	Secrets func() SecretsStatus
 	// Logger receives membership changes, leadership transfers and, at debug level, every request. It may be nil.
 	Logger *slog.Logger
@@ -62,18 +62,26 @@ type SecretsStatus struct {
 func (o *Options) metrics(v *service.Service) *metrics.Metrics {
 	m := metrics.New(v.Server)
 	m.Registry.MustRegister(metrics.StoreCollector{Usage: v.Usage, QuotaBytes: v.Quota()})
-	if secrets := o.Secrets; secrets != nil {
-		m.ExportSecrets(func() (certificate, ca time.Time, valid bool) {
-			status := secrets()
-			return status.CertificateExpiry, status.CAExpiry, status.Problem == nil
-		})
+	if secrets := o.secrets(); secrets != nil {
+		m.ExportSecrets(secrets)
 	}
 	return m
 }
 
+func (o *Options) secrets() service.SecretsFunc {
+	secrets := o.Secrets
+	if secrets == nil {
+		return nil
+	}
+	return func() (certificate, ca time.Time, valid bool) {
+		status := secrets()
+		return status.CertificateExpiry, status.CAExpiry, status.Problem == nil
+	}
+}
+
 func (o *Options) service(s *server.Server) *service.Service {
 	options := service.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger,
-		QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
+		Secrets: o.secrets(), QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
 	if token := o.Token; token != nil && o.Tokens == nil {
 		options.Tokens = func() []string { return []string{token()} }
 	}

@@ -764,6 +764,8 @@ components:
         keys: {type: integer, format: int64, description: "The number of keys in this replica's state."}
         store_bytes: {type: integer, format: int64, description: "Their size, as the quota counts it."}
         quota_bytes: {type: integer, format: int64, description: The size beyond which writes get quota_exceeded.}
+        secrets_invalid: {type: boolean, description: "A TLS or token file is invalid; the replica's log says why."}
+        certificate_expiry: {type: string, format: date-time, description: "When the replica's certificate or its CA expires, whichever is earlier."}
         disk: {$ref: "#/components/schemas/Disk"}
         activity: {type: array, items: {$ref: "#/components/schemas/Sample"}, description: "One sample for every two seconds, oldest first."}
     Disk:

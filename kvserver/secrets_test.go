@@ -1,11 +1,13 @@
 package kvserver
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
@@ -62,6 +64,21 @@ func TestForeignPages(t *testing.T) {
 		_ = r.Body.Close()
 		if r.StatusCode != c.want || r.Header.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%+v: %s, with headers %v", c, r.Status, r.Header)
+		}
+	}
+}
+
+// The status page reports an invalid file, and a CA that expires before the certificate that it has signed.
+func TestStatusPageShowsSecrets(t *testing.T) {
+	t.Parallel()
+	urls, _ := start(t, 1, Options{Secrets: func() SecretsStatus {
+		return SecretsStatus{CertificateExpiry: time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC),
+			CAExpiry: time.Date(2001, 2, 3, 4, 5, 0, 0, time.UTC), Problem: errors.New("damaged")}
+	}})
+	page := testkit.Ask(t, urls[0], "GET /", nil, "")
+	for _, want := range []string{"invalid TLS or token file", "valid only until 2001-02-03 04:05 UTC"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page has no %q:\n%s", want, page)
 		}
 	}
 }

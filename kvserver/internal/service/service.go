@@ -37,6 +37,9 @@ const (
 	retryPause = 20 * time.Millisecond
 )
 
+// SecretsFunc reports when the replica's certificate and its CA expire, and whether its TLS and token files are valid.
+type SecretsFunc func() (certificate, ca time.Time, valid bool)
+
 // Options are those of package kvserver that concern all protocols.
 type Options struct {
 	Tokens  func() []string
@@ -45,6 +48,7 @@ type Options struct {
 	DialTLS func(ctx context.Context, address string) (net.Conn, error)
 	Logger  *slog.Logger
 	Changes *Changes
+	Secrets SecretsFunc // may be nil
 
 	QuotaBytes, MemoryBytes uint64
 	// Now is the wall clock; nil means time.Now.
@@ -61,6 +65,7 @@ type Service struct {
 	Replies *semaphore.Weighted
 
 	tokens    func() []string // nil: none is required
+	secrets   SecretsFunc
 	scheme    string
 	peers     *http.Client      // to the client addresses of other replicas
 	transport *bearer.Transport // of peers
@@ -77,7 +82,7 @@ type Service struct {
 // New returns the service of a replica whose state machine is a kv.Machine.
 func New(s *server.Server, o Options) *Service {
 	v := &Service{Server: s, Logger: o.Logger, Changes: o.Changes, Replies: semaphore.NewWeighted(RepliesBytesMax),
-		Hosts: o.Hosts, tokens: o.Tokens, scheme: "http"}
+		Hosts: o.Hosts, tokens: o.Tokens, secrets: o.Secrets, scheme: "http"}
 	v.transport = &bearer.Transport{Tokens: o.Tokens,
 		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS}}
 	if o.DialTLS != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
@@ -51,6 +52,11 @@ type Status struct {
 	Keys       uint64 `json:"keys"`
 	StoreBytes uint64 `json:"store_bytes"`
 	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
+
+	// SecretsInvalid is set while a TLS or token file is invalid. CertificateExpiry is when the replica's certificate or
+	// its CA expires, whichever is earlier; it is zero without TLS.
+	SecretsInvalid    bool      `json:"secrets_invalid,omitempty"`
+	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 
 	// Disk is nil if the replica could not be asked, or runs an older build.
 	Disk *Disk `json:"disk,omitempty"`
@@ -108,6 +114,14 @@ func (s *Service) statusOf(ctx context.Context, st *server.Status, detail Status
 		samples = s.activity.recent()
 	}
 	usage, measures := s.activity.diskUsage(), s.Server.Measures()
+	var expiry time.Time
+	valid := true
+	if s.secrets != nil {
+		var ca time.Time
+		if expiry, ca, valid = s.secrets(); !ca.IsZero() && ca.Before(expiry) {
+			expiry = ca
+		}
+	}
 	return &Status{
 		Address: peers, Client: clients,
 		Replica: st.ID, Role: role, Term: st.Term, Leader: st.Leader, Commit: st.Commit, Applied: st.Applied,
@@ -116,6 +130,7 @@ func (s *Service) statusOf(ctx context.Context, st *server.Status, detail Status
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
 		Keys: uint64(store.Keys), StoreBytes: store.Bytes, QuotaBytes: s.Quota(),
+		SecretsInvalid: !valid, CertificateExpiry: expiry,
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},

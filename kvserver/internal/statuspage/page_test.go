@@ -65,6 +65,11 @@ func TestProblems(t *testing.T) {
 		{func(_ *Cluster, s *service.Status) { s.Disk.FreeBytes = 1 << 30 }, []string{"1 GiB of free disk space"}},
 		{func(_ *Cluster, s *service.Status) { s.StoreBytes, s.QuotaBytes = 1000<<20, 1<<30 }, []string{"quota of 1 GiB"}},
 		{func(_ *Cluster, s *service.Status) { s.Activity = []service.Sample{{Failures: 1}} }, nil},
+		{func(c *Cluster, s *service.Status) { s.CertificateExpiry = c.Now.Add(expirySoon) }, nil},
+		{func(c *Cluster, s *service.Status) {
+			s.SecretsInvalid, s.CertificateExpiry = true, c.Now.Add(time.Hour)
+		},
+			[]string{"valid only until", "invalid TLS or token file"}},
 		{func(_ *Cluster, s *service.Status) { s.Disk.SnapshotsFailed = 2 }, []string{"save 2 of its snapshots"}},
 		{func(_ *Cluster, s *service.Status) {
 			s.Activity = []service.Sample{{SyncP99: time.Second, Reads: 30, Failures: 10}}

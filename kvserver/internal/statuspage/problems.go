@@ -24,6 +24,9 @@ const (
 	// elections is a number of leaders within electionsWindow.
 	elections       = 4
 	electionsWindow = 5 * time.Minute
+	// expirySoon and expiryImminent are the time left for a certificate, as in deploy/alerts.yml.
+	expirySoon     = 30 * 24 * time.Hour
+	expiryImminent = 3 * 24 * time.Hour
 	// recentSamples cover the last minute.
 	recentSamples = int(time.Minute / service.SampleInterval)
 )
@@ -62,6 +65,7 @@ func (c *Cluster) problems() []problem {
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
 		checkQuota(&p, name, s)
+		c.checkSecrets(&p, name, s)
 		checkActivity(&p, name, s.Activity)
 	}
 	slices.SortStableFunc(p, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
@@ -157,6 +161,22 @@ func checkQuota(p *problems, name string, s *service.Status) {
 		p.add(warning, name, "stores", formatBytes(int64(s.StoreBytes)), "and refuses writes beyond its quota of",
 			formatBytes(int64(s.QuotaBytes))+".")
 	}
+}
+
+func (c *Cluster) checkSecrets(p *problems, name string, s *service.Status) {
+	if s.SecretsInvalid {
+		p.add(warning, name, "has an invalid TLS or token file. Its log says why. Repair the file before the next restart.")
+	}
+	left := s.CertificateExpiry.Sub(c.Now)
+	if s.CertificateExpiry.IsZero() || left >= expirySoon {
+		return
+	}
+	urgency := warning
+	if left < expiryImminent {
+		urgency = critical
+	}
+	p.add(urgency, name, "has a certificate or CA that is valid only until",
+		s.CertificateExpiry.UTC().Format("2006-01-02 15:04 UTC")+".", "Replace it.")
 }
 
 func checkActivity(p *problems, name string, samples []service.Sample) {
