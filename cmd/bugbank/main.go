@@ -153,7 +153,9 @@ func check() *cobra.Command {
 		Use:   "check [BUG...]",
 		Short: "Check that every patch applies exactly and compiles",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			check := func(bugs []*bugbank.Bug, tmp string) error { return internal(bugbank.CheckAll(cmd.Context(), bugs, tmp)) }
+			check := func(bugs []*bugbank.Bug, tmp string) error {
+				return internal(bugbank.CheckAll(cmd.Context(), bugs, tmp))
+			}
 			err := withBugs(names, check)
 			if dir := filepath.FromSlash(bugbank.ServerDir); err == nil && len(names) == 0 {
 				if _, missing := os.Stat(dir); missing == nil {

@@ -28,7 +28,9 @@ type workload struct {
 	counts plan.Requests
 }
 
-func (s *Service) workload(w *serversim.World) serversim.Workload { return &workload{Service: s, world: w} }
+func (s *Service) workload(w *serversim.World) serversim.Workload {
+	return &workload{Service: s, world: w}
+}
 
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
 	return l.New(), func() func(context.Context) {
@@ -124,7 +126,9 @@ func (l *workload) send(ctx context.Context, c *serversim.Cluster, r *rand.Rand,
 }
 
 // Probe reads only: a command might change the state in a way that the history does not record.
-func (l *workload) Probe(ctx context.Context, p *serversim.Process) error { return p.Server.Barrier(ctx) }
+func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
+	return p.Server.Barrier(ctx)
+}
 
 func (l *workload) Settled(*serversim.Cluster) error { return nil }
 
