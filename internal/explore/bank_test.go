@@ -26,7 +26,8 @@ func searchWith(t *testing.T, bug *bugbank.Bug) (r Result, cpuSeconds float64) {
 		t.Fatal(err)
 	}
 	program := filepath.Join(dir, "small.exe")
-	build := exec.Command("go", "build", "-overlay", overlay, "-ldflags=-s -w", "-o", program, "./testdata/small")
+	build := exec.Command("go", "build", "-overlay", overlay, "-gcflags=github.com/seaworthy-raft/...=-dwarf=false",
+		"-ldflags=-s -w", "-o", program, "./testdata/small")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -77,7 +78,7 @@ func TestFamousBugsAreFoundByTheirConsequences(t *testing.T) {
 	}
 }
 
-// TestBank prints the table in docs/results/model-checking.md. It fails if a control has a violation.
+// TestBank prints the table of bugs in docs/results/model-checking.md. It fails if a control has a violation.
 func TestBank(t *testing.T) {
 	if *bank == "" {
 		t.Skip("without -bank")
