@@ -116,7 +116,7 @@ ablation:
 	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/results/ablation.md
 
 # Show how coverage grows with the length of a hunt. Rewrites the code block in docs/results/stopping.md.
-STOPS ?= 1 10 100 700
+STOPS ?= 1 10 100 800
 stopping:
 	@mkdir -p .cache
 	$(GO) build -o .cache ./cmd/simrun

@@ -19,7 +19,8 @@ var rewriteSituations = flag.Bool("situations", false, "rewrite common.txt")
 
 // situationsOf returns the situations that the rough run of a seed reaches.
 func situationsOf(t *testing.T, seed uint64) (all []sim.Situation) {
-	r := sim.Run(&sim.Options{Seed: seed, Focus: "rough", Reached: func(s sim.Situation, _ uint64) { all = append(all, s) }})
+	r := sim.Run(&sim.Options{Seed: seed, Focus: "rough",
+		Reached: func(s sim.Situation, _ uint64) { all = append(all, s) }})
 	if r.Failure != nil {
 		t.Errorf("seed %d: %+v", seed, *r.Failure)
 	}
@@ -143,7 +144,8 @@ func TestFailingBranchReplays(t *testing.T) {
 	}}
 	out := o.RunSeed(1)
 	if own := sim.Run(o.simOptions(1)); out.Verdict != "safety" || len(out.Forks) != 1 || own.TraceHash == out.TraceHash {
-		t.Fatalf("verdict %s, forks %v, hash %x; the seed's own run has %x", out.Verdict, out.Forks, out.TraceHash, own.TraceHash)
+		t.Fatalf("verdict %s, forks %v, hash %x; the seed's own run has %x",
+			out.Verdict, out.Forks, out.TraceHash, own.TraceHash)
 	}
 	s, err := ParseTarget(out.Folder)
 	if err != nil {

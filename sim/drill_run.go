@@ -55,7 +55,7 @@ func (d *driller) run() {
 // try repeats a drill until it succeeds, and fails the run if it does not.
 func (d *driller) try(kind plan.Drill) {
 	if kind >= plan.DrillResign {
-		d.succession(kind)
+		d.drillSuccession(kind)
 		return
 	}
 	if kind >= plan.DrillCalm {

@@ -19,8 +19,8 @@ import (
 // stallTimeouts is the most election timeouts that a leader may take to notice that its disk has stalled.
 const stallTimeouts = 10
 
-// succession runs one of the drills of this file.
-func (d *driller) succession(kind plan.Drill) {
+// drillSuccession runs one of the drills of this file.
+func (d *driller) drillSuccession(kind plan.Drill) {
 	d.steady = steadyLeader{} // the leader is about to lose its leadership
 	if kind == plan.DrillFound {
 		d.drillFound()

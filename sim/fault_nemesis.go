@@ -310,7 +310,8 @@ func (n *nemesis) jump(v int, nanos uint64) {
 		w.mark(check.MarkClockJump)
 	}
 	w.fault(FaultClockJump)
-	w.emitFault(v, uint64(FaultClockJump), 0, nanos, 0, false, show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
+	w.emitFault(v, uint64(FaultClockJump), 0, nanos, 0, false,
+		show.Replica(uint64(v)+1)+", ahead by "+show.Seconds(nanos))
 	w.hosts[v].jump(nanos)
 }
 

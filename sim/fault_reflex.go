@@ -21,7 +21,7 @@ type reflexes struct {
 	stopped  bool
 
 	list []reflex
-	due  []blow // the reflexes that strike after the current event
+	due  []dueReaction // the reflexes that strike after the current event
 
 	leader, previous int        // the last two replicas that were elected, or -1
 	untilLeader      bool       // the current partition ends after the next election
@@ -37,8 +37,8 @@ type reflex struct {
 	stream  choice.Stream
 }
 
-// A blow is a reaction at one replica.
-type blow struct {
+// A dueReaction is a reaction at one replica.
+type dueReaction struct {
 	do   plan.Reaction
 	host int
 }
@@ -99,7 +99,7 @@ func (r *reflexes) maybeStrike(x *reflex, h *host) {
 	case w.source.Chance(x.stream, 1, 3):
 		r.later(w.source.ChooseLog(x.stream, max(timeout/64, 1), timeout), x.do, h.index, 0)
 	default:
-		r.due, w.ambushDue = append(r.due, blow{x.do, h.index}), true
+		r.due, w.ambushDue = append(r.due, dueReaction{x.do, h.index}), true
 	}
 }
 

@@ -170,7 +170,8 @@ func (r *reflexes) echo(h *host) {
 			w.packets.slots[slot].copyMessage(&box.kept[n])
 			w.fault(FaultStraggle)
 			w.release([]netsim.Released{{
-				Packet:   netsim.Packet{From: netsim.End(box.kept[n].from), To: netsim.End(h.index), Handle: uint64(slot)},
+				Packet: netsim.Packet{From: netsim.End(box.kept[n].from), To: netsim.End(h.index),
+					Handle: uint64(slot)},
 				Delivery: netsim.Delivery{At: w.now + r.upTo(spread)},
 			}})
 		}

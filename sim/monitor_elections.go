@@ -126,7 +126,8 @@ func (mon *replicaMonitor) checkBallot(m *core.Message, before *core.SoftState) 
 // checkPreVoteWon is called when a replica has entered a new term as a candidate, although no leader has asked it to.
 func (mon *replicaMonitor) checkPreVoteWon(c *core.Configuration) {
 	if t := &mon.elections.pre; !t.won(c, mon.id) {
-		mon.fail(check.PropertyElected, "it becomes a candidate, but has no quorum of %s in its current round of pre-votes",
+		mon.fail(check.PropertyElected,
+			"it becomes a candidate, but has no quorum of %s in its current round of pre-votes",
 			votersText(c))
 	}
 }

@@ -43,7 +43,8 @@ func (mon *replicaMonitor) checkTargetAsked() {
 	}
 	mon.replica.Core().Peers(func(p *progress.Progress) {
 		if p.ID == st.Successor && p.Match == st.Last.Index {
-			mon.fail(PropertyTransferProgress, "it transfers leadership to replica %d, which has its whole log, but sends no TimeoutNow",
+			mon.fail(PropertyTransferProgress,
+				"it transfers leadership to replica %d, which has its whole log, but sends no TimeoutNow",
 				p.ID)
 		}
 	})
@@ -56,7 +57,8 @@ func (mon *replicaMonitor) checkTakesOver(m *core.Message) {
 	term, _, held := raft.Position(m.TimeoutNow.Last.Index)
 	if st.Term == m.Term && held && term == m.TimeoutNow.Last.Term && spec.Votes(&c, mon.id) && !mon.resigned &&
 		!st.Lost && st.Missing == (core.EntryID{}) && mon.writes.busyTicksMax <= mon.electionTicksMin()/2 {
-		mon.fail(PropertyTransferProgress, "it is a voter with the leader's whole log and a fast disk, but does not campaign after %v", m)
+		mon.fail(PropertyTransferProgress,
+			"it is a voter with the leader's whole log and a fast disk, but does not campaign after %v", m)
 	}
 }
 
@@ -87,10 +89,11 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 		return
 	}
 	c, now := mon.replica.Core().Configuration(), mon.clock.Delivered
-	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, func(id core.ReplicaID) bool {
+	heard := func(id core.ReplicaID) bool {
 		peer, at := &mon.w.hosts[id-1], t.heard[id-1]
 		return id == mon.id || at != 0 && now+1-at < mon.electionTicksMin() && !peer.lost
-	}) {
+	}
+	if s.Term == mon.role.term && !mon.resigned && spec.Votes(&c, mon.id) && spec.Quorum(&c, heard) {
 		mon.fail(PropertyLeaderKept,
 			"it stops leading term %d, although a quorum of %s has responded within its election timeout", s.Term,
 			votersText(&c))

@@ -11,11 +11,11 @@ var (
 	PropertyRecovery = check.Property{Name: "Recovery",
 		Meaning: "Once the faults have ended, the cluster elects a leader, answers clients and converges within a bounded time."}
 	PropertyLeaderKept = check.Property{Name: "Leader Kept",
-		Meaning: "A leader that a quorum follows keeps leading, however slow disks are, unless it has a reason to hand over."}
+		Meaning: "A leader that a quorum follows keeps leading, however slow disks are, unless it has a reason to transfer leadership."}
 	PropertyElectionProgress = check.Property{Name: "Election Progress",
 		Meaning: "A voter without a leader campaigns in time, vote requests are answered, and a campaign ends as its ballots say."}
 	PropertyTransferProgress = check.Property{Name: "Transfer Progress",
-		Meaning: "A leader that is to go asks a voter to take over as soon as it can, and a voter that is fit does so at once."}
+		Meaning: "A leader that must step down asks a voter to take over as soon as it can, and a voter that is fit does so at once."}
 	PropertyTrueDurability = check.Property{Name: "True Durability",
 		Meaning: "The entries, the term and the vote that a replica takes to be durable are on its disk."}
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",

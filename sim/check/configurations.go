@@ -196,7 +196,8 @@ func (c *Checker) checkIDsNeverReused(i int, before, next *configurationRecord) 
 		spec.HighestID(&next.conf) < spec.HighestID(&before.conf) {
 		return c.violation(i, PropertyIDsNeverReused,
 			"configuration entry %v has %s, highest ID %d; the previous one has %s, highest ID %d; removed replicas that are back, as bits by position: %#b",
-			next.id, members(&next.conf), spec.HighestID(&next.conf), members(&before.conf), spec.HighestID(&before.conf), again)
+			next.id, members(&next.conf), spec.HighestID(&next.conf), members(&before.conf),
+			spec.HighestID(&before.conf), again)
 	}
 	return nil
 }
@@ -338,8 +339,8 @@ func shared(a, b []core.ReplicaID) (both []core.ReplicaID) {
 // sameConfiguration compares everything but the addresses.
 func sameConfiguration(a, b *core.Configuration) bool {
 	return a.Index == b.Index && slices.Equal(a.Voters, b.Voters) && slices.Equal(a.Outgoing, b.Outgoing) &&
-		slices.Equal(a.Learners, b.Learners) && slices.Equal(a.Planned, b.Planned) && spec.HighestID(a) == spec.HighestID(b) &&
-		slices.Equal(a.Members, b.Members)
+		slices.Equal(a.Learners, b.Learners) && slices.Equal(a.Planned, b.Planned) &&
+		spec.HighestID(a) == spec.HighestID(b) && slices.Equal(a.Members, b.Members)
 }
 
 // members formats a configuration in one line, for violation texts.

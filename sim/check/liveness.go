@@ -93,7 +93,8 @@ func electable(replicas []Standing, l Links) uint64 {
 func mayLead(replicas []Standing, l Links, c int) bool {
 	candidate := &replicas[c]
 	conf := &candidate.Configuration
-	if !candidate.Up || candidate.Missing != (core.EntryID{}) || !candidate.MayCampaign && !spec.Votes(conf, candidate.ID) {
+	if !candidate.Up || candidate.Missing != (core.EntryID{}) ||
+		!candidate.MayCampaign && !spec.Votes(conf, candidate.ID) {
 		return false
 	}
 	var in, out int

@@ -74,7 +74,7 @@ var Features = []Feature{
 	{"G", "transfer", "leadership transfers on request", focusTransfer, nil},
 	{"H", "recovery", "recovery after the faults (every run has this)", focusRecovery, nil},
 	{"F", "few", "a random subset of the faults (every run has this)", focusSwarm, nil},
-	{"N", "rough", "a short run with tiny logs, and faults at narrow windows (most seeds of a plain hunt)", focusRough, nil},
+	{"N", "rough", "tiny logs, and faults at narrow windows (most seeds of a plain hunt)", focusRough, nil},
 }
 
 // leavable holds the features that have no faults of their own and can still be excluded.

@@ -9,7 +9,7 @@ import (
 )
 
 // A Reflex strikes a replica whenever it reaches a certain moment, such as "cut off every new leader". The nemesis
-// waits for such a moment now and then. A reflex repeats its blow, and so builds states that need several in a row.
+// waits for such a moment now and then. A reflex strikes repeatedly, and so builds states that need several faults.
 //
 // On names the moment:
 //

@@ -28,7 +28,8 @@ func Changes(r *core.Raft) (f Failure) {
 		for _, kind := range kinds {
 			change := core.Change{Operations: []core.Operation{{Kind: kind, ID: id}}}
 			if err := c.step(core.Input{Kind: core.InputChange, Change: change}); err != nil || len(c.out.Accepted) > 0 {
-				f.note(Refusal, fmt.Errorf("with the members %v and IDs used up to %d, it does not refuse %v r%d; error: %v",
+				f.note(Refusal, fmt.Errorf(
+					"with the members %v and IDs used up to %d, it does not refuse %v r%d; error: %v",
 					spec.Members(&members), highest, kind, id, err))
 			}
 		}
