@@ -56,6 +56,10 @@ type loop struct {
 // run iterates until the server is closed or the replica halts.
 func (l *loop) run() {
 	l.awaitEarlierCluster()
+	if !l.s.empty.Load() { // the first step yields the restore of the snapshot, which must precede any stale read
+		l.replica.Tick(0, 0, false)
+		l.flush()
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var b batch

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 func tick(d time.Duration) func(*Config) { return func(c *Config) { c.Tick = d } }
@@ -99,6 +100,24 @@ func TestFollowerKnowsTheLeadersClock(t *testing.T) {
 		r, err2 := follower.Read(l.t.Context(), nil, Linearizable)
 		if err := errors.Join(err1, err2); err != nil || r.Time < before.Time || r.Time > before.Time+1 {
 			t.Errorf("the log time is %d at the leader and %d at the follower: %v", before.Time, r.Time, err)
+		}
+	})
+}
+
+// A stale read that arrives before the first tick must not see the empty state machine under the snapshot's index.
+func TestStaleReadAtStartupSeesTheSnapshot(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree()
+		l.submit(leader, incrementN)
+		_, err := leader.Snapshot(l.t.Context())
+		l.must(err)
+		l.stop(1, 2, 3)
+		query := kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: incrementN.Key})
+		r, err := l.start(leader.config.ID).Read(l.t.Context(), query, Stale)
+		var reply kv.Reply
+		l.must(errors.Join(err, kv.DecodeReply(r.Reply, &reply)))
+		if string(reply.Value) != "1" {
+			t.Errorf("at index %d, the reply is %+v", r.Index, reply)
 		}
 	})
 }
