@@ -208,6 +208,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"\xff\xfea\x00\r\x00\n\x00":    "[a]",
 		" a \r\n\r\n\ufeffb\r":         "[a b]",
 		"#a\n":                         "[#a]",
+		"# tokens go here\n":           "[]",
 		"# since May\nb\n#withdrawn\n": "[b]",
 		"\ufeff\n":                     "[]",
 		"a\x00b\x00":                   "[]",
