@@ -133,7 +133,7 @@ const ClockDriftPPM = 20_000
 
 func (w *World) newDisk() *machine.Disk {
 	r := w.NewRandom()
-	return machine.New(machine.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: 128 << 10,
+	return machine.New(machine.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: 32 << 10 << r.IntN(3),
 		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact})
 }
 

@@ -36,7 +36,7 @@ func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
 			return err
 		})
 	}) {
-		next.begin(serving, first, s.Variant%3 == 0)
+		next.begin(serving, first, s.Variant%3 != 0)
 	}
 }
 

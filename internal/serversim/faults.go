@@ -21,9 +21,8 @@ func (u *undo) run() {
 }
 
 // inject starts a fault, and returns when it has ended.
-func (w *World) inject(s plan.Step) {
-	c := w.current()
-	n := c.target(s.Target)
+func (w *World) inject(s plan.Step, n *node) {
+	c := n.cluster
 	site, disk := streams.Site(n.slot), n.currentDisk()
 	w.Logf("%s (variant %d) at %v for %v", s.Kind, s.Variant, n, s.For)
 	var end undo
@@ -85,6 +84,13 @@ func (w *World) inject(s plan.Step) {
 	case plan.LoseAnswers:
 		end.add(w.impairAll())
 		end.add(w.network.Mute(site))
+	case plan.BlackHole:
+		end.add(w.impairAll())
+		w.network.BlackHole(site)
+	case plan.Delay:
+		end.add(w.impairAll())
+		w.network.Delay(site, time.Duration(1+s.Variant)*25*time.Millisecond)
+		end.add(func() { w.network.Delay(site, 0) })
 	case plan.Throttle:
 		end.add(w.impairAll())
 		w.network.Throttle(site, 4<<10<<(s.Variant%6))
@@ -106,6 +112,16 @@ func (w *World) inject(s plan.Step) {
 	if Sleep(w.context, s.For) {
 		w.Logf("%s at %v ends", s.Kind, n)
 	}
+}
+
+// isolate cuts a node off from its peers, until heal is called.
+func (w *World) isolate(n *node) (heal func()) {
+	var cuts undo
+	for peer := range streams.Site(Slots) {
+		cuts.add(w.network.Cut(streams.Site(n.slot), peer))
+		cuts.add(w.network.Cut(peer, streams.Site(n.slot)))
+	}
+	return cuts.run
 }
 
 // Lull reports whether clients should only read.

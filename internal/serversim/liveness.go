@@ -92,7 +92,8 @@ func (w *World) monitorAvailability(ctx context.Context) {
 			continue
 		}
 		n := healthy[w.intN(len(healthy))]
-		for err := w.probe(n); err != nil && slices.Contains(w.healthySince(began), n) && Sleep(ctx, restartDelay); err = w.probe(n) {
+		for err := w.probe(n); err != nil && slices.Contains(w.healthySince(began), n) &&
+			Sleep(w.context, restartDelay); err = w.probe(n) {
 			if w.Now()-began > availabilityBound {
 				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
 					"and its majority %v: %v", n, began.Seconds(), w.healthySince(began), err))
@@ -172,9 +173,9 @@ func (w *World) awaitRecovery() {
 	for _, n := range c.members() {
 		ok = ok && w.await(fmt.Sprint("a request at ", n), func(context.Context) error { return w.probe(n) })
 	}
+	ok = ok && w.await("settling", func(context.Context) error { return w.workload.Settled(c) })
 	w.network.ExpireHalfOpen()
-	_ = ok && w.await("settling", func(context.Context) error { return w.workload.Settled(c) }) &&
-		w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
+	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
 }
 
 // compareStates reports a violation if members differ at the same index. It returns an error while their indexes do.

@@ -1,12 +1,14 @@
 package serversim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -15,6 +17,9 @@ import (
 func (c *Cluster) wipe(n *node, s plan.Step) {
 	w := c.world
 	defer w.disturb(allSlots...)()
+	if len(c.members()) < 3 {
+		c.join(2, true)
+	}
 	if len(n.founding) == 1 { // only reachable peers can keep a sole founder from founding again
 		w.awaitLastFault()
 	}
@@ -71,6 +76,31 @@ func (c *Cluster) startWithOldFlags(first *node) {
 	for _, n := range mistaken {
 		n.retire(kill)
 	}
+}
+
+// abandonRemoval leaves an uncommitted removal in the log of an old leader. That replica returns when the quorum needs
+// both it and the member that it believes removed.
+func (c *Cluster) abandonRemoval(s plan.Step) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if w.awaitLastFault(); len(c.members()) < 3 || !w.await("convergence before a removal", c.converged) {
+		return
+	}
+	leader := c.target(plan.Leader)
+	others := slices.DeleteFunc(c.members(), func(n *node) bool { return n == leader })
+	victim := others[s.Variant%len(others)]
+	heal := w.isolate(leader)
+	w.attempt(leader, func(ctx context.Context, p *Process) error {
+		return w.admin.Change(ctx, p, core.Operation{Kind: confchange.Remove, ID: victim.id})
+	})
+	restart := leader.down(powerOff)
+	w.await("a request without the old leader", func(context.Context) error { return w.probe(victim) })
+	heal()
+	for _, n := range slices.DeleteFunc(others, func(n *node) bool { return n == victim })[:(len(c.members())-1)/2] {
+		defer n.down(kill)()
+	}
+	restart()
+	w.await("a request with the old leader", func(context.Context) error { return w.probe(victim) })
 }
 
 // startWithWrongFlags starts a member once with flags that contradict its data directory.

@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -24,12 +26,9 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		defer n.down(shutDown)()
 		Sleep(w.context, s.For/4)
 	case plan.Transfer:
-		w.attempt(n, func(ctx context.Context, p *Process) error { return w.admin.Transfer(ctx, p, c.target(s.Variant).id) })
+		c.transfer(n, c.target(s.Variant))
 	case plan.Snapshot:
-		w.attempt(n, func(ctx context.Context, p *Process) error {
-			_, err := p.Server.Snapshot(ctx)
-			return err
-		})
+		w.attempt(n, takeSnapshot)
 	case plan.Reload:
 		w.attempt(n, func(ctx context.Context, p *Process) error {
 			settings, err := p.Server.Settings(ctx)
@@ -41,7 +40,13 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 	case plan.Remove:
 		c.remove(n, s.Variant%2 == 0)
 	case plan.IdleLearner:
-		c.addIdleLearner()
+		if c.addIdleLearner(); s.Variant%2 == 0 {
+			c.join(1, true)
+		}
+	case plan.Outrun:
+		c.outrun(n, s)
+	case plan.Abandon:
+		c.abandonRemoval(s)
 	case plan.Move:
 		c.move(n, s)
 	case plan.Wipe:
@@ -62,6 +67,21 @@ func (w *World) attempt(n *node, request func(context.Context, *Process) error) 
 	if p := n.serving(); p != nil {
 		w.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) { w.Logf("operator: result %v", request(ctx, p)) })
 	}
+}
+
+// transfer asks a member to transfer leadership. In a cluster that nothing else disturbs, that must succeed eventually.
+func (c *Cluster) transfer(at, to *node) {
+	w := c.world
+	request := func(ctx context.Context, p *Process) error { return w.admin.Transfer(ctx, p, to.id) }
+	if w.attempt(at, request); w.intN(2) == 0 {
+		return
+	}
+	w.await(fmt.Sprint("a transfer to ", to), func(ctx context.Context) error {
+		if p := at.serving(); p != nil && c.target(plan.Leader) != to {
+			return cmp.Or(request(ctx, p), errors.New("another member leads"))
+		}
+		return nil
+	})
 }
 
 // atAnyMember retries a request at random members until it succeeds.
@@ -167,6 +187,35 @@ func (c *Cluster) addIdleLearner() {
 	if c.change(confchange.AddVoter, core.Member{ID: n.id, Address: n.peerAddress + " " + w.newPeerAddress()}) {
 		w.locked(func() { c.idle = append(c.idle, n.id) })
 	}
+}
+
+// outrun keeps a member away until the others have compacted their logs, and injects a fault as it returns.
+func (c *Cluster) outrun(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	var back undo
+	if s.Variant%2 == 0 {
+		back.add(n.down(kill))
+	} else { // its clients stay
+		back.add(w.isolate(n))
+		w.network.BlackHole(streams.Site(n.slot))
+	}
+	Sleep(w.context, 1500*time.Millisecond)
+	for _, other := range c.members() {
+		if other != n {
+			w.attempt(other, takeSnapshot)
+		}
+	}
+	if back.run(); s.Variant%2 == 0 {
+		Sleep(w.context, restartDelay+6*w.Plan.SyncTime) // it opens its log
+	}
+	kinds := [...]plan.Kind{plan.DiskFull, plan.SlowApply, plan.PowerLoss, plan.Throttle, plan.DiskFull, plan.Reset, plan.Descriptors}
+	w.inject(plan.Step{Kind: kinds[w.intN(len(kinds))], For: min(s.For, 2*time.Second) + time.Second, Variant: w.intN(12)}, n)
+}
+
+func takeSnapshot(ctx context.Context, p *Process) error {
+	_, err := p.Server.Snapshot(ctx)
+	return err
 }
 
 // move restarts one member, or all at once, at new peer addresses.

@@ -115,7 +115,8 @@ func (w *World) execute(first *Cluster) {
 	serving, stopClients := context.WithCancel(w.context)
 	defer stopClients()
 	w.workload.Clients(serving, first)
-	w.Go(func() { w.monitorAvailability(serving) })
+	var monitor sync.WaitGroup
+	monitor.Go(func() { w.monitorAvailability(serving) })
 	zero := time.Now()
 	var faults sync.WaitGroup
 	var procedures []plan.Step
@@ -128,7 +129,7 @@ func (w *World) execute(first *Cluster) {
 		faults.Go(func() {
 			defer w.locked(func() { w.health.planned-- })
 			if Sleep(w.context, s.At) {
-				w.inject(s)
+				w.inject(s, w.current().target(s.Target))
 			}
 		})
 	}
@@ -148,6 +149,7 @@ func (w *World) execute(first *Cluster) {
 	case <-w.context.Done():
 	}
 	stopClients()
+	monitor.Wait()
 	if w.context.Err() == nil {
 		w.Logf("all steps have ended")
 		w.awaitRecovery()
@@ -156,7 +158,11 @@ func (w *World) execute(first *Cluster) {
 
 // collectGarbage runs the collector while all other goroutines are blocked, so that it cannot affect their order.
 func (w *World) collectGarbage() {
-	for Sleep(w.context, 4*time.Second+1) {
+	interval := 2*time.Second + 1
+	if w.Plan.Large { // reusing memory is much cheaper than faulting in new pages
+		interval /= 5
+	}
+	for Sleep(w.context, interval) {
 		synctest.Wait()
 		runtime.GC()
 	}
@@ -176,6 +182,16 @@ func (w *World) NewRandom() *rand.Rand {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return rand.New(rand.NewPCG(w.random.Uint64(), 4))
+}
+
+// Pause draws the time between two requests of a client. Procedures can prolong a run well beyond its last fault, and
+// clients then slow down, to keep it cheap.
+func (w *World) Pause(r *rand.Rand) time.Duration {
+	mean := w.Plan.Pause
+	if w.Now() > w.Plan.Duration+time.Second {
+		mean = max(mean, 500*time.Millisecond)
+	}
+	return time.Duration(r.Int64N(int64(2 * mean)))
 }
 
 func (w *World) intN(n int) int {

@@ -60,7 +60,7 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	for client := range clients {
 		r := l.world.NewRandom()
 		l.world.Go(func() {
-			for serversim.Sleep(ctx, time.Duration(r.Int64N(int64(2*l.world.Plan.Pause)))) && !c.Ended() {
+			for serversim.Sleep(ctx, l.world.Pause(r)) && !c.Ended() {
 				l.request(c, client, r)
 			}
 		})

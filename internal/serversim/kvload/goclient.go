@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -38,6 +40,10 @@ func (c *goClient) request(u *user) {
 	u.name = "the Go client"
 	put := func(key string, w *write) kv.TxnWrite {
 		return kv.TxnWrite{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)}
+	}
+	if u.random.IntN(20) == 0 {
+		c.burst(u)
+		return
 	}
 	switch u.random.IntN(10) {
 	case 7:
@@ -79,6 +85,22 @@ func (c *goClient) write(u *user, w *write, command *kv.Command) {
 	})
 }
 
+// burst writes concurrently, so that batches form and queues fill.
+func (c *goClient) burst(u *user) {
+	padding := 1 << (6 + u.random.IntN(6))
+	if u.world.Plan.Large && u.random.IntN(3) == 0 {
+		padding = 128 << 10 // together they exceed the log's memory
+	}
+	var all sync.WaitGroup
+	for range 12 {
+		writer := &user{workload: u.workload, history: u.history, random: u.world.NewRandom(), name: u.name}
+		w := writer.newPaddedWrite(padding, u.register())
+		all.Go(func() { c.write(writer, w, &kv.Command{Op: kv.OpPut, Key: []byte(w.keys[0]), Value: []byte(w.value)}) })
+		serversim.Sleep(u.world.Context(), time.Duration(u.random.Int64N(int64(u.world.Plan.SyncTime)/2+1)))
+	}
+	all.Wait()
+}
+
 // call increments a counter without a session.
 func (c *goClient) call(u *user, w *write) {
 	u.world.Bounded("a call of the Go client", u.timeout(), func(ctx context.Context) {
@@ -88,7 +110,12 @@ func (c *goClient) call(u *user, w *write) {
 }
 
 func (u *user) finishWith(w *write, answer string, err error) {
+	refusal, _ := errors.AsType[*client.Error](err)
+	failure, _ := errors.AsType[*client.StatusError](err)
 	switch {
+	case refusal != nil && (refusal.Status == http.StatusBadRequest || refusal.Code == "serial_reused"),
+		failure != nil && failure.Status != kv.StatusConflict && !failure.Status.Unknown():
+		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe request is valid, but has failed with: %v", w, err))
 	case err == nil:
 		u.finish(w, acknowledged, answer)
 	case errors.Is(err, client.ErrUnknown):
@@ -106,7 +133,7 @@ func (c *goClient) read(u *user, key string) (done *read) {
 	u.world.Bounded("a read of the Go client", u.timeout(), func(ctx context.Context) {
 		reply, err := c.Read(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}, options)
 		if err == nil && (reply.Status == kv.StatusOK || reply.Status == kv.StatusNotFound) {
-			r.version, r.lives = reply.Version, reply.Lives
+			r.version, r.index, r.lives = reply.Version, reply.Index, reply.Lives
 			done = u.record(r, string(reply.Value))
 		}
 	})

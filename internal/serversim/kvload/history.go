@@ -25,6 +25,13 @@ func (c change) String() string {
 	return fmt.Sprintf("%s=%s%s (version %d, index %d)", c.key, c.value, c.gone, c.version, c.index)
 }
 
+// number returns the number of the write whose value c has, or a counter's value.
+func (c change) number() int {
+	text, _, _ := strings.Cut(strings.TrimPrefix(c.value, "w"), "-")
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
 func changeOf(index uint64, c *kv.Change) change {
 	return change{index, c.Version, string(c.Key), brief(string(c.Value)), c.Gone}
 }
@@ -38,7 +45,7 @@ type history struct {
 	// base is the index of the parent's state that this history began with, if based is set.
 	base     uint64
 	based    bool
-	expiring []*write // the writes with a TTL
+	expiring []*write // the acknowledged writes of new keys with a TTL
 }
 
 func (l *workload) historyOf(c *serversim.Cluster) *history {

@@ -26,8 +26,8 @@ func (r *response) String() string { return fmt.Sprint(r.status, " ", strings.Tr
 
 // fields are those of a JSON body that the clients look at.
 type fields struct {
-	Code, Applied         string
-	Version, Session, Txn uint64
+	Code, Applied                string
+	Version, Session, Txn, Index uint64
 }
 
 func (r *response) fields() (f fields) {
@@ -104,6 +104,7 @@ func (u *user) httpGet(ctx context.Context, slot int, path, key, query string) (
 		return time.Duration(min(n, 1<<40)) * time.Millisecond
 	}
 	get.version, _ = strconv.ParseUint(strings.Trim(r.header.Get("ETag"), `"`), 10, 64)
+	get.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
 	if get.lives = milliseconds("Ttl-Ms"); strings.Contains(query, "stale") {
 		get.age, get.lives = milliseconds("Age-Ms"), 0
 	}
@@ -121,7 +122,11 @@ func (u *user) httpRequest() {
 	defer cancel()
 	slot := u.slot()
 	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
-	switch u.random.IntN(12) {
+	switch u.random.IntN(15) {
+	case 11:
+		u.updateWithTTL(ctx, slot)
+	case 12:
+		u.backup(ctx, slot)
 	case 0, 1:
 		w := u.newWrite(u.guarded())
 		u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+w.keys[0], w.value)
@@ -137,7 +142,7 @@ func (u *user) httpRequest() {
 		u.httpTransaction(ctx, slot)
 	case 6:
 		u.retriedPut()
-	case 7:
+	case 7, 13:
 		_ = u.httpRead(ctx, slot, u.register(), "?consistency=stale")
 	case 8:
 		_ = u.httpRead(ctx, slot, u.register(), fmt.Sprint("?consistency=stale&max_age=", maxAge))
@@ -167,6 +172,33 @@ func (u *user) conditionalPut(ctx context.Context, slot int) {
 		condition = []string{"If-None-Match", "*"}
 	}
 	u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+r.key, w.value, condition...)
+}
+
+// updateWithTTL creates a key, and overwrites it with a TTL under some form of condition.
+func (u *user) updateWithTTL(ctx context.Context, slot int) {
+	first := u.newWrite()
+	key := u.key(updated, first.number)
+	first.keys = []string{key}
+	if u.httpWrite(ctx, slot, first, http.MethodPut, "/v1/kv/"+key, first.value); first.outcome != acknowledged {
+		return
+	}
+	w := u.newWrite(key)
+	w.ttl = time.Duration(1+u.random.IntN(1000)) * time.Millisecond
+	tags := [...]string{"*", fmt.Sprintf(`"%d"`, first.version), fmt.Sprintf(`"%d", "%d"`, first.version+1, first.version)}
+	u.httpWrite(ctx, slot, w, http.MethodPut, fmt.Sprintf("/v1/kv/%s?ttl=%v", key, w.ttl), w.value, "If-Match", tags[u.random.IntN(3)])
+}
+
+// backup records the index that a backup covers.
+func (u *user) backup(ctx context.Context, slot int) {
+	if u.random.IntN(3) > 0 { // each one causes a snapshot
+		return
+	}
+	r := &read{request: u.begin()}
+	if answer, err := u.send(ctx, slot, http.MethodGet, "/v1/backup", ""); err == nil && answer.status == http.StatusOK {
+		answer.body, _, _ = strings.Cut(answer.body, "\n")
+		r.index = answer.fields().Index
+		u.record(r, "")
+	}
 }
 
 // think lets other clients write in the middle of a transaction.
@@ -202,7 +234,7 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 	u.httpWrite(ctx, slot, w, http.MethodPost, path, "")
 }
 
-// retriedPut sends a write to several members in a session, and then reuses its serial for another write.
+// retriedPut sends a write to several members in a session.
 func (u *user) retriedPut() {
 	attempt := func(method, path, body string, header ...string) (*response, error) {
 		ctx, cancel := u.withTimeout()
@@ -217,19 +249,15 @@ func (u *user) retriedPut() {
 		u.session = fmt.Sprint(r.fields().Session)
 	}
 	u.serial++
-	put := func(w *write) (outcome, string) {
+	u.sendInSession(u.register(), func(w *write) (outcome, string) {
 		return claim(attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial)))
-	}
-	w := u.newWrite(u.register())
-	if u.repeat(w, put); w.outcome == acknowledged && u.random.IntN(2) == 0 {
-		other := u.newWrite(w.keys[0])
-		o, answer := put(other)
-		u.finish(other, o, answer)
-	}
+	})
 }
 
-// repeat sends a write twice. Copies that are acknowledged must get the same answer.
-func (u *user) repeat(w *write, send func(*write) (outcome, string)) {
+// sendInSession sends a write twice with one serial, and expects the same answer. It may then reuse the serial for
+// another write.
+func (u *user) sendInSession(key string, send func(*write) (outcome, string)) {
+	w := u.newWrite(key)
 	first, answer := send(w)
 	second, again := send(w)
 	switch {
@@ -238,5 +266,9 @@ func (u *user) repeat(w *write, send func(*write) (outcome, string)) {
 	case first == refused || second == acknowledged:
 		first, answer = second, again
 	}
-	u.finish(w, first, answer)
+	if u.finish(w, first, answer); first == acknowledged && u.random.IntN(2) == 0 {
+		other := u.newWrite(key)
+		o, answer := send(other)
+		u.finish(other, o, answer)
+	}
 }

@@ -3,7 +3,6 @@ package kvload
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,20 +23,20 @@ type judge struct {
 	*workload
 	history *history
 	byKey   map[string][]*effect
-	byWrite map[*write][]*effect
+	byWrite [][]*effect // by number
 }
 
 // Check implements serversim.Workload.
 func (l *workload) Check() (counts plan.Requests) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	applied := map[*write]bool{}
+	applied := make([]bool, len(l.writes)+1)
 	for _, h := range l.histories {
-		j := &judge{workload: l, history: h, byKey: map[string][]*effect{}, byWrite: map[*write][]*effect{}}
+		j := &judge{workload: l, history: h, byKey: map[string][]*effect{}, byWrite: make([][]*effect, len(l.writes)+1)}
 		j.attribute()
 		for _, w := range l.writes {
-			if len(j.byWrite[w]) > 0 {
-				applied[w] = true
+			if len(j.byWrite[w.number]) > 0 {
+				applied[w.number] = true
 				j.checkWrite(w)
 			}
 		}
@@ -50,7 +49,7 @@ func (l *workload) Check() (counts plan.Requests) {
 		case unknown:
 			counts.Unknown++
 		case acknowledged:
-			if counts.Acknowledged++; !applied[w] {
+			if counts.Acknowledged++; !applied[w.number] {
 				l.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("no replica has applied %v", w))
 			}
 		}
@@ -70,24 +69,22 @@ func (j *judge) attribute() {
 		if j.byKey[c.key] = append(before, e); c.gone != "" {
 			continue
 		}
-		text, _, _ := strings.Cut(strings.TrimPrefix(c.value, "w"), "-")
-		number, _ := strconv.Atoi(text)
+		number := c.number()
 		if isKind(c.key, counters) && len(before) > 0 {
-			sum, _ := strconv.Atoi(before[len(before)-1].value)
-			number -= sum
+			number -= before[len(before)-1].number()
 		}
 		if number < 1 || number > len(j.writes) || !slices.Contains(j.writes[number-1].keys, c.key) {
 			j.world.Fail(plan.ExactlyOnce, fmt.Sprintf("no client has requested the change %v", c))
 			continue
 		}
 		e.write = j.writes[number-1]
-		j.byWrite[e.write] = append(j.byWrite[e.write], e)
+		j.byWrite[e.write.number] = append(j.byWrite[e.write.number], e)
 	}
 }
 
 // checkWrite checks a write that has taken effect.
 func (j *judge) checkWrite(w *write) {
-	effects := j.byWrite[w]
+	effects := j.byWrite[w.number]
 	first := effects[0]
 	fail := func(p plan.Property, what string) {
 		j.world.Fail(p, fmt.Sprintf("%v\n%s\nits changes in cluster %s: %v", w, what, j.history.cluster.Name, effects))
@@ -106,7 +103,7 @@ func (j *judge) checkWrite(w *write) {
 	case w.late:
 	case w.version != 0 && w.version != first.version, w.sum != 0 && fmt.Sprint(w.sum) != first.value:
 		fail(plan.TruthfulAnswers, "its answer differs from its effect")
-	case w.after != nil && w.after.outcome == acknowledged && len(j.byWrite[w.after]) > 0 && j.byWrite[w.after][0].index > first.index:
+	case w.after != nil && w.after.outcome == acknowledged && len(j.byWrite[w.after.number]) > 0 && j.byWrite[w.after.number][0].index > first.index:
 		fail(plan.Linearizability, fmt.Sprint("it overtook an earlier command of its pipeline: ", w.after))
 	case w.guard != nil:
 		if e := j.intervening(w.guard, first.index); e != nil {
@@ -161,7 +158,7 @@ func (j *judge) checkFork() {
 		}
 	}
 	for _, w := range j.writes {
-		if w.history == h.parent && w.outcome == acknowledged && w.done < h.cluster.BackupBegan && len(j.byWrite[w]) == 0 {
+		if w.history == h.parent && w.outcome == acknowledged && w.done < h.cluster.BackupBegan && len(j.byWrite[w.number]) == 0 {
 			j.world.Fail(plan.Forks, fmt.Sprintf("the backup that began at %.3f s lacks %v", h.cluster.BackupBegan.Seconds(), w))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -69,12 +70,17 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	if shared == nil {
 		return
 	}
+	l.readInherited(h)
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
 		(*user).redisRequest, (*user).redisRequest} {
 		u := &user{workload: l, history: h, random: l.world.NewRandom()}
 		l.world.Go(func() {
 			defer u.disconnect()
-			for serversim.Sleep(ctx, time.Duration(u.random.Int64N(int64(2*l.world.Plan.Pause)))) {
+			// After its cluster has ended, a client makes some more requests, which must not harm the next one.
+			for left := 8; left > 0 && serversim.Sleep(ctx, l.world.Pause(u.random)); {
+				if c.Ended() {
+					left--
+				}
 				if l.world.Lull() {
 					u.readExpiring()
 				} else {
@@ -84,6 +90,20 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 		})
 	}
 	l.startWatchers(h, shared)
+}
+
+// readInherited reads the latest keys with a TTL that a restored or recovered cluster may have from its parent.
+func (l *workload) readInherited(h *history) {
+	l.mu.Lock()
+	keys := slices.DeleteFunc(h.inherited(), func(c change) bool { return !isKind(c.key, expiring) || c.gone != "" })
+	l.mu.Unlock()
+	u := &user{workload: l, history: h, random: l.world.NewRandom(), name: "the operator"}
+	defer u.disconnect()
+	ctx, cancel := context.WithTimeout(l.world.Context(), time.Second)
+	defer cancel()
+	for _, c := range keys[max(0, len(keys)-3):] {
+		_ = u.httpRead(ctx, u.slot(), c.key, "")
+	}
 }
 
 // Probe implements serversim.Workload.

@@ -25,7 +25,10 @@ type operation struct {
 func (j *judge) checkReads() {
 	byKey := map[string][]operation{}
 	for _, r := range j.reads {
-		if r.history != j.history || r.late || isKind(r.key, flickers) {
+		if r.history != j.history || r.late {
+			continue
+		}
+		if j.checkIndex(r); r.key == "" || isKind(r.key, flickers) {
 			continue
 		}
 		effects := j.byKey[r.key]
@@ -44,7 +47,7 @@ func (j *judge) checkReads() {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(j.byKey)) {
-		if isKind(key, flickers) || isKind(key, expiring) {
+		if !isKind(key, registers) && !isKind(key, counters) {
 			continue
 		}
 		for i, e := range j.byKey[key] {
@@ -61,7 +64,34 @@ func (j *judge) checkReads() {
 	}
 }
 
-// expiryGrace is how long a key may be visible after its absolute expiry time.
+// checkIndex checks the state that a read claims to come from: it has the returned value, and every write to any key
+// that was acknowledged early enough.
+func (j *judge) checkIndex(r *read) {
+	if r.index == 0 {
+		return
+	}
+	for _, w := range j.writes {
+		if e := j.byWrite[w.number]; w.outcome == acknowledged && w.done < r.called-r.age && len(e) > 0 && e[0].index > r.index {
+			property := plan.Linearizability
+			if r.age > 0 {
+				property = plan.TimeBounds
+			}
+			j.world.Fail(property, fmt.Sprintf("%v\nits state has the index %d and an age of at most %v, but lacks index %d: %v",
+				r, r.index, r.age, e[0].index, w))
+		}
+	}
+	var held change
+	for _, e := range j.byKey[r.key] {
+		if e.index <= r.index {
+			held = e.change
+		}
+	}
+	if held.value != r.value && !isKind(r.key, expiring) {
+		j.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nits state has the index %d, at which the last change was %v", r, r.index, held))
+	}
+}
+
+// expiryGrace is by how much a key may outlive its absolute expiry time, or its remaining TTL exceed the original.
 const expiryGrace = 500 * time.Millisecond
 
 func (j *judge) checkExpiringRead(r *read) {
@@ -71,8 +101,11 @@ func (j *judge) checkExpiringRead(r *read) {
 	}
 	w := effects[0].write
 	switch {
-	case r.value != "":
-		j.checkLifetime(r.key, r.called+slowest(r.lives), fmt.Sprintf("%v, with %v left", r, r.lives))
+	case r.lives > w.ttl+expiryGrace:
+		j.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nthe key has %v left, but was given %v: %v", r, r.lives, w.ttl, w))
+	case w.history != j.history:
+	case r.value != "": // a later leader's clock may have been running fast ever since the write
+		j.checkLifetime(r.key, w.called+slowest(r.called-w.called+r.lives), fmt.Sprintf("%v, with %v left", r, r.lives))
 		if w.absolute && r.called > w.called+w.ttl+expiryGrace {
 			j.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nthe key has outlived its expiry time, %v after %v", r, w.ttl, w))
 		}

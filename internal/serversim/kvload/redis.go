@@ -231,27 +231,29 @@ func (u *user) redisBegin() {
 	}
 }
 
-// redisAtLimit fills a transaction almost to its limit on keys, so that a command with several writes may fail halfway.
+// redisAtLimit fills a transaction almost to its limit in bytes, so that a command with two writes fails halfway.
 func (u *user) redisAtLimit() {
-	fill := "EXISTS"
-	for i := range kv.TxnConditionsMax - u.random.IntN(4) {
-		fill += fmt.Sprint(" k", i)
-	}
-	if replies := u.pipeline("BEGIN", fill); replies[0] != "+OK" {
-		u.closeRedis()
+	if !u.world.Plan.Large || u.random.IntN(4) > 0 {
 		return
 	}
-	w := u.newWrite(u.twoRegisters()...)
-	replies := u.pipeline(fmt.Sprint("MSET ", w.keys[0], " ", w.value, " ", w.keys[1], " ", w.value), "COMMIT")
-	if u.redisFinish(w, replies[1]); strings.HasPrefix(replies[0], "-") {
-		u.redisFinish(w, replies[0])
+	const size = kv.CommandBytesMax * 2 / 7
+	fill := u.newPaddedWrite(size, u.key(registers, 0), u.key(registers, 1))
+	w := u.newPaddedWrite(size, u.key(registers, 2), u.key(registers, 3))
+	mset := func(w *write) string {
+		return fmt.Sprint("MSET ", w.keys[0], " ", w.value, " ", w.keys[1], " ", w.value)
 	}
-	if replies[1] != "+OK" {
+	replies := u.pipeline("BEGIN", mset(fill), mset(w), "COMMIT")
+	for i, w := range []*write{fill, w} {
+		if u.redisFinish(w, replies[3]); strings.HasPrefix(replies[1+i], "-") {
+			u.redisFinish(w, replies[1+i])
+		}
+	}
+	if replies[3] != "+OK" {
 		u.closeRedis()
 	}
 }
 
-// redisOnce sends an increment twice in a session.
+// redisOnce sends an increment in a session.
 func (u *user) redisOnce() {
 	if u.session == "" {
 		id, ok := strings.CutPrefix(u.pipeline("SESSION NEW")[0], ":")
@@ -261,7 +263,7 @@ func (u *user) redisOnce() {
 		u.session = id
 	}
 	u.serial++
-	u.repeat(u.newWrite(u.counter()), func(w *write) (outcome, string) {
+	u.sendInSession(u.counter(), func(w *write) (outcome, string) {
 		return redisClaim(u.pipeline(fmt.Sprint("ONCE ", u.session, " ", u.serial, " ", w.redisCommand()))[0])
 	})
 }

@@ -1,6 +1,7 @@
 package kvload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -56,19 +57,20 @@ type write struct {
 
 func (w *write) String() string { return w.describe(fmt.Sprintf("write w%d to %v", w.number, w.keys)) }
 
-// read is a completed read of one key.
+// read is a completed read of one key or, if key is empty, a backup.
 type read struct {
 	request
 	key     string
 	value   string // as brief returns it, or "" if the key was absent
 	version uint64 // or zero
+	index   uint64 // of the state that answered, or zero
 	// age is how old the state may be, and lives how much longer the key is promised to exist.
 	age, lives time.Duration
 	// after is an earlier write of the key in the same pipeline.
 	after *write
 }
 
-func (r *read) String() string { return r.describe("read of " + r.key) }
+func (r *read) String() string { return r.describe("read of " + cmp.Or(r.key, "a backup")) }
 
 // user is one client, which makes one request at a time.
 type user struct {
@@ -96,6 +98,7 @@ const (
 	registers = "/r"
 	counters  = "/c"
 	expiring  = "/t"
+	updated   = "/u" // created without a TTL, and given one by a conditional write
 	flickers  = "/f" // set and deleted all the time
 )
 
@@ -168,6 +171,10 @@ func (u *user) newWrite(keys ...string) *write {
 	if u.world.Plan.Large && u.random.IntN(8) == 0 {
 		padding = 1 << (10 + u.random.IntN(7)) * 5 / 4
 	}
+	return u.newPaddedWrite(padding, keys...)
+}
+
+func (u *user) newPaddedWrite(padding int, keys ...string) *write {
 	w := &write{request: u.begin(), keys: slices.Clone(keys)}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -183,15 +190,16 @@ func (u *user) newExpiring() (w *write, key string) {
 	w = u.newWrite()
 	key, w.ttl = u.key(expiring, w.number), time.Duration(1+u.random.IntN(4000))*time.Millisecond
 	w.keys, w.value = []string{key}, newValue(w.number, 0)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.history.expiring = append(u.history.expiring, w)
 	return w, key
 }
 
 func (u *user) finish(w *write, o outcome, answer string) {
 	w.outcome = o
-	w.end(u.world, answer)
+	if w.end(u.world, answer); o == acknowledged && isKind(w.keys[0], expiring) {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.history.expiring = append(u.history.expiring, w)
+	}
 }
 
 // record completes a read.

@@ -114,7 +114,7 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 	for i := len(all) - 1; i >= 0; i-- {
 		if c := all[i]; c.gone != "" {
 			gone[c.key] = true
-		} else if isKind(c.key, expiring) && !gone[c.key] {
+		} else if n := c.number(); !gone[c.key] && !isKind(c.key, counters) && n >= 1 && n <= len(l.writes) && l.writes[n-1].ttl > 0 {
 			return fmt.Errorf("%v has not expired", c)
 		}
 	}

@@ -61,6 +61,8 @@ const (
 	Freeze      Kind = "freeze"       // its network and disk stall, as in a paused virtual machine
 	Reset       Kind = "reset"        // connections are reset
 	LoseAnswers Kind = "lose-answers" // connections drop what the replica sends
+	BlackHole   Kind = "black-hole"   // its connections drop everything forever, but new ones work
+	Delay       Kind = "delay"        // its links have a high latency
 	Throttle    Kind = "throttle"     // its links are slow
 	DiskStall   Kind = "disk-stall"
 	DiskFull    Kind = "disk-full"
@@ -83,16 +85,18 @@ const (
 	WrongFlags  Kind = "wrong-flags"  // a replica restarts with another tick, ID or cluster
 	Stranger    Kind = "stranger"     // a second cluster runs at a replica's addresses
 	IdleLearner Kind = "idle-learner" // a member is added and never started
+	Outrun      Kind = "outrun"       // a replica misses a snapshot, and meets a fault while it catches up
+	Abandon     Kind = "abandon"      // a removal is requested from a leader that cannot commit it, and given up
 	Restore     Kind = "restore"      // a new cluster is founded from a backup, at the same addresses
 	Recover     Kind = "recover"      // a majority is lost, and a survivor is recovered
 )
 
 // Faults and Procedures list all kinds.
 var (
-	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, Throttle, DiskStall, DiskFull,
+	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
 		DiskError, Descriptors, SlowApply, Lull}
 	Procedures = []Kind{Restart, Transfer, Snapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, Stranger, IdleLearner,
-		Restore, Recover}
+		Outrun, Abandon, Restore, Recover}
 )
 
 // String describes the step without its time.
@@ -109,13 +113,16 @@ func New(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	const ms = time.Millisecond
 	p := &Plan{Format: Format, Seed: seed, Replicas: pick(r, 3, 3, 3, 3, 3, 3, 5, 1), Duration: 8 * time.Second,
-		Pause: pick(r, 60*ms, 120*ms, 240*ms), Latency: pick(r, ms/10, ms, 5*ms), SyncTime: pick(r, ms/5, 2*ms, 10*ms),
-		SnapshotBytes: pick[uint64](r, 16<<10, 256<<10, 4<<20), Tight: r.IntN(3) == 0, Large: r.IntN(4) == 0}
+		Pause: pick(r, 80*ms, 160*ms, 240*ms), Latency: pick(r, ms/10, ms, 5*ms), SyncTime: pick(r, ms/5, 2*ms, 10*ms),
+		SnapshotBytes: pick[uint64](r, 16<<10, 256<<10, 4<<20), Tight: r.IntN(3) == 0, Large: r.IntN(8) == 0}
+	if p.Large { // large values are expensive to simulate
+		p.Pause = 240 * ms
+	}
 	var kinds []Kind
 	for range 1 + r.IntN(4) {
 		kinds = append(kinds, pick(r, Faults...))
 	}
-	for range r.IntN(4) {
+	for range r.IntN(5) {
 		kinds = append(kinds, pick(r, Procedures...))
 	}
 	steps, longest := 3+r.IntN(12), 3*time.Second

@@ -139,6 +139,14 @@ func (c *Conn) Read(b []byte) (int, error) {
 	}
 }
 
+// flush makes everything in flight arrive now.
+func (p *pipe) flush() {
+	p.last = time.Now()
+	for i := range p.segments {
+		p.segments[i].arrival = p.last
+	}
+}
+
 // take moves the data that has arrived into b.
 func (p *pipe) take(b []byte) (taken int) {
 	for taken < len(b) && len(p.segments) > 0 && p.segments[0].end == nil && passed(p.segments[0].arrival) {
@@ -170,7 +178,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 		case passed(c.writeDeadline):
 			return c.fail("write", os.ErrDeadlineExceeded)
 		}
-		if c.peer.closed && !n.off[c.peer.host.site] { // the peer's kernel responds with a reset
+		if c.peer.closed && !c.out.muted && !n.off[c.peer.host.site] { // the peer's kernel responds with a reset
 			c.peer.send(segment{end: syscall.ECONNRESET})
 			c.reset = true
 			return len(b), nil
@@ -193,7 +201,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 
 func (c *Conn) send(s segment) {
 	n, p := c.host.n, c.out
-	if s.arrival = time.Now().Add(n.latency()); s.arrival.Before(p.last) {
+	latency := n.latency() + max(n.delay[c.host.site], n.delay[c.peer.host.site])
+	if s.arrival = time.Now().Add(latency); s.arrival.Before(p.last) {
 		s.arrival = p.last
 	}
 	if rate := max(n.slow[c.host.site], n.slow[c.peer.host.site]); rate > 0 {

@@ -41,6 +41,7 @@ type Network struct {
 	cut       [SitesMax][SitesMax]int
 	off       [SitesMax]bool
 	slow      [SitesMax]int // bytes per second, or zero
+	delay     [SitesMax]time.Duration
 	healed    signal
 	hash      uint64
 	writes    uint64
@@ -79,7 +80,30 @@ func (n *Network) Cut(from, to Site) (heal func()) {
 }
 
 // Throttle limits each stream from and to a site to a rate in bytes per second. Zero removes the limit.
-func (n *Network) Throttle(s Site, rate int) { n.change(func() { n.slow[s] = rate }) }
+func (n *Network) Throttle(s Site, rate int) {
+	n.change(func() {
+		n.slow[s] = rate
+		for _, c := range n.conns {
+			if rate == 0 && (c.host.site == s || c.peer.host.site == s) {
+				c.in.flush()
+			}
+		}
+	})
+}
+
+// Delay adds to the latency of everything that a site sends or receives. Zero removes the addition.
+func (n *Network) Delay(s Site, d time.Duration) { n.change(func() { n.delay[s] = d }) }
+
+// BlackHole makes all of a site's connections drop everything from now on, as after a firewall has lost its state.
+func (n *Network) BlackHole(s Site) {
+	n.change(func() {
+		for _, c := range n.conns {
+			if c.host.site == s {
+				c.in.muted, c.out.muted = true, true
+			}
+		}
+	})
+}
 
 // Abandon makes an address unreachable: connection attempts hang instead of being refused.
 func (n *Network) Abandon(address string) { n.change(func() { delete(n.sites, address) }) }
@@ -126,11 +150,11 @@ func (n *Network) Mute(s Site) (restore func()) {
 	}
 }
 
-// ExpireHalfOpen resets the connections whose other end has vanished, as TCP keepalive eventually does.
+// ExpireHalfOpen resets the connections whose other end has vanished or cannot be heard, as TCP keepalive eventually does.
 func (n *Network) ExpireHalfOpen() {
 	n.change(func() {
 		for _, c := range n.conns {
-			if c.peer.vanished {
+			if c.peer.vanished || c.in.muted {
 				c.sever()
 			}
 		}
