@@ -257,7 +257,7 @@ func testCommand(pkg, test string) string {
 	for i, e := range elements {
 		elements[i] = "^" + regexp.QuoteMeta(e) + "$"
 	}
-	return fmt.Sprintf("go test -count=1 -run '%s' %s", strings.Join(elements, "/"), pkg)
+	return fmt.Sprintf("go test -count=1 -run %s %s", campaign.ShellQuote(strings.Join(elements, "/")), pkg)
 }
 
 // failureText returns everything that a test reports about a failing run.

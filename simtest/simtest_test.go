@@ -202,6 +202,10 @@ func TestCommandOfATest(t *testing.T) {
 	if got := testCommand("example.com/m", "TestSeeds/seed=42"); got != want {
 		t.Errorf("command %s, want %s", got, want)
 	}
+	want = `go test -count=1 -run '^TestFSM$/^it'\''s_\(odd\)$' example.com/m`
+	if got := testCommand("example.com/m", "TestFSM/it's_(odd)"); got != want {
+		t.Errorf("command %s, want %s", got, want)
+	}
 }
 
 func TestReadRegression(t *testing.T) {
