@@ -10,7 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/explore"
+	"github.com/seaworthy-raft/seaworthy/internal/script"
 )
 
 // scopeFlags holds the flags of simrun explore that select and shape scopes.
@@ -104,6 +106,7 @@ func (s *scopeFlags) shape(cmd *cobra.Command, scope *explore.Scope) error {
 	}
 	if given("change") {
 		scope.Changes = s.changes
+		joinAdded(scope)
 		if !given("changes") {
 			scope.Bounds[explore.Changes] = max(1, scope.Bounds[explore.Changes])
 		}
@@ -123,4 +126,29 @@ func (s *scopeFlags) shape(cmd *cobra.Command, scope *explore.Scope) error {
 		scope.KeepMachines = s.keepMachines
 	}
 	return scope.Check()
+}
+
+// joinAdded starts the replicas that the scope's changes add and its start lacks. Without them, such a change would
+// never complete, and the search would be exhausted without having checked it. The search itself reports a start or a
+// change that is invalid.
+func joinAdded(scope *explore.Scope) {
+	var cluster script.Cluster
+	for _, b := range script.Parse(strings.ReplaceAll(scope.Start, "\r\n", "\n")) {
+		if _, err := cluster.Run(&b); err != nil {
+			return
+		}
+	}
+	present := map[core.ReplicaID]bool{0: true} // the core refuses to add replica 0
+	for _, n := range cluster.Nodes() {
+		present[n.ID()] = true
+	}
+	for _, text := range scope.Changes {
+		change, _ := script.ParseChange(text)
+		for _, op := range change.Operations {
+			if (op.Kind == confchange.AddVoter || op.Kind == confchange.AddLearner) && !present[op.ID] {
+				present[op.ID] = true
+				scope.Start += fmt.Sprintf("\n\njoin %d", op.ID)
+			}
+		}
+	}
 }
