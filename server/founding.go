@@ -121,6 +121,7 @@ func (s *Server) supersede(why string) {
 	if !s.superseded.CompareAndSwap(nil, &err) {
 		return
 	}
+	defer close(s.marked)
 	s.inbox.nudge()
 	dir := s.config.Dir
 	if err := system.At(dir).ReplaceFile(filepath.Join(dir, supersededName), []byte(why+"\n")); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
 func (l *lab) change(s *Server, kind confchange.OperationKind, id core.ReplicaID) {
@@ -225,4 +226,27 @@ func TestForeignFilesSurvive(t *testing.T) {
 			}
 		})
 	}
+}
+
+// slowSystem is a machine that takes a second to replace a file.
+type slowSystem struct{ system.OS }
+
+func (s slowSystem) ReplaceFile(path string, content []byte) error {
+	if filepath.Base(path) == supersededName {
+		time.Sleep(time.Second)
+	}
+	return s.OS.ReplaceFile(path, content)
+}
+
+// A process may exit as soon as its replica is done, so by then the directory must refuse the next start.
+func TestSupersededDirectoryIsMarkedBeforeDone(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.startThree()
+		l.wipe(3)
+		t.Cleanup(system.Mount(l.dirOf(3), slowSystem{}))
+		<-l.start(3).Done()
+		if err := checkNotSuperseded(l.dirOf(3)); !errors.Is(err, ErrDirectory) {
+			t.Errorf("the next start would get %v", err)
+		}
+	})
 }

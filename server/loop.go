@@ -178,7 +178,9 @@ func (l *loop) receive(m *core.Message) {
 	case l.declines(m), m.Kind == core.KindInstallSnapshot && !l.s.disk.gate.isOpen():
 		return
 	case m.Kind == core.KindAppendEntries:
-		l.limitEntries(m)
+		if !l.limitEntries(m) {
+			return
+		}
 	case m.Kind == core.KindInstallSnapshotResponse:
 		if k := l.link(m.From); k != nil {
 			k.noteChunkAnswered(&m.InstallSnapshotResponse)

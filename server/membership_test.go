@@ -171,6 +171,25 @@ func TestLearnerThatNeverStartsBlocksNoOther(t *testing.T) {
 	})
 }
 
+func TestLearnerThatLeadsPromotesItself(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, _ := l.startThree()
+		for _, s := range l.servers {
+			if s != leader {
+				l.must(s.Resign(l.t.Context()))
+			}
+		}
+		learner := l.start(5, joining)
+		both := []core.Operation{op(confchange.AddVoter, 4, "4"), op(confchange.AddVoter, 5, "5")}
+		l.must(leader.Change(l.t.Context(), core.Change{Operations: both}))
+		time.Sleep(500 * time.Millisecond)
+		l.wantVoters(learner, 1, 2, 3)
+		l.stop(leader.config.ID)
+		time.Sleep(10 * time.Second)
+		l.wantVoters(learner, 1, 2, 3, 5)
+	})
+}
+
 func TestRemovedMembersLeaveTheStatus(t *testing.T) {
 	inLab(t, func(l *lab) {
 		leader, follower := l.startThree()

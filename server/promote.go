@@ -30,7 +30,9 @@ func (l *loop) maybePromote() {
 			surplus--
 		}
 	}
-	if surplus > 0 {
+	if self := l.s.config.ID; surplus > 0 && l.replica.Leader() == self && c.Promotes(self) {
+		ready = self // a learner that is to be promoted can win an election, and then has nothing to catch up with
+	} else if surplus > 0 {
 		l.replica.Core().Peers(func(p *progress.Progress) {
 			if ready == 0 && c.Promotes(p.ID) && p.CatchUp.Done {
 				ready = p.ID

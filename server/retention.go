@@ -47,6 +47,7 @@ type retention struct {
 
 	held      []*request // proposals that wait for memory, oldest first
 	heldBytes uint64
+	limitedAt time.Duration // when a follower last responded to an append whose commands it dropped
 }
 
 func (r *retention) share() uint64   { return r.bytesMax / 5 * 2 }
@@ -109,16 +110,23 @@ func (l *loop) admit(proposals []*request) []*request {
 	})
 }
 
-// limitEntries drops the commands of an append if a follower's log is full. The leader sends them again.
-func (l *loop) limitEntries(m *core.Message) {
-	a := &m.AppendEntries
-	if len(a.Entries) == 0 || l.freeMemory(l.retention.reserve()) > 0 {
-		return
+// limitEntries drops the commands of an append if a follower's log is full, and reports whether to deliver the rest.
+// The leader answers each response by sending the commands again, so it gets only one per heartbeat interval.
+func (l *loop) limitEntries(m *core.Message) (deliver bool) {
+	a, r := &m.AppendEntries, &l.retention
+	if len(a.Entries) == 0 || l.freeMemory(r.reserve()) > 0 {
+		return true
 	}
-	if n := slices.IndexFunc(a.Entries, func(e core.Entry) bool { return e.Kind == core.EntryCommand }); n >= 0 {
-		clear(a.Entries[n:])
-		a.Entries = a.Entries[:n]
+	n := slices.IndexFunc(a.Entries, func(e core.Entry) bool { return e.Kind == core.EntryCommand })
+	if n < 0 {
+		return true
 	}
+	if n == 0 && l.now-r.limitedAt < l.heartbeatInterval() {
+		return false
+	}
+	clear(a.Entries[n:])
+	a.Entries, r.limitedAt = a.Entries[:n], l.now
+	return true
 }
 
 // complete reports durable writes. If one of them publishes a snapshot, the core compacts its log; TrailingBytes is

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 func (l *lab) logInMemory(s *Server) uint64 {
@@ -141,6 +142,38 @@ func TestShrinkingStateCausesASnapshot(t *testing.T) {
 		}
 		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), logName, "log-*")); len(segments) != 1 {
 			t.Errorf("segments: %v", segments)
+		}
+	})
+}
+
+// While a follower has no memory for entries, the leader does not resend them as fast as the network allows.
+func TestFullFollowerCausesNoRetransmissionStorm(t *testing.T) {
+	inLab(t, func(l *lab) {
+		disk := &scarceDir{prefix: "log-"}
+		defer disk.failure.Store(nil)
+		var sent atomic.Int64
+		leader := l.startLedBy1(narrowTo("3", 400<<20, &sent), func(c *Config) {
+			if c.Machine = new(hooked); c.ID == 3 {
+				c.LogMemoryBytes = 1 << 20
+				l.on(disk)(c)
+			}
+		})
+		l.write(leader, 1)
+		time.Sleep(time.Second)
+		disk.failure.Store(&vfs.ErrFull)
+		for range 30 {
+			l.write(leader, 100_000)
+		}
+		time.Sleep(time.Second)
+		before := sent.Load()
+		time.Sleep(time.Second)
+		if bytes := sent.Load() - before; bytes > 80<<20 { // twice the backlog per heartbeat
+			t.Errorf("the leader has sent %d bytes in a second to a follower that can take none", bytes)
+		}
+		disk.failure.Store(nil)
+		time.Sleep(10 * time.Second)
+		if n := hookedOf(l.servers[3]).count.Load(); n != 31 {
+			t.Errorf("the follower has applied %d commands", n)
 		}
 	})
 }

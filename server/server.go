@@ -123,6 +123,7 @@ type Server struct {
 	empty      atomic.Bool   // the replica has neither a term nor an entry
 
 	superseded atomic.Pointer[error] // why the replica must stop; see founding.go
+	marked     chan struct{}         // closed once the data directory records that
 
 	mu    sync.Mutex
 	links map[core.ReplicaID]*link
@@ -226,7 +227,7 @@ func Start(c Config) (_ *Server, err error) {
 		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1),
 		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(system.At(c.Dir)),
 		links: map[core.ReplicaID]*link{}, conns: map[*conn]bool{},
-		closed: make(chan struct{}), done: make(chan struct{}),
+		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
 	}
 	s.context, s.stop = context.WithCancel(context.Background())
 	s.shortages.logger = s.logger
@@ -469,6 +470,9 @@ func (s *Server) Err() error {
 
 // loopExited is called by the loop as its last action.
 func (s *Server) loopExited(halted error) {
+	if s.superseded.Load() != nil { // the process may exit as soon as Done is closed
+		<-s.marked
+	}
 	if halted != nil {
 		s.err = fmt.Errorf("server: replica %d has failed: %w", s.config.ID, halted)
 		s.logger.Error("the replica has failed", "error", halted)
