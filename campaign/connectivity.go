@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/netsim"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -147,7 +148,7 @@ func RunConnectivity(ctx context.Context, o ConnectivityOptions) (*ConnectivityS
 	if most := connectivityRunsMax / uint64(len(units)); o.Seeds > most {
 		return nil, fmt.Errorf("%d seeds for each of %d graphs and cases: must be at most %d for each", o.Seeds, len(units), most)
 	}
-	began, cpuBegan := time.Now(), cpuTime()
+	began, cpuBegan := time.Now(), cputime.Process()
 	p := pool.Options{Workers: o.Jobs, Jobs: uint64(len(units)), Grace: graceInterrupted}
 	done := uint64(0)
 	if o.Progress != nil {
@@ -162,7 +163,7 @@ func RunConnectivity(ctx context.Context, o ConnectivityOptions) (*ConnectivityS
 	})
 	s.Interrupted = s.Interrupted || done < p.Jobs
 	s.finish()
-	s.RealSeconds, s.CPUSeconds = time.Since(began).Seconds(), (cpuTime() - cpuBegan).Seconds()
+	s.RealSeconds, s.CPUSeconds = time.Since(began).Seconds(), (cputime.Process() - cpuBegan).Seconds()
 	return s, nil
 }
 

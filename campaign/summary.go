@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 )
@@ -101,7 +102,7 @@ func newSummary(o *Options) *Summary {
 		Base: o.Base, Wanted: o.Shard.seeds(o.Seeds), For: o.For, Jobs: o.Jobs, Focus: o.Focus, Shard: o.Shard,
 		Verdicts: map[string]uint64{},
 		plain:    o.Focus == "" && o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil,
-		began:    time.Now(), cpuBegan: cpuTime(),
+		began:    time.Now(), cpuBegan: cputime.Process(),
 	}
 }
 
@@ -184,7 +185,7 @@ func (s *Summary) recoveryLine() RecoveryLine {
 // measure updates Real and CPU.
 func (s *Summary) measure() {
 	s.Real = s.earlier.real + time.Since(s.began)
-	s.CPU = s.earlier.cpu + cpuTime() - s.cpuBegan
+	s.CPU = s.earlier.cpu + cputime.Process() - s.cpuBegan
 }
 
 func (s *Summary) finish() { s.measure() }
