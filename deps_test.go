@@ -73,7 +73,7 @@ internal/testsize
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 internal/testsize
 internal/buildinfo < internal/cmdline < campaign
-internal/output < campaign
+internal/output, internal/cputime < campaign
 internal/humanize < campaign/report
 internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
 internal/resources < internal/connlimit < cmd/kvd
@@ -100,7 +100,7 @@ internal/audit < server
 internal/system < internal/serversim/machine < internal/serversim
 core/digest < internal/serversim/streams < internal/serversim
 internal/serversim/plan, server < internal/serversim
-internal/serversim, internal/serversim/toolchain, linearizability < server/servertest
+internal/serversim, internal/serversim/toolchain, internal/cmdline, linearizability < server/servertest
 internal/serversim, kvserver, client, linearizability < internal/serversim/kvload < internal/cmd/simworker
 internal/serversim/plan, internal/serversim/toolchain, campaign < internal/serversim/runner < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd

@@ -178,6 +178,16 @@ func (w *World) awaitRecovery() {
 	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
 }
 
+// monitorStates compares the members' states during the run, because later writes can hide a difference.
+func (w *World) monitorStates(ctx context.Context) {
+	const interval = 300 * time.Millisecond
+	for Sleep(ctx, interval) {
+		attempt, cancel := context.WithTimeout(ctx, interval)
+		_ = w.current().compareStates(attempt) // members are often at different indexes
+		cancel()
+	}
+}
+
 // compareStates reports a violation if members differ at the same index. It returns an error while their indexes do.
 func (c *Cluster) compareStates(ctx context.Context) error {
 	var digests []uint64

@@ -117,6 +117,7 @@ func (w *World) execute(first *Cluster) {
 	w.workload.Clients(serving, first)
 	var monitor sync.WaitGroup
 	monitor.Go(func() { w.monitorAvailability(serving) })
+	monitor.Go(func() { w.monitorStates(serving) })
 	zero := time.Now()
 	var faults sync.WaitGroup
 	var procedures []plan.Step

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/toolchain"
@@ -59,6 +60,7 @@ const seedVariable = "SEAWORTHY_SERVER_SEED"
 //
 // Under go test, a seed fixes the plan but not the order of goroutines, so a failure may not repeat. Under
 // "simrun server test" it repeats exactly. The environment variable SEAWORTHY_SERVER_SEED selects one seed.
+// A panic in the service ends the test binary; -v shows which seed was running.
 //
 // The service must not use real sockets. Under go test, it must also not wait for the network or a timer while it holds
 // a mutex that another goroutine needs, because that stops the simulated clock.
@@ -100,7 +102,9 @@ const timelineLines = 40
 
 func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
 	var timeline bytes.Buffer
-	r := serversim.Run(t, plan.New(seed), service.workload, &timeline)
+	p := plan.New(seed)
+	p.SnapshotBytes = 16 << 10 // the commands are few, and most restarts should restore a snapshot
+	r := serversim.Run(t, p, service.workload, &timeline)
 	if r.Property == "" {
 		t.Logf("%d requests, %d acknowledged, hash %016x", r.Operations, r.Acknowledged, r.Hash)
 		return
@@ -113,8 +117,12 @@ func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
 	if !r.Exact {
 		again = "run its plan again, with the whole timeline (the order of goroutines will differ, so it may pass)"
 	}
-	t.Errorf("seed %d violates %s: %s\n%s\n\nthe timeline ends with:\n%s\nto %s:\n%s=%d simrun server test -run '%s'", seed, r.Property,
-		r.Property.Meaning(), r.Detail, strings.Join(lines, ""), again, seedVariable, seed, pattern)
+	t.Errorf("seed %d violates %s: %s\n%s\n\nthe timeline ends with:\n%s\nto %s:\n%s", seed, r.Property,
+		r.Property.Meaning(), r.Detail, strings.Join(lines, ""), again, repeatCommand(pattern, seed))
+}
+
+func repeatCommand(pattern string, seed uint64) string {
+	return fmt.Sprintf("%s=%d simrun server test -run %s", seedVariable, seed, cmdline.Quote(pattern))
 }
 
 // workerVariable is set in the process that runAlone starts.
@@ -134,7 +142,7 @@ func runAlone(t *testing.T, pattern string, seed uint64) {
 	cmd.Env = append(append(os.Environ(), toolchain.RunEnvironment...), fmt.Sprint(seedVariable, "=", seed), workerVariable+"="+detail)
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", testFraming.ReplaceAll(out, nil)); err != nil {
-		t.Errorf("seed %d has failed: %v", seed, err)
+		t.Errorf("seed %d has failed: %v\n%s", seed, err, repeatCommand(pattern, seed))
 	}
 }
 

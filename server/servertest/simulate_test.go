@@ -127,3 +127,21 @@ func TestSimulateFindsAnUnsafeRetry(t *testing.T) {
 	}
 	t.Error("no seed finds the doubled command")
 }
+
+// forgetful restores nothing.
+type forgetful struct{ counter }
+
+func (*forgetful) Restore(r io.Reader) error {
+	_, err := io.Copy(io.Discard, r)
+	return err
+}
+
+func TestSimulateFindsABadRestoreWithoutAModel(t *testing.T) {
+	service := counterService()
+	service.New, service.Model = func() replica.StateMachine { return &forgetful{} }, nil
+	p := plan.New(1)
+	p.Replicas, p.SnapshotBytes, p.Steps = 3, 16<<10, []plan.Step{{At: 4 * time.Second, Kind: plan.Crash}}
+	if r := serversim.Run(t, p, service.workload, io.Discard); r.Property != plan.Agreement {
+		t.Errorf("%+v", r)
+	}
+}

@@ -148,18 +148,26 @@ func (l *workload) Check() plan.Requests {
 	return l.counts
 }
 
+const explainedMax = 16
+
 // explain lists the requests whose answers contradict each other.
 func (l *workload) explain(checker *linearizability.Checker) string {
 	c, err := checker.Contradiction(&l.history, linearizability.WholeStepsMax)
 	if err != nil {
 		return "no order of the requests explains their replies"
 	}
-	lines := []string{"no order of the requests explains these replies:"}
+	lines := []string{"no order of the requests explains the marked reply:"}
+	if earlier := len(c.Ops) - explainedMax; earlier > 0 {
+		c.Ops, lines = c.Ops[earlier:], append(lines, fmt.Sprintf("  (%d earlier requests)", earlier))
+	}
 	for _, id := range c.Ops {
 		op := l.history.Op(id)
 		text := fmt.Sprintf("%q -> %q", op.Input, op.Output)
 		if d, ok := l.Model.(linearizability.Describer); ok {
 			text = d.Describe(op.Input, op.Output)
+		}
+		if id == c.Last {
+			text += "  <--"
 		}
 		lines = append(lines, fmt.Sprintf("  from %.3f to %.3f s: %s", time.Duration(op.Call.Nanos).Seconds(),
 			time.Duration(op.Return.Nanos).Seconds(), text))

@@ -157,8 +157,11 @@ func (p *Plan) Check() error {
 		return fmt.Errorf("the plan has format %d, and this build reads format %d", p.Format, Format)
 	case p.Replicas < 1 || p.Replicas > 5:
 		return errors.New("replicas must be from 1 to 5")
-	case !within(p.Duration, 0) || !within(p.Pause, time.Millisecond) || !within(p.Latency, 0) || !within(p.SyncTime, 0):
-		return errors.New("duration, latency and sync_time must be from 0 to 1 h, and pause from 1 ms to 1 h, in nanoseconds")
+	case !within(p.Duration, 0) || !within(p.Pause, time.Millisecond):
+		return errors.New("duration must be from 0 to 1 h, and pause from 1 ms to 1 h, in nanoseconds")
+	case min(p.Latency, p.SyncTime) < 0 || max(p.Latency, p.SyncTime) > 20*time.Millisecond:
+		return errors.New("latency and sync_time must be from 0 to 20 ms, in nanoseconds, so that elections can succeed; " +
+			"for more, use the steps delay and disk-stall")
 	}
 	for i, s := range p.Steps {
 		if !slices.Contains(Faults, s.Kind) && !slices.Contains(Procedures, s.Kind) {
