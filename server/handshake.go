@@ -179,6 +179,7 @@ func (s *Server) establish(c net.Conn, k *link, theirs *hello, intro *introducti
 	}
 	k.introduce(intro)
 	s.addresses.learn(k.id, s.config.ID, intro.Moves, s.membership.Load())
+	s.addresses.learnLeader(intro.Leader, intro.LeaderAt, s.membership.Load())
 	return newConn(c, k, theirs, intro), c.SetDeadline(time.Time{})
 }
 

@@ -31,6 +31,9 @@ type introduction struct {
 	Tick time.Duration `json:"tick_ns,omitempty"`
 	// Moves are the new peer addresses of members, including the sender, that the sender's membership lacks.
 	Moves map[core.ReplicaID]string `json:"moves,omitempty"`
+	// Leader is the leader that the sender knows, if any, and LeaderAt its peer address in the sender's membership.
+	Leader   core.ReplicaID `json:"leader,omitempty"`
+	LeaderAt string         `json:"leader_at,omitempty"`
 }
 
 // legacyIntroduction stands in for a peer of protocol 1, which sends none.
@@ -49,8 +52,10 @@ func introduced(a, b *hello) bool {
 func (s *Server) introduction(to core.ReplicaID) *introduction {
 	members := s.membership.Load()
 	lives, recovered := s.identity.known(func(id core.ReplicaID) bool { return id == to || members.has(id) })
+	leader := s.leadership.Load().leader
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
-		Empty: s.empty.Load(), Lives: lives, Recovery: recovered, Tick: s.config.Tick, Moves: s.addresses.moves(s.config.ID)}
+		Empty: s.empty.Load(), Lives: lives, Recovery: recovered, Tick: s.config.Tick, Moves: s.addresses.moves(s.config.ID),
+		Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
 }
 
 // conflict returns why replicas with these introductions cannot work together, or "".

@@ -86,6 +86,16 @@ func (b *addressBook) learn(from, self core.ReplicaID, moves map[core.ReplicaID]
 	}
 }
 
+// learnLeader records where a peer finds the leader. If the leader moved while this replica was down, and this replica
+// has moved too, neither has the other's address.
+func (b *addressBook) learnLeader(id core.ReplicaID, at string, members *membership) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if members.has(id) && at != "" && len(at) <= confchange.AddressBytesMax && at != peerAddress(members.latest.Member(id).Address) {
+		b.reported[id] = at
+	}
+}
+
 // prune forgets what the committed membership has made obsolete.
 func (b *addressBook) prune(members *membership) {
 	b.mu.Lock()

@@ -89,6 +89,19 @@ func TestReplicasMove(t *testing.T) {
 	}
 }
 
+func TestMovedReplicaFindsALeaderThatMovedMeanwhile(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.startThree()
+		l.stop(2, 3)
+		l.start(3, l.at("c"))
+		l.wantAddresses("1", "2", "c")
+		_, err := l.servers[1].SubmitTransfer(l.within(time.Minute), 3)
+		l.must(err)
+		l.start(2, l.at("b"))
+		l.wantAddresses("1", "b", "c")
+	})
+}
+
 // Each replica knows only its own new address. One hint is enough for all to find each other.
 func TestMovedReplicasLearnOfEachOther(t *testing.T) {
 	inLab(t, func(l *lab) {
