@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -102,4 +103,34 @@ func TestBackupEndsIfItsReplicaHangs(t *testing.T) {
 			}
 		})
 	}
+}
+
+// If all open connections go silent at once, a watch loses one timeout, and not one for each idle connection.
+func TestWatchLeavesSilentConnections(t *testing.T) {
+	var silent sync.Map // of servers, each of which has one connection
+	inMemory(t, func(w http.ResponseWriter, q *http.Request, hang func()) {
+		conn := q.Context().Value(http.ServerContextKey)
+		if _, old := silent.Load(conn); q.URL.Path != "/v1/watch" {
+			silent.Store(conn, true)
+			time.Sleep(100 * time.Millisecond) // concurrent calls need their own connections
+		} else if old {
+			hang()
+		} else {
+			_, _ = io.WriteString(w, "id: 1\ndata: [{\"index\":1,\"key\":\"k\",\"version\":1}]\n\n")
+		}
+	}, func(t *testing.T, c *Client) {
+		var calls sync.WaitGroup
+		for i := range 8 {
+			calls.Go(func() { _, _ = c.attempt(t.Context(), time.Second, c.addresses[i%2], "GET", "/v1/status", nil) })
+		}
+		calls.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), watchIdleTimeout*3/2)
+		defer cancel()
+		for _, err := range c.Watch(ctx, WatchOptions{}) {
+			if err != nil {
+				t.Error(err)
+			}
+			break
+		}
+	})
 }

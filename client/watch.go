@@ -124,7 +124,10 @@ func (w *watch) path() string {
 func (w *watch) stream(ctx context.Context, at string) (progressed bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	idle := time.AfterFunc(watchIdleTimeout, cancel)
+	idle := time.AfterFunc(watchIdleTimeout, func() {
+		w.client.Close() // idle connections may have gone silent too, and each would cost another timeout
+		cancel()
+	})
 	defer idle.Stop()
 	q, err := w.client.request(ctx, at, http.MethodGet, w.path(), nil)
 	if err != nil {
