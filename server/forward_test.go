@@ -26,7 +26,7 @@ func (l *lab) isolate(s *Server) {
 	l.net.mu.Lock()
 	delete(l.net.listeners, address)
 	l.net.mu.Unlock()
-	for id := range l.servers {
+	for id := 1; id <= 3; id++ { // not l.servers: a timer may call this
 		l.net.cut(address, fmt.Sprint(id))
 	}
 }

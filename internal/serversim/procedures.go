@@ -218,6 +218,19 @@ func takeSnapshot(ctx context.Context, p *Process) error {
 	return err
 }
 
+// membershipIsDurable returns nil if the node will know its peers' addresses after a crash.
+func (n *node) membershipIsDurable(ctx context.Context) error {
+	p := n.serving()
+	if p == nil {
+		return fmt.Errorf("%v is down", n)
+	}
+	st, err := p.Server.Status(ctx)
+	if err == nil && st.Persisted < st.Configuration.Index {
+		err = fmt.Errorf("%v has synced %d entries, and its membership is entry %d", n, st.Persisted, st.Configuration.Index)
+	}
+	return err
+}
+
 // move restarts one member, or all at once, at new peer addresses.
 func (c *Cluster) move(n *node, s plan.Step) {
 	w := c.world
@@ -228,6 +241,8 @@ func (c *Cluster) move(n *node, s plan.Step) {
 	moving, all := []*node{n}, s.Variant%2 == 0
 	if all {
 		moving = c.members()
+	} else if !w.await("a durable membership", n.membershipIsDurable) {
+		return
 	}
 	var start undo
 	var flags []core.Member
