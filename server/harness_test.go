@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -26,6 +27,7 @@ type lab struct {
 func inLab(t *testing.T, f func(*lab)) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &lab{t, &pipes{listeners: map[string]*pipeListener{}}, t.TempDir(), map[core.ReplicaID]*Server{}}
+		t.Cleanup(system.Mount(l.dir, steadySystem{}))
 		defer func() {
 			for id := range l.servers {
 				l.stop(id)
@@ -143,3 +145,8 @@ func stopsWith(t *testing.T, c Config) string {
 	}
 	return err.Error()
 }
+
+// steadySystem keeps the jitter of the real clocks out of simulated time.
+type steadySystem struct{ system.OS }
+
+func (steadySystem) ClockOffset() time.Duration { return 0 }

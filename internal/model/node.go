@@ -85,6 +85,9 @@ func (n *Node) Clone() *Node {
 // Applying reports whether work is waiting for the state machine.
 func (n *Node) Applying() bool { return len(n.pages) > 0 }
 
+// HoldsTags reports whether any request is waiting for its outcome or its answer.
+func (n *Node) HoldsTags() bool { return len(n.requests)+len(n.answers) > 0 }
+
 // FreeTag returns the least tag that no pending request has.
 func (n *Node) FreeTag() uint64 {
 	tag := uint64(1)

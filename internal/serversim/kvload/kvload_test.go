@@ -99,8 +99,8 @@ func TestViolationsAreReported(t *testing.T) {
 	} {
 		var timeline bytes.Buffer
 		r := serversim.Run(t, planWith(), func(w *serversim.World) serversim.Workload { return faulty{&workload{world: w}, wrap} }, &timeline)
-		// A missing key also contradicts its TTL, which may be noticed first.
-		if r.Property != want && (want != plan.Linearizability || r.Property != plan.TimeBounds) {
+		// A missing key also contradicts its TTL and the index of its read, which may be noticed first.
+		if r.Property != want && (want != plan.Linearizability || r.Property != plan.TimeBounds && r.Property != plan.TruthfulAnswers) {
 			t.Errorf("want a violation of %s, got %+v", want, r)
 		}
 	}
