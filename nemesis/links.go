@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -120,7 +121,7 @@ func (l *Links) connect(accepted net.Conn, to int, address string) {
 		defer l.mu.Unlock()
 		delete(l.open, accepted)
 	}()
-	if err != nil || !known || l.pass(l.route(from, to), nil, nil) != nil {
+	if err != nil || !known || l.pass(l.route(from, to), nil, nil, time.Now()) != nil {
 		return
 	}
 	other, err := net.Dial("tcp", address)
@@ -149,40 +150,61 @@ func (l *Links) disconnect(i int) {
 	}
 }
 
+// chunksMax bounds the data in flight on one connection, in reads of up to 64 KiB.
+const chunksMax = 256
+
 // carry forwards first, and then everything that it reads. A cut link also holds back the end of the stream.
+//
+// It reads ahead, so that the delays of successive reads overlap. A TLS connection yields one record per read, and
+// delaying each in turn would limit a link to a few messages per second.
 func (l *Links) carry(d *route, to, from net.Conn, first []byte) {
-	buffer := make([]byte, 64<<10)
-	n, err := copy(buffer, first), error(nil)
-	for {
-		if failed := l.pass(d, to, buffer[:n]); failed != nil || err != nil {
+	type chunk struct {
+		data []byte
+		read time.Time
+	}
+	chunks, stopped := make(chan chunk, chunksMax), make(chan struct{})
+	defer close(stopped)
+	chunks <- chunk{first, time.Now()}
+	l.run.Go(func() {
+		defer close(chunks)
+		buffer := make([]byte, 64<<10)
+		for err := error(nil); err == nil; {
+			var n int
+			n, err = from.Read(buffer)
+			select {
+			case chunks <- chunk{bytes.Clone(buffer[:n]), time.Now()}:
+			case <-stopped:
+				return
+			}
+		}
+	})
+	for c := range chunks {
+		if l.pass(d, to, c.data, c.read) != nil {
 			return
 		}
-		n, err = from.Read(buffer)
 	}
 }
 
 // tornBytes is the size of each delivery on a torn link.
 const tornBytes = 7
 
-// pass sends b once the link is not cut and its delay has passed.
-func (l *Links) pass(d *route, to net.Conn, b []byte) error {
-	for late := time.Duration(0); ; {
+// pass sends b once the link is not cut and its delay has passed since b was read.
+func (l *Links) pass(d *route, to net.Conn, b []byte, read time.Time) error {
+	for {
 		d.mu.Lock()
 		link, changed := d.link, d.changed
 		d.mu.Unlock()
-		if !link.Cut && late >= link.Delay {
-			return send(link, to, b)
-		}
 		var wait <-chan time.Time
 		if !link.Cut {
-			wait = time.After(link.Delay - late)
+			left := link.Delay - time.Since(read)
+			if left <= 0 {
+				return send(link, to, b)
+			}
+			wait = time.After(left)
 		}
-		begin := time.Now()
 		select {
 		case <-changed:
-			late += time.Since(begin)
 		case <-wait:
-			late = link.Delay
 		case <-l.closed:
 			return net.ErrClosed
 		}
