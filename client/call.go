@@ -158,9 +158,15 @@ func (c *Client) request(ctx context.Context, at, method, path string, body []by
 
 // attempt sends a request to one address, with a timeout.
 func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method, path string, body []byte) (a answer, err error) {
+	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var connected atomic.Bool // without a connection nothing was sent
+	defer func() {
+		if err != nil && connected.Load() && ctx.Err() != nil && caller.Err() == nil {
+			c.Close() // idle connections may have gone silent too, and each would cost another attempt
+		}
+	}()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	q, err := c.request(ctx, at, method, path, body)
 	if err != nil {

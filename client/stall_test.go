@@ -134,3 +134,28 @@ func TestWatchLeavesSilentConnections(t *testing.T) {
 		}
 	})
 }
+
+// The same holds for a call, which would otherwise spend an attempt on each idle connection.
+func TestCallLeavesSilentConnections(t *testing.T) {
+	var silent sync.Map
+	inMemory(t, func(_ http.ResponseWriter, q *http.Request, hang func()) {
+		conn := q.Context().Value(http.ServerContextKey)
+		if _, old := silent.Load(conn); q.URL.Path == "/v1/status" {
+			silent.Store(conn, true)
+			time.Sleep(100 * time.Millisecond)
+		} else if old {
+			hang()
+		}
+	}, func(t *testing.T, c *Client) {
+		var calls sync.WaitGroup
+		for i := range 8 {
+			calls.Go(func() { _, _ = c.attempt(t.Context(), time.Second, c.addresses[i%2], "GET", "/v1/status", nil) })
+		}
+		calls.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*attemptTimeoutMin)
+		defer cancel()
+		if _, err := c.Call(ctx, "GET", "/v1/members", nil); err != nil {
+			t.Error(err)
+		}
+	})
+}
