@@ -2,7 +2,7 @@ package server
 
 import "github.com/seaworthy-raft/seaworthy/internal/audit"
 
-// registerBudgets lets a simulation check that an idle replica holds no memory for requests.
+// registerBudgets lets a simulation check that an idle replica holds no memory for requests. Close undoes it.
 func (s *Server) registerBudgets() {
 	audit.Register(s, "stale reads", func() bool { return s.machine.readBytes.Load() != 0 })
 	audit.Register(s, "the inbox", func() bool {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -545,6 +546,7 @@ func (s *Server) Close() (err error) {
 		}
 		s.running.Wait()
 		s.observers.close()
+		audit.Forget(s)
 		err = errors.Join(s.storage.Close(), s.dir.Close())
 	})
 	return err

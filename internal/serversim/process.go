@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/streams"
@@ -210,7 +209,6 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	if p.Server, err = server.Start(*c); err != nil {
 		return p.unlessKilled(err)
 	}
-	defer audit.Forget(p.Server)
 	stop := serve()
 	p.started.Store(true)
 	select {
