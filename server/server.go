@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,83 +8,17 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
-
-// Config configures a replica. ID, Cluster, Dir, Machine and Listener are required.
-type Config struct {
-	// ID identifies this replica in its cluster, and must not be zero. An ID is permanent: never give it to another
-	// replica, or use it with another data directory.
-	ID core.ReplicaID
-	// Cluster is a random nonzero number that all replicas of the cluster share. Replicas of different clusters refuse
-	// each other's connections.
-	Cluster core.ClusterID
-	// Dir is the data directory. It is created if it does not exist.
-	Dir string
-	// Founding lists the initial voters that bootstrap the cluster, including this replica. It must be the same on all
-	// of them. Leave it empty to join an existing cluster: the replica then waits until it is added with Server.Change.
-	// After the first start, it only supplies further addresses at which to look for those members.
-	//
-	// A member's address is its peer address, optionally followed by a space and any text, such as a client address.
-	// RefusedError reports the leader's whole address; see SplitAddress.
-	Founding []core.Member
-	// Address is this replica's own address as a member; the default is the one in Founding. If it differs from that of
-	// the previous start, the replica has moved: it tells its peers, and updates its address in the membership.
-	Address string
-	// ForbidFounding makes Start refuse an empty directory if Founding is set. Set it after the first start. Without
-	// it, if a majority of the founders lose their data while the rest are unreachable, they bootstrap a new, empty
-	// cluster.
-	ForbidFounding bool
-	// Machine is the state machine, which must be new and empty. The server takes ownership, and rebuilds its state
-	// from the snapshot and the log. Afterwards, access it only through Server.Read and Server.State.
-	Machine replica.StateMachine
-	// Listener accepts connections from peers. The server takes ownership, and closes it. For TLS, pass a listener from
-	// tls.NewListener and set Dial.
-	Listener net.Listener
-	// Dial connects to a peer. The default is plain TCP.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Tick is the unit of time; the default is 10 ms. ElectionTicks is the minimum election timeout (default 30), and
-	// HeartbeatTicks the heartbeat interval (default 5); see core.Config. All three must be the same on all replicas.
-	// Log time is counted in ticks, so Tick is permanent: a data directory, a backup and a peer refuse any other value.
-	Tick                          time.Duration
-	ElectionTicks, HeartbeatTicks uint32
-	// LeaseDriftPPM enables lease reads. It is the most by which one replica's clock may run faster than another's, in
-	// parts per million. Zero disables lease reads.
-	LeaseDriftPPM uint32
-	// Limits bounds memory use and message sizes. The default is core.DefaultLimits, with TrailingBytes set to 1 MiB.
-	Limits core.Limits
-	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If the latest snapshot
-	// is larger, its size is used instead, as far as LogMemoryBytes allows. Startup reads the whole log, so a larger
-	// value makes restarts slower.
-	SnapshotBytes uint64
-	// SnapshotInterval, if not zero, also causes a snapshot when that much time has passed and the state has changed.
-	SnapshotInterval time.Duration
-	// LogMemoryBytes bounds the log in memory, whatever the size of the state. The default is 160 MiB or 2.5 times
-	// SnapshotBytes, whichever is larger. A snapshot is due when new entries fill two fifths of it, and a leader keeps as
-	// much again for followers that are catching up. When it is full, proposals wait for the snapshot for up to three
-	// seconds, and then fail with ErrBusy. A follower may exceed it by an eighth.
-	LogMemoryBytes uint64
-	// RetainSnapshots is the number of recent snapshots that are also kept as backup files, in the subdirectory backups
-	// of Dir; see Restore. The default is none.
-	RetainSnapshots int
-	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
-	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
-	Record string
-	// Logger receives operational messages. The default discards them.
-	Logger *slog.Logger
-}
 
 // Server is a running replica, created by [Start]. Its methods are safe for concurrent use.
 type Server struct {
@@ -145,73 +78,6 @@ const linksMax = 1024
 // ErrDirectory means that the data directory cannot be used, for example because it belongs to another replica or its
 // log is corrupt. Restarting will not help. The wrapping error gives the cause and the remedy.
 var ErrDirectory = errors.New("server: the data directory is refused")
-
-// Check validates the configuration, and returns all of its problems as one error. [Start] calls it.
-func (c *Config) Check() error {
-	var errs []error
-	add := func(bad bool, what string) {
-		if bad {
-			errs = append(errs, errors.New("server: "+what))
-		}
-	}
-	add(c.ID == 0, "no ID")
-	add(c.Cluster == 0, "no Cluster")
-	add(c.Dir == "", "no Dir")
-	add(c.Machine == nil, "no Machine")
-	add(c.Listener == nil, "no Listener")
-	add(c.Tick < 0, "Tick is negative")
-	add(c.SnapshotInterval < 0, "SnapshotInterval is negative")
-	add(c.RetainSnapshots < 0, "RetainSnapshots is negative")
-	add(c.LogMemoryBytes != 0 && c.LogMemoryBytes < 1<<20, "LogMemoryBytes is less than 1 MiB")
-	add(len(c.Address) > confchange.AddressBytesMax, "Address is longer than 255 bytes")
-	founder := func(m core.Member) bool { return m.ID == c.ID }
-	add(len(c.Founding) > 0 && !slices.ContainsFunc(c.Founding, founder),
-		"this replica is not among the Founding members")
-	return errors.Join(errs...)
-}
-
-func (c *Config) setDefaults() {
-	if c.Dial == nil {
-		c.Dial = dialTCP
-	}
-	if c.Tick == 0 {
-		c.Tick = 10 * time.Millisecond
-	}
-	if c.ElectionTicks == 0 {
-		c.ElectionTicks = 30
-	}
-	if c.HeartbeatTicks == 0 {
-		c.HeartbeatTicks = 5
-	}
-	if c.Limits == (core.Limits{}) {
-		c.Limits = core.DefaultLimits()
-		c.Limits.TrailingBytes = 1 << 20 // the log on disk may take a hundred times as much
-	}
-	if c.SnapshotBytes == 0 {
-		c.SnapshotBytes = 64 << 20
-	}
-	if c.LogMemoryBytes == 0 {
-		c.LogMemoryBytes = max(logMemoryDefault, min(c.SnapshotBytes, 1<<60)/2*5)
-	}
-	if c.Address == "" {
-		founders := c.founding()
-		c.Address = founders.Member(c.ID).Address
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-}
-
-// founding returns the founding members as a configuration.
-func (c *Config) founding() (f core.Configuration) {
-	for _, m := range slices.SortedFunc(slices.Values(c.Founding), func(a, b core.Member) int { return cmp.Compare(a.ID, b.ID) }) {
-		f.Voters = append(f.Voters, m.ID)
-		if m.Address != "" || m.Priority != 0 {
-			f.Members = append(f.Members, m)
-		}
-	}
-	return f
-}
 
 // Start opens the data directory and starts a replica. It returns once the log has been read; the replica connects to
 // its peers and catches up in the background. To wait for that, call [Server.Barrier] until it succeeds; it returns
