@@ -15,12 +15,12 @@ import (
 // Origin says how a cluster began.
 type Origin int
 
-// The origins. A stranger has no clients, and none may reach it.
+// The origins. An unrelated cluster has no clients, and none may reach it.
 const (
 	Founded Origin = iota
 	Restored
 	Recovered
-	Stranger
+	Unrelated
 )
 
 // Cluster is one history. A restore or a recovery ends it and begins another.

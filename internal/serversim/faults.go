@@ -27,9 +27,9 @@ func (w *World) inject(s plan.Step, n *node) {
 	w.Logf("%s (variant %d) at %v for %v", s.Kind, s.Variant, n, s.For)
 	var end undo
 	defer end.run()
-	if s.Kind == plan.Lull {
-		w.lulls.Add(1)
-		defer w.lulls.Add(-1)
+	if s.Kind == plan.ReadOnly {
+		w.readOnly.Add(1)
+		defer w.readOnly.Add(-1)
 		Sleep(w.context, s.For)
 		return
 	}
@@ -124,8 +124,8 @@ func (w *World) isolate(n *node) (heal func()) {
 	return cuts.run
 }
 
-// Lull reports whether clients should only read.
-func (w *World) Lull() bool { return w.lulls.Load() > 0 }
+// ReadOnly reports whether clients should only read.
+func (w *World) ReadOnly() bool { return w.readOnly.Load() > 0 }
 
 // checkReportsFullDisk reports a violation if the log or a snapshot has lacked space for a while, and the replica's
 // status does not say so.

@@ -88,7 +88,7 @@ func (w *World) monitorAvailability(ctx context.Context) {
 	for Sleep(ctx, 500*time.Millisecond) {
 		began := w.Now()
 		healthy := w.healthySince(began)
-		if healthy == nil || w.Lull() {
+		if healthy == nil || w.ReadOnly() {
 			continue
 		}
 		n := healthy[w.intN(len(healthy))]

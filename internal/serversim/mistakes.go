@@ -134,19 +134,19 @@ func (c *Cluster) startWithWrongFlags(n *node, s plan.Step) {
 	}
 }
 
-// hostStranger stops a member, and runs a second cluster at its addresses for a while. That cluster has the same ID in
+// hostSecondCluster stops a member, and runs a second cluster at its addresses for a while. That cluster has the same ID in
 // some variants, as it has if an operator reuses the name.
-func (c *Cluster) hostStranger(n *node, s plan.Step) {
+func (c *Cluster) hostSecondCluster(n *node, s plan.Step) {
 	w := c.world
 	defer w.disturb(n.slot)()
 	if len(c.members()) < 2 || w.Plan.Replicas < 2 && s.Variant%2 == 0 || !w.await("convergence before a second cluster", c.converged) {
 		return
 	}
 	defer n.down(kill)()
-	other := w.newCluster(Stranger, nil, c.id+core.ClusterID(1000*(s.Variant%2)))
-	stranger := &node{cluster: other, id: n.id, slot: n.slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
-	stranger.founding = []core.Member{stranger.member()}
-	stranger.supervise()
+	other := w.newCluster(Unrelated, nil, c.id+core.ClusterID(1000*(s.Variant%2)))
+	second := &node{cluster: other, id: n.id, slot: n.slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
+	second.founding = []core.Member{second.member()}
+	second.supervise()
 	Sleep(w.context, s.For+time.Second)
-	stranger.retire(kill)
+	second.retire(kill)
 }

@@ -43,9 +43,9 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		if c.addIdleLearner(); s.Variant%2 == 0 {
 			c.join(1, true)
 		}
-	case plan.Outrun:
-		c.outrun(n, s)
-	case plan.Abandon:
+	case plan.CatchUp:
+		c.catchUp(n, s)
+	case plan.AbandonedRemoval:
 		c.abandonRemoval(s)
 	case plan.Move:
 		c.move(n, s)
@@ -53,8 +53,8 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		c.wipe(n, s)
 	case plan.WrongFlags:
 		c.startWithWrongFlags(n, s)
-	case plan.Stranger:
-		c.hostStranger(n, s)
+	case plan.SecondCluster:
+		c.hostSecondCluster(n, s)
 	case plan.Restore:
 		c.restore(serving, n, s)
 	case plan.Recover:
@@ -189,8 +189,8 @@ func (c *Cluster) addIdleLearner() {
 	}
 }
 
-// outrun keeps a member away until the others have compacted their logs, and injects a fault as it returns.
-func (c *Cluster) outrun(n *node, s plan.Step) {
+// catchUp keeps a member away until the others have compacted their logs, and injects a fault as it returns.
+func (c *Cluster) catchUp(n *node, s plan.Step) {
 	w := c.world
 	defer w.disturb(n.slot)()
 	var back undo

@@ -35,7 +35,7 @@ type World struct {
 	cancel  context.CancelFunc
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
-	lulls               atomic.Int32
+	readOnly            atomic.Int32
 
 	mu        sync.Mutex // never held while waiting
 	random    *rand.Rand

@@ -107,6 +107,9 @@ func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
 	r := serversim.Run(t, p, service.workload, &timeline)
 	if r.Property == "" {
 		t.Logf("%d requests, %d acknowledged, hash %016x", r.Operations, r.Acknowledged, r.Hash)
+		if r.Unchecked {
+			t.Skip("the other checks passed, but the history was too hard to check for linearizability")
+		}
 		return
 	}
 	lines := strings.SplitAfter(timeline.String(), "\n")
@@ -143,7 +146,9 @@ func runAlone(t *testing.T, pattern string, seed uint64) {
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", testFraming.ReplaceAll(out, nil)); err != nil {
 		t.Errorf("seed %d has failed: %v\n%s", seed, err, repeatCommand(pattern, seed))
+	} else if bytes.Contains(out, []byte("--- SKIP: "+t.Name()+" ")) {
+		t.SkipNow()
 	}
 }
 
-var testFraming = regexp.MustCompile(`(?m)^(=== .*| *--- (PASS|FAIL): .*|PASS|FAIL)\n`)
+var testFraming = regexp.MustCompile(`(?m)^(=== .*| *--- (PASS|FAIL|SKIP): .*|PASS|FAIL)\n`)

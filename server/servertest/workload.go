@@ -142,6 +142,8 @@ func (l *workload) Check() plan.Requests {
 	switch result, err := checker.Whole(&l.history, linearizability.WholeStepsMax); {
 	case err != nil:
 		l.world.Fail(plan.Linearizability, "the model cannot check the history: "+err.Error())
+	case result.Verdict == linearizability.Unknown:
+		l.counts.Unchecked = true
 	case result.Verdict == linearizability.Illegal:
 		l.world.Fail(plan.Linearizability, l.explain(checker))
 	}

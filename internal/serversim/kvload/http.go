@@ -153,7 +153,7 @@ func (u *user) httpRequest() {
 	}
 }
 
-// readExpiring is what all clients do during a lull.
+// readExpiring is what all clients do while they only read.
 func (u *user) readExpiring() {
 	ctx, cancel := u.withTimeout()
 	defer cancel()

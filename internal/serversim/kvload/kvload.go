@@ -81,7 +81,7 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 				if c.Ended() {
 					left--
 				}
-				if l.world.Lull() {
+				if l.world.ReadOnly() {
 					u.readExpiring()
 				} else {
 					run(u)

@@ -3,6 +3,7 @@ package kvload
 import (
 	"bytes"
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -62,13 +64,6 @@ func (f faulty) Launch(p *serversim.Process) (replica.StateMachine, func() func(
 	return f.wrap(p, m.(*kv.Machine)), serve
 }
 
-// amnesiac applies commands, but answers queries from an empty store.
-type amnesiac struct{ *kv.Machine }
-
-func (amnesiac) Query(query, reply []byte) []byte {
-	return kv.New(kv.DefaultLimits()).Query(query, reply)
-}
-
 // deaf ignores the commands that contain a text.
 type deaf struct {
 	*kv.Machine
@@ -85,7 +80,6 @@ func (d deaf) Apply(index, now uint64, command, reply []byte) []byte {
 func TestViolationsAreReported(t *testing.T) {
 	for want, wrap := range map[plan.Property]func(*serversim.Process, *kv.Machine) replica.StateMachine{
 		plan.TruthfulAnswers: func(_ *serversim.Process, m *kv.Machine) replica.StateMachine { return deaf{m, "A/t"} },
-		plan.Linearizability: func(_ *serversim.Process, m *kv.Machine) replica.StateMachine { return amnesiac{m} },
 		plan.Agreement: func(p *serversim.Process, m *kv.Machine) replica.StateMachine {
 			if p.Slot == 0 {
 				return deaf{m, "A/r"}
@@ -99,9 +93,41 @@ func TestViolationsAreReported(t *testing.T) {
 	} {
 		var timeline bytes.Buffer
 		r := serversim.Run(t, planWith(), func(w *serversim.World) serversim.Workload { return faulty{&workload{world: w}, wrap} }, &timeline)
-		// A missing key also contradicts its TTL and the index of its read, which may be noticed first.
-		if r.Property != want && (want != plan.Linearizability || r.Property != plan.TimeBounds && r.Property != plan.TruthfulAnswers) {
+		if r.Property != want {
 			t.Errorf("want a violation of %s, got %+v", want, r)
+		}
+	}
+}
+
+// scripted is the workload with a given history of one register.
+type scripted struct {
+	*workload
+	ops []operation
+}
+
+func (s scripted) Check() plan.Requests {
+	(&judge{workload: s.workload}).checkRegister(s.ops)
+	return plan.Requests{}
+}
+
+// A write is acknowledged at 2 s, and a read misses it.
+func TestReadThatMissesAWrite(t *testing.T) {
+	for _, c := range []struct {
+		called time.Duration
+		stale  bool
+		want   plan.Property
+	}{{time.Second, false, ""}, {3 * time.Second, false, plan.Linearizability}, {3 * time.Second, true, plan.TimeBounds}} {
+		ops := []operation{
+			{called: time.Second, done: 2 * time.Second, point: 1, request: &write{}, output: linearizability.Done(true),
+				input: linearizability.RegisterCall{Op: linearizability.RegisterWrite, A: "w1"}},
+			{called: c.called, done: 4 * time.Second, stale: c.stale, request: &read{}, output: linearizability.Found("", false),
+				input: linearizability.RegisterCall{Op: linearizability.RegisterRead}},
+		}
+		p := planWith()
+		p.Duration = 0
+		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return scripted{&workload{world: w}, ops} }, io.Discard)
+		if r.Property != c.want {
+			t.Errorf("a read from %v on, stale %t: got %q, want %q", c.called, c.stale, r.Property, c.want)
 		}
 	}
 }

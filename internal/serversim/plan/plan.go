@@ -69,34 +69,34 @@ const (
 	DiskError   Kind = "disk-error"
 	Descriptors Kind = "descriptors" // no file can be opened
 	SlowApply   Kind = "slow-apply"  // the state machine is stuck
-	Lull        Kind = "lull"        // clients stop writing, so that no entry carries the time
+	ReadOnly    Kind = "read-only"   // clients stop writing, so that no entry carries the time
 )
 
 // Procedures.
 const (
-	Restart     Kind = "restart" // a graceful shutdown
-	Transfer    Kind = "transfer"
-	Snapshot    Kind = "snapshot"
-	Reload      Kind = "reload" // limits and timeouts change
-	Join        Kind = "join"
-	Remove      Kind = "remove"
-	Move        Kind = "move"         // one or all replicas restart at new addresses
-	Wipe        Kind = "wipe"         // a replica restarts on an empty disk, and is then replaced
-	WrongFlags  Kind = "wrong-flags"  // a replica restarts with another tick, ID or cluster
-	Stranger    Kind = "stranger"     // a second cluster runs at a replica's addresses
-	IdleLearner Kind = "idle-learner" // a member is added and never started
-	Outrun      Kind = "outrun"       // a replica misses a snapshot, and meets a fault while it catches up
-	Abandon     Kind = "abandon"      // a removal is requested from a leader that cannot commit it, and given up
-	Restore     Kind = "restore"      // a new cluster is founded from a backup, at the same addresses
-	Recover     Kind = "recover"      // a majority is lost, and a survivor is recovered
+	Restart          Kind = "restart" // a graceful shutdown
+	Transfer         Kind = "transfer"
+	Snapshot         Kind = "snapshot"
+	Reload           Kind = "reload" // limits and timeouts change
+	Join             Kind = "join"
+	Remove           Kind = "remove"
+	Move             Kind = "move"              // one or all replicas restart at new addresses
+	Wipe             Kind = "wipe"              // a replica restarts on an empty disk, and is then replaced
+	WrongFlags       Kind = "wrong-flags"       // a replica restarts with another tick, ID or cluster
+	SecondCluster    Kind = "second-cluster"    // a second cluster runs at a replica's addresses
+	IdleLearner      Kind = "idle-learner"      // a member is added and never started
+	CatchUp          Kind = "catch-up"          // a replica misses a snapshot, and meets a fault while it catches up
+	AbandonedRemoval Kind = "abandoned-removal" // a removal is requested from a leader that cannot commit it, and given up
+	Restore          Kind = "restore"           // a new cluster is founded from a backup, at the same addresses
+	Recover          Kind = "recover"           // a majority is lost, and a survivor is recovered
 )
 
 // Faults and Procedures list all kinds.
 var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
-		DiskError, Descriptors, SlowApply, Lull}
-	Procedures = []Kind{Restart, Transfer, Snapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, Stranger, IdleLearner,
-		Outrun, Abandon, Restore, Recover}
+		DiskError, Descriptors, SlowApply, ReadOnly}
+	Procedures = []Kind{Restart, Transfer, Snapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
+		CatchUp, AbandonedRemoval, Restore, Recover}
 )
 
 // String describes the step without its time.

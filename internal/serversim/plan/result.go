@@ -22,6 +22,8 @@ type Requests struct {
 	Operations   int `json:"operations"`
 	Acknowledged int `json:"acknowledged"`
 	Unknown      int `json:"unknown"`
+	// Unchecked is set if the search for a linearization gave up, so that the replies prove nothing.
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // Property is something that every run must satisfy.

@@ -2,7 +2,9 @@ package runner
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
@@ -58,6 +60,17 @@ func TestSaveKeepsAnotherRun(t *testing.T) {
 	}
 	if first, same, other := save(1), save(1), save(2); first != dir || same != dir || other == dir {
 		t.Errorf("the runs are in %s, %s and %s", first, same, other)
+	}
+}
+
+func TestGoldenPlan1(t *testing.T) {
+	saved, err := Load("testdata/plan-1.json")
+	must(t, err)
+	want := plan.Plan{Format: 1, Seed: 42, Replicas: 3, Duration: 8 * time.Second, Pause: 160 * time.Millisecond,
+		Latency: time.Millisecond, SyncTime: 2 * time.Millisecond, SnapshotBytes: 16 << 10, Tight: true, Large: true,
+		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Variant: 1}}}
+	if !reflect.DeepEqual(saved.Plan, want) || saved.Property != plan.Agreement || saved.Hash != "0123456789abcdef" {
+		t.Errorf("%+v", saved)
 	}
 }
 
