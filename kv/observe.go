@@ -42,7 +42,7 @@ type Observer interface {
 	Restored(index uint64)
 }
 
-// RangeObserver is an Observer that may decline to be told of each key when a large range is deleted. The machine
+// RangeObserver is an Observer that may skip the notification for each key when a large range is deleted. The machine
 // applies no other command while it lists the keys.
 type RangeObserver interface {
 	Observer

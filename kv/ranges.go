@@ -6,7 +6,7 @@ package kv
 //
 //   - It also removes the expired records in the range.
 //   - It records one tombstone for the range instead of one for each key; see removals.go.
-//   - A RangeObserver may decline to be told of each key.
+//   - A RangeObserver may skip the notification for each key.
 
 // A range is dropped if it has more than dropRecords records, or more than dropBytes.
 const (

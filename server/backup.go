@@ -145,7 +145,7 @@ func Import(dir string, cluster core.ClusterID, first core.Member, last core.Ent
 	return err
 }
 
-// importedMax leaves room for the index, the term and the log time to grow.
+// importedMax keeps the index, the term and the log time from overflowing later.
 const importedMax = 1 << 55
 
 // foundFrom creates the data directory for Restore or Import. In an import, head.Backup is zero.

@@ -53,7 +53,7 @@ type mute struct{ counter }
 func (s *mute) Apply(_, _ uint64, _, reply []byte) []byte { return reply }
 func (s *mute) Query(_, reply []byte) []byte              { return reply }
 
-// muteWorkload counts the outputs with which its model is told of no reply.
+// muteWorkload counts the nil outputs that its model receives.
 type muteWorkload struct {
 	counterWorkload
 	unanswered *int

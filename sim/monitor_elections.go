@@ -89,7 +89,7 @@ func (mon *replicaMonitor) checkElectionMessage(m *core.Message, before *core.So
 }
 
 // checkBallot checks that a campaign is won when a quorum has granted its votes, lost when no quorum is left, and
-// otherwise goes on.
+// otherwise continues.
 func (mon *replicaMonitor) checkBallot(m *core.Message, before *core.SoftState) {
 	v, t, term := &m.RequestVoteResponse, &mon.elections.real, before.Term
 	switch before.Role {

@@ -103,7 +103,7 @@ func (mon *replicaMonitor) checkTenure(s *core.SoftState) {
 
 func setText(set uint64) string {
 	if set == 0 {
-		return "nobody"
+		return "no replica"
 	}
 	return show.Set(set)
 }

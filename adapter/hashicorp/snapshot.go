@@ -56,7 +56,7 @@ func (s *snapshot) release() {
 	}
 }
 
-// abandonAfter is how long a call may wait for a snapshot that nobody has begun to write.
+// abandonAfter is how long a call may wait for a snapshot whose write has not started.
 const abandonAfter = 3 * time.Second
 
 // releaseIfBlocking releases the snapshot if stop is not called in time. A snapshot may hold a lock of the FSM, and a

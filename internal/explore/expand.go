@@ -54,7 +54,7 @@ type expander struct {
 	toSums         []uint64
 
 	nodes []*model.Node
-	// origin, if it is set, is told how each message comes into the set.
+	// origin, if it is set, is called with the cause of each message in the set.
 	origin func(m, cause uint16, how effectKind)
 }
 

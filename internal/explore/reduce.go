@@ -109,7 +109,7 @@ const symmetricMax = 5
 // time passes, because each replica has a different election timeout. The search keeps the states themselves, not
 // renamed ones, so a counterexample is a real path.
 //
-// Timers. Unless time passes, replica states are told apart by core.Raft.CanonicalHash, which records of a timer only
+// Timers. Unless time passes, replica states are distinguished by core.Raft.CanonicalHash, which records of a timer only
 // whether it has expired. That is sound because no input then advances a timer, except to its end.
 func (s *space) symmetries() []model.Hasher {
 	hasher := func(to []core.ReplicaID) model.Hasher {

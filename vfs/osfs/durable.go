@@ -23,7 +23,7 @@ func makeDir(path string, sync func(dir string) error) error {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && info.IsDir():
-		// Whoever created it may not have synced its name. A failure is no error, because the parent may be another
+		// The process that created it may not have synced its name. A failure is no error, because the parent may be another
 		// user's, or read-only.
 		_ = sync(parent)
 		return nil

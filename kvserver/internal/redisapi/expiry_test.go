@@ -89,7 +89,7 @@ func TestAbsoluteTimesPassWithoutLogTime(t *testing.T) {
 	}
 }
 
-// The leader removes a key that nobody asks for.
+// The leader removes an expired key even if no client reads it.
 func TestAbsoluteTimePassesInAnIdleCluster(t *testing.T) {
 	t.Parallel()
 	var skew atomic.Int64

@@ -62,7 +62,7 @@ func (s *shrinker) tired() bool { return s.work > workMax || time.Now().After(s.
 // renew gives a late phase a budget of its own.
 func (s *shrinker) renew() { s.work, s.deadline = workMax*3/4, time.Now().Add(timeMax/2) }
 
-// adopt makes the script of a failed run the best one, without the entries that nobody has applied.
+// adopt makes the script of a failed run the best one, without the entries that no replica has applied.
 func (s *shrinker) adopt(r *Run) {
 	s.best = r.Script()
 	s.best.Log = s.best.Log[:max(r.reached, r.failure.at)]
