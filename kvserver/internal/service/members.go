@@ -101,6 +101,19 @@ func (s *Service) checkMember(ctx context.Context, m Member) error {
 	if m.ID == 0 || m.Address == "" || m.Client == "" {
 		return NewError("bad_request", `want {"id":4,"address":"HOST:PORT","client":"HOST:PORT"}: where peers and clients find it`)
 	}
+	err := s.checkAddresses(ctx, m)
+	if _, refused := errors.AsType[*Error](err); !refused || address.CheckNew(nil, m.Address, m.Client) != nil {
+		return err
+	}
+	// The conflict may be with a member whose removal or move this replica has yet to learn of.
+	if err := s.Barrier(ctx); err != nil {
+		return err
+	}
+	return s.checkAddresses(ctx, m)
+}
+
+// checkAddresses checks the addresses of m against the members that this replica knows.
+func (s *Service) checkAddresses(ctx context.Context, m Member) error {
 	st, err := s.Server.Status(ctx)
 	if err != nil || st.Configuration.Member(m.ID).Address == m.Address+" "+m.Client {
 		return err
