@@ -42,7 +42,8 @@ type StateMachine interface {
 	Restore(r io.Reader) error
 
 	// Digest returns a hash of the whole state. It must be equal on replicas whose states are equal, and should differ
-	// if they differ in any way. Only the simulator calls it, after every command.
+	// if they differ in any way. The simulator calls it after every command, and a server at each checkpoint if
+	// server.Config.CompareInterval is set.
 	Digest() uint64
 }
 

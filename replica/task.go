@@ -51,6 +51,7 @@ type Task struct {
 	// machine; once it is set, no task may use the state machine.
 	fatalErr *error
 	waiters  []waiter    // TaskApply: proposals that wait, in the order of the entries; TaskQuery: the reads
+	applying int         // TaskApply: the position of the entry in Apply
 	asked    int         // TaskQuery: how many of the waiters' queries have run
 	replies  []byte      // arena of the waiters' replies
 	scratch  []byte      // buffer for replies that have no waiter
@@ -157,6 +158,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 			if t.interrupted(stop) {
 				return
 			}
+			t.applying = i
 			e := &t.Entries[i]
 			waits := w < len(t.waiters) && t.waiters[w].entry == i
 			if e.Kind == core.EntryCommand {

@@ -67,6 +67,14 @@ type Config struct {
 	// much again for followers that are catching up. When it is full, proposals wait for the snapshot for up to three
 	// seconds, and then fail with ErrBusy. A follower may exceed it by an eighth.
 	LogMemoryBytes uint64
+	// LogMemoryPercent raises LogMemoryBytes to this percentage of the size of a Sized state machine, so that the cost
+	// of snapshots per command does not grow with the state. Use it for a state that is held in memory. Zero keeps the
+	// limit fixed.
+	LogMemoryPercent uint32
+	// CompareInterval, if not zero, makes the replicas compare the digests of their states about that often; see
+	// [Divergence]. It must be the same on all replicas, and [DefaultCompareInterval] suits most. Enable it only if the
+	// state machine's Digest depends on nothing but the replicated state.
+	CompareInterval time.Duration
 	// RetainSnapshots is the number of recent snapshots that are also kept as backup files, in the subdirectory backups
 	// of Dir; see Restore. The default is none.
 	RetainSnapshots int
@@ -92,6 +100,7 @@ func (c *Config) Check() error {
 	add(c.Listener == nil, "no Listener")
 	add(c.Tick < 0, "Tick is negative")
 	add(c.SnapshotInterval < 0, "SnapshotInterval is negative")
+	add(c.CompareInterval < 0, "CompareInterval is negative")
 	add(c.RetainSnapshots < 0, "RetainSnapshots is negative")
 	add(c.LogMemoryBytes != 0 && c.LogMemoryBytes < 1<<20, "LogMemoryBytes is less than 1 MiB")
 	add(len(c.Address) > confchange.AddressBytesMax, "Address is longer than 255 bytes")

@@ -61,6 +61,7 @@ func (l *loop) maybeSnapshot() {
 		return
 	}
 	size := l.s.machine.stateBytes.Load()
+	r.bytesMax = max(l.s.config.LogMemoryBytes, size/100*uint64(l.s.config.LogMemoryPercent))
 	r.peakBytes = max(r.peakBytes, size)
 	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) && l.replica.TakeSnapshot() {
 		r.peakBytes, r.shrunk = size, true
