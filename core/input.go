@@ -40,6 +40,11 @@ const (
 	InputSnapshotFailed
 	// InputConfigure changes the Settings. Step returns ErrConfig if they are invalid.
 	InputConfigure
+	// InputResync helps the follower Target to replace its state by a snapshot, although it does not lag. The follower's
+	// host must drop messages that carry entries meanwhile, and the leader's host must repeat this input and take a
+	// snapshot beyond the follower's log. The leader appends a no-op if it has no later entry, and compacts its log past
+	// the follower's once it can. Other replicas ignore the input.
+	InputResync
 )
 
 // Input is one event for Raft.Step. The core retains the data of proposals, of entries in messages and of State.Entries

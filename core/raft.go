@@ -318,6 +318,8 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.handleSnapshotInstalled(&in.Snapshot, out)
 	case InputSnapshotFailed:
 		r.handleSnapshotFailed(&in.Snapshot, out)
+	case InputResync:
+		r.handleResync(in.Target, out)
 	case InputConfigure:
 		err = r.handleConfigure(&in.Settings, out)
 	default:

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"sort"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 )
@@ -54,7 +55,11 @@ func (r *Replica) perform(rd *core.Ready) {
 		r.handRestore(&rd.Restore)
 	}
 	if len(rd.Committed) > 0 {
-		r.handPage(rd.Committed)
+		n := r.beforeCheckpoint(rd.Committed)
+		if n > 0 {
+			r.handPage(rd.Committed[:n])
+		}
+		r.handPage(rd.Committed[n:])
 	}
 	if rd.LostLeadership {
 		r.abandonProposals()
@@ -240,6 +245,16 @@ func (r *Replica) failTask(t *Task) {
 		}
 	}
 	r.halt(HaltStateMachine, t.err)
+}
+
+// beforeCheckpoint returns how many entries precede the last entry's period; see Options.CheckpointTicks.
+func (r *Replica) beforeCheckpoint(entries []core.Entry) int {
+	period := r.options.CheckpointTicks
+	if period == 0 {
+		return 0
+	}
+	last := entries[len(entries)-1].Time
+	return sort.Search(len(entries), func(i int) bool { return entries[i].Time >= last-last%period })
 }
 
 // handPage hands committed entries to the state machine, together with the proposals that wait

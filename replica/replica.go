@@ -16,6 +16,10 @@ type Options struct {
 	// Applied is the last entry that a persistent state machine has applied; see StateMachine. Zero means that the
 	// state machine is empty.
 	Applied core.EntryID
+	// CheckpointTicks, if not zero, divides log time into periods of that length. A batch of committed entries that
+	// reaches into a new period is split into two tasks there, so that the host can inspect the state at the same
+	// entries on every replica.
+	CheckpointTicks uint64
 	// Recorder, if not nil, receives every input to the core.
 	Recorder Recorder
 }

@@ -32,6 +32,9 @@ const (
 	EventSnapshot     EventKind = "snapshot"     // a snapshot up to Index is durable on this replica
 	EventConnected    EventKind = "connected"    // the connection to Replica is up
 	EventDisconnected EventKind = "disconnected" // the connection to Replica is down
+	EventDiverged     EventKind = "diverged"     // the state of Replica differs from the majority's at Index
+	EventDisputed     EventKind = "disputed"     // the state of Replica differs from this one's at Index, without a majority
+	EventAgreed       EventKind = "agreed"       // the state of Replica agrees again at Index
 )
 
 const (

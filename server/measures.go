@@ -22,6 +22,10 @@ type Measures struct {
 	// Snapshots is the time taken to save each snapshot. SnapshotsFailed counts the failed saves.
 	Snapshots       Times
 	SnapshotsFailed atomic.Uint64
+	// Checkpoints is the time that the state machine took for each digest. Divergences counts the alarms that the
+	// comparison of states has raised; see Divergence.
+	Checkpoints Times
+	Divergences atomic.Uint64
 	// LogBytes counts the bytes written to the log.
 	LogBytes atomic.Int64
 

@@ -1,0 +1,39 @@
+package server
+
+import (
+	"errors"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// DefaultCompareInterval is a Config.CompareInterval that suits most state machines.
+const DefaultCompareInterval = time.Second
+
+// ErrDiverged means that this replica refuses a request because its state differs from the majority's; see
+// [Divergence]. The request had no effect. The error also matches [ErrNotLeader], and wraps a *[RefusedError] that names
+// the leader.
+var ErrDiverged = errors.New("server: this replica's state has diverged")
+
+// Divergence is the result of comparing the replicas' states, as one replica sees it; see Config.CompareInterval.
+//
+// A replica whose digest differs from that of a majority of the voters stops: it refuses reads, barriers, backups and
+// proposals with [ErrDiverged], gives up leadership, and sends no snapshots. It still votes, stores entries and forwards
+// commands. It resumes when its state agrees again, usually through [Server.Repair]. If digests differ and none has a
+// majority, every replica that sees a difference raises the alarm, and none stops.
+type Divergence struct {
+	// Alarm is set while some states differ or this one is damaged.
+	Alarm bool `json:"alarm"`
+	// Stopped is set while this replica refuses requests. A restart does not clear it.
+	Stopped bool `json:"stopped"`
+	// Damaged is set if this replica's state contradicts its own digest; see [replica.Scrubber].
+	Damaged bool `json:"damaged,omitempty"`
+	// Diverged lists the members that differ from a majority, which may include this replica.
+	Diverged []core.ReplicaID `json:"diverged,omitempty"`
+	// Disputed lists the peers that differ from this replica where no digest has a majority.
+	Disputed []core.ReplicaID `json:"disputed,omitempty"`
+	// Index is the checkpoint that raised the alarm.
+	Index core.Index `json:"index,omitempty"`
+	// Verified is the latest checkpoint at which this replica agreed with a majority.
+	Verified core.Index `json:"verified,omitempty"`
+}
