@@ -104,29 +104,45 @@ internal/serversim, internal/serversim/toolchain, internal/cmdline, linearizabil
 internal/serversim, kvserver, client, linearizability < internal/serversim/kvload < internal/cmd/simworker
 internal/serversim/plan, internal/serversim/toolchain, campaign < internal/serversim/runner < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
+core/digest < internal/session < kv
+server, kv, internal/kvapi, internal/bearer < internal/node < internal/node/web, internal/node/metrics, kvserver/internal/service
+internal/node, internal/humanize < internal/node/statuspage
+internal/node/web, internal/node/metrics, internal/node/statuspage, internal/origin < internal/node/admin < kvserver/internal/httpapi
+internal/node/metrics < kvserver/internal/metrics
+internal/node/web, kvserver/internal/service < kvserver/internal/riotapi, kvserver/internal/httpapi
+internal/kvapi, internal/bearer < internal/failover < client
+internal/node, internal/failover, internal/secrets, internal/connlimit, internal/cli, internal/cmdline, internal/origin < internal/daemon < cmd/kvd
+replica, internal/session < service/internal/machine < service
+internal/node, internal/resp < service/internal/redis < service
+internal/daemon, internal/node/admin, client < service < service/jobqueue
+service, simtest, server/servertest < service/servicetest
+internal/resp < kvserver/internal/script < kvserver/internal/redisapi
+client < internal/lockload < nemesis, internal/serversim/kvload
+vfs < sim/workload
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 
 // foreign says which packages may import which external module. All packages may import the
 // standard library, except for forbidden.
 var foreign = map[string][]string{
-	"github.com/google/btree":               {"kv"},
+	"github.com/yuin/gopher-lua":            {"kvserver/internal/script"},
+	"github.com/google/btree":               {"kv", "internal/session"},
 	"github.com/anishathalye/porcupine":     {"linearizability"},
-	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis"},
+	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/daemon"},
 	"github.com/klauspost/compress":         {"wal"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
 	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
-	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi"},
-	"github.com/prometheus/client_model":    {"kvserver/internal/metrics"},
+	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/node/metrics", "service"},
+	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/node/metrics"},
 	"github.com/KimMachineGun/automemlimit": {"cmd/kvd"},
-	"github.com/BurntSushi/toml":            {"cmd/kvd"},
-	"github.com/spf13/pflag":                {"cmd/kvd"},
+	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/daemon"},
+	"github.com/spf13/pflag":                {"cmd/kvd", "internal/daemon", "service"},
 	"pgregory.net/rapid":                    {"simtest", "kv/kvtest"},
 	"go.etcd.io/bbolt":                      {"kv/bolt"},
 	"go.uber.org/goleak":                    {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                    {"kvserver", "internal/cmd/apicheck"},
-	"golang.org/x/sync":                     {"kvserver/internal/service"},
+	"golang.org/x/sync":                     {"kvserver/internal/service", "internal/node"},
 }
 
 // kvForModels are the files of kv whose names linearizability may use: the models are
@@ -135,7 +151,8 @@ var kvForModels = []string{"command.go", "reply.go"}
 
 // deterministic lists the packages in which a seed determines the whole run. It includes
 // all packages below them, except for those in notDeterministic.
-var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice"}
+var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice",
+	"internal/session"}
 
 var notDeterministic = []string{"vfs/osfs", "kv/bolt", "kv/kvtest"}
 
@@ -794,7 +811,7 @@ func TestImportTableFires(t *testing.T) {
 	}{
 		{"core/raft.go", module + "/core/quorum", ""},
 		{"core/raft.go", module + "/replica", "core imports replica"},
-		{"core/raft.go", "github.com/google/btree", "core imports github.com/google/btree, which is for kv only"},
+		{"core/raft.go", "github.com/google/btree", "core imports github.com/google/btree, which is for kv, internal/session only"},
 		{"core/ids/ids.go", module + "/core", "core/ids imports core"},
 		{"kv/machine.go", module + "/core/digest", ""},
 		{"kv/machine.go", module + "/core", "kv imports core"},
