@@ -119,6 +119,7 @@ service, simtest, server/servertest < service/servicetest
 internal/resp < kvserver/internal/script < kvserver/internal/redisapi
 client < internal/lockload < nemesis, internal/serversim/kvload
 vfs < sim/workload
+internal/node/metrics < kvserver/internal/redisapi
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 

@@ -70,6 +70,9 @@ func jsonObjects(m *module) surface {
 	for _, p := range m.packages {
 		elements := strings.Split(p.dir, "/")
 		owner := elements[0]
+		if strings.HasPrefix(p.dir+"/", "internal/node/") { // It serves the routes that kvserver shares with other services.
+			owner = "kvserver"
+		}
 		if owner == "internal" {
 			continue // Its objects are implied below for the directories that use them.
 		}
