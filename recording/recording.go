@@ -132,7 +132,7 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 			u(uint64(len(op.Address)))
 			b = append(b, op.Address...)
 		}
-	case core.InputTransfer, core.InputCampaign, core.InputResign:
+	case core.InputTransfer, core.InputCampaign, core.InputResign, core.InputResync:
 		u(in.Tag)
 		u(uint64(in.Target))
 	case core.InputSnapshotTaken, core.InputSnapshotInstalled, core.InputSnapshotFailed:
@@ -219,7 +219,7 @@ func decodeInput(b []byte) (in core.Input, err error) {
 				Kind: confchange.OperationKind(r.u()), Priority: uint8(r.u()), ID: core.ReplicaID(r.u()), Address: string(r.bytes()),
 			})
 		}
-	case core.InputTransfer, core.InputCampaign, core.InputResign:
+	case core.InputTransfer, core.InputCampaign, core.InputResign, core.InputResync:
 		in.Tag, in.Target = r.u(), core.ReplicaID(r.u())
 	case core.InputSnapshotTaken, core.InputSnapshotInstalled, core.InputSnapshotFailed:
 		r.b, err = wire.DecodeSnapshot(r.b, &in.Snapshot)

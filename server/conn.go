@@ -188,6 +188,8 @@ func (c *conn) handlerOf(frame []byte) func([]byte) error {
 		return c.handleAnswer
 	case frame[0] == clockByte && c.protocol >= protocolClock:
 		return c.handleClock
+	case c.protocol >= protocolCompare:
+		return c.compareHandlerOf(frame[0])
 	}
 	return nil
 }

@@ -37,3 +37,7 @@ type Divergence struct {
 	// Verified is the latest checkpoint at which this replica agreed with a majority.
 	Verified core.Index `json:"verified,omitempty"`
 }
+
+// Divergence returns the latest result of the comparison of states, without blocking. The caller must not modify its
+// slices.
+func (s *Server) Divergence() Divergence { return *s.comparison.published.Load() }

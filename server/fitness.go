@@ -8,7 +8,7 @@ import (
 
 // A leader whose state machine is stuck, restoring or far behind answers no client, although Raft sees nothing wrong.
 // Such a replica therefore declines transfers, and transfers leadership away if it leads. It still campaigns, because
-// it may be the only one whose log can win.
+// it may be the only one whose log can win. A replica whose state has diverged is unfit in the same way.
 
 // leaderLagElections is how many election timeouts a leader's state machine may lag. Followers decline after one, so a
 // command that is slow on every replica causes no transfer.
@@ -23,9 +23,10 @@ type fitness struct {
 	tried    time.Duration // the last transfer
 }
 
-// checkFitness updates the lag, and starts a transfer if this replica should not lead.
+// checkFitness compares states, updates the lag, and starts a transfer if this replica should not lead.
 func (l *loop) checkFitness() {
-	f, st := &l.fitness, &l.seen
+	l.compareStates()
+	f, st, diverged := &l.fitness, &l.seen, l.s.comparison.stopped()
 	if st.Applied >= f.target && f.restores == 0 {
 		f.target, f.since = st.Commit, l.now
 	}
@@ -33,15 +34,16 @@ func (l *loop) checkFitness() {
 	if f.restores > 0 { // a restore that is not over at once may take minutes
 		lag *= 2 * leaderLagElections
 	}
-	f.unfit = lag >= timeout
-	if st.Role != core.RoleLeader || st.Successor != 0 || lag < leaderLagElections*timeout || l.now-f.tried < timeout/2 {
+	f.unfit = diverged || lag >= timeout
+	resigns := diverged || lag >= leaderLagElections*timeout
+	if st.Role != core.RoleLeader || st.Successor != 0 || !resigns || l.now-f.tried < timeout/2 {
 		return
 	}
 	f.tried = l.now
 	// The core refuses the transfer, and nothing happens, unless another voter is fit.
 	l.replica.Transfer(l.wait(&request{kind: requestTransfer, done: func(r Result, err error) {
 		if err == nil {
-			l.s.logger.Warn("transferred leadership, because the state machine is stuck or far behind", "to", r.Leader)
+			l.s.logger.Warn("transferred leadership, because the state machine is stuck, far behind or wrong", "to", r.Leader)
 		}
 	}}), 0)
 }
@@ -53,8 +55,8 @@ func (l *loop) reportFitness(m *core.Message) {
 	}
 }
 
-// declines reports whether m asks this replica to take over, and must be ignored. The leader learns why from the next
-// response.
+// declines reports whether m must be ignored, because of a repair or because it asks an unfit replica to take over. The
+// leader learns of the latter from the next response.
 func (l *loop) declines(m *core.Message) bool {
-	return l.fitness.unfit && m.Kind == core.KindTimeoutNow
+	return l.fitness.unfit && m.Kind == core.KindTimeoutNow || l.s.comparison.repair.drops(m)
 }

@@ -38,7 +38,7 @@ func (f *freshness) age(now time.Duration) time.Duration {
 // maybeRefresh starts a background barrier if one is due.
 func (l *loop) maybeRefresh() {
 	f := &l.freshness
-	if f.probing || l.seen.Leader == 0 {
+	if f.probing || l.seen.Leader == 0 || l.s.comparison.stopped() {
 		return
 	}
 	heartbeat := l.heartbeatInterval()

@@ -29,8 +29,10 @@ const (
 	// protocolIntroduced adds introductions and forwarding.
 	protocolIntroduced = 2
 	// protocolClock adds the leader's clock.
-	protocolClock  = 3
-	protocolLatest = protocolClock
+	protocolClock = 3
+	// protocolCompare adds the digests of states, and repairs.
+	protocolCompare = 4
+	protocolLatest  = protocolCompare
 )
 
 type helloKind uint8

@@ -149,7 +149,7 @@ func (l *loop) step(b *batch) {
 	}
 	l.maybeUpgrade()
 	for _, r := range l.admit(b.proposals) {
-		if l.inTerm(r) {
+		if l.inTerm(r) && l.serves(r) {
 			l.proposals = append(l.proposals, core.Proposal{Tag: l.wait(r), Data: r.data})
 		}
 	}
@@ -163,7 +163,7 @@ func (l *loop) step(b *batch) {
 		l.proposals = l.proposals[:0]
 	}
 	for _, r := range b.requests {
-		if l.inTerm(r) {
+		if l.inTerm(r) && l.serves(r) {
 			l.request(r)
 		}
 	}
@@ -308,7 +308,9 @@ func (l *loop) reportChanges() {
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
 		l.retention.snapshotAt, l.retention.failing = l.now, false
 		l.s.shortages.set(shortSave, false)
-		l.s.offerSnapshot(latest)
+		if !l.s.comparison.stopped() {
+			l.s.offerSnapshot(latest)
+		}
 		l.s.observers.emit(Event{Kind: EventSnapshot, Term: st.Term, Index: st.Snapshot.Index})
 	}
 	l.measure(before, &st)
@@ -397,7 +399,7 @@ func (l *loop) link(id core.ReplicaID) *link {
 // Send implements replica.Host.
 func (l *loop) Send(m *core.Message) {
 	k := l.link(m.To)
-	if k == nil || k.repeatsChunk(m, l.now) {
+	if k == nil || l.withholds(m) || k.repeatsChunk(m, l.now) {
 		return
 	}
 	l.reportFitness(m)
@@ -432,6 +434,7 @@ func (l *loop) Apply(t *replica.Task) {
 	if t.Kind == replica.TaskRestore {
 		l.fitness.restores++
 	}
+	l.noteTask(t)
 	l.work = append(l.work, work{task: t})
 }
 
@@ -440,6 +443,9 @@ func (l *loop) Answer(a *replica.Answer) {
 	r := l.waiting[a.Tag]
 	l.waiting[a.Tag] = nil
 	l.free = append(l.free, a.Tag)
+	if l.withholdsAnswer(r, a) {
+		return
+	}
 	reply := a.Reply
 	if r.kind == requestChange {
 		members := committedConfiguration(l.replica.Core())

@@ -66,7 +66,7 @@ func (m *machine) runTask(t *replica.Task) {
 	s := m.s
 	m.applied = t.Index
 	kind, begin := t.Kind, time.Now()
-	t.RunUntil(s.config.Machine, m.stopping)
+	s.runTask(t, m.stopping)
 	switch took := time.Since(begin); kind {
 	case replica.TaskApply:
 		s.measures.Applies.Add(took, 1)

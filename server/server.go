@@ -34,18 +34,19 @@ type Server struct {
 	clock         clock        // the loop has its own
 	driftingPeers atomic.Int32 // peers whose clocks drift too much for lease reads
 
-	recorder  *recorder // or nil
-	observers observers
-	measures  Measures
-	calls     sync.Pool // of *call
-	inbox     inbox
-	disk      disk
-	machine   machine
-	versions  versions
-	founding  founding
-	addresses addressBook
-	shortages shortages
-	retained  chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
+	recorder   *recorder // or nil
+	observers  observers
+	measures   Measures
+	calls      sync.Pool // of *call
+	inbox      inbox
+	disk       disk
+	machine    machine
+	versions   versions
+	comparison comparison
+	founding   founding
+	addresses  addressBook
+	shortages  shortages
+	retained   chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
 
 	moving      atomic.Bool // Config.Address is not in the membership yet
 	leaderClock atomic.Pointer[leaderClock]
@@ -164,6 +165,7 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 		s.recorder = newRecorder(c.Record, s.logger)
 		options.Recorder = s.recorder
 	}
+	options.CheckpointTicks = s.comparison.init(c)
 	r, err := replica.New(config, options, s.storage, host)
 	if err != nil {
 		return nil, refuseDamaged(err)

@@ -24,6 +24,8 @@ type Status struct {
 	Disk           DiskStatus
 	// Followers is the replication progress of each peer. It is empty except on the leader.
 	Followers []Follower
+	// Divergence is the result of the comparison of states.
+	Divergence Divergence
 	// Events holds the latest 16 events, newest first.
 	Events []Event
 }
@@ -58,7 +60,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 		return Status{}, err
 	}
 	st := <-out
-	st.Silence = inspected.Age
+	st.Silence, st.Divergence = inspected.Age, s.Divergence()
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	members := s.membership.Load()
 	s.mu.Lock()

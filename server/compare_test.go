@@ -1,0 +1,394 @@
+package server
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+const twoCheckpoints = 2 * DefaultCompareInterval
+
+// adder adds one for each command, plus a skew that stands for anything nondeterministic. Its digest is incremental,
+// so only Scrub notices a change of value behind its back.
+type adder struct {
+	value, sum uint64
+	skew       atomic.Uint64
+	cost       time.Duration // of Digest
+}
+
+func (a *adder) Apply(_, _ uint64, _, reply []byte) []byte {
+	step := 1 + a.skew.Load()
+	a.value, a.sum = a.value+step, a.sum+step
+	return a.Query(nil, reply)
+}
+
+func (a *adder) Query(_, reply []byte) []byte { return fmt.Append(reply, a.value) }
+func (a *adder) Snapshot() io.WriterTo        { return &adder{value: a.value} }
+
+func (a *adder) WriteTo(w io.Writer) (int64, error) {
+	return 8, binary.Write(w, binary.LittleEndian, a.value)
+}
+
+func (a *adder) Restore(r io.Reader) error {
+	err := binary.Read(r, binary.LittleEndian, &a.value)
+	a.sum = a.value
+	return err
+}
+
+func (a *adder) Digest() uint64 {
+	time.Sleep(a.cost)
+	return a.sum
+}
+
+// Scrub takes three steps for a pass.
+func (a *adder) Scrub(from []byte) ([]byte, error) {
+	if len(from) < 2 {
+		return append(from, 0), nil
+	} else if a.value != a.sum {
+		return nil, errors.New("the value is corrupt")
+	}
+	return nil, nil
+}
+
+func comparing(c *Config) { c.Machine, c.CompareInterval = &adder{}, DefaultCompareInterval }
+
+func adderOf(s *Server) *adder { return s.config.Machine.(*adder) }
+
+// skewOnce applies a command with another result on each of the given replicas.
+func (l *lab) skewOnce(ids ...core.ReplicaID) {
+	for _, id := range ids {
+		adderOf(l.servers[id]).skew.Store(100 * uint64(id))
+	}
+	l.write(l.servers[1], 1)
+	time.Sleep(100 * time.Millisecond)
+	for _, id := range ids {
+		adderOf(l.servers[id]).skew.Store(0)
+	}
+}
+
+// keepWriting submits commands for d, so that the replicas are never idle.
+func (l *lab) keepWriting(s *Server, d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(30 * time.Millisecond) {
+		if _, err := s.Submit(l.within(time.Minute), nil); !errors.Is(err, ErrUnknown) {
+			l.must(err)
+		}
+	}
+}
+
+// wantDiverged checks that all replicas name the same ones, and that only those have stopped.
+func (l *lab) wantDiverged(want ...core.ReplicaID) {
+	l.t.Helper()
+	for id, s := range l.servers {
+		d := s.Divergence()
+		if !slices.Equal(d.Diverged, want) || d.Disputed != nil || d.Alarm != (want != nil) ||
+			d.Stopped != slices.Contains(want, id) {
+			l.t.Fatalf("replica %d reports %+v, want the diverged replicas %v", id, d, want)
+		}
+	}
+}
+
+func (l *lab) wantSameValue() {
+	l.t.Helper()
+	values := map[string]bool{}
+	for _, s := range l.servers {
+		r, err := s.Read(l.within(time.Minute), nil, Linearizable)
+		l.must(err)
+		values[string(r.Reply)] = true
+	}
+	if len(values) != 1 {
+		l.t.Fatalf("the replicas hold the values %v", values)
+	}
+}
+
+func TestDivergenceIsNoticedAndRepaired(t *testing.T) {
+	faults := map[string]func(*lab, *Server){
+		"nondeterministic Apply": func(l *lab, s *Server) { l.skewOnce(s.config.ID) },
+		"flipped bit": func(l *lab, s *Server) {
+			l.must(s.State(l.t.Context(), func(m replica.StateMachine) { m.(*adder).value ^= 1 << 20 }))
+			time.Sleep(100 * time.Millisecond)
+		},
+	}
+	for name, fault := range faults {
+		for _, victim := range []core.ReplicaID{1, 2} { // 1 leads
+			for _, busy := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/replica %d/busy %t", name, victim, busy), func(t *testing.T) {
+					t.Parallel()
+					inLab(t, func(l *lab) {
+						l.keepWriting(l.startLedBy1(comparing), time.Second)
+						l.wantDiverged()
+						bad, good := l.servers[victim], l.servers[3]
+						events := good.Events(l.t.Context())
+						fault(l, bad)
+						if rest := twoCheckpoints - 100*time.Millisecond; busy {
+							l.keepWriting(good, rest)
+						} else {
+							time.Sleep(rest)
+						}
+						l.wantDiverged(victim)
+						l.wantStopped(bad)
+						for e := range events {
+							if e.Kind == EventDiverged && e.Replica == victim && e.Index == good.Divergence().Index {
+								break
+							}
+						}
+
+						repaired := make(chan error, 1)
+						go func() { repaired <- bad.Repair(l.within(time.Minute)) }()
+						for busy && len(repaired) == 0 {
+							l.keepWriting(good, 100*time.Millisecond)
+						}
+						l.must(<-repaired)
+						l.wantSameValue()
+						time.Sleep(twoCheckpoints)
+						l.wantDiverged()
+						_, err := good.SubmitTransfer(l.within(time.Minute), victim)
+						l.must(err)
+					})
+				})
+			}
+		}
+	}
+}
+
+func (l *lab) wantStopped(s *Server) {
+	l.t.Helper()
+	time.Sleep(500 * time.Millisecond)
+	ctx := l.within(time.Minute)
+	errs := []error{s.Barrier(ctx)}
+	for _, level := range []Level{Linearizable, Lease, Stale} {
+		_, err := s.Read(ctx, nil, level)
+		errs = append(errs, err)
+	}
+	_, backup := s.Backup(ctx, io.Discard)
+	_, propose := s.Propose(ctx, nil)
+	for i, err := range append(errs, backup, propose) {
+		refused, _ := errors.AsType[*RefusedError](err)
+		if !errors.Is(err, ErrDiverged) || !errors.Is(err, ErrNotLeader) || refused.Leader == 0 {
+			l.t.Errorf("request %d ends with %v", i, err)
+		}
+	}
+	if _, err := s.SubmitTransfer(l.within(time.Second), s.config.ID); err == nil || l.status(s).Role == core.RoleLeader {
+		l.t.Error("the diverged replica leads")
+	}
+}
+
+func TestWithoutAMajorityNobodyStops(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(comparing)
+		l.skewOnce(2, 3)
+		time.Sleep(twoCheckpoints)
+		for id, s := range l.servers {
+			if d := s.Divergence(); !d.Alarm || d.Stopped || len(d.Disputed) != 2 || s.Barrier(l.t.Context()) != nil {
+				t.Fatalf("replica %d reports %+v", id, d)
+			}
+		}
+		if err := leader.Repair(l.within(time.Minute)); !errors.Is(err, ErrRepair) {
+			t.Errorf("a repair of the leader ends with %v", err)
+		}
+		// Two repairs at once would leave no quorum.
+		outcomes := make(chan error)
+		for id := range core.ReplicaID(2) {
+			go func() { outcomes <- l.servers[id+2].Repair(l.within(time.Minute)) }()
+		}
+		if first, second := <-outcomes, <-outcomes; !errors.Is(first, ErrRepair) || second != nil {
+			t.Fatalf("the repairs end with %v and %v", first, second)
+		}
+		time.Sleep(twoCheckpoints)
+		left := leader.Divergence().Diverged
+		if len(left) != 1 {
+			t.Fatalf("the leader reports %+v", leader.Divergence())
+		}
+		l.must(l.servers[left[0]].Repair(l.within(time.Minute)))
+		l.wantSameValue()
+	})
+}
+
+func TestQuarantineOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	for _, saved := range []bool{false, true} { // whether the wrong state is in a snapshot
+		inLab(t, func(l *lab) {
+			l.startLedBy1(comparing)
+			l.skewOnce(2)
+			time.Sleep(twoCheckpoints)
+			if saved {
+				_, err := l.servers[2].Snapshot(l.t.Context())
+				l.must(err)
+			}
+			l.stop(2)
+			s := l.start(2, comparing)
+			if _, err := s.Read(l.t.Context(), nil, Stale); !errors.Is(err, ErrDiverged) {
+				t.Errorf("a read after the restart ends with %v", err)
+			}
+			if time.Sleep(2 * twoCheckpoints); saved {
+				l.wantDiverged(2)
+				l.must(s.Repair(l.within(time.Minute)))
+				time.Sleep(twoCheckpoints)
+			}
+			l.wantDiverged()
+			if _, err := os.Stat(filepath.Join(l.dirOf(2), divergedName)); err == nil {
+				t.Error("the data directory is still marked")
+			}
+			l.stop(2)
+			l.start(2, comparing)
+			time.Sleep(twoCheckpoints)
+			l.wantSameValue()
+		})
+	}
+}
+
+// The diverged replica has the only log that can win, and the other survivor needs entries or a snapshot from it.
+func TestDivergedReplicaLeadsOnlyAsALastResort(t *testing.T) {
+	t.Parallel()
+	for _, compacted := range []bool{false, true} {
+		inLab(t, func(l *lab) {
+			leader := l.startLedBy1(comparing, func(c *Config) {
+				c.Limits = core.DefaultLimits()
+				c.Limits.TrailingBytes = 0
+			})
+			l.skewOnce(2)
+			time.Sleep(twoCheckpoints)
+			l.stop(3)
+			l.keepWriting(leader, time.Second)
+			if compacted {
+				_, err := l.servers[2].Snapshot(l.t.Context())
+				l.must(err)
+			}
+			l.stop(1)
+			s := l.start(3, comparing)
+			_, err := s.Submit(l.within(10*time.Second), nil)
+			if st := l.status(s); compacted && (err == nil || st.Snapshot.Index != 0) {
+				t.Errorf("the diverged replica has served a write (%v) or sent snapshot %v", err, st.Snapshot)
+			} else if !compacted && (err != nil || st.Role != core.RoleLeader) {
+				t.Errorf("a write ends with %v, and the healthy replica is a %v", err, st.Role)
+			}
+		})
+	}
+}
+
+func TestRepairNeverCostsTheQuorum(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(comparing)
+		l.skewOnce(2)
+		time.Sleep(twoCheckpoints)
+		l.stop(3)
+		if err := l.servers[2].Repair(l.within(time.Minute)); !errors.Is(err, ErrRepair) {
+			t.Errorf("the repair ends with %v", err)
+		}
+		l.write(leader, 1)
+		if err := l.servers[2].Repair(l.within(time.Millisecond)); !errors.Is(err, ErrRepair) &&
+			!errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the repair ends with %v", err)
+		}
+		l.write(leader, 1)
+	})
+}
+
+func TestRepairReportsAFaultThatPersists(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(comparing)
+		adderOf(l.servers[2]).skew.Store(1)
+		l.keepWriting(leader, twoCheckpoints)
+		repaired := make(chan error, 1)
+		go func() { repaired <- l.servers[2].Repair(l.within(time.Minute)) }()
+		for len(repaired) == 0 {
+			l.keepWriting(leader, 100*time.Millisecond)
+		}
+		if err := <-repaired; !errors.Is(err, errDivergedAgain) {
+			t.Errorf("the repair ends with %v", err)
+		}
+		l.wantDiverged(2)
+	})
+}
+
+func TestLearnersAreComparedButDoNotDecide(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.start(1, comparing, foundedBy(1))
+		l.write(leader, 1)
+		for id := range core.ReplicaID(2) {
+			l.start(id+2, comparing, foundedBy())
+			l.change(leader, confchange.AddLearner, id+2)
+			adderOf(l.servers[id+2]).skew.Store(1)
+		}
+		l.keepWriting(leader, twoCheckpoints)
+		l.wantDiverged(2, 3)
+	})
+}
+
+// newerAdder is a build with a higher version, whose digest differs for that reason alone.
+type newerAdder struct {
+	adder
+	replica.ClusterVersion
+}
+
+func (a *newerAdder) Digest() uint64 { return ^a.adder.Digest() }
+
+func TestOnlyLikeBuildsAreCompared(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.startThree(comparing, func(c *Config) {
+			if c.ID == 3 {
+				c.Machine = &newerAdder{ClusterVersion: replica.ClusterVersion{Supported: 2}}
+			}
+		})
+		l.keepWriting(l.servers[1], 2*twoCheckpoints)
+		l.wantDiverged()
+		if a, b := l.servers[1].Divergence(), l.servers[3].Divergence(); a.Verified == 0 || b.Verified != 0 {
+			t.Errorf("the replicas report %+v and %+v", a, b)
+		}
+	})
+}
+
+func TestComparisonIsOptIn(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		l.startLedBy1(comparing, func(c *Config) { c.CompareInterval = 0 })
+		l.skewOnce(2)
+		time.Sleep(twoCheckpoints)
+		if l.wantDiverged(); l.servers[2].Measures().Checkpoints.Read().Count != 0 {
+			t.Error("Digest was called")
+		}
+		l.must(l.servers[2].Repair(l.within(time.Minute)))
+		l.wantSameValue()
+	})
+}
+
+func TestSlowDigestSkipsCheckpoints(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		leader := l.startLedBy1(comparing, func(c *Config) {
+			c.Machine = &adder{cost: time.Duration(c.ID) * 12 * time.Millisecond}
+		})
+		before := l.servers[3].Measures().Checkpoints.Read().Count
+		l.skewOnce(3)
+		l.keepWriting(leader, 16*time.Second)
+		l.wantDiverged(3)
+		if n := l.servers[3].Measures().Checkpoints.Read().Count - before; n > 5 {
+			t.Errorf("%d digests of 36 ms in 16 s", n)
+		}
+	})
+}
+
+// These bytes are what protocol 4 adds.
+func TestGoldenProtocol4(t *testing.T) {
+	got := fmt.Sprintf("%x\n%x\n%x\n", appendControlFrame(nil, digestByte, 300, 1<<63),
+		appendControlFrame(nil, repairByte, 7), appendControlFrame(nil, repairRefusalByte, 7))
+	if want, err := os.ReadFile("testdata/protocol-4.txt"); err != nil || got != string(want) {
+		t.Errorf("the frames are now (%v)\n%s", err, got)
+	}
+}

@@ -1,0 +1,37 @@
+package server
+
+import (
+	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// runTask runs a task on the state machine until stop returns true.
+func (s *Server) runTask(t *replica.Task, stop func() bool) {
+	returned := false
+	defer s.namePanic(t, &returned)
+	t.RunUntil(s.config.Machine, stop)
+	returned = true
+}
+
+// namePanic, when deferred, adds the entry to a panic in Apply. The panic continues, because the state may be half
+// changed. The runtime still prints the original value and stack.
+func (s *Server) namePanic(t *replica.Task, returned *bool) {
+	if *returned || t.Kind != replica.TaskApply {
+		return
+	}
+	cause := recover()
+	if cause == nil { // runtime.Goexit
+		return
+	}
+	entries := t.Applying(s.config.Machine)
+	first := &entries[0]
+	where := fmt.Sprintf("entry %d (term %d, %d bytes)", first.Index, first.Term, len(first.Data))
+	if len(entries) > 1 {
+		where = fmt.Sprintf("one of the entries %d to %d", first.Index, entries[len(entries)-1].Index)
+	}
+	s.logger.Error("the state machine has panicked", "in", where, "panic", cause)
+	panic(fmt.Sprintf("server: the state machine of replica %d panicked in %s: %v. The entry is committed, so every "+
+		"start applies it again; deploy a build that can apply it (see docs/state-checks-and-upgrades.md)",
+		s.config.ID, where, cause))
+}

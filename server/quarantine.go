@@ -1,0 +1,106 @@
+package server
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// A replica whose state has diverged keeps that state from clients and peers. Its log is intact, so it still votes and
+// acknowledges entries. It campaigns only as a last resort, because its log may be the only one that can win, and then
+// transfers leadership at once; see checkFitness.
+
+// serves refuses a request that needs the state, if that has diverged.
+func (l *loop) serves(r *request) bool {
+	if !l.s.comparison.stopped() || r.kind != requestPropose && r.kind != requestRead && r.kind != requestBarrier {
+		return true
+	}
+	r.done(Result{}, l.divergedError())
+	return false
+}
+
+// withholdsAnswer fails a request that was accepted before the divergence was known, and reports whether it has.
+func (l *loop) withholdsAnswer(r *request, a *replica.Answer) bool {
+	switch {
+	case !l.s.comparison.stopped() || a.Kind != replica.AnswerApplied:
+		return false
+	case a.Read:
+		r.done(Result{}, l.divergedError())
+	case r.kind == requestPropose:
+		r.done(Result{}, ErrUnknown)
+	default:
+		return false
+	}
+	return true
+}
+
+func (l *loop) divergedError() error {
+	refused := &RefusedError{Reason: core.RefusedNoLeader}
+	if leader := l.replica.Leader(); leader != 0 && leader != l.s.config.ID {
+		refused = &RefusedError{Reason: core.RefusedNotLeader, Leader: leader, Address: l.address(leader)}
+	}
+	return fmt.Errorf("%w: %w", ErrDiverged, refused)
+}
+
+// withholds reports whether m must be dropped, because it would spread a diverged state or start a needless campaign.
+func (l *loop) withholds(m *core.Message) bool {
+	if !l.s.comparison.stopped() {
+		return false
+	}
+	return m.Kind == core.KindInstallSnapshot ||
+		m.Kind == core.KindRequestVote && m.RequestVote.Pre && l.now-l.lastContact < leaderLagElections*l.electionTimeout()
+}
+
+// maybeResume ends the quarantine once the state agrees with a quorum and the latest snapshot can be trusted too.
+func (l *loop) maybeResume() {
+	c := &l.s.comparison
+	if !c.stopped() || c.scrub.damage != nil {
+		return
+	}
+	own := c.standings.of(l.s.config.ID)
+	if own.verdict != verdictAgrees {
+		return
+	}
+	if c.matchedAt == 0 {
+		c.matchedAt = own.index
+	}
+	if c.restored || l.seen.Snapshot.Index >= c.matchedAt {
+		l.resume(own.index)
+	} else if !l.retention.failing {
+		l.replica.TakeSnapshot()
+	}
+}
+
+func (l *loop) resume(index core.Index) {
+	c, self := &l.s.comparison, l.s.config.ID
+	c.stoppedAt, c.matchedAt = 0, 0
+	c.standings.of(self).verdict = verdictAgrees
+	c.publish(self)
+	l.s.markDiverged()
+	l.s.logger.Info("this replica's state agrees again, and it resumes serving", "index", index)
+	l.s.observers.emit(Event{Kind: EventAgreed, Replica: self, Term: l.seen.Term, Index: index})
+}
+
+// markDiverged updates the file divergedName in the background. Each writer stores the latest value, so their order
+// does not matter.
+func (s *Server) markDiverged() {
+	c := &s.comparison
+	c.mark.Store(uint64(c.stoppedAt))
+	s.running.Go(func() {
+		c.marking <- struct{}{}
+		defer func() { <-c.marking }()
+		sys, name := system.At(s.config.Dir), filepath.Join(s.config.Dir, divergedName)
+		var err error
+		if index := c.mark.Load(); index != 0 {
+			err = sys.ReplaceFile(name, fmt.Appendln(nil, index))
+		} else {
+			err = sys.RemoveAll(name)
+		}
+		if err != nil {
+			s.logger.Warn("cannot record the result of the comparison of states", "file", name, "error", err)
+		}
+	})
+}
