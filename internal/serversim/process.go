@@ -155,9 +155,13 @@ func (n *node) boot() *Process {
 	p.Logger = p.logger()
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.dial, LeaseDriftPPM: ClockDriftPPM,
-		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: 1 << 20, Limits: limits(w.Plan.Tight)}
+		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: 1 << 20, Limits: limits(w.Plan.Tight),
+		CompareInterval: compareInterval}
 	return p
 }
+
+// compareInterval is short, so that each run has many checkpoints.
+const compareInterval = 100 * time.Millisecond
 
 func limits(tight bool) core.Limits {
 	l := core.DefaultLimits()
@@ -209,6 +213,8 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	if p.Server, err = server.Start(*c); err != nil {
 		return p.unlessKilled(err)
 	}
+	events := p.Server.Events(p.dead)
+	w.Go(func() { p.watchAlarms(events) })
 	stop := serve()
 	p.started.Store(true)
 	select {
@@ -223,6 +229,16 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	stop(p.dead)
 	_ = p.Server.Close() // it cannot sync
 	return err
+}
+
+// watchAlarms reports a violation if the replica finds that states differ, whether or not they do.
+func (p *Process) watchAlarms(events <-chan server.Event) {
+	for e := range events {
+		if e.Kind == server.EventDiverged || e.Kind == server.EventDisputed {
+			p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
+				p, e.Replica, e.Kind, e.Index))
+		}
+	}
 }
 
 func (p *Process) unlessKilled(err error) error {
