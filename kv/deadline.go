@@ -156,10 +156,7 @@ func (m *Machine) setExpiry(r *record, when ExpireWhen, ttl uint64) bool {
 		return false
 	}
 	w := m.writable(r, r.key)
-	if w != r {
-		w.value = bytes.Clone(r.value)
-	}
-	w.deadline = m.deadline(ttl)
+	w.value, w.deadline = r.value, m.deadline(ttl)
 	m.seal(w)
 	m.events |= EventDeadlineChanged
 	return true

@@ -90,7 +90,7 @@ func (m *Machine) Err() error { return m.records.failure() }
 //
 //	'k' key  ->  u64(digest)  u(version)  u(deadline)  value
 //
-// A record that is read is a copy without an owner, so it is never changed in place. Its digest is verified, so
+// A record that is read is a copy. Its digest is verified, so
 // corruption never reaches a client. After an error, the map appears empty.
 type engineRecords struct {
 	engine Engine
@@ -142,7 +142,7 @@ func (r *record) decode(key, b []byte) error {
 		return fmt.Errorf("%w: key %q", ErrDamaged, key)
 	}
 	d := decoder{b: b[8:]}
-	*r = record{head: headOf(key), key: key, digest: binary.LittleEndian.Uint64(b), version: d.uvarint(),
+	*r = record{key: key, digest: binary.LittleEndian.Uint64(b), version: d.uvarint(),
 		deadline: d.uvarint()}
 	r.value = d.b
 	if d.failed || recordDigest(r) != r.digest {

@@ -25,16 +25,17 @@ const (
 
 // leaf covers the keys from start, inclusive, to end, exclusive. Only the machine that owns it may change it.
 type leaf struct {
-	head       uint64 // headOf(start)
-	start, end []byte // an empty end is no bound
+	owner *owner
+	pack  // empty if an engine holds the records
 	tally
-	records  []*record        // in order; empty if an engine holds them
-	expiring [clocks][]expiry // in order
-	owner    *owner
+	start, end []byte           // an empty end is no bound
+	expiring   [clocks][]expiry // in order
+	// lineage identifies the machine that may append to the pack's open chunk. Unlike owner, it outlasts a snapshot.
+	lineage *owner
 }
 
-func leafLess(a, b *leaf) bool {
-	return a.head < b.head || a.head == b.head && bytes.Compare(a.start, b.start) < 0
+func newLeaf(start, end []byte, t tally) *leaf {
+	return &leaf{start: start, end: end, tally: t, pack: newPack(start, end)}
 }
 
 // tally holds the totals of some records, including expired ones.
@@ -88,36 +89,16 @@ func (l *leaf) clip(from, end []byte) (lower, upper []byte, whole bool) {
 	return lower, upper, whole
 }
 
-// search returns the position in l.records of the first key that is not less than key, and whether it is key.
-func (l *leaf) search(key []byte) (at int, found bool) {
-	head, end := headOf(key), len(l.records)
-	for at < end {
-		mid := int(uint(at+end) / 2)
-		r, order := l.records[mid], 1
-		if r.head < head {
-			order = -1
-		} else if r.head == head { // most comparisons are decided without loading the key
-			order = bytes.Compare(r.key, key)
-		}
-		if order == 0 {
-			return mid, true
-		} else if order < 0 {
-			at = mid + 1
-		} else {
-			end = mid
-		}
+// between returns the slots of the in-memory records of l in a range that overlaps it.
+func (l *leaf) between(from, end []byte) []slot {
+	first, last := 0, len(l.slots)
+	if bytes.Compare(from, l.start) > 0 {
+		first, _ = l.search(from)
 	}
-	return at, false
-}
-
-// between returns the in-memory records of l in a range.
-func (l *leaf) between(from, end []byte) []*record {
-	first, _ := l.search(from)
-	last := len(l.records)
-	if len(end) != 0 {
+	if len(end) != 0 && below(end, l.end) {
 		last, _ = l.search(end)
 	}
-	return l.records[first:max(first, last)]
+	return l.slots[first:max(first, last)]
 }
 
 // expired returns how many records of l have expired at now.
@@ -140,31 +121,36 @@ func (l *leaf) expiredBy(clock int, now moment) int {
 
 // leafOf returns the leaf that covers key.
 func (s *records) leafOf(key []byte) *leaf {
-	if l := s.recent; l != nil && bytes.Compare(l.start, key) <= 0 && below(key, l.end) {
-		return l
+	if s.recent.leaf != nil && bytes.Equal(key, s.recent.key) {
+		return s.recent.leaf
 	}
-	s.probe.head, s.probe.start = headOf(key), key
-	s.leaves.DescendLessOrEqual(&s.probe, func(l *leaf) bool {
-		s.recent = l
-		return false
-	})
-	s.probe.start = nil
-	return s.recent
+	return s.leaves.floor(key, true)
+}
+
+// place is where a key is, or where it would be inserted.
+type place struct {
+	key   []byte
+	leaf  *leaf
+	at    int // in the leaf's slots
+	found bool
+}
+
+// locate returns the place of key, which is valid until the next call or until the leaves change.
+func (s *records) locate(key []byte) *place {
+	p := &s.recent
+	if p.leaf == nil || !bytes.Equal(key, p.key) {
+		p.key, p.leaf = append(p.key[:0], key...), s.leaves.floor(key, true)
+		p.at, p.found = p.leaf.search(key)
+	}
+	return p
 }
 
 // leafBefore returns the leaf that covers the keys just before end. An empty end is no bound.
-func (s *records) leafBefore(end []byte) (found *leaf) {
+func (s *records) leafBefore(end []byte) *leaf {
 	if len(end) == 0 {
-		found, _ = s.leaves.Max()
-		return found
+		return s.leaves.last()
 	}
-	s.probe.head, s.probe.start = headOf(end), end
-	s.leaves.DescendLessOrEqual(&s.probe, func(l *leaf) bool {
-		found = l
-		return bytes.Equal(l.start, end)
-	})
-	s.probe.start = nil
-	return found
+	return s.leaves.floor(end, false)
 }
 
 // eachLeaf visits the leaves that overlap a range in ascending order, until visit returns false.
@@ -177,25 +163,29 @@ func (s *records) eachLeaf(from, end []byte, visit func(*leaf) bool) {
 	}
 }
 
-// own returns l if it may be changed in place, and otherwise a copy that has taken its place.
-func (s *records) own(l *leaf) *leaf {
+// own returns the leaf of p if it may be changed in place, and otherwise a copy that has taken its place.
+func (s *records) own(p *place) *leaf {
+	l := p.leaf
 	if l.owner == s.owner {
 		return l
 	}
 	w := *l
-	w.owner, w.records = s.owner, slices.Clone(l.records)
+	w.owner, w.lineage, w.slots, w.chunks = s.owner, s.lineage, slices.Clone(l.slots), slices.Clone(l.chunks)
+	if l.lineage != s.lineage {
+		w.close()
+	}
 	for clock := range clocks {
 		w.expiring[clock] = slices.Clone(l.expiring[clock])
 	}
-	s.leaves.ReplaceOrInsert(&w)
-	s.recent = &w
+	s.leaves.put(&w, s.owner)
+	p.leaf = &w
 	return &w
 }
 
 // link adds a new leaf, and unlink removes one. Between them, the leaves must come to cover every key again.
 func (s *records) link(l *leaf) {
-	l.head, l.owner = headOf(l.start), s.owner
-	s.leaves.ReplaceOrInsert(l)
+	l.owner, l.lineage = s.owner, s.lineage
+	s.leaves.put(l, s.owner)
 	s.total.add(l.tally)
 	for clock, list := range l.expiring {
 		if len(list) > 0 {
@@ -205,14 +195,14 @@ func (s *records) link(l *leaf) {
 }
 
 func (s *records) unlink(l *leaf) {
-	s.leaves.Delete(l)
+	s.leaves.delete(l, s.owner)
 	s.total.subtract(l.tally)
 	for clock, list := range l.expiring {
 		if len(list) > 0 {
 			s.due[clock].Delete(list[0])
 		}
 	}
-	s.recent = nil
+	s.recent.leaf = nil
 }
 
 // account updates l, which the machine owns, for a change of the record of key.
@@ -228,7 +218,7 @@ func (s *records) account(l *leaf, key []byte, was, is footprint) {
 		s.unlist(l, expiry{was.deadline, key})
 	}
 	if is.deadline != 0 {
-		s.list(l, expiry{is.deadline, key})
+		s.list(l, expiry{is.deadline, bytes.Clone(key)})
 	}
 }
 
@@ -302,10 +292,12 @@ func (s *records) splitAt(key []byte) {
 
 // split replaces l by two leaves, of which the second begins at middle. first is the tally of the records before it.
 func (s *records) split(l *leaf, middle []byte, first tally) {
-	a, b := &leaf{start: l.start, end: middle, tally: first}, &leaf{start: middle, end: l.end, tally: l.tally}
+	a, b := newLeaf(l.start, middle, first), newLeaf(middle, l.end, l.tally)
 	b.subtract(first)
 	at, _ := l.search(middle)
-	a.records, b.records = append(a.records, l.records[:at]...), append(b.records, l.records[at:]...)
+	size := l.smallBytes(l.slots[:at])
+	a.extend(&l.pack, l.slots[:at], size)
+	b.extend(&l.pack, l.slots[at:], int(l.used)-size)
 	for clock, list := range l.expiring {
 		for _, e := range list {
 			half := b
@@ -339,8 +331,10 @@ func (s *records) merge(a, b *leaf) *leaf {
 	if a.n != 0 && b.n != 0 && (a.n+b.n > s.leafMax/2 || a.bytes+b.bytes > leafBytes/2) {
 		return nil
 	}
-	both := &leaf{start: a.start, end: b.end, tally: a.tally, records: slices.Concat(a.records, b.records)}
+	both := newLeaf(a.start, b.end, a.tally)
 	both.add(b.tally)
+	both.extend(&a.pack, a.slots, int(a.used+b.used))
+	both.extend(&b.pack, b.slots, int(b.used))
 	for clock := range clocks {
 		both.expiring[clock] = slices.Concat(a.expiring[clock], b.expiring[clock])
 		slices.SortFunc(both.expiring[clock], compareExpiry)

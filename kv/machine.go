@@ -1,8 +1,6 @@
 package kv
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"strconv"
 )
@@ -76,8 +74,8 @@ const (
 type Machine struct {
 	limits Limits
 
-	// The state. Trees share branches, records and sessions with snapshots and clones; only
-	// records and sessions with the machine's owner may be changed in place.
+	// The state. Trees share branches, leaves and sessions with snapshots and clones; only
+	// sessions with the machine's owner may be changed in place.
 	index    uint64 // of the last entry applied
 	time     uint64 // log time of the last valid command, ticks
 	revision uint64
@@ -107,43 +105,31 @@ type Machine struct {
 	reply   Reply
 	bound   []byte
 	doomed  []*record
+	digits  [numberBytesMax]byte
 
 	// Only tests use other values than sweepKeys and dropRecords.
 	sweepMax, dropMin int
 }
 
-// owner identifies, by its address, the machine that may change a record or a session in place.
+// owner identifies, by its address, the machine that may change a leaf or a session in place.
 // A machine takes a new owner whenever a snapshot or clone begins to share what it has owned so
 // far.
 type owner struct{ _ byte }
 
-// record is a key that exists, or that has expired. Only the machine that owns it may change it, in place.
+// record is a key that exists, or that has expired. It is a copy of what is stored, and valid until the next command.
+// The bytes of a stored key and value never change.
 type record struct {
-	head     uint64 // headOf(key)
-	key      []byte // never changed, not even by the owner
+	key      []byte
 	value    []byte
 	version  uint64
 	deadline uint64 // log time; 0: none
 	digest   uint64 // recordDigest of the four above
-	owner    *owner
 }
 
 // undo is what one write of a transaction replaced; old is nil if there was no record.
 type undo struct {
 	key []byte
 	old *record
-}
-
-// headOf returns the first eight bytes of key as a number, with zeros where it is shorter. If a
-// key comes before another, its head is not greater.
-func headOf(key []byte) (head uint64) {
-	if len(key) >= 8 {
-		return binary.BigEndian.Uint64(key)
-	}
-	for _, b := range key {
-		head = head<<8 | uint64(b)
-	}
-	return head << (8 * (8 - len(key)))
 }
 
 // New returns an empty in-memory store at revision 0. It panics if limits.SessionsMax is 0.
@@ -234,6 +220,7 @@ func (m *Machine) panicOrder(index, time uint64) {
 // begin forgets the previous command.
 func (m *Machine) begin() {
 	m.events, m.overdue = 0, false
+	m.records.reclaim()
 	items := m.reply.Items
 	clear(items) // they would keep deleted values alive
 	m.reply = Reply{Items: items[:0]}
@@ -311,7 +298,7 @@ func (m *Machine) put(r *record, key, value []byte, ttl uint64) Status {
 		return StatusFull
 	}
 	w := m.writable(r, key)
-	w.value = refill(w.value, value)
+	w.value = value
 	if ttl != KeepTTL {
 		w.deadline = m.deadline(ttl)
 	}
@@ -319,27 +306,23 @@ func (m *Machine) put(r *record, key, value []byte, ttl uint64) Status {
 	return StatusOK
 }
 
-// writable returns a record of key that may be changed now, and that seal then stores in place of r, which is nil if
-// key does not exist. If this machine owns r, the result is r itself, except within a transaction; otherwise it is a
-// new record without a value, but with the deadline of r.
+// writable returns a new record of key, which seal then stores in place of r. r is nil if key does not exist. The result
+// has no value, but the deadline of r. Within a transaction, the bytes of key must not change until its end.
 func (m *Machine) writable(r *record, key []byte) *record {
 	old, deadline := r, uint64(0)
 	if r != nil {
 		m.growth -= int64(r.size())
 		key, deadline = r.key, r.deadline
-	} else {
-		key = bytes.Clone(key)
-		if old = m.findExpired(key); old != nil {
-			m.notify(old, GoneExpired)
-		}
+	} else if old = m.findExpired(key); old != nil {
+		m.notify(old, GoneExpired)
 	}
 	m.was = footprintOf(old)
 	if m.inTxn {
 		m.undo = append(m.undo, undo{key: key, old: old})
-	} else if r != nil && r.owner == m.owner {
-		return r
 	}
-	return &record{head: headOf(key), key: key, deadline: deadline, owner: m.owner}
+	w := m.records.lend()
+	w.key, w.deadline = key, deadline
+	return w
 }
 
 // seal completes a change that writable began.
@@ -394,11 +377,7 @@ func (m *Machine) append(key, suffix []byte) Status {
 		return StatusFull
 	}
 	w := m.writable(r, key)
-	if w == r {
-		w.value = append(w.value, suffix...)
-	} else {
-		w.value = append(append(make([]byte, 0, len(old)+len(suffix)), old...), suffix...)
-	}
+	w.value = append(old[:len(old):len(old)], suffix...)
 	m.seal(w)
 	return StatusOK
 }
@@ -422,8 +401,7 @@ func (m *Machine) increment(key []byte, delta int64) (int64, Status) {
 	if delta > 0 && sum < n || delta < 0 && sum > n {
 		return 0, StatusOverflow
 	}
-	var digits [numberBytesMax]byte
-	if status := m.put(r, key, strconv.AppendInt(digits[:0], sum, 10), KeepTTL); status != StatusOK {
+	if status := m.put(r, key, strconv.AppendInt(m.digits[:0], sum, 10), KeepTTL); status != StatusOK {
 		return 0, status
 	}
 	return sum, StatusOK

@@ -3,35 +3,58 @@ package kv
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
 	"github.com/google/btree"
 )
 
-// records holds a machine's keys in order, either in the leaves themselves (see leaves.go) or in an Engine. In memory,
-// a record's owner changes it in place.
+// records holds a machine's keys in order, either in the leaves themselves (see leaves.go and pack.go) or in an Engine.
+// Either way it stores copies of the records that it is given, and returns copies.
 type records struct {
-	leaves *btree.BTreeG[*leaf] // cover every key
-	due    [clocks]*btree.BTreeG[expiry]
-	total  tally
-	engine *engineRecords // nil: the records are in the leaves
-	owner  *owner         // of the leaves that may be changed in place
+	leaves  index // cover every key
+	due     [clocks]*btree.BTreeG[expiry]
+	total   tally
+	engine  *engineRecords // nil: the records are in the leaves
+	owner   *owner         // of the leaves that may be changed in place
+	lineage *owner         // see leaf.lineage
 
-	// A command usually finds a key and then changes it. recent and at remember the leaf and the position in it.
-	recent *leaf
-	at     int
-	probe  leaf // search key for leaves
+	recent place // a command usually finds a key and then changes it
+	// The first lent records of pool are in use by the current command.
+	pool []*record
+	lent int
 
 	leafMax int // leafRecords, except in tests
 }
 
 func newRecords() records {
-	s := records{leaves: btree.NewG(treeDegree, leafLess), owner: new(owner), leafMax: leafRecords}
+	s := records{owner: new(owner), lineage: new(owner), leafMax: leafRecords}
 	for clock := range clocks {
 		s.due[clock] = newDue()
 	}
-	s.link(&leaf{})
+	s.link(newLeaf(nil, nil, tally{}))
 	return s
+}
+
+// poolMax is enough records for the longest scan.
+const poolMax = ScanItemsMax + 1
+
+// lend returns an empty record that is valid until reclaim.
+func (s *records) lend() *record {
+	if s.lent == poolMax {
+		return new(record)
+	}
+	if s.lent == len(s.pool) {
+		s.pool = append(s.pool, new(record))
+	}
+	s.lent++
+	return s.pool[s.lent-1]
+}
+
+// reclaim takes back the records that lend, get, remove, ascend and descend have returned.
+func (s *records) reclaim() {
+	for _, r := range s.pool[:s.lent] {
+		*r = record{}
+	}
+	s.lent = 0
 }
 
 func (s *records) len() int { return s.total.n }
@@ -41,33 +64,32 @@ func (s *records) get(key []byte) *record {
 	if s.engine != nil {
 		return s.engine.get(key)
 	}
-	l, found := s.leafOf(key), false
-	if s.at, found = l.search(key); !found {
+	p := s.locate(key)
+	if !p.found {
 		return nil
 	}
-	return l.records[s.at]
+	r := s.lend()
+	p.leaf.read(p.leaf.slots[p.at], r)
+	return r
 }
 
 // add adds a record whose key is greater than all others.
 func (s *records) add(r *record) {
-	if l := s.leafOf(r.key); l.n >= s.leafMax || l.n > 0 && l.bytes+r.size() > leafBytes {
+	if l := s.leaves.last(); l.n >= s.leafMax || l.n > 0 && l.bytes+r.size() > leafBytes {
 		s.split(l, bytes.Clone(r.key), l.tally) // which need not read the engine, as halving would
 	}
 	s.put(r, footprint{})
 }
 
-// put stores w, which is complete. was is the footprint of the record that it replaces or, if w was changed in place,
-// its own earlier one.
+// put stores a copy of w, which is complete. was is the footprint of the record that it replaces.
 func (s *records) put(w *record, was footprint) {
-	l := s.own(s.leafOf(w.key))
+	p := s.locate(w.key)
+	l := s.own(p)
 	if s.engine != nil {
 		s.engine.put(w)
-	} else if s.at >= len(l.records) || l.records[s.at] != w {
-		if at, found := l.search(w.key); found {
-			l.records[at] = w
-		} else {
-			l.records = slices.Insert(l.records, at, w)
-		}
+	} else {
+		l.put(p.at, p.found, w)
+		p.found = true
 	}
 	s.account(l, w.key, was, footprintOf(w))
 	s.maybeSplit(l)
@@ -79,11 +101,13 @@ func (s *records) remove(key []byte) *record {
 	if old == nil {
 		return nil
 	}
-	l := s.own(s.leafOf(key))
+	p := s.locate(key)
+	l := s.own(p)
 	if s.engine != nil {
 		s.engine.remove(key)
 	} else {
-		l.records = slices.Delete(l.records, s.at, s.at+1)
+		l.remove(p.at)
+		p.found = false
 	}
 	s.account(l, old.key, footprintOf(old), footprint{})
 	s.maybeMerge(l)
@@ -126,7 +150,7 @@ func (s *records) drop(from, end []byte) {
 	for _, l := range doomed {
 		s.unlink(l)
 	}
-	empty := &leaf{start: doomed[0].start, end: doomed[len(doomed)-1].end}
+	empty := newLeaf(doomed[0].start, doomed[len(doomed)-1].end, tally{})
 	s.link(empty)
 	s.maybeMerge(empty)
 	if s.engine != nil {
@@ -141,17 +165,11 @@ func (s *records) peek(from, end []byte, visit func(*record) bool) {
 		s.engine.peek(from, end, visit)
 		return
 	}
-	s.eachLeaf(from, end, func(l *leaf) bool {
-		for _, r := range l.between(from, end) {
-			if !visit(r) {
-				return false
-			}
-		}
-		return true
-	})
+	var r record
+	s.eachLeaf(from, end, func(l *leaf) bool { return l.each(l.between(from, end), &r, visit) })
 }
 
-// ascend visits the records of a range that have not expired at now. visit may keep them.
+// ascend visits the records of a range that have not expired at now. visit may keep them until reclaim.
 func (s *records) ascend(from, end []byte, now moment, visit func(*record) bool) {
 	s.eachLeaf(from, end, func(l *leaf) bool { return s.visitLeaf(l, from, end, now, false, visit) })
 }
@@ -172,17 +190,21 @@ func (s *records) visitLeaf(l *leaf, from, end []byte, now moment, reverse bool,
 	if l.expired(now) == l.n {
 		return true
 	}
-	live := func(r *record) bool { return now.passed(r.deadline) || visit(r) }
 	if s.engine != nil {
 		lower, upper, _ := l.clip(from, end)
-		return s.engine.scan(lower, upper, reverse, live)
+		return s.engine.scan(lower, upper, reverse, func(r *record) bool { return now.passed(r.deadline) || visit(r) })
 	}
 	within := l.between(from, end)
+	var r record
 	for i := range within {
 		if reverse {
 			i = len(within) - 1 - i
 		}
-		if !live(within[i]) {
+		if l.read(within[i], &r); now.passed(r.deadline) {
+			continue
+		}
+		kept := s.lend()
+		if *kept = r; !visit(kept) {
 			return false
 		}
 	}
@@ -221,8 +243,7 @@ func (s *records) fail(err error) {
 // damaged reports that the engine's content contradicts the leaves at key.
 func (s *records) damaged(key []byte) { s.fail(fmt.Errorf("%w: key %q", ErrDamaged, key)) }
 
-// clone returns an in-memory copy. The records themselves are shared, so the caller must ensure that no machine owns
-// them any more.
+// clone returns an in-memory copy.
 func (s *records) clone() records {
 	if s.engine != nil {
 		c := newRecords()
@@ -233,7 +254,7 @@ func (s *records) clone() records {
 		return c
 	}
 	s.owner = new(owner)
-	c := records{leaves: s.leaves.Clone(), total: s.total, owner: new(owner), leafMax: s.leafMax}
+	c := records{leaves: s.leaves, total: s.total, owner: new(owner), lineage: new(owner), leafMax: s.leafMax}
 	for clock, due := range s.due {
 		c.due[clock] = due.Clone()
 	}
@@ -242,17 +263,17 @@ func (s *records) clone() records {
 
 // recordsView is a point-in-time view of records.
 type recordsView struct {
-	leaves *btree.BTreeG[*leaf]
+	leaves index
 	view   View // nil: the records are in leaves
 	n      int
 	err    error
 }
 
-// view returns a view of the current records. As with clone, no machine may own them any more.
+// view returns a view of the current records.
 func (s *records) view() (v recordsView) {
 	if s.engine == nil {
 		s.owner = new(owner)
-		return recordsView{leaves: s.leaves.Clone(), n: s.total.n}
+		return recordsView{leaves: s.leaves, n: s.total.n}
 	}
 	if v.err = s.engine.err; v.err == nil {
 		v.n = s.total.n
@@ -270,9 +291,8 @@ func (v *recordsView) ascend(visit func(*record) bool) error {
 	if v.view != nil {
 		return peekRecords(v.view, nil, nil, visit)
 	}
-	v.leaves.Ascend(func(l *leaf) bool {
-		return !slices.ContainsFunc(l.records, func(r *record) bool { return !visit(r) })
-	})
+	var r record
+	v.leaves.Ascend(func(l *leaf) bool { return l.each(l.slots, &r, visit) })
 	return nil
 }
 

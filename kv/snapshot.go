@@ -89,8 +89,8 @@ type Snapshot struct {
 	clock          uint64
 }
 
-// Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each key is copied before
-// its next change (copy-on-write).
+// Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each leaf's index is copied
+// before its next change (copy-on-write).
 func (m *Machine) Snapshot() io.WriterTo {
 	m.owner = new(owner)
 	return &Snapshot{
@@ -321,7 +321,7 @@ func (m *Machine) restoreSessions(s *blockReader, n uint64) error {
 func (m *Machine) restoreRecords(s *blockReader, n uint64, format uint32) error {
 	var before []byte
 	for i := uint64(0); i < n; i++ {
-		r := &record{key: s.bytes(KeyBytesMax), version: s.uvarint(), value: s.bytes(ValueBytesMax), owner: m.owner}
+		r := &record{key: s.bytes(KeyBytesMax), version: s.uvarint(), value: s.bytes(ValueBytesMax)}
 		if format >= snapshotFormatDeadline {
 			r.deadline = s.uvarint()
 		}
@@ -339,7 +339,7 @@ func (m *Machine) restoreRecords(s *blockReader, n uint64, format uint32) error 
 		if !isAbsolute && r.deadline > m.time && r.deadline-m.time > TTLTicksMax {
 			return badSnapshot("key %q expires at %d, but the log time is %d", r.key, r.deadline, m.time)
 		}
-		r.head, r.digest = headOf(r.key), recordDigest(r)
+		r.digest = recordDigest(r)
 		m.records.add(r)
 		if err := m.records.failure(); err != nil {
 			return err

@@ -17,7 +17,7 @@ type Usage struct {
 
 // What a leaf and an entry of its list of deadlines take in memory, with the spare capacity around them.
 const (
-	leafMemoryBytes   = 256
+	leafMemoryBytes   = 320
 	expiryMemoryBytes = 64
 )
 
