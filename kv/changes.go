@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"sort"
 )
@@ -35,7 +36,8 @@ func (r *KeyRange) overlaps(o *KeyRange) bool { return below(r.Start, o.End) && 
 type Changes struct {
 	most int // capacity of list, in bytes
 
-	open      []EntryChange // of the entry that is being applied
+	slab      []byte         // the unused rest of the memory for small changes
+	open      []storedChange // of the entry that is being applied
 	openBytes int
 	openGap   *KeyRange
 
@@ -70,17 +72,55 @@ func (c *Changes) Last() uint64 { return c.last }
 
 // Changed implements Observer.
 func (c *Changes) Changed(change Change) {
-	if c.openBytes += change.bytes(); c.openBytes > c.most {
+	size := change.bytes()
+	if c.openBytes += size; c.openBytes > c.most {
 		clear(c.open)
 		c.open = nil // Applied will drop all earlier changes too
 		return
 	}
-	own := append(append(make([]byte, 0, len(change.Key)+len(change.Value)), change.Key...), change.Value...)
-	change.Key = own[:len(change.Key):len(change.Key)]
-	if change.Gone == "" {
-		change.Value = own[len(change.Key):]
+	if change.Gone != "" {
+		change.Value = nil
 	}
-	c.open = append(c.open, EntryChange{Change: change})
+	var fieldBytes [4 * binary.MaxVarintLen64]byte
+	fields := binary.AppendUvarint(binary.AppendUvarint(fieldBytes[:0], change.Version), change.Deadline)
+	fields = binary.AppendUvarint(binary.AppendUvarint(fields, uint64(len(change.Gone))), uint64(len(change.Key)))
+	b := append(c.allocate(len(fields)+len(change.Gone)+len(change.Key)+len(change.Value)), fields...)
+	b = append(append(append(b, change.Gone...), change.Key...), change.Value...)
+	c.open = append(c.open, storedChange{bytes: size, encoded: b})
+}
+
+// slabBytes is the size of the blocks that small changes share. Changes are dropped in order, so at most two blocks are
+// partly unused.
+const slabBytes = 32 << 10
+
+// allocate returns an empty slice with room for size bytes.
+func (c *Changes) allocate(size int) (b []byte) {
+	slab := min(slabBytes, c.most/8)
+	if size > slab/16 {
+		return make([]byte, 0, size)
+	}
+	if len(c.slab) < size {
+		c.slab = make([]byte, slab)
+	}
+	b, c.slab = c.slab[:0:size], c.slab[size:]
+	return b
+}
+
+// storedChange is an EntryChange in less memory.
+type storedChange struct {
+	index   uint64
+	bytes   int    // what it counts for
+	encoded []byte // u(version) u(deadline) u(len(gone)) u(len(key)) gone key value
+}
+
+func (s *storedChange) decode() (c EntryChange) {
+	d := decoder{b: s.encoded}
+	c.Index, c.Version, c.Deadline = s.index, d.uvarint(), d.uvarint()
+	gone, key := d.uvarint(), d.uvarint()
+	if c.Gone, c.Key = Gone(d.b[:gone]), d.b[gone:gone+key:gone+key]; gone == 0 {
+		c.Value = d.b[key:]
+	}
+	return c
 }
 
 // listedBytesFactor bounds the size of a deleted range whose keys are listed, as a multiple of the capacity. An engine
@@ -111,9 +151,9 @@ func (c *Changes) Applied(index uint64) {
 	if c.openBytes > c.most {
 		c.forget(index)
 	} else {
-		for i := range c.open {
-			c.open[i].Index = index
-			c.list.add(c.open[i])
+		for _, one := range c.open {
+			one.index = index
+			c.list.add(one)
 		}
 		c.bytes += c.openBytes
 		c.last = index
@@ -138,10 +178,10 @@ func (c *Changes) forget(index uint64) {
 
 // trim drops the changes of the oldest entries, whole entries at a time, until the rest fit.
 func (c *Changes) trim() {
-	for c.bytes > c.most || c.list.begin < c.list.end && c.list.at(c.list.begin).Index < c.first {
+	for c.bytes > c.most || c.list.begin < c.list.end && c.list.at(c.list.begin).index < c.first {
 		oldest := c.list.at(c.list.begin)
-		c.bytes -= oldest.bytes()
-		c.first = oldest.Index + 1
+		c.bytes -= oldest.bytes
+		c.first = oldest.index + 1
 		c.list.drop()
 	}
 }
@@ -178,14 +218,14 @@ func (c *Changes) Next(r *ChangeReader, look int) (found EntryChange, more bool,
 			return found, false, &CompactedError{c.first}
 		}
 		l := &c.list
-		r.place = l.begin + uint64(sort.Search(int(l.end-l.begin), func(i int) bool { return l.at(l.begin+uint64(i)).Index >= r.From }))
+		r.place = l.begin + uint64(sort.Search(int(l.end-l.begin), func(i int) bool { return l.at(l.begin+uint64(i)).index >= r.From }))
 	}
 	for range min(c.list.end-r.place, uint64(look)) {
-		one := c.list.at(r.place)
+		one := c.list.at(r.place).decode()
 		r.place++
 		if one.Index >= r.From && r.Within.Has(one.Key) {
 			r.From = one.Index
-			return *one, true, nil
+			return one, true, nil
 		}
 	}
 	if r.place < c.list.end {
@@ -215,18 +255,18 @@ func (c *Changes) More(r *ChangeReader) bool { return r.place < c.list.end || c.
 // would stall the state machine.
 type changeList struct {
 	begin, end uint64
-	pages      []*[pageChanges]EntryChange
+	pages      []*[pageChanges]storedChange
 }
 
 const pageChanges = 32
 
-func (l *changeList) at(place uint64) *EntryChange {
+func (l *changeList) at(place uint64) *storedChange {
 	return &l.pages[place/pageChanges-l.begin/pageChanges][place%pageChanges]
 }
 
-func (l *changeList) add(c EntryChange) {
+func (l *changeList) add(c storedChange) {
 	if l.end%pageChanges == 0 {
-		l.pages = append(l.pages, new([pageChanges]EntryChange))
+		l.pages = append(l.pages, new([pageChanges]storedChange))
 	}
 	l.end++
 	*l.at(l.end - 1) = c
@@ -234,7 +274,7 @@ func (l *changeList) add(c EntryChange) {
 
 // drop drops the first change.
 func (l *changeList) drop() {
-	*l.at(l.begin) = EntryChange{}
+	*l.at(l.begin) = storedChange{}
 	if l.begin++; l.begin%pageChanges == 0 {
 		l.pages[0] = nil
 		l.pages = l.pages[1:]
