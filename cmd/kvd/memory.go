@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"math"
-	"os"
 	"runtime/debug"
 	"sync"
 
@@ -21,6 +20,10 @@ const (
 	logShare   = 6
 )
 
+// logPercent lets the log in memory grow with a store in memory. A snapshot is due at two fifths of the log's limit, so
+// each byte of log costs about four bytes of snapshot at most. A full store still leaves the log within its share.
+const logPercent = 60
+
 // memoryLimit returns the memory that this process may use, or zero if that is unknown. Unless GOMEMLIMIT is set, it
 // also makes the garbage collector stay below that.
 var memoryLimit = sync.OnceValue(func() uint64 {
@@ -35,14 +38,6 @@ var memoryLimit = sync.OnceValue(func() uint64 {
 	}
 	return limit
 })
-
-// tuneCollector halves the garbage collector's headroom for a store on disk, unless GOGC is set. That heap is mostly the
-// log, which has few pointers and is cheap to collect.
-func tuneCollector(engine string) {
-	if engine != memory && os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(50)
-	}
-}
 
 // smallest returns the smallest limit, where zero is none.
 func smallest(limits ...uint64) (least uint64) {
@@ -65,6 +60,12 @@ type storeOptions struct {
 func (s storeOptions) limit(c *server.Config, o *kvserver.Options) {
 	if s.engine == memory {
 		o.QuotaBytes = cmp.Or(s.quota, s.memory/storeShare)
+		if c.LogMemoryBytes == 0 {
+			c.LogMemoryPercent = logPercent
+			if s.memory != 0 && s.quota != 0 {
+				c.LogMemoryPercent = uint32(min(logPercent, s.memory/logShare*100/s.quota))
+			}
+		}
 	} else {
 		o.QuotaBytes, o.MemoryBytes = s.quota, s.memory/storeShare
 	}

@@ -35,6 +35,26 @@ func TestMemoryIsDivided(t *testing.T) {
 	}
 }
 
+func TestLogGrowsOnlyWithAStoreInMemory(t *testing.T) {
+	const gib = 1 << 30
+	for _, c := range []struct {
+		store   storeOptions
+		logFlag uint64
+		percent uint32
+	}{
+		{storeOptions{memory, 0, 0}, 0, logPercent},
+		{storeOptions{memory, 0, 6 * gib}, 0, logPercent},
+		{storeOptions{memory, 4 * gib, 6 * gib}, 0, 25},
+		{storeOptions{memory, 0, 6 * gib}, gib, 0},
+		{storeOptions{"bbolt", 0, 6 * gib}, 0, 0},
+	} {
+		config := server.Config{LogMemoryBytes: c.logFlag}
+		if c.store.limit(&config, &kvserver.Options{}); config.LogMemoryPercent != c.percent {
+			t.Errorf("%+v: got %d%%", c, config.LogMemoryPercent)
+		}
+	}
+}
+
 func TestWritesAreRefusedBeforeMemoryRunsOut(t *testing.T) {
 	peers, clients, _ := strings.Cut(addresses(t), ",")
 	c := server.Config{ID: 1, Cluster: 1, Dir: t.TempDir(), Founding: []core.Member{{ID: 1, Address: peers + " " + clients}}}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+)
+
+// By default Go lets the heap double between collections, because it assumes that a collection costs in proportion to
+// the heap. Keys, values and log entries hold no pointers and cost almost nothing to collect, so kvd allows garbage in
+// proportion to the memory that does hold pointers.
+const (
+	garbageBytesMin = 24 << 20
+	garbageShareMin = 8 // of the live heap
+	// gcPercentMax keeps a small heap from overshooting when it grows quickly.
+	gcPercentMax = 400
+
+	// A process is idle if it has allocated less than idleBytes during idleInterval.
+	idleInterval = 2 * time.Second
+	idleBytes    = 1 << 20
+)
+
+var collectorTuned sync.Once
+
+// tuneCollector adapts the garbage collector to the heap for the life of the process, unless GOGC is set.
+func tuneCollector(string) {
+	collectorTuned.Do(func() {
+		if os.Getenv("GOGC") == "" {
+			adaptGCPercent(struct{}{})
+			go releaseWhenIdle()
+		}
+	})
+}
+
+// adaptGCPercent sets the collector's target now, and again after each collection.
+func adaptGCPercent(struct{}) {
+	debug.SetGCPercent(gcPercent(readMetric("/gc/heap/live:bytes"), readMetric("/gc/scan/total:bytes")))
+	runtime.AddCleanup(new(*byte), adaptGCPercent, struct{}{}) // an object without pointers might share a block
+}
+
+// gcPercent returns GOGC for a heap of which scanned bytes hold pointers.
+func gcPercent(live, scanned uint64) int {
+	garbage := max(garbageBytesMin, live/garbageShareMin, min(scanned, live))
+	return int(min(100*garbage/max(live, 1), gcPercentMax))
+}
+
+// releaseWhenIdle returns free memory to the operating system once after each burst of work. The runtime would wait for
+// the next collection, which takes minutes in an idle process.
+func releaseWhenIdle() {
+	var before, released uint64
+	for range time.Tick(idleInterval) {
+		allocated := readMetric("/gc/heap/allocs:bytes")
+		if allocated-before < idleBytes && allocated-released > garbageBytesMin {
+			debug.FreeOSMemory()
+			released = allocated
+		}
+		before = allocated
+	}
+}
+
+func readMetric(name string) uint64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}
