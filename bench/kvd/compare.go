@@ -1,0 +1,257 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// The comparisons use that many connections and keys. A key has 16 bytes and a value 3, as in redis-benchmark.
+const (
+	connections  = 256
+	comparedKeys = 100_000
+)
+
+// cell is one figure of a table: the throughput of a load at one server.
+type cell struct {
+	name    string
+	cluster *cluster
+	role    int // 0 is the leader
+	load    func(ctx context.Context, at *server) (perSecond float64, err error)
+	seen    []float64
+}
+
+// attemptsMax allows for a change of leader on a busy machine, which voids a measurement.
+const attemptsMax = 3
+
+// measureAll measures the cells in turn, so that a change in the machine's speed affects all of them.
+func (l *lab) measureAll(ctx context.Context, cells []cell) error {
+	for range l.rounds {
+		for i := range cells {
+			c := &cells[i]
+			for attempt := 1; ; attempt++ {
+				err := c.measure(ctx)
+				if err == nil {
+					break
+				}
+				if progress("%s: %v", c.name, err); attempt == attemptsMax {
+					return fmt.Errorf("%s: %w", c.name, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (c *cell) measure(ctx context.Context) error {
+	servers, err := c.cluster.byRole(ctx)
+	if err != nil {
+		return err
+	}
+	perSecond, err := c.load(ctx, &servers[c.role])
+	if err != nil {
+		return err
+	}
+	if !c.cluster.leads(ctx, &servers[0]) {
+		return errors.New("the leader has changed")
+	}
+	progress("%s: %s/s", c.name, thousands(perSecond))
+	c.seen = append(c.seen, perSecond)
+	return nil
+}
+
+func (l *lab) compareRedis(ctx context.Context) (string, error) {
+	kvd, err := l.startKvd(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer kvd.stop()
+	redis, err := l.startRedis(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer redis.stop()
+	loads := []struct {
+		name, test string
+		pipeline   int
+	}{{"`SET`", "set", 1}, {"`SET`, pipelines of 16", "set", 16}, {"`GET`, pipelines of 16", "get", 16}}
+	var cells []cell
+	for _, load := range loads {
+		cells = append(cells,
+			cell{name: load.name + ", Redis", cluster: redis, load: l.redisBenchmark(load.test, load.pipeline)},
+			cell{name: load.name + ", kvd leader", cluster: kvd, load: l.redisBenchmark(load.test, load.pipeline)},
+			cell{name: load.name + ", kvd follower", cluster: kvd, role: 1, load: l.redisBenchmark(load.test, load.pipeline)})
+	}
+	if err := l.measureAll(ctx, cells); err != nil {
+		return "", err
+	}
+	table := fmt.Sprintf("| commands/s, %d connections | one Redis %s, `appendfsync always` | `kvd`, at the leader | ratio | "+
+		"at a follower | ratio |\n|---|--:|--:|--:|--:|--:|\n", connections, versionOf("redis-server"))
+	for i, load := range loads {
+		theirs, leader, follower := median(cells[3*i].seen), median(cells[3*i+1].seen), median(cells[3*i+2].seen)
+		table += fmt.Sprintf("| %s | %s | %s | %.2f | %s | %.2f |\n", load.name, thousands(theirs), thousands(leader),
+			leader/theirs, thousands(follower), follower/theirs)
+	}
+	return table, nil
+}
+
+// redisBenchmark returns a load that runs redis-benchmark for about l.duration. Its first call begins with a short run,
+// because the program takes a number of requests instead of a time.
+func (l *lab) redisBenchmark(test string, pipeline int) func(context.Context, *server) (float64, error) {
+	least, estimate := 16*connections*pipeline, 0.0
+	run := func(ctx context.Context, at *server, requests int) (float64, error) {
+		host, port, _ := net.SplitHostPort(at.redis)
+		text, err := exec.CommandContext(ctx, "redis-benchmark", "-h", host, "-p", port, "-t", test, "--csv",
+			"-c", strconv.Itoa(connections), "-P", strconv.Itoa(pipeline), "-r", strconv.Itoa(comparedKeys),
+			"-n", strconv.Itoa(requests)).CombinedOutput()
+		_, row, _ := strings.Cut(string(text), `"`+strings.ToUpper(test)+`","`)
+		rate, _, _ := strings.Cut(row, `"`)
+		perSecond, malformed := strconv.ParseFloat(rate, 64)
+		if err = errors.Join(err, malformed); err != nil {
+			return 0, fmt.Errorf("redis-benchmark: %w\n%s", err, text)
+		}
+		return perSecond, nil
+	}
+	return func(ctx context.Context, at *server) (_ float64, err error) {
+		if estimate == 0 {
+			if estimate, err = run(ctx, at, least); err != nil {
+				return 0, err
+			}
+		}
+		estimate, err = run(ctx, at, max(least, int(estimate*l.duration.Seconds())))
+		return estimate, err
+	}
+}
+
+func (l *lab) compareHTTP(ctx context.Context) (string, error) {
+	kvd, err := l.startKvd(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer kvd.stop()
+	etcd, err := l.startEtcd(ctx)
+	if err != nil {
+		return "", fmt.Errorf("install etcd, or set -etcd: %w", err)
+	}
+	defer etcd.stop()
+	roles := [replicas]string{"the leader", "one follower", "the other follower"}
+	var cells []cell
+	for role, name := range roles {
+		cells = append(cells, cell{name: "etcd, " + name, cluster: etcd, role: role, load: l.overHTTP(appendEtcdPut)},
+			cell{name: "kvd, " + name, cluster: kvd, role: role, load: l.overHTTP(appendKvdPut)})
+	}
+	if err := l.measureAll(ctx, cells); err != nil {
+		return "", err
+	}
+	table := fmt.Sprintf("| HTTP writes/s, %d connections to | etcd %s, JSON gateway | `kvd` | ratio |\n|---|--:|--:|--:|\n",
+		connections, versionOf(l.etcd))
+	for role, name := range roles {
+		theirs, ours := median(cells[2*role].seen), median(cells[2*role+1].seen)
+		table += fmt.Sprintf("| %s | %s | %s | %.1f |\n", name, thousands(theirs), thousands(ours), ours/theirs)
+	}
+	return table, nil
+}
+
+func appendKvdPut(dst []byte, host string, key []byte) []byte {
+	return fmt.Appendf(dst, "PUT /v1/kv/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: 3\r\n\r\nxxx", key, host)
+}
+
+func appendEtcdPut(dst []byte, host string, key []byte) []byte {
+	body := `{"key":"` + base64.StdEncoding.EncodeToString(key) + `","value":"eHh4"}`
+	return fmt.Appendf(dst, "POST /v3/kv/put HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", host, len(body), body)
+}
+
+// overHTTP returns a load of persistent connections that each send a write as soon as the last one is answered. The
+// clients do as little work as redis-benchmark does, because they share the processors with the servers.
+func (l *lab) overHTTP(appendPut func(dst []byte, host string, key []byte) []byte) func(context.Context, *server) (float64, error) {
+	return func(ctx context.Context, at *server) (float64, error) {
+		var written atomic.Int64
+		var stop atomic.Bool
+		wait := startClients(ctx, at.http, connections, func(conn net.Conn, in *bufio.Reader) error {
+			var request, key []byte
+			for !stop.Load() {
+				key = fmt.Appendf(key[:0], "key:%012d", rand.IntN(comparedKeys))
+				request = appendPut(request[:0], at.http, key)
+				if _, err := conn.Write(request); err != nil {
+					return err
+				}
+				if err := readSuccess(in); err != nil {
+					return err
+				}
+				written.Add(1)
+			}
+			return nil
+		})
+		// Connecting is not measured.
+		for begin := time.Now(); written.Load() < 2*connections && ctx.Err() == nil && time.Since(begin) < settleTime; {
+			sleep(ctx, 10*time.Millisecond)
+		}
+		before, begin := written.Load(), time.Now()
+		sleep(ctx, l.duration)
+		perSecond := float64(written.Load()-before) / time.Since(begin).Seconds()
+		stop.Store(true)
+		return perSecond, wait()
+	}
+}
+
+// readSuccess reads an HTTP response, and returns an error unless its status is 200.
+func readSuccess(in *bufio.Reader) error {
+	line, err := in.ReadSlice('\n')
+	if err == nil && !bytes.HasPrefix(line, []byte("HTTP/1.1 200 ")) {
+		return fmt.Errorf("the server answers %q", line)
+	}
+	length := -1
+	for err == nil && len(line) > len("\r\n") {
+		if text, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok {
+			length, _ = strconv.Atoi(string(bytes.TrimSpace(text)))
+		}
+		line, err = in.ReadSlice('\n')
+	}
+	if err != nil {
+		return err
+	}
+	if length < 0 {
+		return errors.New("the response has no Content-Length")
+	}
+	_, err = in.Discard(length)
+	return err
+}
+
+// clientTimeout ends clients whose server no longer answers.
+const clientTimeout = 15 * time.Minute
+
+// startClients runs client on each of n connections. wait returns the first error, once all clients have ended.
+func startClients(ctx context.Context, address string, n int, client func(net.Conn, *bufio.Reader) error) (wait func() error) {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	ended := make(chan error, n)
+	for range n {
+		go func() {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+			if err == nil {
+				context.AfterFunc(ctx, func() { _ = conn.Close() })
+				err = client(conn, bufio.NewReader(conn))
+			}
+			ended <- err
+		}()
+	}
+	return func() (first error) {
+		defer cancel()
+		for range n {
+			if err := <-ended; err != nil && first == nil {
+				first = err
+				cancel()
+			}
+		}
+		return first
+	}
+}

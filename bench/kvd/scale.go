@@ -1,0 +1,255 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A store is filled through the leader's Redis port with distinct keys of 18 bytes, in scattered order. The values have
+// 100 random bytes, so snapshots cannot be compressed much.
+const (
+	keysFirst      = 100_000
+	valueBytes     = 100
+	fillClients    = 64
+	fillPipeline   = 16
+	repeatedKeys   = 1_000_000 // larger stores are filled only once
+	retryPause     = 10 * time.Millisecond
+	settleMemory   = 5 * time.Second
+	snapshotLinger = 500 * time.Millisecond // the old snapshot is removed after the request for a new one is answered
+)
+
+// stage holds the measurements of one size of store, one for each round.
+type stage struct {
+	keys                          int
+	perSecond, cpuMicros          []float64 // since the store was empty
+	slowestMillis, snapshotMillis []float64
+	peakPerKey, residentPerKey    []float64
+}
+
+func (l *lab) scale(ctx context.Context) (string, error) {
+	var stages []stage
+	for keys := keysFirst; keys < l.keys; keys *= 10 {
+		stages = append(stages, stage{keys: keys})
+	}
+	stages = append(stages, stage{keys: l.keys})
+	for round := range l.rounds {
+		n := len(stages)
+		for round < l.rounds-1 && stages[n-1].keys > repeatedKeys {
+			n--
+		}
+		if err := l.fillStages(ctx, stages[:n]); err != nil {
+			return "", err
+		}
+	}
+	table := "| keys | rounds | writes/s | CPU per write, µs | ratio | slowest write, ms | memory per key, bytes | at its peak | " +
+		"slowest write during a snapshot, ms |\n|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n"
+	for _, s := range stages {
+		table += fmt.Sprintf("| %s | %d | %s | %.1f | %.2f | %s | %s | %s | %s |\n", thousands(float64(s.keys)), len(s.cpuMicros),
+			figure(s.perSecond), median(s.cpuMicros), median(s.cpuMicros)/median(stages[0].cpuMicros), figure(s.slowestMillis),
+			figure(s.residentPerKey), figure(s.peakPerKey), figure(s.snapshotMillis))
+	}
+	return table, nil
+}
+
+// figure formats the median, or nothing if there are no measurements.
+func figure(all []float64) string {
+	if len(all) == 0 {
+		return ""
+	}
+	return thousands(median(all))
+}
+
+// fillStages fills a new store, and measures it at each stage. Memory is not measured at the first, where it would
+// mostly be that of an empty process. A snapshot is forced only at the last, because it makes the next one due later.
+func (l *lab) fillStages(ctx context.Context, stages []stage) error {
+	c, err := l.startKvd(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.stop()
+	var keys int
+	var cpu, elapsed time.Duration
+	var slowest longest
+	for i := range stages {
+		s := &stages[i]
+		servers, err := c.byRole(ctx)
+		if err == nil {
+			err = c.catchUp(ctx)
+		}
+		before, _, _, unreadable := c.usage()
+		if err := errors.Join(err, unreadable); err != nil {
+			return err
+		}
+		begin := time.Now()
+		if err := fill(ctx, servers[0].redis, keys, s.keys, &slowest); err != nil {
+			return err
+		}
+		keys, elapsed = s.keys, elapsed+time.Since(begin)
+		if err := c.catchUp(ctx); err != nil {
+			return err
+		}
+		if keys > keysFirst {
+			sleep(ctx, settleMemory)
+		}
+		after, resident, peak, err := c.usage()
+		if err != nil {
+			return err
+		}
+		cpu += after - before
+		s.perSecond = append(s.perSecond, float64(keys)/elapsed.Seconds())
+		s.cpuMicros = append(s.cpuMicros, float64(cpu.Microseconds())/float64(keys))
+		s.slowestMillis = append(s.slowestMillis, slowest.millis())
+		if keys > keysFirst {
+			s.residentPerKey = append(s.residentPerKey, resident/float64(keys))
+			s.peakPerKey = append(s.peakPerKey, peak/float64(keys))
+		}
+		progress("%s keys: %.0f s, %.0f s of CPU, %.0f MB, slowest write %.0f ms", thousands(float64(keys)), elapsed.Seconds(),
+			cpu.Seconds(), resident/1e6, slowest.millis())
+	}
+	last := &stages[len(stages)-1]
+	millis, err := c.writeDuringSnapshots(ctx, keys)
+	last.snapshotMillis = append(last.snapshotMillis, millis)
+	return err
+}
+
+// catchUp returns when every replica has applied all writes.
+func (c *cluster) catchUp(ctx context.Context) error {
+	for _, s := range c.servers {
+		if _, err := call(ctx, http.MethodGet, s.http, "/v1/scan?limit=1", ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill writes the keys with the numbers from first to before end.
+func fill(ctx context.Context, address string, first, end int, slowest *longest) error {
+	var next atomic.Int64
+	next.Store(int64(first))
+	return startClients(ctx, address, fillClients, func(conn net.Conn, in *bufio.Reader) error {
+		w := writer{conn: conn, in: in, slowest: slowest}
+		for {
+			from := int(next.Add(fillPipeline)) - fillPipeline
+			if from >= end {
+				return nil
+			}
+			if err := w.set(from, min(from+fillPipeline, end)); err != nil {
+				return err
+			}
+		}
+	})()
+}
+
+// writeDuringSnapshots makes all replicas take a snapshot at once, and returns the milliseconds of the slowest write of
+// one client meanwhile.
+func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, error) {
+	servers, err := c.byRole(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var slowest longest
+	var stop atomic.Bool
+	wait := startClients(ctx, servers[0].redis, 1, func(conn net.Conn, in *bufio.Reader) (err error) {
+		for w := (writer{conn: conn, in: in, slowest: &slowest}); err == nil && !stop.Load(); {
+			key := rand.IntN(keys)
+			err = w.set(key, key+1)
+		}
+		return err
+	})
+	var all sync.WaitGroup
+	failures := make([]error, len(servers))
+	begin := time.Now()
+	for i, s := range servers {
+		all.Go(func() { _, failures[i] = call(ctx, http.MethodPost, s.http, "/v1/snapshot", "") })
+	}
+	all.Wait()
+	took := time.Since(begin)
+	sleep(ctx, snapshotLinger)
+	stop.Store(true)
+	err = errors.Join(errors.Join(failures...), wait())
+	progress("snapshots: %.1f s, slowest write %.0f ms", took.Seconds(), slowest.millis())
+	return slowest.millis(), err
+}
+
+// writer sends pipelines of SET over one connection.
+type writer struct {
+	conn    net.Conn
+	in      *bufio.Reader
+	slowest *longest
+	request []byte
+}
+
+// set writes the keys with the numbers from first to before end. It repeats them after an error reply, as during an
+// election, and counts all attempts as the time of one write.
+func (w *writer) set(first, end int) error {
+	w.request = w.request[:0]
+	for i := first; i < end; i++ {
+		w.request = appendSet(w.request, i)
+	}
+	for begin := time.Now(); ; time.Sleep(retryPause) {
+		refusal, err := w.send(end - first)
+		switch {
+		case err != nil:
+			return err
+		case refusal == "":
+			w.slowest.note(time.Since(begin))
+			return nil
+		case time.Since(begin) > settleTime:
+			return fmt.Errorf("SET is answered with %q", refusal)
+		}
+	}
+}
+
+// send sends the request, reads n replies, and returns one that is an error, if any.
+func (w *writer) send(n int) (refusal string, err error) {
+	_, err = w.conn.Write(w.request)
+	for ; n > 0 && err == nil; n-- {
+		var line []byte
+		if line, err = w.in.ReadSlice('\n'); string(line) != "+OK\r\n" {
+			refusal = string(line)
+		}
+	}
+	return refusal, err
+}
+
+// appendSet appends the command that sets the i-th key. Multiplying by a number without the factors 2 and 5 permutes the
+// numbers of 10 digits.
+func appendSet(dst []byte, i int) []byte {
+	const keyspace, scatter = 10_000_000_000, 1_618_033_989
+	dst = append(dst, "*3\r\n$3\r\nSET\r\n$18\r\nkey:000"...)
+	dst = strconv.AppendUint(dst, keyspace+uint64(i)*scatter%keyspace, 10)
+	dst = append(dst, "\r\n$100\r\n"...)
+	end := len(dst) + valueBytes
+	for len(dst) < end {
+		dst = binary.LittleEndian.AppendUint64(dst, rand.Uint64())
+	}
+	return append(dst[:end], "\r\n"...)
+}
+
+// longest is the longest of the durations that several goroutines note.
+type longest struct {
+	mu sync.Mutex
+	d  time.Duration
+}
+
+func (l *longest) note(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.d = max(l.d, d)
+}
+
+func (l *longest) millis() float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.d.Seconds() * 1000
+}
