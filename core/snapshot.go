@@ -77,7 +77,7 @@ func (r *Raft) adoptSnapshot(s *Snapshot, out *Ready) {
 	if old.IsZero() {
 		return
 	}
-	if r.role == RoleLeader && r.lead.sending.IsZero() && r.streams(&old) {
+	if r.role == RoleLeader && r.lead.sending.IsZero() && r.streams(&old) && !old.IsMarker() {
 		r.lead.sending = old
 		return
 	}

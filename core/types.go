@@ -107,6 +107,16 @@ type Snapshot struct {
 // IsZero reports whether s describes no snapshot.
 func (s *Snapshot) IsZero() bool { return s.Index == 0 }
 
+// IsMarker reports whether s only marks the position up to which a state machine has made its own state durable. A
+// marker lets the core compact the log. The host must not send its chunks; it takes a snapshot with data instead.
+func (s *Snapshot) IsMarker() bool { return s.Size == markerSize && s.Checksum == markerChecksum }
+
+// The size and checksum of the fixed text that package replica stores for a marker.
+const (
+	markerSize     = 70
+	markerChecksum = 0x0becd1ff61ce6371
+)
+
 // equal reports whether s and o agree in every field.
 func (s *Snapshot) equal(o *Snapshot) bool {
 	return s.Same(o) && s.Digest == o.Digest && s.Time == o.Time && s.Configuration.Equal(&o.Configuration)

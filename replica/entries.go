@@ -30,17 +30,18 @@ var ErrSnapshotDeclined = errors.New("replica: the state machine declined to mak
 
 // applyEntries runs a TaskApply on an EntryApplier.
 func (t *Task) applyEntries(sm EntryApplier) error {
-	replies := sm.ApplyEntries(t.Entries)
+	entries := t.Entries[t.skipped:]
+	replies := sm.ApplyEntries(entries)
 	if err := Failure(sm); err != nil {
 		return err
 	}
-	if len(replies) != len(t.Entries) {
-		return fmt.Errorf("replica: ApplyEntries of %T returned %d replies for %d entries", sm, len(replies), len(t.Entries))
+	if len(replies) != len(entries) {
+		return fmt.Errorf("replica: ApplyEntries of %T returned %d replies for %d entries", sm, len(replies), len(entries))
 	}
 	for i := range t.waiters {
 		w := &t.waiters[i]
 		if t.Entries[w.entry].Kind == core.EntryCommand {
-			t.replies = append(t.replies, replies[w.entry]...)
+			t.replies = append(t.replies, replies[w.entry-t.skipped]...)
 		}
 		w.end = len(t.replies)
 	}

@@ -343,6 +343,10 @@ func (r *Replica) refuse(tag uint64, read bool, reason core.RefusalReason, leade
 func (r *Replica) send(m *core.Message) {
 	if m.Kind == core.KindInstallSnapshot {
 		s := m.InstallSnapshot
+		if s.Snapshot.IsMarker() { // the core starts over with the snapshot that replaces it
+			r.WantSnapshotData()
+			return
+		}
 		if cap(r.chunk) < int(s.Length) {
 			r.chunk = make([]byte, s.Length)
 		}
@@ -408,7 +412,7 @@ func (r *Replica) takeTask(kind TaskKind) *Task {
 		t = &Task{}
 	}
 	t.Kind = kind
-	t.storage, t.fatalErr = r.storage, &r.fatalErr
+	t.storage, t.fatalErr, t.persistence = r.storage, &r.fatalErr, r.snapshots.persistence
 	return t
 }
 

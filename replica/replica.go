@@ -20,6 +20,10 @@ type Options struct {
 	// reaches into a new period is split into two tasks there, so that the host can inspect the state at the same
 	// entries on every replica.
 	CheckpointTicks uint64
+	// Persistent says that the state machine is a Persistent one with a disk. Resume sets it, together with Applied.
+	Persistent bool
+	// SnapshotData gives every snapshot of a Persistent state machine data. Otherwise most are markers.
+	SnapshotData bool
 	// Recorder, if not nil, receives every input to the core.
 	Recorder Recorder
 }
@@ -119,12 +123,8 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 		dropped:        opened.Dropped,
 		droppedEntries: opened.DroppedEntries,
 	}
-	r.snapshots.latest = opened.State.Snapshot.Index
-	for i := range opened.State.Entries {
-		// Entries that are not applied again still count towards the next snapshot.
-		if e := &opened.State.Entries[i]; e.Index > r.snapshots.latest && e.Index <= r.handed {
-			r.snapshots.bytes += e.Bytes()
-		}
+	if err := r.resume(&opened.State); err != nil {
+		return nil, err
 	}
 	return r, nil
 }

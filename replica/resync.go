@@ -28,6 +28,7 @@ func (r *Replica) Resync(follower core.ReplicaID) {
 		due = due || p.ID == follower && r.snapshots.latest <= p.Match && p.Match < r.handed
 	})
 	if due && !r.snapshots.failed() {
+		r.WantSnapshotData()
 		r.TakeSnapshot()
 	}
 }

@@ -30,6 +30,9 @@ type snapshots struct {
 	retryTicks uint64
 	// later holds snapshots that the core released while a task to restore them was still outstanding.
 	later []core.Snapshot
+
+	persistence persistence
+	wantData    bool // the next snapshot must not be a marker
 }
 
 // maybeTakeSnapshot takes a snapshot as of the last entry handed over, if enough bytes have
@@ -58,6 +61,7 @@ func (r *Replica) saveFailed(t *Task) {
 		factor = 2 << s.failures
 	}
 	s.failures++
+	s.wantData = false // whoever still needs the data asks again
 	s.retryTicks = factor * uint64(r.electionTicks)
 	r.host.SaveFailed(fmt.Errorf("replica: snapshot %v not saved: %w", t.Snapshot.EntryID, t.err), s.retryTicks)
 }
@@ -67,6 +71,9 @@ func (r *Replica) saveFailed(t *Task) {
 func (r *Replica) tickSnapshots(n uint32) {
 	s := &r.snapshots
 	if !s.failed() {
+		if s.wantData {
+			r.TakeSnapshot()
+		}
 		return
 	}
 	s.retryTicks -= min(s.retryTicks, uint64(n))
@@ -78,13 +85,14 @@ func (r *Replica) tickSnapshots(n uint32) {
 // TakeSnapshot starts a snapshot as of the last entry passed to the state machine, without waiting for
 // Options.SnapshotBytes or for the retry after a failed save. It returns false if nothing has changed since the latest
 // snapshot, a snapshot is already in progress, the replica has halted, or it is joining and has no configuration yet.
+// For a Persistent state machine, the snapshot is a marker; see NextSnapshot and WantSnapshotData.
 func (r *Replica) TakeSnapshot() bool {
 	s := &r.snapshots
 	// The last entry handed over is still in the core's log: only a snapshot at or beyond it
 	// could have compacted it away.
-	at := r.handed
+	at := r.NextSnapshot()
 	snapshot, known := r.core.SnapshotAt(at)
-	if r.halted != nil || s.taking || at <= s.latest || !known {
+	if r.halted != nil || s.taking || at <= s.latest || !known || r.handed < r.Ahead() {
 		return false
 	}
 	s.taking = true
@@ -100,7 +108,7 @@ func (r *Replica) handRestore(s *core.Snapshot) {
 	t := r.takeTask(TaskRestore)
 	t.Snapshot = *s
 	r.handed = s.Index
-	r.snapshots.bytes = 0
+	r.snapshots.bytes, r.snapshots.wantData = 0, false
 	r.hand(t)
 }
 
@@ -155,7 +163,7 @@ func (r *Replica) snapshotInput(w *Write) (core.InputKind, core.Snapshot) {
 		s.latest = max(s.latest, w.Chunk.Snapshot.Index)
 		return core.InputSnapshotInstalled, w.Chunk.Snapshot
 	case w.PublishSet:
-		s.taking = false
+		s.taking, s.wantData = false, s.wantData && w.Publish.IsMarker()
 		if w.Publish.Index <= s.latest {
 			// A later snapshot from the leader was durable first: storage has dropped this one.
 			return 0, core.Snapshot{}

@@ -9,14 +9,14 @@ import "io"
 // A state machine must be deterministic: its behaviour may depend only on its state and its arguments. It must not use
 // a clock, random numbers, map iteration order, or anything else that can differ between replicas.
 //
-// By default, the state machine is empty at startup, and the first task restores it from the latest snapshot.
+// By default, the state machine is empty at startup, and the first task restores it from the latest snapshot. One that
+// has its own disk can resume from there instead; see Persistent.
 //
-// A persistent state machine can resume from its own state instead, by passing its last applied entry in
-// Options.Applied. The code that runs the tasks must then store that EntryID atomically with the changes made by
-// Task.Run, though it need not sync them immediately. The EntryID is that of the last of Task.Entries after a
-// TaskApply, and that of Task.Snapshot after a TaskRestore. Such a state machine is still restored from the latest
-// snapshot if it is behind that snapshot, or if it has applied entries that a power loss removed from the log. It then
-// applies some entries again, and repeats any external side effects.
+// A host can also resume any state machine by setting only Options.Applied. The code that runs the tasks must then store
+// that EntryID atomically with the changes made by Task.Run, though it need not sync them. The EntryID is that of the
+// last of Task.Entries after a TaskApply, and that of Task.Snapshot after a TaskRestore. Every snapshot then has data,
+// and the state machine is restored if it is behind the latest one, or if it has applied entries that a power loss
+// removed from the log. It then applies some entries again, and repeats any external side effects.
 type StateMachine interface {
 	// Apply executes the command in the entry at index. Indexes increase but may have gaps, because not every entry is
 	// a command. time is the entry's timestamp (log time) in ticks. It never decreases, and it is the only clock that
@@ -37,8 +37,8 @@ type StateMachine interface {
 	Snapshot() io.WriterTo
 
 	// Restore replaces the state with a snapshot. r yields exactly the bytes that the snapshot's WriteTo wrote. If r is
-	// empty, Restore must reset the state machine to its initial state; that happens only to a persistent state
-	// machine. After an error the state is considered unusable, and the replica halts.
+	// empty, Restore must reset the state machine to its initial state; that happens only if Options.Applied
+	// is set without Options.Persistent. After an error the state is unusable, and the replica halts.
 	Restore(r io.Reader) error
 
 	// Digest returns a hash of the whole state. It must be equal on replicas whose states are equal, and should differ

@@ -46,7 +46,9 @@ type Task struct {
 	// no meaning for TaskSave.
 	Index core.Index
 
-	storage Storage
+	storage     Storage
+	persistence persistence
+	skipped     int // TaskApply: how many of the entries a Persistent state machine already has
 	// fatalErr is shared by all tasks of a replica. It holds the error of a failed restore or of a Fallible state
 	// machine; once it is set, no task may use the state machine.
 	fatalErr *error
@@ -149,16 +151,19 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	}
 	switch t.Kind {
 	case TaskApply:
+		if t.err = t.skipApplied(); t.err != nil || t.Skipped() {
+			break
+		}
 		if applier, ok := sm.(EntryApplier); ok {
 			t.err = t.applyEntries(applier)
 			break
 		}
 		w := 0
-		for i := range t.Entries {
+		for i := t.skipped; i < len(t.Entries); i++ {
+			t.applying = i
 			if t.interrupted(stop) {
 				return
 			}
-			t.applying = i
 			e := &t.Entries[i]
 			waits := w < len(t.waiters) && t.waiters[w].entry == i
 			if e.Kind == core.EntryCommand {
@@ -184,8 +189,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	case TaskRestore:
 		t.err = t.restore(sm)
 	case TaskSnapshot:
-		t.source = sm.Snapshot()
-		_, t.fallible = sm.(Fallible)
+		t.err = t.snapshot(sm)
 	case TaskSave:
 		src := watchedSource{WriterTo: t.source}
 		t.err = t.storage.SaveSnapshot(&t.Snapshot, &src)
@@ -197,6 +201,9 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	}
 	if t.err == nil {
 		t.err = Failure(sm)
+	}
+	if t.err == nil {
+		t.err = t.commit(sm)
 	}
 	if *t.fatalErr = t.err; t.err != nil {
 		return
@@ -251,6 +258,9 @@ func (t *Task) closeSource() error {
 }
 
 func (t *Task) restore(sm StateMachine) error {
+	if t.Skipped() {
+		return t.checkAhead(t.Snapshot.EntryID)
+	}
 	if t.Snapshot.IsZero() {
 		return sm.Restore(bytes.NewReader(nil))
 	}

@@ -38,9 +38,18 @@ type Config struct {
 	// it, if a majority of the founders lose their data while the rest are unreachable, they bootstrap a new, empty
 	// cluster.
 	ForbidFounding bool
-	// Machine is the state machine, which must be new and empty. The server takes ownership, and rebuilds its state
-	// from the snapshot and the log. Afterwards, access it only through Server.Read and Server.State.
+	// Machine is the state machine. It must be new and empty, and the server rebuilds its state from the snapshot and the
+	// log, unless it is a replica.Persistent, which resumes from its own disk. Until Close, access it only through
+	// Server.Read and Server.State.
 	Machine replica.StateMachine
+	// Storage, if set, replaces the write-ahead log. It returns the replica's storage, unopened, which starts with the
+	// configuration founding if it is new. The server closes a storage that is an io.Closer, and Start may call Storage
+	// again after that. Dir still holds the replica's identity. If Dir has a write-ahead log, as after Restore, Start moves
+	// it into the storage for good.
+	Storage func(founding core.Configuration) (replica.Storage, error)
+	// SegmentBytes is the size of the write-ahead log's files, which are allocated in advance: from 64 KiB to 4 GiB, and
+	// 16 MiB by default. A small size suits a process with many replicas. It may change between starts.
+	SegmentBytes int64
 	// Listener accepts connections from peers. The server takes ownership, and closes it. For TLS, pass a listener from
 	// tls.NewListener and set Dial.
 	Listener net.Listener
@@ -76,7 +85,7 @@ type Config struct {
 	// state machine's Digest depends on nothing but the replicated state.
 	CompareInterval time.Duration
 	// RetainSnapshots is the number of recent snapshots that are also kept as backup files, in the subdirectory backups
-	// of Dir; see Restore. The default is none.
+	// of Dir; see Restore. The default is none. If it is set, every snapshot of a persistent state machine has data.
 	RetainSnapshots int
 	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
 	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
@@ -101,6 +110,8 @@ func (c *Config) Check() error {
 	add(c.Tick < 0, "Tick is negative")
 	add(c.SnapshotInterval < 0, "SnapshotInterval is negative")
 	add(c.CompareInterval < 0, "CompareInterval is negative")
+	add(c.SegmentBytes != 0 && (c.SegmentBytes < 64<<10 || c.SegmentBytes > 4<<30), "SegmentBytes is not between 64 KiB and 4 GiB")
+	add(c.SegmentBytes != 0 && c.Storage != nil, "SegmentBytes has no effect with Storage")
 	add(c.RetainSnapshots < 0, "RetainSnapshots is negative")
 	add(c.LogMemoryBytes != 0 && c.LogMemoryBytes < 1<<20, "LogMemoryBytes is less than 1 MiB")
 	add(len(c.Address) > confchange.AddressBytesMax, "Address is longer than 255 bytes")

@@ -89,7 +89,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	s.measures.Syncs.Add(time.Since(begin), 1)
 	now := s.storage.Written()
 	s.measures.LogBytes.Store(now)
-	if now-d.written > max(int64(s.config.SnapshotBytes), d.snapshotBytes.Load()) {
+	if grown := now - d.written; grown > int64(s.config.SnapshotBytes) && (s.markers || grown > d.snapshotBytes.Load()) {
 		d.written = now
 		s.inbox.takeSnapshot()
 	}
@@ -109,6 +109,11 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 			return err
 		}
 		d.recorded = version
+	}
+	if d.s.markers && slices.ContainsFunc(writes, func(w *replica.Write) bool { return w.PublishSet && w.Publish.IsMarker() }) {
+		if err := d.s.identity.update(func(f *identityFile) { f.Markers = true }); err != nil {
+			return err
+		}
 	}
 	// Until a leader has accepted this replica, its tick may be a mistake that the operator can still correct.
 	if d.tickKept || !slices.ContainsFunc(writes, (*replica.Write).ChangesLog) {

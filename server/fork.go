@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
@@ -25,7 +24,7 @@ import (
 
 // forkPlan describes a fork that the next Start must make.
 type forkPlan struct {
-	// After is the last entry of the old history that this directory holds.
+	// After is the last entry of the old history that this directory holds, or zero if it is not known yet.
 	After  core.Index       `json:"after"`
 	Voters []core.ReplicaID `json:"voters"`
 	// Restored is set if the state comes from a backup, and so belongs to a new cluster.
@@ -100,6 +99,9 @@ func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
 	if err != nil {
 		return i.ID, err
 	}
+	if i.Storage != nil { // only Start can open it
+		return i.ID, errors.Join(i.plan(&forkPlan{Voters: voters}), files.Close())
+	}
 	log := wal.New(files, wal.Options{SegmentBytes: system.At(dir).SegmentBytes()})
 	opened, err := log.Open()
 	if err == nil {
@@ -116,7 +118,13 @@ func (i *identity) planRescue(st *core.State, voters []core.ReplicaID) error {
 	if _, err := survivors(st, voters); err != nil {
 		return err
 	}
-	i.Fork = &forkPlan{After: last.Index, Voters: voters, Restored: i.Fork != nil && i.Fork.Restored}
+	return i.plan(&forkPlan{After: last.Index, Voters: voters})
+}
+
+// plan records a recovery for the next start.
+func (i *identity) plan(p *forkPlan) error {
+	p.Restored = i.Fork != nil && i.Fork.Restored
+	i.Fork = p
 	if err := i.save(); err != nil {
 		return err
 	}
@@ -158,20 +166,27 @@ func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, err
 	return c, c.Check()
 }
 
-// fork executes the identity's fork plan. It returns the last entry that the state machine has applied afterwards, or
-// zero if an interrupted startup had already written the snapshot.
-func (s *Server) fork() (applied core.EntryID, err error) {
-	plan := s.identity.Fork
-	log := wal.New(s.dir, wal.Options{SegmentBytes: system.At(s.config.Dir).SegmentBytes()})
-	opened, err := log.Open()
+// fork executes the identity's fork plan, and returns the last entry that the state machine has applied afterwards. If an
+// interrupted startup had already written the snapshot, that is options.Applied.
+func (s *Server) fork(options replica.Options) (applied core.EntryID, err error) {
+	applied = options.Applied
+	log, err := s.newStorage(false)
 	if err != nil {
 		return applied, err
 	}
+	opened, err := log.Open()
+	if err == nil && s.identity.Fork.After == 0 {
+		err = s.identity.planRescue(&opened.State, s.identity.Fork.Voters)
+	}
+	if err != nil {
+		return applied, errors.Join(err, log.Close())
+	}
+	plan := s.identity.Fork
 	st := &opened.State
 	w := replica.Write{Seq: 1, HardStateSet: true}
 	at := st.Snapshot
 	if at.Index <= plan.After {
-		at, err = s.forkSnapshot(log, st, plan)
+		at, err = s.forkSnapshot(log, st, plan, options)
 		w.PublishSet, w.Publish, w.Reset, w.ResetTo, applied = true, at, true, at, at.EntryID
 		if !st.Snapshot.IsZero() {
 			w.Released = []core.Snapshot{st.Snapshot}
@@ -197,7 +212,7 @@ func (s *Server) fork() (applied core.EntryID, err error) {
 }
 
 // forkSnapshot brings the state machine to the end of the log, and saves it as the beginning of a new history.
-func (s *Server) forkSnapshot(log *wal.Log, st *core.State, plan *forkPlan) (core.Snapshot, error) {
+func (s *Server) forkSnapshot(log replica.Storage, st *core.State, plan *forkPlan, options replica.Options) (core.Snapshot, error) {
 	members, err := survivors(st, plan.Voters)
 	if err != nil {
 		return core.Snapshot{}, err
@@ -205,34 +220,77 @@ func (s *Server) forkSnapshot(log *wal.Log, st *core.State, plan *forkPlan) (cor
 	if plan.Restored {
 		members.Highest = 0 // a new cluster has retired no ID
 	}
-	machine := s.config.Machine
-	if err := replay(machine, log, st); err != nil {
+	if members.EntryID, err = s.forkState(log, st, plan, options); err != nil {
 		return core.Snapshot{}, err
 	}
-	last, logTime := endOf(st)
-	members.EntryID = core.EntryID{Term: max(st.HardState.Term, last.Term) + forkTerms,
-		Index: forkIndex(plan.After, time.Now())}
+	s.versions.noteState()
+	at := core.Snapshot{EntryID: members.EntryID, Digest: digest.Word(st.Snapshot.Digest, uint64(members.Index)),
+		Time: s.forkTime(st, options.Applied), Configuration: members}
+	err = saveState(log, &at, s.config.Machine)
+	return at, err
+}
+
+// forkState moves the state machine into the new history, and returns the first entry of that.
+func (s *Server) forkState(log replica.Storage, st *core.State, plan *forkPlan, options replica.Options) (core.EntryID, error) {
+	machine, applied := s.config.Machine, options.Applied
+	last, _ := endOf(st)
+	if staysAhead(st, applied) && applied.Term >= max(st.HardState.Term, last.Term)+forkTerms {
+		return applied, nil // an interrupted startup has committed the fork
+	}
+	if err := replay(machine, log, st, applied); err != nil {
+		return applied, err
+	}
+	at := core.EntryID{Term: max(st.HardState.Term, last.Term, applied.Term) + forkTerms,
+		Index: forkIndex(max(plan.After, applied.Index), time.Now())}
 	if f, ok := machine.(replica.Forker); ok {
 		history := uint64(0)
 		if plan.Restored {
 			history = newHistory()
 		}
-		f.Fork(uint64(members.Index), history)
+		f.Fork(uint64(at.Index), history)
 	}
-	s.versions.noteState()
-	at := core.Snapshot{EntryID: members.EntryID, Digest: digest.Word(st.Snapshot.Digest, uint64(members.Index)), Time: logTime,
-		Configuration: members}
-	source := machine.Snapshot()
-	err = log.SaveSnapshot(&at, source)
-	if c, ok := source.(io.Closer); ok {
-		err = errors.Join(err, c.Close())
+	if err := replica.Failure(machine); err != nil || !options.Persistent {
+		return at, err
 	}
-	return at, errors.Join(err, replica.Failure(machine))
+	return at, machine.(replica.Persistent).Commit(uint64(at.Index), uint64(at.Term))
 }
 
-// replay applies the snapshot and every entry after it, committed or not, to an empty state machine.
-func replay(machine replica.StateMachine, log *wal.Log, st *core.State) error {
-	if !st.Snapshot.IsZero() {
+// continues reports whether a state machine that has applied the given entry can continue with the log.
+func continues(st *core.State, applied core.EntryID) bool {
+	return applied == st.Snapshot.EntryID || applied.Index > st.Snapshot.Index &&
+		slices.ContainsFunc(st.Entries, func(e core.Entry) bool { return e.EntryID == applied })
+}
+
+// staysAhead reports whether a state machine has applied entries that the log lacks, and has no snapshot to go back to.
+// Its state is then the best that is left: those entries were committed.
+func staysAhead(st *core.State, applied core.EntryID) bool {
+	return applied.Index > st.Snapshot.Index && !continues(st, applied) && (st.Snapshot.IsMarker() || st.Snapshot.IsZero())
+}
+
+// aheadMax is by how much log time a state machine is assumed to be ahead of the log, unless it knows its own.
+const aheadMax = time.Minute
+
+// forkTime returns the log time at which the new history begins. It must not precede any that the state machine has seen.
+func (s *Server) forkTime(st *core.State, applied core.EntryID) uint64 {
+	_, logTime := endOf(st)
+	if !staysAhead(st, applied) {
+		return logTime
+	}
+	if m, ok := s.config.Machine.(interface{ Time() uint64 }); ok {
+		return max(logTime, m.Time())
+	}
+	return logTime + uint64(aheadMax/s.config.Tick)
+}
+
+// replay brings a state machine that has applied the given entry to the end of the log, committed or not.
+func replay(machine replica.StateMachine, log replica.Storage, st *core.State, applied core.EntryID) error {
+	switch {
+	case continues(st, applied):
+	case staysAhead(st, applied):
+		return nil
+	case st.Snapshot.IsMarker():
+		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", replica.ErrStateLost, applied.Index, st.Snapshot.Index)
+	default:
 		r, err := log.OpenSnapshot(&st.Snapshot)
 		if err != nil {
 			return err
@@ -240,12 +298,13 @@ func replay(machine replica.StateMachine, log *wal.Log, st *core.State) error {
 		if err := errors.Join(machine.Restore(r), r.Close()); err != nil {
 			return fmt.Errorf("server: restore snapshot %v: %w", st.Snapshot.EntryID, err)
 		}
+		applied = st.Snapshot.EntryID
 	}
 	var reply []byte
 	applier, _ := machine.(replica.EntryApplier)
 	for i := range st.Entries {
 		switch e := &st.Entries[i]; {
-		case e.Index <= st.Snapshot.Index:
+		case e.Index <= applied.Index:
 		case applier != nil:
 			applier.ApplyEntries(st.Entries[i : i+1])
 		case e.Kind == core.EntryCommand:

@@ -48,13 +48,18 @@ type identityFile struct {
 	Tick time.Duration `json:"tick_ns,omitempty"`
 	// Address is the Config.Address of an earlier start; see noteOwnAddress.
 	Address string `json:"address,omitempty"`
+	// Markers is set once the log may depend on the state machine's own files.
+	Markers bool `json:"markers,omitempty"`
+	// Storage is set if the log is in a Config.Storage. The record is replaced, never modified.
+	Storage *storageRecord `json:"storage,omitempty"`
 }
 
-// The file has format 2 only while it holds something that builds of format 1 must not ignore, so that a replica can be
-// rolled back until the cluster version rises.
+// The file has a later format only while it holds something that earlier builds must not ignore, so that a replica can
+// be rolled back until it uses a new feature.
 const (
 	identityFormat        = 1
 	identityFormatVersion = 2
+	identityFormatStorage = 3
 )
 
 // openIdentity reads the identity file, or returns an unsaved identity for a new directory.
@@ -84,7 +89,7 @@ func readIdentity(dir string) (*identity, error) {
 	if err := json.Unmarshal(text, &i.identityFile); err != nil {
 		return nil, fmt.Errorf("%s in %s cannot be read: %w", identityName, dir, err)
 	}
-	if i.Format != identityFormat && i.Format != identityFormatVersion {
+	if i.Format < identityFormat || i.Format > identityFormatStorage {
 		return nil, fmt.Errorf("%s was written by a newer version (format %d): run that version", dir, i.Format)
 	}
 	return i, nil
@@ -175,12 +180,13 @@ func (i *identity) require(version uint32) error {
 	return err
 }
 
-// update durably changes the tick or the address.
+// update durably changes the tick, the address, the use of markers or the storage record.
 func (i *identity) update(change func(*identityFile)) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	before := i.identityFile
-	if change(&i.identityFile); i.Tick == before.Tick && i.Address == before.Address {
+	if change(&i.identityFile); i.Tick == before.Tick && i.Address == before.Address &&
+		i.Markers == before.Markers && i.Storage == before.Storage {
 		return nil
 	}
 	err := i.save()
@@ -195,6 +201,9 @@ func (i *identity) save() error {
 	i.Format = identityFormat
 	if i.Version > 1 || i.Fork != nil {
 		i.Format = identityFormatVersion
+	}
+	if i.Markers || i.Storage != nil {
+		i.Format = identityFormatStorage
 	}
 	text, err := json.MarshalIndent(&i.identityFile, "", "  ")
 	if err != nil {

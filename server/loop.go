@@ -255,7 +255,7 @@ func (l *loop) request(r *request) {
 			r.done(Result{}, &RefusedError{Reason: core.RefusedReadsFull})
 			break
 		}
-		r.upto = l.replica.Core().Status().Applying
+		r.upto = l.replica.NextSnapshot()
 		l.saves = append(l.saves, r)
 	case requestInspect:
 		r.inspect(l.replica)

@@ -21,6 +21,9 @@ var retainedName = regexp.MustCompile(`^snapshot-[0-9]{20}\.backup$`)
 
 // offerSnapshot has a new snapshot retained. It replaces an older one that is still waiting.
 func (s *Server) offerSnapshot(at core.Snapshot) {
+	if at.IsMarker() { // from a start without Config.RetainSnapshots
+		return
+	}
 	select {
 	case <-s.retained:
 	default:

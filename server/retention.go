@@ -66,7 +66,8 @@ func (l *loop) maybeSnapshot() {
 	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) && l.replica.TakeSnapshot() {
 		r.peakBytes, r.shrunk = size, true
 	}
-	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval {
+	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval ||
+		l.dataIsSpent() {
 		l.replica.TakeSnapshot()
 	}
 }
@@ -76,7 +77,7 @@ func (l *loop) maybeSnapshot() {
 func (l *loop) freeMemory(extra uint64) uint64 {
 	c, limit := l.replica.Core(), l.retention.bytesMax+extra
 	all, recent := c.BytesAfter(0), c.BytesAfter(l.seen.Snapshot.Index)
-	if l.seen.Commit <= l.seen.Snapshot.Index {
+	if l.seen.Commit <= l.seen.Snapshot.Index || l.s.markers && l.seen.Commit == l.seen.Snapshot.Index+1 {
 		return limit
 	}
 	used := recent + min(all-recent, l.retention.share()) // core.Limits may keep more

@@ -28,7 +28,8 @@ type Server struct {
 	dir           system.LogDir
 	files         *patientDir // wraps dir
 	dialsTCP      bool        // Config.Dial is the default
-	storage       *wal.Log
+	storage       logStorage
+	markers       bool         // most snapshots have no data; see replica.Persistent
 	process       uint64       // random
 	founders      uint32       // see hello
 	clock         clock        // the loop has its own
@@ -123,7 +124,7 @@ func Start(c Config) (_ *Server, err error) {
 		s.founding.begin(c.ID, &founders)
 	}
 	s.noteMembers(l.replica.Core())
-	s.disk.s, s.machine.s, s.machine.applied = s, s, st.Applied
+	s.disk.s, s.machine.s, s.machine.applied = s, s, max(st.Applied, l.replica.Ahead())
 	s.disk.gate.diskFree = func() int64 { return system.At(c.Dir).DiskFree(c.Dir) }
 	s.files.started.Store(true)
 	l.clock = startClock(system.At(c.Dir))
@@ -151,14 +152,23 @@ func (s *Server) open(host replica.Host) (*replica.Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	var options replica.Options // no snapshot interval: disk requests the snapshots
+	options, err := s.resume(isNew) // no snapshot interval: disk requests the snapshots
+	if err != nil {
+		return nil, err
+	}
 	if s.identity.Fork != nil {
-		if options.Applied, err = s.fork(); err != nil {
+		if options.Applied, err = s.fork(options); err != nil {
 			return nil, refuseDamaged(err)
 		}
 	}
-	s.storage = wal.New(s.files, wal.Options{New: isNew, Life: newLife(), Founding: c.founding(),
-		SegmentBytes: system.At(c.Dir).SegmentBytes(), Lock: new(sync.Mutex)})
+	if options.Applied.Index > 0 {
+		if err := s.noteResumed(); err != nil {
+			return nil, err
+		}
+	}
+	if s.storage, err = s.newStorage(isNew); err != nil {
+		return nil, refuseDamaged(err)
+	}
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
 	if c.Record != "" {
@@ -232,7 +242,11 @@ func (s *Server) openDir() (isNew bool, err error) {
 
 // refuseDamaged wraps in ErrDirectory those log errors that a restart will not cure.
 func refuseDamaged(err error) error {
-	if errors.Is(err, wal.ErrEmpty) || errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
+	if errors.Is(err, replica.ErrStateLost) {
+		return fmt.Errorf("%w: %w. %s", ErrDirectory, err, stateLostAdvice)
+	}
+	if errors.Is(err, core.ErrState) || errors.Is(err, core.ErrLostLog) || errors.Is(err, wal.ErrEmpty) ||
+		errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
 		return fmt.Errorf("%w: %w", ErrDirectory, err)
 	}
 	return err

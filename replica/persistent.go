@@ -1,0 +1,170 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// Persistent is a StateMachine that keeps its state on its own disk, such as a database. It resumes from there after a
+// restart, and receives only the entries that it lacks.
+//
+// The log is compacted under a marker: a snapshot without data, which records that the state machine has synced. Snapshot
+// is called only when a peer or a backup needs the data. The state machine's files are therefore as essential as the log.
+//
+// A batch is a series of calls to Apply, or one call to EntryApplier.ApplyEntries or to Restore. Commit ends it. Query,
+// Snapshot and Sync are called only between batches. After a crash or a power loss, the state must be the one of some
+// Commit that is not older than the last Sync. The only exception is Restore: from its beginning until the next Sync, a
+// crash may also leave the state empty.
+type Persistent interface {
+	StateMachine
+
+	// Applied returns the arguments of the Commit that the state comes from, or zeros if the state is empty. It is
+	// called at startup. ok is false if this instance has no disk, as with a wrapper around an in-memory state machine;
+	// Commit and Sync are then never called.
+	Applied() (index, term uint64, ok bool)
+
+	// Commit ends a batch whose last entry has the given index and term. A batch may have no commands. Both numbers must
+	// be stored atomically with the state, but nothing has to reach the disk yet. An error halts the replica before it
+	// answers any of the batch's clients.
+	Commit(index, term uint64) error
+
+	// Sync makes the latest Commit durable. An error halts the replica.
+	Sync() error
+}
+
+// ErrStateLost means that the log was compacted under a marker, and that the state machine does not have the state that
+// it had synced by then. Its files are missing or out of date, or it is not Persistent.
+var ErrStateLost = errors.New("replica: the state machine has lost state that the log no longer holds")
+
+// Resume sets Applied and Persistent for sm, if it is a Persistent state machine with a disk.
+func (o *Options) Resume(sm StateMachine) {
+	if p, ok := sm.(Persistent); ok {
+		if index, term, ok := p.Applied(); ok {
+			o.Applied, o.Persistent = core.EntryID{Index: core.Index(index), Term: core.Term(term)}, true
+		}
+	}
+}
+
+// markerData is what the storage holds for a marker. core.Snapshot.IsMarker recognizes its size and checksum.
+const markerData = "seaworthy marker: the state machine has this snapshot on its own disk\n"
+
+type markerSource struct{}
+
+// WriteTo implements io.WriterTo.
+func (markerSource) WriteTo(w io.Writer) (int64, error) {
+	n, err := io.WriteString(w, markerData)
+	return int64(n), err
+}
+
+// persistence is what tasks need to know about a Persistent state machine. It does not change after startup.
+type persistence struct {
+	on bool
+	// ahead is the state machine's last entry if the log did not have it at startup, and otherwise zero. An entry is
+	// applied once it is committed, which may be before it is durable locally. The core then starts from the snapshot,
+	// but a marker cannot be restored. So the state stays as it is, and tasks skip what it already includes.
+	ahead core.EntryID
+}
+
+// resume prepares the snapshots of a new replica.
+func (r *Replica) resume(st *core.State) error {
+	s, applied := &r.snapshots, r.options.Applied
+	if st.Snapshot.IsMarker() && (!r.options.Persistent || applied.Index < st.Snapshot.Index) {
+		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", ErrStateLost, applied.Index, st.Snapshot.Index)
+	}
+	s.latest, s.persistence.on = st.Snapshot.Index, r.options.Persistent
+	if s.persistence.on && applied.Index > r.handed {
+		s.persistence.ahead = applied
+	}
+	for i := range st.Entries {
+		// Entries that are not applied again still count towards the next snapshot.
+		if e := &st.Entries[i]; e.Index > s.latest && e.Index <= r.handed {
+			s.bytes += e.Bytes()
+		}
+	}
+	return nil
+}
+
+// Ahead returns the index of the last entry of a Persistent state machine that was ahead of the log at startup, and
+// otherwise zero. Tasks with a lower Index find the state of that later entry.
+func (r *Replica) Ahead() core.Index { return r.snapshots.persistence.ahead.Index }
+
+// WantSnapshotData makes the next snapshot one with data instead of a marker, and takes it soon. The replica calls it
+// itself when a peer needs a snapshot.
+func (r *Replica) WantSnapshotData() {
+	s, latest := &r.snapshots, r.core.Snapshot()
+	s.wantData = r.takesMarkers() && (latest.IsMarker() || r.handed > s.latest)
+}
+
+func (r *Replica) takesMarkers() bool { return r.options.Persistent && !r.options.SnapshotData }
+
+// NextSnapshot returns the index at which TakeSnapshot would take a snapshot now.
+func (r *Replica) NextSnapshot() core.Index {
+	if r.takesMarkers() && !r.snapshots.wantData {
+		// A snapshot replaces only an earlier one. A marker leaves out the last entry, so that a snapshot with data can
+		// replace it even in an idle cluster.
+		return max(r.handed, 1) - 1
+	}
+	return r.handed
+}
+
+// skipApplied makes a TaskApply skip the entries that the state machine already has. No proposal waits for them,
+// because they were committed before this replica started.
+func (t *Task) skipApplied() error {
+	ahead := t.persistence.ahead
+	if ahead.Index < t.Entries[0].Index {
+		return nil
+	}
+	n := min(ahead.Index, t.Index) - t.Entries[0].Index + 1
+	err := t.checkAhead(t.Entries[n-1].EntryID)
+	t.skipped = int(n)
+	return err
+}
+
+// checkAhead compares the state machine's last entry with a committed one.
+func (t *Task) checkAhead(committed core.EntryID) error {
+	if ahead := t.persistence.ahead; ahead.Index == committed.Index && ahead != committed {
+		return fmt.Errorf("replica: the state machine has applied entry %v, but the cluster has committed %v: "+
+			"they belong to different histories", ahead, committed)
+	}
+	return nil
+}
+
+// Skipped reports whether a TaskApply or a TaskRestore leaves the state machine alone, because it is further ahead; see
+// Replica.Ahead.
+func (t *Task) Skipped() bool {
+	return t.persistence.ahead.Index != 0 && t.Index <= t.persistence.ahead.Index
+}
+
+// commit ends the batch of a TaskApply or a TaskRestore.
+func (t *Task) commit(sm StateMachine) error {
+	if !t.persistence.on || t.Skipped() || t.Kind != TaskApply && t.Kind != TaskRestore {
+		return nil
+	}
+	last := t.Snapshot.EntryID
+	if t.Kind == TaskApply {
+		last = t.Entries[len(t.Entries)-1].EntryID
+	}
+	if err := sm.(Persistent).Commit(uint64(last.Index), uint64(last.Term)); err != nil {
+		return err
+	}
+	return Failure(sm)
+}
+
+// snapshot runs a TaskSnapshot.
+func (t *Task) snapshot(sm StateMachine) error {
+	if t.persistence.on {
+		if err := sm.(Persistent).Sync(); err != nil {
+			return err
+		}
+	}
+	if t.Snapshot.Index < t.Index {
+		t.source = markerSource{}
+		return nil
+	}
+	t.source = sm.Snapshot()
+	_, t.fallible = sm.(Fallible)
+	return nil
+}

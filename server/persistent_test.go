@@ -1,0 +1,308 @@
+package server
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// tally is the state of a tallyMachine: it counts commands.
+type tally struct{ Index, Term, Count, Forks uint64 }
+
+// tallyDisk outlives the state machines on it, and counts what they are asked to do.
+type tallyDisk struct {
+	committed, synced            tally
+	applies, snapshots, restores atomic.Int64
+	syncErr                      error
+}
+
+// tallyMachine is a replica.Persistent, or keeps its state in memory if it has no disk.
+type tallyMachine struct {
+	tally
+	disk     *tallyDisk
+	inMemory bool
+}
+
+func (d *tallyDisk) open(c *Config) { c.Machine = &tallyMachine{tally: d.committed, disk: d} }
+func (d *tallyDisk) losePower()     { d.committed = d.synced }
+
+func tallyInMemory(c *Config) { c.Machine = &tallyMachine{disk: new(tallyDisk), inMemory: true} }
+
+func (m *tallyMachine) Apply(_, _ uint64, _, reply []byte) []byte {
+	m.disk.applies.Add(1)
+	m.Count++
+	return m.Query(nil, reply)
+}
+
+func (m *tallyMachine) Query(_, reply []byte) []byte {
+	return binary.BigEndian.AppendUint64(reply, m.Count)
+}
+func (m *tallyMachine) Digest() uint64   { return m.Count }
+func (m *tallyMachine) Fork(_, _ uint64) { m.Forks++ }
+
+func (m *tallyMachine) Snapshot() io.WriterTo {
+	m.disk.snapshots.Add(1)
+	return bytes.NewBuffer(m.Query(nil, nil))
+}
+
+func (m *tallyMachine) Restore(r io.Reader) error {
+	m.disk.restores.Add(1)
+	return binary.Read(r, binary.BigEndian, &m.Count)
+}
+
+func (m *tallyMachine) Applied() (index, term uint64, ok bool) { return m.Index, m.Term, !m.inMemory }
+
+func (m *tallyMachine) Commit(index, term uint64) error {
+	m.Index, m.Term = index, term
+	m.disk.committed = m.tally
+	return nil
+}
+
+func (m *tallyMachine) Sync() error {
+	if m.disk.syncErr == nil {
+		m.disk.synced = m.disk.committed
+	}
+	return m.disk.syncErr
+}
+
+// compactsEarly makes the log compact after a few commands of count.
+func compactsEarly(c *Config) {
+	c.SnapshotBytes, c.SegmentBytes, c.Limits = 64<<10, 128<<10, core.DefaultLimits()
+	c.Limits.TrailingBytes = 0
+}
+
+// count applies n commands, and returns the count after the last.
+func (l *lab) count(s *Server, n int) (count uint64) {
+	l.t.Helper()
+	for range n {
+		r, err := s.Submit(l.within(time.Minute), make([]byte, 8<<10))
+		l.must(err)
+		count = binary.BigEndian.Uint64(r.Reply)
+	}
+	time.Sleep(time.Second)
+	return count
+}
+
+// wantCount checks the state of a replica once it has caught up.
+func (l *lab) wantCount(s *Server, want uint64) {
+	l.t.Helper()
+	time.Sleep(3 * time.Second)
+	r, err := s.Read(l.within(time.Minute), nil, Linearizable)
+	l.must(err)
+	if got := binary.BigEndian.Uint64(r.Reply); got != want {
+		l.t.Fatalf("replica %d counts %d commands, want %d", s.config.ID, got, want)
+	}
+}
+
+func (l *lab) latestSnapshot(s *Server) core.Snapshot {
+	at, err := inspect(l.within(time.Minute), s, latestSnapshot)
+	l.must(err)
+	return at
+}
+
+// startTallies starts three persistent replicas. The disks are indexed by ID.
+func (l *lab) startTallies() (leader, follower *Server, disks *[4]tallyDisk) {
+	disks = new([4]tallyDisk)
+	leader, follower = l.startThree(compactsEarly, func(c *Config) { disks[c.ID].open(c) })
+	return leader, follower, disks
+}
+
+func TestPersistentMachineResumes(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var d tallyDisk
+		start := func() *Server { return l.start(1, foundedBy(1), compactsEarly, d.open) }
+		s := start()
+		l.count(s, 30)
+		_, err := s.Snapshot(l.within(time.Minute))
+		l.must(err)
+		l.count(s, 2)
+		if at := l.latestSnapshot(s); !at.IsMarker() || uint64(at.Index) >= d.synced.Index {
+			t.Fatalf("the latest snapshot is %+v, and the state machine has synced %+v", at, d.synced)
+		}
+		l.stop(1)
+		d.losePower()
+		l.wantCount(start(), 32)
+		if n := d.applies.Load(); n != 34 {
+			t.Errorf("%d calls to Apply, want 32 and the 2 that were not synced", n)
+		}
+		l.stop(1)
+		l.wantCount(start(), 32)
+		if d.applies.Load() != 34 || d.snapshots.Load() != 0 || d.restores.Load() != 0 {
+			t.Errorf("%d calls to Apply, %d to Snapshot and %d to Restore; want 34, 0 and 0", d.applies.Load(),
+				d.snapshots.Load(), d.restores.Load())
+		}
+	})
+}
+
+// The cluster is idle when the follower returns, so no new entry makes room for the snapshot.
+func TestSnapshotDataIsMadeForAPeer(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower, disks := l.startTallies()
+		id, own := follower.config.ID, &disks[leader.config.ID]
+		l.stop(id)
+		time.Sleep(time.Second)
+		l.count(leader, 30)
+		_, err := leader.Snapshot(l.within(time.Minute))
+		l.must(err)
+		if time.Sleep(time.Minute); own.snapshots.Load() != 0 {
+			t.Fatal("the leader has made a snapshot for a peer that is down")
+		}
+		follower = l.start(id, compactsEarly, disks[id].open)
+		l.wantCount(follower, 30)
+		if own.snapshots.Load() != 1 || disks[id].restores.Load() != 1 {
+			t.Errorf("%d snapshots and %d restores, want one of each", own.snapshots.Load(), disks[id].restores.Load())
+		}
+		l.count(leader, 2)
+		time.Sleep(2 * dataKeptFor)
+		for _, s := range []*Server{leader, follower} {
+			if at := l.latestSnapshot(s); !at.IsMarker() {
+				t.Errorf("replica %d still keeps the data of snapshot %v", s.config.ID, at.EntryID)
+			}
+		}
+	})
+}
+
+func TestPersistentMachineAheadOfItsLog(t *testing.T) {
+	inLab(t, func(l *lab) {
+		disks := new([4]tallyDisk)
+		leader, follower := l.startThree(func(c *Config) { disks[c.ID].open(c) })
+		id, old := follower.config.ID, filepath.Join(t.TempDir(), "old")
+		l.count(leader, 30)
+		_, err := follower.Snapshot(l.within(time.Minute))
+		l.must(err)
+		l.stop(id)
+		// Only the state machine gets the next entries, as if the log had lost them before their sync.
+		l.count(leader, 2)
+		disks[id].committed = disks[leader.config.ID].committed
+		l.must(os.CopyFS(old, os.DirFS(l.dirOf(id))))
+		ahead := disks[id].committed
+		l.count(leader, 1)
+		l.wantCount(l.start(id, disks[id].open), 33)
+		if d := &disks[id]; d.applies.Load() != 31 || d.restores.Load() != 0 {
+			t.Errorf("%d calls to Apply and %d to Restore, want 31 and 0", d.applies.Load(), d.restores.Load())
+		}
+
+		l.stop(1, 2, 3)
+		_, err = Rescue(old, nil)
+		l.must(err)
+		survivor := tallyDisk{committed: ahead}
+		l.wantCount(l.start(id, survivor.open, func(c *Config) { c.Dir = old }), 32)
+	})
+}
+
+func TestBackupAndRescueOfAPersistentMachine(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower, disks := l.startTallies()
+		id := follower.config.ID
+		l.count(leader, 30)
+		var backup bytes.Buffer
+		_, err := follower.Backup(l.within(time.Minute), &backup)
+		l.must(err)
+		if n := disks[id].snapshots.Load(); n != 1 {
+			t.Errorf("a backup has made %d snapshots", n)
+		}
+		l.count(leader, 20)
+		l.stop(1, 2, 3)
+
+		disks[id].losePower()
+		_, err = Rescue(l.dirOf(id), nil)
+		l.must(err)
+		disks[id].syncErr = errors.New("interrupted")
+		if _, err := Start(l.config(id, disks[id].open)); !errors.Is(err, disks[id].syncErr) {
+			t.Fatalf("Start returns %v", err)
+		}
+		disks[id].syncErr = nil
+		l.wantCount(l.start(id, disks[id].open), 50)
+		if d := &disks[id]; d.committed.Forks != 1 || d.restores.Load() != 0 {
+			t.Errorf("%d forks and %d restores, want 1 and 0", d.committed.Forks, d.restores.Load())
+		}
+		l.stop(id)
+
+		// The files of the lost cluster's state machine must not leak into the restored one.
+		_, err = Restore(l.dirOf(4), 2, founders(4)[0], &backup)
+		l.must(err)
+		l.wantCount(l.start(4, foundedBy(), disks[id].open, func(c *Config) { c.Cluster = 2 }), 30)
+	})
+}
+
+func TestMismatchedStateMachineIsRefused(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var d, empty tallyDisk
+		l.count(l.start(1, foundedBy(1), compactsEarly, d.open), 30)
+		l.stop(1)
+		for _, machine := range []func(*Config){empty.open, tallyInMemory} {
+			if why := stopsWith(t, l.config(1, foundedBy(1), machine)); !strings.Contains(why, stateLostAdvice) {
+				t.Errorf("a state machine without its files: %s", why)
+			}
+		}
+		if why := stopsWith(t, l.config(2, foundedBy(2), d.open)); !strings.Contains(why, "remove the state machine's files") {
+			t.Errorf("a new directory with an old state machine: %s", why)
+		}
+		l.wantCount(l.start(1, foundedBy(1), d.open), 30)
+	})
+}
+
+func TestDetach(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var d tallyDisk
+		l.count(l.start(1, foundedBy(1), compactsEarly, d.open), 30)
+		l.stop(1)
+		format := func() int {
+			i, err := readIdentity(l.dirOf(1))
+			l.must(err)
+			return i.Format
+		}
+		if format() != identityFormatStorage {
+			t.Error("a build that knows no markers would open the directory")
+		}
+		if err := Detach(l.dirOf(1), &tallyMachine{disk: new(tallyDisk)}); !errors.Is(err, ErrDirectory) {
+			t.Errorf("Detach with an empty state machine returns %v", err)
+		}
+		d.losePower()
+		if l.must(Detach(l.dirOf(1), &tallyMachine{tally: d.committed, disk: &d})); format() != identityFormat {
+			t.Errorf("the directory still has format %d", format())
+		}
+		l.wantCount(l.start(1, foundedBy(1), tallyInMemory), 30)
+	})
+}
+
+func TestFailedSyncOfTheStateMachineKeepsTheLog(t *testing.T) {
+	inLab(t, func(l *lab) {
+		d := tallyDisk{syncErr: errors.New("no sync")}
+		s := l.start(1, foundedBy(1), d.open)
+		l.count(s, 3)
+		if _, err := s.Snapshot(l.within(time.Minute)); err == nil {
+			t.Fatal("Snapshot succeeds")
+		}
+		if <-s.Done(); !errors.Is(s.Err(), d.syncErr) {
+			t.Errorf("the replica stops with %v", s.Err())
+		}
+		l.stop(1)
+		l.wantCount(l.start(1, foundedBy(1), new(tallyDisk).open), 3)
+	})
+}
+
+func TestRetainedSnapshotsOfAPersistentMachineHaveData(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var d tallyDisk
+		l.count(l.start(1, foundedBy(1), compactsEarly, d.open, func(c *Config) { c.RetainSnapshots = 1 }), 30)
+		names, _ := filepath.Glob(filepath.Join(l.dirOf(1), backupsName, "*.backup"))
+		if len(names) != 1 {
+			t.Fatalf("retained: %v", names)
+		}
+		data, err := os.ReadFile(names[0])
+		l.must(err)
+		if info, err := CheckBackup(bytes.NewReader(data)); err != nil || info.Bytes != 8 {
+			t.Errorf("the backup: %+v, %v", info, err)
+		}
+	})
+}

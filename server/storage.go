@@ -1,0 +1,186 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// logStorage is what a server needs of its storage. The methods have the meaning that they have in wal.Log.
+type logStorage interface {
+	replica.Storage
+	Identity() (wal.Life, core.Boot)
+	Founding() core.Configuration
+	Written() int64
+	Trim() error
+	Close() error
+}
+
+// newLog returns the write-ahead log of the data directory, unopened.
+func (s *Server) newLog(isNew bool) *wal.Log {
+	c := &s.config
+	return wal.New(s.files, wal.Options{New: isNew, Life: newLife(), Founding: c.founding(),
+		SegmentBytes: cmp.Or(c.SegmentBytes, system.At(c.Dir).SegmentBytes()), Lock: new(sync.Mutex)})
+}
+
+// newStorage returns the replica's storage, unopened.
+func (s *Server) newStorage(isNew bool) (logStorage, error) {
+	c, i := &s.config, s.identity
+	switch {
+	case c.Storage == nil && i.Storage != nil:
+		return nil, fmt.Errorf("%w: the log of %s is in a storage of the application; set Config.Storage", ErrDirectory, c.Dir)
+	case c.Storage == nil:
+		return s.newLog(isNew), nil
+	case isNew:
+		i.Storage = &storageRecord{Life: newLife(), Founding: c.founding()}
+	case i.Storage == nil:
+		if err := s.migrate(); err != nil {
+			return nil, err
+		}
+	}
+	own, err := c.Storage(i.Storage.Founding)
+	if err != nil {
+		return nil, fmt.Errorf("server: Config.Storage: %w", err)
+	}
+	return &ownStorage{Storage: own, identity: i, record: *i.Storage, isNew: isNew}, nil
+}
+
+// storageRecord is the part of the identity file that describes a Config.Storage. The write-ahead log keeps the same
+// facts in its own files.
+type storageRecord struct {
+	Life     wal.Life           `json:"life"`
+	Founding core.Configuration `json:"founding"`
+	// Boots is the number of starts before the log moved to the storage.
+	Boots core.Boot `json:"boots,omitempty"`
+	// Used is set once the storage holds something that the replica must not forget.
+	Used bool `json:"used,omitempty"`
+}
+
+// ownStorage adapts a Config.Storage.
+type ownStorage struct {
+	replica.Storage
+	identity *identity
+	record   storageRecord
+	isNew    bool
+	boot     core.Boot
+	written  int64
+}
+
+func isEmpty(st *core.State) bool {
+	return st.HardState == core.HardState{} && len(st.Entries) == 0 && st.Snapshot.IsZero()
+}
+
+// Open implements replica.Storage.
+func (o *ownStorage) Open() (replica.Opened, error) {
+	opened, err := o.Storage.Open()
+	switch empty := isEmpty(&opened.State); {
+	case err != nil:
+		return opened, err
+	case o.isNew && !empty:
+		return opened, fmt.Errorf("%w: %s is new, but Config.Storage holds a log; each storage belongs to one data directory",
+			ErrDirectory, o.identity.dir)
+	case o.record.Used && empty:
+		return opened, fmt.Errorf("%w: Config.Storage is empty, so the replica in %s has lost its log and votes. %s",
+			ErrDirectory, o.identity.dir, replaceAdvice)
+	}
+	opened.Boot += o.record.Boots
+	o.boot = opened.Boot
+	for i := range opened.State.Entries {
+		o.written += int64(opened.State.Entries[i].Bytes())
+	}
+	return opened, nil
+}
+
+// Append implements replica.Storage.
+func (o *ownStorage) Append(w *replica.Write) error {
+	err := o.Storage.Append(w)
+	if err == nil && !w.ChunkSet {
+		o.written += int64(w.Bytes())
+	}
+	return err
+}
+
+// Sync implements replica.Storage.
+func (o *ownStorage) Sync(upto uint64) error {
+	if err := o.Storage.Sync(upto); err != nil || o.record.Used {
+		return err
+	}
+	o.record.Used = true
+	return o.identity.update(func(f *identityFile) { f.Storage = new(o.record) })
+}
+
+func (o *ownStorage) Identity() (wal.Life, core.Boot) { return o.record.Life, o.boot }
+func (o *ownStorage) Founding() core.Configuration    { return o.record.Founding }
+func (o *ownStorage) Written() int64                  { return o.written }
+func (o *ownStorage) Trim() error                     { return nil }
+func (o *ownStorage) Close() error                    { return closeIfCloser(o.Storage) }
+
+func closeIfCloser[T any](v T) error {
+	if c, ok := any(v).(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// migrate moves the write-ahead log into Config.Storage. It takes effect when the identity file is saved.
+func (s *Server) migrate() (err error) {
+	log := s.newLog(false)
+	from, err := log.Open()
+	if err != nil {
+		return err
+	}
+	to, err := s.config.Storage(log.Founding())
+	if err == nil {
+		err = errors.Join(copyLog(to, log, &from.State), closeIfCloser(to))
+	}
+	if err := errors.Join(err, log.Close()); err != nil {
+		return fmt.Errorf("server: move the log of %s to Config.Storage: %w", s.config.Dir, err)
+	}
+	life, boots := log.Identity()
+	record := &storageRecord{Life: life, Founding: log.Founding(), Boots: boots, Used: !isEmpty(&from.State)}
+	if err := s.identity.update(func(f *identityFile) { f.Storage = record }); err != nil {
+		return err
+	}
+	s.logger.Info("the log has moved to the application's storage")
+	names, err := s.dir.Names()
+	for _, name := range names {
+		if name != "LOCK" {
+			err = errors.Join(err, s.dir.Remove(name))
+		}
+	}
+	return err
+}
+
+// copyLog writes st, the content of from, into the empty storage to.
+func copyLog(to, from replica.Storage, st *core.State) error {
+	if opened, err := to.Open(); err != nil {
+		return err
+	} else if !isEmpty(&opened.State) {
+		return fmt.Errorf("%w: both hold a log. If an earlier move was interrupted, empty the storage", ErrDirectory)
+	}
+	last, _ := endOf(st)
+	w := replica.Write{Seq: 1, HardStateSet: true, HardState: st.HardState, Entries: st.Entries,
+		Mark: core.LogMark{Term: last.Term, Index: last.Index}}
+	if at := st.Snapshot; !at.IsZero() {
+		data, err := from.OpenSnapshot(&at)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(to.SaveSnapshot(&at, stream{data}), data.Close()); err != nil {
+			return err
+		}
+		w.PublishSet, w.Publish, w.Reset, w.ResetTo = true, at, true, at
+		w.Entries = st.Entries[at.Index-st.Base.Index:]
+	}
+	if err := to.Append(&w); err != nil {
+		return err
+	}
+	return to.Sync(w.Seq)
+}
