@@ -41,6 +41,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	context.AfterFunc(ctx, func() {
+		lockedCommand.Lock()    // a lock must be renewed until its command has exited
 		time.Sleep(time.Second) // let the command report its outcome first
 		os.Exit(exitInterrupted)
 	})
@@ -71,6 +72,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
+	}
+	if code, ok := lockExit(err, stderr); ok {
+		return code
 	}
 	if !errors.As(err, new(shownError)) {
 		fmt.Fprintf(stderr, "kvctl: %s\n", explain(err))
@@ -132,6 +136,7 @@ Exit codes:
     4  cluster unavailable; the request had no effect
     5  a condition does not hold
     6  the outcome of a write is unknown
+    7  a lock was lost
   130  interrupted`,
 		Example: `  kvctl put ship Fram
   kvctl get ship
@@ -176,7 +181,7 @@ Exit codes:
 	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the cluster's bearer token (KVCTL_TOKEN_FILE)")
 	f.DurationVar(&p.timeout, "timeout", 10*time.Second, "how long to retry each request")
 	f.BoolVar(&p.json, "json", false, "print JSON, one object per line")
-	root.AddCommand(append(p.commands(), p.watch(), p.shell())...)
+	root.AddCommand(append(p.commands(), p.watch(), p.shell(), p.lock())...)
 	return root
 }
 

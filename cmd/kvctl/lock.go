@@ -1,0 +1,206 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
+)
+
+// Exit codes of kvctl lock. The last two are the shell's.
+const (
+	exitLockLost     = 7
+	exitCannotRun    = 126
+	exitNoSuchBinary = 127
+)
+
+// lockRun holds the flags and arguments of kvctl lock.
+type lockRun struct {
+	*program
+	name      string
+	ttl, wait time.Duration
+	value     string
+}
+
+func (p *program) lock() *cobra.Command {
+	r := lockRun{program: p}
+	cmd := &cobra.Command{
+		Use:   "lock NAME -- COMMAND [ARGUMENT...]",
+		Short: "Run a command under a lock",
+		Long: `lock waits for the lock NAME, runs COMMAND while it renews the lock, and releases it.
+The lock is the key NAME. COMMAND finds the fencing token in KVCTL_LOCK_TOKEN, and
+receives the signals that are sent to kvctl.
+
+If the lock cannot be renewed, COMMAND gets SIGTERM a fifth of --ttl before the lock can
+expire, and SIGKILL a tenth before. Unless standard input is a terminal, the signals also
+reach the processes that COMMAND has started, and those that outlive it are killed.
+
+The exit code is that of COMMAND, or:
+    4  cluster unavailable; COMMAND has not run
+    5  another client still held the lock after --wait; COMMAND has not run
+    6  as 4, but the lock may block others until it expires
+    7  the lock was lost while COMMAND ran
+  126  COMMAND cannot be run
+  127  COMMAND was not found`,
+		Example: `  kvctl lock locks/migrate -- ./migrate up
+  kvctl lock locks/report --wait 0 -- sh -c 'report --token $KVCTL_LOCK_TOKEN'`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 || args[0] == "" {
+				return errors.New("want NAME -- COMMAND, as in: kvctl lock locks/migrate -- ./migrate up")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.ttl < 100*time.Millisecond || r.wait < 0 {
+				return cli.Usagef("--ttl must be at least 100ms, and --wait must not be negative")
+			}
+			r.name = args[0]
+			return r.run(cmd, exec.Command(args[1], args[2:]...))
+		},
+	}
+	f := cmd.Flags()
+	f.DurationVar(&r.ttl, "ttl", 10*time.Second, "how long the lock outlives kvctl if that crashes")
+	f.DurationVar(&r.wait, "wait", 0, "how long to wait for another holder; 0 does not wait (default: forever)")
+	f.StringVar(&r.value, "value", "", "`text` that describes the holder to others (default: host name and process ID)")
+	return cmd
+}
+
+// lockedCommand is read-locked while a command runs under a lock.
+var lockedCommand sync.RWMutex
+
+func (r *lockRun) run(cmd *cobra.Command, child *exec.Cmd) error {
+	if _, err := exec.LookPath(child.Path); err != nil {
+		return startError(err)
+	}
+	l, err := r.acquire(cmd)
+	if err != nil {
+		return err
+	}
+	lockedCommand.RLock()
+	defer lockedCommand.RUnlock()
+	if r.json {
+		fmt.Fprintf(cmd.ErrOrStderr(), "{\"token\":%d}\n", l.Token()) // standard output belongs to the command
+	}
+	child.Stdin, child.Stdout, child.Stderr = r.in, r.out, cmd.ErrOrStderr()
+	child.Env = append(os.Environ(), "KVCTL_LOCK_TOKEN="+strconv.FormatUint(l.Token(), 10))
+	result := r.supervise(l.Context(), child)
+	release, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), min(r.timeout, r.ttl))
+	defer cancel()
+	switch err := l.Unlock(release); {
+	case errors.Is(err, client.ErrLockLost):
+		return &lockError{exitLockLost, err}
+	case err != nil:
+		fmt.Fprintf(cmd.ErrOrStderr(), "kvctl: cannot release the lock, which expires within %v: %s\n", r.ttl, explain(err))
+	}
+	return result
+}
+
+// acquire waits for the lock. An unavailable cluster is reported after --timeout, unless the wait has already begun.
+func (r *lockRun) acquire(cmd *cobra.Command) (*client.Lock, error) {
+	opts := client.LockOptions{TTL: r.ttl, Value: []byte(r.value)}
+	if !cmd.Flags().Changed("value") {
+		host, _ := os.Hostname() // the value is only informative
+		opts.Value = fmt.Appendf(nil, "%s:%d", host, os.Getpid())
+	}
+	ctx, cancel := r.withTimeout(cmd)
+	defer cancel()
+	l, err := r.client.TryLock(ctx, r.name, opts)
+	if !errors.Is(err, client.ErrLocked) {
+		return l, err
+	}
+	holder, _ := r.client.Holder(ctx, r.name) // also only informative
+	waiting, limited := cmd.Context(), cmd.Flags().Changed("wait")
+	if limited {
+		waiting, cancel = context.WithTimeout(waiting, r.wait)
+		defer cancel()
+	}
+	if waiting.Err() == nil {
+		if isTerminal(cmd.ErrOrStderr()) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "waiting for lock %q, which %.80q holds\n", r.name, holder.Value)
+		}
+		l, err = r.client.Lock(waiting, r.name, opts)
+	}
+	switch {
+	case err == nil:
+		return l, nil
+	case cmd.Context().Err() != nil:
+		return nil, &lockError{code: exitInterrupted}
+	case waiting.Err() != nil:
+		return nil, &lockError{exitConflict, fmt.Errorf("lock %q is held by %.80q", r.name, holder.Value)}
+	}
+	return nil, err
+}
+
+// supervise runs child until it exits, and stops it if held ends first.
+func (r *lockRun) supervise(held context.Context, child *exec.Cmd) error {
+	signals := make(chan os.Signal, len(forwardedSignals))
+	signal.Notify(signals, forwardedSignals...)
+	defer signal.Stop(signals)
+	child.WaitDelay = r.ttl / 10 // for pipes that the command's own children keep open
+	job, err := startJob(child, isTerminal(r.in))
+	if err != nil {
+		return startError(err)
+	}
+	defer job.kill()
+	exited := make(chan error, 1)
+	go func() { exited <- child.Wait() }()
+	var grace <-chan time.Time
+	for lost := held.Done(); ; {
+		select {
+		case s := <-signals:
+			job.forward(s)
+		case <-lost:
+			job.terminate()
+			lost, grace = nil, time.After(r.ttl/10)
+		case <-grace:
+			job.kill()
+		case err := <-exited:
+			if child.ProcessState == nil {
+				return err
+			}
+			if code := job.exitCode(); code != 0 {
+				return &lockError{code: code}
+			}
+			return nil
+		}
+	}
+}
+
+func startError(err error) error {
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return &lockError{exitNoSuchBinary, err}
+	}
+	return &lockError{exitCannotRun, err}
+}
+
+// lockError ends kvctl lock with an exit code. err is nil if there is nothing to print.
+type lockError struct {
+	code int
+	err  error
+}
+
+func (e *lockError) Error() string { return fmt.Sprintf("exit code %d: %v", e.code, e.err) }
+
+// lockExit prints a lockError and returns its exit code. It reports false for any other error.
+func lockExit(err error, stderr io.Writer) (code int, ok bool) {
+	e, ok := errors.AsType[*lockError](err)
+	if !ok {
+		return 0, false
+	}
+	if e.err != nil {
+		fmt.Fprintf(stderr, "kvctl: %s\n", e.err)
+	}
+	return e.code, true
+}
