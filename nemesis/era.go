@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/lockload"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -17,6 +18,7 @@ import (
 type era struct {
 	work   Workload
 	redis  redisWork
+	locks  *lockload.Contest
 	stop   chan struct{}
 	cancel context.CancelFunc
 	done   chan error // nil: the era has ended
@@ -33,13 +35,18 @@ func (r *run) beginEra() {
 	e.work.credentials, e.redis.credentials = r.cluster.credentials, r.cluster.credentials
 	e.redis.suffix = e.work.suffix
 	e.redis.pause = time.Second * 2 * redisClients / time.Duration(max(2, r.Rate)) // half as many commands as the others
+	e.locks = r.newContest(ctx, &e.work)
 	r.era = e
 	go func(done chan<- error) {
-		var redis sync.WaitGroup
-		redis.Go(func() { e.redis.run(ctx, r.cluster.RedisAddresses(), e.stop) })
+		var others sync.WaitGroup
+		others.Go(func() { e.redis.run(ctx, r.cluster.RedisAddresses(), e.stop) })
+		contending, stopContending := context.WithCancel(ctx)
+		var contended error
+		others.Go(func() { contended = e.locks.Run(contending) })
 		err := e.work.Run(ctx, r.cluster.Addresses(), clients, e.stop)
-		redis.Wait()
-		done <- err
+		stopContending()
+		others.Wait()
+		done <- errors.Join(err, contended)
 	}(e.done)
 }
 
@@ -69,6 +76,9 @@ func (r *run) endEra(err error) error {
 		if wrong, failed := e.redis.check(); failed != nil {
 			history, model, err = wrong.history, linearizability.Register{}, failed
 		}
+	}
+	if err == nil {
+		err = r.checkLocks(e.locks)
 	}
 	if err != nil {
 		err = errors.Join(err, keep(history, model, filepath.Join(r.Dir, HistoryFile)))

@@ -118,11 +118,11 @@ func runFaults(t *testing.T, o Options) {
 	o.Program, o.Dir, o.Seed = build(t), t.TempDir(), rand.Uint64()
 	o.Told = func(at time.Duration, what string) { t.Logf("%8.3f s  %s", at.Seconds(), what) }
 	r, err := Run(t.Context(), o)
-	if err != nil {
-		t.Errorf("seed %d: %v", o.Seed, err)
-	}
 	if r != nil {
 		t.Logf("seed %d\n%s", o.Seed, r)
+	}
+	if err != nil { // last, so that the end of a truncated log has it
+		t.Errorf("seed %d: %v", o.Seed, err)
 	}
 }
 

@@ -70,13 +70,13 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 func (w *redisWork) one(c *redisClient, client int, value string) {
 	key := w.key()
 	call := linearizability.RegisterCall{Op: linearizability.RegisterRead}
-	command := "GET " + key.name
+	command := []string{"GET", key.name}
 	if rand.IntN(2) == 0 {
 		call = linearizability.RegisterCall{Op: linearizability.RegisterWrite, A: value}
-		command = "SET " + key.name + " " + value
+		command = []string{"SET", key.name, value}
 	}
 	id := key.history.Call(client, uint64(time.Since(w.start)), call.Input())
-	reply, exists, err := c.do(command)
+	reply, exists, err := c.do(command...)
 	now := uint64(time.Since(w.start))
 	switch {
 	case err != nil:
@@ -148,7 +148,7 @@ func (c *redisClient) connectWith(ctx context.Context, token string) (err error)
 		c.conn = tls.Client(c.conn, c.credentials.clientTLS())
 	}
 	if c.in = bufio.NewReader(c.conn); c.credentials != nil {
-		_, _, err = c.do("AUTH " + token)
+		_, _, err = c.do("AUTH", token)
 	}
 	return err
 }
@@ -160,9 +160,9 @@ func (c *redisClient) disconnect() {
 	c.conn = nil
 }
 
-// do sends a command, and returns its reply; exists is false for a null reply. After an error the command may have
-// taken effect.
-func (c *redisClient) do(command string) (reply string, exists bool, err error) {
+// do sends a command, and returns its reply; exists is false for a null reply. A status or an integer keeps its type
+// byte. After an error the command may have taken effect.
+func (c *redisClient) do(words ...string) (reply string, exists bool, err error) {
 	defer func() {
 		if err != nil {
 			c.disconnect()
@@ -171,7 +171,11 @@ func (c *redisClient) do(command string) (reply string, exists bool, err error) 
 	if err := c.conn.SetDeadline(time.Now().Add(redisTimeout)); err != nil {
 		return "", false, err
 	}
-	if _, err := fmt.Fprintf(c.conn, "%s\r\n", command); err != nil {
+	command := fmt.Appendf(nil, "*%d\r\n", len(words))
+	for _, word := range words {
+		command = fmt.Appendf(command, "$%d\r\n%s\r\n", len(word), word)
+	}
+	if _, err := c.conn.Write(command); err != nil {
 		return "", false, err
 	}
 	line, err := c.in.ReadString('\n')
@@ -182,8 +186,8 @@ func (c *redisClient) do(command string) (reply string, exists bool, err error) 
 	switch n := 0; {
 	case line == "$-1":
 		return "", false, nil
-	case strings.HasPrefix(line, "+"):
-		return line[1:], true, nil
+	case strings.HasPrefix(line, "+"), strings.HasPrefix(line, ":"):
+		return line, true, nil
 	case strings.HasPrefix(line, "$"):
 		if _, err := fmt.Sscan(line[1:], &n); err != nil {
 			return "", false, err

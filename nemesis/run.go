@@ -40,7 +40,8 @@ type Options struct {
 type Report struct {
 	Operations int               `json:"operations"` // of the clients
 	Increments int               `json:"increments"` // that were acknowledged
-	Patterns   map[uint64]int    `json:"patterns"`   // how often each pattern of cut links occurred
+	Locks      LockTally         `json:"locks"`
+	Patterns   map[uint64]int    `json:"patterns"` // how often each pattern of cut links occurred
 	Faults     map[string]*Tally `json:"faults"`
 	Missing    []string          `json:"missing,omitempty"` // unavailable faults, each with the reason
 }
@@ -74,6 +75,7 @@ type run struct {
 	start    time.Time
 	*era
 	eras     int
+	token    uint64 // the highest fencing token of earlier eras
 	veterans veterans
 	patterns []int          // patterns of cut links that are still to come
 	mounted  bool           // ownDisks has been called
@@ -359,6 +361,8 @@ const electionTimeout = 600 * time.Millisecond
 func (r *Report) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d operations, %d of them increments\n", r.Operations, r.Increments)
+	fmt.Fprintf(&text, "locks were held %d times by Go clients, who lost %d, and %d times by Redis clients\n",
+		r.Locks.Native, r.Locks.Lost, r.Locks.Redis)
 	if n := len(r.Patterns); n > 0 {
 		fmt.Fprintf(&text, "%d different patterns of directed links\n", n)
 	}

@@ -17,13 +17,16 @@ import (
 // goClient is a client.Client that several users share.
 type goClient struct{ *client.Client }
 
+func clientAddresses() (all []string) {
+	for slot := range serversim.Slots {
+		all = append(all, serversim.ClientAddress(slot))
+	}
+	return all
+}
+
 // newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
 func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
-	config := client.Config{Dial: l.dial}
-	for slot := range serversim.Slots {
-		config.Addresses = append(config.Addresses, serversim.ClientAddress(slot))
-	}
-	c, err := client.New(config)
+	c, err := client.New(client.Config{Addresses: clientAddresses(), Dial: l.dial})
 	if err != nil {
 		panic(err) // the addresses are constants
 	}

@@ -1,5 +1,5 @@
 // Package kvload is the serversim workload of the key-value store: the HTTP and Redis servers, the Go client, plain
-// HTTP and Redis clients, and watches.
+// HTTP and Redis clients, watches, and locks.
 //
 // Every write carries a unique value. The changes that the state machines make therefore say which writes took effect,
 // when and how often, and each answer that a client received is checked against them.
@@ -90,6 +90,7 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 		})
 	}
 	l.startWatchers(h, shared)
+	l.startLocks(ctx, h)
 }
 
 // readInherited reads the latest keys with a TTL that a restored or recovered cluster may have from its parent.

@@ -2,6 +2,7 @@ package kvload
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -15,6 +16,27 @@ import (
 type redisConn struct {
 	net.Conn
 	in *bufio.Reader
+}
+
+// connectRedis connects to a random member, and reports whether it has succeeded.
+func (u *user) connectRedis() bool {
+	u.closeRedis()
+	ctx, cancel := u.withTimeout()
+	defer cancel()
+	address := redisAddress(u.slot())
+	conn, err := u.history.cluster.Dial(ctx, "tcp", address)
+	if err == nil {
+		u.redis, u.name = &redisConn{conn, bufio.NewReader(conn)}, "a Redis client of "+address
+	}
+	return err == nil
+}
+
+// redisCall sends one command, whose words may contain spaces. A lost reply is returned as such.
+func (u *user) redisCall(words ...string) (string, error) {
+	if u.redis == nil && !u.connectRedis() {
+		return "", errors.New("no connection")
+	}
+	return u.exchange(appendRedisCommand(nil, words), 1)[0], nil
 }
 
 func (u *user) closeRedis() {
@@ -34,13 +56,22 @@ const (
 func (u *user) pipeline(commands ...string) []string {
 	var out []byte
 	for _, c := range commands {
-		words := strings.Fields(c)
-		out = fmt.Appendf(out, "*%d\r\n", len(words))
-		for _, word := range words {
-			out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(word), word)
-		}
+		out = appendRedisCommand(out, strings.Fields(c))
 	}
-	replies, err := make([]string, len(commands)), net.ErrClosed
+	return u.exchange(out, len(commands))
+}
+
+func appendRedisCommand(out []byte, words []string) []byte {
+	out = fmt.Appendf(out, "*%d\r\n", len(words))
+	for _, word := range words {
+		out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(word), word)
+	}
+	return out
+}
+
+// exchange writes n encoded commands, and reads their replies.
+func (u *user) exchange(out []byte, n int) []string {
+	replies, err := make([]string, n), net.ErrClosed
 	if u.redis != nil {
 		_ = u.redis.SetDeadline(time.Now().Add(u.timeout()))
 		_, err = u.redis.Write(out)
@@ -116,16 +147,8 @@ func (w *write) redisCommand() string {
 }
 
 func (u *user) redisRequest() {
-	if u.redis == nil || u.random.IntN(20) == 0 {
-		u.closeRedis()
-		ctx, cancel := u.withTimeout()
-		defer cancel()
-		address := redisAddress(u.slot())
-		conn, err := u.history.cluster.Dial(ctx, "tcp", address)
-		if err != nil {
-			return
-		}
-		u.redis, u.name = &redisConn{conn, bufio.NewReader(conn)}, "a Redis client of "+address
+	if (u.redis == nil || u.random.IntN(20) == 0) && !u.connectRedis() {
+		return
 	}
 	switch u.random.IntN(11) {
 	case 8:

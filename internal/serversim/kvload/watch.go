@@ -112,7 +112,7 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 	gone := map[string]bool{}
 	all := append(h.inherited(), h.changes...)
 	for i := len(all) - 1; i >= 0; i-- {
-		if c := all[i]; c.gone != "" {
+		if c := all[i]; c.gone != "" || isLock(c.key) {
 			gone[c.key] = true
 		} else if n := c.number(); !gone[c.key] && !isKind(c.key, counters) && n >= 1 && n <= len(l.writes) && l.writes[n-1].ttl > 0 {
 			return fmt.Errorf("%v has not expired", c)

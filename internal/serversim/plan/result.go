@@ -37,6 +37,7 @@ const (
 	ExactlyOnce     Property = "Exactly Once"
 	Watches         Property = "Complete Watches"
 	TimeBounds      Property = "Time Bounds"
+	MutualExclusion Property = "Mutual Exclusion"
 	Forks           Property = "Distinct Histories"
 	Deadlines       Property = "Deadlines"
 	Refusals        Property = "Refused Mistakes"
@@ -55,6 +56,7 @@ var meanings = map[Property]string{
 	ExactlyOnce:     "no request takes effect twice, and nothing takes effect that was not requested",
 	Watches:         "a watch delivers every change once and in order",
 	TimeBounds:      "keys live as long as promised and then expire, and a stale read is no older than it reports",
+	MutualExclusion: "no two clients hold a lock at once, and fencing tokens only grow",
 	Forks:           "a restored or recovered cluster keeps what it should, and reuses no index or version",
 	Deadlines:       "a call returns by its deadline",
 	Refusals:        "an operator's mistake is refused",

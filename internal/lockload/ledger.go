@@ -1,0 +1,63 @@
+// Package lockload is the lock workload of nemesis and of the server simulation. Clients contend for a native lock and
+// for one built from Redis commands, and a [Ledger] checks mutual exclusion and the order of fencing tokens.
+package lockload
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Hold is a period in which a client was entitled to believe that it held a lock.
+type Hold struct {
+	Client      string
+	Token       uint64 // zero if the client has none
+	From, Until time.Duration
+}
+
+func (h Hold) String() string {
+	return fmt.Sprintf("%s (token %d) from %.4f to %.4f s", h.Client, h.Token, h.From.Seconds(), h.Until.Seconds())
+}
+
+// Ledger records the holds of one lock. It is safe for concurrent use.
+type Ledger struct {
+	mu    sync.Mutex
+	holds []Hold
+}
+
+// Add records a hold. It ignores one that had ended before the client learned of it.
+func (l *Ledger) Add(h Hold) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if h.From <= h.Until {
+		l.holds = append(l.holds, h)
+	}
+}
+
+// Len returns the number of holds.
+func (l *Ledger) Len() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.holds)
+}
+
+// Check returns an error if two holds overlap, or if a token is not greater than floor and all earlier tokens. It
+// returns the highest token.
+func (l *Ledger) Check(floor uint64) (highest uint64, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	slices.SortStableFunc(l.holds, func(a, b Hold) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Until, b.Until)) })
+	highest = floor
+	for i, h := range l.holds {
+		switch {
+		case i > 0 && h.From < l.holds[i-1].Until:
+			return highest, fmt.Errorf("two clients have held one lock: %v, and %v", l.holds[i-1], h)
+		case h.Token != 0 && h.Token <= highest:
+			return highest, fmt.Errorf("the fencing token has not grown beyond %d: %v", highest, h)
+		}
+		highest = max(highest, h.Token)
+	}
+	return highest, nil
+}
