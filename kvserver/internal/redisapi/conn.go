@@ -19,7 +19,7 @@ const (
 	// seconds after which some clients reconnect and resend a command, although the first copy may still take effect.
 	commandTimeout = 1500 * time.Millisecond
 	// argsMax bounds the number of arguments of a command, and commandBytesMax its size.
-	argsMax         = 16 << 10
+	argsMax         = 32<<10 + 1
 	commandBytesMax = kv.CommandBytesMax + 64<<10
 	// flushBytes is the size at which replies are sent even though more commands are waiting.
 	flushBytes = 64 << 10

@@ -1,9 +1,6 @@
 package redisapi
 
 import (
-	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -23,7 +20,7 @@ var (
 	errValueNumber = "ERR value is not an integer or out of range"
 	errSyntax      = "ERR syntax error"
 	errTooLong     = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
-	errPartLarge   = "ERR too large: a key may have 1 KiB, a value 512 KiB, and one command 128 keys and 1 MiB"
+	errPartLarge   = "ERR too large: a key may have 1 KiB, a value 512 KiB, and one command 16,384 keys and 1 MiB"
 	errReplyLarge  = "ERR the reply would have more than 1 MiB; ask for less at once"
 )
 
@@ -115,6 +112,9 @@ func (c *clientConn) runBatch() {
 		ctx, cancel := c.context()
 		r, err = c.execute(ctx, &m.Command)
 		cancel()
+	}
+	if err == nil && r.Status == kv.StatusReplyTooLarge && n == 1 && c.retryLarge() {
+		return
 	}
 	if err == nil && r.Status != kv.StatusOK && n > 1 {
 		c.splitBatch(r)
@@ -217,201 +217,4 @@ func (call *invocation) reply(out *resp.Reply, r *kv.Reply) {
 		text = errorReply(service.ReplyError(r))
 	}
 	out.Error(text)
-}
-
-// applyTo executes a command on a transaction buffer.
-func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
-	switch {
-	case call.refused != "":
-		out.Error(call.refused)
-		return nil
-	case call.change != nil:
-		return call.change(tx, call.args, out)
-	}
-	var m merged
-	m.add(call)
-	if call.refused != "" {
-		out.Error(call.refused)
-		call.refused = ""
-		return nil
-	}
-	r, err := tx.Apply(&m.Command)
-	if err == nil {
-		call.reply(out, r)
-	}
-	return err
-}
-
-// newTxn returns a transaction buffer for this client. Each read of the store gets its context from allowed, and is
-// counted in parts.
-func (c *clientConn) newTxn(allowed func() (context.Context, context.CancelFunc), parts *int) *service.TxnBuffer {
-	return service.NewTxnBuffer(&c.server.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
-		ctx, cancel := allowed()
-		defer cancel()
-		return c.fetch(ctx, keys, parts)
-	})
-}
-
-// fetch implements service.Fetch. It splits the read if the reply is too large, and counts the reads in parts.
-func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv.Item, uint64, error) {
-	*parts++
-	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true}
-	if p.Check() != nil {
-		return nil, 0, service.NewError("too_large", "a key may have 1 KiB")
-	}
-	r, err := c.execute(ctx, p)
-	if err != nil {
-		return nil, 0, err
-	}
-	if r.Status == kv.StatusReplyTooLarge && len(keys) > 1 {
-		half := len(keys) / 2
-		a, revision, err := c.fetch(ctx, keys[:half], parts)
-		if err != nil {
-			return nil, 0, err
-		}
-		b, _, err := c.fetch(ctx, keys[half:], parts)
-		return append(a, b...), revision, err
-	}
-	if e := service.ReplyError(r); e != nil {
-		return nil, 0, e
-	}
-	return r.Items, r.Version, nil
-}
-
-// errWatched aborts a transaction whose watched key has changed.
-var errWatched = errors.New("kvserver: a watched key has changed")
-
-// transact executes commands as one optimistic transaction, and replies to each; in an array if they were queued. After
-// a conflict it retries. Retries run one at a time, so that no client starves.
-func (c *clientConn) transact(calls []invocation, watched watchSet, queued bool) {
-	ctx, cancel := c.context()
-	defer cancel()
-	begin, began := len(c.out.Bytes), time.Now()
-	for again := false; ; again = true {
-		done, err := c.attempt(ctx, calls, watched, queued)
-		if err == nil && !done && !again {
-			select {
-			case <-ctx.Done():
-			case c.server.retrying <- struct{}{}:
-				defer func() { <-c.server.retrying }()
-			}
-		}
-		if done && err == nil {
-			return
-		}
-		c.out.Bytes = c.out.Bytes[:begin]
-		if errors.Is(err, service.ErrReplyBudget) {
-			c.out.Bytes = bytes.Clone(c.out.Bytes) // free the partial replies while waiting
-			if err = c.share.Wait(ctx, unreadBytesMax); err == nil {
-				continue
-			}
-		}
-		switch {
-		case errors.Is(err, errWatched):
-			c.out.NullArray()
-		case err == nil && time.Since(began) > c.server.timeout/2: // leave enough time for an attempt that succeeds
-			c.out.Error("BUSY other clients keep changing the same keys, and nothing was done")
-		case err != nil:
-			c.out.Error(errorReply(err))
-		default:
-			continue
-		}
-		return
-	}
-}
-
-// attempt tries the transaction once. It returns false if a key that it has read has changed.
-func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched watchSet, queued bool) (done bool, err error) {
-	fetched := 0
-	tx := c.newTxn(func() (context.Context, context.CancelFunc) { return ctx, func() {} }, &fetched)
-	defer tx.Discard()
-	var keys [][]byte
-	for _, one := range watched.conditions {
-		keys = append(keys, one.Key)
-	}
-	for i := range calls {
-		keys = append(keys, calls[i].keysOf()...)
-	}
-	if err := tx.Prepare(keys); err != nil {
-		return false, err
-	}
-	for _, one := range watched.conditions {
-		if !tx.Require(one) {
-			return false, errWatched
-		}
-	}
-	if queued {
-		c.out.Array(len(calls))
-	}
-	begin := len(c.out.Bytes)
-	for i := range calls {
-		if calls[i].do != nil && calls[i].refused == "" {
-			calls[i].do(c, calls[i].args)
-		} else if err := calls[i].applyTo(tx, &c.out); err != nil {
-			return false, err
-		}
-		switch size := len(c.out.Bytes) - begin; {
-		case size > unreadBytesMax:
-			return false, service.NewError("too_large", "the replies to one transaction would have more than 8 MiB")
-		case !c.share.Fits(size):
-			return false, service.ErrReplyBudget
-		}
-	}
-	p, err := tx.Commit()
-	if err != nil || len(p.Writes) == 0 && fetched <= 1 && len(watched.conditions) == 0 { // a single read is already atomic
-		return true, err
-	}
-	r, err := c.execute(ctx, p)
-	if err != nil || r.Status == kv.StatusOK {
-		return true, err
-	}
-	if r.Status != kv.StatusConflict {
-		return false, service.ReplyError(r)
-	}
-	if watched.has(p.Conditions[r.Failed].Key) {
-		return false, errWatched
-	}
-	return false, nil
-}
-
-// execBlind executes queued commands without reading the store first, so that they cannot conflict with other clients.
-// It returns false, without any effect, if the commands do not allow that.
-func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
-	m := &merged{Command: kv.Command{Op: kv.OpTxn}}
-	for i := range calls {
-		if call := &calls[i]; call.plan == nil || call.refused != "" || !m.add(call) || call.refused != "" || len(m.Conditions) > 0 {
-			call.refused = ""
-			return false
-		}
-	}
-	m.Conditions = watched.conditions
-	if service.Check(&m.Command) != nil {
-		return false
-	}
-	ctx, cancel := c.context()
-	defer cancel()
-	r, err := c.execute(ctx, &m.Command)
-	switch {
-	case err != nil:
-		c.out.Error(errorReply(err))
-	case r.Status == kv.StatusConflict:
-		c.out.NullArray()
-	case r.Status == kv.StatusReplyTooLarge && c.share.Wait(ctx, unreadBytesMax) != nil:
-		c.out.Error(errorReply(service.ErrReplyBudget))
-	case r.Status != kv.StatusOK:
-		return false // one command fails but the others must not, or the replies are large and memory is now reserved
-	default:
-		c.out.Array(len(calls))
-		c.answer(calls, m, r)
-	}
-	return true
-}
-
-// clone copies arguments out of the read buffer, and returns their size.
-func clone(args [][]byte) (all [][]byte, size int) {
-	for _, a := range args {
-		all = append(all, bytes.Clone(a))
-		size += len(a) + 64
-	}
-	return all, size
 }

@@ -34,6 +34,7 @@ type Server struct {
 	timeout  time.Duration // commandTimeout, except in tests
 	budget   service.Budget
 	cursors  cursors
+	scripts  scripts
 	ids      atomic.Int64  // of connections
 	retrying chan struct{} // lock held while a transaction retries after a conflict
 
@@ -53,6 +54,7 @@ func New(s *service.Service) *Server {
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
 	r.budget.Max, r.timeout = budgetBytes, commandTimeout
+	r.scripts.init()
 	audit.Register(s.Server, "Redis clients", func() bool { return r.budget.Used() != 0 })
 	r.context, r.stop = context.WithCancel(context.Background())
 	return r

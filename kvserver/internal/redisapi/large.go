@@ -1,0 +1,3 @@
+package redisapi
+
+func (c *clientConn) retryLarge() bool { return false }

@@ -1,0 +1,5 @@
+package redisapi
+
+type scripts struct{}
+
+func (*scripts) init() {}
