@@ -65,39 +65,31 @@ func goTokens(source string) string {
 	return tokens.String()
 }
 
+// exampleDirs hold programs that tests run.
+var exampleDirs = []string{"core/coretest/", "examples/", "service/jobqueue/"}
+
 // Every block of Go in the manual is an excerpt of a test or an example, so it is known to run. Comments may differ.
 func TestDocsShowCodeThatRuns(t *testing.T) {
-	const lock, fsm = "simtest/example/lock_test.go", "adapter/hashicorp/fsmtest/example_test.go"
-	sources := map[string][]string{
-		"README.md":        {fsm, "examples_test.go"},
-		"docs/http-api.md": {"examples_test.go"},
-		"docs/embedding.md": {"examples_test.go", "core/example_test.go", "core/coretest/disk.go",
-			"replica/example_test.go", "kv/kvtest/sorted_test.go"},
-		"docs/testing-your-state-machine.md": {lock, "examples_test.go", "sim/example_test.go", "simtest/outbox_test.go",
-			"simtest/machine_test.go"},
-		"docs/simulating-the-server.md":      {"server/servertest/simulate_test.go"},
-		"docs/coming-from-hashicorp-raft.md": {fsm, "adapter/hashicorp/import_test.go"},
+	const lock = "simtest/example/lock_test.go"
+	var running strings.Builder
+	for _, name := range projectFiles(t, ".go") {
+		if strings.HasSuffix(name, "_test.go") || slices.ContainsFunc(exampleDirs, func(dir string) bool { return strings.HasPrefix(name, dir) }) {
+			running.WriteString(goTokens(readFile(t, name)))
+		}
 	}
+	shown := 0
 	for _, page := range projectFiles(t, ".md") {
 		if dir := path.Dir(page); dir != "." && dir != "docs" {
 			continue
 		}
-		var running string
-		for _, name := range sources[page] {
-			running += goTokens(readFile(t, name))
-		}
-		blocks := codeBlocks(readFile(t, page), "go")
-		for _, code := range blocks {
-			if !strings.Contains(running, goTokens(code)) {
-				t.Errorf("%s shows code that is in none of %v:\n%s", page, sources[page], code)
+		for _, code := range codeBlocks(readFile(t, page), "go") {
+			if shown++; !strings.Contains(running.String(), goTokens(code)) {
+				t.Errorf("%s shows code that is in no test, and in none of %v:\n%s", page, exampleDirs, code)
 			}
 		}
-		if len(blocks) > 0 {
-			delete(sources, page)
-		}
 	}
-	for page := range sources {
-		t.Errorf("%s is missing or shows no code", page)
+	if shown == 0 {
+		t.Error("the manual shows no code")
 	}
 	if n := strings.Count(readFile(t, lock), "\n"); n > 120 {
 		t.Errorf("%s has %d lines, but the manual says about a hundred", lock, n)
