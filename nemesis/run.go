@@ -119,7 +119,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		}
 	}
 	err = r.injectFaults(ctx, choice)
-	return &r.report, errors.Join(err, r.cluster.Close())
+	return &r.report, errors.Join(err, r.cluster.Close(), r.cluster.checkAlarms())
 }
 
 // possible returns the requested faults that are available on this machine.
