@@ -126,6 +126,7 @@ client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 // foreign says which packages may import which external module. All packages may import the
 // standard library, except for forbidden.
 var foreign = map[string][]string{
+	"github.com/zeebo/xxh3":                 {"kvserver/internal/redisapi"},
 	"github.com/yuin/gopher-lua":            {"kvserver/internal/script"},
 	"github.com/google/btree":               {"kv", "internal/session"},
 	"github.com/anishathalye/porcupine":     {"linearizability"},
