@@ -37,6 +37,10 @@ type conn struct {
 	closed         chan struct{}
 	once           sync.Once
 
+	// Guarded by sending.
+	direct *directWriter // or nil
+	unsent []byte        // the rest of the frames that sendNow has begun
+
 	hello     hello  // the peer's
 	protocol  uint8  // the highest that both sides speak
 	supported uint32 // the highest cluster version that the peer supports
@@ -55,6 +59,7 @@ type conn struct {
 func newConn(nc net.Conn, k *link, theirs *hello, intro *introduction) *conn {
 	c := &conn{Conn: nc, link: k, accepted: theirs.kind == helloAsk, sending: make(chan struct{}, 1), closed: make(chan struct{}),
 		hello: *theirs, protocol: min(theirs.protocol, protocolLatest), supported: intro.Supported}
+	c.direct = newDirectWriter(nc)
 	c.out.wake = make(chan struct{}, 1)
 	c.calls.out, c.calls.waiting = &c.out, map[uint64]*forwardCall{}
 	return c
@@ -63,8 +68,10 @@ func newConn(nc net.Conn, k *link, theirs *hello, intro *introduction) *conn {
 // outdated reports whether the cluster now requires a version that the peer does not support.
 func (c *conn) outdated() bool { return c.supported < c.link.s.versions.required.Load() }
 
-// Read implements io.Reader, and records that the peer is alive.
+// Read implements io.Reader, and records that the peer is alive. It first has the loop process the frames of the previous
+// read, which thus share an iteration.
 func (c *conn) Read(p []byte) (int, error) {
+	c.link.s.inbox.process()
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		c.received.Store(true)
@@ -95,8 +102,33 @@ func isClosed(c <-chan struct{}) bool {
 func (c *conn) send(b []byte) error {
 	c.sending <- struct{}{}
 	defer func() { <-c.sending }()
+	if unsent := c.unsent; len(unsent) > 0 {
+		c.unsent = nil
+		if _, err := c.Write(unsent); err != nil {
+			return err
+		}
+	}
+	if len(b) == 0 {
+		return nil
+	}
 	_, err := c.Write(b)
 	return err
+}
+
+// sendNow is like send, but does not block. If taken is false, it has done nothing. Otherwise the frames precede all
+// later ones, and unless complete is true, the caller must see to it that send is called for their rest.
+func (c *conn) sendNow(b []byte) (taken, complete bool) {
+	select {
+	case c.sending <- struct{}{}:
+		defer func() { <-c.sending }()
+	default:
+		return false, false
+	}
+	if c.direct == nil || len(c.unsent) > 0 {
+		return false, false
+	}
+	c.unsent = append(c.unsent, b[c.direct.tryWrite(b):]...)
+	return true, len(c.unsent) == 0
 }
 
 // sendControl sends a ping or an echo, unless the previous one is still pending. It does not block: a write can block
@@ -220,6 +252,7 @@ func (s *Server) serveConn(c *conn) {
 	s.running.Go(func() { c.out.run(c) })
 	err := s.readFrames(c)
 	_ = c.Close()
+	s.inbox.process()
 	var refused *HelloError
 	switch {
 	case isClosed(s.closed):

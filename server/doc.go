@@ -27,10 +27,11 @@
 //
 // # Concurrency
 //
-// All methods of Server are safe for concurrent use. One goroutine, the event loop, owns the replica and never waits
-// for the disk, a peer or the state machine. Each iteration takes everything that has arrived, steps the replica, and
-// hands the resulting work to other goroutines. Batching is therefore automatic: the busier a replica is, the more
-// commands share an fsync and a network write.
+// All methods of Server are safe for concurrent use. An event loop owns the replica and never waits for the disk, a
+// peer or the state machine. Each iteration takes everything that has arrived, steps the replica, and hands the
+// resulting work to other goroutines. Batching is therefore automatic: the busier a replica is, the more commands share
+// an fsync and a network write. [Server.ProposeAsync], [Server.ProposeBatch] and [Server.ReadAsync] keep many requests
+// in flight without a goroutine for each.
 //
 // # Backpressure
 //

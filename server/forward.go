@@ -33,7 +33,7 @@ var (
 // particular, Submit returns [ErrNotLeader] if ctx is done while it waits for a leader, and [ErrBusy] if
 // core.Limits.UnappliedBytes of commands are already in flight.
 func (s *Server) Submit(ctx context.Context, command []byte) (Result, error) {
-	return s.submit(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
+	return s.submit(ctx, request{kind: requestPropose, data: command})
 }
 
 // SubmitChange is like [Server.Change], but works on any replica and has the errors of [Server.Submit]. If the leader

@@ -152,7 +152,7 @@ func (c *conn) handleRequest(frame []byte) error {
 		return err
 	}
 	r.done = func(result Result, err error) { c.answer(id, &result, err) }
-	if err := c.link.s.inbox.add(r); err != nil {
+	if err := c.link.s.inbox.addFromPeer(r); err != nil {
 		r.done(Result{}, err)
 	}
 	return nil

@@ -11,24 +11,33 @@ import (
 // requests other than proposals.
 const inboxBytes = 32 << 20
 
-// inbox holds the inputs that the loop has not taken yet.
+// inbox holds the inputs that the loop has not taken yet, and decides which goroutine runs the loop.
+//
+// At most one goroutine holds the turn to run it. Waking a goroutine costs more than a typical iteration. So if nobody
+// holds the turn, the goroutine that brings a message, a durable write or a finished task takes it and runs one
+// iteration itself. All other iterations run on the loop's own goroutine: those for timers, for callers of Server's
+// methods, who may hold locks and have deadlines, and for whatever has arrived during an iteration.
 type inbox struct {
-	mu      sync.Mutex
-	now     batch
-	asleep  bool          // the loop waits for wake
-	wake    chan struct{} // capacity 1
-	drained sync.Cond     // signaled when the loop takes a full inbox
-	closed  bool
+	mu        sync.Mutex
+	now       batch
+	proposals []*request
+	idle      *loop         // set while nobody holds the turn
+	wake      chan struct{} // passes the turn to the loop's goroutine; capacity 1
+	gathering bool          // proposals wait for another input; see loop.gathers
+	drained   sync.Cond     // signaled when the loop takes a full inbox
+	closed    bool
 
 	requestBytes     uint64
 	proposalBytes    uint64
 	proposalBytesMax uint64
+
+	commands, queries chunk // apart, because the log keeps commands
+	asyncCalls        sync.Pool
 }
 
-// batch holds the inputs of one iteration of the loop.
+// batch holds the inputs of one iteration of the loop, other than proposals.
 type batch struct {
-	proposals    []*request
-	requests     []*request // all others
+	requests     []*request
 	messages     []*arrival
 	messageBytes int
 	// Writes up to sequence number completed are durable, unless failed is set.
@@ -51,59 +60,126 @@ func (in *inbox) init(proposalBytesMax uint64) {
 	in.proposalBytesMax = proposalBytesMax
 }
 
-// wakeAndUnlock wakes the loop, and releases the lock that the caller holds.
-func (in *inbox) wakeAndUnlock() {
-	asleep := in.asleep
-	in.asleep = false
+// hasWork reports whether an iteration is due. The caller holds the lock.
+func (in *inbox) hasWork() bool {
+	return !in.now.empty() || len(in.proposals) > 0 && (!in.gathering || in.proposalBytes >= gatherBytesMax)
+}
+
+// claimAndUnlock takes the turn if it is free and there is work, and then returns the loop. It releases the lock that
+// the caller holds.
+func (in *inbox) claimAndUnlock() (l *loop) {
+	if in.idle != nil && in.hasWork() {
+		l, in.idle = in.idle, nil
+	}
 	in.mu.Unlock()
-	if asleep {
-		select {
-		case in.wake <- struct{}{}:
-		default: // a wakeup is already pending
-		}
+	return l
+}
+
+// wakeAndUnlock has the loop's goroutine process the inputs, and releases the lock that the caller holds.
+func (in *inbox) wakeAndUnlock() {
+	if in.claimAndUnlock() != nil {
+		in.wake <- struct{}{}
 	}
 }
 
-// add queues a request. After an error the request has no effect.
+// runAndUnlock is like wakeAndUnlock, but runs the first iteration on the calling goroutine.
+func (in *inbox) runAndUnlock() {
+	if l := in.claimAndUnlock(); l != nil && !(l.iterate() && l.rest()) {
+		in.wake <- struct{}{}
+	}
+}
+
+// release gives up the turn, unless there is more work.
+func (in *inbox) release(l *loop, gathering bool) (released bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.gathering = gathering; in.hasWork() {
+		return false
+	}
+	in.idle = l
+	return true
+}
+
+// add queues a request, whose data has passed through cloneLarge. After an error the request has no effect.
 func (in *inbox) add(r *request) error {
 	in.mu.Lock()
-	if in.closed {
-		in.mu.Unlock()
+	defer in.wakeAndUnlock()
+	return in.queue(r)
+}
+
+// addFromPeer is like add, but the request may wait until the caller calls process.
+func (in *inbox) addFromPeer(r *request) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.queue(r)
+}
+
+// addProposals is like add for several proposals. It queues all or none.
+func (in *inbox) addProposals(proposals []*request) error {
+	in.mu.Lock()
+	defer in.wakeAndUnlock()
+	return in.queueProposals(proposals...)
+}
+
+func (in *inbox) queue(r *request) error {
+	switch {
+	case r.kind == requestPropose:
+		return in.queueProposals(r)
+	case in.closed:
 		return ErrClosed
+	case in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > inboxBytes:
+		return &RefusedError{Reason: core.RefusedReadsFull}
 	}
-	if r.kind != requestPropose {
-		if in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > inboxBytes {
-			in.mu.Unlock()
-			return &RefusedError{Reason: core.RefusedReadsFull}
-		}
-		in.requestBytes += r.queuedBytes()
-		in.now.requests = append(in.now.requests, r)
-	} else {
-		size := r.bytes()
-		if in.proposalBytes > 0 && in.proposalBytes+size > in.proposalBytesMax {
-			in.mu.Unlock()
-			return &RefusedError{Reason: core.RefusedUnappliedFull}
-		}
-		in.proposalBytes += size
-		in.now.proposals = append(in.now.proposals, r)
-	}
-	in.wakeAndUnlock()
+	r.data = in.queries.copySmall(r.data)
+	in.requestBytes += r.queuedBytes()
+	in.now.requests = append(in.now.requests, r)
 	return nil
 }
 
-// receive queues a message. It blocks while the inbox is full.
+func (in *inbox) queueProposals(proposals ...*request) error {
+	if in.closed {
+		return ErrClosed
+	}
+	size := uint64(0)
+	for _, r := range proposals {
+		size += r.bytes()
+	}
+	if in.proposalBytes+size > in.proposalBytesMax && (in.proposalBytes > 0 || len(proposals) > 1) {
+		if size > in.proposalBytesMax && len(proposals) > 1 { // a retry would not help
+			return &RefusedError{Reason: core.RefusedTooLarge}
+		}
+		return &RefusedError{Reason: core.RefusedUnappliedFull}
+	}
+	for _, r := range proposals {
+		r.data = in.commands.copySmall(r.data)
+		in.proposals = append(in.proposals, r)
+	}
+	in.proposalBytes += size
+	return nil
+}
+
+// receive queues a message, which may wait until the caller calls process. It blocks while the inbox is full.
 func (in *inbox) receive(a *arrival) {
 	in.mu.Lock()
+	defer in.mu.Unlock()
 	for in.now.messageBytes > inboxBytes && !in.closed {
+		if in.idle != nil {
+			in.wakeAndUnlock()
+			in.mu.Lock()
+			continue
+		}
 		in.drained.Wait()
 	}
-	if in.closed {
-		in.mu.Unlock()
-		return
+	if !in.closed {
+		in.now.messages = append(in.now.messages, a)
+		in.now.messageBytes += a.bytes
 	}
-	in.now.messages = append(in.now.messages, a)
-	in.now.messageBytes += a.bytes
-	in.wakeAndUnlock()
+}
+
+// process sees to it that the loop takes everything that is queued.
+func (in *inbox) process() {
+	in.mu.Lock()
+	in.runAndUnlock()
 }
 
 func (in *inbox) complete(seq uint64, err error) {
@@ -111,7 +187,7 @@ func (in *inbox) complete(seq uint64, err error) {
 	if in.now.failed == nil {
 		in.now.completed, in.now.failed = seq, err
 	}
-	in.wakeAndUnlock()
+	in.runAndUnlock()
 }
 
 // takeSnapshot asks the loop to take a snapshot.
@@ -131,22 +207,30 @@ func (in *inbox) nudge() {
 func (in *inbox) apply(t *replica.Task) {
 	in.mu.Lock()
 	in.now.applied = append(in.now.applied, t)
-	in.wakeAndUnlock()
+	in.runAndUnlock()
 }
 
-// take returns the queued inputs, and reuses spare for the next ones. If there are none, the next input wakes the loop.
-func (in *inbox) take(spare batch) (b batch, empty bool) {
-	spare.clear()
+// take returns the queued inputs other than proposals, and reuses spare, which is empty, for the next ones.
+func (in *inbox) take(spare batch) (b batch) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	b, in.now = in.now, spare
-	in.proposalBytes, in.requestBytes = 0, 0
+	in.requestBytes = 0
 	if b.messageBytes > inboxBytes {
 		in.drained.Broadcast()
 	}
-	empty = b.empty()
-	in.asleep = empty
-	return b, empty
+	return b
+}
+
+// takeProposals returns the queued proposals if they amount to at least bytesMin, and reuses spare for the next ones.
+func (in *inbox) takeProposals(spare []*request, bytesMin uint64) (proposals []*request) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.proposalBytes < bytesMin {
+		return spare[:0]
+	}
+	proposals, in.proposals, in.proposalBytes = in.proposals, spare[:0], 0
+	return proposals
 }
 
 // close makes the inbox refuse further inputs, and returns the requests that are still queued.
@@ -155,20 +239,19 @@ func (in *inbox) close() []*request {
 	defer in.mu.Unlock()
 	in.closed = true
 	in.drained.Broadcast()
-	left := append(in.now.proposals, in.now.requests...)
-	in.now = batch{}
+	left := append(in.proposals, in.now.requests...)
+	in.now, in.proposals, in.proposalBytes, in.requestBytes = batch{}, nil, 0, 0
 	return left
 }
 
 func (b *batch) empty() bool {
-	return len(b.proposals)+len(b.requests)+len(b.messages)+len(b.applied) == 0 && b.completed == 0 && b.failed == nil && !b.snapshot &&
+	return len(b.requests)+len(b.messages)+len(b.applied) == 0 && b.completed == 0 && b.failed == nil && !b.snapshot &&
 		!b.nudged
 }
 
 func (b *batch) clear() {
-	clear(b.proposals)
 	clear(b.requests)
 	clear(b.messages)
 	clear(b.applied)
-	*b = batch{proposals: b.proposals[:0], requests: b.requests[:0], messages: b.messages[:0], applied: b.applied[:0]}
+	*b = batch{requests: b.requests[:0], messages: b.messages[:0], applied: b.applied[:0]}
 }

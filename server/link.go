@@ -48,6 +48,7 @@ type link struct {
 	mu       sync.Mutex
 	queue    []byte
 	up       bool   // serve is draining the queue
+	draining bool   // serve has taken messages from the queue, and may not have sent them yet
 	address  string // empty if unknown, or if the peer is no longer a member
 	accepted *conn
 	state    LinkState
@@ -83,9 +84,12 @@ func appendMessageFrame(dst []byte, m *core.Message) []byte {
 	return wire.EndFrame(wire.AppendMessage(wire.BeginFrame(dst), m), len(dst))
 }
 
-// flush moves the messages of this iteration to the send queue.
+// directBytesMax bounds what the loop writes to a socket itself. More takes longer than waking the link's goroutine.
+const directBytesMax = 64 << 10
+
+// flush sends the messages of this iteration, or moves them to the send queue.
 func (k *link) flush() {
-	if len(k.next) == 0 {
+	if len(k.next) == 0 || k.sendNow() {
 		return
 	}
 	k.mu.Lock()
@@ -105,6 +109,30 @@ func (k *link) flush() {
 	if up {
 		k.notify()
 	}
+}
+
+// sendNow tries to send the messages of this iteration without the link's goroutine, and reports whether it has.
+func (k *link) sendNow() bool {
+	c := k.serving.Load()
+	if c == nil || len(k.next) > directBytesMax || c.outdated() {
+		return false
+	}
+	k.mu.Lock()
+	first := len(k.queue) == 0 && !k.draining
+	k.mu.Unlock()
+	if !first {
+		return false
+	}
+	taken, complete := c.sendNow(k.next)
+	if !taken {
+		return false
+	}
+	if !complete {
+		k.notify()
+	}
+	k.sent.Add(uint64(len(k.next)))
+	k.next = keepSmall(k.next)
+	return true
 }
 
 // keepSmall returns b[:0] for reuse, or nil if b is too large to keep.
@@ -238,7 +266,7 @@ func (k *link) serve(ctx context.Context, c *conn) {
 	defer func() {
 		k.serving.Store(nil)
 		k.mu.Lock()
-		k.up, k.queue = false, nil
+		k.up, k.draining, k.queue = false, false, nil
 		k.mu.Unlock()
 		k.s.observers.emit(Event{Kind: EventDisconnected, Replica: k.id})
 	}()
@@ -254,12 +282,16 @@ func (k *link) serve(ctx context.Context, c *conn) {
 		}
 		k.mu.Lock()
 		sending, k.queue = k.queue, keepSmall(sending)
+		k.draining = true
 		moved := k.address != address
 		k.mu.Unlock()
-		if c.outdated() || len(sending) > 0 && c.send(sending) != nil {
+		if c.outdated() || c.send(sending) != nil {
 			_ = c.Close()
 			return
 		}
+		k.mu.Lock()
+		k.draining = false
+		k.mu.Unlock()
 		if moved {
 			c.retired.Store(!c.accepted)
 			return

@@ -11,7 +11,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
-// loop is the event loop. It owns the replica, and implements replica.Host.
+// loop is the event loop. It owns the replica, and implements replica.Host. Only the goroutine that holds the turn may
+// use it; see inbox.
 type loop struct {
 	s       *Server
 	replica *replica.Replica
@@ -23,6 +24,18 @@ type loop struct {
 	now           time.Duration // at the start of this iteration
 	time          uint64        // the log time at now, by this replica's clock
 	leaderMessage time.Duration // when the last message from the leader arrived
+
+	timer    *time.Timer
+	timerAt  time.Duration // when timer fires; zero if it may have fired
+	restedAt time.Duration // the end of the previous iteration
+
+	// The inputs of this iteration.
+	batch batch
+	taken []*request // proposals
+
+	// The last index of the latest batch of proposals, and the value of ticked at that time.
+	proposed   core.Index
+	proposedAt int64
 
 	// For Measures: total idle time, the last contact with a leader before this iteration, that leader's term, and the
 	// proposals in flight.
@@ -45,6 +58,7 @@ type loop struct {
 	retention retention
 	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
 	founded bool
+	stopped bool  // batch will not be processed
 	halt    error // why the server has stopped the replica
 
 	// The replica's outputs in this iteration.
@@ -53,51 +67,51 @@ type loop struct {
 	links  []*link
 }
 
-// run iterates until the server is closed or the replica halts.
-func (l *loop) run() {
+// begin prepares the first iteration.
+func (l *loop) begin() {
 	l.awaitEarlierCluster()
 	if !l.s.empty.Load() { // the first step yields the restore of the snapshot, which must precede any stale read
 		l.replica.Tick(0, 0, false)
 		l.flush()
 	}
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	var b batch
-	empty := false
-	for l.replica.Halted() == nil && !isClosed(l.s.closed) {
-		if b, empty = l.s.inbox.take(b); empty {
-			asleep := l.clock.now()
-			timer.Reset(l.deadline() - asleep)
-			select {
-			case <-l.s.inbox.wake:
-			case <-timer.C:
-			case <-l.s.closed:
-			}
-			l.now = l.clock.now()
-			l.idle += l.now - asleep
-		}
-		// The order matters: a handshake that ends the founding requests its halt first.
-		founded := l.founded || l.s.founding.over(l.clock.now())
-		if why := l.s.superseded.Load(); why != nil {
-			l.halt = *why
-			l.refuseAll(&b)
-			break
-		}
-		if !l.founded {
-			l.ticked, l.founded = int64(l.clock.now()/l.tick), founded
-		}
-		l.deliverTicks()
-		l.step(&b)
-		l.reportChanges()
-		if l.founded {
-			l.checkFitness()
-			l.maybePromote()
-			l.maybeRefresh()
-			l.maybeSnapshot()
-		}
-		l.flush()
+	l.restedAt = l.clock.now()
+}
+
+// iterate runs one iteration. It returns false, now and ever after, if the server is closed or the replica has halted.
+func (l *loop) iterate() bool {
+	if l.stopped || l.replica.Halted() != nil {
+		return false
 	}
-	l.shutdown()
+	// The batch is taken first, so that whatever a nudge announces is seen below.
+	if l.batch = l.s.inbox.take(l.batch); l.batch.nudged {
+		l.timerAt = 0
+	}
+	if l.stopped = isClosed(l.s.closed); l.stopped {
+		return false
+	}
+	l.now = l.clock.now()
+	l.idle += l.now - l.restedAt
+	// The order matters: a handshake that ends the founding requests its halt first.
+	founded := l.founded || l.s.founding.over(l.now)
+	if why := l.s.superseded.Load(); why != nil {
+		l.halt, l.stopped = *why, true
+		return false
+	}
+	if !l.founded {
+		l.ticked, l.founded = int64(l.now/l.tick), founded
+	}
+	l.deliverTicks()
+	l.step(&l.batch)
+	l.batch.clear()
+	l.reportChanges()
+	if l.founded {
+		l.checkFitness()
+		l.maybePromote()
+		l.maybeRefresh()
+		l.maybeSnapshot()
+	}
+	l.flush()
+	return l.replica.Halted() == nil
 }
 
 // deadline returns when the replica next needs a tick.
@@ -148,16 +162,18 @@ func (l *loop) step(b *batch) {
 		a.release()
 	}
 	l.maybeUpgrade()
-	for _, r := range l.admit(b.proposals) {
+	for _, r := range l.admit(l.takeProposals(b)) {
 		if l.inTerm(r) && l.serves(r) {
 			l.proposals = append(l.proposals, core.Proposal{Tag: l.wait(r), Data: r.data})
 		}
 	}
+	clear(l.taken)
 	if len(l.proposals) > 0 {
 		before := l.replica.Core().Status().Last.Index
 		l.replica.ProposeBatch(l.proposals)
 		if last := l.replica.Core().Status().Last.Index; last > before {
 			l.inFlight = append(l.inFlight, proposalBatch{last, int(last - before), l.now})
+			l.proposed, l.proposedAt = last, l.ticked
 		}
 		clear(l.proposals)
 		l.proposals = l.proposals[:0]
@@ -201,13 +217,6 @@ func (l *loop) inTerm(r *request) bool {
 	}
 	r.done(Result{}, l.s.refusal(core.RefusedNotLeader, l.replica.Leader()))
 	return false
-}
-
-// refuseAll fails the requests of a batch that will not be processed.
-func (l *loop) refuseAll(b *batch) {
-	for _, r := range slices.Concat(b.proposals, b.requests) {
-		r.done(Result{}, ErrClosed)
-	}
 }
 
 // wait registers a request that the replica will answer, and returns its tag.
@@ -355,14 +364,14 @@ func (l *loop) flush() {
 	l.work = l.work[:0]
 }
 
-// shutdown fails all pending requests. Every request that was taken from the inbox has been processed by now.
+// shutdown fails all pending requests.
 func (l *loop) shutdown() {
 	for _, r := range append(l.waiting, l.saves...) {
 		if r != nil {
 			l.abandon(r)
 		}
 	}
-	for _, r := range append(l.retention.held, l.s.inbox.close()...) {
+	for _, r := range slices.Concat(l.retention.held, l.batch.requests, l.s.inbox.close()) {
 		r.done(Result{}, ErrClosed)
 	}
 	if r := l.s.recorder; r != nil {

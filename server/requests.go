@@ -163,22 +163,14 @@ func (r *request) queuedBytes() uint64 { return uint64(len(r.data)) + 512 }
 // command was queued, Propose returns [ErrUnknown]: the command may still be applied. After any other error it never
 // will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
-	return s.execute(ctx, request{kind: requestPropose, data: bytes.Clone(command)})
-}
-
-// ProposeAsync is like [Server.Propose], but returns immediately. If it returns nil, done is called exactly once with
-// the outcome. Otherwise the command had no effect, and done is not called.
-//
-// done runs on the event loop, so it must be fast and must not block. Result.Reply is valid only during the call.
-func (s *Server) ProposeAsync(command []byte, done func(Result, error)) error {
-	return s.inbox.add(&request{kind: requestPropose, data: bytes.Clone(command), done: done})
+	return s.execute(ctx, request{kind: requestPropose, data: command})
 }
 
 // Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
 // query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known. At a founder's first
 // start, it does so at every level until the other founders have answered or about two seconds have passed.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
-	return s.execute(ctx, request{kind: requestRead, data: bytes.Clone(query), level: level})
+	return s.execute(ctx, request{kind: requestRead, data: query, level: level})
 }
 
 // Barrier waits until this replica's state machine has applied every write that was acknowledged, by any replica,
@@ -265,13 +257,13 @@ func (s *Server) takeCall() *call {
 	return c
 }
 
-// execute queues a request, and waits for its outcome. It sets r.done.
+// execute queues a request, and waits for its outcome. It copies r.data, and sets r.done.
 func (s *Server) execute(ctx context.Context, r request) (Result, error) {
 	if err := ctx.Err(); err != nil {
 		return Result{}, err
 	}
 	c := s.takeCall()
-	r.done = c.request.done
+	r.data, r.done = cloneLarge(r.data), c.request.done
 	c.request = r
 	if err := s.inbox.add(&c.request); err != nil {
 		s.calls.Put(c)
