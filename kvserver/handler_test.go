@@ -15,9 +15,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -258,9 +258,9 @@ func TestActivity(t *testing.T) {
 	urls, _ := start(t, 2, Options{})
 	wantPrefix(t, "the write", testkit.Ask(t, urls[1], "PUT /v1/kv/ship", nil, ""), "200")
 	var all struct{ Replicas []Status }
-	wrote := func(s service.Sample) bool { return s.Writes > 0 && s.WriteP99 > 0 }
+	wrote := func(s node.Sample) bool { return s.Writes > 0 && s.WriteP99 > 0 }
 	for deadline := time.Now().Add(time.Minute); len(all.Replicas) == 0 || !slices.ContainsFunc(all.Replicas[1].Activity, wrote); {
-		time.Sleep(service.SampleInterval / 10)
+		time.Sleep(node.SampleInterval / 10)
 		text := strings.TrimPrefix(testkit.Ask(t, urls[0], "GET /v1/cluster?activity", nil, ""), "200")
 		if err := json.Unmarshal([]byte(text), &all); err != nil || time.Now().After(deadline) {
 			t.Fatalf("%s: %v", text, err)

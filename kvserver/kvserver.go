@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
+	storemetrics "github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/redisapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/riotapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
@@ -60,8 +61,7 @@ type SecretsStatus struct {
 }
 
 func (o *Options) metrics(v *service.Service) *metrics.Metrics {
-	m := metrics.New(v.Server)
-	m.Registry.MustRegister(metrics.StoreCollector{Usage: v.Usage, QuotaBytes: v.Quota()})
+	m := storemetrics.New(v.Server, v.Usage, v.Quota())
 	if secrets := o.secrets(); secrets != nil {
 		m.ExportSecrets(secrets)
 	}

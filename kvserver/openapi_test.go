@@ -12,10 +12,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
 // description holds the parts of openapi.yaml that these tests compare with the code. The module openapitest checks the

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
 // tags is the value of If-Match or If-None-Match (RFC 9110, section 13.1). An entity tag is a key's version.

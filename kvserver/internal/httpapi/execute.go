@@ -2,13 +2,12 @@ package httpapi
 
 import (
 	"errors"
-	"net/http"
 	"strconv"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -40,7 +39,7 @@ func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 
 // execute executes a command, and sets the response headers that describe the state that answered.
 func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error) {
-	opts := service.ExecOptions{Share: &q.Share, LeaderOnly: leaderOnly(q)}
+	opts := service.ExecOptions{Share: &q.Share, LeaderOnly: q.LeaderOnly()}
 	var err error
 	if opts.Level, err = server.ParseLevel(q.Params.Get("consistency")); err != nil {
 		return nil, web.BadRequest(err.Error())
@@ -54,9 +53,9 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error
 	}
 	r, err := h.service.Execute(q.Context(), c, opts)
 	if err != nil {
-		return nil, h.redirect(q, err)
+		return nil, q.Redirect(err)
 	}
-	h.nameCluster(q.W)
+	h.NameCluster(q.W)
 	head, result := q.W.Header(), &r.Server
 	head.Set("Consistency", result.Level.String())
 	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
@@ -74,24 +73,6 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error
 		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
 	}
 	return r, nil
-}
-
-// leaderOnly reports whether a request must not be forwarded, because the client forbids it or it was forwarded
-// already.
-func leaderOnly(q *web.Request) bool {
-	return q.Header.Get("Forward") == "no" || q.Header.Get(service.ForwardedHeader) != ""
-}
-
-// redirect turns the refusal of a request with "Forward: no" into a redirect to the leader.
-func (h *Handler) redirect(q *web.Request, err error) error {
-	e := service.ErrorOf(err)
-	if e.Leader == "" || q.Header.Get("Forward") != "no" || q.Header.Get(service.ForwardedHeader) != "" {
-		return e
-	}
-	location := *q.URL
-	location.Scheme, location.Host = h.service.Scheme(), e.Leader
-	q.W.Header().Set("Location", location.String())
-	return service.WithStatus(e, http.StatusTemporaryRedirect)
 }
 
 // never is the time to live that removes a key's deadline.

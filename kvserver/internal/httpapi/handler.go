@@ -1,63 +1,50 @@
-// Package httpapi serves the routes under /v1, the status page, and health checks. openapi.yaml in package kvserver
+// Package httpapi serves the store's routes under /v1, beside those of package admin. openapi.yaml in package kvserver
 // describes them.
 package httpapi
 
 import (
 	"net/http"
-	"net/http/pprof"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/origin"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
-	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // Handler serves the HTTP clients of one replica.
 type Handler struct {
+	*admin.Handler
 	service *service.Service
-	metrics *metrics.Metrics
 	txns    openTxns
 	watches watches
 
-	mux *http.ServeMux
-	// byKey holds the routes whose paths end with a key, by pattern. They bypass mux, which would clean the path.
+	// byKey holds the routes whose paths end with a key, by pattern. They bypass the ServeMux, which would clean the path.
 	byKey  map[string]http.Handler
 	routes []web.Route
 }
 
 // New returns a handler that also serves the routes of other protocols, and pprof if profile is set.
 func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Route) *Handler {
-	h := &Handler{service: s, metrics: m, watches: newWatches(), mux: http.NewServeMux(),
-		byKey: map[string]http.Handler{}}
+	h := &Handler{service: s, watches: newWatches(), byKey: map[string]http.Handler{},
+		Handler: admin.New(s.Node, m, profile, "openapi.yaml lists the routes")}
+	h.Match = h.matchKey
 	audit.Register(s.Server, "transactions and watches", func() bool { return h.txns.leaked() || len(h.watches.large) > 0 })
 	h.routes = append(h.ownRoutes(), others...)
 	for _, r := range h.routes {
 		if strings.HasSuffix(r.Pattern, "/kv/{key}") {
-			h.byKey[r.Pattern] = h.observe(r)
+			h.byKey[r.Pattern] = h.Serve(r)
 		} else {
-			h.mux.Handle(r.Pattern, h.observe(r))
+			h.Handle(r.Pattern, h.Serve(r))
 		}
 	}
-	h.mux.Handle("GET /metrics", m.Handler())
-	if profile {
-		h.mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		h.mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		h.mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	}
-	h.mux.HandleFunc("/", h.noRoute)
-	s.StartSampling()
 	return h
 }
 
 // Routes returns all routes, except /metrics and pprof.
-func (h *Handler) Routes() []web.Route { return h.routes }
+func (h *Handler) Routes() []web.Route { return slices.Concat(h.routes, h.Handler.Routes()) }
 
 const keyPath = "/v1/kv/"
 
@@ -84,49 +71,18 @@ func (h *Handler) ownRoutes() []web.Route {
 		route("POST /v1/command", h.command, web.Body|web.Session, "consistency", "max_age", "ttl"),
 		route("POST /v1/sessions", h.register, 0),
 		route("DELETE /v1/sessions/{session}", h.closeSession, 0),
-		route("GET /v1/status", h.status, web.Local, "activity"),
-		route("GET /v1/cluster", h.cluster, web.Local, "activity"),
-		route("GET /v1/leader", h.leader, web.Local),
-		route("POST /v1/leader", h.transfer, 0, "to"),
-		route("GET /v1/members", h.members, web.Local),
-		route("POST /v1/members", h.addMember, web.Body|web.Session),
-		route("POST /v1/members/{id}", h.changeMember, 0, "promote", "demote"),
-		route("PUT /v1/members/{id}", h.updateMember, web.Body),
-		route("DELETE /v1/members/{id}", h.removeMember, web.Session),
-		route("POST /v1/snapshot", h.snapshot, web.Local|web.Lasting),
-		route("GET /v1/backup", h.backup, web.Lasting),
-		route("GET /v1/events", h.events, web.Local),
-		route("GET /{$}", h.page, web.Local|web.AnyParams),
-		route("GET /livez", h.live, web.Local|web.AnyParams),
-		route("GET /readyz", h.ready, web.Local|web.AnyParams),
 	}
 }
 
-// ServeHTTP implements http.Handler.
-func (h *Handler) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	w.Header().Set("Cache-Control", "no-store") // a cached read is not linearizable
-	origin.SetHeaders(w.Header())
-	if err := h.checkOrigin(q); err != nil {
-		web.WriteError(w, service.NewError("cross_origin", err.Error()))
-		return
-	}
-	if !h.authenticated(q) {
-		w.Header().Set("WWW-Authenticate", `Basic realm="the token, as password"`)
-		web.WriteError(w, service.NewError("unauthorized",
-			`the header "Authorization: Bearer TOKEN" is missing, or its token is wrong`))
-		return
-	}
-	h.nameCluster(w)
+// matchKey routes a path that ends with a key.
+func (h *Handler) matchKey(q *http.Request) (next http.Handler, matched bool) {
 	path, txn, key := keyPattern(q.URL.Path)
 	if path == "" {
-		h.mux.ServeHTTP(w, q)
-	} else if next := h.byKey[q.Method+" "+path]; next != nil {
-		q.SetPathValue("txn", txn)
-		q.SetPathValue("key", key)
-		next.ServeHTTP(w, q)
-	} else {
-		h.noRoute(w, q)
+		return nil, false
 	}
+	q.SetPathValue("txn", txn)
+	q.SetPathValue("key", key)
+	return h.byKey[q.Method+" "+path], true
 }
 
 // keyPattern returns the pattern of a path that ends with a key, or "".
@@ -140,87 +96,3 @@ func keyPattern(path string) (pattern, txn, key string) {
 	}
 	return "", "", ""
 }
-
-// nameCluster names the cluster in a response. Call it again after a request has waited for the log: the replica may
-// have learned its history meanwhile.
-func (h *Handler) nameCluster(w http.ResponseWriter) {
-	own := h.service.Identity()
-	w.Header().Set(kvapi.ClusterHeader, own.Cluster)
-	if own.History != "" {
-		w.Header().Set(kvapi.HistoryHeader, own.History)
-	}
-}
-
-// checkOrigin refuses the requests that pages of other sites make a browser send.
-func (h *Handler) checkOrigin(q *http.Request) error {
-	if h.service.NeedsToken() {
-		return origin.CheckWrite(q)
-	}
-	if origin.CheckOpen(q, h.service.Hosts) == nil {
-		return nil
-	}
-	hosts := slices.Clone(h.service.Hosts)
-	status, _ := h.service.Server.Status(q.Context()) // a stopped replica has no members
-	for _, m := range status.Configuration.Members {
-		_, client := server.SplitAddress(m.Address)
-		hosts = append(hosts, client)
-	}
-	return origin.CheckOpen(q, hosts)
-}
-
-func (h *Handler) authenticated(q *http.Request) bool {
-	if !h.service.NeedsToken() || q.URL.Path == "/livez" || q.URL.Path == "/readyz" {
-		return true
-	}
-	if _, password, ok := q.BasicAuth(); ok { // lets a browser prompt for the token
-		return h.service.Accepts([]byte(password))
-	}
-	scheme, token, _ := strings.Cut(q.Header.Get("Authorization"), " ")
-	return strings.EqualFold(scheme, "Bearer") && h.service.Accepts([]byte(token))
-}
-
-// noRoute distinguishes a wrong method from a wrong path.
-func (h *Handler) noRoute(w http.ResponseWriter, q *http.Request) {
-	var allowed []string
-	path, _, _ := keyPattern(q.URL.Path)
-	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete} {
-		other := *q
-		other.Method = method
-		if _, pattern := h.mux.Handler(&other); path == "" && pattern != "/" || h.byKey[method+" "+path] != nil {
-			allowed = append(allowed, method)
-		}
-	}
-	code := "not_found"
-	if len(allowed) > 0 {
-		code = "wrong_method"
-		w.Header().Set("Allow", strings.Join(allowed, ", "))
-	}
-	web.WriteError(w, service.NewError(code, "there is no "+q.Method+" "+q.URL.Path+"; openapi.yaml lists the routes"))
-}
-
-// observe serves, measures and logs the requests of a route.
-func (h *Handler) observe(r web.Route) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		begin := time.Now()
-		seen := &statusWriter{ResponseWriter: w, status: http.StatusOK}
-		r.Run(h.service, seen, q)
-		took := time.Since(begin)
-		h.metrics.Requests.WithLabelValues(r.Pattern, strconv.Itoa(seen.status)).Observe(took.Seconds())
-		h.service.Logger.Debug("request", "route", r.Pattern, "path", q.URL.Path, "status", seen.status, "took", took,
-			"client", web.Client(q))
-	})
-}
-
-// statusWriter remembers the status of a response.
-type statusWriter struct {
-	http.ResponseWriter
-	status int
-}
-
-func (w *statusWriter) WriteHeader(status int) {
-	w.status = status
-	w.ResponseWriter.WriteHeader(status)
-}
-
-// Unwrap serves http.ResponseController.
-func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

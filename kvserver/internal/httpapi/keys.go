@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
 // get responds with the raw value.

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 )
 
 // countedBody is a body of spaces that counts how much of it was read.
@@ -43,7 +43,7 @@ func TestUploadsAreBounded(t *testing.T) {
 		reserve(t, h.service, kv.CommandBytesMax)
 	}
 	reserve(t, h.service, service.LongUploadsBytesMax)
-	for _, route := range h.ownRoutes() {
+	for _, route := range h.Routes() {
 		for _, length := range []int64{kv.ValueBytesMax, -1} {
 			method, path, _ := strings.Cut(route.Pattern, " ")
 			if path = strings.TrimSuffix(path, "{$}"); route.Pattern == "POST /v1/kv/{key}" {

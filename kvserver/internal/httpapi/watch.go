@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -85,7 +85,7 @@ func (h *Handler) watch(q *web.Request) error {
 	if err != nil {
 		return err
 	}
-	h.nameCluster(q.W)
+	h.NameCluster(q.W)
 	s := &watchWriter{ResponseWriter: q.W, watches: &h.watches, done: q.Context().Done()}
 	if events {
 		h.sendEvents(s, q, r)

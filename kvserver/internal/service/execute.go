@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -49,7 +50,7 @@ func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) 
 		r.Server, err = s.write(ctx, c, &opts)
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left, as after a hedged read, is no failure
-		s.activity.record(c.ReadOnly(), time.Since(began), err)
+		s.Record(c.ReadOnly(), time.Since(began), err)
 	}
 	if err != nil {
 		return nil, err
@@ -58,13 +59,13 @@ func (s *Service) Execute(ctx context.Context, c *kv.Command, opts ExecOptions) 
 		return nil, fmt.Errorf("%w: %w", server.ErrUnknown, err)
 	}
 	if c.Serial != 0 && !answers(&r.Reply, c) {
-		return nil, errSerialReused
+		return nil, node.ErrSerialReused
 	}
 	return r, nil
 }
 
 func (s *Service) query(ctx context.Context, c kv.Command, opts *ExecOptions) (result server.Result, err error) {
-	err = s.withLeader(ctx, func() (err error) {
+	err = s.WithLeader(ctx, func() (err error) {
 		result, err = s.readNow(ctx, &c, opts.Level, opts.Share)
 		if err == nil && opts.MaxAge != nil && result.Age > *opts.MaxAge {
 			result, err = s.readNow(ctx, &c, server.Linearizable, opts.Share)
@@ -84,14 +85,14 @@ func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level
 		c.Clock = s.clock()
 	}
 	for query := kv.AppendCommand(nil, c); ; {
-		result, err := s.read(ctx, query, level, share)
+		result, err := s.Read(ctx, query, level, share)
 		if err != nil || !bytes.Equal(result.Reply, clockBehind) {
 			return result, err
 		}
 		pass := kv.AppendCommand(nil, &kv.Command{Op: kv.OpPassTime, Clock: c.Clock})
 		// The read has no effect, whatever becomes of this command.
 		if _, err := s.Server.Submit(ctx, pass); errors.Is(err, server.ErrUnknown) {
-			if !pause(ctx) {
+			if !node.Pause(ctx) {
 				return server.Result{}, ctx.Err()
 			}
 		} else if err != nil {
@@ -113,17 +114,17 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 	}
 	command := s.encode(*c, version)
 	if opts.LeaderOnly {
-		err = s.leaderOnly(ctx, func() (err error) {
+		err = s.LeaderOnly(ctx, func() (err error) {
 			result, err = s.Server.Propose(ctx, command)
 			return err
 		})
 		return result, err
 	}
-	err = s.atLeader(ctx, func() (err error) {
+	err = s.AtLeader(ctx, func() (err error) {
 		result, err = s.Server.Submit(ctx, command)
 		return err
 	}, func(leader string) (err error) {
-		result, err = s.legacyCommand(ctx, leader, command)
+		result, err = s.LegacyCommand(ctx, leader, command)
 		return err
 	})
 	return result, err

@@ -1,6 +1,6 @@
-// Package service is the key-value service behind every protocol: it executes commands at any replica, administers the
-// cluster, buffers transactions, and decides what an error says about a request's effect. The protocol packages only
-// translate.
+// Package service is the key-value service behind every protocol: it executes commands at any replica, buffers
+// transactions and feeds watches. What does not depend on the state machine is in package node. The protocol packages
+// only translate.
 //
 // Every outcome is one of three: success means applied exactly once; an Error whose Applied is "no" means no effect,
 // now or later; and any other Error says "unknown".
@@ -8,37 +8,16 @@ package service
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net"
-	"net/http"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
-
-const (
-	// RequestTime is how long a request may take by default.
-	RequestTime = 10 * time.Second
-	// SnapshotTime is how long a snapshot may take, also before the first byte of a backup.
-	SnapshotTime = 10 * time.Minute
-	// RetryTime is how long a client should wait for an election.
-	RetryTime = time.Second
-	// retryPause is the time between attempts while there is no leader.
-	retryPause = 20 * time.Millisecond
-)
-
-// SecretsFunc reports when the replica's certificate and its CA expire, and whether its TLS and token files are valid.
-type SecretsFunc func() (certificate, ca time.Time, valid bool)
 
 // Options are those of package kvserver that concern all protocols.
 type Options struct {
@@ -48,7 +27,7 @@ type Options struct {
 	DialTLS func(ctx context.Context, address string) (net.Conn, error)
 	Logger  *slog.Logger
 	Changes *Changes
-	Secrets SecretsFunc // may be nil
+	Secrets node.SecretsFunc // may be nil
 
 	QuotaBytes, MemoryBytes uint64
 	// Now is the wall clock; nil means time.Now.
@@ -57,22 +36,8 @@ type Options struct {
 
 // Service serves the store through one replica.
 type Service struct {
-	Server  *server.Server
-	Logger  *slog.Logger
+	*node.Node
 	Changes *Changes // nil: watches are not available
-	Hosts   []string // as in kvserver.Options
-	// Replies is the memory budget of large replies; see Share.
-	Replies *semaphore.Weighted
-
-	tokens    func() []string // nil: none is required
-	secrets   SecretsFunc
-	scheme    string
-	peers     *http.Client      // to the client addresses of other replicas
-	transport *bearer.Transport // of peers
-	identity  atomic.Pointer[Identity]
-	activity  activity
-
-	uploads, longUploads uploadBudget
 
 	now      func() time.Time
 	monitor  monitor
@@ -81,29 +46,11 @@ type Service struct {
 
 // New returns the service of a replica whose state machine is a kv.Machine.
 func New(s *server.Server, o Options) *Service {
-	v := &Service{Server: s, Logger: o.Logger, Changes: o.Changes, Replies: semaphore.NewWeighted(RepliesBytesMax),
-		Hosts: o.Hosts, tokens: o.Tokens, secrets: o.Secrets, scheme: "http"}
-	v.transport = &bearer.Transport{Tokens: o.Tokens,
-		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS}}
-	if o.DialTLS != nil {
-		v.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, RequestTime) // a dial outlives the request that started it
-			defer cancel()
-			return o.DialTLS(ctx, address)
-		}
-	}
-	v.peers = &http.Client{Transport: v.transport,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	v.uploads.bytes = semaphore.NewWeighted(UploadsBytesMax)
-	v.longUploads.bytes = semaphore.NewWeighted(LongUploadsBytesMax)
-	audit.Register(s, "replies", inUse(v.Replies, RepliesBytesMax))
-	audit.Register(s, "uploads", inUse(v.uploads.bytes, UploadsBytesMax))
-	audit.Register(s, "long uploads", inUse(v.longUploads.bytes, LongUploadsBytesMax))
-	if o.TLS != nil || o.DialTLS != nil {
-		v.scheme = "https"
-	}
-	if v.Logger == nil {
-		v.Logger = slog.New(slog.DiscardHandler)
+	v := &Service{Changes: o.Changes, Node: node.New(s, node.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS,
+		DialTLS: o.DialTLS, Logger: o.Logger, Secrets: o.Secrets})}
+	v.Store = func(ctx context.Context) (keys, bytes, quota uint64) {
+		u := v.Usage(ctx)
+		return uint64(u.Keys), u.Bytes, v.Quota()
 	}
 	if v.now = o.Now; v.now == nil {
 		v.now = time.Now
@@ -114,57 +61,4 @@ func New(s *server.Server, o Options) *Service {
 		go v.watchUsage()
 	}
 	return v
-}
-
-// Scheme returns the scheme of the replicas' client addresses: http or https.
-func (s *Service) Scheme() string { return s.scheme }
-
-// Close releases idle connections to other replicas.
-func (s *Service) Close() { s.peers.CloseIdleConnections() }
-
-// NeedsToken reports whether clients must authenticate.
-func (s *Service) NeedsToken() bool { return s.tokens != nil }
-
-// Accepts reports, in constant time, whether a client that presents this token is authenticated.
-func (s *Service) Accepts(token []byte) bool {
-	if s.tokens == nil {
-		return true
-	}
-	got, matches := sha256.Sum256(token), 0
-	for _, valid := range s.tokens() {
-		want := sha256.Sum256([]byte(valid))
-		matches |= subtle.ConstantTimeCompare(got[:], want[:])
-	}
-	return matches == 1
-}
-
-// Barrier returns when this replica has applied everything that was acknowledged before. It waits for a leader.
-func (s *Service) Barrier(ctx context.Context) error {
-	return s.withLeader(ctx, func() error { return s.Server.Barrier(ctx) })
-}
-
-// withLeader repeats a read for as long as it is refused for lack of a leader.
-func (s *Service) withLeader(ctx context.Context, read func() error) error {
-	for {
-		err := read()
-		if !errors.Is(err, server.ErrNotLeader) {
-			return err
-		}
-		if st, err := s.Server.Status(ctx); err == nil && st.Leader == 0 && removed(&st) {
-			return server.ErrRemoved
-		}
-		if !pause(ctx) {
-			return err
-		}
-	}
-}
-
-// pause waits before another attempt, and reports false if ctx is done first.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(retryPause):
-		return true
-	}
 }

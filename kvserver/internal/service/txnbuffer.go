@@ -131,7 +131,7 @@ func (tx *TxnBuffer) Atomically(f func() error) error {
 	}
 	err := f()
 	if err != nil {
-		tx.budget.used.Add(int64(before.bytes - tx.bytes))
+		tx.budget.Force(before.bytes - tx.bytes)
 		*tx = before
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -85,7 +86,7 @@ func (s *Service) maybeExpire(next int64) time.Duration {
 			m.passing.Store(false)
 		}
 	}
-	return max(time.Duration(next-now)*time.Millisecond, retryPause)
+	return max(time.Duration(next-now)*time.Millisecond, node.RetryPause)
 }
 
 // maybeWarn logs once when the store passes 90% of a limit, and again only after it has fallen below 80%.

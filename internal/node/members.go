@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ type (
 // Caller is the client behind an administrative request.
 type Caller struct {
 	Address    string // for the log
-	LeaderOnly bool   // as in How
+	LeaderOnly bool   // refuse the request instead of forwarding it
 }
 
 // MembersOf lists the members of a configuration.
@@ -62,7 +62,7 @@ func ParseTarget(text string) (core.ReplicaID, error) {
 }
 
 // Members returns the latest configuration in this replica's log.
-func (s *Service) Members(ctx context.Context) (Members, error) {
+func (s *Node) Members(ctx context.Context) (Members, error) {
 	st, err := s.Server.Status(ctx)
 	if err == nil && removed(&st) {
 		err = server.ErrRemoved
@@ -72,7 +72,7 @@ func (s *Service) Members(ctx context.Context) (Members, error) {
 
 // AddMember adds a replica, which becomes a voter when it has caught up, unless its Kind is learner. Adding a member
 // again succeeds if nothing that the request specifies differs.
-func (s *Service) AddMember(ctx context.Context, by Caller, m Member) (Members, error) {
+func (s *Node) AddMember(ctx context.Context, by Caller, m Member) (Members, error) {
 	if err := s.checkMember(ctx, m); err != nil {
 		return Members{}, err
 	}
@@ -93,7 +93,7 @@ func (s *Service) AddMember(ctx context.Context, by Caller, m Member) (Members, 
 }
 
 // checkMember validates the addresses in a request. The leader's replica checks the peer address again.
-func (s *Service) checkMember(ctx context.Context, m Member) error {
+func (s *Node) checkMember(ctx context.Context, m Member) error {
 	if own := s.Identity().Cluster; m.Cluster != "" && m.Cluster != own {
 		return NewError("other_cluster",
 			"this is cluster "+own+", and the replica wants to join "+m.Cluster+"; are the names the same (--cluster)?")
@@ -113,7 +113,7 @@ func (s *Service) checkMember(ctx context.Context, m Member) error {
 }
 
 // checkAddresses checks the addresses of m against the members that this replica knows.
-func (s *Service) checkAddresses(ctx context.Context, m Member) error {
+func (s *Node) checkAddresses(ctx context.Context, m Member) error {
 	st, err := s.Server.Status(ctx)
 	if err != nil || st.Configuration.Member(m.ID).Address == m.Address+" "+m.Client {
 		return err
@@ -131,7 +131,7 @@ func (s *Service) checkAddresses(ctx context.Context, m Member) error {
 }
 
 // UpdateMember changes the addresses of a member.
-func (s *Service) UpdateMember(ctx context.Context, by Caller, m Member) (Members, error) {
+func (s *Node) UpdateMember(ctx context.Context, by Caller, m Member) (Members, error) {
 	if m.Kind != "" {
 		return Members{}, NewError("bad_request", "an update changes only the addresses; use ?promote or ?demote for the kind")
 	}
@@ -150,19 +150,19 @@ func (s *Service) UpdateMember(ctx context.Context, by Caller, m Member) (Member
 func willVote(c *core.Configuration, id core.ReplicaID) bool { return c.Votes(id) || c.Promotes(id) }
 
 // Promote makes a learner a voter as soon as it has caught up.
-func (s *Service) Promote(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
+func (s *Node) Promote(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
 	return s.change(ctx, by, change{core.Operation{Kind: confchange.Promote, ID: id}, http.MethodPost,
 		fmt.Sprintf("/v1/members/%d?promote", id), nil, func(c *core.Configuration) bool { return willVote(c, id) }})
 }
 
 // Demote makes a voter a learner.
-func (s *Service) Demote(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
+func (s *Node) Demote(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
 	return s.change(ctx, by, change{core.Operation{Kind: confchange.Demote, ID: id}, http.MethodPost,
 		fmt.Sprintf("/v1/members/%d?demote", id), nil, func(c *core.Configuration) bool { return c.Has(id) && !willVote(c, id) }})
 }
 
 // Remove removes a member permanently.
-func (s *Service) Remove(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
+func (s *Node) Remove(ctx context.Context, by Caller, id core.ReplicaID) (Members, error) {
 	return s.change(ctx, by, change{core.Operation{Kind: confchange.Remove, ID: id}, http.MethodDelete,
 		fmt.Sprintf("/v1/members/%d", id), nil, func(c *core.Configuration) bool { return c.Retired(id) }})
 }
@@ -179,7 +179,7 @@ type change struct {
 
 // change makes a change, or finds it made. The members in the answer come with the leader's verdict: nothing that can
 // fail may follow a change that has taken effect.
-func (s *Service) change(ctx context.Context, by Caller, c change) (answer Members, err error) {
+func (s *Node) change(ctx context.Context, by Caller, c change) (answer Members, err error) {
 	submit := func() error {
 		committed, err := s.Server.SubmitChange(ctx, core.Change{Operations: []core.Operation{c.op}})
 		answer = Members{Members: MembersOf(&committed)}
@@ -194,7 +194,7 @@ func (s *Service) change(ctx context.Context, by Caller, c change) (answer Membe
 		return err
 	}
 	if err = s.mayAdminister(ctx, by); err == nil {
-		err = s.atLeader(ctx, submit, func(leader string) (err error) {
+		err = s.AtLeader(ctx, submit, func(leader string) (err error) {
 			if c.method == "" {
 				return NewError("refused", "the leader's build is too old for this change; finish the upgrade first")
 			}
@@ -221,7 +221,7 @@ func usedID(c *core.Configuration, op *core.Operation) *Error {
 }
 
 // confirm checks that a leader which has found a change made already was not a deposed one. A removal is never undone.
-func (s *Service) confirm(ctx context.Context, c *change) error {
+func (s *Node) confirm(ctx context.Context, c *change) error {
 	if c.op.Kind == confchange.Remove {
 		return nil
 	}
@@ -236,11 +236,11 @@ func (s *Service) confirm(ctx context.Context, c *change) error {
 }
 
 // mayAdminister refuses a request that must not be forwarded, unless this replica leads.
-func (s *Service) mayAdminister(ctx context.Context, by Caller) error {
+func (s *Node) mayAdminister(ctx context.Context, by Caller) error {
 	if !by.LeaderOnly {
 		return nil
 	}
-	return s.leaderOnly(ctx, func() error {
+	return s.LeaderOnly(ctx, func() error {
 		st, err := s.Server.Status(ctx)
 		if err == nil && st.Leader != st.ID {
 			err = &server.RefusedError{Reason: core.RefusedNotLeader, Leader: st.Leader,
@@ -251,7 +251,7 @@ func (s *Service) mayAdminister(ctx context.Context, by Caller) error {
 }
 
 // Leader returns the leader that this replica knows of.
-func (s *Service) Leader(ctx context.Context) (Member, error) {
+func (s *Node) Leader(ctx context.Context) (Member, error) {
 	st, err := s.Server.Status(ctx)
 	if err == nil && st.Leader == 0 {
 		err = errNoLeader
@@ -262,7 +262,7 @@ func (s *Service) Leader(ctx context.Context) (Member, error) {
 }
 
 // Transfer transfers leadership to a replica or, for zero, to the most up-to-date voter. It returns the new leader.
-func (s *Service) Transfer(ctx context.Context, by Caller, to core.ReplicaID) (leader Member, err error) {
+func (s *Node) Transfer(ctx context.Context, by Caller, to core.ReplicaID) (leader Member, err error) {
 	st, err := s.Server.Status(ctx)
 	if err == nil {
 		err = s.mayAdminister(ctx, by)
@@ -270,7 +270,7 @@ func (s *Service) Transfer(ctx context.Context, by Caller, to core.ReplicaID) (l
 	if err != nil {
 		return leader, err
 	}
-	err = s.atLeader(ctx, func() error {
+	err = s.AtLeader(ctx, func() error {
 		id, err := s.Server.SubmitTransfer(ctx, to)
 		leader = memberOf(&st.Configuration, id)
 		leader.Kind = "voter"
@@ -281,7 +281,7 @@ func (s *Service) Transfer(ctx context.Context, by Caller, to core.ReplicaID) (l
 	})
 	if refused, _ := errors.AsType[*server.RefusedError](err); refused != nil && refused.Reason == core.RefusedTransferAborted {
 		e := ErrorOf(err)
-		e.Applied = unknown // the target may still receive the request to campaign
+		e.Applied = Unknown // the target may still receive the request to campaign
 		err = e
 	}
 	s.Logger.Info("a client transfers leadership", "to", to, "client", by.Address, "error", err)
@@ -294,7 +294,7 @@ type Saved struct {
 }
 
 // Snapshot takes a snapshot and compacts this replica's log.
-func (s *Service) Snapshot(ctx context.Context) (Saved, error) {
+func (s *Node) Snapshot(ctx context.Context) (Saved, error) {
 	index, err := s.Server.Snapshot(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = server.ErrUnknown // the snapshot is not cancelled

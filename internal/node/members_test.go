@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// A replica that cannot reach a leader may have an outdated list of members, so it must not refuse an address for good.
+// A replica that cannot reach a leader may have an outdated list of members, so it must not refuse an address permanently.
 func TestAddressConflictNeedsCurrentMembers(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
 // Route is a kind of request. It declares every input that it honours, and Run refuses a request with any other: an
@@ -53,16 +53,16 @@ type Request struct {
 	W      http.ResponseWriter
 	Params url.Values
 	// Share holds the memory of a large reply until the response is written.
-	Share service.Share
+	Share node.Share
 	Began time.Time
 
-	service *service.Service
-	upload  service.Upload // the memory of a large body
+	node   *node.Node
+	upload node.Upload // the memory of a large body
 }
 
 // Run serves a request.
-func (r *Route) Run(s *service.Service, w http.ResponseWriter, hq *http.Request) {
-	q := &Request{Request: hq, W: w, Share: s.NewShare(), Began: time.Now(), service: s}
+func (r *Route) Run(s *node.Node, w http.ResponseWriter, hq *http.Request) {
+	q := &Request{Request: hq, W: w, Share: s.NewShare(), Began: time.Now(), node: s}
 	defer q.upload.Keep(0)
 	defer q.Share.Release()
 	timeout, err := timeoutOf(hq)
@@ -88,21 +88,21 @@ func (r *Route) Run(s *service.Service, w http.ResponseWriter, hq *http.Request)
 }
 
 // BadRequest returns an error with the code bad_request.
-func BadRequest(message string) error { return service.NewError("bad_request", message) }
+func BadRequest(message string) error { return node.NewError("bad_request", message) }
 
 func timeoutOf(q *http.Request) (time.Duration, error) {
 	text := q.Header.Get(kvapi.TimeoutHeader)
 	if text == "" {
-		return service.RequestTime, nil
+		return node.RequestTime, nil
 	}
 	ms, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return 0, BadRequest(kvapi.TimeoutHeader + " must be a number of milliseconds")
 	}
-	if ms >= 0 && ms < float64(service.RequestTime.Milliseconds()) {
+	if ms >= 0 && ms < float64(node.RequestTime.Milliseconds()) {
 		return time.Duration(ms * float64(time.Millisecond)), nil
 	}
-	return service.RequestTime, nil // a negative limit is none
+	return node.RequestTime, nil // a negative limit is none
 }
 
 // check refuses the inputs that the route does not honour, and parses the parameters.
@@ -168,17 +168,26 @@ func parseQuery(query string, names []string) (url.Values, error) {
 	return params, nil
 }
 
-// SetSession gives a command the session and serial in the headers, if there are any. A read needs none.
-func (q *Request) SetSession(c *kv.Command) error {
+// Session returns the session and serial in the headers, or zeros if there are none.
+func (q *Request) Session() (session, serial uint64, err error) {
 	sessions, serials := q.Header["Session"], q.Header["Serial"]
 	if len(sessions)+len(serials) == 0 {
-		return nil
+		return 0, 0, nil
 	}
 	session, err1 := strconv.ParseUint(strings.Join(sessions, ","), 10, 64)
 	serial, err2 := strconv.ParseUint(strings.Join(serials, ","), 10, 64)
+	if err1 != nil || err2 != nil || session == 0 || serial == 0 {
+		return 0, 0, BadRequest("the headers Session and Serial must both be numbers, from 1 on")
+	}
+	return session, serial, nil
+}
+
+// SetSession gives a command the session and serial in the headers, if there are any. A read needs none.
+func (q *Request) SetSession(c *kv.Command) error {
+	session, serial, err := q.Session()
 	switch {
-	case err1 != nil || err2 != nil || session == 0 || serial == 0:
-		return BadRequest("the headers Session and Serial must both be numbers, from 1 on")
+	case session == 0:
+		return err
 	case c.Session != 0 && (c.Session != session || c.Serial != serial):
 		return BadRequest("the headers Session and Serial contradict the command")
 	case !c.ReadOnly():
@@ -187,17 +196,35 @@ func (q *Request) SetSession(c *kv.Command) error {
 	return nil
 }
 
+// LeaderOnly reports whether a request must not be forwarded, because the client forbids it or it was forwarded
+// already.
+func (q *Request) LeaderOnly() bool {
+	return q.Header.Get("Forward") == "no" || q.Header.Get(node.ForwardedHeader) != ""
+}
+
+// Redirect turns the refusal of a request with "Forward: no" into a redirect to the leader.
+func (q *Request) Redirect(err error) error {
+	e := node.ErrorOf(err)
+	if e.Leader == "" || q.Header.Get("Forward") != "no" || q.Header.Get(node.ForwardedHeader) != "" {
+		return e
+	}
+	location := *q.URL
+	location.Scheme, location.Host = q.node.Scheme(), e.Leader
+	q.W.Header().Set("Location", location.String())
+	return node.WithStatus(e, http.StatusTemporaryRedirect)
+}
+
 // Client returns the client's address for the log. For a forwarded request it trusts the forwarding replica's header.
 func Client(q *http.Request) string {
-	return cmp.Or(q.Header.Get(service.ForwardedHeader), q.RemoteAddr)
+	return cmp.Or(q.Header.Get(node.ForwardedHeader), q.RemoteAddr)
 }
 
 // WriteError writes an error as JSON.
 func WriteError(w http.ResponseWriter, err error) {
-	e := service.ErrorOf(err)
-	status, retry := service.StatusOf(e)
+	e := node.ErrorOf(err)
+	status, retry := node.StatusOf(e)
 	if status == http.StatusServiceUnavailable {
-		w.Header().Set(service.InVainHeader, "1")
+		w.Header().Set(node.InVainHeader, "1")
 	}
 	if retry > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int((retry+time.Second-1)/time.Second)))

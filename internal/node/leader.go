@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"bytes"
@@ -32,8 +32,8 @@ const (
 // errNotSent means that a request to an older leader had no effect, and may be repeated.
 var errNotSent = errors.New("the leader has not taken the request")
 
-// atLeader runs submit, or legacy with the leader's client address while that is an older build.
-func (s *Service) atLeader(ctx context.Context, submit func() error, legacy func(leader string) error) error {
+// AtLeader runs submit, or legacy with the leader's client address while that is an older build.
+func (s *Node) AtLeader(ctx context.Context, submit func() error, legacy func(leader string) error) error {
 	for {
 		refusal := submit()
 		if !errors.Is(refusal, server.ErrCannotForward) {
@@ -44,15 +44,15 @@ func (s *Service) atLeader(ctx context.Context, submit func() error, legacy func
 				return err
 			}
 		}
-		if !pause(ctx) {
+		if !Pause(ctx) {
 			return refusal
 		}
 	}
 }
 
-// leaderOnly runs a request that this replica can serve only as leader. It waits until some replica leads.
-func (s *Service) leaderOnly(ctx context.Context, request func() error) (outcome error) {
-	if err := s.withLeader(ctx, func() error {
+// LeaderOnly runs a request that this replica can serve only as leader. It waits until some replica leads.
+func (s *Node) LeaderOnly(ctx context.Context, request func() error) (outcome error) {
+	if err := s.WithLeader(ctx, func() error {
 		if outcome = request(); errors.Is(outcome, server.ErrNotLeader) && ErrorOf(outcome).Leader == "" {
 			return outcome
 		}
@@ -63,7 +63,8 @@ func (s *Service) leaderOnly(ctx context.Context, request func() error) (outcome
 	return outcome
 }
 
-func (s *Service) legacyCommand(ctx context.Context, leader string, command []byte) (r server.Result, err error) {
+// LegacyCommand sends a command of the key-value store to an older leader.
+func (s *Node) LegacyCommand(ctx context.Context, leader string, command []byte) (r server.Result, err error) {
 	reply, header, err := s.legacy(ctx, leader, http.MethodPost, "/v1/command", command)
 	if err != nil {
 		return r, err
@@ -77,7 +78,7 @@ func (s *Service) legacyCommand(ctx context.Context, leader string, command []by
 }
 
 // legacyJSON is legacy for a request that is answered with JSON.
-func legacyJSON[T any](ctx context.Context, s *Service, leader, method, path string, body []byte) (answer T, err error) {
+func legacyJSON[T any](ctx context.Context, s *Node, leader, method, path string, body []byte) (answer T, err error) {
 	text, _, err := s.legacy(ctx, leader, method, path, body)
 	if err == nil && json.Unmarshal(text, &answer) != nil {
 		err = server.ErrUnknown
@@ -87,7 +88,7 @@ func legacyJSON[T any](ctx context.Context, s *Service, leader, method, path str
 
 // legacy sends one request to an older leader, and abandons it when another replica leads. It carries no header of
 // the client's: some, such as Idempotency-Key, would let net/http send it twice.
-func (s *Service) legacy(ctx context.Context, leader, method, path string, body []byte) ([]byte, http.Header, error) {
+func (s *Node) legacy(ctx context.Context, leader, method, path string, body []byte) ([]byte, http.Header, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer time.AfterFunc(leaderPoll, func() { s.awaitOtherLeader(ctx, leader); cancel() }).Stop()
@@ -127,7 +128,7 @@ func (s *Service) legacy(ctx context.Context, leader, method, path string, body 
 const leaderPoll = 100 * time.Millisecond
 
 // awaitOtherLeader returns when a replica with another client address leads, or ctx is done.
-func (s *Service) awaitOtherLeader(ctx context.Context, address string) {
+func (s *Node) awaitOtherLeader(ctx context.Context, address string) {
 	for ctx.Err() == nil {
 		if m, err := s.Leader(ctx); err == nil && m.Client != address {
 			return
@@ -140,7 +141,7 @@ func (s *Service) awaitOtherLeader(ctx context.Context, address string) {
 }
 
 // peerRequest returns an authenticated request to another replica's client address.
-func (s *Service) peerRequest(ctx context.Context, address, method, path string, body []byte) (*http.Request, error) {
+func (s *Node) peerRequest(ctx context.Context, address, method, path string, body []byte) (*http.Request, error) {
 	q, err := http.NewRequestWithContext(ctx, method, s.scheme+"://"+address+path, bytes.NewReader(body))
 	if err == nil {
 		s.transport.Authorize(q)

@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"context"
@@ -93,7 +93,7 @@ func removed(s *server.Status) bool {
 }
 
 // Status returns this replica's status.
-func (s *Service) Status(ctx context.Context, detail StatusDetail) (*Status, error) {
+func (s *Node) Status(ctx context.Context, detail StatusDetail) (*Status, error) {
 	st, err := s.Server.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -101,12 +101,16 @@ func (s *Service) Status(ctx context.Context, detail StatusDetail) (*Status, err
 	return s.statusOf(ctx, &st, detail), nil
 }
 
-func (s *Service) statusOf(ctx context.Context, st *server.Status, detail StatusDetail) *Status {
+func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDetail) *Status {
 	role := st.Role.String()
 	if removed(st) {
 		role = "removed"
 	}
-	own, store := s.Identity(), s.Usage(ctx)
+	own := s.Identity()
+	var keys, bytes, quota uint64
+	if s.Store != nil {
+		keys, bytes, quota = s.Store(ctx)
+	}
 	both, _ := s.Server.Address()
 	peers, clients := server.SplitAddress(both)
 	var samples []Sample
@@ -129,7 +133,7 @@ func (s *Service) statusOf(ctx context.Context, st *server.Status, detail Status
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
-		Keys: uint64(store.Keys), StoreBytes: store.Bytes, QuotaBytes: s.Quota(),
+		Keys: keys, StoreBytes: bytes, QuotaBytes: quota,
 		SecretsInvalid: !valid, CertificateExpiry: expiry,
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
@@ -139,7 +143,7 @@ func (s *Service) statusOf(ctx context.Context, st *server.Status, detail Status
 }
 
 // ClusterStatus asks all members for their status.
-func (s *Service) ClusterStatus(ctx context.Context, detail StatusDetail) ([]*Status, error) {
+func (s *Node) ClusterStatus(ctx context.Context, detail StatusDetail) ([]*Status, error) {
 	st, err := s.Server.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -165,7 +169,7 @@ func (s *Service) ClusterStatus(ctx context.Context, detail StatusDetail) ([]*St
 
 const statusBytesMax = 1 << 20
 
-func (s *Service) peerStatus(ctx context.Context, m Member, detail StatusDetail, into *Status) error {
+func (s *Node) peerStatus(ctx context.Context, m Member, detail StatusDetail, into *Status) error {
 	ctx, cancel := context.WithTimeout(ctx, RetryTime)
 	defer cancel()
 	if m.Client == "" {

@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"context"
@@ -34,7 +34,7 @@ type Upload struct {
 }
 
 // ReserveUpload waits until there is memory for a request of the given size, which is at most LongUploadsBytesMax.
-func (s *Service) ReserveUpload(ctx context.Context, bytes int64) (Upload, error) {
+func (s *Node) ReserveUpload(ctx context.Context, bytes int64) (Upload, error) {
 	b := &s.uploads
 	if bytes > kv.CommandBytesMax {
 		b = &s.longUploads

@@ -1,4 +1,4 @@
-package httpapi
+package admin
 
 import (
 	"encoding/json"
@@ -7,23 +7,23 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/statuspage"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/node/statuspage"
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 )
 
 // page serves the status page.
 func (h *Handler) page(q *web.Request) error {
-	c := statuspage.Cluster{Now: time.Now()}
-	own, err := h.service.Server.Status(q.Context())
+	c := statuspage.Cluster{Now: time.Now(), NoKeys: h.node.Store == nil}
+	own, err := h.node.Server.Status(q.Context())
 	if err != nil {
 		return err
 	}
-	c.Members = service.MembersOf(&own.Configuration)
-	if c.Own, err = h.service.Status(q.Context(), service.Brief); err != nil {
+	c.Members = node.MembersOf(&own.Configuration)
+	if c.Own, err = h.node.Status(q.Context(), node.Brief); err != nil {
 		return err
 	}
-	if c.Replicas, err = h.service.ClusterStatus(q.Context(), service.WithActivity); err != nil {
+	if c.Replicas, err = h.node.ClusterStatus(q.Context(), node.WithActivity); err != nil {
 		return err
 	}
 	q.W.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -48,7 +48,7 @@ type viewRow struct {
 	Links string     `json:"links"`
 }
 
-func viewOf(all []*service.Status) view {
+func viewOf(all []*node.Status) view {
 	v := view{Leader: statuspage.Leader(all), Replicas: []viewRow{}}
 	for _, s := range all {
 		r := viewRow{Replica: s.Replica, Role: s.Role, Term: s.Term, Commit: s.Commit, Applied: s.Applied,
@@ -79,7 +79,7 @@ func (h *Handler) events(q *web.Request) error {
 		return nil // the client has disconnected
 	}
 	for range eventsMax {
-		all, err := h.service.ClusterStatus(q.Context(), service.Brief)
+		all, err := h.node.ClusterStatus(q.Context(), node.Brief)
 		if err != nil {
 			return nil // this replica has stopped, or the request has timed out
 		}

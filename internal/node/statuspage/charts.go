@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 )
 
 // chart shows the last minutes. Its coordinates are the number of a sample, and the percent of Top from above.
@@ -27,11 +27,11 @@ type series struct {
 }
 
 // chartsOf adds the rates of all replicas, and takes the highest of their latencies, since quantiles cannot be added.
-func chartsOf(all []*service.Status) []chart {
-	combine := func(name string, merge func(a, b float64) float64, value func(*service.Sample) float64) series {
+func chartsOf(all []*node.Status) []chart {
+	combine := func(name string, merge func(a, b float64) float64, value func(*node.Sample) float64) series {
 		var values []float64 // newest first, because the replicas may have started at different times
 		for _, s := range all {
-			for age := range min(len(s.Activity), service.SamplesMax) {
+			for age := range min(len(s.Activity), node.SamplesMax) {
 				if age == len(values) {
 					values = append(values, 0)
 				}
@@ -44,16 +44,16 @@ func chartsOf(all []*service.Status) []chart {
 	sum := func(a, b float64) float64 { return a + b }
 	return []chart{
 		draw("Requests per second", formatNumber, false,
-			combine("reads", sum, func(s *service.Sample) float64 { return s.Reads }),
-			combine("writes", sum, func(s *service.Sample) float64 { return s.Writes }),
-			combine("failures", sum, func(s *service.Sample) float64 { return s.Failures })),
+			combine("reads", sum, func(s *node.Sample) float64 { return s.Reads }),
+			combine("writes", sum, func(s *node.Sample) float64 { return s.Writes }),
+			combine("failures", sum, func(s *node.Sample) float64 { return s.Failures })),
 		draw("Read latency", formatSeconds, true,
-			combine("p99", math.Max, func(s *service.Sample) float64 { return s.ReadP99.Seconds() })),
+			combine("p99", math.Max, func(s *node.Sample) float64 { return s.ReadP99.Seconds() })),
 		draw("Write latency", formatSeconds, true,
-			combine("p50", math.Max, func(s *service.Sample) float64 { return s.WriteP50.Seconds() }),
-			combine("p99", math.Max, func(s *service.Sample) float64 { return s.WriteP99.Seconds() })),
+			combine("p50", math.Max, func(s *node.Sample) float64 { return s.WriteP50.Seconds() }),
+			combine("p99", math.Max, func(s *node.Sample) float64 { return s.WriteP99.Seconds() })),
 		draw("Log fsync latency", formatSeconds, true,
-			combine("p99", math.Max, func(s *service.Sample) float64 { return s.SyncP99.Seconds() })),
+			combine("p99", math.Max, func(s *node.Sample) float64 { return s.SyncP99.Seconds() })),
 	}
 }
 
@@ -69,7 +69,7 @@ func draw(title string, format func(float64) string, gaps bool, all ...series) c
 		var path strings.Builder
 		latest := 0.0
 		for i, value := range s.values {
-			x, y := service.SamplesMax-len(s.values)+i, 100*(1-value/top)
+			x, y := node.SamplesMax-len(s.values)+i, 100*(1-value/top)
 			switch {
 			case gaps && value == 0:
 			case i == 0 || gaps && latest == 0:

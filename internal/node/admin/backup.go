@@ -1,12 +1,12 @@
-package httpapi
+package admin
 
 import (
 	"context"
 	"net/http"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/web"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 )
 
 // backupWriteTimeout is how long a client may take to read one chunk of a backup.
@@ -16,18 +16,18 @@ const backupWriteTimeout = time.Minute
 func (h *Handler) snapshot(q *web.Request) error {
 	ctx, cancel := snapshotContext(q)
 	defer cancel()
-	saved, err := h.service.Snapshot(ctx)
-	return respond(h, q, saved, err)
+	saved, err := h.node.Snapshot(ctx)
+	return respond(q, saved, err)
 }
 
-// backup streams a backup, in the format that kvd restore reads.
+// backup streams a backup, in the format that server.Restore reads.
 func (h *Handler) backup(q *web.Request) error {
 	ctx, cancel := snapshotContext(q)
 	defer cancel()
 	out := &backupWriter{ResponseWriter: q.W}
-	index, err := h.service.Server.Backup(ctx, out)
+	index, err := h.node.Server.Backup(ctx, out)
 	if err == nil {
-		h.service.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request))
+		h.node.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request))
 	} else if out.started {
 		panic(http.ErrAbortHandler) // so that the client sees that the backup is incomplete
 	}
@@ -37,7 +37,7 @@ func (h *Handler) backup(q *web.Request) error {
 // snapshotContext returns a context with the long timeout of snapshots. It is not canceled when the client disconnects.
 func snapshotContext(q *web.Request) (context.Context, context.CancelFunc) {
 	_ = http.NewResponseController(q.W).SetWriteDeadline(time.Time{}) // not supported by test recorders
-	return context.WithTimeout(context.WithoutCancel(q.Context()), service.SnapshotTime)
+	return context.WithTimeout(context.WithoutCancel(q.Context()), node.SnapshotTime)
 }
 
 // backupWriter records whether the response has started.

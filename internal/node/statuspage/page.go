@@ -11,22 +11,24 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // Cluster is what one replica has learned about its cluster.
 type Cluster struct {
 	// Own is the status of the replica that serves the page.
-	Own     *service.Status
-	Members []service.Member
+	Own     *node.Status
+	Members []node.Member
 	// Replicas has the status of each member, with its activity.
-	Replicas []*service.Status
+	Replicas []*node.Status
 	Now      time.Time
+	// NoKeys is set if the state machine is not a key-value store.
+	NoKeys bool
 }
 
 // Leader returns the replica that leads in the highest term, or zero.
-func Leader(all []*service.Status) (leader core.ReplicaID) {
+func Leader(all []*node.Status) (leader core.ReplicaID) {
 	var term core.Term
 	for _, s := range all {
 		if s.Role == core.RoleLeader.String() && s.Term >= term {
@@ -37,7 +39,7 @@ func Leader(all []*service.Status) (leader core.ReplicaID) {
 }
 
 // Lag returns the number of committed entries that a replica has not applied yet.
-func Lag(s *service.Status, all []*service.Status) core.Index {
+func Lag(s *node.Status, all []*node.Status) core.Index {
 	committed := s.Applied
 	for _, other := range all {
 		committed = max(committed, other.Commit)
@@ -46,7 +48,7 @@ func Lag(s *service.Status, all []*service.Status) core.Index {
 }
 
 // Links says how many of its peers a replica is connected to.
-func Links(s *service.Status) string {
+func Links(s *node.Status) string {
 	up := 0
 	for _, k := range s.Peers {
 		if k.State == server.LinkConnected {
@@ -56,13 +58,13 @@ func Links(s *service.Status) string {
 	return fmt.Sprintf("%d of %d", up, len(s.Peers))
 }
 
-func (c *Cluster) member(id core.ReplicaID) service.Member {
+func (c *Cluster) member(id core.ReplicaID) node.Member {
 	for _, m := range c.Members {
 		if m.ID == id {
 			return m
 		}
 	}
-	return service.Member{}
+	return node.Member{}
 }
 
 //go:embed page.html
@@ -85,8 +87,8 @@ type page struct {
 }
 
 type row struct {
-	*service.Status
-	Member service.Member
+	*node.Status
+	Member node.Member
 	Lag    core.Index
 	Links  string
 }
@@ -128,7 +130,7 @@ func describe(e *server.Event) string {
 	return fmt.Sprintf("This replica: %s.", e.Kind)
 }
 
-func buildOf(s *service.Status) string { return cmp.Or(s.Build, "unknown") }
+func buildOf(s *node.Status) string { return cmp.Or(s.Build, "unknown") }
 
 func formatBytes(n int64) string {
 	size, unit := float64(n), "B"

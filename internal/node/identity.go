@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"context"
@@ -26,7 +26,7 @@ type Identity struct {
 func ClusterText(id core.ClusterID) string { return fmt.Sprintf("%016x", uint64(id)) }
 
 // Identity returns the identity of the cluster, as of this replica's state.
-func (s *Service) Identity() *Identity {
+func (s *Node) Identity() *Identity {
 	v := s.Server.Version()
 	if i := s.identity.Load(); i != nil && i.of == v {
 		return i
@@ -42,7 +42,7 @@ func (s *Service) Identity() *Identity {
 // CheckIdentity refuses a request that is meant for another cluster, or for a later epoch of this one. An empty
 // argument matches anything. If this replica may just be lagging, it catches up first with confirm, and otherwise
 // lets the request pass.
-func (s *Service) CheckIdentity(ctx context.Context, cluster, history string, confirm bool) error {
+func (s *Node) CheckIdentity(ctx context.Context, cluster, history string, confirm bool) error {
 	own := s.Identity()
 	if cluster != "" && cluster != own.Cluster {
 		return NewError("other_cluster", fmt.Sprintf("this is cluster %s, not %.64q; check the address", own.Cluster, cluster))

@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"math"
@@ -39,6 +39,9 @@ type activity struct {
 	samples []Sample // oldest first
 	disk    server.DiskUsage
 }
+
+// Record counts a request of a client, for the status page.
+func (s *Node) Record(read bool, took time.Duration, err error) { s.activity.record(read, took, err) }
 
 func (a *activity) record(read bool, took time.Duration, err error) {
 	switch {
@@ -93,7 +96,7 @@ func quantile(from, to *server.TimesRead, q float64) time.Duration {
 
 // StartSampling records the activity and the disk usage until the replica stops. Call it at most once. A status reports
 // the latest disk usage from here, so that it never waits for a disk.
-func (s *Service) StartSampling() {
+func (s *Node) StartSampling() {
 	a, syncs := &s.activity, &s.Server.Measures().Syncs
 	from := a.totals(time.Now(), syncs)
 	go func() {

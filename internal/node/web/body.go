@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 	paceInterval = time.Second
 )
 
-var errSlowUpload = service.Busy("the body arrives too slowly while other requests wait for memory; send it again")
+var errSlowUpload = node.Busy("the body arrives too slowly while other requests wait for memory; send it again")
 
 // ReadBody reads the whole body, which may have up to limit bytes. A large body first waits for its part of the memory
 // budget, and holds it until the request is answered. Call ReadBody at most once.
@@ -32,9 +32,9 @@ func (q *Request) ReadBody(limit int64) ([]byte, error) {
 	}
 	q.W.Header().Set("Connection", "close") // or net/http would wait for the rest of the body before it responds
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return nil, service.NewError("too_large", "the body has more than "+strconv.FormatInt(limit, 10)+" bytes")
+		return nil, node.NewError("too_large", "the body has more than "+strconv.FormatInt(limit, 10)+" bytes")
 	}
-	if _, refused := errors.AsType[*service.Error](err); refused {
+	if _, refused := errors.AsType[*node.Error](err); refused {
 		return nil, err
 	}
 	return nil, BadRequest("the body cannot be read: " + err.Error())
@@ -55,7 +55,7 @@ func (q *Request) readBody(limit int64) ([]byte, error) {
 	if q.ContentLength >= int64(len(head)) {
 		size = q.ContentLength
 	}
-	if q.upload, err = q.service.ReserveUpload(q.Context(), size); err != nil {
+	if q.upload, err = q.node.ReserveUpload(q.Context(), size); err != nil {
 		return nil, err
 	}
 	all := bytes.NewBuffer(head)

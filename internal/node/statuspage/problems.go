@@ -9,7 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -28,7 +28,7 @@ const (
 	expirySoon     = 30 * 24 * time.Hour
 	expiryImminent = 3 * 24 * time.Hour
 	// recentSamples cover the last minute.
-	recentSamples = int(time.Minute / service.SampleInterval)
+	recentSamples = int(time.Minute / node.SampleInterval)
 )
 
 // problem is something that needs an operator's attention.
@@ -117,7 +117,7 @@ func (c *Cluster) checkVersions(p *problems) {
 	}
 }
 
-func (c *Cluster) checkReplication(p *problems, name string, s *service.Status) {
+func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 	if own := c.Own.History; s.History != "" && own != "" && s.History != own {
 		p.add(critical, name, "has the history", s.History+", and this replica has", own+".", "They are not one cluster.")
 	}
@@ -133,14 +133,14 @@ func (c *Cluster) checkReplication(p *problems, name string, s *service.Status) 
 		}
 	}
 	for _, k := range s.Peers { // a peer that does not answer at all is reported once, not by everyone
-		answers := slices.ContainsFunc(c.Replicas, func(o *service.Status) bool { return o.Replica == k.Peer && o.Error == "" })
+		answers := slices.ContainsFunc(c.Replicas, func(o *node.Status) bool { return o.Replica == k.Peer && o.Error == "" })
 		if k.State != server.LinkConnected && answers {
 			p.add(warning, name, fmt.Sprintf("is not connected to replica %d:", k.Peer), cmp.Or(k.Refused, string(k.State)))
 		}
 	}
 }
 
-func checkDisk(p *problems, name string, s *service.Status) {
+func checkDisk(p *problems, name string, s *node.Status) {
 	d := s.Disk
 	if d == nil { // an older build
 		return
@@ -156,14 +156,14 @@ func checkDisk(p *problems, name string, s *service.Status) {
 	}
 }
 
-func checkQuota(p *problems, name string, s *service.Status) {
+func checkQuota(p *problems, name string, s *node.Status) {
 	if s.QuotaBytes != 0 && s.StoreBytes > s.QuotaBytes/10*9 {
 		p.add(warning, name, "stores", formatBytes(int64(s.StoreBytes)), "and refuses writes beyond its quota of",
 			formatBytes(int64(s.QuotaBytes))+".")
 	}
 }
 
-func (c *Cluster) checkSecrets(p *problems, name string, s *service.Status) {
+func (c *Cluster) checkSecrets(p *problems, name string, s *node.Status) {
 	if s.SecretsInvalid {
 		p.add(warning, name, "has an invalid TLS or token file. Its log says why. Repair the file before the next restart.")
 	}
@@ -179,7 +179,7 @@ func (c *Cluster) checkSecrets(p *problems, name string, s *service.Status) {
 		s.CertificateExpiry.UTC().Format("2006-01-02 15:04 UTC")+".", "Replace it.")
 }
 
-func checkActivity(p *problems, name string, samples []service.Sample) {
+func checkActivity(p *problems, name string, samples []node.Sample) {
 	var sync time.Duration
 	var failed, all float64
 	for _, s := range samples[max(0, len(samples)-recentSamples):] {
@@ -188,7 +188,7 @@ func checkActivity(p *problems, name string, samples []service.Sample) {
 	if sync >= slowSync {
 		p.add(warning, name, "has a slow disk: an fsync took", formatSeconds(sync.Seconds()), "in the last minute.")
 	}
-	if failed > all/100 && failed*service.SampleInterval.Seconds() >= failures {
+	if failed > all/100 && failed*node.SampleInterval.Seconds() >= failures {
 		p.add(warning, name, "could not answer", formatNumber(100*failed/all)+"% of its requests in the last minute.")
 	}
 }

@@ -1,4 +1,4 @@
-package service
+package node
 
 import (
 	"context"
@@ -34,7 +34,7 @@ type Share struct {
 }
 
 // NewShare returns an empty share.
-func (s *Service) NewShare() Share { return Share{budget: s.Replies} }
+func (s *Node) NewShare() Share { return Share{budget: s.Replies} }
 
 // Detach moves what s holds into a new share, and leaves s empty.
 func (s *Share) Detach() Share {
@@ -43,8 +43,8 @@ func (s *Share) Detach() Share {
 	return held
 }
 
-// read is server.Read within the budget.
-func (s *Service) read(ctx context.Context, query []byte, level server.Level, share *Share) (server.Result, error) {
+// Read is server.Read within the budget.
+func (s *Node) Read(ctx context.Context, query []byte, level server.Level, share *Share) (server.Result, error) {
 	result, err := s.Server.Read(ctx, query, level)
 	if err != nil || share.Fits(len(result.Reply)) {
 		return result, err
@@ -124,6 +124,9 @@ func (b *Budget) Take(n int) bool {
 	}
 	return true
 }
+
+// Force is Take for bytes that are in use already, whatever the limit.
+func (b *Budget) Force(n int) { b.used.Add(int64(n)) }
 
 // Used returns the number of reserved bytes.
 func (b *Budget) Used() int64 { return b.used.Load() }
