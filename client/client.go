@@ -34,48 +34,18 @@ package client
 import (
 	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"net/url"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // Client is a client of one cluster. It is safe for concurrent use, and should be reused.
 type Client struct {
-	addresses []string
-	scheme    string
-	transport *bearer.Transport // of http
-	http      *http.Client
-
-	pin pin
-
-	mu       sync.Mutex
-	current  string               // the address to try first
-	failed   map[string]time.Time // when each address last failed to answer
-	working  map[string]bool      // the addresses whose latest request was answered
-	sessions []session
+	cluster *failover.Client
 }
-
-// session is an open session, and the last serial used in it.
-type session struct{ id, serial uint64 }
-
-// An attempt times out after attemptTimeoutMin and moves to the next replica, because a process can hang without
-// closing its connections. The timeout then doubles up to attemptTimeoutMax, because the request itself may be slow.
-// After all addresses have failed, the client backs off.
-const (
-	attemptTimeoutMin = time.Second
-	attemptTimeoutMax = 4 * time.Second
-	backoffMin        = 20 * time.Millisecond
-	backoffMax        = time.Second
-)
 
 // Config configures a [Client]. Only Addresses is required.
 type Config struct {
@@ -95,62 +65,31 @@ type Config struct {
 
 // New returns a client. It does not connect until the first request, and fails only if Addresses is empty or malformed.
 func New(config Config) (*Client, error) {
-	addresses := slices.Clone(config.Addresses)
-	if len(addresses) == 0 {
-		return nil, errors.New("client: no address")
+	c, err := failover.New(failover.Config(config))
+	if err != nil {
+		return nil, err
 	}
-	for _, a := range addresses {
-		if u, err := url.Parse("http://" + a); err != nil || u.Host != a {
-			return nil, fmt.Errorf("client: %q is not a valid address: want HOST:PORT", a)
-		}
-	}
-	transport := &bearer.Transport{Tokens: config.Tokens, Transport: &http.Transport{MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout: time.Minute, TLSClientConfig: config.TLS, DialContext: config.Dial}}
-	if tokens := []string{config.Token}; config.Tokens == nil {
-		transport.Tokens = func() []string { return tokens }
-	}
-	c := &Client{addresses: addresses, current: addresses[0], scheme: "http://",
-		failed: map[string]time.Time{}, working: map[string]bool{},
-		transport: transport, http: &http.Client{CheckRedirect: keepMethod, Transport: transport}}
-	if config.TLS != nil {
-		c.scheme = "https://"
-	}
-	return c, nil
+	return &Client{cluster: c}, nil
 }
 
 // Close closes the client's idle connections. The client remains usable.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() { c.cluster.Close() }
 
 // ErrUnknown means that the outcome of a write is unknown, typically because the context expired after the request was
 // sent. The write may have taken effect, may take effect later, or may never do so, but it takes effect at most once.
 // Any other error of a write means that it had no effect and never will.
-var ErrUnknown = errors.New("client: outcome unknown")
+var ErrUnknown = failover.ErrUnknown
+
+// ErrOtherCluster means that the client's addresses now lead to a different cluster than the one it first reached, for
+// example one restored from a backup. Versions, sessions and watch positions of the first cluster are meaningless
+// there. To use the new cluster, create a new [Client].
+var ErrOtherCluster = failover.ErrOtherCluster
 
 // Error is a replica's error response. Code identifies the kind of error; kvserver/openapi.yaml lists the codes.
 // Applied is "no" if this attempt had no effect, and otherwise "unknown". Leader is the leader's client address, if the
-// replica names one.
-type Error struct {
-	Code    string `json:"code"`
-	Message string `json:"message"`
-	Applied string `json:"applied"`
-	Leader  string `json:"leader"`
-	Oldest  uint64 `json:"oldest"` // with ErrCompacted: the oldest index that can still be watched
-	Status  int    `json:"-"`      // the HTTP status code
-}
-
-// Error returns Message.
-func (e *Error) Error() string { return e.Message }
-
-// Is makes errors.Is match [ErrCompacted] if Code is "compacted".
-func (e *Error) Is(target error) bool { return target == ErrCompacted && e.Code == "compacted" }
-
-// retryable reports whether the same request may succeed later, or at another replica.
-func (e *Error) retryable() bool {
-	if e.Code == "quota_exceeded" {
-		return false
-	}
-	return e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests
-}
+// replica names one. Status is the HTTP status code. If Code is "compacted", the error matches [ErrCompacted], and Oldest
+// is the oldest index that can still be watched.
+type Error = failover.Error
 
 // Reply is the store's reply to a command. Check its Status, or call [Reply.Err], to see whether the command succeeded.
 type Reply struct {
@@ -200,70 +139,42 @@ func (c *Client) DoFor(ctx context.Context, command *kv.Command, ttl time.Durati
 		r, err := c.command(ctx, path, command)
 		return r, unknownIf(r.Repeatedly, err)
 	}
-	for {
-		s, err := c.acquireSession(ctx)
-		if err != nil {
-			return Reply{}, err
-		}
+	var r Reply
+	err := c.cluster.Once(ctx, c.register, func(session, serial uint64) (o failover.Outcome, err error) {
 		in := *command
-		s.serial++
-		in.Session, in.Serial = s.id, s.serial
-		r, err := c.command(ctx, path, &in)
-		switch {
-		case err != nil:
-			c.releaseSession(s) // safe: a delayed copy of this command will have an old serial
-			return r, unknownIf(r.Repeatedly, err)
-		case r.Status == kv.StatusSessionUnknown && r.Repeatedly:
-			return r, fmt.Errorf("%w: the session has expired", ErrUnknown)
-		case r.Status == kv.StatusSessionUnknown:
-			continue // the session expired while it was idle
-		}
-		c.releaseSession(s)
-		return r, nil
-	}
+		in.Session, in.Serial = session, serial
+		r, err = c.command(ctx, path, &in)
+		return failover.Outcome{Uncertain: r.Repeatedly, Expired: r.Status == kv.StatusSessionUnknown}, err
+	})
+	return r, err
 }
 
-// unknownIf wraps err in ErrUnknown if the write may have taken effect.
-func unknownIf(uncertain bool, err error) error {
-	if err != nil && uncertain {
-		return fmt.Errorf("%w: %w", ErrUnknown, err)
-	}
-	return err
-}
-
-// acquireSession returns an idle session, or opens a new one.
-func (c *Client) acquireSession(ctx context.Context) (session, error) {
-	c.mu.Lock()
-	if n := len(c.sessions); n > 0 {
-		s := c.sessions[n-1]
-		c.sessions = c.sessions[:n-1]
-		c.mu.Unlock()
-		return s, nil
-	}
-	c.mu.Unlock()
+// register opens a session.
+func (c *Client) register(ctx context.Context) (uint64, error) {
 	r, err := c.command(ctx, commandPath, &kv.Command{Op: kv.OpRegister})
 	if err == nil {
 		err = r.Err()
 	}
-	return session{id: r.Session}, err
+	return r.Session, err
 }
 
-func (c *Client) releaseSession(s session) {
-	c.mu.Lock()
-	c.sessions = append(c.sessions, s)
-	c.mu.Unlock()
-}
+// Shorthands for package failover.
+const backoffMin, backoffMax = failover.BackoffMin, failover.BackoffMax
+
+func pause(ctx context.Context, d time.Duration) { failover.Pause(ctx, d) }
+
+func unknownIf(uncertain bool, err error) error { return failover.UnknownIf(uncertain, err) }
 
 const commandPath = "/v1/command"
 
 // command sends a command, with retries. After an error, Repeatedly reports whether the command may have taken effect.
 func (c *Client) command(ctx context.Context, path string, command *kv.Command) (r Reply, err error) {
-	a, err := c.call(ctx, 0, http.MethodPost, path, kv.AppendCommand(nil, command), true)
+	a, err := c.cluster.Send(ctx, 0, http.MethodPost, path, kv.AppendCommand(nil, command), true)
 	if err == nil {
-		err = kv.DecodeReply(a.body, &r.Reply)
-		a.uncertain = a.uncertain || err != nil
+		err = kv.DecodeReply(a.Body, &r.Reply)
+		a.Uncertain = a.Uncertain || err != nil
 	}
-	r.Index, r.Repeatedly, r.Lives = a.index, a.uncertain, a.ttl
+	r.Index, r.Repeatedly, r.Lives = a.Index, a.Uncertain, a.TTL
 	return r, err
 }
 
@@ -274,9 +185,5 @@ func (c *Client) command(ctx context.Context, path string, command *kv.Command) 
 // taken effect is retried only if it is idempotent: a GET, a HEAD, or the removal of a member. For any other request,
 // Call returns [ErrUnknown] in that case.
 func (c *Client) Call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	// A PUT or DELETE of a key is not idempotent: a retry can undo another client's write, or fail its own condition.
-	reads := method == http.MethodGet || method == http.MethodHead
-	removes := method == http.MethodDelete && strings.HasPrefix(path, "/v1/members/") // ids are never reused
-	a, err := c.call(ctx, 0, method, path, body, reads || removes)
-	return a.body, unknownIf(a.uncertain && !reads, err)
+	return c.cluster.Call(ctx, method, path, body)
 }

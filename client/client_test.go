@@ -78,7 +78,7 @@ func TestUnknownOutcome(t *testing.T) {
 		cl.releaseSession(session{id: 7})
 		// A transport without a network delivers the response even though the context has ended. With a real one, the
 		// cancellation would race with the response, and rightly make any outcome unknown if it won.
-		cl.http.Transport = roundTripper(func(q *http.Request) (*http.Response, error) {
+		cl.cluster.HTTP.Transport = roundTripper(func(q *http.Request) (*http.Response, error) {
 			cancel()
 			return &http.Response{StatusCode: c.status, Body: io.NopCloser(strings.NewReader(c.body)), Request: q}, nil
 		})

@@ -45,16 +45,16 @@ func (c *Client) Read(ctx context.Context, command *kv.Command, opts ReadOptions
 	}
 	answers := make(chan answered, 2)
 	ask := func(from int) {
-		a, err := c.call(ctx, from, http.MethodPost, path, body, true)
-		r := Reply{Index: a.index, Lives: a.ttl}
+		a, err := c.cluster.Send(ctx, from, http.MethodPost, path, body, true)
+		r := Reply{Index: a.Index, Lives: a.TTL}
 		if err == nil {
-			err = kv.DecodeReply(a.body, &r.Reply)
+			err = kv.DecodeReply(a.Body, &r.Reply)
 		}
 		answers <- answered{r, err}
 	}
 	go ask(0)
 	var hedge <-chan time.Time
-	if opts.Hedge > 0 && len(c.addresses) > 1 {
+	if opts.Hedge > 0 && len(c.cluster.Addresses()) > 1 {
 		timer := time.NewTimer(opts.Hedge)
 		defer timer.Stop()
 		hedge = timer.C

@@ -121,7 +121,7 @@ func TestWatchLeavesSilentConnections(t *testing.T) {
 	}, func(t *testing.T, c *Client) {
 		var calls sync.WaitGroup
 		for i := range 8 {
-			calls.Go(func() { _, _ = c.attempt(t.Context(), time.Second, c.addresses[i%2], "GET", "/v1/status", nil) })
+			calls.Go(func() { _, _ = c.cluster.Send(t.Context(), i%2, "GET", "/v1/status", nil, true) })
 		}
 		calls.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), watchIdleTimeout*3/2)
@@ -149,10 +149,10 @@ func TestCallLeavesSilentConnections(t *testing.T) {
 	}, func(t *testing.T, c *Client) {
 		var calls sync.WaitGroup
 		for i := range 8 {
-			calls.Go(func() { _, _ = c.attempt(t.Context(), time.Second, c.addresses[i%2], "GET", "/v1/status", nil) })
+			calls.Go(func() { _, _ = c.cluster.Send(t.Context(), i%2, "GET", "/v1/status", nil, true) })
 		}
 		calls.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), 5*attemptTimeoutMin)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if _, err := c.Call(ctx, "GET", "/v1/members", nil); err != nil {
 			t.Error(err)

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -35,7 +36,7 @@ type Watching = WatchOptions
 // ErrCompacted means that no reachable replica still has the changes from the position of a watch. Replicas keep only a
 // bounded history of changes in memory, and lose it when they restart or the cluster is recovered. Read the keys again,
 // and watch from there. After a restore the error also matches [ErrOtherCluster].
-var ErrCompacted = errors.New("client: too old to be watched")
+var ErrCompacted = failover.ErrCompacted
 
 // watchIdleTimeout is how long a watch waits for data before it switches replicas. A healthy replica sends a progress
 // notification every five seconds, or seven if its peers are slow.
@@ -59,8 +60,8 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.Entr
 		var compacted, foreign error
 		ownAnswered := false // a replica of the client's own cluster has answered in this round
 		failed, backoff := 0, backoffMin
-		for at := rand.N(len(c.addresses)); ; at++ { // spread watches over the replicas
-			progressed, err := w.stream(ctx, c.addresses[at%len(c.addresses)])
+		for at := rand.N(len(c.cluster.Addresses())); ; at++ { // spread watches over the replicas
+			progressed, err := w.stream(ctx, c.cluster.Addresses()[at%len(c.cluster.Addresses())])
 			var refused *Error
 			switch {
 			case w.stopped:
@@ -75,13 +76,13 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.Entr
 				compacted = err // another replica may have a longer history
 			case errors.Is(err, ErrOtherCluster):
 				foreign = fmt.Errorf("%w: %w", ErrCompacted, err)
-			case errors.As(err, &refused) && !refused.retryable():
+			case errors.As(err, &refused) && !failover.Retryable(refused):
 				yield(kv.EntryChange{}, err)
 				return
 			case refused != nil:
 				ownAnswered = true
 			}
-			if failed++; failed%len(c.addresses) != 0 {
+			if failed++; failed%len(c.cluster.Addresses()) != 0 {
 				continue
 			}
 			if compacted == nil && !ownAnswered {
@@ -129,12 +130,12 @@ func (w *watch) stream(ctx context.Context, at string) (progressed bool, err err
 		cancel()
 	})
 	defer idle.Stop()
-	q, err := w.client.request(ctx, at, http.MethodGet, w.path(), nil)
+	q, err := w.client.cluster.Request(ctx, at, http.MethodGet, w.path(), nil)
 	if err != nil {
 		return false, err
 	}
 	q.Header.Set("Accept", "text/event-stream")
-	body, err := w.client.open(q)
+	body, err := w.client.cluster.Open(q)
 	if err != nil {
 		return false, err
 	}

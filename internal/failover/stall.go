@@ -1,7 +1,8 @@
-package client
+package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,7 +30,7 @@ func (c *Client) awaitWhileAlive(ctx context.Context, cancel context.CancelCause
 				c.avoid(at)
 				cancel(errStalled)
 			}
-			pause(ctx, probeInterval)
+			Pause(ctx, probeInterval)
 		}
 	}).Stop()
 	wait()
@@ -62,13 +63,32 @@ func (g *guardedBody) Close() error {
 func (c *Client) openGuarded(ctx context.Context, at, method, path string) (io.ReadCloser, error) {
 	g := &guardedBody{client: c, at: at}
 	g.ctx, g.cancel = context.WithCancelCause(ctx)
-	q, err := c.request(g.ctx, at, method, path, nil)
+	q, err := c.Request(g.ctx, at, method, path, nil)
 	if err == nil {
-		c.awaitWhileAlive(g.ctx, g.cancel, at, func() { g.body, err = c.open(q) })
+		c.awaitWhileAlive(g.ctx, g.cancel, at, func() { g.body, err = c.Open(q) })
 	}
 	if err != nil {
 		g.cancel(err)
 		return nil, context.Cause(g.ctx)
 	}
 	return g, nil
+}
+
+// Stream sends an idempotent request whose duration depends on the size of the state, so it has no timeout per
+// attempt. It tries each replica once, after checking that it is ready.
+func (c *Client) Stream(ctx context.Context, method, path string) (io.ReadCloser, error) {
+	var failed []error
+	for _, at := range c.addressOrder() {
+		if _, err := c.attempt(ctx, attemptTimeoutMax, at, http.MethodGet, "/readyz", nil); err != nil {
+			c.avoid(at)
+			failed = append(failed, err)
+			continue
+		}
+		body, err := c.openGuarded(ctx, at, method, path)
+		if refused, _ := errors.AsType[*Error](err); err == nil || refused != nil && !Retryable(refused) {
+			return body, err
+		}
+		failed = append(failed, err)
+	}
+	return nil, errors.Join(failed...)
 }

@@ -1,7 +1,6 @@
-package client
+package failover
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -10,11 +9,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
-
-// ErrOtherCluster means that the client's addresses now lead to a different cluster than the one it first reached, for
-// example one restored from a backup. Versions, sessions and watch positions of the first cluster are meaningless
-// there. To use the new cluster, create a new [Client].
-var ErrOtherCluster = errors.New("client: another cluster answers")
 
 // pin identifies the cluster that a client has reached. Each part is empty until a response has named it.
 type pin struct {

@@ -1,4 +1,4 @@
-package client
+package failover
 
 import (
 	"bytes"
@@ -20,32 +20,32 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
-// answer is a replica's response.
-type answer struct {
-	body   []byte
-	index  uint64
-	leader string // the leader's address, if the request was forwarded
-	ttl    time.Duration
-	// uncertain is set if an attempt may have taken effect without an answer.
-	uncertain bool
+// Answer is a replica's response.
+type Answer struct {
+	Body   []byte
+	Index  uint64
+	Leader string // the leader's address, if the request was forwarded
+	TTL    time.Duration
+	// Uncertain is set if an attempt may have taken effect without an answer.
+	Uncertain bool
 }
 
-// call retries a request until it has an answer, starting at position from of addressOrder. Once an attempt may have
+// Send retries a request until it has an answer, starting at position from of addressOrder. Once an attempt may have
 // taken effect, only an idempotent request is retried.
-func (c *Client) call(ctx context.Context, from int, method, path string, body []byte, idempotent bool) (a answer, err error) {
+func (c *Client) Send(ctx context.Context, from int, method, path string, body []byte, idempotent bool) (a Answer, err error) {
 	uncertain := false
 	timeout := attemptTimeoutMin
 	if !idempotent {
 		timeout = attemptTimeoutMax // there may be no second attempt
 	}
-	for backoff := backoffMin; ; backoff = min(2*backoff, backoffMax) {
+	for backoff := BackoffMin; ; backoff = min(2*backoff, BackoffMax) {
 		addresses := c.addressOrder()
 		var foreign error
 		ownAnswered := false // a replica of the client's own cluster has answered
 		for i := range addresses {
 			at := addresses[(i+from)%len(addresses)]
 			if err != nil && ctx.Err() != nil {
-				return answer{uncertain: uncertain}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
+				return Answer{Uncertain: uncertain}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
 			}
 			begin, limit := time.Now(), timeout
 			if end, ok := ctx.Deadline(); ok && idempotent && i < len(addresses)-1 && !c.trusts(at) {
@@ -55,14 +55,14 @@ func (c *Client) call(ctx context.Context, from int, method, path string, body [
 			if time.Since(begin) > timeout*8/10 {
 				timeout = min(2*timeout, attemptTimeoutMax)
 			}
-			uncertain = uncertain || a.uncertain
-			a.uncertain = uncertain
+			uncertain = uncertain || a.Uncertain
+			a.Uncertain = uncertain
 			refused, _ := errors.AsType[*Error](err)
 			switch {
 			case err == nil:
-				c.prefer(at, a.leader)
+				c.prefer(at, a.Leader)
 				return a, nil
-			case refused != nil && !refused.retryable():
+			case refused != nil && !Retryable(refused):
 				return a, err
 			case refused != nil:
 				ownAnswered = true
@@ -79,7 +79,7 @@ func (c *Client) call(ctx context.Context, from int, method, path string, body [
 		if foreign != nil && !ownAnswered {
 			return a, foreign
 		}
-		pause(ctx, backoff/2+rand.N(backoff/2))
+		Pause(ctx, backoff/2+rand.N(backoff/2))
 	}
 }
 
@@ -137,7 +137,8 @@ func keepMethod(q *http.Request, via []*http.Request) error {
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) {
+// Pause returns after d, or when ctx is done.
+func Pause(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -146,7 +147,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-func (c *Client) request(ctx context.Context, at, method, path string, body []byte) (*http.Request, error) {
+// Request returns an authenticated request to one address, for Open.
+func (c *Client) Request(ctx context.Context, at, method, path string, body []byte) (*http.Request, error) {
 	q, err := http.NewRequestWithContext(ctx, method, c.scheme+at+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -157,7 +159,7 @@ func (c *Client) request(ctx context.Context, at, method, path string, body []by
 }
 
 // attempt sends a request to one address, with a timeout.
-func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method, path string, body []byte) (a answer, err error) {
+func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method, path string, body []byte) (a Answer, err error) {
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -168,39 +170,39 @@ func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method,
 		}
 	}()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	q, err := c.request(ctx, at, method, path, body)
+	q, err := c.Request(ctx, at, method, path, body)
 	if err != nil {
 		return a, err
 	}
 	if end, ok := ctx.Deadline(); ok { // let the replica time out first, and say why
 		q.Header.Set(kvapi.TimeoutHeader, strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
 	}
-	r, err := c.http.Do(q)
+	r, err := c.HTTP.Do(q)
 	if err != nil {
-		return answer{uncertain: connected.Load()}, err
+		return Answer{Uncertain: connected.Load()}, err
 	}
 	defer r.Body.Close()
-	if a.body, err = io.ReadAll(r.Body); err != nil {
-		return answer{uncertain: true}, err
+	if a.Body, err = io.ReadAll(r.Body); err != nil {
+		return Answer{Uncertain: true}, err
 	}
 	if r.StatusCode >= http.StatusMultipleChoices {
-		e := refusal(r, a.body)
-		a.uncertain = e.Applied != "no"
+		e := refusal(r, a.Body)
+		a.Uncertain = e.Applied != "no"
 		return a, cmp.Or(c.pin.check(r, e), error(e))
 	}
 	if err := c.pin.check(r, nil); err != nil { // concurrent first requests have reached two clusters
-		return answer{uncertain: true}, err
+		return Answer{Uncertain: true}, err
 	}
-	a.leader = r.Header.Get("Leader")
-	a.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64) // some responses have none
+	a.Leader = r.Header.Get("Leader")
+	a.Index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64) // some responses have none
 	ms, _ := strconv.ParseInt(r.Header.Get("Ttl-Ms"), 10, 64)
-	a.ttl = time.Duration(ms) * time.Millisecond
+	a.TTL = time.Duration(ms) * time.Millisecond
 	return a, nil
 }
 
-// open sends a request, and returns the body of a successful response as a stream.
-func (c *Client) open(q *http.Request) (io.ReadCloser, error) {
-	r, err := c.http.Do(q)
+// Open sends a request, and returns the body of a successful response as a stream.
+func (c *Client) Open(q *http.Request) (io.ReadCloser, error) {
+	r, err := c.HTTP.Do(q)
 	if err != nil {
 		return nil, err
 	}

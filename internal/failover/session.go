@@ -1,0 +1,60 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+)
+
+// session is an open session, and the last serial used in it.
+type session struct{ id, serial uint64 }
+
+// Outcome is what became of a command in a session.
+type Outcome struct {
+	Uncertain bool // an attempt may have taken effect without an answer
+	Expired   bool // the state machine has answered that it does not know the session
+}
+
+// Once makes a write take effect at most once. It calls send with an idle session, or one from register, and its next
+// serial. send must retry by itself. If the error does not match ErrUnknown, the write had no effect.
+func (c *Client) Once(ctx context.Context, register func(context.Context) (uint64, error),
+	send func(session, serial uint64) (Outcome, error)) error {
+	for {
+		s, err := c.acquireSession(ctx, register)
+		if err != nil {
+			return err
+		}
+		s.serial++
+		o, err := send(s.id, s.serial)
+		switch {
+		case err != nil:
+			c.releaseSession(s) // safe: a delayed copy of this command will have an old serial
+			return UnknownIf(o.Uncertain, err)
+		case o.Expired && o.Uncertain:
+			return fmt.Errorf("%w: the session has expired", ErrUnknown)
+		case o.Expired:
+			continue // the session expired while it was idle
+		}
+		c.releaseSession(s)
+		return nil
+	}
+}
+
+// acquireSession returns an idle session, or opens a new one.
+func (c *Client) acquireSession(ctx context.Context, register func(context.Context) (uint64, error)) (session, error) {
+	c.mu.Lock()
+	if n := len(c.sessions); n > 0 {
+		s := c.sessions[n-1]
+		c.sessions = c.sessions[:n-1]
+		c.mu.Unlock()
+		return s, nil
+	}
+	c.mu.Unlock()
+	id, err := register(ctx)
+	return session{id: id}, err
+}
+
+func (c *Client) releaseSession(s session) {
+	c.mu.Lock()
+	c.sessions = append(c.sessions, s)
+	c.mu.Unlock()
+}
