@@ -1,6 +1,9 @@
 package kv
 
-import "github.com/seaworthy-raft/seaworthy/core/digest"
+import (
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/session"
+)
 
 // The digest of the state is built from sums, so that each write can update it: the sum over
 // all keys of a digest of key, version, deadline and value, and the sum over all sessions of a digest of
@@ -13,7 +16,6 @@ import "github.com/seaworthy-raft/seaworthy/core/digest"
 const (
 	digestRecord   = 0x6b65795f
 	digestDeadline = 0x6b65795e
-	digestSession  = 0x7365735f
 	digestState    = 0x6b765f31
 )
 
@@ -25,16 +27,6 @@ func recordDigest(r *record) uint64 {
 	}
 	h = digest.Bytes(h, r.key)
 	return digest.Finish(digest.Bytes(h, r.value))
-}
-
-func sessionDigest(s *session) uint64 {
-	h := digest.Word(digestSession, s.id)
-	h = digest.Word(h, s.serial)
-	h = digest.Word(h, s.active)
-	if s.fingerprint != 0 {
-		h = digest.Word(h, s.fingerprint)
-	}
-	return digest.Finish(digest.Bytes(h, s.reply))
 }
 
 func stateDigest(l Limits, time, revision, keySum, sessionSum uint64) uint64 {
@@ -64,7 +56,7 @@ func (m *Machine) versionDigest() uint64 {
 // Digest returns a hash of the whole state. It is maintained incrementally, and is equal on replicas that have applied
 // the same entries.
 func (m *Machine) Digest() uint64 {
-	return stateDigest(m.limits, m.time, m.revision, m.records.total.sum, m.table.sum+m.versionDigest())
+	return stateDigest(m.limits, m.time, m.revision, m.records.total.sum, m.table.Sum()+m.versionDigest())
 }
 
 // DigestFull recomputes Digest from every key and session. A difference between the two means a bug in the incremental
@@ -75,8 +67,8 @@ func (m *Machine) DigestFull() uint64 {
 		keySum += recordDigest(r)
 		return true
 	})
-	m.table.byID.Ascend(func(s *session) bool {
-		sessionSum += sessionDigest(s)
+	m.table.Ascend(func(s *session.Session) bool {
+		sessionSum += s.Digest()
 		return true
 	})
 	return stateDigest(m.limits, m.time, m.revision, keySum, sessionSum+m.versionDigest())

@@ -3,6 +3,8 @@ package kv
 import (
 	"fmt"
 	"strconv"
+
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 // Limits bounds the session table. The limits are part of the replicated state, because replicas with different limits
@@ -74,15 +76,13 @@ const (
 type Machine struct {
 	limits Limits
 
-	// The state. Trees share branches, leaves and sessions with snapshots and clones; only
-	// sessions with the machine's owner may be changed in place.
+	// The state. Trees share branches, leaves and sessions with snapshots and clones.
 	index    uint64 // of the last entry applied
 	time     uint64 // log time of the last valid command, ticks
 	revision uint64
 	clock    uint64  // the wall clock of absolute deadlines, Unix milliseconds
 	records  records // includes expired records that are not removed yet; see deadline.go
-	table    sessionTable
-	owner    *owner
+	table    session.Table
 
 	version        uint32 // of the cluster; see version.go
 	history, epoch uint64
@@ -111,7 +111,7 @@ type Machine struct {
 	sweepMax, dropMin int
 }
 
-// owner identifies, by its address, the machine that may change a leaf or a session in place.
+// owner identifies, by its address, the machine that may change a leaf in place.
 // A machine takes a new owner whenever a snapshot or clone begins to share what it has owned so
 // far.
 type owner struct{ _ byte }
@@ -140,8 +140,7 @@ func New(limits Limits) *Machine {
 	return &Machine{
 		limits:   limits,
 		records:  newRecords(),
-		table:    newSessionTable(),
-		owner:    new(owner),
+		table:    session.NewTable(),
 		version:  versionFirst,
 		sweepMax: sweepKeys,
 		dropMin:  dropRecords,
@@ -161,7 +160,7 @@ func (m *Machine) Time() uint64 { return m.time }
 func (m *Machine) Revision() uint64 { return m.revision }
 
 // Sessions returns how many sessions exist.
-func (m *Machine) Sessions() int { return m.table.byID.Len() }
+func (m *Machine) Sessions() int { return m.table.Len() }
 
 // Events returns what happened during the last Apply or Query.
 func (m *Machine) Events() Event { return m.events }
@@ -436,7 +435,6 @@ func (m *Machine) conflict(r *record) {
 // Clone returns an independent machine with the same state. It is about as cheap as Snapshot, unless m uses an engine:
 // then it copies all keys into memory, and the clone is valid only if m.Err is nil afterwards.
 func (m *Machine) Clone() *Machine {
-	m.owner = new(owner)
 	return &Machine{
 		limits:   m.limits,
 		index:    m.index,
@@ -444,8 +442,7 @@ func (m *Machine) Clone() *Machine {
 		revision: m.revision,
 		clock:    m.clock,
 		records:  m.records.clone(),
-		table:    m.table.clone(),
-		owner:    new(owner),
+		table:    m.table.Clone(),
 		version:  m.version,
 		history:  m.history,
 		epoch:    m.epoch,

@@ -45,7 +45,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"github.com/google/btree"
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 const (
@@ -78,7 +78,7 @@ type Snapshot struct {
 	revision uint64
 	digest   uint64
 	records  recordsView
-	sessions *btree.BTreeG[*session]
+	sessions session.Table
 	format   uint32
 
 	// From format 3 on.
@@ -92,7 +92,6 @@ type Snapshot struct {
 // Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each leaf's index is copied
 // before its next change (copy-on-write).
 func (m *Machine) Snapshot() io.WriterTo {
-	m.owner = new(owner)
 	return &Snapshot{
 		version:       m.version,
 		history:       m.history,
@@ -108,7 +107,7 @@ func (m *Machine) Snapshot() io.WriterTo {
 		revision: m.revision,
 		digest:   m.Digest(),
 		records:  m.records.view(),
-		sessions: m.table.byID.Clone(),
+		sessions: m.table.Clone(),
 	}
 }
 
@@ -158,15 +157,15 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 		s.removals.writeRanges(w)
 	}
 	keySum, sessionSum := uint64(0), s.versionDigest
-	s.sessions.Ascend(func(x *session) bool {
-		w.uvarint(x.id)
-		w.uvarint(x.serial)
-		w.uvarint(x.active)
-		w.bytes(x.reply)
+	s.sessions.Ascend(func(x *session.Session) bool {
+		w.uvarint(x.ID)
+		w.uvarint(x.Serial)
+		w.uvarint(x.Active)
+		w.bytes(x.Reply)
 		if s.format >= snapshotFormatVersion {
-			w.uvarint(x.fingerprint)
+			w.uvarint(x.Fingerprint)
 		}
-		sessionSum += sessionDigest(x)
+		sessionSum += x.Digest()
 		return w.err == nil
 	})
 	err := s.records.ascend(func(r *record) bool {
@@ -285,35 +284,35 @@ func (m *Machine) restoreSessions(s *blockReader, n uint64) error {
 	var before uint64
 	var replies int
 	for i := uint64(0); i < n; i++ {
-		x := &session{id: s.uvarint(), serial: s.uvarint(), active: s.uvarint(), owner: m.owner}
-		x.reply = s.bytes(ReplyBytesMax)
+		x := &session.Session{ID: s.uvarint(), Serial: s.uvarint(), Active: s.uvarint()}
+		x.Reply = s.bytes(ReplyBytesMax)
 		if m.version > versionFirst {
-			x.fingerprint = s.uvarint()
+			x.Fingerprint = s.uvarint()
 		}
 		if s.err != nil {
 			return s.err
 		}
-		if x.id <= before || x.id > m.index {
-			return badSnapshot("session %d follows session %d, at index %d", x.id, before, m.index)
+		if x.ID <= before || x.ID > m.index {
+			return badSnapshot("session %d follows session %d, at index %d", x.ID, before, m.index)
 		}
-		before = x.id
-		if x.active > m.time || m.time-x.active > m.limits.SessionTicks {
-			return badSnapshot("session %d last active at %d, but the log time is %d", x.id, x.active, m.time)
+		before = x.ID
+		if x.Active > m.time || m.time-x.Active > m.limits.SessionTicks {
+			return badSnapshot("session %d last active at %d, but the log time is %d", x.ID, x.Active, m.time)
 		}
-		if (x.serial == 0) != (len(x.reply) == 0) {
-			return badSnapshot("session %d with serial %d and a reply of %d bytes", x.id, x.serial, len(x.reply))
+		if (x.Serial == 0) != (len(x.Reply) == 0) {
+			return badSnapshot("session %d with serial %d and a reply of %d bytes", x.ID, x.Serial, len(x.Reply))
 		}
-		if x.serial != 0 {
+		if x.Serial != 0 {
 			replies++
-			if DecodeReply(x.reply, &m.reply) != nil {
-				return badSnapshot("the reply of session %d cannot be decoded", x.id)
+			if DecodeReply(x.Reply, &m.reply) != nil {
+				return badSnapshot("the reply of session %d cannot be decoded", x.ID)
 			}
 		}
-		m.table.add(x)
+		m.table.Add(x)
 	}
 	m.begin()
-	if m.table.bytes > m.limits.SessionBytesMax && replies > 1 {
-		return badSnapshot("%d bytes are too many for %d replies", m.table.bytes, replies)
+	if m.table.Bytes() > m.limits.SessionBytesMax && replies > 1 {
+		return badSnapshot("%d bytes are too many for %d replies", m.table.Bytes(), replies)
 	}
 	return nil
 }

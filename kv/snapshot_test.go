@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 // fullStore has keys and sessions of every kind, in several blocks.
@@ -158,7 +160,7 @@ func inBlocks(body []byte) []byte {
 func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 	limits := Limits{SessionsMax: 2, SessionBytesMax: 10, SessionTicks: 10}
 	reply := AppendReply(nil, &Reply{Status: StatusOK, Value: []byte("12345")})
-	type s = session
+	type s = session.Session
 	type r = record
 	key := func(k string, version uint64) r { return r{key: []byte(k), version: version} }
 	write := func(sessions []s, records []r, more []uint64) []byte {
@@ -167,7 +169,7 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 		m := New(limits)
 		m.index, m.time, m.revision = 20, 30, 7
 		for i := range sessions {
-			m.table.sum += sessionDigest(&sessions[i])
+			m.table.Add(&sessions[i])
 		}
 		for i := range records {
 			m.records.total.sum += recordDigest(&records[i])
@@ -180,10 +182,10 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 			w.uint64(v)
 		}
 		for _, x := range sessions {
-			w.uvarint(x.id)
-			w.uvarint(x.serial)
-			w.uvarint(x.active)
-			w.bytes(x.reply)
+			w.uvarint(x.ID)
+			w.uvarint(x.Serial)
+			w.uvarint(x.Active)
+			w.bytes(x.Reply)
 		}
 		for _, x := range records {
 			w.bytes(x.key)
@@ -200,18 +202,18 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 		"version of the future":      write(nil, []r{key("a", 8)}, nil),
 		"key too long":               write(nil, []r{key(strings.Repeat("k", KeyBytesMax+1), 1)}, nil),
 		"value too long":             write(nil, []r{{key: []byte("k"), version: 1, value: make([]byte, ValueBytesMax+1)}}, nil),
-		"sessions out of order":      write([]s{{id: 2, active: 30}, {id: 1, active: 30}}, nil, nil),
-		"session 0":                  write([]s{{id: 0, active: 30}}, nil, nil),
-		"session of the future":      write([]s{{id: 21, active: 30}}, nil, nil),
-		"active in the future":       write([]s{{id: 1, active: 31}}, nil, nil),
-		"expired":                    write([]s{{id: 1, active: 19}}, nil, nil),
-		"serial without reply":       write([]s{{id: 1, active: 30, serial: 1}}, nil, nil),
-		"reply without serial":       write([]s{{id: 1, active: 30, reply: reply}}, nil, nil),
-		"reply that is none":         write([]s{{id: 1, active: 30, serial: 1, reply: reply[1:]}}, nil, nil),
-		"reply too long":             write([]s{{id: 1, active: 30, serial: 1, reply: make([]byte, ReplyBytesMax+1)}}, nil, nil),
-		"too many sessions":          write([]s{{id: 1, active: 30}, {id: 2, active: 30}, {id: 3, active: 30}}, nil, nil),
-		"replies beyond the bound":   write([]s{{id: 1, active: 30, serial: 1, reply: reply}, {id: 2, active: 30, serial: 1, reply: reply}}, nil, nil),
-		"more sessions than said":    write([]s{{id: 1, active: 30}}, nil, []uint64{^uint64(0), 0}),
+		"sessions out of order":      write([]s{{ID: 2, Active: 30}, {ID: 1, Active: 30}}, nil, nil),
+		"session 0":                  write([]s{{ID: 0, Active: 30}}, nil, nil),
+		"session of the future":      write([]s{{ID: 21, Active: 30}}, nil, nil),
+		"active in the future":       write([]s{{ID: 1, Active: 31}}, nil, nil),
+		"expired":                    write([]s{{ID: 1, Active: 19}}, nil, nil),
+		"serial without reply":       write([]s{{ID: 1, Active: 30, Serial: 1}}, nil, nil),
+		"reply without serial":       write([]s{{ID: 1, Active: 30, Reply: reply}}, nil, nil),
+		"reply that is none":         write([]s{{ID: 1, Active: 30, Serial: 1, Reply: reply[1:]}}, nil, nil),
+		"reply too long":             write([]s{{ID: 1, Active: 30, Serial: 1, Reply: make([]byte, ReplyBytesMax+1)}}, nil, nil),
+		"too many sessions":          write([]s{{ID: 1, Active: 30}, {ID: 2, Active: 30}, {ID: 3, Active: 30}}, nil, nil),
+		"replies beyond the bound":   write([]s{{ID: 1, Active: 30, Serial: 1, Reply: reply}, {ID: 2, Active: 30, Serial: 1, Reply: reply}}, nil, nil),
+		"more sessions than said":    write([]s{{ID: 1, Active: 30}}, nil, []uint64{^uint64(0), 0}),
 		"fewer keys than said":       write(nil, []r{key("a", 1)}, []uint64{0, 1}),
 		"far fewer keys than said":   write(nil, []r{key("a", 1)}, []uint64{0, 1 << 62}),
 		"more keys than said":        write(nil, []r{key("a", 1)}, []uint64{0, ^uint64(0)}),
@@ -226,8 +228,8 @@ func TestNonsenseInASnapshotIsRefused(t *testing.T) {
 	}
 	// The same with nothing wrong, so that the above are refused for what they say.
 	for name, b := range map[string][]byte{
-		"good":           write([]s{{id: 1, active: 20}, {id: 20, active: 30, serial: 1, reply: reply}}, []r{key("", 7), key("a", 1)}, nil),
-		"a reply, alone": write([]s{{id: 1, active: 30, serial: 1, reply: AppendReply(nil, &Reply{Status: StatusOK, Value: make([]byte, 90)})}}, nil, nil),
+		"good":           write([]s{{ID: 1, Active: 20}, {ID: 20, Active: 30, Serial: 1, Reply: reply}}, []r{key("", 7), key("a", 1)}, nil),
+		"a reply, alone": write([]s{{ID: 1, Active: 30, Serial: 1, Reply: AppendReply(nil, &Reply{Status: StatusOK, Value: make([]byte, 90)})}}, nil, nil),
 	} {
 		if err := New(limits).Restore(bytes.NewReader(b)); err != nil {
 			t.Errorf("%s: %v", name, err)

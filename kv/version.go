@@ -3,6 +3,8 @@ package kv
 import (
 	"bytes"
 	"encoding/binary"
+
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 // Cluster versions. A machine starts at version 1 and changes version only by applying an upgrade command, so all
@@ -65,7 +67,7 @@ func (m *Machine) maybeUpgrade(command []byte) bool {
 // A non-zero history replaces the history ID.
 func (m *Machine) Fork(index, history uint64) {
 	m.index, m.revision = index, max(m.revision, index)
-	m.table = newSessionTable()
+	m.table = session.NewTable()
 	m.removals.reset(m.revision)
 	if m.version >= versionChecked {
 		m.epoch = index

@@ -1,0 +1,289 @@
+// Package session implements the client sessions of a state machine (§6.3), which make a retried command take effect
+// only once. A session remembers the serial of its last command and the reply. Sessions expire by log time and are
+// evicted in a fixed order, so every replica has the same table.
+package session
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/google/btree"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// Limits bounds a table. It must be the same on all replicas; kv.Limits describes the fields.
+type Limits struct {
+	SessionsMax, SessionBytesMax, SessionTicks uint64
+}
+
+// Session is the entry of one client in the table. Only the table that owns it may change it.
+type Session struct {
+	ID          uint64 // index of the entry that registered it
+	Serial      uint64 // the last applied; 0: none yet
+	Active      uint64 // log time of its last command, even a refused one, ticks
+	Reply       []byte // encoded reply to Serial; empty exactly if Serial is 0
+	Fingerprint uint64 // of the command with that serial; 0: unknown
+
+	digest uint64 // the result of Digest
+	listed uint64 // its time in Table.byActive: Active, or earlier
+	owner  *owner
+}
+
+// Digest computes a hash of the exported fields. Snapshots of package kv contain it, so it must not change.
+func (s *Session) Digest() uint64 {
+	const seed = 0x7365735f
+	h := digest.Word(seed, s.ID)
+	h = digest.Word(h, s.Serial)
+	h = digest.Word(h, s.Active)
+	if s.Fingerprint != 0 {
+		h = digest.Word(h, s.Fingerprint)
+	}
+	return digest.Finish(digest.Bytes(h, s.Reply))
+}
+
+// owner identifies, by its address, the table that may change a session in place. A table takes a new owner whenever a
+// clone begins to share its sessions.
+type owner struct{ _ byte }
+
+const treeDegree = 16
+
+// Table has every session in two orders. byActive serves to find the least recently
+// active session. Keeping it exact would cost each command two changes to a tree, so its times
+// may be out of date: they are never later than the true ones, and are corrected when they come
+// to the front. This does not affect which session is found.
+type Table struct {
+	byID     *btree.BTreeG[*Session]
+	byActive *btree.BTreeG[listing]
+	bytes    uint64 // of all replies
+	sum      uint64 // of the sessions' digests
+	owner    *owner
+	probe    Session
+}
+
+// listing is a session's place in the order of eviction: by log time of the last activity, then
+// by id.
+type listing struct {
+	active uint64
+	id     uint64
+}
+
+func sessionLess(a, b *Session) bool { return a.ID < b.ID }
+
+func listingLess(a, b listing) bool {
+	return a.active < b.active || a.active == b.active && a.id < b.id
+}
+
+// NewTable returns an empty table.
+func NewTable() Table {
+	return Table{
+		byID:     btree.NewG(treeDegree, sessionLess),
+		byActive: btree.NewG(treeDegree, listingLess),
+		owner:    new(owner),
+	}
+}
+
+// Clone returns a copy in constant time. The two tables may then be used by different goroutines.
+func (t *Table) Clone() Table {
+	t.owner = new(owner)
+	return Table{byID: t.byID.Clone(), byActive: t.byActive.Clone(), bytes: t.bytes, sum: t.sum, owner: new(owner)}
+}
+
+// Len returns the number of sessions.
+func (t *Table) Len() int { return t.byID.Len() }
+
+// Bytes returns the size of all cached replies.
+func (t *Table) Bytes() uint64 { return t.bytes }
+
+// Sum returns the sum of the sessions' digests, which is maintained incrementally.
+func (t *Table) Sum() uint64 { return t.sum }
+
+// Ascend calls f for each session in the order of their IDs, until it returns false. f must not change the session.
+func (t *Table) Ascend(f func(*Session) bool) { t.byID.Ascend(f) }
+
+// AscendFrom is like Ascend, but skips the sessions whose IDs are below id.
+func (t *Table) AscendFrom(id uint64, f func(*Session) bool) {
+	t.byID.AscendGreaterOrEqual(&Session{ID: id}, f)
+}
+
+// find returns the session with that id, or nil.
+func (t *Table) find(id uint64) *Session {
+	t.probe.ID = id
+	s, _ := t.byID.Get(&t.probe)
+	return s
+}
+
+// Add takes ownership of a session, such as one from a snapshot. Its ID must be new.
+func (t *Table) Add(s *Session) {
+	s.listed, s.digest, s.owner = s.Active, s.Digest(), t.owner
+	t.byID.ReplaceOrInsert(s)
+	t.byActive.ReplaceOrInsert(listing{s.Active, s.ID})
+	t.bytes += uint64(len(s.Reply))
+	t.sum += s.digest
+}
+
+func (t *Table) remove(s *Session) {
+	t.byID.Delete(s)
+	t.byActive.Delete(listing{s.listed, s.ID})
+	t.bytes -= uint64(len(s.Reply))
+	t.sum -= s.digest
+}
+
+// writable returns s if the table owns it, and otherwise a copy that replaces it.
+func (t *Table) writable(s *Session) *Session {
+	if s.owner == t.owner {
+		return s
+	}
+	w := *s
+	w.owner = t.owner
+	w.Reply = bytes.Clone(s.Reply)
+	t.byID.ReplaceOrInsert(&w)
+	return &w
+}
+
+// oldest returns the least recently active session, or nil if there is none.
+func (t *Table) oldest() *Session {
+	for {
+		l, ok := t.byActive.Min()
+		if !ok {
+			return nil
+		}
+		s := t.find(l.id)
+		if s.Active == l.active {
+			return s
+		}
+		t.byActive.DeleteMin()
+		s = t.writable(s)
+		s.listed = s.Active
+		t.byActive.ReplaceOrInsert(listing{s.Active, s.ID})
+	}
+}
+
+// Expire removes the sessions that had no command for more than SessionTicks, and reports whether there were any. Call
+// it before each command, so that sessions expire at the same entry on every replica.
+func (t *Table) Expire(limits Limits, now uint64) (expired bool) {
+	for {
+		l, ok := t.byActive.Min()
+		if !ok || now-l.active <= limits.SessionTicks {
+			return expired // nearly always: the true time is no earlier than the listed one
+		}
+		s := t.oldest()
+		if now-s.Active <= limits.SessionTicks {
+			return expired
+		}
+		t.remove(s)
+		expired = true
+	}
+}
+
+// Register opens a session, and reports whether another one was evicted to make room.
+func (t *Table) Register(limits Limits, id, now uint64) (evicted bool) {
+	for uint64(t.byID.Len()) >= limits.SessionsMax {
+		t.remove(t.oldest())
+		evicted = true
+	}
+	t.Add(&Session{ID: id, Active: now})
+	return evicted
+}
+
+// Close removes a session, and reports whether it existed.
+func (t *Table) Close(id uint64) bool {
+	s := t.find(id)
+	if s != nil {
+		t.remove(s)
+	}
+	return s != nil
+}
+
+// Request identifies a command. Fingerprint tells commands with the same serial apart, unless it is zero.
+type Request struct {
+	Session, Serial, Fingerprint uint64
+}
+
+// Verdict says what Apply has done with a command.
+type Verdict uint8
+
+// Only the first two verdicts come with a reply.
+const (
+	Executed Verdict = iota
+	Repeated         // the reply is that of the first copy
+	Unknown          // the session does not exist
+	Old              // the session has seen a later serial
+	Reused           // the session has used the serial for another command
+)
+
+// Outcome is a verdict, and what else has happened.
+type Outcome struct {
+	Verdict Verdict
+	Gap     bool // the session has skipped a serial
+	Evicted bool // other sessions were evicted to make room for the reply
+}
+
+// Apply calls execute unless the session has already seen the command, and appends the reply. execute must append a
+// reply that is not empty. It is kept whatever it says: a retry of a command that failed gets the same failure.
+func (t *Table) Apply(limits Limits, c Request, now uint64, reply []byte, execute func([]byte) []byte) (_ []byte, o Outcome) {
+	s := t.find(c.Session)
+	if s == nil {
+		return reply, Outcome{Verdict: Unknown}
+	}
+	s = t.writable(s)
+	t.sum -= s.digest
+	s.Active = now
+	switch {
+	case c.Serial > s.Serial:
+		o.Gap = c.Serial > s.Serial+1
+		start := len(reply)
+		reply = execute(reply)
+		t.bytes += uint64(len(reply)-start) - uint64(len(s.Reply))
+		s.keep(reply[start:])
+		s.Serial, s.Fingerprint = c.Serial, c.Fingerprint
+		o.Evicted = t.bytes > limits.SessionBytesMax && t.evictForBytes(limits, s)
+	case c.Serial == s.Serial && c.Fingerprint != s.Fingerprint && c.Fingerprint != 0 && s.Fingerprint != 0:
+		o.Verdict = Reused
+	case c.Serial == s.Serial:
+		o.Verdict, reply = Repeated, append(reply, s.Reply...)
+	default:
+		o.Verdict = Old
+	}
+	s.digest = s.Digest()
+	t.sum += s.digest
+	return reply, o
+}
+
+// keep copies a reply, into the memory of the previous one unless that is much larger.
+func (s *Session) keep(reply []byte) {
+	if cap(s.Reply) > 2*len(reply)+256 {
+		s.Reply = nil
+	}
+	s.Reply = append(s.Reply[:0], reply...)
+}
+
+// evictForBytes evicts the least recently active sessions until the replies fit, but never
+// keep, which has just been answered.
+func (t *Table) evictForBytes(limits Limits, keep *Session) (evicted bool) {
+	t.byActive.Delete(listing{keep.listed, keep.ID})
+	for t.bytes > limits.SessionBytesMax {
+		s := t.oldest()
+		if s == nil {
+			break
+		}
+		t.remove(s)
+		evicted = true
+	}
+	keep.listed = keep.Active
+	t.byActive.ReplaceOrInsert(listing{keep.Active, keep.ID})
+	return evicted
+}
+
+// CheckInvariants returns an error if the recorded size of the cached replies differs from their actual size.
+func (t *Table) CheckInvariants() error {
+	size := uint64(0)
+	t.byID.Ascend(func(s *Session) bool {
+		size += uint64(len(s.Reply))
+		return true
+	})
+	if size != t.bytes {
+		return fmt.Errorf("sessions keep replies of %d bytes, but it counts %d", size, t.bytes)
+	}
+	return nil
+}
