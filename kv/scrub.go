@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 // One call of Scrub stops once it has verified scrubItems keys or sessions, or scrubBytes bytes.
@@ -65,11 +67,11 @@ func (s *records) verify(l *leaf) error {
 
 func (m *Machine) scrubSessions(from uint64) (next []byte, err error) {
 	items, size := 0, 0
-	m.table.byID.AscendGreaterOrEqual(&session{id: from}, func(s *session) bool {
+	m.table.AscendFrom(from, func(s *session.Session) bool {
 		if items++; items > scrubItems || size >= scrubBytes {
-			next = binary.LittleEndian.AppendUint64([]byte{scrubSessions}, s.id)
-		} else if size += len(s.reply); sessionDigest(s) != s.digest {
-			err = fmt.Errorf("kv: corrupt state: session %d does not match its digest", s.id)
+			next = binary.LittleEndian.AppendUint64([]byte{scrubSessions}, s.ID)
+		} else if size += len(s.Reply); !s.Intact() {
+			err = fmt.Errorf("kv: corrupt state: session %d does not match its digest", s.ID)
 		}
 		return next == nil && err == nil
 	})

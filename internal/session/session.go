@@ -42,6 +42,9 @@ func (s *Session) Digest() uint64 {
 	return digest.Finish(digest.Bytes(h, s.Reply))
 }
 
+// Intact reports whether the session still has the digest that was computed when it last changed.
+func (s *Session) Intact() bool { return s.Digest() == s.digest }
+
 // owner identifies, by its address, the table that may change a session in place. A table takes a new owner whenever a
 // clone begins to share its sessions.
 type owner struct{ _ byte }
