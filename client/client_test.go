@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -75,7 +76,8 @@ func TestUnknownOutcome(t *testing.T) {
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		cl := dial(t, "replica.invalid:1")
-		cl.releaseSession(session{id: 7})
+		_ = cl.cluster.Once(ctx, func(context.Context) (uint64, error) { return 7, nil }, // leaves an idle session
+			func(_, _ uint64) (failover.Outcome, error) { return failover.Outcome{}, nil })
 		// A transport without a network delivers the response even though the context has ended. With a real one, the
 		// cancellation would race with the response, and rightly make any outcome unknown if it won.
 		cl.cluster.HTTP.Transport = roundTripper(func(q *http.Request) (*http.Response, error) {

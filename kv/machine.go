@@ -334,15 +334,6 @@ func (m *Machine) seal(w *record) {
 	m.notify(w, "")
 }
 
-// refill returns a copy of src, in the memory of b unless that is too small, or so large that
-// keeping it would waste memory.
-func refill(b, src []byte) []byte {
-	if cap(b) > 2*len(src)+256 {
-		b = nil
-	}
-	return append(b[:0], src...)
-}
-
 // remove deletes key and reports whether it existed.
 func (m *Machine) remove(key []byte) bool {
 	old := m.records.remove(key)

@@ -61,7 +61,7 @@ type Table struct {
 	bytes    uint64 // of all replies
 	sum      uint64 // of the sessions' digests
 	owner    *owner
-	probe    Session
+	probe    *Session
 }
 
 // listing is a session's place in the order of eviction: by log time of the last activity, then
@@ -83,13 +83,15 @@ func NewTable() Table {
 		byID:     btree.NewG(treeDegree, sessionLess),
 		byActive: btree.NewG(treeDegree, listingLess),
 		owner:    new(owner),
+		probe:    new(Session),
 	}
 }
 
 // Clone returns a copy in constant time. The two tables may then be used by different goroutines.
 func (t *Table) Clone() Table {
 	t.owner = new(owner)
-	return Table{byID: t.byID.Clone(), byActive: t.byActive.Clone(), bytes: t.bytes, sum: t.sum, owner: new(owner)}
+	return Table{byID: t.byID.Clone(), byActive: t.byActive.Clone(), bytes: t.bytes, sum: t.sum, owner: new(owner),
+		probe: new(Session)}
 }
 
 // Len returns the number of sessions.
@@ -112,7 +114,7 @@ func (t *Table) AscendFrom(id uint64, f func(*Session) bool) {
 // find returns the session with that id, or nil.
 func (t *Table) find(id uint64) *Session {
 	t.probe.ID = id
-	s, _ := t.byID.Get(&t.probe)
+	s, _ := t.byID.Get(t.probe)
 	return s
 }
 
