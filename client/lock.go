@@ -38,8 +38,8 @@ type LockOptions struct {
 // lock is renewed in the background until [Lock.Unlock] is called or a renewal fails.
 //
 // A lock is the key of that name, with a time to live. It is not reentrant, and waiters are not served in order. After
-// an error the caller does not hold the lock; if the error matches [ErrUnknown], the key may still block others for
-// one TTL.
+// an error the caller does not hold the lock; if the error matches [ErrUnknown], the client tries to delete the key
+// in the background, which may otherwise block the others for one TTL.
 func (c *Client) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	for {
 		l, err := c.TryLock(ctx, name, opts)
@@ -65,13 +65,24 @@ func (c *Client) TryLock(ctx context.Context, name string, opts LockOptions) (*L
 	for written := false; ; written = true {
 		sent, err := l.write(ctx, true)
 		if err != nil {
-			return nil, unknownIf(written && !errors.Is(err, ErrLocked) && !errors.Is(err, ErrUnknown), err)
+			err = unknownIf(written && !errors.Is(err, ErrLocked) && !errors.Is(err, ErrUnknown), err)
+			if errors.Is(err, ErrUnknown) {
+				go l.abandon(context.WithoutCancel(ctx))
+			}
+			return nil, err
 		}
 		if time.Since(sent) < l.ttl/2 { // otherwise the answer was too slow to be useful, and the next write renews
 			l.hold(ctx, sent)
 			return l, nil
 		}
 	}
+}
+
+// abandon deletes the key in case an acquisition has written it, so that the others need not wait for it to expire.
+func (l *Lock) abandon(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, min(l.ttl, lockTTLDefault))
+	defer cancel()
+	_, _ = l.release(ctx)
 }
 
 var errNoLockName = fmt.Errorf("%w: a lock needs a name", kv.ErrBadCommand)

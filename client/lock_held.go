@@ -73,8 +73,7 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	first := l.ctx.Err() == nil
 	l.cancel(nil)
 	<-l.stopped
-	r, err := ok(l.client.Do(ctx, &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{l.Condition()},
-		Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: l.key}}}))
+	r, err := l.release(ctx)
 	switch lost := context.Cause(l.ctx); {
 	case errors.Is(lost, ErrLockLost):
 		return lost
@@ -84,6 +83,12 @@ func (l *Lock) Unlock(ctx context.Context) error {
 		return errLockTaken
 	}
 	return nil
+}
+
+// release deletes the key if it is still this lock's.
+func (l *Lock) release(ctx context.Context) (Reply, error) {
+	return ok(l.client.Do(ctx, &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{l.Condition()},
+		Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: l.key}}}))
 }
 
 var errLockTaken = fmt.Errorf("%w: its key was deleted or overwritten", ErrLockLost)

@@ -174,8 +174,12 @@ func TestLockReportsAnUnknownOutcome(t *testing.T) {
 		s.set(func() { s.mute = true })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := c.Lock(ctx, "helm", client.LockOptions{}); !errors.Is(err, client.ErrUnknown) || !s.exists("helm") {
+		if _, err := c.Lock(ctx, "helm", client.LockOptions{}); !errors.Is(err, client.ErrUnknown) {
 			t.Errorf("got %v, want ErrUnknown", err)
+		}
+		s.set(func() { s.mute = false })
+		if time.Sleep(2 * time.Second); s.exists("helm") {
+			t.Error("the abandoned lock still blocks the others")
 		}
 	})
 }

@@ -131,6 +131,7 @@ func TestObserveFollowsAnElection(t *testing.T) {
 	var all sync.WaitGroup
 	var resign []context.CancelFunc
 	var seen []string
+	leading := make(chan struct{})
 	for h, err := range c.Observe(t.Context(), "leaders/scheduler") {
 		if err != nil {
 			t.Fatal(err)
@@ -140,6 +141,7 @@ func TestObserveFollowsAnElection(t *testing.T) {
 			resign = append(resign, cancel)
 			all.Go(func() {
 				err := campaign(ctx, c, strconv.Itoa(i), func(ctx context.Context, _ uint64) error {
+					leading <- struct{}{}
 					<-ctx.Done()
 					return io.EOF
 				})
@@ -149,6 +151,7 @@ func TestObserveFollowsAnElection(t *testing.T) {
 			})
 		}
 		if i, err := strconv.Atoi(string(h.Value)); err == nil {
+			<-leading // the watch can be faster than the reply to the candidate
 			resign[i]()
 		}
 		if seen = append(seen, string(h.Value)); len(seen) == 7 {
