@@ -24,6 +24,8 @@ const (
 	TxnReadsMax      = 128
 	TxnConditionsMax = 128
 	TxnWritesMax     = 128
+	// WideTxnPartsMax replaces each of those three limits in a transaction with Command.Wide.
+	WideTxnPartsMax = 16384
 	// TTLTicksMax is the longest time to live, in ticks. With 10 ms ticks it is 89,000 years.
 	TTLTicksMax = 1<<48 - 1
 	// KeyOverheadBytes is what each key counts against Command.Quota, in addition to its own bytes and its value.
@@ -178,10 +180,49 @@ type Command struct {
 	// Quota bounds Usage.Bytes; zero means no bound. A command that would add bytes, and leave the store above the
 	// quota, gets StatusFull. For a transaction, the net effect counts. Quota needs cluster version 3.
 	Quota uint64
+
+	// Wide allows a transaction WideTxnPartsMax reads, conditions and writes. It needs cluster version 4, except in a
+	// query, and so do Count and Claim.
+	Wide bool
+	// Count makes a transaction reply with a Count instead of Items: the number of reads that find their key, plus the
+	// number of deletes that remove one. The command must not have a session.
+	Count bool
+	// Claim lets optimistic transactions take turns. It is a random number that identifies the sender; zero means none.
+	// A transaction with a Claim that fails with StatusConflict puts the sender in a queue for the key. A query with a
+	// Claim gets StatusClaimed if it reads a key for which another sender is ahead. Any other outcome of a transaction
+	// removes the sender from the queue, as does OpPassTime with its Claim, or ClaimTicks without another conflict.
+	//
+	// Claims are advice: they change no command's outcome, and are not part of snapshots or of the digest.
+	Claim uint64
+}
+
+// options returns the bits of the parts that need cluster version 4.
+func (c *Command) options() (bits byte) {
+	if c.Wide && c.Op == OpTxn {
+		bits |= optionWide
+	}
+	if c.Count && c.Op == OpTxn {
+		bits |= optionCount
+	}
+	if c.Claim != 0 && (c.Op == OpTxn || c.Op == OpPassTime) {
+		bits |= optionClaim
+	}
+	return bits
+}
+
+// partsMax returns the limit on one kind of part of a transaction, given the usual one.
+func (c *Command) partsMax(usual int) int {
+	if c.Wide {
+		return WideTxnPartsMax
+	}
+	return usual
 }
 
 // codec returns the lowest version of the encoding, and of the cluster, that can express c.
 func (c *Command) codec() byte {
+	if c.options() != 0 {
+		return versionWide
+	}
 	if c.Clock != 0 || c.Quota != 0 {
 		return versionBounded
 	}
@@ -333,18 +374,27 @@ func (c *Command) Check() error {
 
 // checkTransaction assumes 24 bytes of encoding around each key and value, which is more than
 // it ever takes. So it may refuse a transaction that just fits, but never accepts one that does
-// not.
+// not. A wide transaction has so many parts that it gets tighter bounds.
 func (c *Command) checkTransaction() error {
-	const around = 24
-	if len(c.Reads) > TxnReadsMax || len(c.Conditions) > TxnConditionsMax || len(c.Writes) > TxnWritesMax {
+	if c.Count && c.Session != 0 {
+		return ErrBadCommand
+	}
+	if len(c.Reads) > c.partsMax(TxnReadsMax) || len(c.Conditions) > c.partsMax(TxnConditionsMax) ||
+		len(c.Writes) > c.partsMax(TxnWritesMax) {
 		return ErrTooLarge
 	}
+	around, aroundKey := 24, 24                  // the latter for a read or a delete
 	size, key, value, ttl := around, 0, 0, false // lengths of the longest key and value; a TTL is too long
-	if c.Clock != 0 || c.Quota != 0 {
+	if c.options() != 0 {
+		size += 3 * around // the largest header
+	} else if c.Clock != 0 || c.Quota != 0 {
 		size += around
 	}
+	if c.Wide {
+		around, aroundKey = 16, 3
+	}
 	for _, k := range c.Reads {
-		size += around + len(k)
+		size += aroundKey + len(k)
 		key = max(key, len(k))
 	}
 	for i := range c.Conditions {
@@ -374,7 +424,9 @@ func (c *Command) checkTransaction() error {
 				return ErrBadCommand
 			}
 			ttl = ttl || ttlTooLong(w.TTL, TTLTicksMax, c.Clock != 0)
-		case OpDelete, OpIncrement:
+		case OpDelete:
+			size += aroundKey - around
+		case OpIncrement:
 		default:
 			return ErrBadCommand
 		}
@@ -405,7 +457,14 @@ func (c *Command) checkTransaction() error {
 //	                                 The op of a put with a ttl has 128 added, and u(ttl), never 0, follows its value.
 //	  register, close-session, pass-time   none
 //
-// The version is 3 exactly if the command has one of these parts, which follow in this order before the fields:
+// The version is 4 exactly if the command has options, which directly precede the fields:
+//
+//	flags     128: a byte of options follows, never 0
+//	options   1: Wide (txn only)   2: Count (txn without a session only)
+//	          4: u(claim), never 0, follows (txn and pass-time only)
+//
+// Otherwise it is 3 exactly if the command has one of these parts, which follow in this order after the serial and the
+// fingerprint:
 //
 //	flags     32: u(clock), from 1 to 2^63-1   64: u(quota), never 0
 //
@@ -422,10 +481,15 @@ const (
 	flagRevision
 	flagClock
 	flagQuota
-
-	flagsAll = flagSession | flagReverse | flagTTL | flagFingerprint | flagRevision | flagClock | flagQuota
+	flagOptions
 
 	writeTTL = 128 // added to the op of a write
+)
+
+const (
+	optionWide = 1 << iota
+	optionCount
+	optionClaim
 )
 
 // setsValue reports whether op sets a value as a whole, and with it a time to live.
@@ -456,6 +520,10 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	if c.Quota != 0 {
 		flags |= flagQuota
 	}
+	options := c.options()
+	if options != 0 {
+		flags |= flagOptions
+	}
 	dst = append(dst, c.codec(), byte(c.Op), flags)
 	if flags&flagSession != 0 {
 		dst = binary.AppendUvarint(dst, c.Session)
@@ -469,6 +537,12 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	}
 	if flags&flagQuota != 0 {
 		dst = binary.AppendUvarint(dst, c.Quota)
+	}
+	if options != 0 {
+		dst = append(dst, options)
+	}
+	if options&optionClaim != 0 {
+		dst = binary.AppendUvarint(dst, c.Claim)
 	}
 	switch c.Op {
 	case OpGet, OpDelete:
@@ -556,11 +630,12 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 	}
 	d := decoder{b: b}
 	version, op, flags := d.byte(), d.byte(), d.byte()
-	if d.failed || version == 0 || uint32(version) > latest || op == 0 || op >= uint8(opEnd) || flags&^flagsAll != 0 {
+	if d.failed || version == 0 || uint32(version) > latest || op == 0 || op >= uint8(opEnd) {
 		return ErrBadCommand
 	}
 	if version == codecVersion && flags&(flagFingerprint|flagRevision) != 0 ||
-		(version == versionBounded) != (flags&(flagClock|flagQuota) != 0) {
+		(version == versionWide) != (flags&flagOptions != 0) ||
+		version != versionWide && (version == versionBounded) != (flags&(flagClock|flagQuota) != 0) {
 		return ErrBadCommand
 	}
 	c.Op = Op(op)
@@ -584,6 +659,15 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 	}
 	if flags&flagQuota != 0 {
 		if c.Quota = d.uvarint(); c.Quota == 0 {
+			return ErrBadCommand
+		}
+	}
+	if flags&flagOptions != 0 {
+		options := d.byte()
+		if c.Wide, c.Count = options&optionWide != 0, options&optionCount != 0; options&optionClaim != 0 {
+			c.Claim = d.uvarint()
+		}
+		if options == 0 || options != c.options() || c.Count && c.Session != 0 {
 			return ErrBadCommand
 		}
 	}
@@ -635,11 +719,11 @@ func decodeCommand(b []byte, c *Command, latest uint32) error {
 }
 
 func (d *decoder) transaction(c *Command, version byte) {
-	n := d.count(TxnReadsMax)
+	n := d.count(c.partsMax(TxnReadsMax))
 	for i := 0; i < n && !d.failed; i++ {
 		c.Reads = append(c.Reads, d.key())
 	}
-	n = d.count(TxnConditionsMax)
+	n = d.count(c.partsMax(TxnConditionsMax))
 	for i := 0; i < n && !d.failed; i++ {
 		cond := Condition{Kind: ConditionKind(d.byte()), Key: d.key()}
 		switch cond.Kind {
@@ -658,7 +742,7 @@ func (d *decoder) transaction(c *Command, version byte) {
 		}
 		c.Conditions = append(c.Conditions, cond)
 	}
-	n = d.count(TxnWritesMax)
+	n = d.count(c.partsMax(TxnWritesMax))
 	for i := 0; i < n && !d.failed; i++ {
 		op := d.byte()
 		w := TxnWrite{Op: Op(op &^ writeTTL), Key: d.key()}

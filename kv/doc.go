@@ -46,6 +46,7 @@
 //	usage.go            the size of the store, and the quota
 //	engine.go           the Engine interface
 //	transaction.go      executing transactions atomically
+//	claims.go           taking turns between optimistic transactions
 //	query.go            gets and scans
 //	deadline.go         key expiry
 //	observe.go          the Observer interface, for change notifications

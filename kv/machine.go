@@ -97,6 +97,8 @@ type Machine struct {
 	growth  int64     // net bytes that a transaction's writes have added
 	overdue bool      // a query has met a key that has expired by Command.Clock, but not by clock
 
+	claims []claim // not replicated state; see claims.go
+
 	observer Observer // nil: there is none
 	notified bool     // the observer has been notified of a change by the current command
 
@@ -188,7 +190,9 @@ func (m *Machine) Apply(index, time uint64, command, reply []byte) []byte {
 	m.setClock(c.Clock)
 	m.sweep(m.sweepBudget(c, len(command)))
 	m.expireSessions()
-	reply = m.run(c, reply)
+	if reply = m.run(c, reply); c.Claim != 0 {
+		m.updateClaims(c)
+	}
 	if m.notified && m.records.failure() == nil {
 		m.notified = false
 		m.observer.Applied(index)

@@ -12,6 +12,8 @@ func (m *Machine) Query(query, reply []byte) []byte {
 		m.refuse(err)
 	case !c.ReadOnly() || c.Session != 0:
 		m.reply.Status = StatusNotRead
+	case m.mustWait(c):
+		m.reply.Status = StatusClaimed
 	default:
 		m.execute(c)
 	}

@@ -51,6 +51,9 @@ const (
 	// StatusClockBehind: the query has met a key that has expired by the query's Clock, but not yet by the store's.
 	// Apply any command with that Clock, and repeat the query.
 	StatusClockBehind
+	// StatusClaimed: the query has a Claim, and another sender is ahead of it for one of its keys. Repeat it shortly,
+	// or without the Claim.
+	StatusClaimed
 
 	statusEnd
 )
@@ -93,6 +96,7 @@ var statusNames = [...]string{
 	StatusBadCommand: "bad command", StatusNotRead: "not a read",
 	StatusSessionUnknown: "session unknown", StatusSerialOld: "serial old",
 	StatusSerialReused: "serial reused", StatusFull: "quota exceeded", StatusClockBehind: "clock behind",
+	StatusClaimed: "claimed",
 }
 
 func (s Status) String() string { return name(statusNames[:], uint8(s)) }
@@ -244,7 +248,7 @@ func DecodeReply(b []byte, r *Reply) error {
 	}
 	r.More = present&hasMore != 0
 	if present&hasItems != 0 {
-		n := d.count(ScanItemsMax)
+		n := d.count(WideTxnPartsMax)
 		d.failed = d.failed || n == 0
 		for i := 0; i < n && !d.failed; i++ {
 			it := Item{Key: d.key(), Version: d.uvarint(), Value: d.value()}

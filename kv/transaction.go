@@ -6,19 +6,53 @@ import "bytes"
 // can refuse the command as a whole comes before the first write, except for a write that
 // fails: then the previous writes are undone.
 func (m *Machine) transaction(c *Command) {
-	for i := range c.Conditions {
-		cond := &c.Conditions[i]
+	if !m.allHold(c.Conditions) {
+		return
+	}
+	if c.Count {
+		m.countReads(c.Reads)
+	} else if !m.answerReads(c.Reads) {
+		return
+	}
+	m.writeAll(c.Writes)
+	if !c.Count || m.reply.Status != StatusOK {
+		m.reply.Count = 0
+	}
+}
+
+// allHold checks the conditions in order, and answers the first that fails.
+func (m *Machine) allHold(conditions []Condition) bool {
+	// ConditionAbsentSince searches the tombstones. With thousands of conditions, each is shown only its own key's.
+	var byKey map[uint64][]removal
+	all := m.removals.list
+	defer func() { m.removals.list = all }()
+	for i := range conditions {
+		cond := &conditions[i]
+		if i >= TxnConditionsMax && cond.Kind == ConditionAbsentSince {
+			if byKey == nil {
+				byKey = map[uint64][]removal{}
+				for _, r := range all {
+					byKey[r.key] = append(byKey[r.key], r)
+				}
+			}
+			m.removals.list = byKey[hashKey(cond.Key)]
+		}
 		if r := m.find(cond.Key); !m.holds(cond, r) {
 			m.conflict(r)
 			m.reply.Failed = uint32(i)
 			m.events |= EventTxnConflict
-			return
+			return false
 		}
 	}
-	if !m.answerReads(c.Reads) {
-		return
+	return true
+}
+
+func (m *Machine) countReads(keys [][]byte) {
+	for _, key := range keys {
+		if m.find(key) != nil {
+			m.reply.Count++
+		}
 	}
-	m.writeAll(c.Writes)
 }
 
 // holds checks the condition against its key's record, which is nil if the key does not exist.
@@ -69,7 +103,9 @@ func (m *Machine) writeAll(writes []TxnWrite) {
 		case OpPut:
 			m.put(m.find(w.Key), w.Key, w.Value, w.TTL)
 		case OpDelete:
-			m.remove(w.Key)
+			if m.remove(w.Key) {
+				m.reply.Count++
+			}
 		case OpAppend:
 			status = m.append(w.Key, w.Value)
 		case OpIncrement:

@@ -16,7 +16,9 @@ const (
 	// versionBounded adds Command.Quota, Command.Clock and absolute deadlines. It bounds the work of deleting a range
 	// and of removing expired keys.
 	versionBounded = 3
-	versionLatest  = versionBounded
+	// versionWide adds Command.Wide, Command.Count and Command.Claim.
+	versionWide   = 4
+	versionLatest = versionWide
 )
 
 // An upgrade command is upgradeMagic, u32(version) and u64(history), little-endian. DecodeCommand rejects it, so a

@@ -45,7 +45,7 @@ var (
 	keyPairs = [3]int{1, -1, 2} // each followed by its value
 )
 
-type commandFlags uint8
+type commandFlags uint16
 
 const (
 	flagWrite     commandFlags = 1 << iota // may modify keys
@@ -54,13 +54,16 @@ const (
 	flagNoMulti                            // cannot be queued by MULTI
 	flagKeyspace                           // concerns all keys, so it cannot run in a transaction
 	flagImmediate                          // runs immediately, even inside MULTI
+	flagScript                             // runs a script
+	flagInScript                           // a script may call it, although it is implemented by do
+	flagCounts                             // replies with the number of its keys that exist, and deletes them if it writes
 )
 
 // commandTable returns all commands by name, each with fresh counters.
 func commandTable() map[string]*command {
 	all := map[string]*command{}
 	for _, list := range [][]command{stringCommands, keyCommands, expiryCommands, keyspaceCommands, transactionCommands, sessionCommands,
-		connectionCommands, serverCommands, clusterCommands} {
+		scriptCommands, connectionCommands, serverCommands, clusterCommands} {
 		for _, one := range list {
 			c := &one
 			c.counts = &outcomeCounts{}
@@ -182,12 +185,12 @@ func (c *clientConn) dispatch(args [][]byte) {
 		c.server.metrics.note(&call, outcomeOf(c.out.Bytes[begin:]))
 		return
 	}
-	if call.refused != "" || call.plan != nil && c.txn == nil {
+	if call.refused != "" || call.plan != nil && c.txn == nil && !call.countsManyKeys() {
 		c.calls = append(c.calls, call)
 		c.runNow = len(c.calls) == batchCallsMax
 		return
 	}
-	c.held, c.runNow = &call, true
+	c.held, c.runNow = new(call), true
 }
 
 // isHTTP reports whether a command is really part of an HTTP request. A web page may have chosen the bytes that follow,
@@ -206,10 +209,12 @@ func (c *clientConn) run(call *invocation) {
 	switch {
 	case call.refused != "":
 		c.out.Error(call.refused)
+	case c.txn != nil && (call.do == nil || call.flags&flagScript != 0):
+		c.runInTxn(call)
 	case call.do != nil:
 		call.do(c, call.args)
-	case c.txn != nil:
-		c.runInTxn(call)
+	case call.flags&flagCounts != 0:
+		c.countInStore(call)
 	default:
 		c.transact([]invocation{*call}, watchSet{}, false)
 	}
@@ -256,6 +261,9 @@ func (c *clientConn) describeOne(d *command) {
 		if d.flags&f.flag != 0 {
 			flags = append(flags, f.name)
 		}
+	}
+	if d.flags&flagScript != 0 {
+		flags = append(flags, "movablekeys")
 	}
 	out.Array(len(flags))
 	for _, f := range flags {

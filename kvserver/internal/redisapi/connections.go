@@ -10,8 +10,8 @@ import (
 
 // connectionCommands concern the connection itself.
 var connectionCommands = []command{
-	{name: "ping", arity: -1, summary: "Return PONG, or the argument", do: (*clientConn).ping},
-	{name: "echo", arity: 2,
+	{name: "ping", arity: -1, flags: flagInScript, summary: "Return PONG, or the argument", do: (*clientConn).ping},
+	{name: "echo", arity: 2, flags: flagInScript,
 		summary: "Return the argument", do: func(c *clientConn, args [][]byte) { c.out.Bulk(args[1]) }},
 	{name: "quit", arity: -1, flags: flagImmediate | flagNoAuth,
 		summary: "Close the connection", do: (*clientConn).quit},
@@ -21,7 +21,8 @@ var connectionCommands = []command{
 		summary: "Authenticate, with the token as the password of the user default", do: (*clientConn).authenticate},
 	{name: "hello", arity: -1, flags: flagNoAuth | flagNoMulti,
 		summary: "Choose the protocol version", do: (*clientConn).hello},
-	{name: "select", arity: 2, summary: "Select a database; only 0 exists", do: (*clientConn).selectDatabase},
+	{name: "select", arity: 2, flags: flagInScript,
+		summary: "Select a database; only 0 exists", do: (*clientConn).selectDatabase},
 	{name: "client", arity: -2, summary: "Manage this connection"},
 	{name: "client|id", arity: 2,
 		summary: "Return the ID of this connection", do: func(c *clientConn, _ [][]byte) { c.out.Int(c.id) }},

@@ -46,8 +46,18 @@ var expiryCommands = []command{
 		summary: "Return the value of a key; EX, PX, EXAT, PXAT, PERSIST: also change its expiry", change: getEx},
 }
 
-// execute runs a command of the store. Reads use a lease if there is one.
+// execute runs a command of the store. Reads use a lease if there is one. It sets Wide only if p needs it, so that
+// other commands work before cluster version 4.
 func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, error) {
+	if wide := service.IsWide(p); wide != p.Wide {
+		exact := *p
+		exact.Wide, p = wide, &exact
+	}
+	if (p.Wide || p.Count) && !p.ReadOnly() || p.Wide && p.Session != 0 {
+		if err := c.server.service.RequireWide(ctx); err != nil {
+			return nil, err
+		}
+	}
 	tick := c.server.service.Server.Tick()
 	limited := func(w kv.TxnWrite) bool { return w.TTL != 0 && w.TTL < kv.KeepTTL }
 	if slices.ContainsFunc(p.Writes, limited) {

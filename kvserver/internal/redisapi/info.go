@@ -31,7 +31,7 @@ var serverCommands = []command{
 	{name: "info", arity: -1, summary: "Describe this replica and its cluster", do: (*clientConn).info},
 	{name: "role", arity: 1,
 		summary: "Return the role of a writable server, since every replica accepts writes", do: (*clientConn).role},
-	{name: "time", arity: 1, summary: "Return this replica's clock", do: (*clientConn).currentTime},
+	{name: "time", arity: 1, flags: flagInScript, summary: "Return this replica's clock", do: (*clientConn).currentTime},
 }
 
 func (c *clientConn) nameCommands(_ [][]byte) {

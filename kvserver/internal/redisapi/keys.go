@@ -11,13 +11,13 @@ import (
 
 // keyCommands work on keys, whatever their values.
 var keyCommands = []command{
-	{name: "del", arity: -2, flags: flagWrite, keys: allKeys,
+	{name: "del", arity: -2, flags: flagWrite | flagCounts, keys: allKeys,
 		summary: "Delete keys, and return how many existed", plan: planDelete, answer: answerCount},
-	{name: "unlink", arity: -2, flags: flagWrite, keys: allKeys,
+	{name: "unlink", arity: -2, flags: flagWrite | flagCounts, keys: allKeys,
 		summary: "Alias of DEL", plan: planDelete, answer: answerCount},
-	{name: "exists", arity: -2, flags: flagRead, keys: allKeys,
+	{name: "exists", arity: -2, flags: flagRead | flagCounts, keys: allKeys,
 		summary: "Return how many of the keys exist", plan: planReads, answer: answerExists},
-	{name: "touch", arity: -2, flags: flagRead, keys: allKeys,
+	{name: "touch", arity: -2, flags: flagRead | flagCounts, keys: allKeys,
 		summary: "Alias of EXISTS", plan: planReads, answer: answerExists},
 	{name: "type", arity: 2, flags: flagRead, keys: oneKey,
 		summary: "Return string, or none if the key does not exist", plan: planGet, answer: answerType},

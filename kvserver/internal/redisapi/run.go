@@ -50,7 +50,7 @@ func (m *merged) add(call *invocation) bool {
 		m.cut(before)
 	}
 	part := kv.Command{Op: kv.OpTxn, Reads: m.Reads[before.reads:], Conditions: m.Conditions[before.conditions:],
-		Writes: m.Writes[before.writes:]}
+		Writes: m.Writes[before.writes:], Wide: true}
 	size := sizeOf(&part)
 	if service.Check(&part) != nil {
 		call.refused, size = errPartLarge, 0

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
@@ -28,6 +29,9 @@ func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
 		return nil
 	}
 	r, err := tx.Apply(&m.Command)
+	if err == nil && valueBytes(r.Items) > unreadBytesMax && call.name == "mget" { // it may repeat one large key
+		err = service.NewError("too_large", "the reply would have more than 8 MiB")
+	}
 	if err == nil {
 		call.reply(out, r)
 	}
@@ -37,7 +41,7 @@ func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
 // newTxn returns a transaction buffer for this client. Each read of the store gets its context from allowed, and is
 // counted in parts.
 func (c *clientConn) newTxn(allowed func() (context.Context, context.CancelFunc), parts *int) *service.TxnBuffer {
-	return service.NewTxnBuffer(&c.server.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
+	return service.NewWideTxnBuffer(&c.server.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
 		ctx, cancel := allowed()
 		defer cancel()
 		return c.fetch(ctx, keys, parts)
@@ -47,19 +51,24 @@ func (c *clientConn) newTxn(allowed func() (context.Context, context.CancelFunc)
 // fetch implements service.Fetch. It splits the read if the reply is too large, and counts the reads in parts.
 func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv.Item, uint64, error) {
 	*parts++
-	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true}
-	if p.Check() != nil {
+	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true, Wide: true}
+	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > kv.KeyBytesMax }) {
 		return nil, 0, service.NewError("too_large", "a key may have 1 KiB")
 	}
-	r, err := c.execute(ctx, p)
-	if err != nil {
-		return nil, 0, err
+	r, err := &kv.Reply{Status: kv.StatusReplyTooLarge}, error(nil)
+	if p.Check() == nil { // otherwise the keys alone are too large
+		if r, err = c.execute(ctx, p); err != nil {
+			return nil, 0, err
+		}
 	}
 	if r.Status == kv.StatusReplyTooLarge && len(keys) > 1 {
 		half := len(keys) / 2
 		a, revision, err := c.fetch(ctx, keys[:half], parts)
 		if err != nil {
 			return nil, 0, err
+		}
+		if valueBytes(a) > unreadBytesMax { // no caller can use that much
+			return nil, 0, service.NewError("too_large", "one command may read 4 MiB")
 		}
 		b, _, err := c.fetch(ctx, keys[half:], parts)
 		return append(a, b...), revision, err
@@ -68,6 +77,13 @@ func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv
 		return nil, 0, e
 	}
 	return r.Items, r.Version, nil
+}
+
+func valueBytes(items []kv.Item) (size int) {
+	for i := range items {
+		size += len(items[i].Value)
+	}
+	return size
 }
 
 // errWatched aborts a transaction whose watched key has changed.
@@ -137,9 +153,7 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 	}
 	begin := len(c.out.Bytes)
 	for i := range calls {
-		if calls[i].do != nil && calls[i].refused == "" {
-			calls[i].do(c, calls[i].args)
-		} else if err := calls[i].applyTo(tx, &c.out); err != nil {
+		if err := c.applyInTxn(ctx, tx, &calls[i]); err != nil {
 			return false, err
 		}
 		switch size := len(c.out.Bytes) - begin; {
@@ -166,6 +180,18 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 	return false, nil
 }
 
+// applyInTxn executes any command that is part of a transaction.
+func (c *clientConn) applyInTxn(ctx context.Context, tx *service.TxnBuffer, call *invocation) error {
+	switch {
+	case call.refused != "" || call.do == nil:
+		return call.applyTo(tx, &c.out)
+	case call.flags&flagScript != 0:
+		return c.evalInTxn(ctx, tx, call.args)
+	}
+	call.do(c, call.args)
+	return nil
+}
+
 // execBlind executes queued commands without reading the store first, so that they cannot conflict with other clients.
 // It returns false, without any effect, if the commands do not allow that.
 func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
@@ -177,7 +203,7 @@ func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 		}
 	}
 	m.Conditions = watched.conditions
-	if service.Check(&m.Command) != nil {
+	if m.Wide = service.IsWide(&m.Command); service.Check(&m.Command) != nil {
 		return false
 	}
 	ctx, cancel := c.context()

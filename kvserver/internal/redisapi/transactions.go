@@ -144,7 +144,7 @@ func (c *clientConn) watch(args [][]byte) {
 	w := &c.watched
 	if len(w.conditions)+len(args)-1 > kv.TxnConditionsMax {
 		w.failed = true
-		c.out.Error(errPartLarge)
+		c.out.Error("ERR too large: a client may watch 128 keys")
 		return
 	}
 	ctx, cancel := c.context()
@@ -195,12 +195,14 @@ func (c *clientConn) closeTxn() {
 
 // runInTxn executes a command in the open transaction.
 func (c *clientConn) runInTxn(call *invocation) {
+	ctx, cancel := c.context()
+	defer cancel()
 	begin := len(c.out.Bytes)
 	err := c.txn.Atomically(func() error {
 		if err := c.txn.Prepare(call.keysOf()); err != nil {
 			return err
 		}
-		err := call.applyTo(c.txn, &c.out)
+		err := c.applyInTxn(ctx, c.txn, call)
 		if err == nil && !c.share.Fits(len(c.out.Bytes)-begin) {
 			err = service.ErrReplyBudget
 		}
@@ -233,8 +235,10 @@ func (c *clientConn) commit() string {
 	case err != nil:
 	case !watched.addTo(p):
 		return errConflict
-	case service.Check(p) != nil:
-		return errPartLarge
+	default:
+		if p.Wide = service.IsWide(p); service.Check(p) != nil {
+			return errPartLarge
+		}
 	}
 	if err == nil && len(p.Conditions)+len(p.Writes) > 0 {
 		ctx, cancel := c.context()

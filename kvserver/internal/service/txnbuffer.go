@@ -15,13 +15,25 @@ const txnBytesMax = 4 << 20
 // TxnBuffer is an optimistic transaction's view of the store: each key as the transaction first read it, overlaid with
 // its own writes. It takes no locks. The store sees the writes only in the command that Commit returns.
 type TxnBuffer struct {
-	// fetch reads up to kv.TxnReadsMax keys from the store. It may be nil if the caller loads all keys itself.
-	fetch  Fetch
-	budget *Budget // nil when replaying a command that was within the limits
+	// fetch reads up to keysMax keys from the store. It may be nil if the caller loads all keys itself.
+	fetch   Fetch
+	budget  *Budget // nil when replaying a command that was within the limits
+	keysMax int
 
 	keys    map[string]*bufferedKey
 	bytes   int // of all keys and values
 	written int // of those that will be written
+
+	atomic int       // the number of calls of Atomically in progress
+	scope  int       // changes whenever one begins
+	undo   []undoKey // what they have changed, in order
+}
+
+// undoKey is the state of a key before a change. The key was not buffered if known is false.
+type undoKey struct {
+	key   string
+	was   bufferedKey
+	known bool
 }
 
 // Fetch reads keys, and returns them with a revision of the store no later than the read.
@@ -29,7 +41,12 @@ type Fetch func(keys [][]byte) (items []kv.Item, revision uint64, err error)
 
 // NewTxnBuffer returns an empty transaction whose memory counts against budget. The zero TxnBuffer has no limits.
 func NewTxnBuffer(budget *Budget, fetch Fetch) *TxnBuffer {
-	return &TxnBuffer{budget: budget, fetch: fetch}
+	return &TxnBuffer{budget: budget, fetch: fetch, keysMax: kv.TxnConditionsMax}
+}
+
+// NewWideTxnBuffer is NewTxnBuffer for a transaction of up to kv.WideTxnPartsMax keys.
+func NewWideTxnBuffer(budget *Budget, fetch Fetch) *TxnBuffer {
+	return &TxnBuffer{budget: budget, fetch: fetch, keysMax: kv.WideTxnPartsMax}
 }
 
 // Unchanged returns the condition that a key, read at that revision, has not been written since.
@@ -53,10 +70,19 @@ type bufferedKey struct {
 	// is true if the transaction has set it.
 	ttl    uint64
 	ttlSet bool
+
+	remembered int // the latest TxnBuffer.scope in which its state was saved
 }
 
-// errTxnParts means that a transaction has more keys than one command can hold.
-var errTxnParts = NewError("too_large", "a transaction may read and write 128 keys")
+// errParts means that a transaction has more keys than one command can hold.
+func (tx *TxnBuffer) errParts() error {
+	if tx.isWide() {
+		return NewError("too_large", "a transaction may read and write 16,384 keys, and write 1 MiB")
+	}
+	return NewError("too_large", "a transaction may read and write 128 keys")
+}
+
+func (tx *TxnBuffer) isWide() bool { return tx.keysMax == kv.WideTxnPartsMax }
 
 // ErrTooLarge means that a command exceeds a bound of package kv.
 var ErrTooLarge = NewError("too_large", "a key may have 1 KiB, a value 512 KiB, a transaction 128 parts and 1 MiB")
@@ -67,10 +93,23 @@ var errTxnBytes = NewError("too_large",
 // lookup returns the buffered state of a key, or nil. It adds the key to the read set, unless it was written.
 func (tx *TxnBuffer) lookup(key []byte) *bufferedKey {
 	e := tx.keys[string(key)]
-	if e != nil && !e.written {
+	if e != nil && !e.written && !e.read {
+		tx.remember(key, e)
 		e.read = true
 	}
 	return e
+}
+
+// remember lets Atomically undo the next change of a key, whose state is e, or nil if it is not buffered.
+func (tx *TxnBuffer) remember(key []byte, e *bufferedKey) {
+	switch {
+	case tx.atomic == 0:
+	case e == nil:
+		tx.undo = append(tx.undo, undoKey{key: string(key)})
+	case e.remembered != tx.scope:
+		tx.undo = append(tx.undo, undoKey{key: string(key), was: *e, known: true})
+		e.remembered = tx.scope
+	}
 }
 
 // Load adds items read from the store. It ignores keys that the buffer already has.
@@ -81,7 +120,7 @@ func (tx *TxnBuffer) Load(items []kv.Item, revision uint64) error {
 			continue
 		}
 		if tx.full() {
-			return errTxnParts
+			return tx.errParts()
 		}
 		if err := tx.grow(len(it.Key)+len(it.Value), 0); err != nil {
 			return err
@@ -96,6 +135,7 @@ func (tx *TxnBuffer) add(key []byte, e *bufferedKey) {
 	if tx.keys == nil {
 		tx.keys = map[string]*bufferedKey{}
 	}
+	tx.remember(key, nil)
 	tx.keys[string(key)] = e
 }
 
@@ -117,24 +157,35 @@ func (tx *TxnBuffer) Require(earlier kv.Condition) bool {
 	if earlier.Kind == kv.ConditionVersion {
 		return e.version == earlier.Version
 	}
+	tx.remember(earlier.Key, e)
 	e.revision = min(e.revision, earlier.Version)
 	return e.version == 0
 }
 
-// Atomically runs one command of a transaction. If f fails, the buffer is left as it was.
+// Atomically runs one command of a transaction. If f fails, the buffer is left as it was. Calls may nest.
 func (tx *TxnBuffer) Atomically(f func() error) error {
 	before := *tx
-	before.keys = make(map[string]*bufferedKey, len(tx.keys))
-	for key, e := range tx.keys {
-		saved := *e
-		before.keys[key] = &saved
-	}
+	tx.atomic, tx.scope = tx.atomic+1, tx.scope+1
 	err := f()
 	if err != nil {
-		tx.budget.Force(before.bytes - tx.bytes)
-		*tx = before
+		tx.rollBack(&before)
+	}
+	if tx.atomic--; tx.atomic == 0 {
+		tx.undo = nil
 	}
 	return err
+}
+
+func (tx *TxnBuffer) rollBack(before *TxnBuffer) {
+	for _, u := range slices.Backward(tx.undo[len(before.undo):]) {
+		if u.known {
+			*tx.keys[u.key] = u.was
+		} else {
+			delete(tx.keys, u.key)
+		}
+	}
+	tx.budget.Force(before.bytes - tx.bytes)
+	tx.undo, tx.bytes, tx.written = tx.undo[:len(before.undo)], before.bytes, before.written
 }
 
 // Get returns the value of a key, and reads it from the store if necessary.
@@ -157,7 +208,9 @@ func (tx *TxnBuffer) Prepare(keys [][]byte) error {
 			want = append(want, key)
 		}
 	}
-	for part := range slices.Chunk(want, kv.TxnReadsMax) {
+	slices.SortFunc(want, bytes.Compare)
+	want = slices.CompactFunc(want, bytes.Equal)
+	for part := range slices.Chunk(want, max(tx.keysMax, 1)) {
 		items, revision, err := tx.fetch(part)
 		if err == nil {
 			err = tx.Load(items, revision)
@@ -186,6 +239,7 @@ func (tx *TxnBuffer) PutFor(key, value []byte, exists bool, ttl uint64) error {
 // Expire sets the time to live of a buffered key.
 func (tx *TxnBuffer) Expire(key []byte, ttl uint64) {
 	e := tx.keys[string(key)]
+	tx.remember(key, e)
 	e.ttl, e.ttlSet = ttl, true
 }
 
@@ -196,7 +250,7 @@ func (tx *TxnBuffer) Write(key, value []byte, exists bool) error {
 	}
 	e := tx.keys[string(key)]
 	if e == nil && tx.full() {
-		return errTxnParts
+		return tx.errParts()
 	}
 	more, writes := len(value), len(value)
 	switch {
@@ -214,12 +268,13 @@ func (tx *TxnBuffer) Write(key, value []byte, exists bool) error {
 		e = &bufferedKey{}
 		tx.add(key, e)
 	}
+	tx.remember(key, e)
 	e.written, e.exists, e.value = true, exists, value
 	return nil
 }
 
 // full reports whether a bounded transaction has reached its limit of keys.
-func (tx *TxnBuffer) full() bool { return tx.budget != nil && len(tx.keys) >= kv.TxnConditionsMax }
+func (tx *TxnBuffer) full() bool { return tx.budget != nil && len(tx.keys) >= tx.keysMax }
 
 // grow accounts for more buffered bytes, and for more bytes to be written, unless that exceeds a limit.
 func (tx *TxnBuffer) grow(more, writes int) error {
@@ -259,8 +314,8 @@ func (tx *TxnBuffer) Commit() (*kv.Command, error) {
 			c.Writes = append(c.Writes, kv.TxnWrite{Op: kv.OpExpire, Key: []byte(key), TTL: e.ttl})
 		}
 	}
-	if Check(c) != nil {
-		return nil, errTxnParts
+	if c.Wide = tx.isWide() && IsWide(c); Check(c) != nil {
+		return nil, tx.errParts()
 	}
 	return c, nil
 }
@@ -285,6 +340,11 @@ func (tx *TxnBuffer) Apply(c *kv.Command) (*kv.Reply, error) {
 				r.Version = 1 // any nonzero version will do
 			}
 			return r, nil
+		}
+	}
+	if len(c.Reads) > 1 {
+		if err := tx.Prepare(c.Reads); err != nil {
+			return nil, err
 		}
 	}
 	for _, key := range c.Reads {

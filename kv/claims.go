@@ -1,0 +1,65 @@
+package kv
+
+import "slices"
+
+// An optimistic transaction that is sent from a follower loses every race against one from the leader, whose reads are
+// more recent. Every replica applies the loser's entry, so the log itself can tell the winners to wait; see
+// Command.Claim. Only queries consult the queue, so replicas need not agree on it.
+
+// ClaimTicks is how long a sender stays in the queue after its latest conflict, in ticks of log time.
+const ClaimTicks = 50
+
+const (
+	claimsMax    = 1024
+	claimKeysMax = 8
+)
+
+// claim is a sender that has lost a race.
+type claim struct {
+	sender uint64
+	time   uint64   // of its latest conflict
+	keys   []uint64 // hashes of the latest keys whose conditions have failed
+}
+
+// updateClaims follows an applied command with a Claim, whose reply is in m.reply.
+func (m *Machine) updateClaims(c *Command) {
+	lost := m.reply.Status == StatusConflict
+	m.claims = slices.DeleteFunc(m.claims, func(one claim) bool {
+		return m.time-one.time >= ClaimTicks || one.sender == c.Claim && !lost
+	})
+	if !lost {
+		return
+	}
+	i := slices.IndexFunc(m.claims, func(one claim) bool { return one.sender == c.Claim })
+	if i < 0 {
+		if i = len(m.claims); i == claimsMax {
+			return
+		}
+		m.claims = append(m.claims, claim{sender: c.Claim})
+	}
+	own, key := &m.claims[i], hashKey(c.Conditions[m.reply.Failed].Key)
+	if own.time = m.time; !slices.Contains(own.keys, key) {
+		own.keys = append(own.keys[max(len(own.keys)+1-claimKeysMax, 0):], key)
+	}
+}
+
+// mustWait reports whether a query reads a key that a sender ahead of its own has claimed.
+func (m *Machine) mustWait(c *Command) bool {
+	if c.Claim == 0 || len(m.claims) == 0 {
+		return false
+	}
+	reads := make(map[uint64]bool, len(c.Reads))
+	for _, key := range c.Reads {
+		reads[hashKey(key)] = true
+	}
+	for _, one := range m.claims {
+		switch {
+		case m.time-one.time >= ClaimTicks:
+		case one.sender == c.Claim:
+			return false
+		case slices.ContainsFunc(one.keys, func(key uint64) bool { return reads[key] }):
+			return true
+		}
+	}
+	return false
+}

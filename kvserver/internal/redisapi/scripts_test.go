@@ -1,0 +1,239 @@
+package redisapi
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/script"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
+)
+
+// Steps bound the scripts of these tests. The wall time of an overloaded machine must not.
+func init() { briefLimits.Time, fullLimits.Time = time.Minute, time.Hour }
+
+// array encodes a command for RedisClient.Send, which adds the last CRLF.
+func array(args ...string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "*%d", len(args))
+	for _, a := range args {
+		fmt.Fprintf(&b, "\r\n$%d\r\n%s", len(a), a)
+	}
+	return b.String()
+}
+
+func eval(source string, rest ...string) string {
+	return array(append([]string{"EVAL", source}, rest...)...)
+}
+
+type exchange struct{ command, want string }
+
+// expectReplies sends each command, and expects a reply that matches want, in which "…" stands for any text.
+func expectReplies(t *testing.T, c *testkit.RedisClient, all []exchange) {
+	t.Helper()
+	for _, e := range all {
+		if got := c.Do(e.command); !matchesReply(got, e.want) {
+			t.Errorf("%.200q\n got %.300q\nwant %.300q", e.command, got, e.want)
+		}
+	}
+}
+
+func matchesReply(got, want string) bool {
+	head, tail, open := strings.Cut(want, "…")
+	return got == want || open && strings.HasPrefix(got, head) && strings.HasSuffix(got, tail)
+}
+
+const unlock = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return 0`
+
+func TestScriptCommands(t *testing.T) {
+	t.Parallel()
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	sha, set := script.SHA([]byte(unlock)), `redis.call("set", "a", "1") `
+	expectReplies(t, testkit.DialRedis(t, addresses[0]), []exchange{
+		{"EVALSHA " + sha + " 1 lock mine", "-NOSCRIPT No matching script. Please use EVAL."},
+		{array("SCRIPT", "LOAD", unlock), "$40 " + sha},
+		{"SCRIPT EXISTS " + sha + " other", "*2 :1 :0"},
+		{"SET lock mine NX PX 600000", "+OK"},
+		{"EVALSHA " + sha + " 1 lock yours", ":0"},
+		{"EVALSHA_RO " + sha + " 1 lock mine", "-ERR Write commands are not allowed from read-only scripts.…"},
+		{eval("#!lua flags=no-writes\n"+set, "0"), "-ERR Write commands are not allowed from read-only scripts.…"},
+		{"EVALSHA " + strings.ToUpper(sha) + " 1 lock mine", ":1"},
+		{"SCRIPT FLUSH", "+OK"},
+		{"EVALSHA " + sha + " 1 lock mine", "-NOSCRIPT…"},
+		{eval(unlock, "1", "lock", "mine"), ":0"},
+		{"EVALSHA " + sha + " 1 lock mine", ":0"},
+		{eval("return #redis.call('time')", "0"), ":2"},
+		{eval("return redis.call('keys', '*')", "0"), "-ERR This Redis command is not allowed from script…"},
+		{eval("return redis.call('eval', 'return 1', 0)", "0"), "-ERR This Redis command is not allowed from script…"},
+		{eval("return redis.call('hset', 'h', 'f', 1)", "0"), "-ERR Unknown Redis command called from script…"},
+
+		// A refusal of the server undoes the script's writes, and the script cannot catch it.
+		{eval(set+"pcall(function() while true do end end)", "0"), "-ERR the script has exceeded its time…nothing was done"},
+		{eval(set+"pcall(string.rep, 'x', 1e9)", "0"), "-ERR the script has exceeded its memory…nothing was done"},
+		{eval(set+"redis.pcall('set', 'b', ('x'):rep(600000))", "0"), "-ERR too large…nothing was done"},
+		{eval(set+"for i = 1, 3 do redis.call('set', i, ('x'):rep(500000)) end", "0"), "-ERR a transaction may…nothing was done"},
+		{eval(set+"return ('x'):rep(9e6)", "0"), "-ERR the script's reply…nothing was done"},
+		{"EXISTS a", ":0"},
+		// An error of the script keeps them, as in Redis.
+		{eval(set+"error('stop')", "0"), "-ERR user_script:1: stop script: …"},
+		{"GETDEL a", "$1 1"},
+		// A script that starts again with the full limits takes effect once.
+		{eval("redis.call('incr', 'n') for i = 1, 1e5 do end return redis.call('incr', 'n')", "0"), ":2"},
+		{eval("for i = 1, 1000 do redis.call('set', 'k' .. i, i) end return redis.call('get', 'k999')", "0"), "$3 999"},
+
+		{"MULTI", "+OK"},
+		{"SET lock mine", "+QUEUED"},
+		{eval(unlock, "1", "lock", "mine"), "+QUEUED"},
+		{eval("redis.call('incr', 'n') for i = 1, 1e5 do end return redis.call('incr', 'n')", "1", "n"), "+QUEUED"},
+		{"EXISTS lock", "+QUEUED"},
+		{"EXEC", "*4 +OK :1 :4 :0"},
+		{"BEGIN", "+OK"},
+		{eval("return redis.call('incr', 'n')", "0"), ":5"},
+		{eval("redis.call('incr', 'n') string.rep('x', 1e9)", "0"), "-ERR the script has exceeded its memory…"},
+		{"GET n", "$1 5"},
+		{"ROLLBACK", "+OK"},
+		{"GET n", "$1 4"},
+	})
+	if used := apis[0].budget.Used(); used != 0 {
+		t.Errorf("%d bytes are left", used)
+	}
+}
+
+// Scripts in a pipeline keep their order among each other and with other commands, also if one must run alone.
+func TestScriptsInPipeline(t *testing.T) {
+	t.Parallel()
+	addresses, _, _ := startRedis(t, 1, service.Options{})
+	c := testkit.DialRedis(t, addresses[0])
+	add := eval("return redis.call('incr', KEYS[1])", "1", "n")
+	long := eval("for i = 1, 1e5 do end return redis.call('incr', KEYS[1])", "1", "n")
+	refused := eval("redis.call('incr', KEYS[1]) string.rep('x', 1e9)", "1", "n")
+	all := []exchange{{add, ":1"}, {add, ":2"}, {"INCR n", ":3"}, {add, ":4"}, {long, ":5"}, {refused, "-ERR the script…"},
+		{"EVALSHA none 0", "-NOSCRIPT…"}, {add, ":6"}, {"EVAL", "-ERR wrong number…"}, {add, ":7"}, {"MULTI", "+OK"},
+		{add, "+QUEUED"}, {"EXEC", "*1 :8"}, {add, ":9"}, {"*x", "-ERR Protocol error…"}}
+	var commands []string
+	for _, e := range all {
+		commands = append(commands, e.command)
+	}
+	c.Send(strings.Join(commands, "\r\n"))
+	for i, e := range all {
+		if got := c.Reply(); !matchesReply(got, e.want) {
+			t.Errorf("reply %d is %q, want %q", i, got, e.want)
+		}
+	}
+}
+
+// Clients at all replicas add to one key by reading and writing it. Each gets a different number, and no error.
+func TestScriptsOnOneKey(t *testing.T) {
+	t.Parallel()
+	addresses, apis, _ := startRedis(t, 3, service.Options{})
+	const clients = 64
+	rounds := testsize.Pick(10, 100)
+	const add = `local n = (redis.call("get", "n") or 0) + 1 redis.call("set", "n", n, "px", 3600000) return n`
+	counts := make([][]int, clients)
+	var running sync.WaitGroup
+	for i := range clients {
+		c := testkit.DialRedis(t, addresses[i%len(addresses)])
+		keys := [][]string{{"1", "n"}, {"0"}, {"2", fmt.Sprint("own", i), "n"}, {"1", fmt.Sprint("own", i%8)}}[i%4]
+		running.Go(func() {
+			for len(counts[i]) < rounds {
+				got := c.Do(eval(add, keys...))
+				n, err := strconv.Atoi(got[1:])
+				if err != nil {
+					t.Error(got)
+					return
+				}
+				counts[i] = append(counts[i], n)
+			}
+		})
+	}
+	running.Wait()
+	for i, n := range slices.Sorted(slices.Values(slices.Concat(counts...))) {
+		if n != i+1 {
+			t.Fatalf("the reply %d is %d", i+1, n)
+		}
+	}
+	for _, api := range apis {
+		api.scripts.lanes.mu.Lock()
+		if n := len(api.scripts.lanes.byKey); n != 0 {
+			t.Errorf("%d keys still lead to a lane", n)
+		}
+		api.scripts.lanes.mu.Unlock()
+	}
+}
+
+// While long scripts occupy all their interpreters, and another one waits for its turn, brief scripts on the same key
+// are served.
+func TestLongScriptsBlockNobody(t *testing.T) {
+	t.Parallel()
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	long := &apis[0].scripts.long
+	for range cap(long.slots) {
+		long.slots <- struct{}{}
+	}
+	slow, other := testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[0])
+	slow.Send(eval("redis.call('incrby', KEYS[1], 1000) while true do end", "1", "n"))
+	for i := range 50 {
+		expectReplies(t, other, []exchange{{eval("return redis.call('incr', KEYS[1])", "1", "n"), fmt.Sprint(":", i+1)}})
+	}
+	<-long.slots
+	if got := slow.Reply(); !strings.HasPrefix(got, "-ERR the script has exceeded its time") {
+		t.Error(got)
+	}
+	expectReplies(t, other, []exchange{{"GET n", "$2 50"}})
+}
+
+func TestScriptCacheEvictsLeastRecentlyUsed(t *testing.T) {
+	var cache scriptCache
+	for _, sha := range []string{"a", "b", "a", "c", "d"} {
+		if cache.find(sha) == nil {
+			cache.add(&script.Program{SHA: sha, Bytes: cacheBytesMax / 3})
+		}
+	}
+	for sha, want := range map[string]bool{"a": true, "b": false, "c": true, "d": true} {
+		if got := cache.find(sha) != nil; got != want {
+			t.Errorf("%s is cached: %v", sha, got)
+		}
+	}
+}
+
+func TestManyKeys(t *testing.T) {
+	t.Parallel()
+	addresses, _, _ := startRedis(t, 1, service.Options{})
+	const n = 10_000
+	var keys, pairs, pages []string
+	for i := range n {
+		keys = append(keys, fmt.Sprintf("session:%060d", i))
+		pairs = append(pairs, keys[i], "v")
+	}
+	with := func(name string, args []string) string { return array(append([]string{name}, args...)...) }
+	c, page := testkit.DialRedis(t, addresses[0]), strings.Repeat("x", 20_000)
+	for i := range 300 {
+		pages = append(pages, fmt.Sprint("page:", i))
+		expectReplies(t, c, []exchange{{array("SET", pages[i], page), "+OK"}})
+	}
+	expectReplies(t, c, []exchange{
+		{with("MSET", pairs), "+OK"},
+		{with("MSETNX", append([]string{"new", "v"}, pairs[:2000]...)), ":0"},
+		{with("EXISTS", append([]string{"new", keys[0]}, keys...)), ":10001"},
+		{with("MGET", keys), "*10000" + strings.Repeat(" $1 v", n)},
+		{"MULTI", "+OK"},
+		{with("UNLINK", keys[:1000]), "+QUEUED"},
+		{with("EXISTS", keys[:2000]), "+QUEUED"},
+		{"EXEC", "*2 :1000 :1000"},
+		{with("DEL", append([]string{keys[n-1]}, keys...)), ":9000"},
+		{with("DEL", slices.Repeat([]string{"k"}, 16_385)), "-" + errPartLarge},
+		{with("MGET", pages[:60]), "*60" + strings.Repeat(" $20000 "+page, 60)},
+		{with("MGET", pages), "-ERR a transaction may write 1 MiB and read 4 MiB…"},
+		{with("MGET", slices.Repeat(pages[:1], 1000)), "-ERR the reply would have more than 8 MiB"},
+		{with("EXISTS", pages[:60]), ":60"},
+		{with("DEL", pages[:60]), ":60"},
+		{with("DEL", pages), ":240"},
+		{"DBSIZE", ":0"},
+	})
+}
