@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: adapter states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-speed damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
+.PHONY: adapter states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
 
 all: check test
 
@@ -161,9 +161,9 @@ clusters:
 clients:
 	cd bench/clients && $(GO) run . -out ../../docs/results/redis-clients.md
 
-# Measure throughput through one replica, for Redis clients and over HTTP. Run it on a quiet machine.
-clients-speed:
-	cd bench/clients && $(GO) run . -speed -out ../../docs/results/redis-clients.md
+# Run lock, rate-limit and cache libraries against kvd and Redis.
+clients-libraries:
+	cd bench/clients && $(GO) run . -libraries -out ../../docs/results/redis-clients.md
 
 # Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
 damage:

@@ -120,6 +120,7 @@ internal/resp < kvserver/internal/script < kvserver/internal/redisapi
 client < internal/lockload < nemesis, internal/serversim/kvload
 vfs < sim/workload
 internal/node/metrics < kvserver/internal/redisapi
+vfs/osfs < kv/bolt
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 
@@ -128,7 +129,7 @@ client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 var foreign = map[string][]string{
 	"github.com/zeebo/xxh3":                 {"kvserver/internal/redisapi"},
 	"github.com/yuin/gopher-lua":            {"kvserver/internal/script"},
-	"github.com/google/btree":               {"kv", "internal/session"},
+	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
 	"github.com/anishathalye/porcupine":     {"linearizability"},
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/daemon"},
 	"github.com/klauspost/compress":         {"wal"},
@@ -813,7 +814,7 @@ func TestImportTableFires(t *testing.T) {
 	}{
 		{"core/raft.go", module + "/core/quorum", ""},
 		{"core/raft.go", module + "/replica", "core imports replica"},
-		{"core/raft.go", "github.com/google/btree", "core imports github.com/google/btree, which is for kv, internal/session only"},
+		{"core/raft.go", "github.com/google/btree", "core imports github.com/google/btree, which is for kv, "},
 		{"core/ids/ids.go", module + "/core", "core/ids imports core"},
 		{"kv/machine.go", module + "/core/digest", ""},
 		{"kv/machine.go", module + "/core", "kv imports core"},
