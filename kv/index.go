@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 	"slices"
 )
 
@@ -59,21 +60,32 @@ func (n *node[T]) floor(key []byte, orEqual bool) int {
 		}
 		return len(n.keys) - 1
 	}
-	head, at, end := headOf(key[len(n.prefix):]), 1, len(n.heads)
-	for at < end {
+	head, at := headOf(key[len(n.prefix):]), 1
+	for left := len(n.heads) - 1; left > 0; left /= 2 { // without a branch to mispredict
+		at += (left + 1) / 2 * less(n.heads[at+(left-1)/2], head)
+	}
+	if at == len(n.heads) || n.heads[at] != head {
+		return at - 1
+	}
+	for end := len(n.heads); at < end; {
 		mid := int(uint(at+end) / 2)
-		before := n.heads[mid] < head
+		order := 1
 		if n.heads[mid] == head {
-			order := bytes.Compare(n.keys[mid], key)
-			before = order < 0 || order == 0 && orEqual
+			order = bytes.Compare(n.keys[mid], key)
 		}
-		if before {
+		if order < 0 || order == 0 && orEqual {
 			at = mid + 1
 		} else {
 			end = mid
 		}
 	}
 	return at - 1
+}
+
+// less returns 1 if a is less than b, and otherwise 0.
+func less(a, b uint64) int {
+	_, borrow := bits.Sub64(a, b, 0)
+	return int(borrow)
 }
 
 // slice returns a copy of the items from position from to before end.

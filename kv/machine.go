@@ -128,10 +128,10 @@ type record struct {
 	digest   uint64 // recordDigest of the four above
 }
 
-// undo is what one write of a transaction replaced; old is nil if there was no record.
+// undo is what one write of a transaction replaced, and what it left. Either is nil if there is no record.
 type undo struct {
-	key []byte
-	old *record
+	key      []byte
+	old, now *record
 }
 
 // New returns an empty in-memory store at revision 0. It panics if limits.SessionsMax is 0.
@@ -320,11 +320,11 @@ func (m *Machine) writable(r *record, key []byte) *record {
 		m.notify(old, GoneExpired)
 	}
 	m.was = footprintOf(old)
-	if m.inTxn {
-		m.undo = append(m.undo, undo{key: key, old: old})
-	}
 	w := m.records.lend()
 	w.key, w.deadline = key, deadline
+	if m.inTxn {
+		m.undo = append(m.undo, undo{key: key, old: old, now: w})
+	}
 	return w
 }
 

@@ -96,16 +96,17 @@ func (m *Machine) notifyTransaction() {
 		return
 	}
 	slices.SortStableFunc(m.undo, func(a, b undo) int { return bytes.Compare(a.key, b.key) })
-	for i, u := range m.undo {
-		if i > 0 && bytes.Equal(u.key, m.undo[i-1].key) {
-			continue // the first undo record has the state before the transaction
+	for i := 0; i < len(m.undo); i++ {
+		u := m.undo[i] // the first undo record has the state before the transaction, and the last one that after it
+		for i+1 < len(m.undo) && bytes.Equal(u.key, m.undo[i+1].key) {
+			i++
 		}
 		existed := u.old != nil
 		if existed && m.expired(u.old) {
 			m.notify(u.old, GoneExpired)
 			existed = false
 		}
-		if r := m.find(u.key); r != nil {
+		if r := m.undo[i].now; r != nil && !m.expired(r) {
 			m.notify(r, "")
 		} else if existed {
 			m.notify(u.old, GoneDeleted)

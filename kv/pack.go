@@ -78,16 +78,18 @@ func (p *pack) search(key []byte) (at int, found bool) {
 	if len(p.slots) == 0 {
 		return 0, false
 	}
-	head, end := p.headOf(key), len(p.slots)
+	head := p.headOf(key)
+	at = p.firstWithHead(head)
+	if at == len(p.slots) || p.slots[at].head != head { // most searches are decided without loading a key
+		return at, false
+	}
+	end := at + 1
+	for end < len(p.slots) && p.slots[end].head == head {
+		end++
+	}
 	for at < end {
 		mid := int(uint(at+end) / 2)
-		s, order := p.slots[mid], 1
-		if s.head < head {
-			order = -1
-		} else if s.head == head { // most comparisons are decided without loading the key
-			order = bytes.Compare(p.key(s), key)
-		}
-		if order == 0 {
+		if order := bytes.Compare(p.key(p.slots[mid]), key); order == 0 {
 			return mid, true
 		} else if order < 0 {
 			at = mid + 1
@@ -98,7 +100,19 @@ func (p *pack) search(key []byte) (at int, found bool) {
 	return at, false
 }
 
-// put copies r to a position, where it replaces a record or is inserted.
+// firstWithHead returns the position of the first slot whose head is not less than head. It counts instead of bisecting:
+// the loads are then independent of each other, and there is no branch to mispredict.
+func (p *pack) firstWithHead(head uint32) (at int) {
+	for i := slotsPerLine - 1; i < len(p.slots); i += slotsPerLine {
+		at += slotsPerLine * less(uint64(p.slots[i].head), uint64(head))
+	}
+	for _, s := range p.slots[at:min(at+slotsPerLine, len(p.slots))] {
+		at += less(uint64(s.head), uint64(head))
+	}
+	return at
+}
+
+// put copies r to a position, where it replaces a record or is inserted. It points r.value to the copy.
 func (p *pack) put(at int, replace bool, r *record) {
 	if replace {
 		p.discard(p.slots[at])
@@ -117,7 +131,8 @@ func (p *pack) put(at int, replace bool, r *record) {
 	chunk := p.reserve(len(length)+len(r.key)+len(fields)+len(r.value), max(int(p.used)/8, chunkBytesMin))
 	b := p.chunks[chunk]
 	p.slots[at] = slot{p.headOf(r.key), chunk, uint16(len(b))}
-	p.chunks[chunk] = append(append(append(append(b, length...), r.key...), fields...), r.value...)
+	b = append(append(append(append(b, length...), r.key...), fields...), r.value...)
+	p.chunks[chunk], r.value = b, b[len(b)-len(r.value):len(b):len(b)]
 	p.maybeCompact()
 }
 

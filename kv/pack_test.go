@@ -2,10 +2,10 @@ package kv
 
 import (
 	"bytes"
-	"fmt"
 	"maps"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -70,16 +70,16 @@ func TestRecordsAreAnOrderedMap(t *testing.T) {
 	})
 }
 
-// scatteredKey returns the i-th key of 18 bytes, in no order.
-func scatteredKey(i int) []byte {
-	return fmt.Appendf(nil, "key:%014d", digest.Finish(digest.Word(1, uint64(i)))%1e14)
+// appendScatteredKey appends the i-th key of 18 bytes, in no order.
+func appendScatteredKey(dst []byte, i int) []byte {
+	return strconv.AppendUint(append(dst, "key:"...), 1e13+digest.Finish(digest.Word(1, uint64(i)))%9e13, 10)
 }
 
 func TestIndexWithManyBranches(t *testing.T) {
 	s, model := newRecords(), map[string]string{}
 	s.leafMax = 2
 	for i := range 8 * branchLeaves {
-		key := scatteredKey(i)[i%2*4:] // two families of keys
+		key := appendScatteredKey(nil, i)[i%2*4:] // two families of keys
 		setRecord(&s, key, "v")
 		model[string(key)] = "v"
 	}
@@ -123,12 +123,29 @@ func TestMemoryPerKey(t *testing.T) {
 		most  int
 	}{{"filling", value, 175}, {"overwriting", value, 200}, {"shrinking the values", "", 80}} {
 		for i := range keys {
-			setRecord(&s, scatteredKey(i), round.value)
+			setRecord(&s, appendScatteredKey(nil, i), round.value)
 		}
 		if n := (heap() - empty) / s.len(); n > round.most {
 			t.Errorf("after %s, a key takes %d bytes, want at most %d", round.what, n, round.most)
 		} else {
 			t.Logf("after %s: %d bytes", round.what, n)
 		}
+	}
+}
+
+// BenchmarkFill inserts keys in transactions of 16, as a Redis pipeline does. Run it with -benchtime Nx for 16 N keys.
+func BenchmarkFill(b *testing.B) {
+	m := New(DefaultLimits())
+	m.Observe(NewChanges(32 << 20))
+	c := Command{Op: OpTxn, Writes: make([]TxnWrite, 16)}
+	value := make([]byte, 100)
+	var command, reply []byte
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		for j := range c.Writes {
+			c.Writes[j] = TxnWrite{Op: OpPut, Key: appendScatteredKey(c.Writes[j].Key[:0], 16*i+j), Value: value}
+		}
+		command = AppendCommand(command[:0], &c)
+		reply = m.Apply(uint64(i+1), 1, command, reply[:0])
 	}
 }

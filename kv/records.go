@@ -22,6 +22,8 @@ type records struct {
 	pool []*record
 	lent int
 
+	prefetched int // see prefetch
+
 	leafMax int // leafRecords, except in tests
 }
 
@@ -81,12 +83,14 @@ func (s *records) add(r *record) {
 	s.put(r, footprint{})
 }
 
-// put stores a copy of w, which is complete. was is the footprint of the record that it replaces.
+// put stores a copy of w, which is complete. was is the footprint of the record that it replaces. Afterwards w no
+// longer refers to the caller's value.
 func (s *records) put(w *record, was footprint) {
 	p := s.locate(w.key)
 	l := s.own(p)
 	if s.engine != nil {
 		s.engine.put(w)
+		w.value = bytes.Clone(w.value)
 	} else {
 		l.put(p.at, p.found, w)
 		p.found = true

@@ -6,6 +6,7 @@ import "bytes"
 // can refuse the command as a whole comes before the first write, except for a write that
 // fails: then the previous writes are undone.
 func (m *Machine) transaction(c *Command) {
+	m.records.prefetch(c)
 	if !m.allHold(c.Conditions) {
 		return
 	}
