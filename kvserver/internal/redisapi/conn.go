@@ -280,6 +280,22 @@ func (c *clientConn) takeOver() {
 	c.serve()
 }
 
+// window is a context that the commands of all clients share if they begin before renewal.
+type window struct {
+	ctx     context.Context
+	cancel  context.CancelFunc // never called, because other commands may still use ctx
+	renewal time.Time
+}
+
+// context returns the context for a command that begins now. A timer for each command would cost more than executing
+// it, so commands share one for up to a hundredth of the timeout. The timer or Server.Close releases it.
 func (c *clientConn) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.server.context, c.server.timeout)
+	r := c.server
+	w := r.window.Load()
+	if w == nil || time.Until(w.renewal) <= 0 {
+		w = &window{renewal: time.Now().Add(r.timeout / 100)}
+		w.ctx, w.cancel = context.WithTimeout(r.context, r.timeout)
+		r.window.Store(w)
+	}
+	return w.ctx, func() {}
 }

@@ -29,6 +29,7 @@ type merged struct {
 	kv.Command
 	ends  []partEnds // where the parts of each command end
 	bytes int
+	part  kv.Reply // scratch space for the reply to one command
 }
 
 type partEnds struct{ reads, conditions, writes int }
@@ -107,7 +108,8 @@ func (c *clientConn) runBatch() {
 		}
 	}
 	n, began := len(m.ends), time.Now()
-	r, err := &kv.Reply{Status: kv.StatusOK}, error(nil)
+	r, err := &m.part, error(nil)
+	m.part = kv.Reply{Status: kv.StatusOK}
 	if len(m.Reads)+len(m.Writes) > 0 {
 		ctx, cancel := c.context()
 		r, err = c.execute(ctx, &m.Command)
@@ -178,7 +180,8 @@ func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 	}
 	for i := range calls {
 		call, end := &calls[i], m.ends[i]
-		one := kv.Reply{Status: kv.StatusOK}
+		one := &m.part
+		*one = kv.Reply{Status: kv.StatusOK}
 		switch {
 		case tx != nil:
 			part := kv.Command{Reads: m.Reads[begin.reads:end.reads], Writes: m.Writes[begin.writes:end.writes]}
@@ -186,15 +189,16 @@ func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 			if err != nil {
 				panic(fmt.Sprintf("kvserver: %q has taken effect, and cannot be repeated: %v", call.args[0], err))
 			}
-			one = *r
+			one = r
 		case len(r.Items) > 0:
 			one.Items = r.Items[begin.reads:end.reads]
 		}
 		at := len(c.out.Bytes)
-		call.reply(&c.out, &one)
+		call.reply(&c.out, one)
 		call.outcome = outcomeOf(c.out.Bytes[at:])
 		begin = end
 	}
+	m.part.Items = nil // they would keep the reply's memory
 }
 
 // reply writes the reply to a planned command.

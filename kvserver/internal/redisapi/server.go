@@ -40,6 +40,7 @@ type Server struct {
 
 	context context.Context // canceled by Close
 	stop    context.CancelFunc
+	window  atomic.Pointer[window]
 	running sync.WaitGroup
 
 	mu        sync.Mutex

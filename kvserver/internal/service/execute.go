@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -101,6 +102,11 @@ func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level
 	}
 }
 
+// encodings are buffers for commands, which the server copies. A longer command outgrows its buffer.
+var encodings = sync.Pool{New: func() any { return new([encodingBytes]byte) }}
+
+const encodingBytes = 4 << 10
+
 func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (result server.Result, err error) {
 	version, err := s.versionFor(ctx, c)
 	if err != nil {
@@ -112,7 +118,9 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 		}
 		return server.Result{Reply: kv.AppendReply(nil, &kv.Reply{Status: kv.StatusFull})}, nil
 	}
-	command := s.encode(*c, version)
+	buffer := encodings.Get().(*[encodingBytes]byte)
+	defer encodings.Put(buffer)
+	command := s.encode(buffer[:0], *c, version)
 	if opts.LeaderOnly {
 		err = s.LeaderOnly(ctx, func() (err error) {
 			result, err = s.Server.Propose(ctx, command)
@@ -124,7 +132,7 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 		result, err = s.Server.Submit(ctx, command)
 		return err
 	}, func(leader string) (err error) {
-		result, err = s.LegacyCommand(ctx, leader, command)
+		result, err = s.LegacyCommand(ctx, leader, bytes.Clone(command)) // net/http may read it after it returns
 		return err
 	})
 	return result, err
@@ -154,14 +162,14 @@ func (s *Service) version(ctx context.Context, wanted uint32) (uint32, error) {
 	return s.Server.Version().Cluster, nil
 }
 
-// encode encodes a command with the parts that the cluster version allows: a fingerprint, this replica's clock, and its
+// encode encodes into buffer a command with the parts that the cluster version allows: a fingerprint, this replica's clock, and its
 // quota. Retries may pass through other replicas and builds, so the fingerprint covers only what the client has sent.
-func (s *Service) encode(c kv.Command, version uint32) []byte {
+func (s *Service) encode(buffer []byte, c kv.Command, version uint32) []byte {
 	c.Clock = 0
 	if version < checkedVersion || c.Serial == 0 {
 		c.Fingerprint = 0
 	} else if c.Fingerprint == 0 {
-		c.Fingerprint = Fingerprint(kv.AppendCommand(nil, &c))
+		c.Fingerprint = Fingerprint(kv.AppendCommand(buffer, &c))
 	}
 	if version >= boundedVersion {
 		c.Clock = s.clock()
@@ -171,7 +179,7 @@ func (s *Service) encode(c kv.Command, version uint32) []byte {
 	} else if hasAbsoluteTTL(&c) {
 		s.makeRelative(&c)
 	}
-	command := kv.AppendCommand(nil, &c)
+	command := kv.AppendCommand(buffer, &c)
 	if len(command) > kv.CommandBytesMax && c.Fingerprint != 0 {
 		c.Fingerprint = 0
 		command = kv.AppendCommand(command[:0], &c)
