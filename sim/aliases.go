@@ -103,6 +103,7 @@ type (
 	Operation  = workload.Operation
 	Sessions   = workload.Sessions
 	Revisions  = workload.Revisions
+	Upgrades   = workload.Upgrades
 	Choices    = workload.Choices
 	Invariants = workload.Invariants
 	Invariant  = workload.Invariant

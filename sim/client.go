@@ -44,6 +44,7 @@ type client struct {
 	read      bool
 	once      bool
 	probe     bool
+	upgrade   bool // it is world.upgradeCommand, which the caller does not know about
 	reading   reading
 	uncertain bool   // a request may still take effect
 	refusedBy uint64 // the replicas that refused it, as a bit set
@@ -201,6 +202,11 @@ func (c *client) begin() {
 // next asks the caller for an operation. A probe must show that the log makes progress, so it is a command, unless the
 // caller never produces one.
 func (c *client) next(probe bool) Operation {
+	if c.upgrade = c.w.upgradeCommand != nil; c.upgrade {
+		o := Operation{Bytes: append(c.scratch[:0], c.w.upgradeCommand...)}
+		c.w.upgradeCommand = nil
+		return o
+	}
 	// Large commands would delay heartbeats on a link of limited bandwidth, and distort the timing of a probe.
 	large := uint64(0)
 	if s := c.w.scenario; !probe && s.Links.BytesPerSecond == 0 {
@@ -385,7 +391,7 @@ func (c *client) receive(slot uint32) {
 
 // notifyCaller passes the reply to the caller, and reports whether the outcome of the operation is known.
 func (c *client) notifyCaller(reply []byte) bool {
-	if l, ok := c.caller.(Listener); ok {
+	if l, ok := c.caller.(Listener); ok && !c.upgrade {
 		return l.Done(reply)
 	}
 	return reply != nil

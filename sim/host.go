@@ -42,6 +42,7 @@ type host struct {
 	lost      bool // a process has started on a disk that was wiped or rolled back
 	torn      bool // the disk has lost entries, and the log has detected it
 	joined    bool // the replica has seen a configuration that includes it
+	oldBuild  bool // the machine has the old build of a workload with Upgrades
 	addresses addresses
 	monitor   hostMonitor
 

@@ -37,7 +37,7 @@ func (failingMachine) Err() error { return errMachine }
 // renew replaces the state machine with an empty one. It reports false if the workload returns nil.
 func (m *tracedMachine) renew() bool {
 	w := m.h.w
-	m.machine, m.applied, m.restored = w.workload.Machine(), core.EntryID{}, 0
+	m.machine, m.applied, m.restored = m.h.newMachine(), core.EntryID{}, 0
 	if m.machine == nil {
 		w.misuse(PropertyWorkload, fmt.Sprintf("%T.Machine returns nil", w.workload))
 	}

@@ -244,6 +244,7 @@ func (w *world) build() {
 	if w.sessions, _ = w.workload.(Sessions); w.sessions != nil {
 		w.revisions, _ = w.workload.(Revisions)
 	}
+	w.upgrades, _ = w.workload.(Upgrades)
 	w.newHosts()
 	w.newNetwork()
 	w.states = map[core.EntryID][]byte{}

@@ -17,6 +17,7 @@ const (
 	eventSettings                           // the settings of some replica are to change
 	eventLoss                               // a disk loss enters its next stage
 	eventReflex                             // a delayed reflex strikes
+	eventRollout                            // a replica gets another build, or the cluster version rises
 )
 
 // wire connects the monitors, the fault drivers and the drill to a world that has its hosts and its network.
@@ -57,6 +58,10 @@ func (w *world) wire() {
 		r := &reflexes{w: w, nemesis: nemesis, operator: operator, rare: rare}
 		f.beforeStart, f.toHeal, f.owner[eventReflex] = append(f.beforeStart, r), append(f.toHeal, r), r
 		f.ambushers, f.writes, f.messages = append(f.ambushers, r), append(f.writes, r), append(f.messages, r)
+	}
+	if f := &w.faults; w.upgrades != nil {
+		r := &rollout{w: w}
+		f.beforeStart, f.toHeal, f.owner[eventRollout] = append(f.beforeStart, r), append(f.toHeal, r), r
 	}
 
 	w.drill = (&driller{clusterMonitor: cluster, operator: operator, settings: settings}).run

@@ -85,3 +85,11 @@ func (c *client) checkOperation(o *Operation) {
 	w.misuse(PropertyOperation, fmt.Sprintf("operation %d of client c%d (%T) %s", w.history.Len(), c.index, c.caller,
 		what))
 }
+
+// newMachine returns an empty state machine of the build that the host has.
+func (h *host) newMachine() replica.StateMachine {
+	if h.oldBuild {
+		return h.w.upgrades.OldMachine()
+	}
+	return h.w.workload.Machine()
+}

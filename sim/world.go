@@ -21,6 +21,7 @@ type world struct {
 	inspector workloadInspector
 	sessions  Sessions  // the workload, or nil if it does not implement this
 	revisions Revisions // likewise
+	upgrades  Upgrades  // likewise
 	model     linearizability.Model
 
 	now   uint64 // virtual time in nanoseconds
@@ -43,6 +44,8 @@ type world struct {
 	padding     []byte                  // the padding of huge snapshots
 	restored    []restored
 	ownCommands map[string]bool // commands that a leader may propose by itself; see replica.Timed
+	// upgradeCommand, if not nil, is what the next client submits instead of an operation of its own.
+	upgradeCommand []byte
 
 	clients  []client
 	requests requests
@@ -177,6 +180,9 @@ func (w *world) fail(v Verdict, p check.Property, detail string) {
 func (w *world) failAt(v Verdict, replica int, p check.Property, detail string) {
 	if w.failure != nil {
 		return
+	}
+	if w.upgrades != nil && replica >= 0 && replica < len(w.hosts) && w.hosts[replica].oldBuild {
+		detail += "\nthis replica runs the old build"
 	}
 	w.verdict = v
 	w.failure = &Failure{

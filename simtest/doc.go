@@ -49,6 +49,7 @@
 //
 // # Other ways to test
 //
+//   - [Upgrade] runs two builds of your state machine in one cluster, through a rolling upgrade with rollbacks.
 //   - [ScenarioFile] loads a fixed scenario, for example one with a schedule of specific faults.
 //   - [FuzzSchedule] lets go test -fuzz choose the faults, guided by code coverage.
 //   - [Regressions] replays saved runs that once failed.

@@ -101,17 +101,21 @@ func (m *machineTest) keptDir() string {
 	return filepath.Join("testdata", "simtest", strings.Map(plainRune, m.test))
 }
 
-// scenario returns the scenario of a seed. Comparing whole states after each call is expensive, and bugs of a state
-// machine need snapshots rather than time, so a drawn scenario is made short, with frequent snapshots.
 func (m *machineTest) scenario(seed uint64) *sim.Scenario {
-	if given := m.config.Scenario; given != nil {
+	return shortScenario(m.config, cmp.Or(m.operations, operationsDefault), seed)
+}
+
+// shortScenario returns the scenario of a seed. Comparing whole states after each call is expensive, and bugs of a
+// state machine need snapshots rather than time, so a drawn scenario is made short, with frequent snapshots.
+func shortScenario(c *Config, operationsMax int, seed uint64) *sim.Scenario {
+	if given := c.Scenario; given != nil {
 		s := *given
 		s.KeepsState = false
 		return &s
 	}
-	focus, _ := sim.ParseFocus(m.config.Focus) // newSuite has validated it
+	focus, _ := sim.ParseFocus(c.Focus) // newSuite has validated it
 	s := sim.Draw(choice.New(seed), focus)
-	operations := uint64(max(1, cmp.Or(m.operations, operationsDefault)>>(seed%4)))
+	operations := uint64(max(1, operationsMax>>(seed%4)))
 	s.FaultNanos = min(s.FaultNanos, max(30*uint64(s.ElectionTicks)*s.TickNanos, operations*10e6))
 	s.Traffic.OperationsMax = int(operations)
 	s.Traffic.RatePerSecond = min(1+operations*3e9/2/s.FaultNanos, 400)

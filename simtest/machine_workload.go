@@ -3,7 +3,6 @@ package simtest
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -282,13 +281,9 @@ func (s *proxySnapshot) Close() error {
 
 // Restore implements replica.StateMachine.
 func (p *proxy) Restore(r io.Reader) error {
-	b, err := io.ReadAll(r)
+	t, err := readTicket(r)
 	if err != nil {
 		return err
-	}
-	var t ticket
-	if _, err := binary.Decode(b, binary.LittleEndian, &t); err != nil || t != t.checked() {
-		return errors.New("simtest: the snapshot is corrupt")
 	}
 	p.do(script.Step{Op: script.OpRestore, Snapshot: int(t.Snapshot)})
 	p.index, p.last = core.Index(t.Index), core.Index(t.Last)

@@ -89,8 +89,14 @@ func ScenarioFile(t testing.TB, name string) *sim.Scenario {
 // invalid Config fails the test at once.
 func Seeds(t *testing.T, c Config) {
 	t.Helper()
+	runSeeds(t, c, func(uint64) *sim.Scenario { return c.Scenario })
+}
+
+// runSeeds is Seeds with a scenario for each seed, which is drawn as usual if it is nil.
+func runSeeds(t *testing.T, c Config, scenario func(seed uint64) *sim.Scenario) {
+	t.Helper()
 	s := newSuite(t, &c)
-	if single := s.inspected(t, c.Scenario); single != nil {
+	if single := s.inspected(t, scenario(s.seeds.first)); single != nil {
 		s.inspectWorkload(t, single)
 		return
 	}
@@ -103,6 +109,10 @@ func Seeds(t *testing.T, c Config) {
 	s.each(t, func(t *testing.T, seed uint64) {
 		if failed, ok := tally.full(); ok {
 			t.Skipf("enough seeds have failed: %d", failed)
+		}
+		c := c
+		if c.Scenario = scenario(seed); c.Scenario != nil {
+			c.Focus = ""
 		}
 		var out *campaign.Outcome
 		var text string

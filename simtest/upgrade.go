@@ -1,0 +1,49 @@
+package simtest
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim"
+)
+
+// upgradeOperations is the number of commands and queries in the longest runs of Upgrade.
+const upgradeOperations = 800
+
+// An UpgradeSpec describes two builds of a state machine to [Upgrade]. Old, New and Command are required.
+//
+// Seeds run in parallel, so the functions are called from several goroutines.
+type UpgradeSpec struct {
+	// Old and New return an empty state machine of each build. The new one must be a [replica.Versioned] that supports
+	// a higher version than the old one. They may have different types, and different digests. A state machine with a
+	// Close method is closed at the end of the run.
+	Old, New func() replica.StateMachine
+	// Command returns a random command, and must depend only on its arguments. version is the cluster version in
+	// effect. Return commands of later versions too, unless your clients never send them early.
+	Command func(r *rand.Rand, version uint32) []byte
+	// Query, if not nil, returns a random query in the same way.
+	Query func(r *rand.Rand, version uint32) []byte
+	// Describe, if not nil, formats a command or a query for reports. The default quotes the bytes.
+	Describe func(input []byte) string
+	// Config selects seeds and faults. Its Workload must be nil.
+	Config Config
+}
+
+// Upgrade tests a rolling upgrade of a state machine. In each seed the cluster starts with the old build. Under faults,
+// its replicas are restarted with the new build, some are rolled back, and the cluster version rises once all have the
+// new one. It checks these properties, and reports failures as [Seeds] does:
+//
+//   - Builds Agree: until the version rises, both builds give the same reply to each command and query.
+//   - Readable Snapshots: each build restores the snapshots that it is given by the other.
+//   - Same As Reference: a replica's replies and digest equal those of a copy of its build that has only applied the
+//     log, whichever builds its state has passed through.
+func Upgrade(t *testing.T, spec UpgradeSpec) {
+	t.Helper()
+	if spec.Old == nil || spec.New == nil || spec.Command == nil || spec.Config.Workload != nil {
+		t.Fatal("simtest: the UpgradeSpec needs Old, New and Command, and its Config must not set Workload")
+	}
+	c := spec.Config
+	c.Workload = func() sim.Workload { return newUpgradeWorkload(&spec) }
+	runSeeds(t, c, func(seed uint64) *sim.Scenario { return shortScenario(&spec.Config, upgradeOperations, seed) })
+}

@@ -1,0 +1,357 @@
+package simtest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+)
+
+// The simulator gets proxies of the user's state machines, as in machine_workload.go. They check each call against a
+// reference of their own build, and show the simulator only the references' replies, so that a failure is reported in
+// terms of builds and versions.
+
+// The properties of Upgrade.
+const (
+	buildsAgree       = "Builds Agree"
+	readableSnapshots = "Readable Snapshots"
+	sameAsReference   = "Same As Reference"
+)
+
+// A build is a position in the arrays of an upgradeWorkload.
+type build int
+
+const (
+	oldBuild build = iota
+	newBuild
+)
+
+func (b build) String() string { return [...]string{"the old build", "the new build"}[b] }
+
+// queriesKept is how many of the latest queries both references answer after each command.
+const queriesKept = 4
+
+// An upgradeWorkload is the sim.Workload of an UpgradeSpec.
+type upgradeWorkload struct {
+	spec    *UpgradeSpec
+	subject script.Subject // for its texts
+	// references apply the log and nothing else. The old one stops when the version rises above oldVersion.
+	references [2]replica.StateMachine
+	oldVersion uint32
+	log        []upgradeEntry // by index
+	queries    [][]byte
+	snapshots  []*upgradeSnapshot
+	closers    []func()
+
+	property string
+	failure  error
+}
+
+// An upgradeEntry is what the references have made of an entry.
+type upgradeEntry struct {
+	reply   []byte
+	digests [2]uint64
+	version uint32
+}
+
+func newUpgradeWorkload(spec *UpgradeSpec) *upgradeWorkload {
+	w := &upgradeWorkload{spec: spec, subject: script.Subject{Describe: spec.Describe}}
+	w.references = [2]replica.StateMachine{w.open(oldBuild), w.open(newBuild)}
+	_, w.oldVersion = versionsOf(w.references[oldBuild])
+	w.log = []upgradeEntry{{version: 1}}
+	return w
+}
+
+func (w *upgradeWorkload) open(b build) replica.StateMachine {
+	m := [...]func() replica.StateMachine{w.spec.Old, w.spec.New}[b]()
+	if release := closerOf(m); release != nil {
+		w.closers = append(w.closers, release)
+	}
+	return m
+}
+
+func versionsOf(m replica.StateMachine) (current, supported uint32) {
+	if v, ok := m.(replica.Versioned); ok {
+		return v.Versions()
+	}
+	return 1, 1
+}
+
+// Machine implements sim.Workload.
+func (w *upgradeWorkload) Machine() replica.StateMachine {
+	return &upgradeProxy{w: w, build: newBuild, machine: w.open(newBuild)}
+}
+
+// OldMachine implements sim.Upgrades.
+func (w *upgradeWorkload) OldMachine() replica.StateMachine {
+	return &upgradeProxy{w: w, build: oldBuild, machine: w.open(oldBuild)}
+}
+
+// Model implements sim.Workload.
+func (w *upgradeWorkload) Model() linearizability.Model { return orderModel{&w.subject} }
+
+// Caller implements sim.Workload.
+func (w *upgradeWorkload) Caller(n int, c *sim.Choices) sim.Caller {
+	return sim.CallerFunc(func(dst []byte) sim.Operation {
+		generate, read := w.spec.Command, w.spec.Query != nil && c.Choose(4) == 3
+		if read {
+			generate = w.spec.Query
+		}
+		random := rand.New(rand.NewPCG(uint64(n), uint64(c.Choose(256)<<16|c.Choose(256)<<8|c.Choose(256))))
+		input := generate(random, w.log[len(w.log)-1].version)
+		if read {
+			w.queries = append(w.queries[max(0, len(w.queries)+1-queriesKept):], input)
+		}
+		return sim.Operation{Bytes: append(dst, input...), Read: read}
+	})
+}
+
+// Invariants implements sim.Invariants.
+func (w *upgradeWorkload) Invariants() (all []sim.Invariant) {
+	for _, name := range [...]string{buildsAgree, readableSnapshots, sameAsReference} {
+		all = append(all, sim.Invariant{Name: name, Check: func(v *sim.View) error {
+			if v.End || w.failure != nil {
+				for _, release := range w.closers {
+					release()
+				}
+				w.closers = nil
+			}
+			if w.property != name {
+				return nil
+			}
+			return w.failure
+		}})
+	}
+	return all
+}
+
+func (w *upgradeWorkload) fail(property, format string, args ...any) {
+	if w.failure == nil {
+		w.property, w.failure = property, fmt.Errorf(format, args...)
+	}
+}
+
+// applyEntry applies one entry, and returns a copy of the reply.
+func applyEntry(m replica.StateMachine, e core.Entry) (reply []byte) {
+	if applier, ok := m.(replica.EntryApplier); ok {
+		if replies := applier.ApplyEntries([]core.Entry{e}); len(replies) > 0 && e.Kind == core.EntryCommand {
+			reply = bytes.Clone(replies[0])
+		}
+	} else if e.Kind == core.EntryCommand {
+		reply = m.Apply(uint64(e.Index), e.Time, e.Data, nil)
+	}
+	return reply
+}
+
+// record has the references apply the next entry, and compares the two builds.
+func (w *upgradeWorkload) record(e core.Entry) {
+	older, newer := w.references[oldBuild], w.references[newBuild]
+	r := upgradeEntry{reply: applyEntry(newer, e)}
+	r.version, _ = versionsOf(newer)
+	if r.digests[newBuild] = newer.Digest(); r.version <= w.oldVersion {
+		const advice = "the new build must behave like the old one until the cluster version rises"
+		if reply := applyEntry(older, e); !bytes.Equal(reply, r.reply) {
+			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
+				r.version, script.Quote(reply), e.Index, w.subject.Text(e.Data), script.Quote(r.reply), advice)
+		}
+		for _, q := range w.queries {
+			if a, b := older.Query(q, nil), newer.Query(q, nil); !bytes.Equal(a, b) {
+				w.fail(buildsAgree, "at version %d, after entry %d, %s, the old build answers %s to the query %s, and "+
+					"the new build %s; %s", r.version, e.Index, w.subject.Text(e.Data), script.Quote(a), w.subject.Text(q),
+					script.Quote(b), advice)
+			}
+		}
+		r.digests[oldBuild] = older.Digest()
+	}
+	w.log = append(w.log, r)
+}
+
+// An upgradeProxy stands for one start of a replica.
+type upgradeProxy struct {
+	w       *upgradeWorkload
+	build   build
+	machine replica.StateMachine
+	index   core.Index       // of the last entry
+	last    core.Index       // of the last command
+	origin  *upgradeSnapshot // that it was restored from, or nil
+}
+
+// differs reports that the state machine has left its reference.
+func (p *upgradeProxy) differs(how string) {
+	origin := "it has never been restored, so Apply is not deterministic"
+	if s := p.origin; s != nil {
+		origin = fmt.Sprintf("it was restored from %v", s)
+	}
+	p.w.fail(sameAsReference, "at entry %d, a replica with %v differs from a copy that has only applied the log: %s; %s",
+		p.index, p.build, how, origin)
+}
+
+func (p *upgradeProxy) checkState() {
+	want := &p.w.log[p.index]
+	if err := replica.Failure(p.machine); err != nil {
+		p.differs(fmt.Sprintf("it has failed: %v", err))
+	} else if version, _ := versionsOf(p.machine); version != want.version {
+		p.differs(fmt.Sprintf("its cluster version is %d instead of %d", version, want.version))
+	} else if p.machine.Digest() != want.digests[p.build] {
+		p.differs("it has another digest")
+	}
+}
+
+// ApplyEntries implements replica.EntryApplier.
+func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
+	w := p.w
+	for _, e := range entries {
+		if p.index = e.Index; e.Kind == core.EntryCommand {
+			p.last = e.Index
+		}
+		if w.failure == nil && int(e.Index) == len(w.log) {
+			w.record(e)
+		}
+		var want []byte
+		if int(e.Index) < len(w.log) {
+			want = w.log[e.Index].reply
+		}
+		if replies = append(replies, want); w.failure != nil {
+			continue
+		}
+		if got := applyEntry(p.machine, e); !bytes.Equal(got, want) {
+			p.differs(fmt.Sprintf("it replies %s to %s instead of %s", script.Quote(got), w.subject.Text(e.Data),
+				script.Quote(want)))
+		}
+		p.checkState()
+	}
+	return replies
+}
+
+// Apply implements replica.StateMachine.
+func (p *upgradeProxy) Apply(_, _ uint64, _, _ []byte) []byte {
+	panic("simtest: Apply of an EntryApplier")
+}
+
+// Query implements replica.StateMachine.
+func (p *upgradeProxy) Query(query, reply []byte) []byte {
+	w := p.w
+	if w.failure != nil {
+		return reply
+	}
+	got := p.machine.Query(query, nil)
+	if int(p.index) == len(w.log)-1 {
+		if want := w.references[p.build].Query(query, nil); !bytes.Equal(got, want) {
+			p.differs(fmt.Sprintf("it answers %s to the query %s instead of %s", script.Quote(got), w.subject.Text(query),
+				script.Quote(want)))
+		}
+	}
+	return append(reply, got...)
+}
+
+// Digest implements replica.StateMachine.
+func (p *upgradeProxy) Digest() uint64 { return uint64(p.last) }
+
+// Due implements replica.Timed.
+func (p *upgradeProxy) Due() (time uint64, command []byte) {
+	if timed, ok := p.machine.(replica.Timed); ok && p.w.failure == nil {
+		return timed.Due()
+	}
+	return 0, nil
+}
+
+// Versions implements replica.Versioned.
+func (p *upgradeProxy) Versions() (current, supported uint32) { return versionsOf(p.machine) }
+
+// UpgradeCommand implements replica.Versioned. The simulator calls it only if the new build has that interface.
+func (p *upgradeProxy) UpgradeCommand(version uint32, history uint64) []byte {
+	return p.machine.(replica.Versioned).UpgradeCommand(version, history)
+}
+
+// UpgradeVersion implements replica.Versioned.
+func (p *upgradeProxy) UpgradeVersion(command []byte) uint32 {
+	return p.machine.(replica.Versioned).UpgradeVersion(command)
+}
+
+// History implements replica.Versioned.
+func (p *upgradeProxy) History() (id, epoch uint64) { return 0, 0 }
+
+// An upgradeSnapshot keeps the bytes of a real snapshot. The simulator sees only its ticket.
+type upgradeSnapshot struct {
+	ticket
+	w      *upgradeWorkload
+	build  build
+	source io.WriterTo // nil once it has been written or closed
+	bytes  bytes.Buffer
+}
+
+func (s *upgradeSnapshot) String() string {
+	return fmt.Sprintf("the snapshot that %v has made of entry %d, at version %d", s.build, s.Index, s.w.log[s.Index].version)
+}
+
+// Snapshot implements replica.StateMachine.
+func (p *upgradeProxy) Snapshot() io.WriterTo {
+	w := p.w
+	s := &upgradeSnapshot{w: w, build: p.build,
+		ticket: ticket{Snapshot: uint64(len(w.snapshots)), Index: uint64(p.index), Last: uint64(p.last)}}
+	if w.snapshots = append(w.snapshots, s); w.failure == nil {
+		s.source = p.machine.Snapshot()
+	}
+	return s
+}
+
+// WriteTo implements io.WriterTo.
+func (s *upgradeSnapshot) WriteTo(w io.Writer) (int64, error) {
+	if s.source != nil {
+		if _, err := s.source.WriteTo(&s.bytes); err != nil {
+			s.w.fail(readableSnapshots, "%v cannot be written: %v", s, err)
+		}
+		_ = s.Close()
+	}
+	b, _ := binary.Append(nil, binary.LittleEndian, s.checked()) // It has a fixed size.
+	n, err := w.Write(b)
+	return int64(n), err
+}
+
+// Close implements io.Closer.
+func (s *upgradeSnapshot) Close() (err error) {
+	if c, ok := s.source.(io.Closer); ok {
+		err = c.Close()
+	}
+	s.source = nil
+	return err
+}
+
+// Restore implements replica.StateMachine.
+func (p *upgradeProxy) Restore(r io.Reader) error {
+	t, err := readTicket(r)
+	if err != nil {
+		return err
+	}
+	w := p.w
+	if p.index, p.last, p.origin = core.Index(t.Index), core.Index(t.Last), w.snapshots[t.Snapshot]; w.failure != nil {
+		return nil
+	}
+	if err := p.machine.Restore(bytes.NewReader(p.origin.bytes.Bytes())); err != nil {
+		w.fail(readableSnapshots, "%v cannot restore %v: %v; a build must read all earlier formats, and write a new one "+
+			"only once the cluster version has risen", p.build, p.origin, err)
+	} else {
+		p.checkState()
+	}
+	return nil
+}
+
+// readTicket reads the snapshot of a proxy.
+func readTicket(r io.Reader) (t ticket, err error) {
+	b, err := io.ReadAll(r)
+	if err != nil {
+		return t, err
+	}
+	if _, err := binary.Decode(b, binary.LittleEndian, &t); err != nil || t != t.checked() {
+		return t, errors.New("simtest: the snapshot is corrupt")
+	}
+	return t, nil
+}
