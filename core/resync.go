@@ -1,6 +1,6 @@
 package core
 
-// handleResync puts a follower that accepts no entries behind the start of the log. Ordinary replication then sends it
+// handleResync moves the start of the log past a follower that drops all appends. Ordinary replication then sends it
 // a snapshot, which its log does not contain, so it restores its state machine. Neither a no-op nor the compaction of
 // entries that a snapshot covers can affect safety, whatever the follower does.
 func (r *Raft) handleResync(target ReplicaID, out *Ready) {

@@ -29,9 +29,9 @@
 //
 // Pending proposals are entries in the core's log, so core.Limits.UnappliedBytes bounds their size and, because each
 // entry has a fixed overhead, their number. At most core.Limits.Reads reads are pending, and their queries total at
-// most core.Limits.UnappliedBytes. The host holds at most one batch of entries, one batch of queries and one local
-// snapshot at a time. Queued writes have no limit of their own: a follower with a stalled disk stops acknowledging, and
-// the leader's flow control then stops sending.
+// most core.Limits.UnappliedBytes. The host holds at most one batch of entries (see Options.CheckpointTicks), one batch
+// of queries and one local snapshot at a time. Queued writes have no limit of their own: a follower with a stalled disk
+// stops acknowledging, and the leader's flow control then stops sending.
 //
 // Snapshots bound the log. In memory and on disk, it holds the entries since the latest snapshot and
 // core.Limits.TrailingBytes of earlier ones. While a snapshot is being saved, or saves are failing, the log grows with
@@ -50,6 +50,7 @@
 //	reads.go                    pending reads
 //	time.go                     entries that a leader proposes to advance log time
 //	snapshot.go                 taking, retrying, restoring and releasing snapshots
+//	resync.go panic.go          finding and replacing a wrong state, and naming the entry of a panic
 //	rescue.go                   recovering from permanent loss of quorum
 //	memory.go memory_clone.go   an in-memory Storage that simulates power loss
 //	invariants.go               consistency checks for tests

@@ -8,6 +8,7 @@ import "encoding/binary"
 // The version starts at 1 and is part of the replicated state. Once every member has announced support for a higher
 // one, the leader in package server proposes an upgrade command. A replica with that command in its log no longer
 // talks to builds that lack the version, and such builds refuse its data directory. There is no downgrade.
+// ClusterVersion implements the methods, and simtest.Upgrade tests two builds together.
 //
 // UpgradeCommand and UpgradeVersion must not use the state: they are called concurrently with other methods.
 type Versioned interface {

@@ -26,7 +26,7 @@ import (
 const digestByte = 0xf6
 
 // costShare limits Digest, and likewise Scrub, to one part in costShare of the state machine's time.
-const costShare = 100
+const costShare = 200
 
 // divergedName is the file that marks the data directory of a diverged replica, whose snapshot may be wrong too. It
 // holds the index of the checkpoint.

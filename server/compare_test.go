@@ -330,6 +330,34 @@ func TestLearnersAreComparedButDoNotDecide(t *testing.T) {
 	})
 }
 
+// A state machine with its own disk keeps a wrong state across restarts, and its leader has no snapshot at hand.
+func TestRepairOfAPersistentMachine(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		var disks [4]tallyDisk
+		persistent := func(c *Config) { comparing(c); compactsEarly(c); disks[c.ID].open(c) }
+		l.count(l.startLedBy1(persistent), 20)
+		for _, repair := range []bool{false, true} {
+			l.stop(2)
+			disks[2].committed.Count++
+			l.start(2, persistent)
+			time.Sleep(twoCheckpoints)
+			if l.wantDiverged(2); repair {
+				l.must(l.servers[2].Repair(l.within(time.Minute)))
+			} else { // the operator puts the right files back
+				l.stop(2)
+				disks[2].committed.Count--
+				l.start(2, persistent)
+			}
+			time.Sleep(twoCheckpoints)
+			l.wantDiverged()
+		}
+		l.stop(2)
+		disks[2].losePower()
+		l.wantCount(l.start(2, persistent), 20)
+	})
+}
+
 // newerAdder is a build with a higher version, whose digest differs for that reason alone.
 type newerAdder struct {
 	adder
@@ -372,14 +400,14 @@ func TestSlowDigestSkipsCheckpoints(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader := l.startLedBy1(comparing, func(c *Config) {
-			c.Machine = &adder{cost: time.Duration(c.ID) * 12 * time.Millisecond}
+			c.Machine = &adder{cost: time.Duration(c.ID) * 6 * time.Millisecond}
 		})
 		before := l.servers[3].Measures().Checkpoints.Read().Count
 		l.skewOnce(3)
 		l.keepWriting(leader, 16*time.Second)
 		l.wantDiverged(3)
 		if n := l.servers[3].Measures().Checkpoints.Read().Count - before; n > 5 {
-			t.Errorf("%d digests of 36 ms in 16 s", n)
+			t.Errorf("%d digests of 18 ms in 16 s", n)
 		}
 	})
 }

@@ -25,6 +25,9 @@
 // and [Server.Measures] are for monitoring. Stop a replica with [Server.Shutdown], and watch [Server.Done] to learn
 // when it has failed.
 //
+// With [Config].CompareInterval, replicas compare their states while they run; see [Divergence] and [Server.Repair]. To
+// change a state machine's behaviour in a running cluster, implement [replica.Versioned].
+//
 // # Concurrency
 //
 // All methods of Server are safe for concurrent use. An event loop owns the replica and never waits for the disk, a

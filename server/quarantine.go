@@ -67,9 +67,10 @@ func (l *loop) maybeResume() {
 	if c.matchedAt == 0 {
 		c.matchedAt = own.index
 	}
-	if c.restored || l.seen.Snapshot.Index >= c.matchedAt {
+	if latest := l.replica.Core().Snapshot(); c.restored || latest.IsMarker() || latest.Index >= c.matchedAt {
 		l.resume(own.index)
 	} else if !l.retention.failing {
+		l.replica.WantSnapshotData() // a marker could not reach the last entry of an idle cluster
 		l.replica.TakeSnapshot()
 	}
 }

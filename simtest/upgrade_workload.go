@@ -201,7 +201,7 @@ func (p *upgradeProxy) checkState() {
 	} else if version, _ := versionsOf(p.machine); version != want.version {
 		p.differs(fmt.Sprintf("its cluster version is %d instead of %d", version, want.version))
 	} else if p.machine.Digest() != want.digests[p.build] {
-		p.differs("it has another digest")
+		p.differs("its Digest returns a different value")
 	}
 }
 
