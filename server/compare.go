@@ -43,7 +43,7 @@ type comparison struct {
 	published   atomic.Pointer[Divergence]
 
 	sampled time.Duration    // when the last digest was requested
-	costs   [2]time.Duration // of the last two; the lower one counts, because a thread may be descheduled
+	costs   [2]time.Duration // of the last two
 	unsent  []sample
 	// restores counts the restores of the state machine. Results from before the latest one are ignored.
 	restores uint64
@@ -92,10 +92,13 @@ const stoppedMessage = "this replica's state has diverged from the majority's; i
 
 func (c *comparison) stopped() bool { return c.stoppedAt != 0 }
 
+// cost returns how long Digest takes. The lower of two measurements counts, because a thread may be descheduled.
+func (c *comparison) cost() time.Duration { return min(c.costs[0], c.costs[1]) }
+
 // level returns k such that this replica can afford a digest at every 2^k-th checkpoint. Replicas with different levels
 // still share the checkpoints of the highest one.
 func (c *comparison) level() int {
-	return bits.Len64(uint64(min(c.costs[0], c.costs[1]) * costShare / c.interval))
+	return bits.Len64(uint64(c.cost() * costShare / c.interval))
 }
 
 // publish updates the result of Server.Divergence.
@@ -137,7 +140,8 @@ func (l *loop) noteTask(t *replica.Task) {
 	case t.Kind == replica.TaskApply && c.interval > 0:
 		first := &t.Entries[0]
 		before, now := l.replica.Core().PositionTime(first.Index-1)/c.periodTicks, first.Time/c.periodTicks
-		if before != now && bits.Len64(before^now) > c.level() {
+		// A replica that replays its log passes checkpoints faster than in real time.
+		if bits.Len64(before^now) > c.level() && l.now-c.sampled >= c.cost()*costShare/2 {
 			l.requestDigest(first.Index - 1)
 		}
 	}
@@ -234,6 +238,7 @@ func (l *loop) noteDamage(err error) {
 	c.scrub.damage, c.changed = err, true
 	l.s.measures.Divergences.Add(1)
 	l.s.logger.Error("this replica's state is corrupt, and has diverged from its digest; repair the replica", "error", err)
+	l.s.observers.emit(Event{Kind: EventDamaged, Replica: l.s.config.ID, Term: l.seen.Term, Index: l.seen.Applied})
 	if own := c.standings.of(l.s.config.ID).samples; len(own) > 0 {
 		l.noteOwnDigest(own[len(own)-1].index, own[len(own)-1].digest)
 	}

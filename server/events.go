@@ -34,6 +34,7 @@ const (
 	EventDisconnected EventKind = "disconnected" // the connection to Replica is down
 	EventDiverged     EventKind = "diverged"     // the state of Replica differs from the majority's at Index
 	EventDisputed     EventKind = "disputed"     // the state of Replica differs from this one's at Index, without a majority
+	EventDamaged      EventKind = "damaged"      // this replica's state contradicts its digest; see replica.Scrubber
 	EventAgreed       EventKind = "agreed"       // the state of Replica agrees again at Index
 )
 

@@ -234,7 +234,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 // watchAlarms reports a violation if the replica finds that states differ, whether or not they do.
 func (p *Process) watchAlarms(events <-chan server.Event) {
 	for e := range events {
-		if e.Kind == server.EventDiverged || e.Kind == server.EventDisputed {
+		if e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged {
 			p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
 				p, e.Replica, e.Kind, e.Index))
 		}
