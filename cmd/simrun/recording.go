@@ -157,6 +157,8 @@ func describeInput(s *recording.Step) string {
 		text = fmt.Sprintf("change operations=%d", len(in.Change.Operations))
 	case core.InputTransfer:
 		text = fmt.Sprintf("transfer to=r%d", in.Target)
+	case core.InputResync:
+		text = fmt.Sprintf("resync r%d", in.Target)
 	case core.InputCampaign:
 		text = "campaign"
 	case core.InputResign:

@@ -28,7 +28,9 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 	case plan.Transfer:
 		c.transfer(n, c.target(s.Variant))
 	case plan.Snapshot:
-		w.attempt(n, takeSnapshot)
+		if w.attempt(n, takeSnapshot); s.Variant%2 == 1 { // a repair of a healthy replica must do no harm
+			w.attempt(c.target(s.Variant/2), func(ctx context.Context, p *Process) error { return p.Server.Repair(ctx) })
+		}
 	case plan.Reload:
 		w.attempt(n, func(ctx context.Context, p *Process) error {
 			settings, err := p.Server.Settings(ctx)
