@@ -184,6 +184,32 @@ func (l *lab) wantStopped(s *Server) {
 	}
 }
 
+// The verdict arrives while a write and a read wait for the state machine.
+func TestRequestsInFlightGetNoAnswerFromADivergedState(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, comparing, foundedBy(1))
+		l.write(s, 1)
+		block, release := blocker()
+		defer release()
+		write, read := make(chan error, 1), make(chan error, 1)
+		go s.State(l.t.Context(), func(replica.StateMachine) { block() })
+		time.Sleep(time.Millisecond)
+		go func() { _, err := s.Propose(l.t.Context(), nil); write <- err }()
+		go func() { read <- s.Barrier(l.t.Context()) }()
+		time.Sleep(time.Millisecond)
+		s.onLoop(func() {
+			own := s.comparison.standings.of(1)
+			own.samples, own.verdict, own.index, s.comparison.changed = nil, verdictDiverged, 100, true
+		})
+		time.Sleep(time.Millisecond)
+		release()
+		if w, r := <-write, <-read; !errors.Is(w, ErrUnknown) || !errors.Is(r, ErrDiverged) {
+			t.Errorf("the write ends with %v, and the read with %v", w, r)
+		}
+	})
+}
+
 func TestWithoutAMajorityNobodyStops(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {
