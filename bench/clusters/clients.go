@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"runtime"
 	"slices"
@@ -14,98 +15,238 @@ import (
 
 const (
 	// warmTime is the warm-up before answers are counted.
-	warmTime = 500 * time.Millisecond
+	warmTime = 300 * time.Millisecond
 	// patience is how much longer than the measurement a client waits for an answer.
 	patience = 10 * time.Second
-	// errorPause is how long a client waits after an error, so that it does not keep the others from recovering.
+	// errorPause is how long clients wait after an error, so that they do not keep the cluster from recovering.
 	errorPause = time.Millisecond
+	// arrivalInterval is how often the requests of an open loop arrive.
+	arrivalInterval = 500 * time.Microsecond
 )
+
+// load is what the clients do during one measurement.
+type load struct {
+	Read    bool
+	Clients int  // the most requests in flight
+	Async   bool // one goroutine drives them all; otherwise each client is a goroutine that makes blocking calls
+	Rate    int  // if not zero, requests arrive at this rate per second, whether or not earlier ones are answered
+}
 
 // figures are the results of one measurement. All but the error count cover only successful requests.
 type figures struct {
-	perSecond float64
-	p50, p99  time.Duration
-	// cpuMicros is the CPU time per request, summed over the three replicas and the clients.
-	cpuMicros float64
-	// others is the share of all processors that other processes used meanwhile; negative if unknown.
-	others float64
-	errors int
-	err    error // one of them
+	PerSecond float64
+	P50, P99  time.Duration
+	// CPUMicros is the CPU time per request, summed over the three replicas and the clients.
+	CPUMicros float64
+	// Others is the share of all processors that other processes used meanwhile; negative if unknown.
+	Others float64
+	Errors int
+	Err    string // one of them
 }
 
-// asker is one client and its measurements.
-type asker struct {
-	took   []time.Duration
-	errors int
-	err    error
+// window is the time of a measurement, counted from the start of its warm-up.
+type window struct {
+	start       time.Time
+	from, until time.Duration
 }
 
-// question sends one request. Each number gives a different request.
-type question func(context.Context, service, uint64) error
+func (w *window) now() time.Duration { return time.Since(w.start) }
 
-// measure runs closed-loop clients against the leader: each sends its next request as soon as it has an answer.
-func (c *cluster) measure(ctx context.Context, clients int, length time.Duration, ask question) (f figures) {
-	from := time.Now().Add(warmTime)
-	until := from.Add(length)
-	seen := make([]asker, clients)
+// tally holds what one goroutine has seen.
+type tally struct {
+	took     []time.Duration
+	answered int // within the window
+	errors   int // also during the warm-up
+	err      error
+}
+
+// add counts a request. Its latency counts if it began in the window, however late it ends, so that a stall at the end
+// is not hidden.
+func (t *tally) add(w *window, begin, end time.Duration, err error) {
+	if err != nil {
+		t.errors, t.err = t.errors+1, err
+		return
+	}
+	if begin >= w.from {
+		t.took = append(t.took, end-begin)
+	}
+	if end >= w.from && end < w.until {
+		t.answered++
+	}
+}
+
+// measure runs a load against the leader.
+func (c *cluster) measure(ctx context.Context, l load, length time.Duration) (f figures) {
+	w := &window{time.Now(), warmTime, warmTime + length}
+	deadline := w.start.Add(w.until + patience)
+	seen, run := make([]tally, l.Clients), c.runBlocking
+	if l.Async {
+		seen, run = seen[:1], c.runAsync
+	}
 	var all sync.WaitGroup
 	for i := range seen {
 		all.Go(func() {
 			// Each client has its own context, because they would contend for a shared one.
-			ctx, cancel := context.WithDeadline(ctx, until.Add(patience))
+			ctx, cancel := context.WithDeadline(ctx, deadline)
 			defer cancel()
-			leader, err := c.leader.connect(ctx)
-			if err != nil {
-				seen[i] = asker{errors: 1, err: err}
-				return
-			}
-			seen[i].run(ctx, leader, from, until, uint64(i)<<32, ask)
+			seen[i] = run(ctx, l, w, uint64(i)<<32)
 		})
 	}
-	pause(ctx, time.Until(from))
+	pause(ctx, w.from-w.now())
 	cpu, machine, begin := c.cpuTime(), machineTime(), time.Now()
-	pause(ctx, time.Until(until))
+	pause(ctx, w.until-w.now())
 	cpu, machine = c.cpuTime()-cpu, machineTime()-machine
-	f.others = -1
+	f.Others = -1
 	if machine > 0 {
-		f.others = max(0, float64(machine-cpu)/float64(time.Since(begin))/float64(runtime.NumCPU()))
+		f.Others = max(0, float64(machine-cpu)/float64(time.Since(begin))/float64(runtime.NumCPU()))
 	}
 	all.Wait()
 	var took []time.Duration
-	for _, a := range seen {
-		took = append(took, a.took...)
-		f.errors += a.errors
-		if f.err == nil {
-			f.err = a.err
+	answered := 0
+	for _, t := range seen {
+		took, answered, f.Errors = append(took, t.took...), answered+t.answered, f.Errors+t.errors
+		if t.err != nil {
+			f.Err = t.err.Error()
 		}
 	}
-	if len(took) == 0 {
+	if len(took) == 0 || answered == 0 {
 		return f
 	}
 	slices.Sort(took)
-	f.perSecond = float64(len(took)) / length.Seconds()
-	f.p50, f.p99 = took[len(took)/2], took[len(took)*99/100]
-	f.cpuMicros = float64(cpu.Nanoseconds()) / 1e3 / float64(len(took))
+	f.PerSecond = float64(answered) / length.Seconds()
+	f.P50, f.P99 = took[len(took)/2], took[len(took)*99/100]
+	f.CPUMicros = float64(cpu.Nanoseconds()) / 1e3 / float64(answered)
 	return f
 }
 
-// run sends requests until the measurement ends, and counts the answers within it. Errors also count during the
-// warm-up.
-func (c *asker) run(ctx context.Context, leader service, from, until time.Time, n uint64, ask question) {
-	for begin := time.Now(); begin.Before(until) && ctx.Err() == nil; n++ {
-		err := ask(ctx, leader, n)
-		end := time.Now()
-		switch {
-		case err != nil:
-			c.errors++
-			c.err = err
+// request returns the command or key with that number.
+func (c *cluster) request(l load, n uint64) []byte {
+	if l.Read {
+		return c.shape.command(n)[:keyBytes]
+	}
+	return c.shape.command(n)
+}
+
+// runBlocking is one client, which sends its next request as soon as it has an answer. n numbers its requests.
+func (c *cluster) runBlocking(ctx context.Context, l load, w *window, n uint64) (t tally) {
+	ask := c.leader.(replica).write
+	if l.Read {
+		ask = c.leader.(replica).read
+	}
+	for begin := w.now(); begin < w.until && ctx.Err() == nil; n++ {
+		err := ask(ctx, c.request(l, n))
+		end := w.now()
+		if t.add(w, begin, end, err); err != nil {
 			pause(ctx, errorPause)
-			end = time.Now()
-		case end.After(from) && end.Before(until):
-			c.took = append(c.took, end.Sub(begin))
+			end = w.now()
 		}
 		begin = end
 	}
+	return t
+}
+
+// asyncClient is a client of runAsync.
+type asyncClient struct {
+	call
+	begin, end time.Duration
+	err        error
+}
+
+// runAsync drives all clients. In an open loop, a request's latency counts from when it was due, even if it had to wait
+// for a free client.
+func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t tally) {
+	finished := newMailbox[*asyncClient]()
+	free := make([]*asyncClient, l.Clients)
+	for i := range free {
+		a := &asyncClient{call: call{read: l.Read}}
+		a.finish = func(err error) {
+			if a.err = err; l.Rate > 0 { // the driver may be asleep
+				a.end = w.now()
+			}
+			finished.put(a)
+		}
+		free[i] = a
+	}
+	var calls []*call
+	var answered []*asyncClient
+	for first := n; ; calls = calls[:0] {
+		now := w.now()
+		due := now
+		for ; len(free) > 0; n++ {
+			if l.Rate > 0 {
+				due = (time.Duration(n-first) * time.Second / time.Duration(l.Rate)).Truncate(arrivalInterval)
+			}
+			if due > now || due >= w.until {
+				break
+			}
+			a := free[len(free)-1]
+			a.begin, a.data = due, c.request(l, n)
+			free, calls = free[:len(free)-1], append(calls, &a.call)
+		}
+		if len(calls) > 0 {
+			c.leader.submit(calls)
+		}
+		switch {
+		case due >= w.until && len(free) == l.Clients:
+			return t
+		case due > now && due < w.until:
+			nap(due - w.now())
+		case !finished.wait(ctx):
+			t.add(w, 0, 0, errors.New("requests were never answered"))
+			return t
+		}
+		answered = finished.take(answered)
+		now, errorsBefore := w.now(), t.errors
+		for _, a := range answered {
+			if l.Rate == 0 {
+				a.end = now
+			}
+			t.add(w, a.begin, a.end, a.err)
+		}
+		if free = append(free, answered...); t.errors > errorsBefore {
+			pause(ctx, errorPause)
+		}
+	}
+}
+
+// mailbox passes items from any goroutine to one that takes them in batches.
+type mailbox[T any] struct {
+	mu    sync.Mutex
+	items []T
+	news  chan struct{} // capacity 1
+}
+
+func newMailbox[T any]() *mailbox[T] { return &mailbox[T]{news: make(chan struct{}, 1)} }
+
+func (m *mailbox[T]) put(items ...T) {
+	m.mu.Lock()
+	first := len(m.items) == 0
+	m.items = append(m.items, items...)
+	m.mu.Unlock()
+	if first {
+		select {
+		case m.news <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// wait returns true when there may be items, and false if ctx is done first.
+func (m *mailbox[T]) wait(ctx context.Context) bool {
+	select {
+	case <-m.news:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// take returns all items, and reuses spare for the next ones.
+func (m *mailbox[T]) take(spare []T) (items []T) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	items, m.items = m.items, spare[:0]
+	return items
 }
 
 func pause(ctx context.Context, d time.Duration) {

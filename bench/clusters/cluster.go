@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"net"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -14,87 +13,103 @@ const startTime = 20 * time.Second
 
 // place is the configuration of one replica in a new cluster.
 type place struct {
-	dir       string   // for its files; there is none yet
-	id        int      // from 1 on
-	addresses []string // where the replicas listen for each other
+	Dir       string   // for its files; there is none yet
+	ID        int      // from 1 on
+	Addresses []string // where the replicas listen for each other
+	Shape     shape
 }
 
-func (p place) address() string { return p.addresses[p.id-1] }
+func (p place) address() string { return p.Addresses[p.ID-1] }
 
-// service is the API that clients call. Each client has one request in flight.
-type service interface {
+// call is an asynchronous request.
+type call struct {
+	read bool
+	data []byte // a command or a key, which nobody modifies
+	// finish is called once, from any goroutine. It does not block.
+	finish func(error)
+}
+
+// member is a replica in this process or in another one.
+type member interface {
+	// submit starts the calls through the library's asynchronous API. It does not retain the slice. One goroutine calls it.
+	submit(calls []*call)
+	leads() bool
+	close() error
+}
+
+// replica is one of three, as a library runs it. Any number of clients may share its blocking calls.
+type replica interface {
+	member
 	// write returns once the leader has applied the command. The caller does not modify the command afterwards.
 	write(ctx context.Context, command []byte) error
 	// read returns once the leader has served a linearizable read of the key.
 	read(ctx context.Context, key []byte) error
 }
 
-// replica is one of three, as a library runs it. Any number of clients may share it.
-type replica interface {
-	service
-	leads() bool
-	close() error
-}
-
-// member is a replica in this process or in another one.
-type member interface {
-	leads() bool
-	// connect returns the service for one client, valid until ctx is done.
-	connect(ctx context.Context) (service, error)
-	// cpuTime is what the replica has used so far in a process of its own.
-	cpuTime() time.Duration
-	close() error
-}
-
 // cluster is three replicas with a leader.
 type cluster struct {
+	shape   shape
 	members []member
 	leader  member
 }
 
 // startCluster returns when the cluster has acknowledged a write.
-func startCluster(ctx context.Context, dir string, start func(place) (member, error)) (_ *cluster, err error) {
-	c := &cluster{}
+func startCluster(ctx context.Context, dir string, s shape, start func(place) (member, error)) (_ *cluster, err error) {
+	c := &cluster{shape: s}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.close())
 		}
 	}()
-	addresses, err := freeAddresses()
-	if err != nil {
-		return nil, err
+	addresses := make([]string, 3)
+	for i := range addresses {
+		var release func()
+		if addresses[i], release, err = reserveAddress(); err != nil {
+			return nil, err
+		}
+		defer release()
 	}
 	for id := 1; id <= len(addresses); id++ {
-		m, err := start(place{filepath.Join(dir, strconv.Itoa(id)), id, addresses})
+		m, err := start(place{filepath.Join(dir, strconv.Itoa(id)), id, addresses, s})
 		if err != nil {
 			return nil, err
 		}
 		c.members = append(c.members, m)
 	}
+	return c, c.findLeader(ctx)
+}
+
+func (c *cluster) findLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTime)
 	defer cancel()
 	for ; ctx.Err() == nil; pause(ctx, 5*time.Millisecond) {
 		for _, c.leader = range c.members {
 			if c.leader.leads() && c.answers(ctx) {
-				return c, nil
+				return nil
 			}
 		}
 	}
-	return nil, errors.New("no leader")
+	return errors.New("no leader")
 }
 
 func (c *cluster) answers(ctx context.Context) bool {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	one, err := c.leader.connect(ctx)
-	return err == nil && one.write(ctx, command(0)) == nil
+	outcome := make(chan error, 1)
+	c.leader.submit([]*call{{data: c.shape.command(0), finish: func(err error) { outcome <- err }}})
+	select {
+	case err := <-outcome:
+		return err == nil
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // cpuTime is what the replicas and their clients have used so far, on all processors.
 func (c *cluster) cpuTime() time.Duration {
 	sum := cpuTime()
 	for _, m := range c.members {
-		sum += m.cpuTime()
+		if p, ok := m.(*process); ok {
+			sum += p.cpuTime()
+		}
 	}
 	return sum
 }
@@ -106,21 +121,27 @@ func (c *cluster) close() (err error) {
 	return err
 }
 
-// freeAddresses returns three addresses that were free a moment ago.
-func freeAddresses() (list []string, err error) {
-	for range 3 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		list = append(list, l.Addr().String())
-	}
-	return list, nil
+// inFlightMax bounds the requests that any load keeps in flight.
+const inFlightMax = 4096
+
+// awaited finishes calls whose library returns futures. One goroutine waits for them in order, which is the cheapest way
+// to use such an API.
+type awaited[F any] chan future[F]
+
+type future[F any] struct {
+	call   *call
+	future F
 }
 
-// neighbour is a member that runs in the clients' process, and that they call directly.
-type neighbour struct{ replica }
+// await starts the goroutine, which ends when the channel is closed.
+func await[F any](wait func(*call, F) error) awaited[F] {
+	futures := make(awaited[F], inFlightMax)
+	go func() {
+		for f := range futures {
+			f.call.finish(wait(f.call, f.future))
+		}
+	}()
+	return futures
+}
 
-func (n neighbour) connect(context.Context) (service, error) { return n.replica, nil }
-func (n neighbour) cpuTime() time.Duration                   { return 0 }
+func (a awaited[F]) add(c *call, f F) { a <- future[F]{c, f} }

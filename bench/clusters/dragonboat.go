@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
+	"sync"
+	"time"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/client"
@@ -12,7 +15,8 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-const dragonboatSettings = "RTTMillisecond 10, ElectionRTT 100, HeartbeatRTT 10, CheckQuorum, PreVote, no snapshots"
+const dragonboatSettings = "RTTMillisecond 10, ElectionRTT 100, HeartbeatRTT 10, CheckQuorum, PreVote, a concurrent state machine, " +
+	"CompactionOverhead an eighth of SnapshotEntries"
 
 var dragonboatTan = contestant{
 	name:     "dragonboat-tan",
@@ -35,6 +39,7 @@ type dragonboatReplica struct {
 	host    *dragonboat.NodeHost
 	id      uint64
 	session *client.Session // a no-op session, because the other libraries leave deduplication to the state machine
+	futures awaited[*dragonboat.RequestState]
 }
 
 // startDragonboat uses the library's default log if factory is nil.
@@ -44,23 +49,27 @@ func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 		logger.GetLogger(name).SetLevel(logger.CRITICAL)
 	}
 	members := map[uint64]dragonboat.Target{}
-	for i, a := range p.addresses {
+	for i, a := range p.Addresses {
 		members[uint64(i+1)] = a
 	}
 	h, err := dragonboat.NewNodeHost(config.NodeHostConfig{
-		NodeHostDir: p.dir, RaftAddress: p.address(), RTTMillisecond: 10, Expert: config.ExpertConfig{LogDBFactory: log},
+		NodeHostDir: p.Dir, RaftAddress: p.address(), RTTMillisecond: 10, Expert: config.ExpertConfig{LogDBFactory: log},
 	})
 	if err != nil {
 		return nil, err
 	}
-	r := &dragonboatReplica{host: h, id: uint64(p.id), session: h.GetNoOPSession(shard)}
-	machine := func(uint64, uint64) statemachine.IStateMachine { return dragonboatMachine{pairs{}} }
-	if err := h.StartReplica(members, false, machine, config.Config{
+	r := &dragonboatReplica{host: h, id: uint64(p.ID), session: h.GetNoOPSession(shard)}
+	machine := func(uint64, uint64) statemachine.IConcurrentStateMachine {
+		return &dragonboatMachine{table: newTable(p.Shape)}
+	}
+	if err := h.StartConcurrentReplica(members, false, machine, config.Config{
 		ShardID: shard, ReplicaID: r.id, ElectionRTT: 100, HeartbeatRTT: 10, CheckQuorum: true, PreVote: true,
+		SnapshotEntries: p.Shape.snapshotEntries(), CompactionOverhead: p.Shape.snapshotEntries() / 8,
 	}); err != nil {
 		h.Close()
 		return nil, err
 	}
+	r.futures = await(r.wait)
 	return r, nil
 }
 
@@ -79,27 +88,74 @@ func (r *dragonboatReplica) read(ctx context.Context, key []byte) error {
 	return err
 }
 
+func (r *dragonboatReplica) submit(calls []*call) {
+	for _, c := range calls {
+		if state, err := r.begin(c); err != nil {
+			c.finish(err)
+		} else {
+			r.futures.add(c, state)
+		}
+	}
+}
+
+func (r *dragonboatReplica) begin(c *call) (*dragonboat.RequestState, error) {
+	const timeout = 5 * time.Second
+	if c.read {
+		return r.host.ReadIndex(shard, timeout)
+	}
+	return r.host.Propose(r.session, c.data, timeout)
+}
+
+func (r *dragonboatReplica) wait(c *call, state *dragonboat.RequestState) (err error) {
+	defer state.Release()
+	if result := <-state.AppliedC(); !result.Completed() {
+		return errors.New("the request was dropped, or timed out")
+	}
+	if c.read {
+		_, err = r.host.ReadLocalNode(state, c.data)
+	}
+	return err
+}
+
 func (r *dragonboatReplica) close() error {
 	r.host.Close()
+	close(r.futures)
 	return nil
 }
 
-// dragonboatMachine implements statemachine.IStateMachine. The library has a lock around it.
-type dragonboatMachine struct{ pairs }
-
-func (m dragonboatMachine) Update(e statemachine.Entry) (statemachine.Result, error) {
-	m.put(e.Cmd)
-	return statemachine.Result{}, nil
+// dragonboatMachine implements statemachine.IConcurrentStateMachine, which gets entries in batches and saves snapshots in
+// the background.
+type dragonboatMachine struct {
+	mu sync.RWMutex
+	table
 }
 
-func (m dragonboatMachine) Lookup(key any) (any, error) { return m.get(key.([]byte), nil), nil }
-
-func (m dragonboatMachine) SaveSnapshot(io.Writer, statemachine.ISnapshotFileCollection, <-chan struct{}) error {
-	return errNoSnapshots
+func (m *dragonboatMachine) Update(entries []statemachine.Entry) ([]statemachine.Entry, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i := range entries {
+		m.put(entries[i].Cmd)
+	}
+	return entries, nil
 }
 
-func (m dragonboatMachine) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFile, <-chan struct{}) error {
-	return errNoSnapshots
+func (m *dragonboatMachine) Lookup(key any) (any, error) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.get(key.([]byte), nil), nil
 }
 
-func (m dragonboatMachine) Close() error { return nil }
+func (m *dragonboatMachine) PrepareSnapshot() (any, error) { return m.clone(), nil }
+
+func (m *dragonboatMachine) SaveSnapshot(clone any, w io.Writer, _ statemachine.ISnapshotFileCollection, _ <-chan struct{}) error {
+	_, err := clone.(table).WriteTo(w)
+	return err
+}
+
+func (m *dragonboatMachine) RecoverFromSnapshot(r io.Reader, _ []statemachine.SnapshotFile, _ <-chan struct{}) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.restore(r)
+}
+
+func (m *dragonboatMachine) Close() error { return nil }

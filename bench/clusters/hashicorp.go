@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"os"
 	"strconv"
 	"sync"
@@ -16,10 +15,11 @@ import (
 )
 
 var hashicorp = contestant{
-	name:     "hashicorp",
-	modules:  []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/go-metrics"},
-	settings: "MaxAppendEntries 1024, BatchApplyCh, no snapshots, and the log raft-wal with a LogCache of 16,384 entries",
-	start:    startHashicorp,
+	name:    "hashicorp",
+	modules: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/go-metrics"},
+	settings: "MaxAppendEntries 1024, BatchApplyCh, a BatchingFSM, SnapshotInterval 250 ms, TrailingLogs an eighth of " +
+		"SnapshotThreshold, and the log raft-wal with a LogCache of 16,384 entries",
+	start: startHashicorp,
 }
 
 type hashicorpReplica struct {
@@ -27,19 +27,21 @@ type hashicorpReplica struct {
 	machine   *hashicorpMachine
 	transport *raft.NetworkTransport
 	log       *wal.WAL
+	futures   awaited[raft.Future]
 }
 
 func startHashicorp(p place) (_ replica, err error) {
-	r := &hashicorpReplica{machine: &hashicorpMachine{pairs: pairs{}}}
+	r := &hashicorpReplica{machine: &hashicorpMachine{table: newTable(p.Shape)}}
+	r.futures = await(r.wait)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.close())
 		}
 	}()
-	if err := os.Mkdir(p.dir, 0o755); err != nil {
+	if err := os.Mkdir(p.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	if r.log, err = wal.Open(p.dir); err != nil {
+	if r.log, err = wal.Open(p.Dir); err != nil {
 		return nil, err
 	}
 	quiet := hclog.NewNullLogger()
@@ -47,16 +49,21 @@ func startHashicorp(p place) (_ replica, err error) {
 		return nil, err
 	}
 	var members raft.Configuration
-	for i, a := range p.addresses {
+	for i, a := range p.Addresses {
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(strconv.Itoa(i + 1)), Address: raft.ServerAddress(a)})
 	}
 	config := raft.DefaultConfig()
-	config.LocalID = members.Servers[p.id-1].ID
+	config.LocalID = members.Servers[p.ID-1].ID
 	config.Logger = quiet
 	config.MaxAppendEntries = 1024
 	config.BatchApplyCh = true
-	config.SnapshotThreshold = math.MaxUint64
-	snapshots := raft.NewDiscardSnapshotStore()
+	config.SnapshotThreshold = p.Shape.snapshotEntries()
+	config.SnapshotInterval = 250 * time.Millisecond
+	config.TrailingLogs = p.Shape.snapshotEntries() / 8
+	snapshots, err := raft.NewFileSnapshotStoreWithLogger(p.Dir, 1, quiet)
+	if err != nil {
+		return nil, err
+	}
 	if err := raft.BootstrapCluster(config, r.log, r.log, snapshots, r.transport, members); err != nil {
 		return nil, err
 	}
@@ -85,8 +92,27 @@ func (r *hashicorpReplica) read(_ context.Context, key []byte) error {
 	return nil
 }
 
+func (r *hashicorpReplica) submit(calls []*call) {
+	for _, c := range calls {
+		if c.read {
+			r.futures.add(c, r.raft.VerifyLeader())
+		} else {
+			r.futures.add(c, r.raft.Apply(c.data, 0))
+		}
+	}
+}
+
+func (r *hashicorpReplica) wait(c *call, f raft.Future) error {
+	err := f.Error()
+	if err == nil && c.read {
+		r.machine.read(c.data)
+	}
+	return err
+}
+
 // close closes whatever has been opened.
 func (r *hashicorpReplica) close() (err error) {
+	close(r.futures)
 	if r.raft != nil {
 		err = r.raft.Shutdown().Error()
 	}
@@ -99,17 +125,23 @@ func (r *hashicorpReplica) close() (err error) {
 	return err
 }
 
-// hashicorpMachine implements raft.FSM. The library leaves reads to its user, and with them the lock.
+// hashicorpMachine implements raft.BatchingFSM. The library leaves reads to its user, and with them the lock.
 type hashicorpMachine struct {
 	mu sync.RWMutex
-	pairs
+	table
 }
 
-func (m *hashicorpMachine) Apply(entry *raft.Log) any {
+func (m *hashicorpMachine) Apply(entry *raft.Log) any { return m.ApplyBatch([]*raft.Log{entry})[0] }
+
+func (m *hashicorpMachine) ApplyBatch(entries []*raft.Log) []any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.put(entry.Data)
-	return nil
+	for _, e := range entries {
+		if e.Type == raft.LogCommand {
+			m.put(e.Data)
+		}
+	}
+	return make([]any, len(entries))
 }
 
 func (m *hashicorpMachine) read(key []byte) []byte {
@@ -118,5 +150,23 @@ func (m *hashicorpMachine) read(key []byte) []byte {
 	return m.get(key, nil)
 }
 
-func (m *hashicorpMachine) Snapshot() (raft.FSMSnapshot, error) { return nil, errNoSnapshots }
-func (m *hashicorpMachine) Restore(io.ReadCloser) error         { return errNoSnapshots }
+func (m *hashicorpMachine) Snapshot() (raft.FSMSnapshot, error) {
+	return hashicorpSnapshot{m.clone()}, nil
+}
+
+func (m *hashicorpMachine) Restore(r io.ReadCloser) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return errors.Join(m.restore(r), r.Close())
+}
+
+type hashicorpSnapshot struct{ table }
+
+func (s hashicorpSnapshot) Persist(sink raft.SnapshotSink) error {
+	if _, err := s.WriteTo(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return sink.Close()
+}
+
+func (hashicorpSnapshot) Release() {}

@@ -10,172 +10,144 @@ import (
 	"sync"
 )
 
-// A line is a TCP connection that many clients share. A request consists of a type byte, a number, and the command or
-// key. The response is that number and a byte that is zero or the length of the error that follows. Concurrent messages
-// are batched: with one connection per client, system calls would take most of the CPU time.
+// A line is the TCP connection that all clients of a replica share. Both ends batch their messages: with a system call
+// for each, the benchmark would measure this protocol instead of the library.
+//
+//	request    number:u16 read:u8 command or key
+//	response   number:u16 length:u8 error
 const (
-	writeRequest = 'w'
-	readRequest  = 'r'
-
-	numberBytes = 4
+	headBytes   = 3
 	errorMax    = 255
+	bufferBytes = 256 << 10
 )
-
-// outgoing holds the bytes that are waiting to be sent on a line.
-type outgoing struct {
-	mu   sync.Mutex
-	next []byte
-	news chan struct{} // capacity 1
-}
-
-func newOutgoing() *outgoing { return &outgoing{news: make(chan struct{}, 1)} }
-
-func (o *outgoing) add(kind []byte, number uint32, rest []byte) {
-	o.mu.Lock()
-	o.next = append(binary.LittleEndian.AppendUint32(append(o.next, kind...), number), rest...)
-	o.mu.Unlock()
-	select {
-	case o.news <- struct{}{}:
-	default:
-	}
-}
-
-// run sends until the connection closes or ctx is done.
-func (o *outgoing) run(ctx context.Context, conn net.Conn) {
-	var b []byte
-	for {
-		select {
-		case <-o.news:
-		case <-ctx.Done():
-			return
-		}
-		o.mu.Lock()
-		b, o.next = o.next, b[:0]
-		o.mu.Unlock()
-		if _, err := conn.Write(b); err != nil {
-			return
-		}
-	}
-}
 
 // line is the clients' end.
 type line struct {
-	*outgoing
 	conn net.Conn
+	out  []byte
 
-	lock    sync.Mutex
-	last    uint32
-	waiting map[uint32]chan error
+	mu      sync.Mutex
+	waiting []*call // by number
+	free    []uint16
 	broken  error
 }
 
-func dial(ctx context.Context, address string) (*line, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+func dial(address string) (*line, error) {
+	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{outgoing: newOutgoing(), conn: conn, waiting: map[uint32]chan error{}}
-	ctx, cancel := context.WithCancel(context.Background())
-	go l.run(ctx, conn)
-	go func() {
-		defer cancel()
-		l.end(l.receive())
-	}()
+	l := &line{conn: conn}
+	go func() { l.end(l.receive()) }()
 	return l, nil
 }
 
-func (l *line) write(ctx context.Context, command []byte) error {
-	return l.ask(ctx, writeRequest, command)
-}
-func (l *line) read(ctx context.Context, key []byte) error { return l.ask(ctx, readRequest, key) }
-
-func (l *line) ask(ctx context.Context, kind byte, what []byte) error {
-	answer := make(chan error, 1)
-	l.lock.Lock()
-	l.last++
-	number, broken := l.last, l.broken
-	l.waiting[number] = answer
-	l.lock.Unlock()
-	if broken != nil {
-		return broken
+func (l *line) submit(calls []*call) {
+	l.out = l.out[:0]
+	l.mu.Lock()
+	for _, c := range calls {
+		if len(l.free) == 0 {
+			l.free, l.waiting = append(l.free, uint16(len(l.waiting))), append(l.waiting, nil)
+		}
+		number, read := l.free[len(l.free)-1], byte(0)
+		if l.free, l.waiting[number] = l.free[:len(l.free)-1], c; c.read {
+			read = 1
+		}
+		l.out = append(append(binary.LittleEndian.AppendUint16(l.out, number), read), c.data...)
 	}
-	l.add([]byte{kind}, number, what)
-	select {
-	case err := <-answer:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
+	err := l.broken
+	l.mu.Unlock()
+	if err == nil {
+		_, err = l.conn.Write(l.out)
+	}
+	if err != nil {
+		l.end(err)
 	}
 }
 
 // receive dispatches responses until the connection closes.
 func (l *line) receive() error {
-	in := bufio.NewReader(l.conn)
-	var head [numberBytes + 1]byte
+	in := bufio.NewReaderSize(l.conn, bufferBytes)
+	var b [errorMax]byte
 	for {
-		if _, err := io.ReadFull(in, head[:]); err != nil {
+		if _, err := io.ReadFull(in, b[:headBytes]); err != nil {
 			return err
 		}
 		var failed error
-		if n := head[numberBytes]; n > 0 {
-			text := make([]byte, n)
-			if _, err := io.ReadFull(in, text); err != nil {
+		number, length := binary.LittleEndian.Uint16(b[:]), b[2]
+		if length > 0 {
+			if _, err := io.ReadFull(in, b[:length]); err != nil {
 				return err
 			}
-			failed = errors.New(string(text))
+			failed = errors.New(string(b[:length]))
 		}
-		number := binary.LittleEndian.Uint32(head[:])
-		l.lock.Lock()
-		answer := l.waiting[number]
-		delete(l.waiting, number)
-		l.lock.Unlock()
-		if answer == nil {
+		l.mu.Lock()
+		c := l.waiting[number]
+		l.waiting[number], l.free = nil, append(l.free, number)
+		l.mu.Unlock()
+		if c == nil {
 			return errors.New("response to an unknown request")
 		}
-		answer <- failed
+		c.finish(failed)
 	}
 }
 
 // end fails all waiting requests.
 func (l *line) end(why error) {
-	l.lock.Lock()
-	defer l.lock.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.broken = why
-	for number, answer := range l.waiting {
-		answer <- why
-		delete(l.waiting, number)
+	for number, c := range l.waiting {
+		if c != nil {
+			l.waiting[number] = nil
+			c.finish(why)
+		}
 	}
 }
 
-// answer serves the requests on a line concurrently.
-func answer(conn net.Conn, r replica) {
+// answer is the replica's end. It submits together all requests that have arrived together.
+func answer(conn net.Conn, r replica, s shape) {
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), connectionTime)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	out := newOutgoing()
-	go out.run(ctx, conn)
-	in := bufio.NewReader(conn)
+	responses := newMailbox[byte]()
+	go func() {
+		for b := []byte(nil); responses.wait(ctx); {
+			if b = responses.take(b); len(b) > 0 {
+				_, _ = conn.Write(b) // the reader sees the error too
+			}
+		}
+	}()
+	byNumber := make([]call, inFlightMax)
+	for i := range byNumber {
+		byNumber[i].finish = func(err error) {
+			if err == nil {
+				responses.put(byte(i), byte(i>>8), 0)
+				return
+			}
+			text := err.Error()
+			text = text[:min(len(text), errorMax)]
+			responses.put(append([]byte{byte(i), byte(i >> 8), byte(len(text))}, text...)...)
+		}
+	}
+	in := bufio.NewReaderSize(conn, bufferBytes)
+	var calls []*call
+	var head [headBytes]byte
 	for {
-		var head [1 + numberBytes]byte
 		if _, err := io.ReadFull(in, head[:]); err != nil {
 			return
 		}
-		ask, length := r.write, commandBytes
-		if head[0] == readRequest {
-			ask, length = r.read, keyBytes
+		c, length := &byNumber[binary.LittleEndian.Uint16(head[:])%inFlightMax], s.CommandBytes
+		if c.read = head[2] == 1; c.read {
+			length = keyBytes
 		}
-		what := make([]byte, length)
-		if _, err := io.ReadFull(in, what); err != nil {
+		c.data = make([]byte, length)
+		if _, err := io.ReadFull(in, c.data); err != nil {
 			return
 		}
-		go func() {
-			rest := []byte{0}
-			if err := ask(ctx, what); err != nil {
-				text := err.Error()
-				text = text[:min(len(text), errorMax)]
-				rest = append([]byte{byte(len(text))}, text...)
-			}
-			out.add(nil, binary.LittleEndian.Uint32(head[1:]), rest)
-		}()
+		if calls = append(calls, c); in.Buffered() == 0 {
+			r.submit(calls)
+			calls = calls[:0]
+		}
 	}
 }

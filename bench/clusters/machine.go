@@ -2,33 +2,76 @@ package main
 
 import (
 	"encoding/binary"
-	"errors"
+	"io"
+	"math/rand/v2"
+	"slices"
 )
 
+// A command is a key followed by a value. A query is a key.
 const (
-	keys         = 100_000
-	keyBytes     = 8
-	commandBytes = 16
+	keyBytes        = 8
+	commandBytesMax = 1 << 10
 )
 
-// errNoSnapshots is never expected: no cluster lives long enough to need a snapshot, and none is asked to take one.
-var errNoSnapshots = errors.New("snapshots are not supported")
+// snapshotLogBytes is how much log every library writes between snapshots. It is seaworthy's default.
+const snapshotLogBytes = 64 << 20
 
-// pairs is the state machine of all clusters. It is minimal, so that the benchmark measures replication.
-type pairs map[[keyBytes]byte][8]byte
+// shape is the size of the commands that a cluster gets, and the number of its keys.
+type shape struct{ CommandBytes, Keys int }
 
-// command returns a write of a key and an 8-byte value. Consecutive numbers have different keys.
-func command(n uint64) []byte {
-	c := binary.BigEndian.AppendUint64(make([]byte, 0, commandBytes), (n>>32*7919+n)%keys)
-	return binary.BigEndian.AppendUint64(c, n)
+var (
+	smallCommands = shape{16, 100_000}
+	largeCommands = shape{commandBytesMax, 10_000}
+)
+
+// snapshotEntries converts snapshotLogBytes for the libraries that count entries, as seaworthy sizes an entry.
+func (s shape) snapshotEntries() uint64 { return snapshotLogBytes / uint64(s.CommandBytes+80) }
+
+// noise keeps large values from being compressed.
+var noise = func() []byte {
+	b := make([]byte, 4<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return b
+}()
+
+// command returns a new command. Consecutive numbers have different keys.
+func (s shape) command(n uint64) []byte {
+	c := make([]byte, s.CommandBytes)
+	binary.BigEndian.PutUint64(c, (n>>32*7919+n)%uint64(s.Keys))
+	binary.BigEndian.PutUint64(c[keyBytes:], n)
+	copy(c[2*keyBytes:], noise[(n>>32*7919+n)*1021%uint64(len(noise)-commandBytesMax):])
+	return c
 }
 
-func (p pairs) put(command []byte) {
-	p[[keyBytes]byte(command)] = [8]byte(command[keyBytes:])
+// table is the state machine of all clusters: an array of values. It is minimal, so that the benchmark measures
+// replication.
+type table struct {
+	valueBytes int
+	values     []byte
 }
+
+func newTable(s shape) table {
+	return table{s.CommandBytes - keyBytes, make([]byte, s.Keys*(s.CommandBytes-keyBytes))}
+}
+
+func (t table) value(key []byte) []byte {
+	return t.values[int(binary.BigEndian.Uint64(key))*t.valueBytes:][:t.valueBytes]
+}
+
+func (t table) put(command []byte) { copy(t.value(command), command[keyBytes:]) }
 
 // get appends the value to reply.
-func (p pairs) get(key, reply []byte) []byte {
-	value := p[[keyBytes]byte(key)]
-	return append(reply, value[:]...)
+func (t table) get(key, reply []byte) []byte { return append(reply, t.value(key)...) }
+
+func (t table) clone() table { return table{t.valueBytes, slices.Clone(t.values)} }
+
+// WriteTo writes a snapshot.
+func (t table) WriteTo(w io.Writer) (int64, error) {
+	n, err := w.Write(t.values)
+	return int64(n), err
+}
+
+func (t table) restore(r io.Reader) error {
+	_, err := io.ReadFull(r, t.values)
+	return err
 }

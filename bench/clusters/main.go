@@ -1,23 +1,22 @@
-// Command clusters benchmarks three-replica clusters built on this repository's server and on other Raft libraries, one
-// after another in a single run. First the replicas and their clients share this process; then each replica has its
-// own. Replicas communicate over TCP on 127.0.0.1, and fsync whatever their libraries fsync.
+// Command clusters benchmarks three-replica clusters built on this repository's server, on other Raft libraries, and on
+// a bare replicated log, one after another in a single run. Replicas communicate over TCP on 127.0.0.1, and fsync
+// whatever their libraries fsync.
 //
-//	cd bench/clusters && go run . [-clients 1,256,1024] [-processes 1,256] [-seconds 2] [-rounds 3] [-only seaworthy,hashicorp] [-procs 8]
-//		[-out FILE]
+//	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 3] [-procs 8]
+//		[-out FILE] [-summary FILE] [-profile FILE]
 package main
 
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"runtime"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -27,32 +26,81 @@ type contestant struct {
 	name     string
 	modules  []string // whose versions are reported
 	settings string   // the settings that differ from the library's defaults
+	noReads  bool
 	// start starts one replica, and does not wait for the others.
 	start func(place) (replica, error)
 }
 
-// contestants lists all contestants, this project's first.
-var contestants = []contestant{seaworthy, dragonboatTan, dragonboatPebble, hashicorp}
+var contestants = []contestant{seaworthy, bare, dragonboatTan, dragonboatPebble, hashicorp}
+
+// openLoopRate is a rate of writes per second that every library sustains on two cores.
+const openLoopRate = 50_000
+
+var setups = []setup{
+	{Shape: smallCommands, Loads: []load{
+		{Clients: 1}, {Clients: 256}, {Clients: 1024}, {Clients: 256, Async: true}, {Clients: 1024, Async: true},
+		{Clients: 1024, Async: true, Rate: openLoopRate}, {Clients: 1, Read: true}, {Clients: 256, Read: true}}},
+	{Shape: largeCommands, Loads: []load{{Clients: 256}}},
+	{Shape: smallCommands, Apart: true, Loads: []load{
+		{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 1024, Async: true},
+		{Clients: 1, Async: true, Read: true}, {Clients: 256, Async: true, Read: true}}},
+}
+
+// title names a load of a setup.
+func (s *setup) title(l load) string {
+	what, where, who := "writes", "one process", thousands(l.Clients)+" clients"
+	if l.Read {
+		what = "reads"
+	} else if s.Shape == largeCommands {
+		what = "1 KiB writes"
+	}
+	switch {
+	case l.Rate > 0:
+		who = "open loop at " + thousands(l.Rate) + "/s"
+	case l.Clients == 1:
+		who = "1 client"
+	case l.Async && !s.Apart:
+		who += ", asynchronous"
+	}
+	if s.Apart {
+		where = "three processes"
+	}
+	return what + ", " + where + ", " + who
+}
 
 func find(name string) (contestant, error) {
 	i := slices.IndexFunc(contestants, func(c contestant) bool { return c.name == name })
 	if i < 0 {
-		return contestant{}, fmt.Errorf("there is no %q", name)
+		return contestant{}, fmt.Errorf("there is no cluster named %q", name)
 	}
 	return contestants[i], nil
 }
 
 func main() {
-	var err error
-	if len(os.Args) > 1 && os.Args[1] == replicaWord {
-		err = serve(os.Args[2:])
-	} else {
-		err = compare()
+	switch {
+	case len(os.Args) == 3 && os.Args[1] == replicaWord:
+		exit(withArguments(serve))
+	case len(os.Args) == 3 && os.Args[1] == jobWord:
+		exit(withArguments(job.run))
+	default:
+		exit(compare())
 	}
+}
+
+func withArguments[T any](f func(T) error) error {
+	var arguments T
+	if err := json.Unmarshal([]byte(os.Args[2]), &arguments); err != nil {
+		return err
+	}
+	return f(arguments)
+}
+
+func exit(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "clusters:", err)
 		os.Exit(1)
 	}
+	os.Exit(0)
 }
 
 // compare runs the benchmarks that the flags select.
@@ -61,28 +109,35 @@ func compare() error {
 	for i, c := range contestants {
 		names[i] = c.name
 	}
-	clients := flag.String("clients", "1,256,1024", "comma-separated numbers of concurrent clients, in the same process as the replicas")
-	processes := flag.String("processes", "1,256", "comma-separated numbers of concurrent clients, with one process per replica")
-	seconds := flag.Float64("seconds", 2, "length of each measurement in seconds")
-	rounds := flag.Int("rounds", 3, "number of rounds, each with a new cluster; the median is reported")
+	var r run
 	only := flag.String("only", strings.Join(names, ","), "which clusters")
-	procs := flag.Int("procs", 8, "GOMAXPROCS, the same for all")
+	loads := flag.String("loads", "", "only the loads whose titles match this regular expression, such as 'writes, one.*256'")
+	seconds := flag.Float64("seconds", 1.2, "length of each measurement in seconds")
+	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new clusters; medians are reported")
+	flag.IntVar(&r.procs, "procs", 8, "GOMAXPROCS, the same for all")
+	flag.StringVar(&r.profile, "profile", "", "write a CPU profile of the last cluster's client process to this file")
 	out := flag.String("out", "", "also write a Markdown page to this file")
+	summary := flag.String("summary", "", "also replace the table of ratios in this Markdown file")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	r := run{procs: *procs, rounds: *rounds, length: time.Duration(*seconds * float64(time.Second))}
-	if err := r.choose(*only, *clients, *processes); err != nil {
+	r.length = time.Duration(*seconds * float64(time.Second))
+	if err := r.choose(*only, *loads); err != nil {
 		return err
 	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt) // the children end, and their files are removed
+	defer stop()
 	if err := r.all(ctx); err != nil {
 		return err
 	}
 	fmt.Print(r.text())
-	if *out == "" {
-		return nil
+	if *out != "" {
+		if err := os.WriteFile(*out, []byte(r.page(time.Now())), 0o644); err != nil {
+			return err
+		}
 	}
-	return os.WriteFile(*out, []byte(r.page(time.Now())), 0o644)
+	if *summary != "" {
+		return replaceTable(*summary, r.summary())
+	}
+	return nil
 }
 
 // run holds the settings and the results of a benchmark run.
@@ -90,26 +145,17 @@ type run struct {
 	procs       int
 	rounds      int
 	length      time.Duration
+	profile     string
 	contestants []contestant
-	loads       []load
-	results     []result
+	setups      []setup
+	results     map[cell][]figures // one for each round that has not failed
+	complaints  []string
 }
 
-// load is a number of clients, and where the replicas run.
-type load struct {
-	clients int
-	apart   bool // each replica has a process of its own
-}
+// cell identifies the results of a contestant under a load.
+type cell struct{ title, name string }
 
-// result has the figures of one cluster. If err is set, there are none.
-type result struct {
-	load
-	name          string
-	writes, reads figures
-	err           error
-}
-
-func (r *run) choose(names, clients, processes string) error {
+func (r *run) choose(names, loads string) error {
 	for name := range strings.SplitSeq(names, ",") {
 		c, err := find(name)
 		if err != nil {
@@ -117,11 +163,18 @@ func (r *run) choose(names, clients, processes string) error {
 		}
 		r.contestants = append(r.contestants, c)
 	}
-	if err := r.add(clients, false); err != nil {
-		return fmt.Errorf("-clients: %w", err)
+	wanted, err := regexp.Compile(loads)
+	if err != nil {
+		return fmt.Errorf("-loads: %w", err)
 	}
-	if err := r.add(processes, true); err != nil {
-		return fmt.Errorf("-processes: %w", err)
+	for _, s := range setups {
+		s.Loads = slices.DeleteFunc(slices.Clone(s.Loads), func(l load) bool { return !wanted.MatchString(s.title(l)) })
+		if len(s.Loads) > 0 {
+			r.setups = append(r.setups, s)
+		}
+	}
+	if len(r.setups) == 0 {
+		return fmt.Errorf("-loads matches no title, such as %q", setups[0].title(setups[0].Loads[0]))
 	}
 	if r.procs < 1 || r.length <= 0 || r.rounds < 1 {
 		return errors.New("-procs, -seconds and -rounds must be positive")
@@ -129,89 +182,55 @@ func (r *run) choose(names, clients, processes string) error {
 	return nil
 }
 
-// add adds a load for each number in the list, which may be empty.
-func (r *run) add(list string, apart bool) error {
-	for n := range strings.FieldsFuncSeq(list, func(c rune) bool { return c == ',' }) {
-		number, err := strconv.Atoi(n)
-		if err != nil || number < 1 {
-			return fmt.Errorf("%q is not a number of clients", n)
-		}
-		r.loads = append(r.loads, load{number, apart})
-	}
-	return nil
-}
-
-// all measures every contestant under one load before it moves to the next load, so that background activity on the
-// machine affects them alike.
+// all measures the contestants in rotation, so that background activity on the machine affects them alike.
 func (r *run) all(ctx context.Context) error {
-	runtime.GOMAXPROCS(r.procs)
-	dir, err := os.MkdirTemp("", "clusters")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	for _, l := range r.loads {
-		all := make([][]result, len(r.contestants))
-		for range r.rounds {
-			for i, c := range r.contestants {
-				one := result{load: l, name: c.name}
-				one.err = r.one(ctx, c, filepath.Join(dir, c.name), &one)
+	r.results = map[cell][]figures{}
+	for round := range r.rounds {
+		for _, s := range r.setups {
+			for _, c := range r.contestants {
+				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile}.runInChild(r.procs)
 				if ctx.Err() != nil {
-					return fmt.Errorf("interrupted")
+					return errors.New("interrupted")
+				} else if err != nil {
+					r.complain("%s, round %d: %v", c.name, round+1, err)
+					continue
 				}
-				all[i] = append(all[i], one)
-				fmt.Fprintf(os.Stderr, "%s: %s writes/s, %s reads/s\n", one.title(),
-					thousands(int(one.writes.perSecond)), thousands(int(one.reads.perSecond)))
+				for i, f := range all {
+					k := cell{s.title(s.Loads[i]), c.name}
+					if s.Loads[i].Read && c.noReads {
+						continue
+					}
+					r.results[k] = append(r.results[k], f)
+					if f.Errors > 0 {
+						r.complain("%s, %s, round %d: %d errors, such as: %s", c.name, k.title, round+1, f.Errors, f.Err)
+					}
+				}
 			}
 		}
-		for _, each := range all {
-			r.results = append(r.results, median(each))
-		}
+		fmt.Fprintf(os.Stderr, "round %d of %d done\n", round+1, r.rounds)
 	}
 	return nil
 }
 
-// median returns the write figures and the read figures of the median rounds, or the error if a round failed.
-func median(rounds []result) result {
-	m := rounds[0]
-	for _, r := range rounds {
-		if r.err != nil {
-			return r
-		}
-	}
-	slices.SortFunc(rounds, func(a, b result) int { return cmp.Compare(a.writes.perSecond, b.writes.perSecond) })
-	m.writes = rounds[len(rounds)/2].writes
-	slices.SortFunc(rounds, func(a, b result) int { return cmp.Compare(a.reads.perSecond, b.reads.perSecond) })
-	m.reads = rounds[len(rounds)/2].reads
-	return m
+func (r *run) complain(format string, arguments ...any) {
+	r.complaints = append(r.complaints, fmt.Sprintf(format, arguments...))
 }
 
-// one measures a new cluster and then removes it.
-func (r *run) one(ctx context.Context, c contestant, dir string, to *result) (err error) {
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return err
+// medians returns the median of each figure over the rounds, and false if there is no result.
+func (r *run) medians(k cell) (figures, bool) {
+	rounds := r.results[k]
+	if len(rounds) == 0 {
+		return figures{}, false
 	}
-	defer func() {
-		if e := os.RemoveAll(dir); err == nil {
-			err = e
-		}
-		runtime.GC() // the next cluster does not pay for this one
-	}()
-	all, err := startCluster(ctx, dir, func(p place) (member, error) {
-		if to.apart {
-			return startProcess(c.name, r.procs, p)
-		}
-		one, err := c.start(p)
-		return neighbour{one}, err
-	})
-	if err != nil {
-		return err
-	}
-	to.writes = all.measure(ctx, to.clients, r.length, func(ctx context.Context, leader service, n uint64) error {
-		return leader.write(ctx, command(n))
-	})
-	to.reads = all.measure(ctx, to.clients, r.length, func(ctx context.Context, leader service, n uint64) error {
-		return leader.read(ctx, command(n)[:keyBytes])
-	})
-	return all.close()
+	return figures{
+		PerSecond: median(rounds, func(f figures) float64 { return f.PerSecond }),
+		P50:       median(rounds, func(f figures) time.Duration { return f.P50 }),
+		P99:       median(rounds, func(f figures) time.Duration { return f.P99 }),
+		CPUMicros: median(rounds, func(f figures) float64 { return f.CPUMicros }),
+		Others:    median(rounds, func(f figures) float64 { return f.Others }),
+	}, true
+}
+
+func median[T cmp.Ordered](rounds []figures, pick func(figures) T) T {
+	return pick(slices.SortedFunc(slices.Values(rounds), func(a, b figures) int { return cmp.Compare(pick(a), pick(b)) })[len(rounds)/2])
 }

@@ -2,40 +2,56 @@ package main
 
 import (
 	"bufio"
-	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
-	"strconv"
-	"sync"
 	"time"
 )
 
-// process is a member that runs in a child process: this program with other arguments. The child's side is in serve.go.
-//
-// A line on the child's stdin requests its status, which it writes as a line on stdout. The child exits when its stdin
-// closes, and so also when the clients' process is killed.
-type process struct {
-	command *exec.Cmd
-	input   io.WriteCloser
-	output  *bufio.Reader
-	address string // for clients
+// The first arguments of this program's child processes. The second one is JSON.
+const (
+	jobWord     = "job"
+	replicaWord = "replica"
+)
 
-	mu      sync.Mutex
-	clients int // that have asked for a line
-	lines   []*line
-}
-
-func startProcess(name string, procs int, p place) (member, error) {
+// child returns a command that runs this program in another role.
+func child[T any](word string, arguments T) (*exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	m := &process{command: exec.Command(program, append([]string{replicaWord, name, p.dir, strconv.Itoa(p.id)}, p.addresses...)...)}
-	m.command.Env = append(os.Environ(), fmt.Sprintf("GOMAXPROCS=%d", procs))
-	m.command.Stderr = os.Stderr
+	text, err := json.Marshal(arguments)
+	command := exec.Command(program, word, string(text))
+	command.Stderr = os.Stderr
+	return command, err
+}
+
+// replicaArguments are those of a process that runs one replica.
+type replicaArguments struct {
+	Contestant string
+	Place      place
+}
+
+// process is a member that runs in a child process.
+//
+// A line on the child's stdin requests its status, which it writes as a line on stdout. The child exits when its stdin
+// closes, and so also when the clients' process is killed.
+type process struct {
+	*line
+	command *exec.Cmd
+	input   io.WriteCloser
+	output  *bufio.Reader
+}
+
+func startProcess(name string, p place) (_ member, err error) {
+	m := &process{}
+	if m.command, err = child(replicaWord, replicaArguments{name, p}); err != nil {
+		return nil, err
+	}
 	if m.input, err = m.command.StdinPipe(); err != nil {
 		return nil, err
 	}
@@ -47,8 +63,12 @@ func startProcess(name string, procs int, p place) (member, error) {
 	if err := m.command.Start(); err != nil {
 		return nil, err
 	}
-	if _, err := fmt.Fscanln(m.output, &m.address); err != nil {
-		return nil, errors.Join(errors.New("a replica has not started"), m.close())
+	var address string
+	if _, err = fmt.Fscanln(m.output, &address); err == nil {
+		m.line, err = dial(address)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("a replica has not started: %w", err), m.close())
 	}
 	return m, nil
 }
@@ -72,25 +92,34 @@ func (m *process) cpuTime() time.Duration {
 }
 
 func (m *process) close() error {
-	for _, l := range m.lines {
-		_ = l.conn.Close()
+	if m.line != nil {
+		_ = m.conn.Close()
 	}
 	return errors.Join(m.input.Close(), m.command.Wait())
 }
 
-// linesMax is how many TCP connections the clients share.
-const linesMax = 8
-
-// connect returns one of the lines that the clients share.
-func (m *process) connect(ctx context.Context) (service, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.clients++; len(m.lines) < linesMax {
-		l, err := dial(ctx, m.address)
-		if err != nil {
-			return nil, err
-		}
-		m.lines = append(m.lines, l)
+// serve is the child's side. It returns when stdin closes, without stopping the replica.
+func serve(a replicaArguments) error {
+	c, err := find(a.Contestant)
+	if err != nil {
+		return err
 	}
-	return m.lines[m.clients%len(m.lines)], nil
+	r, err := c.start(a.Place)
+	if err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	go func() {
+		if conn, err := l.Accept(); err == nil {
+			answer(conn, r, a.Place.Shape)
+		}
+	}()
+	fmt.Println(l.Addr())
+	for questions := bufio.NewScanner(os.Stdin); questions.Scan(); {
+		fmt.Println(r.leads(), int64(cpuTime()))
+	}
+	return nil
 }

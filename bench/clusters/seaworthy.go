@@ -11,7 +11,7 @@ import (
 
 var seaworthy = contestant{
 	name:     "seaworthy",
-	settings: "package `server` of this repository. No snapshots",
+	settings: "package `server` of this repository, with its defaults",
 	start:    startSeaworthy,
 }
 
@@ -19,7 +19,7 @@ type seaworthyReplica struct{ *server.Server }
 
 func startSeaworthy(p place) (replica, error) {
 	var founding []core.Member
-	for i, a := range p.addresses {
+	for i, a := range p.Addresses {
 		founding = append(founding, core.Member{ID: core.ReplicaID(i + 1), Address: a})
 	}
 	l, err := net.Listen("tcp", p.address())
@@ -27,8 +27,8 @@ func startSeaworthy(p place) (replica, error) {
 		return nil, err
 	}
 	s, err := server.Start(server.Config{
-		ID: core.ReplicaID(p.id), Cluster: 0x5ea, Dir: p.dir, Founding: founding,
-		Machine: seaworthyMachine{pairs{}}, Listener: l, SnapshotBytes: 1 << 40,
+		ID: core.ReplicaID(p.ID), Cluster: 0x5ea, Dir: p.Dir, Founding: founding,
+		Machine: seaworthyMachine{newTable(p.Shape)}, Listener: l, SnapshotBytes: snapshotLogBytes,
 	})
 	if err != nil {
 		return nil, err
@@ -51,10 +51,26 @@ func (r seaworthyReplica) read(ctx context.Context, key []byte) error {
 	return err
 }
 
+func (r seaworthyReplica) submit(calls []*call) {
+	writes, commands := make([]*call, 0, len(calls)), make([][]byte, 0, len(calls))
+	for _, c := range calls {
+		if !c.read {
+			writes, commands = append(writes, c), append(commands, c.data)
+		} else if err := r.ReadAsync(c.data, server.Linearizable, func(_ server.Result, err error) { c.finish(err) }); err != nil {
+			c.finish(err)
+		}
+	}
+	if err := r.ProposeBatch(commands, func(i int, _ server.Result, err error) { writes[i].finish(err) }); err != nil {
+		for _, c := range writes {
+			c.finish(err)
+		}
+	}
+}
+
 func (r seaworthyReplica) close() error { return r.Close() }
 
 // seaworthyMachine implements replica.StateMachine. One goroutine uses it.
-type seaworthyMachine struct{ pairs }
+type seaworthyMachine struct{ table }
 
 func (m seaworthyMachine) Apply(_, _ uint64, command, reply []byte) []byte {
 	m.put(command)
@@ -62,7 +78,6 @@ func (m seaworthyMachine) Apply(_, _ uint64, command, reply []byte) []byte {
 }
 
 func (m seaworthyMachine) Query(query, reply []byte) []byte { return m.get(query, reply) }
-func (m seaworthyMachine) Snapshot() io.WriterTo            { return m }
-func (m seaworthyMachine) WriteTo(io.Writer) (int64, error) { return 0, errNoSnapshots }
-func (m seaworthyMachine) Restore(io.Reader) error          { return errNoSnapshots }
+func (m seaworthyMachine) Snapshot() io.WriterTo            { return m.clone() }
+func (m seaworthyMachine) Restore(r io.Reader) error        { return m.restore(r) }
 func (m seaworthyMachine) Digest() uint64                   { return 0 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
@@ -11,65 +12,66 @@ import (
 	"time"
 )
 
-// table has its header in the first row.
-type table struct {
-	title string
-	rows  [][]string
-}
+// rows is a table whose first row is its header.
+type rows [][]string
 
-// tables returns a write table and a read table, for one shared process and for separate processes.
-func (r *run) tables() (list []table) {
-	for _, apart := range []bool{false, true} {
-		if !slices.ContainsFunc(r.loads, func(l load) bool { return l.apart == apart }) {
-			continue
-		}
-		where := "all in one process"
-		if apart {
-			where = "one process per replica"
-		}
-		list = append(list,
-			table{"Writes, " + where, r.rows(apart, "write", func(r *result) *figures { return &r.writes })},
-			table{"Reads, " + where, r.rows(apart, "read", func(r *result) *figures { return &r.reads })})
-	}
-	return list
-}
-
-func (r *run) rows(apart bool, what string, pick func(*result) *figures) [][]string {
-	rows := [][]string{{"clients", "cluster", what + "s/s", "p50 µs", "p99 µs", "CPU µs per " + what, "CPU of others", "errors"}}
-	for i := range r.results {
-		one := &r.results[i]
-		if one.apart != apart {
-			continue
-		}
-		f := pick(one)
-		row := []string{fmt.Sprint(one.clients), one.name, "–", "–", "–", "–", "–", thousands(f.errors)}
-		if f.perSecond > 0 {
-			copy(row[2:], []string{thousands(int(f.perSecond)), thousands(int(f.p50.Microseconds())),
-				thousands(int(f.p99.Microseconds())), fmt.Sprintf("%.1f", f.cpuMicros), percent(f.others)})
-		}
-		rows = append(rows, row)
-	}
-	return rows
-}
-
-// title names the result in messages.
-func (r *result) title() string {
-	if r.apart {
-		return fmt.Sprintf("%s in processes, with %d clients", r.name, r.clients)
-	}
-	return fmt.Sprintf("%s with %d clients", r.name, r.clients)
-}
-
-// complaints returns one line per error.
-func (r *run) complaints() (list []string) {
-	for _, one := range r.results {
-		for _, err := range []error{one.err, one.writes.err, one.reads.err} {
-			if err != nil {
-				list = append(list, fmt.Sprintf("%s: %v", one.title(), err))
+// details returns all figures.
+func (r *run) details() rows {
+	all := rows{{"load", "cluster", "requests/s", "slowest round", "fastest round", "p50 µs", "p99 µs", "CPU µs", "CPU of others"}}
+	for _, s := range r.setups {
+		for _, l := range s.Loads {
+			title := s.title(l)
+			for _, c := range r.contestants {
+				k := cell{s.title(l), c.name}
+				f, ok := r.medians(k)
+				if !ok {
+					continue
+				}
+				byRate := func(a, b figures) int { return cmp.Compare(a.PerSecond, b.PerSecond) }
+				all = append(all, []string{title, c.name, rate(f), rate(slices.MinFunc(r.results[k], byRate)),
+					rate(slices.MaxFunc(r.results[k], byRate)), micros(f.P50), micros(f.P99), fmt.Sprintf("%.1f", f.CPUMicros),
+					percent(f.Others)})
+				title = ""
 			}
 		}
 	}
-	return list
+	return all
+}
+
+// summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
+// column.
+func (r *run) summary() rows {
+	all := rows{{"load", "requests/s", "÷ best peer", "÷ bare log", "p50 ÷ best peer", "p50 ÷ bare log", "p99 ÷ best peer"}}
+	for _, s := range r.setups {
+		for _, l := range s.Loads {
+			title := s.title(l)
+			ours, ok := r.medians(cell{title, seaworthy.name})
+			if !ok {
+				continue
+			}
+			limit, _ := r.medians(cell{title, bare.name})
+			var best figures
+			for _, c := range r.contestants {
+				if f, _ := r.medians(cell{title, c.name}); f.PerSecond > 0 && c.name != seaworthy.name && c.name != bare.name {
+					best = figures{PerSecond: max(best.PerSecond, f.PerSecond), P50: min(cmp.Or(best.P50, f.P50), f.P50),
+						P99: min(cmp.Or(best.P99, f.P99), f.P99)}
+				}
+			}
+			all = append(all, []string{title, rate(ours), ratio(ours.PerSecond, best.PerSecond), ratio(ours.PerSecond, limit.PerSecond),
+				ratio(ours.P50, best.P50), ratio(ours.P50, limit.P50), ratio(ours.P99, best.P99)})
+		}
+	}
+	return all
+}
+
+func rate(f figures) string         { return thousands(int(f.PerSecond)) }
+func micros(d time.Duration) string { return thousands(int(d.Microseconds())) }
+
+func ratio[T float64 | time.Duration](a, b T) string {
+	if a == 0 || b == 0 {
+		return "–"
+	}
+	return fmt.Sprintf("%.2f", float64(a)/float64(b))
 }
 
 func percent(part float64) string {
@@ -90,19 +92,46 @@ func thousands(n int) string {
 // text formats the results for a terminal.
 func (r *run) text() string {
 	var b strings.Builder
-	for _, t := range r.tables() {
-		fmt.Fprintf(&b, "%s\n\n", t.title)
-		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
-		for _, row := range t.rows {
-			fmt.Fprintln(w, strings.Join(row, "\t")+"\t")
+	for _, t := range []rows{r.details(), r.summary()} {
+		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+		for _, row := range t {
+			fmt.Fprintln(w, strings.Join(row, "\t"))
 		}
 		_ = w.Flush()
 		b.WriteString("\n")
 	}
-	for _, c := range r.complaints() {
+	for _, c := range r.complaints {
 		fmt.Fprintln(&b, c)
 	}
 	return b.String()
+}
+
+// markdown formats a table whose first columns hold text.
+func (t rows) markdown(textColumns int) string {
+	var b strings.Builder
+	for i, row := range t {
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
+		if i == 0 {
+			fmt.Fprintf(&b, "|%s%s\n", strings.Repeat("---|", textColumns), strings.Repeat("--:|", len(row)-textColumns))
+		}
+	}
+	return b.String()
+}
+
+// replaceTable replaces the table in a Markdown file that has the same header as t.
+func replaceTable(path string, t rows) error {
+	page, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	text := t.markdown(1)
+	header, _, _ := strings.Cut(text, "\n")
+	before, rest, found := strings.Cut(string(page), header)
+	if !found {
+		return fmt.Errorf("%s has no table with the header %s", path, header)
+	}
+	_, after, _ := strings.Cut(rest, "\n\n")
+	return os.WriteFile(path, []byte(before+text+"\n"+after), 0o644)
 }
 
 // page formats the results as Markdown, with the method.
@@ -110,41 +139,40 @@ func (r *run) page(now time.Time) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Cluster throughput and latency, compared
 
-Each cluster has three replicas. All were measured in turn, in one run of %[1]scd bench/clusters && go run .%[1]s on
-%[2]s: %[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s.
+Each cluster has three replicas. All were measured in rotation, in one run of %[1]smake clusters%[1]s on %[2]s:
+%[3]s, %[4]d processors, GOMAXPROCS %[5]d for all, %[6]s. [Performance](../performance.md#clusters) has the ratios.
 
 `, "`", now.Format("2 January 2006"), processor(), runtime.NumCPU(), r.procs, runtime.Version())
 	for _, c := range r.contestants {
 		fmt.Fprintf(&b, "- **%s**: %s.%s\n", c.name, c.settings, versions(c.modules))
 	}
-	fmt.Fprintf(&b, `
+	fmt.Fprintf(&b, strings.ReplaceAll(`
 ## Method
 
-- First, replicas and clients share one process, and the clients call the leader directly. Then each replica has its own process, and
-  the clients run in another, where they share eight TCP connections to the leader. That protocol is the same for all libraries. With one
-  connection per client, the connections took three quarters of the leader's time, whichever library it ran.
 - The replicas communicate over TCP on 127.0.0.1. Each has its own files on the same disk, and fsyncs whatever its library fsyncs.
-- Each client sends a request to the leader, and sends the next as soon as it has the answer. A write has a key and a value of 8 bytes
-  each; there are %s keys. The state machine is the same Go map for all.
-- Each cluster is new. Its clients write for %v and then read for as long, each time after a warm-up of %v.
-- Reads are linearizable: %[4]sRead%[4]s, dragonboat's %[4]sSyncRead%[4]s, and hashicorp's %[4]sVerifyLeader%[4]s followed by a lookup in the leader's map.
-  The last does not wait until all committed entries have been applied.
-- "CPU µs" is the CPU time of the three replicas and the clients, summed over all processors.
-- "CPU of others" is the share of the machine that other processes used meanwhile. Where it is large or varies, compare CPU µs
-  rather than throughput. Each figure is the median of %d rounds, each with a new cluster.
+- A client sends a request to the leader, and sends the next as soon as it has the answer. In one process, each client is a goroutine
+  that makes blocking calls. In the asynchronous loads, one goroutine keeps that many requests in flight through the library's
+  asynchronous API.
+- With three processes, the clients run in a fourth. They share one TCP connection, on which requests and responses are batched, and
+  the leader uses the asynchronous API. That protocol is the same for all libraries.
+- In the open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
+- A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys. The state machine is the same array for all.
+- Every library takes a snapshot after about %d MiB of log: %s small commands or %s large ones.
+- Each round starts new clusters in new processes. A cluster gets its loads in the order of the table, each for %v after a warm-up of
+  %v. Each figure is the median of %d rounds.
+- Reads are linearizable: ´Read´, dragonboat's ´SyncRead´, and hashicorp's ´VerifyLeader´ followed by a lookup at the leader. The last
+  does not wait until all committed entries have been applied.
+- "CPU µs" is the CPU time per request of the three replicas and the clients. "CPU of others" is the share of the machine that other
+  processes and kernel threads used meanwhile.
 - dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs for it. For the others it does.
-`, thousands(keys), r.length, warmTime, "`", r.rounds)
-	for _, t := range r.tables() {
-		fmt.Fprintf(&b, "\n## %s\n\n", t.title)
-		for i, row := range t.rows {
-			fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
-			if i == 0 {
-				fmt.Fprintf(&b, "|--:|---|%s\n", strings.Repeat("--:|", len(row)-2))
-			}
-		}
-	}
-	if list := r.complaints(); len(list) > 0 {
-		fmt.Fprintf(&b, "\n## Errors\n\nOne example per cluster:\n\n- %s\n", strings.Join(list, "\n- "))
+
+## Results
+
+%s`, "´", "`"), arrivalInterval, thousands(smallCommands.Keys), thousands(largeCommands.Keys), snapshotLogBytes>>20,
+		thousands(int(smallCommands.snapshotEntries())), thousands(int(largeCommands.snapshotEntries())), r.length, warmTime, r.rounds,
+		r.details().markdown(2))
+	if len(r.complaints) > 0 {
+		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.complaints, "\n- "))
 	}
 	return b.String()
 }

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/pprof"
+	"time"
+)
+
+// setup is a kind of cluster, and the loads that it gets one after another.
+type setup struct {
+	Apart bool // each replica has a process of its own
+	Shape shape
+	Loads []load
+}
+
+// job is the measurement of one new cluster. It has a process of its own, so that no library inherits another's heap.
+type job struct {
+	setup
+	Contestant string
+	Dir        string
+	Length     time.Duration
+	Profile    string // a file for a CPU profile, or empty
+}
+
+// runInChild returns the figures of each load.
+func (j job) runInChild(procs int) (all []figures, err error) {
+	if j.Dir, err = os.MkdirTemp("", "clusters"); err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(j.Dir)
+	command, err := child(jobWord, j)
+	if err != nil {
+		return nil, err
+	}
+	command.Env = append(os.Environ(), fmt.Sprint("GOMAXPROCS=", procs))
+	output, err := command.Output()
+	if err != nil {
+		return nil, err
+	}
+	return all, json.Unmarshal(output, &all)
+}
+
+// run is the child's side. It writes the figures to stdout.
+func (j job) run() error {
+	// A library's blocking call may ignore its deadline.
+	time.AfterFunc(startTime+time.Duration(len(j.Loads))*(warmTime+j.Length+patience), func() { exit(errors.New("the cluster hangs")) })
+	ctx := context.Background()
+	c, err := find(j.Contestant)
+	if err != nil {
+		return err
+	}
+	cluster, err := startCluster(ctx, j.Dir, j.Shape, func(p place) (member, error) {
+		if j.Apart {
+			return startProcess(c.name, p)
+		}
+		return c.start(p)
+	})
+	if err != nil {
+		return err
+	}
+	if j.Profile != "" {
+		f, err := os.Create(j.Profile)
+		if err != nil {
+			return err
+		}
+		if err := pprof.StartCPUProfile(f); err != nil {
+			return err
+		}
+		defer pprof.StopCPUProfile()
+	}
+	all := make([]figures, len(j.Loads))
+	for i, l := range j.Loads {
+		if l.Read && c.noReads {
+			continue
+		}
+		if err := cluster.findLeader(ctx); err != nil {
+			return err
+		}
+		all[i] = cluster.measure(ctx, l, j.Length)
+	}
+	return errors.Join(json.NewEncoder(os.Stdout).Encode(all), cluster.close())
+}
