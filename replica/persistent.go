@@ -14,7 +14,7 @@ import (
 // The log is compacted under a marker: a snapshot without data, which records that the state machine has synced. Snapshot
 // is called only when a peer or a backup needs the data. The state machine's files are therefore as essential as the log.
 //
-// A batch is a series of calls to Apply, or one call to EntryApplier.ApplyEntries or to Restore. Commit ends it. Query,
+// A batch is up to 128 calls to Apply, or a call to EntryApplier.ApplyEntries or to Restore. Commit ends it. Query,
 // Snapshot and Sync are called only between batches. After a crash or a power loss, the state must be the one of some
 // Commit that is not older than the last Sync. The only exception is Restore: from its beginning until the next Sync, a
 // crash may also leave the state empty.
@@ -31,7 +31,7 @@ type Persistent interface {
 	// answers any of the batch's clients.
 	Commit(index, term uint64) error
 
-	// Sync makes the latest Commit durable. An error halts the replica.
+	// Sync makes the latest Commit durable, even if an earlier process made it. An error halts the replica.
 	Sync() error
 }
 
@@ -98,6 +98,9 @@ func (r *Replica) WantSnapshotData() {
 	s.wantData = r.takesMarkers() && (latest.IsMarker() || r.handed > s.latest)
 }
 
+// dataDue reports whether the next tick begins a snapshot with data.
+func (s *snapshots) dataDue() bool { return s.wantData && !s.taking && !s.failed() }
+
 func (r *Replica) takesMarkers() bool { return r.options.Persistent && !r.options.SnapshotData }
 
 // NextSnapshot returns the index at which TakeSnapshot would take a snapshot now.
@@ -138,15 +141,33 @@ func (t *Task) Skipped() bool {
 	return t.persistence.ahead.Index != 0 && t.Index <= t.persistence.ahead.Index
 }
 
-// commit ends the batch of a TaskApply or a TaskRestore.
-func (t *Task) commit(sm StateMachine) error {
-	if !t.persistence.on || t.Skipped() || t.Kind != TaskApply && t.Kind != TaskRestore {
+// batchEntriesMax bounds a batch, because a state machine may hold its changes in memory until Commit.
+const batchEntriesMax = 128
+
+// commitBefore ends a batch before the entry at position i of a TaskApply, if the batch is full.
+func (t *Task) commitBefore(sm StateMachine, i int) error {
+	if !t.persistence.on || i == t.skipped || (i-t.skipped)%batchEntriesMax != 0 {
 		return nil
 	}
-	last := t.Snapshot.EntryID
-	if t.Kind == TaskApply {
-		last = t.Entries[len(t.Entries)-1].EntryID
+	if err := Failure(sm); err != nil {
+		return err
 	}
+	return commit(sm, t.Entries[i-1].EntryID)
+}
+
+// commitLast ends the last batch of a task.
+func (t *Task) commitLast(sm StateMachine) error {
+	switch {
+	case !t.persistence.on || t.Skipped():
+	case t.Kind == TaskApply:
+		return commit(sm, t.Entries[len(t.Entries)-1].EntryID)
+	case t.Kind == TaskRestore:
+		return commit(sm, t.Snapshot.EntryID)
+	}
+	return nil
+}
+
+func commit(sm StateMachine, last core.EntryID) error {
 	if err := sm.(Persistent).Commit(uint64(last.Index), uint64(last.Term)); err != nil {
 		return err
 	}

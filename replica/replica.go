@@ -185,6 +185,9 @@ func (r *Replica) NextDeadline() uint32 {
 	if r.snapshots.failed() {
 		next = min(next, max(r.snapshots.retryTicks, 1))
 	}
+	if r.snapshots.dataDue() {
+		next = min(next, 1)
+	}
 	return uint32(next)
 }
 

@@ -61,7 +61,6 @@ func (r *Replica) saveFailed(t *Task) {
 		factor = 2 << s.failures
 	}
 	s.failures++
-	s.wantData = false // whoever still needs the data asks again
 	s.retryTicks = factor * uint64(r.electionTicks)
 	r.host.SaveFailed(fmt.Errorf("replica: snapshot %v not saved: %w", t.Snapshot.EntryID, t.err), s.retryTicks)
 }
@@ -71,8 +70,8 @@ func (r *Replica) saveFailed(t *Task) {
 func (r *Replica) tickSnapshots(n uint32) {
 	s := &r.snapshots
 	if !s.failed() {
-		if s.wantData {
-			r.TakeSnapshot()
+		if s.dataDue() {
+			s.wantData = r.TakeSnapshot()
 		}
 		return
 	}
@@ -141,6 +140,7 @@ func (r *Replica) snapshotStage(t *Task) *Task {
 			return t
 		}
 		if t.err != nil {
+			r.snapshots.wantData = false // whoever still needs the data asks again
 			r.saveFailed(t)
 			return t
 		}

@@ -160,6 +160,9 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 		}
 		w := 0
 		for i := t.skipped; i < len(t.Entries); i++ {
+			if t.err = t.commitBefore(sm, i); t.err != nil {
+				break
+			}
 			t.applying = i
 			if t.interrupted(stop) {
 				return
@@ -203,7 +206,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 		t.err = Failure(sm)
 	}
 	if t.err == nil {
-		t.err = t.commit(sm)
+		t.err = t.commitLast(sm)
 	}
 	if *t.fatalErr = t.err; t.err != nil {
 		return

@@ -45,7 +45,7 @@ type Config struct {
 	// Storage, if set, replaces the write-ahead log. It returns the replica's storage, unopened, which starts with the
 	// configuration founding if it is new. The server closes a storage that is an io.Closer, and Start may call Storage
 	// again after that. Dir still holds the replica's identity. If Dir has a write-ahead log, as after Restore, Start moves
-	// it into the storage for good.
+	// it into the storage permanently.
 	Storage func(founding core.Configuration) (replica.Storage, error)
 	// SegmentBytes is the size of the write-ahead log's files, which are allocated in advance: from 64 KiB to 4 GiB, and
 	// 16 MiB by default. A small size suits a process with many replicas. It may change between starts.

@@ -86,6 +86,9 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	if err := s.storage.Sync(seq); err != nil {
 		return 0, err
 	}
+	if !s.markers && slices.ContainsFunc(writes[:n], func(w *replica.Write) bool { return w.PublishSet }) {
+		_ = s.identity.update(func(f *identityFile) { f.Markers = false }) // on failure, older builds merely stay locked out
+	}
 	s.measures.Syncs.Add(time.Since(begin), 1)
 	now := s.storage.Written()
 	s.measures.LogBytes.Store(now)

@@ -159,7 +159,7 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 		d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
 		return fmt.Sprintf("replica %d was asked for a read", at+1), func() bool { return d.drilled.passed }
 	case plan.DrillSnapshot:
-		upto := h.replica.Core().Status().Applied
+		upto := min(h.replica.Core().Status().Applied, h.replica.NextSnapshot())
 		d.queue.push(d.now, eventSnapshot, uint8(leader), h.incarnation)
 		return fmt.Sprintf("it was asked for a snapshot up to entry %d", upto), func() bool { return h.replica == nil || h.replica.Core().Status().Snapshot.Index >= upto }
 	}

@@ -202,6 +202,7 @@ func (l *diskLoss) start() {
 	w.fault(l.kind)
 	w.emitFault(l.victim, uint64(l.kind), 0, 1<<l.victim, 0, false, show.Replica(uint64(l.victim)+1))
 	if backup == nil {
+		h.machineDisk = nil // after a rollback, a persistent state machine is ahead of the log instead
 		w.mark(check.MarkDiskWiped)
 	} else {
 		w.mark(check.MarkDiskRolledBack)

@@ -159,6 +159,7 @@ type hostMonitor interface {
 	snapshotRejected(s *core.Snapshot)
 	applied(e *core.Entry, time uint64, reply []byte)
 	ranTask(t *replica.Task)
+	skippedTask(t *replica.Task)
 	halted(e *replica.HaltError) // for a reason that no fault explains
 	idle(s core.SoftState)       // the replica has finished a turn; host.role is still that of the previous one
 	sleeping()                   // a process of a Sleepy scenario has handled an event

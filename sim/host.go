@@ -36,6 +36,8 @@ type host struct {
 	wakes uint64     // when the next tick event is due
 	down  downReason // why the last process ended
 	kept  kept       // the state machine that the last process left to the next
+	// machineDisk is nil unless the state machine is a replica.Persistent.
+	machineDisk *machineDisk
 
 	retired   bool // the machine was decommissioned
 	out       bool // no process may start, because the disk is lost
@@ -154,13 +156,14 @@ func (h *host) start() {
 		restored: h.kept.restored}, committed: true}
 	h.configured = configured{w.timeouts, w.timeouts}
 	h.kept = kept{}
-	if h.machine.machine == nil && !h.machine.renew() {
+	if !h.startMachine() {
 		return
 	}
 	h.monitor.beforeStart()
 	config := h.config()
 	config.Jitter = h.drawJitter()
-	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied}
+	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied,
+		Persistent: h.machineDisk != nil}
 	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.layered())
 	if errors.Is(err, replica.ErrFull) {
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)
@@ -220,10 +223,7 @@ func (h *host) stop(why downReason) {
 	h.monitor.afterStop(why == downPower || lost > 0)
 	h.replica = nil
 	w.viewChanged = true
-	if w.scenario.KeepsState && h.machine.applied.Index > 0 {
-		h.kept = kept{h.machine.machine, h.machine.applied, h.machine.restored}
-	}
-	h.machine.machine = nil
+	h.stopMachine(why)
 	h.paused = false
 	h.down = why
 	h.incarnation++

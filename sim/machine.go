@@ -107,6 +107,8 @@ func (h *host) runTask() {
 	h.traceTask(t)
 	h.machine.calling("")
 	switch {
+	case t.Skipped() && t.Err() == nil:
+		h.monitor.skippedTask(t)
 	case kind == replica.TaskApply && t.Err() == nil:
 		h.machine.applied = t.Entries[len(t.Entries)-1].EntryID
 		h.w.viewChanged = true

@@ -48,6 +48,7 @@ func (m *tracedMachine) Restore(r io.Reader) error {
 		return err
 	}
 	m.calling("Restore")
+	m.h.machineDisk.noteRestoring()
 	return m.machine.Restore(r)
 }
 

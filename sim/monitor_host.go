@@ -64,6 +64,9 @@ func (mon *replicaMonitor) afterStart() {
 	mon.elections.quietSince = mon.clock.Delivered
 	mon.w.checker.OnRestart(mon.index)
 	mon.w.checker.OnKept(mon.index, mon.machine.applied)
+	if mon.machineDisk != nil {
+		mon.w.checker.OnPersistent(mon.index, mon.machine.applied)
+	}
 }
 
 func (mon *replicaMonitor) afterStop(lostWrites bool) {
@@ -352,6 +355,12 @@ func (mon *replicaMonitor) ranTask(t *replica.Task) {
 		}
 	} else if w.failure == nil {
 		w.checker.OnInstall(mon.index, t.Snapshot)
+	}
+}
+
+func (mon *replicaMonitor) skippedTask(t *replica.Task) {
+	if t.Kind == replica.TaskRestore {
+		mon.w.checker.OnRestoreSkipped(mon.index)
 	}
 }
 

@@ -18,7 +18,8 @@ import (
 )
 
 // StateMachine is replica.StateMachine without Digest, which [Machine] does not need. If a state machine does have that
-// method, or those of replica.EntryApplier, replica.Timed or replica.Fallible, they are tested too.
+// method, or those of replica.EntryApplier, replica.Timed, replica.Fallible or replica.Persistent, they are tested
+// too. A persistent one that comes from Spec.Open is also crashed: it must resume from a copy of its files.
 type StateMachine interface {
 	Apply(index, time uint64, command, reply []byte) []byte
 	Query(query, reply []byte) []byte

@@ -27,6 +27,7 @@ type upkeep struct {
 	published uint64     // the write that makes it the latest; zero: it is not saved yet
 	durable   bool       // that write is durable
 	due       bool       // a snapshot became due in this event, and none has been started since
+	unpaced   bool       // see OnPersistent
 	asked     bool       // its host asks for one in this event
 
 	// After a failed save, the next one is due at the tick retryAt, which is zero if none has failed. before is the
@@ -82,12 +83,12 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 	case replica.TaskSnapshot:
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
 		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt
-		if !u.asked && !due && (limit == 0 || size < limit) {
+		if !u.unpaced && !u.asked && !due && (limit == 0 || size < limit) {
 			return c.violation(i, PropertySnapshotPace,
 				"it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
 				t.Snapshot.Index, size, limit)
 		}
-		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, u.handed, true, 0, false, false, 0
+		u.since, u.own, u.underWay, u.published, u.durable, u.due, u.retryAt = u.handed, t.Snapshot.Index, true, 0, false, false, 0
 	}
 	return nil
 }
@@ -177,7 +178,7 @@ func (c *Checker) checkUpkeep(i int) *violation {
 	}
 	if u.due {
 		// There may be a later snapshot from the leader, or no members known yet.
-		if u.due = false; u.handed > latest && c.knowsMembers(i, u.handed) {
+		if u.due = false; !u.unpaced && u.handed > latest && c.knowsMembers(i, u.handed) {
 			return c.violation(i, PropertySnapshotPace,
 				"it has handed over %d bytes since its last snapshot, up to entry %d, and begins no other; SnapshotBytes is %d",
 				c.sizeUpTo(u.handed)-c.sizeUpTo(u.since), u.handed, c.view.SnapshotBytes())
@@ -185,7 +186,7 @@ func (c *Checker) checkUpkeep(i int) *violation {
 	}
 	if u.retryAt != 0 {
 		if c.view.Ticks(i) >= u.retryAt {
-			if u.before > latest && c.knowsMembers(i, u.before) {
+			if !u.unpaced && u.before > latest && c.knowsMembers(i, u.before) {
 				return c.violation(i, PropertySnapshotPace,
 					"a save has failed, and at tick %d, when the next one was due, it begins none", u.retryAt)
 			}

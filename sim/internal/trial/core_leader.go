@@ -102,7 +102,7 @@ func (c *isolatedCore) trySnapshot() error {
 	}
 	before, older := streams()
 	s, ok := c.SnapshotAt(st.Applied)
-	if before == 0 || older > 0 || !ok || s.Index <= st.Snapshot.Index {
+	if latest := c.Snapshot(); before == 0 || older > 0 || !ok || s.Index <= st.Snapshot.Index || latest.IsMarker() {
 		return nil
 	}
 	err := c.step(core.Input{Kind: core.InputSnapshotTaken, Snapshot: s})

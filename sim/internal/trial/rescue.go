@@ -15,7 +15,7 @@ import (
 func tryRescue(config core.Config, memory *replica.Memory) error {
 	disk := memory.Clone()
 	own := &writingHost{disk: disk}
-	r, err := replica.New(config, replica.Options{}, disk, own)
+	r, err := replica.New(config, resumed(disk), disk, own)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func tryRescue(config core.Config, memory *replica.Memory) error {
 		return err
 	}
 	disk.PowerLoss(0, 0)
-	if r, err = replica.New(config, replica.Options{}, disk, own); err != nil {
+	if r, err = replica.New(config, resumed(disk), disk, own); err != nil {
 		return err
 	}
 	r.Tick(2*config.ElectionTicks, 0, false)

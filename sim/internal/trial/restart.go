@@ -26,6 +26,14 @@ func Restart(config core.Config, state *replica.Memory, liar core.ReplicaID, d R
 	return nil
 }
 
+// resumed returns the options of a replica whose state machine has only the state that disk cannot supply.
+func resumed(disk *replica.Memory) replica.Options {
+	if found, err := disk.Clone().Open(); err == nil && found.State.Snapshot.IsMarker() {
+		return replica.Options{Persistent: true, Applied: found.State.Snapshot.EntryID}
+	}
+	return replica.Options{}
+}
+
 // startsFrom starts a replica on a copy of disk.
 func startsFrom(config core.Config, disk *replica.Memory) error {
 	opened, err := disk.Clone().Open()
@@ -61,7 +69,7 @@ func receiveLies(config core.Config, disk *replica.Memory, from core.ReplicaID, 
 	config.Jitter = 1
 	config.Limits.UnappliedBytes = 1 << 40 // nothing is applied here
 	own := &writingHost{disk: disk}
-	r, err := replica.New(config, replica.Options{}, disk, own)
+	r, err := replica.New(config, resumed(disk), disk, own)
 	if err != nil {
 		return nil, err
 	}

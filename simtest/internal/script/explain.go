@@ -23,6 +23,7 @@ const (
 	kindQueryMutates     = "query mutates"
 	kindSnapshotMutates  = "snapshot mutates"
 	kindBatch            = "batches change the result"
+	kindRecovery         = "wrong state after a crash"
 	kindWrongReply       = "wrong reply"
 	kindInvariant        = "invariant violated"
 	kindModified         = "Apply modifies its command"
@@ -80,6 +81,9 @@ func (x *explainer) classify() string {
 			}
 		}
 		return n
+	}
+	if count(OpCrash) > 0 && f.symptom != panicked {
+		return kindRecovery
 	}
 	if f.symptom == stateDiffers && f.method != names.Apply && f.method != names.Restore {
 		return map[string]string{methodNew: kindConstructor, names.Query: kindQueryMutates,
@@ -281,6 +285,9 @@ func (x *explainer) advice() string {
 		return "A query runs on one replica only and is not in the log, so it must not change the state."
 	case kindSnapshotMutates:
 		return "Each replica takes snapshots at times of its own, so taking or writing one must not change the state."
+	case kindRecovery:
+		return "Commit must store the index and the term atomically with all of the state, and Sync must write whatever " +
+			"is still in memory. Opening the files must load all of it, and discard changes that came after that Commit."
 	case kindBatch:
 		return "The result is right if the commands are applied one at a time. Replicas divide the log into batches " +
 			"differently, so a command must see the effects of earlier commands in its batch."

@@ -54,6 +54,7 @@ type replica struct {
 	at      int // the number of entries that its state covers
 	pending []*snapshot
 	broken  bool // it has panicked, and may hold its locks
+	durability
 }
 
 // A result is what the reference did with an entry.
@@ -141,6 +142,11 @@ func (r *Run) Do(step Step) (reply []byte) {
 			r.release(c, step.Snapshot, step.Op == OpWrite)
 		case OpRestore:
 			r.restore(c, step.Snapshot)
+		case OpSync:
+			r.note(event{op: OpSync, replica: c.id})
+			r.sync(c)
+		case OpCrash:
+			r.crash(c)
 		}
 	}
 	if step.Op != OpApply || r.failure != nil {
@@ -203,7 +209,7 @@ func (r *Run) replica(id int) *replica {
 	if c := r.replicas[id]; c != nil {
 		return c
 	}
-	c := &replica{id: id}
+	c := &replica{id: id, durability: durability{commits: []int{0}}}
 	r.replicas[id] = c
 	r.work += 4
 	var err error
@@ -215,7 +221,7 @@ func (r *Run) replica(id int) *replica {
 	if r.call(c, methodNew, nil, func() { c.Instance, err = r.subject.Open(c.dir) }) && err != nil {
 		r.fail(c, &Failure{symptom: misuse, text: "cannot create the state machine: " + err.Error()})
 	}
-	if id != reference {
+	if r.noteDisk(c); id != reference {
 		r.compare(c, methodNew, nil)
 	}
 	return c
@@ -347,7 +353,7 @@ func (r *Run) apply(c *replica, end int) (replies [][]byte) {
 			replies = [][]byte{c.Machine.Apply(uint64(last.Index), last.Time, own[0].Data, []byte(given))}
 		}
 	})
-	if !ok {
+	if !ok || !r.commit(c) {
 		return nil
 	}
 	if len(replies) != len(entries) {

@@ -35,6 +35,8 @@ const (
 	OpWrite    Op = "write"    // write that snapshot, and release it
 	OpDiscard  Op = "discard"  // release it without writing it
 	OpRestore  Op = "restore"  // restore it, unless it was not written or the replica is ahead of it
+	OpSync     Op = "sync"     // call Sync of a persistent state machine
+	OpCrash    Op = "crash"    // reopen a persistent state machine on a copy of its files
 	OpPause    Op = "pause"    // let the reference apply the whole log, and wait for the next second of real time
 )
 
@@ -129,7 +131,7 @@ func Decode(text []byte) (s Script, test string, err error) {
 		s.Log = append(s.Log, core.Entry{EntryID: core.EntryID{Term: e.Term, Index: e.Index}, Time: e.Time, Kind: e.Kind,
 			Data: e.Data})
 	}
-	ops := []Op{OpApply, OpBatch, OpQuery, OpSnapshot, OpWrite, OpDiscard, OpRestore, OpPause}
+	ops := []Op{OpApply, OpBatch, OpQuery, OpSnapshot, OpWrite, OpDiscard, OpRestore, OpSync, OpCrash, OpPause}
 	for i, step := range f.Steps {
 		if !slices.Contains(ops, step.Op) || step.Replica < 1 {
 			return s, "", fmt.Errorf("step %d needs a replica from 1 on, and one of the ops %v", i+1, ops)

@@ -46,7 +46,7 @@ func (s *snapshot) finish(write bool) {
 func (s *snapshot) declined() bool { return errors.Is(s.err, seaworthy.ErrSnapshotDeclined) }
 
 func (r *Run) snapshot(c *replica, id int) {
-	if len(c.pending) > 0 { // A replica takes one snapshot at a time.
+	if len(c.pending) > 0 || !r.sync(c) { // A replica takes one snapshot at a time.
 		return
 	}
 	s := &snapshot{replica: c.id, at: c.at}
@@ -110,6 +110,8 @@ func (r *Run) restore(c *replica, id int) {
 	if r.call(c, method, nil, func() { err = c.Machine.Restore(&chunks{s.bytes}) }) && err != nil {
 		r.fail(c, &Failure{symptom: failed, method: method, text: err.Error()})
 	}
+	c.restoring = true
+	r.commit(c)
 	for r.fuzzy && c.at < s.written && r.failure == nil { // Until then, its states and replies may be anything.
 		r.apply(c, c.at+1)
 	}

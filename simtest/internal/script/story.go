@@ -138,6 +138,10 @@ func (r *Run) stepLines(suspect bool) (lines []string) {
 			line = fmt.Sprintf("%s takes a snapshot (%s).", who, names.Snapshot)
 		case OpWrite:
 			line = fmt.Sprintf("%s writes its snapshot (%s): %s", who, names.Write, r.snapshotText(e.snapshot, suspect))
+		case OpSync:
+			line = who + " makes its state durable (Sync)."
+		case OpCrash:
+			line = who + " crashes, and opens its files again."
 		case OpDiscard:
 			line = who + " releases its snapshot without writing it."
 		case OpRestore:

@@ -48,6 +48,7 @@ func (r *Run) Trials(random *rand.Rand, queries [][]byte) {
 	t.walk(source, n)
 	r.Retire(source)
 	t.everyState(t.near(max(0, n-window)))
+	t.crashes()
 
 	again, last := slices.Clone(r.answers), r.Next()
 	slices.SortStableFunc(again, func(a, b answer) int { return cmp.Compare(a.at, b.at) })

@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"bytes"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// Stored markers must be recognized by every later build.
+func TestCoreRecognizesAMarker(t *testing.T) {
+	var sum Checksum
+	if _, err := (markerSource{}).WriteTo(&sum); err != nil {
+		t.Fatal(err)
+	}
+	s := core.Snapshot{Size: sum.Size(), Checksum: sum.Sum64()}
+	if !s.IsMarker() || s.Size != 70 || s.Checksum != 0x0becd1ff61ce6371 {
+		t.Errorf("a marker has %d bytes and the checksum %#x", s.Size, s.Checksum)
+	}
+}
+
+// batchRecorder is a Persistent state machine that records its calls.
+type batchRecorder struct{ applied, commits []uint64 }
+
+func (b *batchRecorder) Apply(index, _ uint64, _, reply []byte) []byte {
+	b.applied = append(b.applied, index)
+	return reply
+}
+
+func (b *batchRecorder) Commit(index, _ uint64) error {
+	b.commits = append(b.commits, index)
+	return nil
+}
+
+func (*batchRecorder) Query(_, reply []byte) []byte           { return reply }
+func (*batchRecorder) Snapshot() io.WriterTo                  { return new(bytes.Buffer) }
+func (*batchRecorder) Restore(io.Reader) error                { return nil }
+func (*batchRecorder) Digest() uint64                         { return 0 }
+func (*batchRecorder) Applied() (index, term uint64, ok bool) { return 0, 0, true }
+func (*batchRecorder) Sync() error                            { return nil }
+
+func TestBatchesOfAPersistentMachine(t *testing.T) {
+	run := func(ahead core.EntryID) (*batchRecorder, error) {
+		task := Task{Kind: TaskApply, Index: 300, stage: taskHanded, fatalErr: new(error), persistence: persistence{true, ahead}}
+		for i := range task.Index {
+			task.Entries = append(task.Entries, core.Entry{EntryID: core.EntryID{Term: 2, Index: i + 1}, Kind: core.EntryCommand})
+		}
+		b := new(batchRecorder)
+		task.Run(b)
+		return b, task.Err()
+	}
+	for ahead, want := range map[core.Index][]uint64{0: {128, 256, 300}, 100: {228, 300}, 300: nil, 301: nil} {
+		b, err := run(core.EntryID{Term: 2, Index: ahead})
+		if err != nil || !slices.Equal(b.commits, want) || len(b.applied) != max(0, 300-int(ahead)) {
+			t.Errorf("from entry %d: %d commands, commits at %v, want %v; error: %v", ahead, len(b.applied), b.commits, want, err)
+		}
+	}
+	if b, err := run(core.EntryID{Term: 1, Index: 100}); err == nil || !strings.Contains(err.Error(), "different histories") ||
+		len(b.applied)+len(b.commits) > 0 {
+		t.Errorf("from an entry that was not committed: %+v, %v", b, err)
+	}
+}
