@@ -240,6 +240,9 @@ func (s *Server) forkState(log replica.Storage, st *core.State, plan *forkPlan, 
 	if err := replay(machine, log, st, applied); err != nil {
 		return applied, err
 	}
+	if err := s.versions.checkState(); err != nil {
+		return applied, err
+	}
 	at := core.EntryID{Term: max(st.HardState.Term, last.Term, applied.Term) + forkTerms,
 		Index: forkIndex(max(plan.After, applied.Index), time.Now())}
 	if f, ok := machine.(replica.Forker); ok {

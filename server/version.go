@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 
@@ -79,6 +80,19 @@ func (v *versions) noteState() {
 		changed := now
 		v.applied.Store(&changed)
 	}
+}
+
+// checkState returns an error if the state has a version that this build does not support. Only a backup can cause
+// that, because it comes without an identity file.
+func (v *versions) checkState() error {
+	if v.machine == nil {
+		return nil
+	}
+	if current, _ := v.machine.Versions(); current > v.supported {
+		return fmt.Errorf("%w: the backup needs cluster version %d, and this build supports only %d; start this "+
+			"directory with a newer build", ErrDirectory, current, v.supported)
+	}
+	return nil
 }
 
 // upgrade is a leader's progress in raising the cluster version.

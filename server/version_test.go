@@ -1,6 +1,8 @@
 package server
 
 import (
+	"bytes"
+	"encoding/json"
 	"io"
 	"testing"
 	"time"
@@ -94,4 +96,47 @@ func TestHelloOfProtocol1(t *testing.T) {
 			}
 		})
 	}
+}
+
+// versioned is a state machine that has nothing but a version.
+type versioned struct{ replica.ClusterVersion }
+
+func (m *versioned) Apply(_, _ uint64, command, reply []byte) []byte {
+	m.ApplyUpgrade(command)
+	return reply
+}
+
+func (m *versioned) Query(_, reply []byte) []byte { return reply }
+func (m *versioned) Digest() uint64               { return 0 }
+func (m *versioned) Restore(r io.Reader) error    { return json.NewDecoder(r).Decode(m) }
+
+func (m *versioned) Snapshot() io.WriterTo {
+	text, _ := json.Marshal(m)
+	return bytes.NewReader(text)
+}
+
+func supporting(version uint32) func(*Config) {
+	return func(c *Config) { c.Machine = &versioned{replica.ClusterVersion{Supported: version}} }
+}
+
+func TestOldBuildRefusesNewerData(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), supporting(3))
+		l.write(s, 1)
+		time.Sleep(time.Second)
+		var backup bytes.Buffer
+		_, err := s.Backup(l.t.Context(), &backup)
+		l.must(err)
+		l.stop(1)
+		wantContains(t, stopsWith(l.t, l.config(1, foundedBy(1), supporting(2))), "needs cluster version 3")
+
+		_, err = Restore(l.dirOf(4), 2, core.Member{ID: 4}, &backup)
+		l.must(err)
+		restored := func(c *Config) { c.Cluster, c.Founding = 2, nil }
+		wantContains(t, stopsWith(l.t, l.config(4, restored, supporting(2))), "the backup needs cluster version 3")
+		if v := l.start(4, restored, supporting(3)).Version(); v.Cluster != 3 {
+			t.Errorf("the restored replica reports %+v", v)
+		}
+	})
 }
