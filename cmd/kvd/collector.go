@@ -26,7 +26,7 @@ const (
 var collectorTuned sync.Once
 
 // tuneCollector adapts the garbage collector to the heap for the life of the process, unless GOGC is set.
-func tuneCollector(string) {
+func tuneCollector() {
 	collectorTuned.Do(func() {
 		if os.Getenv("GOGC") == "" {
 			adaptGCPercent(struct{}{})

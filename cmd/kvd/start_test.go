@@ -30,7 +30,7 @@ func TestSettings(t *testing.T) {
 		args, environment, says string
 		code                    int
 	}{
-		{"start --config " + file + " --print-config --id 3", "harbour", "cluster = \"harbour\"\ndir = \"data\"\nelection-ticks = 30\nengine = \"btree\"\nforbid-founding = false\nheartbeat-ticks = 5\nid = 3\n", exitUsage},
+		{"start --config " + file + " --print-config --id 3", "harbour", "cluster = \"harbour\"\ncompare-interval = \"1s\"\ndir = \"data\"\nelection-ticks = 30\nengine = \"btree\"\nforbid-founding = false\nheartbeat-ticks = 5\nid = 3\n", exitUsage},
 		{"start --config " + file + " --print-config --id 1 --insecure-open-to-everybody", "", "member = [\"1=a:1,a:2\", \"2=b:1,b:2\"]\n", 0},
 		{"start --config " + wrong, "", `there is no setting "idd"`, exitUsage},
 		{"start --config nowhere.toml", "", "nowhere.toml", exitUsage},

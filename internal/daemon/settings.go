@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"errors"
@@ -20,9 +20,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
-// envPrefix is the prefix of environment variables: --listen-peers is KVD_LISTEN_PEERS.
-const envPrefix = "KVD_"
-
 // These two flags cannot be set in the configuration file.
 const (
 	configFlag = "config"
@@ -31,11 +28,11 @@ const (
 
 // loadSettings fills the flags that were not given from the environment, and the remaining ones from the configuration
 // file.
-func loadSettings(cmd *cobra.Command) error {
+func (p *Program) loadSettings(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	given := map[string]bool{}
 	flags.Visit(func(f *pflag.Flag) { given[f.Name] = true })
-	if err := loadEnvironment(flags, given); err != nil {
+	if err := p.loadEnvironment(flags, given); err != nil {
 		return err
 	}
 	name, err := flags.GetString(configFlag)
@@ -46,26 +43,28 @@ func loadSettings(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := loadFile(string(textfile.Decode(text)), flags, given); err != nil {
+	if err := p.loadFile(string(textfile.Decode(text)), flags, given); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
 }
 
-// serviceLink matches the variables that Kubernetes sets in every pod for a Service named kvd or kvd-something.
-var serviceLink = regexp.MustCompile(`^KVD_(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?=)`)
+// serviceLink matches the variables that Kubernetes sets in every pod for a Service whose name begins with the
+// program's, after the prefix.
+var serviceLink = regexp.MustCompile(`^(\w+_)?(SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?=)`)
 
 // loadEnvironment sets the flags that are not in given, and adds them to it.
-func loadEnvironment(flags *pflag.FlagSet, given map[string]bool) error {
+func (p *Program) loadEnvironment(flags *pflag.FlagSet, given map[string]bool) error {
 	var errs []error
 	for _, set := range os.Environ() {
 		name, _, _ := strings.Cut(set, "=")
-		if flag, ours := strings.CutPrefix(name, envPrefix); ours && flags.Lookup(flagName(flag)) == nil && !serviceLink.MatchString(set) {
-			errs = append(errs, fmt.Errorf("%s: there is no such setting; kvd start --help lists them", name))
+		if flag, ours := strings.CutPrefix(name, p.envPrefix()); ours && flags.Lookup(flagName(flag)) == nil &&
+			!serviceLink.MatchString(set[len(p.envPrefix()):]) {
+			errs = append(errs, fmt.Errorf("%s: there is no such setting; %s start --help lists them", name, p.Name))
 		}
 	}
 	flags.VisitAll(func(f *pflag.Flag) {
-		name := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+		name := p.envPrefix() + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 		text, ok := os.LookupEnv(name)
 		if !ok || given[f.Name] || f.Name == "help" {
 			return
@@ -85,7 +84,7 @@ func loadEnvironment(flags *pflag.FlagSet, given map[string]bool) error {
 func flagName(spelling string) string { return strings.ReplaceAll(strings.ToLower(spelling), "_", "-") }
 
 // loadFile sets the flags that are not in given from TOML.
-func loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
+func (p *Program) loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
 	var file map[string]any
 	if _, err := toml.Decode(text, &file); err != nil {
 		if wrong, ok := errors.AsType[toml.ParseError](err); ok {
@@ -97,7 +96,7 @@ func loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
 		var err error
 		switch f := flags.Lookup(flagName(key)); {
 		case f == nil || f.Name == configFlag || f.Name == printFlag || f.Name == "help":
-			err = fmt.Errorf("there is no setting %q; kvd start --help lists them", key)
+			err = fmt.Errorf("there is no setting %q; %s start --help lists them", key, p.Name)
 		case f.Name != key:
 			err = fmt.Errorf("there is no setting %q; write %s", key, f.Name)
 		case !given[key]:

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"cmp"
@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 )
 
 const (
@@ -23,13 +23,13 @@ const (
 
 // join asks the cluster to add this replica, unless the replica already has a configuration. It retries until the
 // cluster answers.
-func (p *process) join(ctx context.Context, self kvserver.Member, addresses []string, logger *slog.Logger) error {
-	s, err := p.replica.Status(ctx)
+func (p *Process) join(ctx context.Context, self node.Member, addresses []string, logger *slog.Logger) error {
+	s, err := p.Replica.Status(ctx)
 	if err != nil || len(s.Configuration.Voters) > 0 {
-		return cmp.Or(p.replica.Err(), err)
+		return cmp.Or(p.Replica.Err(), err)
 	}
 	at := strings.Join(addresses, ",")
-	c, err := p.client(addresses...)
+	c, err := p.setup.client(addresses...)
 	if err != nil {
 		return err
 	}
@@ -42,21 +42,21 @@ func (p *process) join(ctx context.Context, self kvserver.Member, addresses []st
 	defer cancel()
 	go func() {
 		select {
-		case <-p.replica.Done():
+		case <-p.Replica.Done():
 			cancel()
 		case <-ctx.Done():
 		}
 	}()
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, joinBackoffMax) {
 		_, err := c.Call(ctx, http.MethodPost, "/v1/members", body) // after a failure, it tries another address first
-		var refused *client.Error
+		var refused *failover.Error
 		switch {
-		case p.replica.Err() != nil:
-			return p.replica.Err()
+		case p.Replica.Err() != nil:
+			return p.Replica.Err()
 		case err == nil:
 			logger.Info("this replica has joined the cluster", "at", at)
 			return nil
-		case errors.Is(err, client.ErrOtherCluster):
+		case errors.Is(err, failover.ErrOtherCluster):
 			return fmt.Errorf("cannot join the cluster at %s: it is not the one that --cluster names; "+
 				"check --join, or correct --cluster and start again with an empty --dir: %w", at, err)
 		case errors.As(err, &refused) && refused.Code != "refused" && refused.Applied == "no", ctx.Err() != nil:

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -23,15 +23,15 @@ const relocateInterval = time.Second
 //   - A replica that has joined knows its peers only from the log. If they have moved too, the replicas at the --join
 //     addresses say where.
 //   - With TLS, peers refuse a certificate for an address that is not the member's. The token authorizes the update.
-func (p *process) relocate(ctx context.Context, self kvserver.Member, join []string, logger *slog.Logger) {
+func (p *Process) relocate(ctx context.Context, self node.Member, join []string, logger *slog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(relocateInterval):
 		}
-		st, err := p.replica.Status(ctx)
-		_, moving := p.replica.Address()
+		st, err := p.Replica.Status(ctx)
+		_, moving := p.Replica.Address()
 		if err != nil || st.Leader != 0 && !moving || st.Configuration.Retired(st.ID) {
 			return
 		}
@@ -50,8 +50,8 @@ func (p *process) relocate(ctx context.Context, self kvserver.Member, join []str
 }
 
 // askForHelp learns the address of one replica, if its client address was given, and asks it to update this one's.
-func (p *process) askForHelp(ctx context.Context, at string, self kvserver.Member, given bool) error {
-	c, err := p.client(at)
+func (p *Process) askForHelp(ctx context.Context, at string, self node.Member, given bool) error {
+	c, err := p.setup.client(at)
 	if err != nil {
 		return err
 	}
@@ -59,22 +59,22 @@ func (p *process) askForHelp(ctx context.Context, at string, self kvserver.Membe
 	ctx, cancel := context.WithTimeout(ctx, relocateInterval)
 	defer cancel()
 	text, err := c.Call(ctx, http.MethodGet, "/v1/status", nil)
-	var theirs kvserver.Status
+	var theirs node.Status
 	if err == nil {
 		err = json.Unmarshal(text, &theirs)
 	}
 	if err != nil {
 		return err
 	}
-	if theirs.Cluster != kvserver.ClusterText(p.replica.Cluster()) {
+	if theirs.Cluster != node.ClusterText(p.Replica.Cluster()) {
 		return fmt.Errorf("it belongs to cluster %q", theirs.Cluster)
 	}
 	if given && theirs.Address != "" {
-		p.replica.Locate(theirs.Replica, theirs.Address)
+		p.Replica.Locate(theirs.Replica, theirs.Address)
 	}
 	// The history tells this cluster from another one of the same name, which may have taken over the old addresses.
-	own := p.replica.Version().History
-	if _, moving := p.replica.Address(); !moving || theirs.Leader == 0 || own != 0 && !hasHistory(&theirs, own) {
+	own := p.Replica.Version().History
+	if _, moving := p.Replica.Address(); !moving || theirs.Leader == 0 || own != 0 && !hasHistory(&theirs, own) {
 		return nil
 	}
 	body, err := json.Marshal(self)
@@ -84,6 +84,6 @@ func (p *process) askForHelp(ctx context.Context, at string, self kvserver.Membe
 	return err
 }
 
-func hasHistory(s *kvserver.Status, history uint64) bool {
+func hasHistory(s *node.Status, history uint64) bool {
 	return strings.HasPrefix(s.History, fmt.Sprintf("%016x-", history))
 }

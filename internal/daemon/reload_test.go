@@ -1,14 +1,22 @@
-package main
+package daemon
 
 import (
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
+
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // A reload applies new ticks, a new token and a new log level to the running replica. Invalid settings change
@@ -19,29 +27,30 @@ func TestReloadTakesEffect(t *testing.T) {
 	config, tokenFile := filepath.Join(dir, "kvd.toml"), filepath.Join(dir, "token")
 	write(t, config, "")
 	write(t, tokenFile, "first\n")
-	o := new(startOptions)
+	o := &startOptions{program: &Program{Name: "test", Flags: func(*pflag.FlagSet) App { return plainStore{} }}}
 	cmd := o.command()
 	flags := []string{"--id=1", "--dir", filepath.Join(dir, "data"), "--member=1=" + addresses(t), "--config", config, "--token-file", tokenFile}
-	if err := errors.Join(cmd.ParseFlags(flags), loadSettings(cmd)); err != nil {
+	if err := errors.Join(cmd.ParseFlags(flags), o.program.loadSettings(cmd)); err != nil {
 		t.Fatal(err)
 	}
-	c, a, logger, err := o.prepare(t.Output())
+	c, setup, err := o.prepare(t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := launch(c, storeOptions{engine: memory}, o.peers, o.clients, "", a, false, 100, logger)
+	logger := setup.Logger
+	p, err := Launch(c, setup, o.app)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := p.kill(); err != nil {
+		if err := p.Kill(); err != nil {
 			t.Error(err)
 		}
 	}()
 
 	check := func(when string, electionTicks, heartbeatTicks uint32, validToken string, debug bool) {
 		t.Helper()
-		s, err := p.replica.Settings(t.Context())
+		s, err := p.Replica.Settings(t.Context())
 		if err != nil || s.ElectionTicks != electionTicks || s.HeartbeatTicks != heartbeatTicks {
 			t.Errorf("%s: the replica has %d and %d ticks (%v), want %d and %d", when, s.ElectionTicks, s.HeartbeatTicks, err, electionTicks, heartbeatTicks)
 		}
@@ -96,4 +105,41 @@ func TestReloadTakesEffect(t *testing.T) {
 		t.Error("an empty token file is accepted")
 	}
 	check("after an empty token file", 45, 5, "first", false)
+}
+
+// plainStore is the key-value store without any settings.
+type plainStore struct{}
+
+func (plainStore) Check() error { return nil }
+func (plainStore) Close() error { return nil }
+
+func (s plainStore) Open(c *server.Config, _ int) (Instance, error) {
+	c.Machine = kv.New(kv.DefaultLimits())
+	return s, nil
+}
+
+func (plainStore) Serve(s *server.Server, setup *Setup) (Frontend, error) {
+	redis := kvserver.NewRedis(s, kvserver.Options{Tokens: setup.Options().Tokens})
+	return Frontend{HTTP: redis.Web(), Redis: redis}, nil
+}
+
+func write(t *testing.T, name, text string) {
+	t.Helper()
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// addresses returns two free addresses, in the form of --member.
+func addresses(t *testing.T) string {
+	t.Helper()
+	var list []string
+	for range 2 {
+		free, err := loopback.Free()
+		if err != nil {
+			t.Fatal(err)
+		}
+		list = append(list, free)
+	}
+	return strings.Join(list, ",")
 }

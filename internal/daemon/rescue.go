@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-func restore() *cobra.Command {
+func (p *Program) restore() *cobra.Command {
 	var dir, cluster, member string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
@@ -23,9 +23,9 @@ one may still be running. Start the replica, then let the others join.
 
 At the first start, log indexes and versions jump past all that the old cluster can
 have issued. Sessions expire, and watches fail with "compacted".`,
-		Example: `  kvd restore monday.backup --dir /var/lib/kvd --cluster kvd-2 --member 1=10.0.0.1:7000,10.0.0.1:8000
-  kvd start --id 1 --dir /var/lib/kvd --cluster kvd-2 --listen-peers 10.0.0.1:7000 --listen-clients 10.0.0.1:8000 ...
-  kvd start --id 2 --dir /var/lib/kvd --cluster kvd-2 --join 10.0.0.1:8000 --member 2=10.0.0.2:7000,10.0.0.2:8000 ...`,
+		Example: p.expand(`  $name restore monday.backup --dir /var/lib/$name --cluster $name-2 --member 1=10.0.0.1:7000,10.0.0.1:8000
+  $name start --id 1 --dir /var/lib/$name --cluster $name-2 --listen-peers 10.0.0.1:7000 --listen-clients 10.0.0.1:8000 ...
+  $name start --id 2 --dir /var/lib/$name --cluster $name-2 --join 10.0.0.1:8000 --member 2=10.0.0.2:7000,10.0.0.2:8000 ...`),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || dir == "" || cluster == "" || member == "" {
 				return cli.Usage(errors.New("restore needs a backup, --dir, --cluster and --member"))
@@ -60,7 +60,7 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 	return cmd
 }
 
-func recoverCluster() *cobra.Command {
+func (p *Program) recover() *cobra.Command {
 	var dir string
 	var voters []uint
 	accepted := false
@@ -81,7 +81,7 @@ lost replica again.
 The recovery takes effect at that start; until then, another recover can correct
 --voters. Log indexes and versions jump past all that can have been issued, sessions
 expire, and watches fail with "compacted".`,
-		Example: `  kvd recover --dir /var/lib/kvd --voters 1,4 --accept-lost-writes`,
+		Example: p.expand(`  $name recover --dir /var/lib/$name --voters 1,4 --accept-lost-writes`),
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -15,12 +15,12 @@ var reloadable = map[string]bool{"log-level": true, "election-ticks": true, "hea
 
 // reload reads the environment, the configuration file and the secrets again, and applies the reloadable settings.
 // Secrets and settings fail independently: a mistake in one must not keep a withdrawn token valid.
-func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *process, logger *slog.Logger) error {
-	next, fresh, err := reread(cmd)
+func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *Process, logger *slog.Logger) error {
+	next, fresh, err := o.program.reread(cmd)
 	if err != nil {
-		return errors.Join(err, p.secrets.Reload(p.secrets.Files()))
+		return errors.Join(err, p.setup.Secrets.Reload(p.setup.Secrets.Files()))
 	}
-	secretsErr := p.secrets.Reload(next.secretFiles())
+	secretsErr := p.setup.Secrets.Reload(next.secretFiles())
 	_, err = next.config()
 	level, levelErr := next.level()
 	if err = errors.Join(err, levelErr); err == nil {
@@ -44,8 +44,8 @@ func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *proces
 }
 
 // reread returns the settings that the same command line would have now.
-func reread(cmd *cobra.Command) (*startOptions, *cobra.Command, error) {
-	next := &startOptions{}
+func (p *Program) reread(cmd *cobra.Command) (*startOptions, *cobra.Command, error) {
+	next := &startOptions{program: p}
 	fresh := next.command()
 	var failed []error
 	cmd.Flags().Visit(func(f *pflag.Flag) { // command-line flags still take precedence
@@ -57,21 +57,21 @@ func reread(cmd *cobra.Command) (*startOptions, *cobra.Command, error) {
 			failed = append(failed, fresh.Flags().Set(f.Name, v))
 		}
 	})
-	return next, fresh, errors.Join(append(failed, loadSettings(fresh))...)
+	return next, fresh, errors.Join(append(failed, p.loadSettings(fresh))...)
 }
 
 // changeTicks gives the replica new timeouts. It cannot know that its peers have them too, so it keeps honoring those
 // of its start, which all replicas share. The core holds only one change at a time (core.Settings), so an earlier one
 // is withdrawn first.
-func (o *startOptions) changeTicks(ctx context.Context, p *process, election, heartbeat uint32) error {
-	s, err := p.replica.Settings(ctx)
+func (o *startOptions) changeTicks(ctx context.Context, p *Process, election, heartbeat uint32) error {
+	s, err := p.Replica.Settings(ctx)
 	if err != nil || s.ElectionTicks == election && s.HeartbeatTicks == heartbeat {
 		return err
 	}
 	s.ElectionTicks, s.HeartbeatTicks = o.electionTicks, o.heartbeatTicks
-	if err := p.replica.Configure(ctx, s); err != nil {
+	if err := p.Replica.Configure(ctx, s); err != nil {
 		return err
 	}
 	s.ElectionTicks, s.HeartbeatTicks = election, heartbeat
-	return p.replica.Configure(ctx, s)
+	return p.Replica.Configure(ctx, s)
 }

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"cmp"
@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"os/signal"
@@ -19,23 +18,24 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
-	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// startOptions holds the flags of kvd start.
+// startOptions holds the flags of the command start.
 type startOptions struct {
+	program *Program
+	app     App
+
 	id              uint64
-	self            kvserver.Member // this replica's advertised addresses
+	self            node.Member // this replica's advertised addresses
 	dir, cluster    string
-	engine          string
-	quota           cli.Size
 	members         []string
 	peers, clients  string
 	redis           string
@@ -51,6 +51,7 @@ type startOptions struct {
 	tick                          time.Duration
 	electionTicks, heartbeatTicks uint32
 	leaseDriftPPM                 uint32
+	compareInterval               time.Duration
 
 	tuning tuning
 
@@ -58,12 +59,12 @@ type startOptions struct {
 	logLevel             slog.LevelVar
 }
 
-// command returns kvd start.
+// command returns the command start.
 func (o *startOptions) command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Run one replica",
-		Long: `start runs one replica until it receives SIGINT or SIGTERM. Use the same flags for the
+		Long: o.program.expand(`start runs one replica until it receives SIGINT or SIGTERM. Use the same flags for the
 first start and for all later ones.
 
 To found (bootstrap) a cluster, give every founder the same --member flags. Later
@@ -78,36 +79,35 @@ A founder with an empty directory first contacts the other founders, and exits w
 code 3 if one of them knows that it had data before. It cannot detect that while they
 are unreachable, so set --forbid-founding once the cluster exists.
 
-Every flag can also be set in the environment (KVD_LISTEN_PEERS for --listen-peers;
+Every flag can also be set in the environment ($ENV_LISTEN_PEERS for --listen-peers;
 separate members with spaces) or in a TOML file (--config). Flags override the
 environment, which overrides the file. SIGHUP reloads log-level, election-ticks,
 heartbeat-ticks and the TLS and token files; other settings need a restart. Those files
-are also reloaded whenever they change.`,
-		Example: `  kvd start --id 1 --dir /var/lib/kvd \
+are also reloaded whenever they change.`),
+		Example: o.program.expand(`  $name start --id 1 --dir /var/lib/$name \
     --member 1=10.0.0.1:7000,10.0.0.1:8000 \
     --member 2=10.0.0.2:7000,10.0.0.2:8000 \
     --member 3=10.0.0.3:7000,10.0.0.3:8000
 
-  kvd start --id 4 --dir /var/lib/kvd --member 4=10.0.0.4:7000,10.0.0.4:8000 \
-    --join 10.0.0.1:8000,10.0.0.2:8000`,
+  $name start --id 4 --dir /var/lib/$name --member 4=10.0.0.4:7000,10.0.0.4:8000 \
+    --join 10.0.0.1:8000,10.0.0.2:8000`),
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := loadSettings(cmd); err != nil {
+			if err := o.program.loadSettings(cmd); err != nil {
 				return cli.Usage(err)
 			}
 			if print, _ := cmd.Flags().GetBool(printFlag); print {
 				return o.printConfig(cmd)
 			}
-			c, a, logger, err := o.prepare(cmd.ErrOrStderr())
+			c, setup, err := o.prepare(cmd.ErrOrStderr())
 			if err != nil {
 				return cli.Usage(err)
 			}
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
-			tuneCollector(o.engine)
-			store := storeOptions{o.engine, uint64(o.quota), memoryLimit()}
-			p, err := launch(c, store, o.peers, o.clients, o.redis, a, o.profile, o.tuning.clientsMax(), logger)
+			logger := setup.Logger
+			p, err := Launch(c, setup, o.app)
 			if err != nil {
 				return err
 			}
@@ -117,7 +117,7 @@ are also reloaded whenever they change.`,
 				case cmd.Context().Err() != nil:
 					return p.shutdown()
 				case err != nil:
-					return errors.Join(err, p.kill())
+					return errors.Join(err, p.Kill())
 				}
 			}
 			go p.relocate(cmd.Context(), o.self, splitList(o.join), logger)
@@ -128,10 +128,8 @@ are also reloaded whenever they change.`,
 	f.SortFlags = false
 	f.Uint64Var(&o.id, "id", 0, "this replica's id: a `number` from 1 up, never reused for another replica")
 	f.StringVar(&o.dir, "dir", "", "data `directory`")
-	f.StringVar(&o.engine, "engine", memory, "storage `engine`: btree (in memory) or bbolt (in a file, for stores larger than memory)")
-	f.Var(&o.quota, "quota-bytes",
-		"refuse writes that grow the store beyond this `size` (default: a quarter of the memory for btree, none for bbolt)")
-	f.StringVar(&o.cluster, "cluster", "kvd", "`name` of the cluster: the same on all its replicas, and unique among clusters")
+	o.app = o.program.Flags(f)
+	f.StringVar(&o.cluster, "cluster", o.program.Name, "`name` of the cluster: the same on all its replicas, and unique among clusters")
 	f.StringArrayVar(&o.members, "member", nil,
 		"a founding member with its peer and client address, as `ID=PEERS,CLIENTS`; repeatable")
 	f.StringVar(&o.peers, "listen-peers", "", "`address` to listen on for peers (default: from --member)")
@@ -154,6 +152,8 @@ are also reloaded whenever they change.`,
 	f.Uint32Var(&o.heartbeatTicks, "heartbeat-ticks", 5, "heartbeat interval in `ticks`")
 	f.Uint32Var(&o.leaseDriftPPM, "lease-drift-ppm", 0,
 		"enable lease reads, assuming that clock rates differ by at most this many `ppm`")
+	f.DurationVar(&o.compareInterval, "compare-interval", server.DefaultCompareInterval,
+		"compare the replicas' states after each `duration`; the same on all replicas, and 0 turns it off")
 	o.tuning.addFlags(f)
 	f.StringVar(&o.levelName, "log-level", "info", "debug (logs every request), info, warn or error")
 	f.StringVar(&o.logFormat, "log-format", "text", "text or json")
@@ -167,13 +167,13 @@ are also reloaded whenever they change.`,
 }
 
 // prepare checks all settings, and reads the files that they name.
-func (o *startOptions) prepare(log io.Writer) (c server.Config, a access, logger *slog.Logger, err error) {
+func (o *startOptions) prepare(log io.Writer) (c server.Config, setup *Setup, err error) {
 	c, err = o.config()
 	logger, loggerErr := o.logger(log)
 	if err = errors.Join(err, loggerErr); err == nil {
-		a, err = o.access(logger)
+		setup, err = o.setup(logger)
 	}
-	return c, a, logger, err
+	return c, setup, err
 }
 
 // printConfig prints the settings, even if they are invalid, and then returns what is wrong with them.
@@ -181,9 +181,9 @@ func (o *startOptions) printConfig(cmd *cobra.Command) error {
 	if err := printSettings(cmd, cmd.OutOrStdout()); err != nil {
 		return err
 	}
-	_, a, _, err := o.prepare(io.Discard)
+	_, setup, err := o.prepare(io.Discard)
 	if err == nil {
-		err = a.secrets.Status().Problem
+		err = setup.Secrets.Status().Problem
 	}
 	if err != nil {
 		return cli.Usage(err)
@@ -192,7 +192,7 @@ func (o *startOptions) printConfig(cmd *cobra.Command) error {
 }
 
 // serve runs until a stop signal arrives or the replica fails. SIGHUP reloads the settings.
-func (o *startOptions) serve(cmd *cobra.Command, p *process, hangup <-chan os.Signal, logger *slog.Logger) error {
+func (o *startOptions) serve(cmd *cobra.Command, p *Process, hangup <-chan os.Signal, logger *slog.Logger) error {
 	go func() {
 		if !p.ready(cmd.Context()) && cmd.Context().Err() == nil {
 			logger.Warn("not ready yet: there is no leader, or this replica is still catching up")
@@ -211,8 +211,8 @@ func (o *startOptions) serve(cmd *cobra.Command, p *process, hangup <-chan os.Si
 			notify("STOPPING=1")
 			logger.Info("stopping; send a second signal to exit immediately")
 			return p.shutdown()
-		case <-p.replica.Done():
-			return errors.Join(p.replica.Err(), p.kill())
+		case <-p.Replica.Done():
+			return errors.Join(p.Replica.Err(), p.Kill())
 		}
 	}
 }
@@ -239,15 +239,19 @@ func (o *startOptions) logger(to io.Writer) (*slog.Logger, error) {
 
 func (o *startOptions) config() (c server.Config, err error) {
 	c = server.Config{ID: core.ReplicaID(o.id), Dir: o.dir, Record: o.record, Tick: o.tick, ForbidFounding: o.forbidFounding,
-		ElectionTicks: o.electionTicks, HeartbeatTicks: o.heartbeatTicks, LeaseDriftPPM: o.leaseDriftPPM}
+		ElectionTicks: o.electionTicks, HeartbeatTicks: o.heartbeatTicks, LeaseDriftPPM: o.leaseDriftPPM,
+		CompareInterval: o.compareInterval}
 	if c.ID == 0 {
 		return c, errors.New("--id is missing: give each replica its own number, from 1 up")
 	}
 	if c.Dir == "" {
 		return c, errors.New("--dir is missing")
 	}
-	if _, ok := engines[o.engine]; !ok {
-		return c, fmt.Errorf("--engine %s: want %s", o.engine, strings.Join(slices.Sorted(maps.Keys(engines)), " or "))
+	if err := o.app.Check(); err != nil {
+		return c, err
+	}
+	if o.compareInterval < 0 {
+		return c, errors.New("--compare-interval must not be negative")
 	}
 	c.Cluster = clusterID(o.cluster)
 	if o.electionTicks/3 < o.heartbeatTicks || o.electionTicks > 1<<20 || o.heartbeatTicks == 0 || o.tick <= 0 {
@@ -274,8 +278,8 @@ func (o *startOptions) config() (c server.Config, err error) {
 		if peers, clients := server.SplitAddress(m.Address); m.ID == c.ID {
 			c.Address = m.Address
 			o.peers, o.clients = cmp.Or(o.peers, peers), cmp.Or(o.clients, clients)
-			o.self = kvserver.Member{ID: m.ID, Address: peers, Client: clients,
-				Cluster: kvserver.ClusterText(c.Cluster)}
+			o.self = node.Member{ID: m.ID, Address: peers, Client: clients,
+				Cluster: node.ClusterText(c.Cluster)}
 		}
 	}
 	if o.join != "" {
@@ -283,7 +287,7 @@ func (o *startOptions) config() (c server.Config, err error) {
 			return c, fmt.Errorf("--join needs exactly one --member %d=HOST:PORT,HOST:PORT, with this replica's addresses", c.ID)
 		}
 		c.Founding = nil
-		if _, err := client.New(client.Config{Addresses: splitList(o.join)}); err != nil {
+		if _, err := failover.New(failover.Config{Addresses: splitList(o.join)}); err != nil {
 			return c, fmt.Errorf("--join: %w", err)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -19,23 +19,33 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/connlimit"
 	"github.com/seaworthy-raft/seaworthy/internal/origin"
+	"github.com/seaworthy-raft/seaworthy/internal/secrets"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 const devReplicas = 3
 
+// Dev has what Program.Examples needs to know about a cluster that dev has started.
+type Dev struct {
+	First, Second, Follower string // HTTP addresses
+	RedisPort               int
+	Kvctl                   string // the command that runs kvctl
+}
+
 // devCluster runs three replicas in one process. Each can be killed and restarted.
 type devCluster struct {
+	program  *Program
+	app      App
 	dir      string
 	port     int // the control port; the HTTP, peer and Redis ports follow
 	founding []core.Member
 
 	mu      sync.Mutex
-	running map[core.ReplicaID]*process
+	running map[core.ReplicaID]*Process
 }
 
-func dev() *cobra.Command {
-	d := &devCluster{running: map[core.ReplicaID]*process{}}
+func (p *Program) dev() *cobra.Command {
+	d := &devCluster{program: p, running: map[core.ReplicaID]*Process{}}
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run three replicas in one process, for development",
@@ -46,12 +56,16 @@ The replicas keep their data in --dir, so it survives a restart.`,
 			if d.port < 1 || d.port > 65535-3*devReplicas {
 				return cli.Usage(fmt.Errorf("--port %d: want a port from 1 to %d", d.port, 65535-3*devReplicas))
 			}
+			if err := d.app.Check(); err != nil {
+				return cli.Usage(err)
+			}
 			return d.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().StringVar(&d.dir, "dir", "kvd-dev", "data `directory`")
+	cmd.Flags().StringVar(&d.dir, "dir", p.Name+"-dev", "data `directory`")
 	cmd.Flags().IntVar(&d.port, "port", 8000,
 		"first of ten `ports`: one to kill and start replicas, then three each for HTTP, peers and Redis")
+	d.app = p.Flags(cmd.Flags())
 	readDecimal(cmd.Flags())
 	return cmd
 }
@@ -72,7 +86,7 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
 	}
 	defer func() {
 		for _, p := range d.running {
-			_ = p.kill() // no leadership transfer: all replicas stop
+			_ = p.Kill() // no leadership transfer: all replicas stop
 		}
 	}()
 	for _, m := range d.founding {
@@ -84,19 +98,18 @@ func (d *devCluster) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	first, afterKill := d.program.Examples(Dev{First: d.at(1), Second: d.at(2), Follower: d.at(int(leader)%devReplicas + 1),
+		RedisPort: d.port + 2*devReplicas + 1, Kvctl: cmdline.Program("kvctl")})
 	fmt.Fprintf(out, `Three replicas are running in %s; replica %d leads. In another terminal:
 
-  curl -X PUT -d Fram http://%s/v1/kv/ship     # write
-  curl http://%s/v1/kv/ship                    # read, from another replica
-  %[8]s --at %[3]s status            # show the leader
-  redis-cli -p %[7]d incr voyages                           # or any other Redis client
+%s
 
-  curl -X POST http://%[5]s/kill/leader           # simulate a crash
-  curl -X PUT -d Gjoa http://%[6]s/v1/kv/ship     # the cluster stays available
-  curl -X POST http://%[5]s/start/%[2]d                # it restarts and catches up
+  curl -X POST http://%s/kill/leader           # simulate a crash
+%s
+  curl -X POST http://%[4]s/start/%[2]d                # it restarts and catches up
 
 Ctrl-C stops all of them.
-`, d.dir, leader, d.at(1), d.at(2), d.at(0), d.at(int(leader)%devReplicas+1), d.port+2*devReplicas+1, cmdline.Program("kvctl"))
+`, d.dir, leader, first, d.at(0), afterKill)
 	s := &http.Server{Handler: d.control(), ReadHeaderTimeout: time.Second}
 	go func() { _ = s.Serve(control) }()
 	<-ctx.Done()
@@ -113,9 +126,10 @@ func (d *devCluster) start(id core.ReplicaID) error {
 		return fmt.Errorf("there is no replica %d", id)
 	}
 	c := server.Config{ID: id, Cluster: clusterID("dev"), Dir: filepath.Join(d.dir, fmt.Sprint(id)),
-		Founding: d.founding}
-	p, err := launch(c, storeOptions{engine: memory, memory: memoryLimit() / devReplicas},
-		d.at(devReplicas+int(id)), d.at(int(id)), d.at(2*devReplicas+int(id)), openAccess(), true, connlimit.Max()/devReplicas, quiet())
+		Founding: d.founding, CompareInterval: server.DefaultCompareInterval}
+	setup := &Setup{Peers: d.at(devReplicas + int(id)), Clients: d.at(int(id)), Redis: d.at(2*devReplicas + int(id)),
+		Secrets: new(secrets.Store), Profile: true, ClientsMax: connlimit.Max() / devReplicas, Logger: quiet()}
+	p, err := launch(c, setup, d.app, devReplicas)
 	if err == nil {
 		d.running[id] = p
 	}
@@ -130,7 +144,7 @@ func (d *devCluster) kill(id core.ReplicaID) error {
 		return fmt.Errorf("replica %d is not running", id)
 	}
 	delete(d.running, id)
-	return p.kill()
+	return p.Kill()
 }
 
 // leader waits for a leader, and returns its ID.
@@ -138,7 +152,7 @@ func (d *devCluster) leader(ctx context.Context) (core.ReplicaID, error) {
 	for {
 		d.mu.Lock()
 		for id, p := range d.running {
-			if s, err := p.replica.Status(ctx); err == nil && s.Role == core.RoleLeader {
+			if s, err := p.Replica.Status(ctx); err == nil && s.Role == core.RoleLeader {
 				d.mu.Unlock()
 				return id, nil
 			}

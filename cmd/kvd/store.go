@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/daemon"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// storeFlags holds the flags that only the key-value store has.
+type storeFlags struct {
+	engine string
+	quota  cli.Size
+}
+
+func addFlags(f *pflag.FlagSet) daemon.App {
+	s := &storeFlags{}
+	f.StringVar(&s.engine, "engine", memory, "storage `engine`: btree (in memory) or bbolt (in a file, for stores larger than memory)")
+	f.Var(&s.quota, "quota-bytes",
+		"refuse writes that grow the store beyond this `size` (default: a quarter of the memory for btree, none for bbolt)")
+	return s
+}
+
+// Check implements daemon.App.
+func (s *storeFlags) Check() error {
+	if _, ok := engines[s.engine]; !ok {
+		return fmt.Errorf("--engine %s: want %s", s.engine, strings.Join(slices.Sorted(maps.Keys(engines)), " or "))
+	}
+	return nil
+}
+
+// Open implements daemon.App.
+func (s *storeFlags) Open(c *server.Config, replicas int) (daemon.Instance, error) {
+	tuneCollector()
+	return storeOptions{engine: s.engine, quota: uint64(s.quota), memory: memoryLimit() / uint64(replicas)}.open(c)
+}
+
+// store is an open store.
+type store struct {
+	io.Closer // the engine
+	options   kvserver.Options
+}
+
+func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
+	machine, engine, err := newStore(o.engine, c.Dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &store{engine, kvserver.Options{Changes: kvserver.NewChanges(machine)}}
+	o.limit(c, &s.options)
+	c.Machine = machine
+	return s, nil
+}
+
+// Serve implements daemon.Instance.
+func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
+	o, access := s.options, setup.Options()
+	o.Tokens, o.Hosts, o.DialTLS, o.Logger, o.Profile = access.Tokens, access.Hosts, access.DialTLS, setup.Logger, setup.Profile
+	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(setup.Secrets.Status()) }
+	running, stop := context.WithCancel(context.Background())
+	waitWhenFull(running, s.Closer, setup.Logger)
+	redis := kvserver.NewRedis(replica, o)
+	return daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: o.Changes.Close, Stop: stop}, nil
+}
