@@ -29,7 +29,9 @@ type merged struct {
 	kv.Command
 	ends  []partEnds // where the parts of each command end
 	bytes int
-	part  kv.Reply // scratch space for the reply to one command
+	// Scratch space for the replies to all commands and to one, and for the hashes of the keys.
+	whole, part kv.Reply
+	hashes      []uint32
 }
 
 type partEnds struct{ reads, conditions, writes int }
@@ -108,12 +110,10 @@ func (c *clientConn) runBatch() {
 		}
 	}
 	n, began := len(m.ends), time.Now()
-	r, err := &m.part, error(nil)
-	m.part = kv.Reply{Status: kv.StatusOK}
+	r, err := &m.whole, error(nil)
+	m.whole = kv.Reply{Status: kv.StatusOK}
 	if len(m.Reads)+len(m.Writes) > 0 {
-		ctx, cancel := c.context()
-		r, err = c.execute(ctx, &m.Command)
-		cancel()
+		r, err = c.executeBatch(m)
 	}
 	if err == nil && r.Status == kv.StatusReplyTooLarge && n == 1 && c.retryLarge() {
 		return
@@ -136,6 +136,7 @@ func (c *clientConn) runBatch() {
 		c.server.metrics.note(&c.calls[i], c.calls[i].outcome)
 	}
 	c.server.metrics.took(m.kind(), time.Since(began), n)
+	m.whole.Items, m.part.Items = nil, nil // they would keep the reply's memory
 	rest := copy(c.calls, c.calls[n:])
 	clear(c.calls[rest:])
 	c.calls = c.calls[:rest]
@@ -198,7 +199,6 @@ func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 		call.outcome = outcomeOf(c.out.Bytes[at:])
 		begin = end
 	}
-	m.part.Items = nil // they would keep the reply's memory
 }
 
 // reply writes the reply to a planned command.

@@ -34,6 +34,7 @@ type Server struct {
 	timeout  time.Duration // commandTimeout, except in tests
 	budget   service.Budget
 	cursors  cursors
+	groups   groups
 	scripts  scripts
 	ids      atomic.Int64  // of connections
 	retrying chan struct{} // lock held while a transaction retries after a conflict
