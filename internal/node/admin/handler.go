@@ -3,11 +3,13 @@
 package admin
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/pprof"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
@@ -111,9 +113,13 @@ func (h *Handler) match(q *http.Request) (next http.Handler, matched bool) {
 // have learned its history meanwhile.
 func (h *Handler) NameCluster(w http.ResponseWriter) {
 	own := h.node.Identity()
-	w.Header().Set(kvapi.ClusterHeader, own.Cluster)
-	if own.History != "" {
-		w.Header().Set(kvapi.HistoryHeader, own.History)
+	set := func(name, value string) {
+		if head := w.Header(); len(head[name]) != 1 || head[name][0] != value { // the second call rarely changes anything
+			head.Set(name, value)
+		}
+	}
+	if set(kvapi.ClusterHeader, own.Cluster); own.History != "" {
+		set(kvapi.HistoryHeader, own.History)
 	}
 }
 
@@ -171,14 +177,21 @@ func (h *Handler) Serve(r web.Route) http.Handler {
 
 // Observe measures and logs the requests of a route.
 func (h *Handler) Observe(pattern string, next http.Handler) http.Handler {
+	successes := sync.OnceValue(func() interface{ Observe(float64) } { return h.metrics.Requests.WithLabelValues(pattern, "200") })
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		begin := time.Now()
 		seen := &statusWriter{ResponseWriter: w, status: http.StatusOK}
 		next.ServeHTTP(seen, q)
 		took := time.Since(begin)
-		h.metrics.Requests.WithLabelValues(pattern, strconv.Itoa(seen.status)).Observe(took.Seconds())
-		h.node.Logger.Debug("request", "route", pattern, "path", q.URL.Path, "status", seen.status, "took", took,
-			"client", web.Client(q))
+		if seen.status == http.StatusOK {
+			successes().Observe(took.Seconds())
+		} else {
+			h.metrics.Requests.WithLabelValues(pattern, strconv.Itoa(seen.status)).Observe(took.Seconds())
+		}
+		if h.node.Logger.Enabled(q.Context(), slog.LevelDebug) { // the arguments would be allocated
+			h.node.Logger.Debug("request", "route", pattern, "path", q.URL.Path, "status", seen.status, "took", took,
+				"client", web.Client(q))
+		}
 	})
 }
 

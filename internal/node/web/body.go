@@ -41,6 +41,11 @@ func (q *Request) ReadBody(limit int64) ([]byte, error) {
 }
 
 func (q *Request) readBody(limit int64) ([]byte, error) {
+	if q.ContentLength > 0 && q.ContentLength <= min(limit, smallBodyBytes) {
+		b := make([]byte, q.ContentLength)
+		_, err := io.ReadFull(q.Body, b)
+		return b, err
+	}
 	body := http.MaxBytesReader(q.W, q.Body, limit)
 	if q.ContentLength > limit {
 		// Most clients read no response before they have sent everything.

@@ -52,7 +52,8 @@ func (t *tags) match(version uint64) bool { return t.any || slices.Contains(t.ve
 
 // setVersion sets the ETag to a version.
 func setVersion(q *web.Request, version uint64) {
-	q.W.Header().Set("ETag", `"`+strconv.FormatUint(version, 10)+`"`)
+	var tag [22]byte
+	q.W.Header().Set("Etag", string(append(strconv.AppendUint(append(tag[:0], '"'), version, 10), '"')))
 }
 
 // writeIf executes a put or a delete if the key matches If-Match.
