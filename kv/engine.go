@@ -12,7 +12,7 @@ import (
 // conformance test suite.
 //
 // An engine need not be durable or crash-safe, and never has to sync. The replica's log and snapshots are the durable
-// state: at startup the machine clears the engine and fills it from the latest snapshot.
+// state: at startup the machine clears the engine and fills it from the latest snapshot. A DurableEngine avoids that.
 //
 // Keys have 1 to EngineKeyBytesMax bytes and are ordered by bytes.Compare. Values have 1 to EngineValueBytesMax bytes.
 // An engine must not retain the slices passed to it. After any method returns an error, the machine calls no method
@@ -93,8 +93,10 @@ func (m *Machine) Err() error { return m.records.failure() }
 // A record that is read is a copy. Its digest is verified, so
 // corruption never reaches a client. After an error, the map appears empty.
 type engineRecords struct {
-	engine Engine
-	err    error
+	engine  Engine
+	err     error
+	loading bool // the engine already has the records that are put
+	durability
 	// Memory that is reused.
 	key, value []byte
 }
@@ -153,7 +155,7 @@ func (r *record) decode(key, b []byte) error {
 
 // put stores r.
 func (s *engineRecords) put(r *record) {
-	if s.err != nil {
+	if s.err != nil || s.loading {
 		return
 	}
 	b := binary.LittleEndian.AppendUint64(s.value[:0], r.digest)

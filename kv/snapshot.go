@@ -92,6 +92,13 @@ type Snapshot struct {
 // Snapshot returns the current state as a *Snapshot, in constant time. The cost comes later: each leaf's index is copied
 // before its next change (copy-on-write).
 func (m *Machine) Snapshot() io.WriterTo {
+	s := m.snapshotHeader()
+	s.records = m.records.view()
+	return s
+}
+
+// snapshotHeader returns a snapshot that counts the records, but does not have them.
+func (m *Machine) snapshotHeader() *Snapshot {
 	return &Snapshot{
 		version:       m.version,
 		history:       m.history,
@@ -106,7 +113,7 @@ func (m *Machine) Snapshot() io.WriterTo {
 		time:     m.time,
 		revision: m.revision,
 		digest:   m.Digest(),
-		records:  m.records.view(),
+		records:  recordsView{n: m.records.len()},
 		sessions: m.table.Clone(),
 	}
 }
@@ -137,37 +144,8 @@ func (s *Snapshot) Close() error { return s.records.close() }
 // one, so that a corrupt state never reaches another replica. On a mismatch it returns ErrDamaged if the machine uses
 // an engine, and panics otherwise.
 func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
-	w := newBlockWriter(dst, s.format)
-	for _, v := range [...]uint64{
-		s.limits.SessionsMax, s.limits.SessionBytesMax, s.limits.SessionTicks,
-		s.index, s.time, s.revision,
-		uint64(s.sessions.Len()), uint64(s.records.n),
-		s.digest,
-	} {
-		w.uint64(v)
-	}
-	if s.format >= snapshotFormatVersion {
-		w.uvarint(uint64(s.version))
-		w.uvarint(s.history)
-		w.uvarint(s.epoch)
-		s.removals.write(w)
-	}
-	if s.format >= snapshotFormatClock {
-		w.uvarint(s.clock)
-		s.removals.writeRanges(w)
-	}
-	keySum, sessionSum := uint64(0), s.versionDigest
-	s.sessions.Ascend(func(x *session.Session) bool {
-		w.uvarint(x.ID)
-		w.uvarint(x.Serial)
-		w.uvarint(x.Active)
-		w.bytes(x.Reply)
-		if s.format >= snapshotFormatVersion {
-			w.uvarint(x.Fingerprint)
-		}
-		sessionSum += x.Digest()
-		return w.err == nil
-	})
+	w, sessionSum := s.writeHeader(dst)
+	keySum := uint64(0)
 	err := s.records.ascend(func(r *record) bool {
 		w.bytes(r.key)
 		w.uvarint(r.version)
@@ -195,11 +173,47 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 	return w.n, w.err
 }
 
+// writeHeader begins the stream with everything but the keys.
+func (s *Snapshot) writeHeader(dst io.Writer) (w *blockWriter, sessionSum uint64) {
+	w = newBlockWriter(dst, s.format)
+	for _, v := range [...]uint64{
+		s.limits.SessionsMax, s.limits.SessionBytesMax, s.limits.SessionTicks,
+		s.index, s.time, s.revision,
+		uint64(s.sessions.Len()), uint64(s.records.n),
+		s.digest,
+	} {
+		w.uint64(v)
+	}
+	if s.format >= snapshotFormatVersion {
+		w.uvarint(uint64(s.version))
+		w.uvarint(s.history)
+		w.uvarint(s.epoch)
+		s.removals.write(w)
+	}
+	if s.format >= snapshotFormatClock {
+		w.uvarint(s.clock)
+		s.removals.writeRanges(w)
+	}
+	sessionSum = s.versionDigest
+	s.sessions.Ascend(func(x *session.Session) bool {
+		w.uvarint(x.ID)
+		w.uvarint(x.Serial)
+		w.uvarint(x.Active)
+		w.bytes(x.Reply)
+		if s.format >= snapshotFormatVersion {
+			w.uvarint(x.Fingerprint)
+		}
+		sessionSum += x.Digest()
+		return w.err == nil
+	})
+	return w, sessionSum
+}
+
 // Restore replaces the state with the snapshot read from r, which must contain nothing else. The error wraps
 // ErrBadSnapshot, ErrOtherLimits, or an error from r or the engine. After an error, an in-memory machine is unchanged,
 // but a machine on an engine is unusable.
 func (m *Machine) Restore(r io.Reader) error {
-	fresh, err := m.restored(newBlockReader(r))
+	fresh, err := m.restored(newBlockReader(r), nil)
 	if err != nil {
 		m.records.fail(err)
 		return err
@@ -212,8 +226,9 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// restored returns a machine like m with the state of a snapshot. If m has an engine, the two share it.
-func (m *Machine) restored(s *blockReader) (*Machine, error) {
+// restored returns a machine like m with the state of a snapshot. If m has an engine, the two share it. If
+// saved is not nil, it holds the keys, and s only the rest.
+func (m *Machine) restored(s *blockReader, saved *engineRecords) (*Machine, error) {
 	format := s.start()
 	var h [9]uint64
 	for i := range h {
@@ -227,8 +242,8 @@ func (m *Machine) restored(s *blockReader) (*Machine, error) {
 	}
 	fresh := New(m.limits)
 	fresh.sweepMax, fresh.dropMin, fresh.records.leafMax = m.sweepMax, m.dropMin, m.records.leafMax
-	if e := m.records.engine; e != nil {
-		fresh.records.engine = newEngineRecords(e.engine)
+	if fresh.records.engine = saved; m.records.engine != nil {
+		fresh.records.engine = m.records.engine.cleared()
 		if err := fresh.Err(); err != nil {
 			return nil, err
 		}
@@ -241,14 +256,22 @@ func (m *Machine) restored(s *blockReader) (*Machine, error) {
 	if err := fresh.restoreSessions(s, sessions); err != nil {
 		return nil, err
 	}
-	if err := fresh.restoreRecords(s, keys, format); err != nil {
+	var err error
+	if saved != nil {
+		err = fresh.loadRecords()
+	} else {
+		err = fresh.restoreRecords(s, keys, format)
+	}
+	if err != nil {
 		return nil, err
 	}
 	s.end()
 	if s.err != nil {
 		return nil, s.err
 	}
-	if got := fresh.Digest(); got != want {
+	if got := fresh.Digest(); got != want && saved != nil {
+		return nil, fmt.Errorf("%w: its %d keys do not match the digest of the %d that were saved", ErrDamaged, fresh.records.len(), keys)
+	} else if got != want {
 		return nil, badSnapshot("digest of the content is %#x, want %#x", got, want)
 	}
 	return fresh, nil
@@ -343,6 +366,7 @@ func (m *Machine) restoreRecords(s *blockReader, n uint64, format uint32) error 
 		if err := m.records.failure(); err != nil {
 			return err
 		}
+		m.records.engine.spill()
 	}
 	if format == snapshotFormatDeadline && m.records.total.deadlines == 0 {
 		return badSnapshot("format %d, but no key has a deadline", format)

@@ -42,8 +42,8 @@ func (s *Server) noteResumed() error {
 	return nil
 }
 
-const stateLostAdvice = "Put the state machine's files back. If they are gone, replace this replica under a new id, " +
-	"or restore a backup"
+const stateLostAdvice = "Put the state machine's files back. If they are gone, get the state from the other replicas " +
+	"with server.Refetch, replace this replica under a new id, or restore a backup"
 
 // dataKeptFor is how long a snapshot with data stays the latest one, in case another peer or backup needs it.
 const dataKeptFor = 5 * time.Second
@@ -69,13 +69,41 @@ func (l *loop) dataIsSpent() bool {
 // into the log as a snapshot. Afterwards the replica can start with an empty state machine, persistent or not, or with a
 // build that predates [replica.Persistent]. machine must be open on its files, and may be closed and removed once Detach
 // has succeeded. Detach does not support Config.Storage.
-func Detach(dir string, machine replica.Persistent) (err error) {
+func Detach(dir string, machine replica.Persistent) error {
+	return withoutMarker(dir, func(log *wal.Log, opened *replica.Opened, i *identity) error {
+		return replaceMarker(log, opened, i, machine)
+	})
+}
+
+// Refetch prepares the stopped replica in dir to start with an empty state machine, after the files of its persistent one
+// have been lost. If the log depends on those files, Refetch discards it. The replica keeps its ID and its votes, and gets
+// the state from the leader, as after any corruption of its log. Refetch refuses to do that to a cluster's only voter, and
+// does not support Config.Storage.
+//
+// Make sure that the other replicas have their state: if a majority refetches, the cluster needs [Rescue] or [Restore].
+func Refetch(dir string) error {
+	return withoutMarker(dir, func(log *wal.Log, opened *replica.Opened, i *identity) error {
+		c, err := coreOf(opened, i)
+		if err != nil {
+			return err
+		}
+		if members := c.Configuration(); members.Joint().Alone(i.ID) || i.Fork != nil {
+			return fmt.Errorf("%w, and no other voter has it", replica.ErrStateLost)
+		}
+		return log.DiscardSnapshot()
+	})
+}
+
+// withoutMarker calls remove if the latest snapshot in dir is a marker, and then records that the log has none.
+func withoutMarker(dir string, remove func(*wal.Log, *replica.Opened, *identity) error) (err error) {
 	i, err := readIdentity(dir)
 	switch {
 	case err != nil:
 		return fmt.Errorf("server: %s is not a data directory: %w", dir, err)
 	case i.Storage != nil:
-		return fmt.Errorf("server: the log of %s is in a storage of the application, which Detach cannot open", dir)
+		return fmt.Errorf("server: the log of %s is in a storage of the application, which only Start can open", dir)
+	case !i.Markers:
+		return nil
 	}
 	files, err := system.At(dir).OpenLog(filepath.Join(dir, logName))
 	if err != nil {
@@ -85,12 +113,18 @@ func Detach(dir string, machine replica.Persistent) (err error) {
 	log := wal.New(files, wal.Options{SegmentBytes: system.At(dir).SegmentBytes()})
 	opened, err := log.Open()
 	if err == nil && opened.State.Snapshot.IsMarker() {
-		err = replaceMarker(log, &opened, i, machine)
+		err = remove(log, &opened, i)
 	}
 	if err := errors.Join(err, log.Close()); err != nil {
 		return refuseDamaged(err)
 	}
 	return i.update(func(f *identityFile) { f.Markers = false })
+}
+
+// coreOf returns a core that only interprets a stored state.
+func coreOf(opened *replica.Opened, i *identity) (*core.Raft, error) {
+	return core.New(core.Config{ID: i.ID, Cluster: i.Cluster, Boot: opened.Boot, ElectionTicks: 30, HeartbeatTicks: 5,
+		Limits: core.DefaultLimits()}, opened.State)
 }
 
 // replaceMarker publishes a snapshot with data at the state machine's last entry.
@@ -105,8 +139,7 @@ func replaceMarker(log *wal.Log, opened *replica.Opened, i *identity, machine re
 		return fmt.Errorf("server: the state machine has applied entry %v, which a crash has kept out of the log in %s. "+
 			"Start the replica as before, let it catch up, and shut it down first", st.Applied, i.dir)
 	}
-	c, err := core.New(core.Config{ID: i.ID, Cluster: i.Cluster, Boot: opened.Boot, ElectionTicks: 30, HeartbeatTicks: 5,
-		Limits: core.DefaultLimits()}, *st)
+	c, err := coreOf(opened, i)
 	if err != nil {
 		return err
 	}

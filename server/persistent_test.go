@@ -306,3 +306,28 @@ func TestRetainedSnapshotsOfAPersistentMachineHaveData(t *testing.T) {
 		}
 	})
 }
+
+func TestRefetch(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower, _ := l.startTallies()
+		id := follower.config.ID
+		l.count(leader, 30)
+		l.stop(id)
+		l.must(Refetch(l.dirOf(id)))
+		follower = l.start(id, new(tallyDisk).open)
+		l.wantCount(follower, 30)
+		l.stop(leader.config.ID) // the follower must count for a quorum again
+		if n := l.count(follower, 1); n != 31 {
+			t.Errorf("the count is %d, want 31", n)
+		}
+
+		var d tallyDisk
+		alone := func(c *Config) { c.Cluster, c.Founding = 2, founders(4) }
+		l.count(l.start(4, alone, compactsEarly, d.open), 30)
+		l.stop(4)
+		if err := Refetch(l.dirOf(4)); !errors.Is(err, ErrDirectory) {
+			t.Errorf("Refetch for the only voter returns %v", err)
+		}
+		l.wantCount(l.start(4, alone, d.open), 30)
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/show"
+	"github.com/seaworthy-raft/seaworthy/sim/workload"
 )
 
 // rollout is the faultDriver that upgrades a workload with two builds; see [Upgrades]. It raises the cluster version by
@@ -36,6 +37,10 @@ func versionsOf(m replica.StateMachine) (current, supported uint32) {
 // begin implements faultDriver.
 func (r *rollout) begin() {
 	w := r.w
+	if _, ok := w.workload.(workload.Disks); ok {
+		w.misuse(PropertyWorkload, "a workload with Upgrades cannot have Disks; without them, the simulator models the disks")
+		return
+	}
 	r.newest, _ = w.workload.Machine().(replica.Versioned)
 	_, r.old = versionsOf(w.upgrades.OldMachine())
 	if _, r.new = versionsOf(r.newest); r.new <= r.old {
@@ -124,6 +129,9 @@ func (r *rollout) install(set uint64, old bool) {
 		w.queue.push(w.now+pause, eventStart, uint8(h.index), h.incarnation)
 	}
 	h.oldBuild, h.kept = old, kept{}
+	if model := h.machineDisk.model(); model != nil {
+		model.survives = false
+	}
 }
 
 func (r *rollout) tell(replica int, what string) {

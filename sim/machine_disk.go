@@ -42,7 +42,7 @@ func (h *host) startMachine() bool {
 	if options.Resume(m.machine); !options.Persistent {
 		return true
 	}
-	h.machineDisk = &machineDisk{Disk: &modelDisk{w: w, running: m.machine.(replica.Persistent), survives: true},
+	h.machineDisk = &machineDisk{Disk: &modelDisk{h: h, running: m.machine.(replica.Persistent), survives: true},
 		commits: make([]core.EntryID, 1)}
 	return m.reopen()
 }
@@ -135,7 +135,7 @@ func (d *machineDisk) model() *modelDisk {
 // A modelDisk is the workload.Disk of a state machine whose workload has none. It holds either the state of the last
 // Commit, which is the running state machine itself, or that of the last Sync, as a snapshot.
 type modelDisk struct {
-	w        *world
+	h        *host
 	running  replica.Persistent
 	survives bool
 	synced   core.EntryID
@@ -154,14 +154,14 @@ func (d *modelDisk) sync(at core.EntryID) error {
 }
 
 // PowerLoss implements workload.Disk.
-func (d *modelDisk) PowerLoss(choose func(n int) int) { d.survives = choose(3) == 0 }
+func (d *modelDisk) PowerLoss(choose func(n int) int) { d.survives = choose(3) == 0 && d.survives }
 
 // Start implements workload.Disk.
 func (d *modelDisk) Start() (replica.Persistent, error) {
 	if d.survives {
 		return d.running, nil
 	}
-	p, ok := d.w.workload.Machine().(replica.Persistent)
+	p, ok := d.h.newMachine().(replica.Persistent)
 	if !ok {
 		return nil, errors.New("only some of the workload's state machines are persistent")
 	}

@@ -174,6 +174,20 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 	return &in.stored, nil
 }
 
+// DiscardSnapshot destroys the latest snapshot, after which the log must be closed. The next Open reports the snapshot
+// and the entries that depend on it as missing, so that the replica gets them again from a leader.
+func (l *Log) DiscardSnapshot() error {
+	if !l.opened || l.image.latest.file == 0 {
+		return replica.ErrNoSnapshot
+	}
+	f, err := l.dir.Open(snapshotName(l.image.latest.file))
+	if err != nil {
+		return err
+	}
+	// Without the file, recovery could not tell which entries are missing.
+	return errors.Join(f.Truncate(0), f.Sync(), f.Close())
+}
+
 // release forgets a snapshot. The next sync removes its file.
 func (l *Log) release(s *core.Snapshot) {
 	defer l.guard()()

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -16,24 +18,24 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
-// engine is an open storage engine.
-type engine interface {
-	kv.Engine
-	io.Closer
-}
-
 // memory names the default engine, which keeps the keys in an in-memory B-tree.
 const memory = "btree"
 
-// engines maps the values of --engine to functions that create the engine's file. To add an engine, add it here; see
-// docs/embedding.md.
-var engines = map[string]func(file string) (engine, error){
-	memory:  nil,
-	"bbolt": func(file string) (engine, error) { return bolt.Open(file) },
+// engines maps the values of --engine to functions that open a store in a data directory, and return what to close
+// afterwards. To add an engine, add it here; see docs/embedding.md.
+var engines = map[string]func(dir string) (*kv.Machine, io.Closer, error){
+	memory:  openInMemory,
+	"bbolt": openBolt,
 }
 
-// engineFile is the engine's file in the data directory. It is scratch space, rebuilt at each start.
-const engineFile = "engine"
+const (
+	// keysFile is the file of the bbolt engine in the data directory.
+	keysFile = "keys.db"
+	// damagedSuffix is appended to the name of a corrupt one.
+	damagedSuffix = ".damaged"
+	// engineFile is where earlier builds kept the keys. They rebuilt it at each start.
+	engineFile = "engine"
+)
 
 // boltMagic is at boltMagicOffset in every bbolt file, in the machine's byte order.
 const (
@@ -41,28 +43,36 @@ const (
 	boltMagicOffset = 16
 )
 
-// isScratch reports whether an engine's file was left by a replica: it is in a data directory, and it begins
-// with bbolt's magic number, or with the zeros that a power loss leaves of a file that was never synced.
+// isScratch reports whether an engineFile was left by a replica: it is in a data directory, and it begins with bbolt's
+// magic number, or with the zeros that a power loss leaves of a file that was never synced.
 func isScratch(file string) bool {
 	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "log", "LOCK")); err != nil {
 		return false
 	}
+	head, ok := readHead(file)
+	return ok && head == [len(head)]byte{} || isBolt(file)
+}
+
+func isBolt(file string) bool {
+	head, ok := readHead(file)
+	return ok && binary.NativeEndian.Uint32(head[boltMagicOffset:]) == boltMagic
+}
+
+// readHead reads the beginning of a regular file.
+func readHead(file string) (head [boltMagicOffset + 4]byte, ok bool) {
 	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
-		return false
+		return head, false
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return false
+		return head, false
 	}
 	defer f.Close()
-	var head [boltMagicOffset + 4]byte
-	if _, err := f.ReadAt(head[:], 0); err != nil && err != io.EOF {
-		return false
-	}
-	return head == [len(head)]byte{} || binary.NativeEndian.Uint32(head[boltMagicOffset:]) == boltMagic
+	_, err = f.ReadAt(head[:], 0)
+	return head, err == nil || err == io.EOF
 }
 
-// newStore returns an empty store on the named engine, and the engine to close afterwards.
+// newStore opens the store on the named engine, and returns it with the engine to close afterwards.
 func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 	file := filepath.Join(dir, engineFile)
 	for _, file := range []string{file, file + bolt.CompactSuffix} {
@@ -71,22 +81,76 @@ func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 				return nil, nil, err
 			}
 		}
-		if _, err := os.Lstat(file); err == nil && engines[name] != nil {
+	}
+	return engines[name](dir)
+}
+
+// openInMemory returns an empty store. If the replica has used bbolt so far, its keys first move into the log.
+func openInMemory(dir string) (*kv.Machine, io.Closer, error) {
+	if file := filepath.Join(dir, keysFile); isBolt(file) || isBolt(file+bolt.CompactSuffix) {
+		m, engine, err := openBolt(dir)
+		if err != nil {
+			return nil, nil, err
+		}
+		if err = server.Detach(dir, m); errors.Is(err, fs.ErrNotExist) && m.Index() == 0 {
+			err = nil // the first start was interrupted
+		}
+		if err := errors.Join(err, engine.Close()); err != nil {
+			return nil, nil, fmt.Errorf("switch from --engine bbolt: %w", err)
+		}
+		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, nil, err
+		}
+	}
+	return kv.New(kv.DefaultLimits()), io.NopCloser(nil), nil
+}
+
+// openBolt resumes the store in the data directory. If its file is missing or corrupt, the store starts empty, and is
+// rebuilt from the log or from the leader.
+func openBolt(dir string) (*kv.Machine, io.Closer, error) {
+	file := filepath.Join(dir, keysFile)
+	_, err := os.Stat(filepath.Join(dir, "log", "LOCK"))
+	used := err == nil
+	for _, file := range []string{file, file + bolt.CompactSuffix} {
+		if _, err := os.Lstat(file); err == nil && !used && !isBolt(file) {
 			return nil, nil, fmt.Errorf("%w: the engine needs the name %s, which kvd has not created; move that away, "+
 				"or choose another --dir", server.ErrDirectory, file)
 		}
 	}
-	if engines[name] == nil {
-		return kv.New(kv.DefaultLimits()), io.NopCloser(nil), nil
-	}
 	if err := osfs.MakeDir(dir); err != nil {
 		return nil, nil, err
 	}
-	e, err := engines[name](file)
+	m, engine, err := resumeBolt(file)
+	if errors.Is(err, kv.ErrDamaged) && used {
+		if refused := server.Refetch(dir); refused != nil {
+			return nil, nil, fmt.Errorf("%w: %w", err, refused)
+		}
+		if err := os.Rename(file, file+damagedSuffix); err != nil {
+			return nil, nil, err
+		}
+		m, engine, err = resumeBolt(file)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	return kv.NewOn(kv.DefaultLimits(), e), e, nil
+	if index, _, _ := m.Applied(); index == 0 {
+		if err := server.Refetch(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, nil, errors.Join(fmt.Errorf("%s is missing or empty: %w", file, err), engine.Close())
+		}
+	}
+	return m, engine, nil
+}
+
+func resumeBolt(file string) (*kv.Machine, io.Closer, error) {
+	engine, err := bolt.OpenDurable(file)
+	if err != nil {
+		return nil, nil, err
+	}
+	m, err := kv.Resume(kv.DefaultLimits(), engine)
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("%s: %w", file, err), engine.Close())
+	}
+	return m, engine, nil
 }
 
 // waitWhenFull makes an engine wait for disk space instead of failing, until ctx is done.

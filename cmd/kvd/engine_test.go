@@ -1,10 +1,22 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 func write(t *testing.T, name, text string) {
@@ -15,36 +27,161 @@ func write(t *testing.T, name, text string) {
 }
 
 func TestForeignEngineFilesSurvive(t *testing.T) {
-	for _, name := range []string{"engine", "engine/src/main.c", "engine.compact"} {
-		for _, used := range []bool{false, true} {
-			for engine := range engines {
-				dir := t.TempDir()
-				write(t, filepath.Join(dir, name), "precious")
-				if used {
-					write(t, filepath.Join(dir, "log", "LOCK"), "")
-				}
-				_, _, err := newStore(engine, dir)
-				if text, _ := os.ReadFile(filepath.Join(dir, name)); string(text) != "precious" || (err == nil) != (engine == memory) {
-					t.Errorf("%s with %s: the file has %q; %v", name, engine, text, err)
-				}
+	for _, name := range []string{"engine", "engine/src/main.c", "engine.compact", "keys.db", "keys.db.compact"} {
+		for engine := range engines {
+			dir, taken := t.TempDir(), strings.HasPrefix(name, keysFile)
+			if write(t, filepath.Join(dir, name), "precious"); !taken {
+				write(t, filepath.Join(dir, "log", "LOCK"), "")
+			}
+			_, closer, err := newStore(engine, dir)
+			if text, _ := os.ReadFile(filepath.Join(dir, name)); string(text) != "precious" || (err != nil) != (taken && engine != memory) {
+				t.Errorf("%s with %s: the file has %q; %v", name, engine, text, err)
+			}
+			if err == nil {
+				_ = closer.Close()
 			}
 		}
 	}
 }
 
-func TestEngineFileOfACrashIsReplaced(t *testing.T) {
-	dir := t.TempDir()
-	write(t, filepath.Join(dir, "log", "LOCK"), "")
-	file := filepath.Join(dir, engineFile)
+// engineReplica is a replica of a cluster whose members can stop, and start again with any engine.
+type engineReplica struct {
+	t         *testing.T
+	config    server.Config
+	address   string
+	addresses *sync.Map
+	*server.Server
+	engine  io.Closer
+	resumed uint64 // the entry from which the store continued
+}
+
+func engineCluster(t *testing.T, n int) (all []*engineReplica) {
+	var members []core.Member
+	addresses := new(sync.Map) // a replica gets a new port at each start
+	for id := range core.ReplicaID(n) {
+		members = append(members, core.Member{ID: id + 1, Address: fmt.Sprintf("replica%d:1", id+1)})
+	}
+	for _, m := range members {
+		r := &engineReplica{t: t, address: m.Address, addresses: addresses, config: server.Config{ID: m.ID, Cluster: 1, Dir: t.TempDir(),
+			Founding: members, SegmentBytes: 64 << 10, Dial: func(ctx context.Context, address string) (net.Conn, error) {
+				if now, ok := addresses.Load(address); ok {
+					return new(net.Dialer).DialContext(ctx, "tcp", now.(string))
+				}
+				return nil, net.ErrClosed
+			}}}
+		t.Cleanup(r.stop)
+		all = append(all, r)
+	}
+	return all
+}
+
+func (r *engineReplica) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *engineReplica) start(engine string) {
+	r.t.Helper()
+	m, closer, err := newStore(engine, r.config.Dir)
+	r.must(err)
+	r.resumed, _, _ = m.Applied()
+	r.engine, r.config.Machine = closer, m
+	r.config.Listener, err = net.Listen("tcp", "127.0.0.1:0")
+	r.must(err)
+	r.addresses.Store(r.address, r.config.Listener.Addr().String())
+	r.Server, err = server.Start(r.config)
+	r.must(err)
+}
+
+func (r *engineReplica) stop() {
+	if r.Server != nil {
+		r.addresses.Delete(r.address)
+		r.must(errors.Join(r.Close(), r.engine.Close()))
+		r.Server = nil
+	}
+}
+
+// until repeats f while the cluster has no leader.
+func (r *engineReplica) until(f func(context.Context) error) {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.t.Context(), 3*time.Minute)
+	defer cancel()
+	for err := f(ctx); err != nil; err = f(ctx) {
+		if ctx.Err() != nil || r.Err() != nil {
+			r.t.Fatal(err, r.Err())
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// put sets a key, and has the replica take a snapshot that includes it.
+func (r *engineReplica) put(key string) {
 	for range 2 {
-		_, engine, err := newStore("bbolt", dir)
-		if err != nil {
-			t.Fatal(err)
+		r.until(func(ctx context.Context) error {
+			_, err := r.Submit(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte(key), Value: []byte("v")}))
+			return err
+		})
+	}
+	r.until(r.Barrier)
+	_, err := r.Snapshot(r.t.Context())
+	r.must(err)
+}
+
+func (r *engineReplica) wantKeys(want int) {
+	r.t.Helper()
+	var reply kv.Reply
+	r.until(func(ctx context.Context) error {
+		result, err := r.Read(ctx, kv.AppendCommand(nil, &kv.Command{Op: kv.OpScan}), server.Linearizable)
+		return cmp.Or(err, kv.DecodeReply(result.Reply, &reply))
+	})
+	if len(reply.Items) != want {
+		r.t.Fatalf("the store has %d keys, want %d", len(reply.Items), want)
+	}
+}
+
+func TestEnginesResumeAndSwitch(t *testing.T) {
+	r := engineCluster(t, 1)[0]
+	scratch, keys := filepath.Join(r.config.Dir, engineFile), filepath.Join(r.config.Dir, keysFile)
+	for n, engine := range []string{memory, "bbolt", "bbolt", memory, "bbolt"} {
+		r.start(engine)
+		if r.wantKeys(n); (r.resumed > 0) != (n == 2) {
+			t.Errorf("start %d, with %s, resumes from entry %d", n, engine, r.resumed)
 		}
-		left, err := os.ReadFile(file)
-		if err := errors.Join(err, engine.Close()); err != nil {
-			t.Fatal(err)
+		if _, err := os.Stat(scratch); err == nil {
+			t.Error("the file of an earlier build is left")
 		}
-		write(t, file, string(left)) // as after a crash
+		r.put(fmt.Sprint(n))
+		r.stop()
+		write(t, scratch, "")
+	}
+	// The only voter has nobody to ask, so a mistake must destroy nothing.
+	r.must(os.Rename(keys, keys+".away"))
+	if _, _, err := newStore("bbolt", r.config.Dir); !errors.Is(err, server.ErrDirectory) {
+		t.Fatalf("without its file, the store opens with %v", err)
+	}
+	r.must(os.Rename(keys+".away", keys))
+	r.start("bbolt")
+	r.wantKeys(5)
+}
+
+func TestDamagedEngineFileIsRebuiltFromPeers(t *testing.T) {
+	all := engineCluster(t, 3)
+	for _, r := range all {
+		r.start("bbolt")
+	}
+	for n, r := range all {
+		r.put(fmt.Sprint("key", n))
+	}
+	r, keys := all[0], filepath.Join(all[0].config.Dir, keysFile)
+	r.stop()
+	data, err := os.ReadFile(keys)
+	r.must(err)
+	write(t, keys, strings.ReplaceAll(string(data), "key0", "kez0"))
+	r.start("bbolt")
+	r.wantKeys(3)
+	if _, err := os.Stat(keys + damagedSuffix); err != nil {
+		t.Error(err)
 	}
 }

@@ -1,8 +1,9 @@
 // Package bolt implements kv.Engine on bbolt, a copy-on-write B+ tree in a file. Use it for stores that are larger than
 // memory.
 //
-// The file is scratch space: Open creates it and Close removes it. It is never synced and is not used after a crash,
-// because the machine is rebuilt from the latest snapshot and the log.
+// A store on OpenDurable and kv.Resume continues from its file after a restart, and needs no snapshots of its own. The
+// file of Open is scratch space instead: it is never synced, Close removes it, and the store is rebuilt from the latest
+// snapshot and the log.
 //
 // Deleting a range takes no time per key. A background goroutine then frees the pages, and replaces a file that is
 // largely free by a compact copy.
@@ -48,7 +49,7 @@ func Open(file string) (*Engine, error) {
 	e := &Engine{name: file, closed: make(chan struct{}), reclaim: reclaimer{settle: settleTime}}
 	for size := mapBytes(); ; size >>= 4 {
 		var err error
-		if e.file, err = create(file, size); err == nil {
+		if e.file, err = create(file, size, false); err == nil {
 			return e, nil
 		}
 		if size == 0 {
@@ -78,6 +79,9 @@ func (e *Engine) Close() error {
 	e.worker.Wait()
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.file.saves > 0 {
+		e.file.name = "" // keep it
+	}
 	var err error
 	for _, f := range []*file{e.file, e.reclaim.next, e.reclaim.retired} {
 		if f != nil {
@@ -106,7 +110,7 @@ func guarded(name string, visiting *bool, f func() error) (err error) {
 		if _, fault := what.(interface{ Addr() uintptr }); !fault && visiting != nil && *visiting {
 			panic(what)
 		}
-		err = fmt.Errorf("bolt: %s is damaged or cannot be read: %v", name, what)
+		err = fmt.Errorf("bolt: %s is damaged or cannot be read: %v: %w", name, what, kv.ErrDamaged)
 	}()
 	return f()
 }
@@ -175,22 +179,30 @@ func (e *Engine) set(key, value []byte) error {
 // DeleteRange implements kv.RangeDeleter.
 func (e *Engine) DeleteRange(from, end []byte) error {
 	return e.do(nil, func() error {
-		e.file.drop(from, end)
-		if next := e.reclaim.next; next != nil {
-			next.drop(from, end)
-		}
+		e.drop(from, end)
 		return nil
 	})
+}
+
+func (e *Engine) drop(from, end []byte) {
+	e.file.drop(from, end)
+	if next := e.reclaim.next; next != nil {
+		next.drop(from, end)
+	}
 }
 
 // Clear implements kv.Engine.
 func (e *Engine) Clear() error {
 	return e.do(nil, func() error {
-		e.abandonCompaction()
-		e.file.drop(nil, lastKey)
-		e.file.cleared = e.file.used >= wasteBytesMin
+		e.clear()
 		return nil
 	})
+}
+
+func (e *Engine) clear() {
+	e.abandonCompaction()
+	e.file.drop(nil, lastKey)
+	e.file.cleared = e.file.used >= wasteBytesMin
 }
 
 // Ascend implements kv.Engine.

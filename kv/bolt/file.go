@@ -13,8 +13,13 @@ import (
 
 // file is one bbolt database. Engine.mu guards it.
 type file struct {
-	name string // empty once another file has taken it
+	name string // empty if close must not remove it
 	db   *bbolt.DB
+
+	// Every commit to a durable file is synced. saves counts the calls to Durable.Save, and header is that of the last.
+	durable bool
+	saves   uint64
+	header  []byte
 
 	// The write transaction. It is committed periodically, to bound its memory, and before each view. bbolt discards
 	// a transaction whose commit fails, so begin replays the changes.
@@ -60,22 +65,22 @@ const (
 var bucket = []byte("keys")
 
 // create creates an empty file, and maps mapSize bytes of it.
-func create(name string, mapSize int) (*file, error) {
+func create(name string, mapSize int, durable bool) (*file, error) {
 	created := false
-	o := bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
-		InitialMmapSize: mapSize,
-		OpenFile: func(name string, flag int, mode os.FileMode) (*os.File, error) {
-			f, err := os.OpenFile(name, flag|os.O_EXCL, mode)
-			created = err == nil
-			return f, err
-		}}
+	o := durableOptions(mapSize)
+	o.NoSync, o.NoGrowSync, o.NoFreelistSync = !durable, !durable, !durable
+	o.OpenFile = func(name string, flag int, mode os.FileMode) (*os.File, error) {
+		f, err := os.OpenFile(name, flag|os.O_EXCL, mode)
+		created = err == nil
+		return f, err
+	}
 	db, err := bbolt.Open(name, 0o600, &o)
 	if err != nil && created {
 		return nil, errors.Join(err, remove(name))
 	} else if err != nil {
 		return nil, err
 	}
-	f := &file{name: name, db: db, spans: spans{{}}}
+	f := &file{name: name, db: db, durable: durable, spans: spans{{}}}
 	if err := f.commit(); err != nil { // which creates the bucket
 		return nil, errors.Join(err, f.close())
 	}

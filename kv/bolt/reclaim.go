@@ -148,9 +148,10 @@ func (e *Engine) beginCompaction() {
 	}
 	var next *file
 	var err error
+	durable := e.file.durable
 	e.unlocked(func() {
-		if next, err = create(name, mapBytes()); err != nil {
-			next, err = create(name, 0) // a middling map could take the address space that the heap needs
+		if next, err = create(name, mapBytes(), durable); err != nil {
+			next, err = create(name, 0, durable) // a middling map could take the address space that the heap needs
 		}
 	})
 	if r.next, r.copied, r.waitedAt = next, nil, 0; err != nil {
@@ -194,6 +195,10 @@ func (e *Engine) mirror(key, value []byte) {
 
 func (e *Engine) finishCompaction() {
 	r := &e.reclaim
+	if e.seal() != nil {
+		e.failCompaction()
+		return
+	}
 	old, next := e.file, r.next
 	e.file, r.retired, r.next = next, old, nil
 	if next.name == e.name {

@@ -161,7 +161,7 @@ func TestRemapWaitsForNoView(t *testing.T) {
 	e := open(t)
 	check(t, e.file.close())
 	var err error
-	e.file, err = create(e.name, 0)
+	e.file, err = create(e.name, 0, false)
 	check(t, err)
 	check(t, e.Put([]byte("k"), []byte("old")))
 	unread, err1 := e.View()

@@ -1,0 +1,232 @@
+package bolt
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+)
+
+// A durable file has one more record, under a name that follows every stored key. u is a uvarint.
+//
+//	u(format) u(saves) u(largest) u(n) n × { u(generation) u(length) start } header u32(CRC-32C of all before)
+//
+// The copy of a compaction gets its record when it is complete. If a crash leaves both files, the one with more saves is
+// the current one. Garbage is not recorded: it is whatever the spans do not cover.
+var savedName = bytes.Repeat([]byte{0xff}, binary.MaxVarintLen64+1)
+
+const savedFormat = 1
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// save adds the record to the transaction.
+func (f *file) save(saves uint64, header []byte) error {
+	var b []byte
+	for _, v := range []uint64{savedFormat, saves, uint64(f.largest), uint64(len(f.spans))} {
+		b = binary.AppendUvarint(b, v)
+	}
+	for _, s := range f.spans {
+		b = append(binary.AppendUvarint(binary.AppendUvarint(b, s.generation), uint64(len(s.start))), s.start...)
+	}
+	b = append(b, header...)
+	f.saves, f.header = saves, header
+	defer func(largest int) { f.largest = largest }(f.largest) // the record is next to few keys
+	return f.write(savedName, binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)))
+}
+
+// load reads the record, if there is one.
+func (f *file) load() error {
+	b := bytes.Clone(f.keys.Get(savedName))
+	if b == nil {
+		return nil
+	}
+	damaged := fmt.Errorf("%w: its header is corrupt", kv.ErrDamaged)
+	end := len(b) - 4
+	if end < 0 || crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
+		return damaged
+	}
+	b, intact := b[:end], true
+	number := func() uint64 {
+		v, n := binary.Uvarint(b)
+		b, intact = b[max(n, 0):], intact && n > 0
+		return v
+	}
+	if format := number(); format > savedFormat {
+		return fmt.Errorf("it was written by a newer version (format %d): run that version", format)
+	}
+	f.saves, f.largest, f.spans = number(), int(min(number(), kv.EngineValueBytesMax)), nil
+	for n := number(); n > 0 && intact; n-- {
+		generation, length := number(), number()
+		if length > uint64(len(b)) {
+			return damaged
+		}
+		f.spans, b = append(f.spans, span{bytes.Clone(b[:length]), generation}), b[length:]
+		f.generation = max(f.generation, generation)
+	}
+	if f.header = b; !intact || len(f.spans) == 0 || len(f.spans[0].start) > 0 {
+		return damaged
+	}
+	return nil
+}
+
+// findGarbage lists the keys that deleted ranges and the views of an earlier process have left.
+func (f *file) findGarbage() error {
+	live := map[uint64][]int{} // the positions of each generation's spans
+	for i, s := range f.spans {
+		live[s.generation] = append(live[s.generation], i)
+	}
+	c := f.keys.Cursor()
+	for k, _ := c.Seek(nil); k != nil && !bytes.Equal(k, savedName); {
+		generation, n := binary.Uvarint(k)
+		end := stored(generation, lastKey)
+		if n <= 0 || bytes.Compare(k, end) >= 0 {
+			return fmt.Errorf("%w: key %.40q", kv.ErrDamaged, k)
+		}
+		f.generation = max(f.generation, generation)
+		var from []byte
+		for _, i := range live[generation] {
+			lower, upper := f.spans.clip(i, nil, lastKey)
+			f.garbage, from = append(f.garbage, garbage{extent: extentOf(generation, from, lower)}), upper
+		}
+		f.garbage = append(f.garbage, garbage{extent: extentOf(generation, from, lastKey)})
+		if k, _ = c.Seek(end); k != nil && bytes.Compare(k, end) < 0 {
+			return fmt.Errorf("%w: key %.40q is out of order", kv.ErrDamaged, k)
+		}
+	}
+	return nil
+}
+
+// durableOptions syncs every commit. The free list is stored too: bbolt would rebuild it in a goroutine of its own, which
+// ends the process if the file is corrupt.
+func durableOptions(mapSize int) bbolt.Options {
+	return bbolt.Options{FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapSize, Timeout: 200 * time.Millisecond}
+}
+
+// reopen opens an existing durable file.
+func reopen(name string) (f *file, err error) {
+	if _, err := os.Stat(name); err != nil {
+		return nil, err
+	}
+	f = &file{name: name, durable: true, spans: spans{{}}}
+	var handle *os.File
+	err = guarded(name, nil, func() (err error) {
+		for size := mapBytes(); ; size >>= 4 {
+			o := durableOptions(size)
+			o.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+				handle, err = os.OpenFile(name, flag&^os.O_CREATE, mode)
+				return handle, err
+			}
+			if f.db, err = bbolt.Open(name, 0o600, &o); err == nil {
+				break
+			} else if size == 0 || !errors.Is(err, syscall.ENOMEM) {
+				return openError(err)
+			}
+		}
+		if err := f.begin(); err != nil {
+			return err
+		}
+		f.peak = f.tx.Size()
+		if err := f.load(); err != nil {
+			return err
+		}
+		if err := f.findGarbage(); err != nil {
+			return err
+		}
+		return f.db.Sync() // the previous process may have crashed within a commit
+	})
+	switch {
+	case err == nil:
+		return f, nil
+	case f.db != nil:
+		f.name = "" // keep the file
+		_ = f.close()
+	case handle != nil:
+		_ = handle.Close() // bbolt has done that, unless it has panicked
+	}
+	return nil, err
+}
+
+func openError(err error) error {
+	switch {
+	case errors.Is(err, bolterrors.ErrTimeout):
+		return errors.New("another process is using it")
+	case errors.As(err, new(syscall.Errno)):
+		return err
+	}
+	return fmt.Errorf("%w: %w", kv.ErrDamaged, err)
+}
+
+// recoverFile opens the current file of a durable engine, or creates it, and removes what a compaction has left.
+func recoverFile(name string) (*file, error) {
+	other := name + CompactSuffix
+	f, err := reopen(name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	copied, copyErr := reopen(other)
+	if copyErr != nil && !errors.Is(copyErr, fs.ErrNotExist) && !errors.Is(copyErr, kv.ErrDamaged) {
+		return nil, errors.Join(copyErr, f.release())
+	}
+	if f != nil && (copied == nil || copied.saves <= f.saves) {
+		if err := errors.Join(copied.release(), remove(other)); err != nil {
+			return nil, errors.Join(err, f.release())
+		}
+		return f, nil
+	}
+	if err := errors.Join(f.release(), copied.release()); err != nil {
+		return nil, err
+	}
+	if copied == nil || copied.saves == 0 { // a new file gets its name only once it can be opened
+		if err := remove(other); err != nil {
+			return nil, err
+		}
+		if copied, err = create(other, 0, true); err != nil {
+			return nil, err
+		}
+		if err := copied.release(); err != nil {
+			return nil, err
+		}
+	}
+	if err := errors.Join(os.Rename(other, name), osfs.SyncDir(filepath.Dir(name))); err != nil {
+		return nil, err
+	}
+	return reopen(name)
+}
+
+// release closes a file, which may be nil, without removing it.
+func (f *file) release() error {
+	if f == nil {
+		return nil
+	}
+	f.name = ""
+	return f.close()
+}
+
+// seal makes the complete copy of a compaction as good as the file itself.
+func (e *Engine) seal() error {
+	old, next := e.file, e.reclaim.next
+	if !old.durable {
+		return nil
+	}
+	return guarded(e.name, nil, func() error {
+		if err := errors.Join(next.begin(), osfs.SyncDir(filepath.Dir(e.name))); err != nil {
+			return err
+		}
+		if err := next.save(old.saves, old.header); err != nil {
+			return err
+		}
+		return next.commit()
+	})
+}

@@ -1,0 +1,129 @@
+package kv
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+)
+
+// DurableEngine is an Engine whose content outlives the process, so that a Machine can resume from it; see Resume. After
+// a crash or a power loss it holds exactly what it held at its last Save.
+type DurableEngine interface {
+	Engine
+	// Save stores the content together with header, atomically and durably. It may retain header, which may be empty.
+	Save(header []byte) error
+	// Saved returns the header of the last Save, or nil if there was none. The caller does not modify it.
+	Saved() []byte
+	// Unsaved estimates how many bytes Save would write for the changes since the last one.
+	Unsaved() int
+}
+
+// A header holds all of the state except the records:
+//
+//	u64(index) u64(term)   of the last Commit
+//	stream                 a snapshot that counts and digests the keys, but omits them
+//
+// An empty header means that the state is empty, whatever keys the engine has. A restore saves it until it is complete.
+const headerPrefixBytes = 16
+
+// unsavedBytesMax is the DurableEngine.Unsaved at which a machine saves without a Sync. It bounds the engine's memory,
+// and the time for which Save blocks commands.
+const unsavedBytesMax = 8 << 20
+
+// durability is the state of a machine on a DurableEngine.
+type durability struct {
+	durable     DurableEngine // nil: the machine is not persistent
+	index, term uint64        // of the last Commit
+	saved       bool          // the engine has saved that Commit
+	restored    bool          // it has not saved the last restore
+}
+
+// Resume is like NewOn, but continues from the state that e has saved, and returns a store that is a replica.Persistent.
+// It reads and verifies every key to rebuild the index in memory, and writes nothing. The error wraps ErrDamaged if the
+// content is corrupt.
+func Resume(limits Limits, e DurableEngine) (*Machine, error) {
+	header := e.Saved()
+	if len(header) == 0 {
+		m := NewOn(limits, e)
+		m.records.engine.durability = durability{durable: e}
+		return m, m.Err()
+	}
+	if len(header) < headerPrefixBytes {
+		return nil, fmt.Errorf("%w: its header is truncated", ErrDamaged)
+	}
+	s := &engineRecords{engine: e, loading: true, durability: durability{durable: e, saved: true,
+		index: binary.LittleEndian.Uint64(header), term: binary.LittleEndian.Uint64(header[8:])}}
+	m, err := New(limits).restored(newBlockReader(bytes.NewReader(header[headerPrefixBytes:])), s)
+	s.loading = false
+	return m, err
+}
+
+// loadRecords indexes the records that the engine already holds. The digest reveals any that are missing or stale.
+func (m *Machine) loadRecords() error {
+	var before []byte
+	ordered := true
+	m.records.engine.peek(nil, nil, func(r *record) bool {
+		if ordered = m.records.len() == 0 || bytes.Compare(before, r.key) < 0; ordered {
+			before = append(before[:0], r.key...)
+			m.records.add(r)
+		}
+		return ordered
+	})
+	if !ordered {
+		m.records.damaged(before)
+	}
+	return m.Err()
+}
+
+// Applied implements replica.Persistent. ok is true only for a machine from Resume.
+func (m *Machine) Applied() (index, term uint64, ok bool) {
+	if s := m.records.engine; s != nil && s.durable != nil {
+		return s.index, s.term, true
+	}
+	return 0, 0, false
+}
+
+// Commit implements replica.Persistent. It saves the state only if enough has changed.
+func (m *Machine) Commit(index, term uint64) error {
+	if _, _, ok := m.Applied(); !ok {
+		return nil
+	}
+	s := m.records.engine
+	s.index, s.term, s.saved = index, term, false
+	// Each save writes the whole header, so a large one needs as many changes to pay for it.
+	if e := s.durable; s.restored || e.Unsaved() >= max(unsavedBytesMax, len(e.Saved())) {
+		return m.Sync()
+	}
+	return m.Err()
+}
+
+// Sync implements replica.Persistent.
+func (m *Machine) Sync() error {
+	s := m.records.engine
+	if _, _, ok := m.Applied(); !ok || s.saved || s.err != nil || s.index == 0 {
+		return m.Err()
+	}
+	header := bytes.NewBuffer(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, s.index), s.term))
+	w, _ := m.snapshotHeader().writeHeader(header)
+	w.flush(true) // a buffer cannot fail
+	s.note(s.durable.Save(header.Bytes()))
+	s.saved, s.restored = s.err == nil, false
+	return m.Err()
+}
+
+// cleared returns the engine records for a restore, which has yet to fill them.
+func (s *engineRecords) cleared() *engineRecords {
+	fresh := newEngineRecords(s.engine)
+	fresh.durability = durability{durable: s.durable, restored: true}
+	return fresh
+}
+
+// spill bounds the unsaved changes during a restore.
+func (s *engineRecords) spill() {
+	if s == nil || s.err != nil {
+		return
+	}
+	if e := s.durable; e != nil && e.Unsaved() >= unsavedBytesMax {
+		s.note(e.Save(nil))
+	}
+}
