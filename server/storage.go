@@ -27,7 +27,17 @@ type logStorage interface {
 func (s *Server) newLog(isNew bool) *wal.Log {
 	c := &s.config
 	return wal.New(s.files, wal.Options{New: isNew, Life: newLife(), Founding: c.founding(),
-		SegmentBytes: cmp.Or(c.SegmentBytes, system.At(c.Dir).SegmentBytes()), Lock: new(sync.Mutex)})
+		SegmentBytes: cmp.Or(c.SegmentBytes, system.At(c.Dir).SegmentBytes()), Lock: new(sync.Mutex), Background: background})
+}
+
+// background is wal.Options.Background.
+func background(task func()) (wait func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		task()
+	}()
+	return func() { <-done }
 }
 
 // newStorage returns the replica's storage, unopened.

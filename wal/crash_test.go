@@ -213,6 +213,9 @@ func TestEveryCrashPoint(t *testing.T) {
 			if seed%4 == 1 {
 				options.BlockBytes, options.SegmentBytes = 4<<10, 64<<10
 			}
+			if seed%2 == 1 {
+				options.Background = atOnce
+			}
 			tried := map[uint64]bool{}
 			p, n := everyCrashPoint(t, options, seed, tried)
 			mu.Lock()

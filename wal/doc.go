@@ -33,7 +33,7 @@
 // # Source files
 //
 //	wal.go                     Log: Append, Sync, Close
-//	segment.go                 allocating, rotating and recycling segments
+//	segment.go spare.go        allocating, rotating and recycling segments
 //	snapshot.go                saving, receiving, reading and releasing snapshots
 //	format.go record.go        the formats of frames, state files and records
 //	blocks.go founding.go      the formats of snapshot files and of the initial configuration

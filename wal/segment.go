@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
 	"strconv"
 	"strings"
 
@@ -85,6 +84,9 @@ func (l *Log) segmentBytes(need int) int64 {
 // prepare returns a recycled or new file for the next segment, and its current name. The file is preallocated, so later
 // syncs are cheaper and cannot run out of space.
 func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
+	if f, err = l.takeSpare(size); f != nil || err != nil {
+		return f, newName, err
+	}
 	for len(l.free) > 0 {
 		name, l.free = segmentName(l.free[0]), l.free[1:]
 		if f, err = l.dir.Open(name); err != nil {
@@ -97,19 +99,8 @@ func (l *Log) prepare(size int64) (f vfs.File, name string, err error) {
 			return nil, "", err
 		}
 	}
-	if err = l.dir.Remove(newName); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, "", err
-	}
-	if f, err = l.dir.Create(newName); err != nil {
-		return nil, "", err
-	}
-	if err = f.Fill(size); err == nil {
-		err = f.Sync()
-	}
-	if err != nil {
-		return nil, "", errors.Join(err, f.Close(), l.dir.Remove(newName))
-	}
-	return f, newName, nil
+	f, err = preallocate(l.dir, size)
+	return f, newName, err
 }
 
 // roll closes the current segment and starts the next one in a prepared file.
@@ -156,7 +147,7 @@ func (l *Log) Trim() error {
 	if err := l.Sync(0); err != nil {
 		return err
 	}
-	err := l.dropCompacted()
+	err := errors.Join(l.dropCompacted(), l.dropSpare())
 	for ; err == nil && len(l.free) > 0; l.free = l.free[1:] {
 		err = l.dir.Remove(segmentName(l.free[0]))
 	}

@@ -27,6 +27,10 @@ type Options struct {
 	// Lock, if set (for example to a *sync.Mutex), allows other goroutines to call SaveSnapshot, ReadSnapshot and
 	// OpenSnapshot concurrently with the owner's calls. It is held only briefly.
 	Lock Locker
+	// Background, if set, runs task on another goroutine, and returns a function that waits for it. The log then
+	// preallocates each new segment while the previous one fills up, instead of stalling a write. The directory must be
+	// safe for concurrent use.
+	Background func(task func()) (wait func())
 }
 
 // Log is a write-ahead log in a directory. It implements replica.Storage. A single owner must call its methods one at a
@@ -51,6 +55,8 @@ type Log struct {
 	starts        []start  // of the segments, from state.firstSegment on
 	free          []uint64 // obsolete segments that can be recycled
 	peak          int      // the most segments in use at once in this process
+	spare         *spare   // or nil
+	spareFor      uint64   // the segment during which the latest spare was started
 	image         image
 	block         int    // of the disk, bytes
 	content       []byte // of the next frame: the records appended since the last one
@@ -257,7 +263,11 @@ func (l *Log) Sync(uint64) error {
 	if l.failed != nil {
 		return l.failed
 	}
-	return l.fail(l.sync())
+	if err := l.fail(l.sync()); err != nil {
+		return err
+	}
+	l.maybeStartSpare()
+	return nil
 }
 
 // markEvery is the number of log bytes after which the state again records what is durable. If the whole tail of the
@@ -303,7 +313,7 @@ func (l *Log) Close() error {
 		}
 	}
 	l.opened = false
-	return errors.Join(err, l.closeFiles())
+	return errors.Join(err, l.dropSpare(), l.closeFiles())
 }
 
 // closeFiles closes all open files.

@@ -243,6 +243,11 @@ func (f *file) Fill(size int64) error {
 		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
 			return err
 		}
+		// Otherwise all of it would reach the disk at once, and the syncs of other files would queue behind it.
+		if err := full(writeBack(f.File, at, int64(len(zeros)))); err != nil {
+			f.failed = err // the next sync would not report it again
+			return err
+		}
 	}
 	return nil
 }

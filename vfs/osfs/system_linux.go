@@ -4,26 +4,43 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // syncData calls fdatasync, which makes the contents and size durable but not the modification time. Syncing that would
 // cost a second disk flush whenever the clock has advanced.
-func syncData(f *os.File) error {
+func syncData(f *os.File) error { return control(f, "sync", syscall.Fdatasync) }
+
+// writeBack sends a range of the file to the disk and waits for that, which does not make it durable. It does nothing
+// where the kernel or a sandbox does not allow it.
+func writeBack(f *os.File, offset, length int64) error {
+	return control(f, "write back", func(fd int) error {
+		err := unix.SyncFileRange(fd, offset, length, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
+		if err == unix.ENOSYS || err == unix.EPERM || err == unix.EINVAL || err == unix.EOPNOTSUPP {
+			return nil
+		}
+		return err
+	})
+}
+
+// control makes a system call on the file, and repeats it while it is interrupted.
+func control(f *os.File, op string, call func(fd int) error) error {
 	c, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var synced error
+	var failed error
 	err = c.Control(func(fd uintptr) {
-		for synced = syscall.EINTR; synced == syscall.EINTR; {
-			synced = syscall.Fdatasync(int(fd))
+		for failed = syscall.EINTR; failed == syscall.EINTR; {
+			failed = call(int(fd))
 		}
 	})
 	if err != nil {
 		return err
 	}
-	if synced != nil {
-		return &fs.PathError{Op: "sync", Path: f.Name(), Err: synced}
+	if failed != nil {
+		return &fs.PathError{Op: op, Path: f.Name(), Err: failed}
 	}
 	return nil
 }
