@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// settleTime is how long a new cluster is written to before its first load, so that its heap and its files have grown.
+const settleTime = time.Second
+
 // setup is a kind of cluster, and the loads that it gets one after another.
 type setup struct {
 	Apart bool // each replica has a process of its own
@@ -47,7 +50,7 @@ func (j job) runInChild(procs int) (all []figures, err error) {
 // run is the child's side. It writes the figures to stdout.
 func (j job) run() error {
 	// A library's blocking call may ignore its deadline.
-	time.AfterFunc(startTime+time.Duration(len(j.Loads))*(warmTime+j.Length+patience), func() { exit(errors.New("the cluster hangs")) })
+	time.AfterFunc(startTime+time.Duration(len(j.Loads)+1)*(warmTime+j.Length+patience), func() { exit(errors.New("the cluster hangs")) })
 	ctx := context.Background()
 	c, err := find(j.Contestant)
 	if err != nil {
@@ -62,6 +65,7 @@ func (j job) run() error {
 	if err != nil {
 		return err
 	}
+	cluster.measure(ctx, load{Clients: 1024, Async: true}, settleTime-warmTime)
 	if j.Profile != "" {
 		f, err := os.Create(j.Profile)
 		if err != nil {

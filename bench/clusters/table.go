@@ -158,8 +158,8 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
 - In the open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
 - A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys. The state machine is the same array for all.
 - Every library takes a snapshot after about %d MiB of log: %s small commands or %s large ones.
-- Each round starts new clusters in new processes. A cluster gets its loads in the order of the table, each for %v after a warm-up of
-  %v. Each figure is the median of %d rounds.
+- Each round starts new clusters in new processes. After %v of writes, a cluster gets its loads in the order of the table, each for
+  %v after a warm-up of %v. Each figure is the median of %d rounds.
 - Reads are linearizable: ´Read´, dragonboat's ´SyncRead´, and hashicorp's ´VerifyLeader´ followed by a lookup at the leader. The last
   does not wait until all committed entries have been applied.
 - "CPU µs" is the CPU time per request of the three replicas and the clients. "CPU of others" is the share of the machine that other
@@ -169,7 +169,7 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
 ## Results
 
 %s`, "´", "`"), arrivalInterval, thousands(smallCommands.Keys), thousands(largeCommands.Keys), snapshotLogBytes>>20,
-		thousands(int(smallCommands.snapshotEntries())), thousands(int(largeCommands.snapshotEntries())), r.length, warmTime, r.rounds,
+		thousands(int(smallCommands.snapshotEntries())), thousands(int(largeCommands.snapshotEntries())), settleTime, r.length, warmTime, r.rounds,
 		r.details().markdown(2))
 	if len(r.complaints) > 0 {
 		fmt.Fprintf(&b, "\n## Errors\n\n- %s\n", strings.Join(r.complaints, "\n- "))
