@@ -24,7 +24,8 @@ func (s *Server) ProposeBatch(commands [][]byte, done func(i int, result Result,
 	requests := space[:0]
 	for i, command := range commands {
 		c := s.takeAsyncCall()
-		c.request.kind, c.request.data, c.position, c.batchDone = requestPropose, cloneLarge(command), i, done
+		c.request.reuse(requestPropose, command, Linearizable)
+		c.position, c.batchDone = i, done
 		requests = append(requests, &c.request)
 	}
 	return s.inbox.addProposals(requests)
@@ -38,17 +39,18 @@ func (s *Server) ReadAsync(query []byte, level Level, done func(Result, error)) 
 
 func (s *Server) start(kind requestKind, data []byte, level Level, done func(Result, error)) error {
 	c := s.takeAsyncCall()
-	c.request.kind, c.request.data, c.request.level, c.done = kind, cloneLarge(data), level, done
+	c.request.reuse(kind, data, level)
+	c.done = done
 	return s.inbox.add(&c.request)
 }
 
 // asyncCall is an asynchronous request. It is reused once its outcome has been delivered.
 type asyncCall struct {
-	request request
 	// One of done and batchDone is set.
 	done      func(Result, error)
 	batchDone func(int, Result, error)
 	position  int
+	request   request
 }
 
 func (s *Server) takeAsyncCall() *asyncCall {
@@ -62,9 +64,7 @@ func (s *Server) takeAsyncCall() *asyncCall {
 		} else {
 			c.batchDone(c.position, result, err)
 		}
-		finish := c.request.done
-		*c = asyncCall{}
-		c.request.done = finish
+		c.done, c.batchDone, c.request.data = nil, nil, nil
 		s.inbox.asyncCalls.Put(c)
 	}
 	return c

@@ -39,8 +39,9 @@ type link struct {
 	obsolete atomic.Bool        // the peer was removed, and run has been ended
 
 	// Owned by the loop.
-	next  []byte // messages of the current iteration
-	chunk sentChunk
+	next   []byte // messages of the current iteration
+	chunk  sentChunk
+	thrift thrift
 
 	// worked is the address of the last connection, made while the membership had workedFor. Owned by run.
 	worked, workedFor string

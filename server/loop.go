@@ -353,6 +353,7 @@ func (l *loop) flush() {
 	if r := l.s.recorder; r != nil {
 		r.flush(l.replica.Core().Hash, false)
 	}
+	l.sendPostponed()
 	l.links = slices.DeleteFunc(l.links, func(k *link) bool {
 		k.flush()
 		return k.obsolete.Load()
@@ -414,6 +415,9 @@ func (l *loop) Send(m *core.Message) {
 	l.reportFitness(m)
 	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
 		k.addClock(m.Term, l.replica.Core().Status().Clock)
+	}
+	if l.postpones(k, m) { // after the clock, which a follower's reads need
+		return
 	}
 	k.next = appendMessageFrame(k.next, m)
 	l.expedite(k, m)

@@ -127,23 +127,30 @@ const (
 	requestState
 )
 
-// request is an operation for the loop to execute.
+// request is an operation for the loop to execute. The fields that proposals and reads use come first, and share a cache
+// line.
 type request struct {
-	kind    requestKind
-	level   Level
-	since   time.Duration // when the loop took it up, for a linearizable read or a proposal that is held
+	// done is called exactly once, normally by the loop. It must not block.
+	done  func(Result, error)
+	data  []byte
+	term  core.Term     // for a forwarded request: the only term in which it may be accepted
+	since time.Duration // when the loop took it up, for a linearizable read or a proposal that is held
+	kind  requestKind
+	level Level
+
 	age     time.Duration // Result.Age as of queued
 	queued  time.Time
 	time    uint64 // Result.Time
-	data    []byte
 	change  core.Change
 	target  core.ReplicaID
-	term    core.Term  // for a forwarded request: the only term in which it may be accepted
 	upto    core.Index // the index that the snapshot must reach
 	inspect func(*replica.Replica)
 	state   func(replica.StateMachine)
-	// done is called exactly once, normally by the loop. It must not block.
-	done func(Result, error)
+}
+
+// reuse prepares an answered request for a proposal or a read, and touches only their fields.
+func (r *request) reuse(kind requestKind, data []byte, level Level) {
+	r.kind, r.data, r.level, r.term, r.since = kind, cloneLarge(data), level, 0, 0
 }
 
 // changes reports whether the request can modify state.
@@ -163,14 +170,14 @@ func (r *request) queuedBytes() uint64 { return uint64(len(r.data)) + 512 }
 // command was queued, Propose returns [ErrUnknown]: the command may still be applied. After any other error it never
 // will be.
 func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
-	return s.execute(ctx, request{kind: requestPropose, data: command})
+	return s.executeData(ctx, requestPropose, command, Linearizable)
 }
 
 // Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
 // query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known. At a founder's first
 // start, it does so at every level until the other founders have answered or about two seconds have passed.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
-	return s.execute(ctx, request{kind: requestRead, data: query, level: level})
+	return s.executeData(ctx, requestRead, query, level)
 }
 
 // Barrier waits until this replica's state machine has applied every write that was acknowledged, by any replica,
@@ -234,13 +241,10 @@ func inspect[T any](ctx context.Context, s *Server, f func(*replica.Replica) T) 
 
 // call is a synchronous request. The loop owns it until the outcome is delivered; then it is reused.
 type call struct {
-	request request
-	outcome chan outcome // capacity 1
-}
-
-type outcome struct {
-	result Result
-	err    error
+	result   Result
+	err      error
+	answered chan struct{} // capacity 1
+	request  request
 }
 
 // takeCall returns an unused call. Each server has its own pool, because a channel must not leave its testing/synctest
@@ -249,33 +253,49 @@ func (s *Server) takeCall() *call {
 	if c, ok := s.calls.Get().(*call); ok {
 		return c
 	}
-	c := &call{outcome: make(chan outcome, 1)}
+	c := &call{answered: make(chan struct{}, 1)}
 	c.request.done = func(result Result, err error) {
-		result.Reply = bytes.Clone(result.Reply)
-		c.outcome <- outcome{result, err}
+		c.result, c.err = result, err
+		c.result.Reply = bytes.Clone(result.Reply)
+		c.answered <- struct{}{}
 	}
 	return c
 }
 
 // execute queues a request, and waits for its outcome. It copies r.data, and sets r.done.
 func (s *Server) execute(ctx context.Context, r request) (Result, error) {
-	if err := ctx.Err(); err != nil {
-		return Result{}, err
-	}
 	c := s.takeCall()
 	r.data, r.done = cloneLarge(r.data), c.request.done
 	c.request = r
+	return s.await(ctx, c)
+}
+
+// executeData is like execute, but cheaper, for a proposal or a read.
+func (s *Server) executeData(ctx context.Context, kind requestKind, data []byte, level Level) (Result, error) {
+	c := s.takeCall()
+	c.request.reuse(kind, data, level)
+	return s.await(ctx, c)
+}
+
+// await queues the call's request, and waits for its outcome.
+func (s *Server) await(ctx context.Context, c *call) (result Result, err error) {
+	if err := ctx.Err(); err != nil {
+		return Result{}, err
+	}
+	changes := c.request.changes()
 	if err := s.inbox.add(&c.request); err != nil {
-		s.calls.Put(c)
 		return Result{}, err
 	}
 	select {
-	case o := <-c.outcome:
-		c.request = request{done: r.done}
+	case <-c.answered:
+		result, err = c.result, c.err
+		if c.result.Reply, c.request.data = nil, nil; c.request.kind > requestBarrier { // let go of its function
+			c.request = request{done: c.request.done}
+		}
 		s.calls.Put(c)
-		return o.result, o.err
+		return result, err
 	case <-ctx.Done():
-		if r.changes() {
+		if changes {
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 		}
 		return Result{}, ctx.Err()

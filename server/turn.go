@@ -37,7 +37,7 @@ func (l *loop) awaitTurn() {
 func (l *loop) rest() bool {
 	now := l.clock.now()
 	// A timer that fires early costs only an iteration, which is less than moving it every time.
-	if at := l.deadline(); at < l.timerAt || l.timerAt == 0 {
+	if at := l.postponedDeadline(l.deadline()); at < l.timerAt || l.timerAt == 0 {
 		l.timerAt = at
 		l.timer.Reset(at - now)
 	}
