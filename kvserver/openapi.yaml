@@ -764,6 +764,17 @@ components:
         keys: {type: integer, format: int64, description: "The number of keys in this replica's state."}
         store_bytes: {type: integer, format: int64, description: "Their size, as the quota counts it."}
         quota_bytes: {type: integer, format: int64, description: The size beyond which writes get quota_exceeded.}
+        divergence:
+          type: object
+          description: The result of comparing the replicas' states, as this replica sees it. Absent before the first comparison.
+          properties:
+            alarm: {type: boolean, description: "Some states differ, or this one is damaged."}
+            stopped: {type: boolean, description: This replica refuses reads until it is repaired.}
+            damaged: {type: boolean, description: This replica's state contradicts its own digest.}
+            diverged: {type: array, items: {type: integer, format: uint64}, description: The members that differ from a majority.}
+            disputed: {type: array, items: {type: integer, format: uint64}, description: The peers that differ from this replica where no state has a majority.}
+            index: {type: integer, format: uint64, description: The checkpoint that raised the alarm.}
+            verified: {type: integer, format: uint64, description: The latest checkpoint at which this replica agreed with a majority.}
         secrets_invalid: {type: boolean, description: "A TLS or token file is invalid; the replica's log says why."}
         certificate_expiry: {type: string, format: date-time, description: "When the replica's certificate or its CA expires, whichever is earlier."}
         disk: {$ref: "#/components/schemas/Disk"}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
@@ -28,11 +29,19 @@ type Answer struct {
 	TTL    time.Duration
 	// Uncertain is set if an attempt may have taken effect without an answer.
 	Uncertain bool
+	// Repeated is set if that attempt was not the last.
+	Repeated bool
 }
 
 // Send retries a request until it has an answer, starting at position from of addressOrder. Once an attempt may have
 // taken effect, only an idempotent request is retried.
 func (c *Client) Send(ctx context.Context, from int, method, path string, body []byte, idempotent bool) (a Answer, err error) {
+	return c.SendWith(ctx, nil, from, method, path, body, idempotent)
+}
+
+// SendWith is Send with further headers.
+func (c *Client) SendWith(ctx context.Context, header http.Header, from int, method, path string, body []byte,
+	idempotent bool) (a Answer, err error) {
 	uncertain := false
 	timeout := attemptTimeoutMin
 	if !idempotent {
@@ -51,7 +60,8 @@ func (c *Client) Send(ctx context.Context, from int, method, path string, body [
 			if end, ok := ctx.Deadline(); ok && idempotent && i < len(addresses)-1 && !c.trusts(at) {
 				limit = min(limit, time.Until(end)/2) // leave time for the next address
 			}
-			a, err = c.attempt(ctx, limit, at, method, path, body)
+			a, err = c.attempt(ctx, limit, header, at, method, path, body)
+			a.Repeated = uncertain
 			if time.Since(begin) > timeout*8/10 {
 				timeout = min(2*timeout, attemptTimeoutMax)
 			}
@@ -159,7 +169,8 @@ func (c *Client) Request(ctx context.Context, at, method, path string, body []by
 }
 
 // attempt sends a request to one address, with a timeout.
-func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method, path string, body []byte) (a Answer, err error) {
+func (c *Client) attempt(ctx context.Context, timeout time.Duration, header http.Header, at, method, path string,
+	body []byte) (a Answer, err error) {
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -174,6 +185,7 @@ func (c *Client) attempt(ctx context.Context, timeout time.Duration, at, method,
 	if err != nil {
 		return a, err
 	}
+	maps.Copy(q.Header, header)
 	if end, ok := ctx.Deadline(); ok { // let the replica time out first, and say why
 		q.Header.Set(kvapi.TimeoutHeader, strconv.FormatInt(time.Until(end).Milliseconds()*9/10, 10))
 	}

@@ -21,6 +21,7 @@ import (
 
 // Client is a client of one cluster. It is safe for concurrent use.
 type Client struct {
+	Sessions
 	// HTTP sends the requests. Only tests replace its transport.
 	HTTP *http.Client
 
@@ -30,11 +31,10 @@ type Client struct {
 
 	pin pin
 
-	mu       sync.Mutex
-	current  string               // the address to try first
-	failed   map[string]time.Time // when each address last failed to answer
-	working  map[string]bool      // the addresses whose latest request was answered
-	sessions []session
+	mu      sync.Mutex
+	current string               // the address to try first
+	failed  map[string]time.Time // when each address last failed to answer
+	working map[string]bool      // the addresses whose latest request was answered
 }
 
 // An attempt times out after attemptTimeoutMin and moves to the next replica, because a process can hang without

@@ -3,7 +3,14 @@ package failover
 import (
 	"context"
 	"fmt"
+	"sync"
 )
+
+// Sessions is a pool of idle sessions. The zero value is empty.
+type Sessions struct {
+	mu   sync.Mutex
+	idle []session
+}
 
 // session is an open session, and the last serial used in it.
 type session struct{ id, serial uint64 }
@@ -16,7 +23,7 @@ type Outcome struct {
 
 // Once makes a write take effect at most once. It calls send with an idle session, or one from register, and its next
 // serial. send must retry by itself. If the error does not match ErrUnknown, the write had no effect.
-func (c *Client) Once(ctx context.Context, register func(context.Context) (uint64, error),
+func (c *Sessions) Once(ctx context.Context, register func(context.Context) (uint64, error),
 	send func(session, serial uint64) (Outcome, error)) error {
 	for {
 		s, err := c.acquireSession(ctx, register)
@@ -40,11 +47,11 @@ func (c *Client) Once(ctx context.Context, register func(context.Context) (uint6
 }
 
 // acquireSession returns an idle session, or opens a new one.
-func (c *Client) acquireSession(ctx context.Context, register func(context.Context) (uint64, error)) (session, error) {
+func (c *Sessions) acquireSession(ctx context.Context, register func(context.Context) (uint64, error)) (session, error) {
 	c.mu.Lock()
-	if n := len(c.sessions); n > 0 {
-		s := c.sessions[n-1]
-		c.sessions = c.sessions[:n-1]
+	if n := len(c.idle); n > 0 {
+		s := c.idle[n-1]
+		c.idle = c.idle[:n-1]
 		c.mu.Unlock()
 		return s, nil
 	}
@@ -53,8 +60,8 @@ func (c *Client) acquireSession(ctx context.Context, register func(context.Conte
 	return session{id: id}, err
 }
 
-func (c *Client) releaseSession(s session) {
+func (c *Sessions) releaseSession(s session) {
 	c.mu.Lock()
-	c.sessions = append(c.sessions, s)
+	c.idle = append(c.idle, s)
 	c.mu.Unlock()
 }

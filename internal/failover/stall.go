@@ -26,7 +26,7 @@ func (c *Client) awaitWhileAlive(ctx context.Context, cancel context.CancelCause
 	defer stop()
 	defer time.AfterFunc(probeInterval, func() {
 		for ctx.Err() == nil {
-			if _, err := c.attempt(ctx, attemptTimeoutMax, at, http.MethodGet, "/livez", nil); err != nil && ctx.Err() == nil {
+			if _, err := c.attempt(ctx, attemptTimeoutMax, nil, at, http.MethodGet, "/livez", nil); err != nil && ctx.Err() == nil {
 				c.avoid(at)
 				cancel(errStalled)
 			}
@@ -79,7 +79,7 @@ func (c *Client) openGuarded(ctx context.Context, at, method, path string) (io.R
 func (c *Client) Stream(ctx context.Context, method, path string) (io.ReadCloser, error) {
 	var failed []error
 	for _, at := range c.addressOrder() {
-		if _, err := c.attempt(ctx, attemptTimeoutMax, at, http.MethodGet, "/readyz", nil); err != nil {
+		if _, err := c.attempt(ctx, attemptTimeoutMax, nil, at, http.MethodGet, "/readyz", nil); err != nil {
 			c.avoid(at)
 			failed = append(failed, err)
 			continue

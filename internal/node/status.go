@@ -58,6 +58,9 @@ type Status struct {
 	SecretsInvalid    bool      `json:"secrets_invalid,omitempty"`
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
 
+	// Divergence is the result of comparing the replicas' states. It is zero before the first comparison.
+	Divergence server.Divergence `json:"divergence,omitzero"`
+
 	// Disk is nil if the replica could not be asked, or runs an older build.
 	Disk *Disk `json:"disk,omitempty"`
 	// Activity covers the last five minutes, oldest first. It is included only on request.
@@ -134,7 +137,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
 		Keys: keys, StoreBytes: bytes, QuotaBytes: quota,
-		SecretsInvalid: !valid, CertificateExpiry: expiry,
+		SecretsInvalid: !valid, CertificateExpiry: expiry, Divergence: st.Divergence,
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},

@@ -1,0 +1,195 @@
+package service
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+)
+
+const (
+	callPath     = "/v1/call/"
+	sessionsPath = "/v1/sessions"
+
+	codeRejected = "rejected"
+)
+
+var errTooLarge = node.NewError("too_large", fmt.Sprintf("an argument may have up to %d bytes", machine.BytesMax))
+
+// signature is what a replica must know about an operation before it runs.
+type signature struct {
+	read  bool
+	since uint32
+	check func(argument []byte) error
+}
+
+// execute makes one attempt at a call. On success, the Reply is the encoded result.
+func (r *Replica) execute(ctx context.Context, c *machine.Call, level server.Level, share *node.Share) (result server.Result, err error) {
+	op, ok := r.ops[c.Name]
+	if !ok {
+		return result, node.NewError("not_found", fmt.Sprintf("there is no command or query %.64q, only %s", c.Name,
+			strings.Join(slices.Sorted(maps.Keys(r.ops)), ", ")))
+	}
+	if err := op.check(c.Argument); err != nil {
+		return result, web.BadRequest(fmt.Sprintf("the argument of %s is invalid: %.300v", c.Name, err))
+	}
+	began := time.Now()
+	if op.read {
+		query := (&machine.Call{Name: c.Name, Argument: c.Argument}).Encode()
+		err = r.node.WithLeader(ctx, func() (err error) {
+			result, err = r.node.Read(ctx, query, level, share)
+			return err
+		})
+	} else {
+		result, err = r.node.Server.Submit(ctx, c.Encode())
+	}
+	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
+		r.node.Record(op.read, time.Since(began), err)
+	}
+	if err != nil {
+		return result, err
+	}
+	result.Reply, err = resultOf(c.Name, op, result.Reply)
+	return result, err
+}
+
+// resultOf returns the encoded result in a reply, or the error that clients see.
+func resultOf(name string, op signature, reply []byte) ([]byte, error) {
+	if len(reply) == 0 {
+		return nil, server.ErrUnknown
+	}
+	switch rest := reply[1:]; machine.Status(reply[0]) {
+	case machine.OK:
+		return rest, nil
+	case machine.Rejected:
+		return nil, rejected(string(rest))
+	case machine.NoSuchOp:
+		return nil, node.NewError("refused", fmt.Sprintf(
+			"%s needs version %d, which takes effect once every member runs a build that has it", name, max(op.since, 1)))
+	case machine.BadResult:
+		e := &node.Error{Code: "bad_result", Message: name + ": " + string(rest), Applied: node.Unknown}
+		if op.read {
+			e.Applied = "no"
+		}
+		return nil, node.WithStatus(e, http.StatusUnprocessableEntity) // a retry would get the same answer
+	case machine.SessionUnknown:
+		return nil, node.SessionUnknown()
+	case machine.SerialOld:
+		return nil, node.SerialOld()
+	case machine.SerialReused:
+		return nil, node.ErrSerialReused
+	}
+	return nil, web.BadRequest("the leader's build cannot decode the argument of " + name)
+}
+
+func rejected(message string) *node.Error {
+	return node.WithStatus(node.NewError(codeRejected, message), http.StatusUnprocessableEntity)
+}
+
+// register opens a session.
+func (r *Replica) register(ctx context.Context) (uint64, error) {
+	result, err := r.node.Server.Submit(ctx, machine.Register(rand.Uint64()|1))
+	if err != nil {
+		return 0, err
+	}
+	if len(result.Reply) != 9 {
+		return 0, server.ErrUnknown
+	}
+	if r.node.Server.Version().History == 0 { // the response must name the history that the session belongs to
+		err = r.node.Barrier(ctx)
+	}
+	return binary.LittleEndian.Uint64(result.Reply[1:]), err
+}
+
+// registered is the response to POST /v1/sessions.
+type registered struct {
+	Session uint64 `json:"session"`
+}
+
+// routes returns the routes through which clients call the service.
+func (r *Replica) routes() []web.Route {
+	params := []string{"consistency"}
+	return []web.Route{
+		{Pattern: "POST " + callPath + "{name}", Serve: r.serveCall, Traits: web.Body | web.Session, Params: params},
+		{Pattern: "GET " + callPath + "{name}", Serve: r.serveCall, Params: params},
+		{Pattern: "POST " + sessionsPath, Serve: r.serveRegister},
+	}
+}
+
+func (r *Replica) serveCall(q *web.Request) (err error) {
+	c := machine.Call{Name: q.PathValue("name")}
+	op, known := r.ops[c.Name]
+	level, err := server.ParseLevel(q.Params.Get("consistency"))
+	switch command := known && !op.read; {
+	case err != nil:
+		return web.BadRequest(err.Error())
+	case command && q.Method != http.MethodPost:
+		q.W.Header().Set("Allow", http.MethodPost)
+		return node.NewError("wrong_method", c.Name+" is a command, so it needs POST")
+	case command && q.Params.Has("consistency"):
+		return web.BadRequest(c.Name + " is a command, and only a query has a consistency")
+	}
+	if c.Session, c.Serial, err = q.Session(); err != nil {
+		return err
+	}
+	if q.Method == http.MethodPost {
+		if c.Argument, err = q.ReadBody(machine.BytesMax); err != nil {
+			return err
+		}
+	}
+	result, err := r.execute(q.Context(), &c, level, &q.Share)
+	if err != nil {
+		return err
+	}
+	r.admin.NameCluster(q.W)
+	head := q.W.Header()
+	head.Set("Content-Type", r.contentType)
+	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
+	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
+		head.Set("Leader", leader)
+	}
+	_, _ = q.W.Write(result.Reply) // the client has disconnected
+	return nil
+}
+
+func (r *Replica) serveRegister(q *web.Request) error {
+	session, err := r.register(q.Context())
+	if err == nil {
+		r.admin.NameCluster(q.W)
+		web.WriteJSON(q.W, http.StatusOK, registered{session})
+	}
+	return err
+}
+
+// WriteError responds to a request of your own route with an error of [Op.Call], in the form of the other routes: JSON
+// with a code, a message, and whether the request may have taken effect.
+func WriteError(w http.ResponseWriter, err error) { web.WriteError(w, responseOf(err)) }
+
+// responseOf converts an error of Op.Call, or of the service's own code.
+func responseOf(err error) *node.Error {
+	refused, _ := errors.AsType[*client.Error](err)
+	switch _, isRejection := errors.AsType[*Rejection](err); {
+	case errors.Is(err, ErrUnknown):
+		return node.WithStatus(&node.Error{Code: "unknown", Message: err.Error(), Applied: node.Unknown},
+			http.StatusGatewayTimeout)
+	case refused != nil:
+		return node.WithStatus(node.NewError(refused.Code, refused.Message), refused.Status)
+	case isRejection:
+		return rejected(err.Error())
+	}
+	return node.WithStatus(&node.Error{Code: "failed", Message: err.Error(), Applied: node.Unknown},
+		http.StatusInternalServerError)
+}

@@ -1,0 +1,207 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+)
+
+// ErrUnknown means that the outcome of a command is unknown, typically because the context expired after the request
+// was sent. The command may have taken effect, may do so later, or may never do so. It equals client.ErrUnknown.
+var ErrUnknown = client.ErrUnknown
+
+// Rejection is the error that a command or a query has returned. Only its text crosses the network.
+type Rejection struct{ Message string }
+
+// Error returns Message.
+func (r *Rejection) Error() string { return r.Message }
+
+// Is makes errors.Is match the service's own error values, by their text. The operation may have wrapped one at the
+// start or the end of its message, as fmt.Errorf does with "%w: ..." or "...: %w".
+func (r *Rejection) Is(target error) bool {
+	if target == ErrUnknown || target == context.Canceled || target == context.DeadlineExceeded {
+		return false // these describe the call, and the message may quote a client
+	}
+	text := target.Error()
+	return r.Message == text || strings.HasPrefix(r.Message, text+": ") || strings.HasSuffix(r.Message, ": "+text)
+}
+
+// Client reaches a cluster for [Op.Call]. It is safe for concurrent use, and should be reused: it keeps one session for
+// each command that it has had in flight at the same time.
+type Client struct {
+	transport
+	level server.Level
+}
+
+// transport is the network, or a replica in this process.
+type transport interface {
+	// send retries until it has an answer or ctx is done. repeated reports whether an attempt before the last may have
+	// taken effect, and uncertain whether any may have.
+	send(ctx context.Context, c *machine.Call, level server.Level) (result []byte, repeated, uncertain bool, err error)
+	register(ctx context.Context) (session uint64, err error)
+	sessions() *failover.Sessions
+	close()
+}
+
+// NewClient returns a client. It does not connect until the first call, and fails only if the addresses are malformed.
+func NewClient(config client.Config) (*Client, error) {
+	c, err := failover.New(failover.Config(config))
+	if err != nil {
+		return nil, err
+	}
+	return &Client{transport: remote{c}}, nil
+}
+
+// WithLevel returns a client that shares c's connections, and runs queries at another level than server.Linearizable.
+func (c *Client) WithLevel(level server.Level) *Client { return &Client{c.transport, level} }
+
+// Close closes idle connections. The client remains usable.
+func (c *Client) Close() { c.close() }
+
+func (c *Client) call(ctx context.Context, name string, read bool, argument []byte) (result []byte, err error) {
+	if len(argument) > machine.BytesMax {
+		return nil, clientError(errTooLarge)
+	}
+	call := machine.Call{Name: name, Argument: argument}
+	if read {
+		result, _, _, err = c.send(ctx, &call, c.level)
+		if rejection := rejectionOf(err); rejection != nil {
+			return nil, rejection
+		}
+		return result, err
+	}
+	var rejection *Rejection
+	err = c.sessions().Once(ctx, c.register, func(session, serial uint64) (failover.Outcome, error) {
+		call.Session, call.Serial = session, serial
+		answer, repeated, uncertain, err := c.send(ctx, &call, server.Linearizable)
+		if result, rejection = answer, rejectionOf(err); rejection != nil {
+			return failover.Outcome{}, nil // the session vouches for earlier attempts too
+		}
+		if codeOf(err) == "session_unknown" {
+			return failover.Outcome{Expired: true, Uncertain: repeated}, nil
+		}
+		return failover.Outcome{Uncertain: uncertain}, err
+	})
+	if rejection != nil {
+		return nil, rejection
+	}
+	return result, err
+}
+
+// callOnce makes a call through a new client.
+func callOnce(ctx context.Context, config failover.Config, call machine.Call, read bool) ([]byte, error) {
+	c, err := NewClient(client.Config(config))
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return c.call(ctx, call.Name, read, call.Argument)
+}
+
+func codeOf(err error) string {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+func rejectionOf(err error) *Rejection {
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == codeRejected {
+		return &Rejection{e.Message}
+	}
+	return nil
+}
+
+// remote is the transport over HTTP.
+type remote struct{ *failover.Client }
+
+func (r remote) sessions() *failover.Sessions { return &r.Sessions }
+func (r remote) close()                       { r.Close() }
+
+func (r remote) send(ctx context.Context, c *machine.Call, level server.Level) ([]byte, bool, bool, error) {
+	path := callPath + c.Name
+	if level != server.Linearizable {
+		path += "?consistency=" + level.String()
+	}
+	var header http.Header
+	if c.Session != 0 {
+		header = http.Header{"Session": {strconv.FormatUint(c.Session, 10)}, "Serial": {strconv.FormatUint(c.Serial, 10)}}
+	}
+	a, err := r.SendWith(ctx, header, 0, http.MethodPost, path, c.Argument, true)
+	return a.Body, a.Repeated, a.Uncertain, err
+}
+
+func (r remote) register(ctx context.Context) (uint64, error) {
+	a, err := r.Send(ctx, 0, http.MethodPost, sessionsPath, nil, true)
+	if err != nil {
+		return 0, err
+	}
+	var answer registered
+	if json.Unmarshal(a.Body, &answer) != nil || answer.Session == 0 {
+		return 0, fmt.Errorf("service: %.100q is not a session; is this the address of a replica?", a.Body)
+	}
+	return answer.Session, nil
+}
+
+// local is the transport of Replica.Client.
+type local struct {
+	replica *Replica
+	pool    failover.Sessions
+}
+
+func (l *local) sessions() *failover.Sessions { return &l.pool }
+func (l *local) close()                       {}
+
+func (l *local) send(ctx context.Context, c *machine.Call, level server.Level) (result []byte, repeated, uncertain bool, err error) {
+	share := l.replica.node.NewShare()
+	defer share.Release()
+	repeated, uncertain, err = retry(ctx, func() error {
+		r, err := l.replica.execute(ctx, c, level, &share)
+		result = r.Reply
+		return err
+	})
+	return result, repeated, uncertain, err
+}
+
+func (l *local) register(ctx context.Context) (session uint64, err error) {
+	_, _, err = retry(ctx, func() (err error) {
+		session, err = l.replica.register(ctx)
+		return err
+	})
+	return session, err
+}
+
+// retry repeats an idempotent request for as long as this replica may yet answer it.
+func retry(ctx context.Context, request func() error) (repeated, uncertain bool, err error) {
+	for {
+		err := request()
+		if err == nil {
+			return uncertain, uncertain, nil
+		}
+		e := clientError(err)
+		repeated, uncertain = uncertain, uncertain || e.Applied != "no"
+		if !failover.Retryable(e) || e.Code == "stopped" || e.Code == "removed" || e.Code == "diverged" {
+			return repeated, uncertain, e
+		}
+		if !node.Pause(ctx) {
+			return repeated, uncertain, fmt.Errorf("service: no answer (%w); the last attempt: %w", ctx.Err(), e)
+		}
+	}
+}
+
+// clientError returns the error that a client would receive over HTTP.
+func clientError(err error) *client.Error {
+	e := node.ErrorOf(err)
+	status, _ := node.StatusOf(e)
+	return &client.Error{Code: e.Code, Message: e.Message, Applied: e.Applied, Leader: e.Leader, Status: status}
+}

@@ -1,0 +1,103 @@
+package machine
+
+import (
+	"encoding/binary"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// A command in the log is one of:
+//
+//	'c' uvarint(session) uvarint(serial) uvarint(len(name)) name argument    a call; session 0 is none
+//	'r' u64(history)                                                        opens a session
+//	't'                                                                     advances log time for a Timer
+//	0xff ...                                                                an upgrade; see replica.ClusterVersion
+//
+// A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection, or
+// u64(session).
+const (
+	kindCall     = 'c'
+	kindRegister = 'r'
+	kindTimer    = 't'
+)
+
+// BytesMax bounds an encoded argument, a result, and the message of a rejection.
+const BytesMax = 1 << 20
+
+// Status is the first byte of a reply. Snapshots contain replies, so the values must not change.
+type Status byte
+
+// Only OK and BadResult can mean that this copy of a command has had an effect.
+const (
+	OK Status = iota + 1
+	Rejected
+	NoSuchOp
+	BadArgument
+	BadResult // the result is too large or cannot be encoded, or a query has panicked
+	SessionUnknown
+	SerialOld
+	SerialReused
+	Malformed
+)
+
+// Call is a command or a query of the service.
+type Call struct {
+	Session, Serial uint64
+	Name            string
+	Argument        []byte
+}
+
+// Encode returns the call as a command or a query.
+func (c *Call) Encode() []byte {
+	b := append(make([]byte, 0, 24+len(c.Name)+len(c.Argument)), kindCall)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, c.Session), c.Serial)
+	b = append(binary.AppendUvarint(b, uint64(len(c.Name))), c.Name...)
+	return append(b, c.Argument...)
+}
+
+// DecodeCall is the inverse of Encode. The argument shares b's memory.
+func DecodeCall(b []byte) (c Call, ok bool) {
+	if len(b) == 0 || b[0] != kindCall {
+		return c, false
+	}
+	d := decoder{rest: b[1:]}
+	c.Session, c.Serial, c.Name = d.uvarint(), d.uvarint(), string(d.bytes())
+	c.Argument = d.rest
+	return c, !d.failed && (c.Session == 0) == (c.Serial == 0)
+}
+
+func (c *Call) fingerprint() uint64 {
+	return digest.Finish(digest.Bytes(digest.String(uint64(len(c.Name)), c.Name), c.Argument)) | 1
+}
+
+// Register returns a command that opens a session. history is random and not zero. A cluster without a history ID adopts
+// it, so that no client holds a session without knowing which cluster has issued it.
+func Register(history uint64) []byte {
+	return binary.LittleEndian.AppendUint64([]byte{kindRegister}, history)
+}
+
+// decoder reads from a slice. After a failure it returns zeros.
+type decoder struct {
+	rest   []byte
+	failed bool
+}
+
+func (d *decoder) uvarint() uint64 {
+	x, n := binary.Uvarint(d.rest)
+	if n <= 0 {
+		d.rest, d.failed = nil, true
+		return 0
+	}
+	d.rest = d.rest[n:]
+	return x
+}
+
+func (d *decoder) bytes() (b []byte) {
+	n := d.uvarint()
+	if n > uint64(len(d.rest)) {
+		d.rest, d.failed = nil, true
+		return nil
+	}
+	b, d.rest = d.rest[:n], d.rest[n:]
+	return b
+}

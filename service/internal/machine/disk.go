@@ -1,0 +1,76 @@
+package machine
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// A state with its own disk stores a record with each of its commits:
+//
+//	u8(1) uvarint(index) uvarint(term) header
+//
+// The header grows with the number of sessions, so the state is committed only when the replica needs it to be durable,
+// or when enough work has accumulated to pay for it. That also bounds what a restart has to replay.
+const (
+	recordFormat       = 1
+	pendingBytesMax    = 4 << 20
+	pendingCommandsMax = 10_000
+)
+
+// disk is what has happened since the state's last commit.
+type disk struct {
+	index, term     uint64 // of the last batch
+	dirty, restored bool
+	bytes, commands int
+	recordBytes     int
+	err             error
+}
+
+func (d *disk) note(commandBytes int) {
+	d.dirty, d.bytes, d.commands = true, d.bytes+commandBytes, d.commands+1
+}
+
+// resume reads the record of a state that has a disk.
+func (m *Machine[S]) resume() error {
+	if m.hooks.Committed == nil {
+		return nil
+	}
+	record, err := m.hooks.Committed()
+	if err != nil || len(record) == 0 {
+		return err
+	}
+	if record[0] != recordFormat {
+		return fmt.Errorf("service: Committed has returned a record of the unknown format %d", record[0])
+	}
+	d := &decoder{rest: record[1:]}
+	m.disk.index, m.disk.term = d.uvarint(), d.uvarint()
+	return m.setHeader(d)
+}
+
+// Applied implements replica.Persistent.
+func (m *Machine[S]) Applied() (index, term uint64, ok bool) {
+	return m.disk.index, m.disk.term, m.hooks.Commit != nil && !m.Volatile
+}
+
+// Commit implements replica.Persistent.
+func (m *Machine[S]) Commit(index, term uint64) error {
+	d := &m.disk
+	d.dirty = d.dirty || index != d.index || term != d.term
+	d.index, d.term = index, term
+	if d.restored || d.commands >= pendingCommandsMax || d.bytes >= max(pendingBytesMax, d.recordBytes) {
+		return m.Sync()
+	}
+	return nil
+}
+
+// Sync implements replica.Persistent.
+func (m *Machine[S]) Sync() error {
+	d := &m.disk
+	if err := m.Err(); err != nil || m.hooks.Commit == nil || !d.dirty {
+		return err
+	}
+	h := m.header()
+	record := h.append(binary.AppendUvarint(binary.AppendUvarint([]byte{recordFormat}, d.index), d.term))
+	*d = disk{index: d.index, term: d.term, recordBytes: len(record), err: m.hooks.Commit(record)}
+	return d.err
+}

@@ -1,0 +1,127 @@
+package machine
+
+import (
+	"bytes"
+	"encoding/json"
+	"math"
+	"reflect"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// hashOf is the default digest, of a value that CheckJSON accepts. It covers what a default snapshot holds, and ignores
+// the order of maps and of fields. Zero and empty values hash to zero and are left out, so a build that adds a field
+// agrees with its predecessor until the field is used.
+func hashOf(v reflect.Value) uint64 {
+	h := hasher{types: map[reflect.Type]*typeInfo{}}
+	if sum := h.hash(v, h.infoOf(v.Type()), 0); !h.cyclic {
+		return sum
+	}
+	return 1 // the next snapshot reports the cycle
+}
+
+// depthMax is the depth that encoding/json can decode.
+const depthMax = 10_000
+
+type hasher struct {
+	types  map[reflect.Type]*typeInfo
+	cyclic bool
+}
+
+type typeInfo struct {
+	marshals  bool
+	zero      []byte // the JSON of the zero value, if marshals is set
+	key, elem *typeInfo
+	fields    []hashedField
+}
+
+type hashedField struct {
+	field
+	seed uint64
+	info *typeInfo
+}
+
+func (h *hasher) infoOf(t reflect.Type) *typeInfo {
+	info := h.types[t]
+	if info != nil {
+		return info
+	}
+	info = &typeInfo{marshals: marshals(t, true)}
+	h.types[t] = info
+	switch k := t.Kind(); {
+	case info.marshals:
+		info.zero = zeroJSON(t)
+	case k == reflect.Map:
+		info.key, info.elem = h.infoOf(t.Key()), h.infoOf(t.Elem())
+	case k == reflect.Pointer || k == reflect.Slice || k == reflect.Array:
+		info.elem = h.infoOf(t.Elem())
+	case k == reflect.Struct:
+		for _, f := range fieldsOf(t) {
+			info.fields = append(info.fields, hashedField{f, digest.String(1, f.name), h.infoOf(t.Field(f.index).Type)})
+		}
+	}
+	return info
+}
+
+// zeroJSON returns nil if the zero value cannot be encoded, as that of a type with a constructor may not.
+func zeroJSON(t reflect.Type) (text []byte) {
+	defer func() { _ = recover() }()
+	text, _ = json.Marshal(reflect.New(t).Interface())
+	return text
+}
+
+func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
+	if h.cyclic = h.cyclic || depth > depthMax; h.cyclic {
+		return 0
+	}
+	if info.marshals && v.CanInterface() {
+		if v.CanAddr() {
+			v = v.Addr()
+		}
+		text, _ := json.Marshal(v.Interface()) // the next snapshot reports an error
+		if bytes.Equal(text, info.zero) {
+			return 0
+		}
+		return digest.Bytes(uint64(len(text)), text)
+	}
+	switch k := v.Kind(); {
+	case k == reflect.Bool && v.Bool():
+		return 1
+	case v.CanInt():
+		return uint64(v.Int())
+	case v.CanUint():
+		return v.Uint()
+	case v.CanFloat() && v.Float() != 0:
+		return math.Float64bits(v.Float())
+	case k == reflect.String && v.Len() > 0:
+		return digest.String(uint64(v.Len()), v.String())
+	case k == reflect.Pointer && !v.IsNil():
+		return mix(1, h.hash(v.Elem(), info.elem, depth+1))
+	case k == reflect.Slice && v.Len() > 0 && v.Type().Elem().Kind() == reflect.Uint8:
+		return digest.Bytes(uint64(v.Len()), v.Bytes())
+	case k == reflect.Slice || k == reflect.Array:
+		for i := range v.Len() {
+			if one := h.hash(v.Index(i), info.elem, depth+1); one != 0 || k == reflect.Slice {
+				sum += mix(uint64(i), one)
+			}
+		}
+	case k == reflect.Map:
+		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		for it := v.MapRange(); it.Next(); {
+			key.SetIterKey(it)
+			value.SetIterValue(it)
+			sum += mix(h.hash(key, info.key, depth+1), h.hash(value, info.elem, depth+1))
+		}
+	case k == reflect.Struct:
+		for _, f := range info.fields {
+			if one := h.hash(v.Field(f.index), f.info, depth+1); f.inline {
+				sum += one
+			} else if one != 0 {
+				sum += mix(f.seed, one)
+			}
+		}
+	}
+	return sum
+}
+
+func mix(a, b uint64) uint64 { return digest.Finish(digest.Word(digest.Word(0x5e41ce, a), b)) }

@@ -1,0 +1,179 @@
+package machine
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// encoded is a default snapshot.
+type encoded struct {
+	bytes []byte
+	err   error
+}
+
+func encodeState[S any](state *S) (e encoded) {
+	if e.bytes, e.err = json.Marshal(state); e.err != nil {
+		e.err = fmt.Errorf("service: %T cannot be saved as JSON: %w", state, e.err)
+	}
+	return e
+}
+
+// WriteTo implements io.WriterTo.
+func (e encoded) WriteTo(w io.Writer) (int64, error) {
+	if e.err != nil {
+		return 0, e.err
+	}
+	n, err := w.Write(e.bytes)
+	return int64(n), err
+}
+
+// decodeState decodes a default snapshot into an initial state. The fields that the snapshot has are cleared first,
+// because encoding/json would merge maps. Those that a later build has added keep their initial values, as they do on a
+// replica that replays the whole log.
+func decodeState[S any](r io.Reader, state *S) error {
+	text, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	v := reflect.ValueOf(state).Elem()
+	if v.Kind() != reflect.Struct || marshals(v.Type(), true) {
+		v.SetZero()
+		return json.Unmarshal(text, state)
+	}
+	var present map[string]skipped
+	if err := json.Unmarshal(text, &present); err != nil {
+		return err
+	}
+	clearPresent(v, present)
+	return json.Unmarshal(text, state)
+}
+
+// skipped decodes any value to nothing.
+type skipped struct{}
+
+func (*skipped) UnmarshalJSON([]byte) error { return nil }
+
+func clearPresent(v reflect.Value, present map[string]skipped) {
+	for _, f := range fieldsOf(v.Type()) {
+		if _, ok := present[f.name]; f.inline {
+			clearPresent(v.Field(f.index), present)
+		} else if ok {
+			v.Field(f.index).SetZero()
+		}
+	}
+}
+
+var (
+	jsonMarshaler = reflect.TypeFor[json.Marshaler]()
+	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
+)
+
+// marshals reports whether encoding/json lets values of a type encode themselves.
+func marshals(t reflect.Type, addressable bool) bool {
+	if t.Kind() == reflect.Pointer || t.Kind() == reflect.Interface {
+		return false
+	}
+	if addressable {
+		t = reflect.PointerTo(t)
+	}
+	return t.Implements(jsonMarshaler) || t.Implements(textMarshaler)
+}
+
+// field is a struct field without the tag `json:"-"`.
+type field struct {
+	index    int
+	name     string
+	inline   bool // an embedded struct, whose fields count as its parent's
+	optional bool // omitempty or omitzero
+}
+
+func fieldsOf(t reflect.Type) (fields []field) {
+	for i := range t.NumField() {
+		f := t.Field(i)
+		tag := f.Tag.Get("json")
+		if tag == "-" || f.Name == "_" {
+			continue
+		}
+		parts := strings.Split(tag, ",")
+		one := field{index: i, name: parts[0], inline: f.Anonymous && parts[0] == "" && f.Type.Kind() == reflect.Struct,
+			optional: slices.Contains(parts[1:], "omitempty") || slices.Contains(parts[1:], "omitzero")}
+		if one.name == "" {
+			one.name = f.Name
+		}
+		fields = append(fields, one)
+	}
+	return fields
+}
+
+// CheckJSON returns an error if encoding/json would lose or change part of a value of type t. For a state, the smallest
+// change makes replicas diverge. An argument or a result only has to arrive.
+func CheckJSON(t reflect.Type, state bool) error {
+	c := checker{state: state, seen: map[reflect.Type]bool{}}
+	return c.check(t, t.String(), true, true)
+}
+
+type checker struct {
+	state bool
+	seen  map[reflect.Type]bool
+}
+
+func (c *checker) check(t reflect.Type, path string, addressable, top bool) error {
+	if marshals(t, addressable) {
+		return nil
+	}
+	if marshals(t, true) {
+		return fmt.Errorf("%s: JSON cannot encode a %s in a map; use a pointer", path, t)
+	}
+	switch t.Kind() {
+	case reflect.Interface:
+		if c.state {
+			return fmt.Errorf("%s is an interface, whose dynamic type JSON does not keep; use a concrete type", path)
+		}
+	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer:
+		return fmt.Errorf("%s is a %s, which JSON cannot encode; if it is not data, tag it `json:\"-\"`", path, t.Kind())
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		if k := t.Kind(); k == reflect.Map && !isKey(t.Key()) {
+			return fmt.Errorf("%s: the keys of a map must be strings or integers, or have MarshalText", path)
+		} else if k != reflect.Array {
+			addressable = k != reflect.Map
+		}
+		if c.seen[t] {
+			return nil
+		}
+		c.seen[t] = true
+		return c.check(t.Elem(), path, addressable, false)
+	case reflect.Struct:
+		return c.checkFields(t, path, addressable, top)
+	}
+	return nil
+}
+
+func (c *checker) checkFields(t reflect.Type, path string, addressable, top bool) error {
+	names := map[string]bool{}
+	for _, f := range fieldsOf(t) {
+		info := t.Field(f.index)
+		at := path + "." + info.Name
+		switch {
+		case !info.IsExported() && !f.inline:
+			return fmt.Errorf("%s is unexported, so JSON would lose it; export it or, if it is not data, tag it `json:\"-\"`", at)
+		case names[f.name]:
+			return fmt.Errorf("%s has the JSON name of another field, so both would be lost", at)
+		case c.state && f.optional && (top || info.Type.Kind() == reflect.Map):
+			return fmt.Errorf("%s has omitempty or omitzero, so its empty value would not be restored; remove that option", at)
+		}
+		names[f.name] = true
+		if err := c.check(info.Type, at, addressable, top && f.inline); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isKey(t reflect.Type) bool {
+	return t.Kind() == reflect.String || t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || t.Implements(textMarshaler)
+}

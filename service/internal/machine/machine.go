@@ -1,0 +1,257 @@
+// Package machine turns the typed state, commands and queries of a service into a replica.StateMachine, with sessions,
+// snapshots, a digest and a cluster version.
+package machine
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/session"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Entry has the fields of service.Entry.
+type Entry struct {
+	Index   uint64
+	Time    time.Duration
+	Version uint32
+}
+
+// Op is a command or a query.
+type Op[S any] struct {
+	Read             bool
+	Since            uint32
+	Argument, Result reflect.Type
+	// Check validates an encoded argument before it enters the log.
+	Check func(argument []byte) error
+	// Run returns a status, and the encoded result or a message.
+	Run func(state *S, e Entry, argument []byte) (Status, []byte)
+}
+
+// Definition is a service without its type parameters for arguments and results.
+type Definition[S any] struct {
+	Ops     map[string]*Op[S]
+	Version uint32
+	Marshal func(any) ([]byte, error)
+	// Hooks returns the optional methods of a state.
+	Hooks func(*S) Hooks
+	// Serve and Call are for package servicetest. Serve serves HTTP clients until ctx is done, and Call makes one call
+	// through a new client.
+	Serve func(ctx context.Context, s *server.Server, l net.Listener) error
+	Call  func(ctx context.Context, config failover.Config, c Call, read bool) ([]byte, error)
+}
+
+// Hooks are the optional methods of a state, which package service describes. Each may be nil.
+type Hooks struct {
+	Snapshot  func() io.WriterTo
+	Restore   func(io.Reader) error
+	Digest    func() uint64
+	Commit    func(record []byte) error
+	Committed func() ([]byte, error)
+	Due       func() (time.Duration, bool)
+	Fire      func(Entry)
+	Upgrade   func(Entry)
+	Err       func() error
+	Close     func() error
+}
+
+// Machine is the state machine of a service.
+type Machine[S any] struct {
+	replica.ClusterVersion
+	Definition *Definition[S]
+	State      *S
+	// Volatile makes a state with a disk behave like one without, for a host that gives it a new directory at each start.
+	Volatile bool
+
+	fresh    func() *S // returns the initial state, unless the state has its own Restore
+	hooks    Hooks
+	tick     time.Duration
+	limits   session.Limits
+	sessions session.Table
+	epoch    uint64
+	disk     disk
+}
+
+var _ interface {
+	replica.Versioned
+	replica.Forker
+	replica.Timed
+	replica.Fallible
+	replica.Persistent
+} = (*Machine[int])(nil)
+
+// The limits of sessions decide replies, so every build must have the same.
+const (
+	sessionsMax     = 16384
+	sessionBytesMax = 64 << 20
+	sessionTime     = time.Hour
+)
+
+// New returns a machine on state. fresh returns an initial state, into which default snapshots are decoded.
+func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration) (*Machine[S], error) {
+	m := &Machine[S]{Definition: d, State: state, fresh: fresh, hooks: d.Hooks(state), tick: tick,
+		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
+			SessionTicks: uint64(sessionTime / tick)}}
+	m.Supported = d.Version
+	if err := m.resume(); err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
+	return m, nil
+}
+
+// Apply implements replica.StateMachine.
+func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
+	m.disk.note(len(command))
+	before, _ := m.Versions()
+	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Version: before}
+	m.sessions.Expire(m.limits, now)
+	if m.hooks.Due != nil {
+		if at, ok := m.hooks.Due(); ok && at <= e.Time {
+			m.hooks.Fire(e)
+		}
+	}
+	if c, ok := DecodeCall(command); ok {
+		return m.call(&c, e, now, reply)
+	}
+	switch {
+	case len(command) == 9 && command[0] == kindRegister:
+		m.HistoryID = cmp.Or(m.HistoryID, binary.LittleEndian.Uint64(command[1:]))
+		m.sessions.Register(m.limits, index, now)
+		return binary.LittleEndian.AppendUint64(append(reply, byte(OK)), index)
+	case len(command) == 1 && command[0] == kindTimer:
+	case m.ApplyUpgrade(command):
+		for after, _ := m.Versions(); e.Version < after && m.hooks.Upgrade != nil; {
+			e.Version++
+			m.hooks.Upgrade(e)
+		}
+	default:
+		return append(reply, byte(Malformed))
+	}
+	return append(reply, byte(OK))
+}
+
+func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
+	execute := func(reply []byte) []byte { return m.run(c, e, false, reply) }
+	if c.Session == 0 {
+		return execute(reply)
+	}
+	request := session.Request{Session: c.Session, Serial: c.Serial, Fingerprint: c.fingerprint()}
+	reply, outcome := m.sessions.Apply(m.limits, request, now, reply, execute)
+	switch outcome.Verdict {
+	case session.Unknown:
+		return append(reply, byte(SessionUnknown))
+	case session.Old:
+		return append(reply, byte(SerialOld))
+	case session.Reused:
+		return append(reply, byte(SerialReused))
+	}
+	return reply
+}
+
+// run answers an operation of a later version exactly as a build does that lacks it.
+func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
+	op := m.Definition.Ops[c.Name]
+	if op == nil || op.Read != read || op.Since > e.Version {
+		return append(reply, byte(NoSuchOp))
+	}
+	status, result := op.Run(m.State, e, c.Argument)
+	if len(result) > BytesMax && status == OK {
+		status, result = BadResult, fmt.Appendf(nil, "the result has %d bytes, and the limit is %d", len(result), BytesMax)
+	} else if len(result) > BytesMax {
+		result = result[:BytesMax]
+	}
+	return append(append(reply, byte(status)), result...)
+}
+
+// Query implements replica.StateMachine. A query changes nothing, so the replica survives its panic.
+func (m *Machine[S]) Query(query, reply []byte) (out []byte) {
+	c, ok := DecodeCall(query)
+	if !ok {
+		return append(reply, byte(Malformed))
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			out = fmt.Appendf(append(reply, byte(BadResult)), "the query has panicked: %.1000v", p)
+		}
+	}()
+	version, _ := m.Versions()
+	return m.run(&c, Entry{Version: version}, true, reply)
+}
+
+// Digest implements replica.StateMachine. It leaves out the cached replies, so that a build may reword an error.
+func (m *Machine[S]) Digest() uint64 {
+	version, _ := m.Versions()
+	h := digest.Word(digest.Word(uint64(version), m.HistoryID), m.epoch)
+	m.sessions.Ascend(func(s *session.Session) bool {
+		h = digest.Word(digest.Word(digest.Word(h, s.ID), s.Serial), s.Active)
+		return true
+	})
+	if m.hooks.Digest != nil {
+		return digest.Finish(digest.Word(h, m.hooks.Digest()))
+	}
+	return digest.Finish(digest.Word(h, hashOf(reflect.ValueOf(m.State).Elem())))
+}
+
+var timerCommand = []byte{kindTimer}
+
+// Due implements replica.Timed.
+func (m *Machine[S]) Due() (uint64, []byte) {
+	if m.hooks.Due == nil {
+		return 0, nil
+	}
+	at, ok := m.hooks.Due()
+	if !ok {
+		return 0, nil
+	}
+	return uint64((max(at, 1)-1)/m.tick + 1), timerCommand
+}
+
+// History implements replica.Versioned.
+func (m *Machine[S]) History() (id, epoch uint64) { return m.HistoryID, m.epoch }
+
+// Fork implements replica.Forker. Sessions end, because their commands may have been lost.
+func (m *Machine[S]) Fork(index, history uint64) {
+	m.HistoryID, m.epoch, m.sessions = cmp.Or(history, m.HistoryID), index, session.NewTable()
+	m.disk.dirty = true
+}
+
+// Err implements replica.Fallible.
+func (m *Machine[S]) Err() error {
+	if m.disk.err != nil || m.hooks.Err == nil {
+		return m.disk.err
+	}
+	return m.hooks.Err()
+}
+
+// Close closes the state.
+func (m *Machine[S]) Close() error {
+	if m.hooks.Close == nil {
+		return nil
+	}
+	return m.hooks.Close()
+}
+
+// Describe formats a command or a query for people.
+func Describe(input []byte) string {
+	if c, ok := DecodeCall(input); ok {
+		return strings.TrimSpace(c.Name + " " + strings.ToValidUTF8(string(c.Argument), "?"))
+	}
+	if version := new(replica.ClusterVersion).UpgradeVersion(input); version != 0 {
+		return fmt.Sprint("(upgrade to version ", version, ")")
+	}
+	if string(input) == string(timerCommand) {
+		return "(timer)"
+	}
+	return fmt.Sprintf("%q", input)
+}

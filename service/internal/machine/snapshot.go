@@ -1,0 +1,149 @@
+package machine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/seaworthy-raft/seaworthy/internal/session"
+)
+
+// A snapshot is:
+//
+//	"SWSV" u8(1) u32(len(header)) header state
+//	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
+//
+// state is JSON, or whatever the state's own Snapshot writes. The log's checksums cover all of it.
+const (
+	snapshotMagic = "SWSV\x01"
+	prefixBytes   = len(snapshotMagic) + 4
+	// EmptyHeaderBytes is what precedes the state in a snapshot without sessions.
+	EmptyHeaderBytes = prefixBytes + 4
+	headerBytesMax   = sessionBytesMax + BytesMax + 64*(sessionsMax+1)
+)
+
+// header is the part of the replicated state that the service does not see.
+type header struct {
+	version        uint32
+	history, epoch uint64
+	sessions       session.Table
+}
+
+func (m *Machine[S]) header() header {
+	return header{m.Current, m.HistoryID, m.epoch, m.sessions.Clone()}
+}
+
+func (h *header) append(b []byte) []byte {
+	for _, x := range []uint64{uint64(h.version), h.history, h.epoch, uint64(h.sessions.Len())} {
+		b = binary.AppendUvarint(b, x)
+	}
+	h.sessions.Ascend(func(s *session.Session) bool {
+		for _, x := range [...]uint64{s.ID, s.Serial, s.Active, s.Fingerprint, uint64(len(s.Reply))} {
+			b = binary.AppendUvarint(b, x)
+		}
+		b = append(b, s.Reply...)
+		return true
+	})
+	return b
+}
+
+var errCorrupt = errors.New("service: the sessions in the snapshot or on the state's disk are corrupt")
+
+// setHeader replaces the header with the encoded one that remains in d.
+func (m *Machine[S]) setHeader(d *decoder) error {
+	version, history, epoch, count := d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()
+	if count > sessionsMax || version > math.MaxUint32 {
+		return errCorrupt
+	}
+	sessions, before := session.NewTable(), uint64(0)
+	for range count {
+		s := &session.Session{ID: d.uvarint(), Serial: d.uvarint(), Active: d.uvarint(), Fingerprint: d.uvarint(),
+			Reply: bytes.Clone(d.bytes())}
+		if s.ID <= before || (s.Serial == 0) != (len(s.Reply) == 0) {
+			return errCorrupt
+		}
+		before = s.ID
+		sessions.Add(s)
+	}
+	if d.failed || len(d.rest) > 0 {
+		return errCorrupt
+	}
+	if version > uint64(m.Supported) {
+		return fmt.Errorf("service: the state has version %d, and this build supports only %d; run a newer build", version,
+			m.Supported)
+	}
+	m.Current, m.HistoryID, m.epoch, m.sessions = uint32(version), history, epoch, sessions
+	return nil
+}
+
+type snapshot struct {
+	header header
+	state  io.WriterTo
+}
+
+// Snapshot implements replica.StateMachine.
+func (m *Machine[S]) Snapshot() io.WriterTo {
+	if m.hooks.Snapshot == nil {
+		return &snapshot{m.header(), encodeState(m.State)}
+	}
+	if err := m.Sync(); err != nil { // a state with a disk may rely on having no changes pending
+		return encoded{err: err}
+	}
+	return &snapshot{m.header(), m.hooks.Snapshot()}
+}
+
+// WriteTo implements io.WriterTo.
+func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	b := s.header.append([]byte(snapshotMagic + "size"))
+	binary.LittleEndian.PutUint32(b[len(snapshotMagic):], uint32(len(b)-prefixBytes))
+	n, err := w.Write(b)
+	if err != nil {
+		return int64(n), err
+	}
+	more, err := s.state.WriteTo(w)
+	return int64(n) + more, err
+}
+
+// Close implements io.Closer.
+func (s *snapshot) Close() error {
+	if c, ok := s.state.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// Restore implements replica.StateMachine.
+func (m *Machine[S]) Restore(r io.Reader) error {
+	m.disk.dirty, m.disk.restored = true, true
+	var prefix [prefixBytes]byte
+	_, err := io.ReadFull(r, prefix[:])
+	size := int64(binary.LittleEndian.Uint32(prefix[len(snapshotMagic):]))
+	switch {
+	case err == io.EOF && m.hooks.Commit != nil:
+		m.Current, m.HistoryID, m.epoch, m.sessions = 0, 0, 0, session.NewTable()
+		return m.hooks.Restore(r)
+	case err != nil:
+		return fmt.Errorf("service: reading the snapshot: %w", err)
+	case string(prefix[:len(snapshotMagic)]) != snapshotMagic || size > headerBytesMax:
+		return errors.New("service: the snapshot was not written by a service; is the directory or backup another program's?")
+	}
+	b, err := io.ReadAll(io.LimitReader(r, size))
+	if err == nil {
+		err = m.setHeader(&decoder{rest: b})
+	}
+	if err != nil {
+		return err
+	}
+	if m.hooks.Restore != nil {
+		return m.hooks.Restore(r)
+	}
+	state := m.fresh()
+	if err := decodeState(r, state); err != nil {
+		return fmt.Errorf("service: the snapshot does not fit %T: %w", state, err)
+	}
+	m.State, m.hooks = state, m.Definition.Hooks(state)
+	return nil
+}

@@ -1,0 +1,192 @@
+// Package redis accepts the Redis clients of a service. It answers AUTH, PING and QUIT, and passes on other commands,
+// one at a time for each connection.
+package redis
+
+import (
+	"context"
+	"errors"
+	"net"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/resp"
+)
+
+const (
+	argsMax         = 1024
+	commandBytesMax = 2 << 20
+	// BudgetBytes bounds the commands and replies of all connections, beyond smallBytes for each.
+	BudgetBytes = 64 << 20
+	smallBytes  = 64 << 10
+	// writeTimeout is how long a client may take to read a reply.
+	writeTimeout = 30 * time.Second
+)
+
+// Command is a command of an authenticated client.
+type Command struct {
+	Name          string // in lower case
+	Args          []string
+	Client, Token string
+}
+
+// Server serves the Redis clients of one replica.
+type Server struct {
+	Budget node.Budget
+
+	node     *node.Node
+	dispatch func(context.Context, *Command, *resp.Reply)
+	context  context.Context // canceled by Close
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+
+	mu       sync.Mutex
+	listener net.Listener
+	conns    map[net.Conn]bool
+	closing  bool
+}
+
+// New returns a server that calls dispatch, which must append one reply.
+func New(n *node.Node, dispatch func(context.Context, *Command, *resp.Reply)) *Server {
+	s := &Server{Budget: node.Budget{Max: BudgetBytes}, node: n, dispatch: dispatch, conns: map[net.Conn]bool{}}
+	s.context, s.stop = context.WithCancel(context.Background())
+	return s
+}
+
+// Serve accepts clients on l until Shutdown or Close, and closes l. Call it at most once.
+func (s *Server) Serve(l net.Listener) error {
+	defer l.Close()
+	for open := s.unlessClosing(func() { s.listener = l }); open; {
+		conn, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			break
+		} else if err != nil { // too many open files, for example
+			s.node.Logger.Warn("cannot accept a Redis connection", "error", err)
+			open = node.Pause(s.context)
+		} else if open = s.unlessClosing(func() { s.conns[conn] = true; s.running.Go(func() { s.serve(conn) }) }); !open {
+			_ = conn.Close()
+		}
+	}
+	return nil
+}
+
+func (s *Server) unlessClosing(f func()) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closing {
+		f()
+	}
+	return !s.closing
+}
+
+// Shutdown closes each connection once its commands are answered, and closes the rest when ctx is done.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.interrupt(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Now()) })
+	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
+	s.running.Wait()
+	return s.Close()
+}
+
+// Close closes all connections, and returns when their goroutines have exited.
+func (s *Server) Close() error {
+	s.stop()
+	s.interrupt(func(conn net.Conn) { _ = conn.Close() })
+	s.running.Wait()
+	return nil
+}
+
+func (s *Server) interrupt(f func(net.Conn)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closing = true; s.listener != nil {
+		_ = s.listener.Close()
+	}
+	for conn := range s.conns {
+		f(conn)
+	}
+}
+
+func (s *Server) serve(conn net.Conn) {
+	held := 0
+	defer func() {
+		if p := recover(); p != nil { // as net/http does
+			s.node.Logger.Error("a Redis command has panicked", "panic", p, "stack", string(debug.Stack()))
+		}
+		s.Budget.Take(-held)
+		s.mu.Lock()
+		delete(s.conns, conn)
+		s.mu.Unlock()
+		_ = conn.Close()
+	}()
+	hold := func(bytes int) bool {
+		more := max(bytes-smallBytes, 0) - held
+		if !s.Budget.Take(more) {
+			return false
+		}
+		held += more
+		return true
+	}
+	in := resp.NewReader(conn, argsMax, commandBytesMax)
+	c := Command{Client: conn.RemoteAddr().String()}
+	for open := true; open; {
+		var out resp.Reply
+		in.Guest = !s.node.Accepts([]byte(c.Token)) // a token may be withdrawn at any time
+		args, err := in.Next()
+		switch {
+		case err != nil:
+			out.Error("ERR " + err.Error())
+			open = false
+		case !hold(in.Size()):
+			out.Error("BUSY too many clients are sending large commands, and nothing was done; try again later")
+			open = false
+		case args == nil:
+			open = in.Fill() == nil
+			continue
+		default:
+			open = s.execute(&c, args, &out)
+		}
+		if open && !hold(in.Size()+len(out.Bytes)) {
+			out = resp.Reply{}
+			out.Error("UNKNOWN the reply was dropped, because too many clients are slow to read large replies")
+		}
+		_ = conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+		if _, err := conn.Write(out.Bytes); err != nil {
+			return
+		}
+	}
+}
+
+// execute appends the reply to a command, and reports whether the connection stays open.
+func (s *Server) execute(c *Command, args [][]byte, out *resp.Reply) bool {
+	c.Name, c.Args = strings.ToLower(string(args[0])), nil
+	for _, arg := range args[1:] {
+		c.Args = append(c.Args, string(arg))
+	}
+	switch {
+	case c.Name == "post" || c.Name == "host:": // a web page is making a browser send commands in a request's body
+		return false
+	case c.Name == "quit":
+		out.Status("OK")
+		return false
+	case c.Name == "hello":
+		out.Error("ERR unknown command 'hello'") // clients then fall back to AUTH and RESP2
+	case c.Name == "auth" && len(c.Args) != 1 && len(c.Args) != 2:
+		out.Error("ERR wrong number of arguments for 'auth' command")
+	case c.Name == "auth" && !s.node.Accepts(args[len(args)-1]):
+		out.Error("WRONGPASS invalid username-password pair or user is disabled.")
+	case c.Name == "auth":
+		c.Token = c.Args[len(c.Args)-1]
+		out.Status("OK")
+	case !s.node.Accepts([]byte(c.Token)):
+		out.Error("NOAUTH Authentication required.")
+	case c.Name == "ping":
+		out.Status("PONG")
+	default:
+		ctx, cancel := context.WithTimeout(s.context, node.RequestTime)
+		defer cancel()
+		s.dispatch(ctx, c, out)
+	}
+	return true
+}

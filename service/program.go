@@ -1,0 +1,174 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/pflag"
+
+	"github.com/seaworthy-raft/seaworthy/internal/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+)
+
+// Main runs the service as a program, and exits. The program has the commands start, dev, restore and recover, with the
+// flags and exit codes of kvd; see its --help.
+func (s *Service[S]) Main() {
+	if err := s.check(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(daemon.ExitFailed)
+	}
+	s.program().Main()
+}
+
+// Run is like [Service.Main], for use within a larger program or a test. args does not include the program's name. Run
+// shuts the replica down when ctx is done, and returns the exit code.
+func (s *Service[S]) Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	if err := s.check(); err != nil {
+		fmt.Fprintln(stderr, err)
+		return daemon.ExitFailed
+	}
+	return s.program().Run(ctx, append([]string{}, args...), stdout, stderr) // given nil, cobra would read os.Args
+}
+
+func (s *Service[S]) program() *daemon.Program {
+	flagsSet := new(sync.Once)
+	return &daemon.Program{
+		Name:     s.Name,
+		Short:    "Run the replicated service " + s.Name,
+		Long:     s.Name + " is a replicated service. It stays available while a majority of its replicas\nis up.",
+		Examples: s.examples,
+		Flags: func(flags *pflag.FlagSet) daemon.App {
+			a := &app[S]{service: s, flagsSet: flagsSet}
+			if s.Flags != nil {
+				s.Flags.VisitAll(func(f *flag.Flag) {
+					own := pflag.PFlagFromGoFlag(f)
+					value := &deferredFlag{Flag: f, kind: own.Value.Type()}
+					own.Value, own.Shorthand = value, ""
+					flags.AddFlag(own)
+					a.flags = append(a.flags, value)
+				})
+			}
+			return a
+		},
+	}
+}
+
+func (s *Service[S]) examples(d daemon.Dev) (first, afterKill string) {
+	for _, name := range slices.Sorted(maps.Keys(s.ops)) {
+		first += fmt.Sprintf("  curl -d '%s' http://%s%s%s\n", s.exampleOf(name), d.First, callPath, name)
+	}
+	return first + fmt.Sprintf("  %s --at %s status", d.Kvctl, d.First),
+		fmt.Sprintf("  curl http://%s/readyz                       # the cluster stays available", d.Follower)
+}
+
+// exampleOf returns the JSON of an operation's zero argument.
+func (s *Service[S]) exampleOf(name string) string {
+	text, err := jsonCodec{}.Marshal(reflect.New(s.ops[name].Argument).Interface())
+	if err != nil || s.Codec != nil || strings.Contains(string(text), "'") {
+		return "..."
+	}
+	return string(text)
+}
+
+// deferredFlag collects the values of one of the service's flags. A reload parses all settings again, and must not
+// change variables that the service is reading.
+type deferredFlag struct {
+	*flag.Flag
+	kind  string
+	texts []string
+}
+
+func (f *deferredFlag) Type() string { return f.kind }
+
+func (f *deferredFlag) Set(text string) error {
+	f.texts = append(f.texts, text)
+	return nil
+}
+
+func (f *deferredFlag) String() string {
+	if len(f.texts) == 0 {
+		return f.DefValue
+	}
+	return f.texts[len(f.texts)-1]
+}
+
+// app implements daemon.App.
+type app[S any] struct {
+	service  *Service[S]
+	flags    []*deferredFlag
+	flagsSet *sync.Once
+}
+
+func (a *app[S]) Check() (err error) {
+	a.flagsSet.Do(func() {
+		for _, f := range a.flags {
+			for _, text := range f.texts {
+				if wrong := f.Value.Set(text); wrong != nil {
+					err = errors.Join(err, fmt.Errorf("--%s %s: %w", f.Name, text, wrong))
+				}
+			}
+		}
+	})
+	return err
+}
+
+// stateDir is the directory of a Durable state, within the data directory.
+const stateDir = "state"
+
+func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
+	dir := filepath.Join(c.Dir, stateDir)
+	if a.service.Open != nil {
+		if err := osfs.MakeDir(dir); err != nil {
+			return nil, err
+		}
+	}
+	if c.Machine, err = a.service.machine(dir, cmp.Or(c.Tick, defaultTick)); err != nil {
+		return nil, err
+	}
+	return instance[S]{a.service, c.Machine.(io.Closer)}, nil
+}
+
+// instance implements daemon.Instance.
+type instance[S any] struct {
+	service *Service[S]
+	io.Closer
+}
+
+func (i instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
+	r, err := i.service.newReplica(running, setup.Options(), setup.Profile)
+	if err != nil {
+		return daemon.Frontend{}, err
+	}
+	return daemon.Frontend{HTTP: r.admin, Redis: redis.New(r.node, r.dispatchRedis), Stop: r.node.Close}, nil
+}
+
+// serve serves HTTP clients on l, without TLS or a token, until ctx is done.
+func (s *Service[S]) serve(ctx context.Context, running *server.Server, l net.Listener) error {
+	r, err := s.newReplica(running, node.Options{Hosts: []string{"*"}}, false)
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	defer r.node.Close()
+	web := daemon.NewHTTPServer(r.admin, r.node.Logger)
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = web.Serve(l) }) // it ends only when it is closed
+	<-ctx.Done()
+	defer serving.Wait()
+	_ = web.Close() // the listener may have failed already
+	return nil
+}

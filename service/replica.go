@@ -1,0 +1,100 @@
+package service
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Replica is a running replica, as [Service].Setup sees it. Call Use, Handle and HandleRedis only from Setup.
+type Replica struct {
+	node        *node.Node
+	admin       *admin.Handler
+	metrics     *metrics.Metrics
+	ops         map[string]signature
+	contentType string
+	client      *Client
+
+	mux        *http.ServeMux // the routes that are subject to middleware
+	middleware []func(http.Handler) http.Handler
+	pipeline   http.Handler // mux within middleware
+	redis      map[string]RedisFunc
+}
+
+func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
+	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
+		contentType: "application/json", mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
+	if o.Secrets != nil {
+		r.metrics.ExportSecrets(o.Secrets)
+	}
+	if s.Codec != nil {
+		r.contentType = "application/octet-stream"
+	}
+	for name, op := range s.ops {
+		r.ops[name] = signature{op.Read, op.Since, op.Check}
+	}
+	r.admin = admin.New(r.node, r.metrics, profile, "commands and queries are at "+callPath+"NAME")
+	r.client = &Client{transport: &local{replica: r}}
+	for _, route := range r.routes() {
+		r.Handle(route.Pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { route.Run(r.node, w, q) }))
+	}
+	r.mux.HandleFunc("POST "+redisPath+"{name}", r.serveRedis)
+	if s.Setup != nil {
+		if err := s.Setup(r); err != nil {
+			return nil, fmt.Errorf("service: Setup: %w", err)
+		}
+	}
+	r.pipeline = r.mux
+	for _, wrap := range slices.Backward(r.middleware) {
+		r.pipeline = wrap(r.pipeline)
+	}
+	return r, nil
+}
+
+// Use adds middleware around commands, queries, sessions, your own routes and Redis commands. The first one added is
+// the outermost. It runs after the token has been checked, and does not see the routes that administer the cluster.
+//
+// A Redis command appears as a request to POST /redis/name, and CALL as one to POST /v1/call/NAME.
+func (r *Replica) Use(middleware func(http.Handler) http.Handler) {
+	r.middleware = append(r.middleware, middleware)
+}
+
+// Handle adds a route, as http.ServeMux.Handle does. Like all routes, it requires the token and is measured. Paths under
+// /v1/ and /redis/ are reserved.
+func (r *Replica) Handle(pattern string, handler http.Handler) {
+	r.mux.Handle(pattern, handler)
+	r.admin.Handle(pattern, r.admin.Observe(pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		r.pipeline.ServeHTTP(w, q)
+	})))
+}
+
+// HandleRedis adds a command for the clients of --listen-redis. Its name is not case-sensitive. HandleRedis panics if
+// the name is invalid or taken.
+func (r *Replica) HandleRedis(name string, f RedisFunc) {
+	name = strings.ToLower(name)
+	if !validName.MatchString(name) || r.redis[name] != nil || slices.Contains(redisBuiltins, name) {
+		panic(fmt.Sprintf("service: the Redis command %q must be unique, and %s", name, nameRule))
+	}
+	r.redis[name] = f
+}
+
+// Client returns a client that calls through this replica, without HTTP, a token or middleware.
+func (r *Replica) Client() *Client { return r.client }
+
+// Server returns the replica's server, for its status and events. Its Done channel ends background work.
+func (r *Replica) Server() *server.Server { return r.node.Server }
+
+// Logger returns the replica's logger.
+func (r *Replica) Logger() *slog.Logger { return r.node.Logger }
+
+// Metrics returns the registry that /metrics exports.
+func (r *Replica) Metrics() prometheus.Registerer { return r.metrics.Registry }

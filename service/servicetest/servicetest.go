@@ -1,0 +1,203 @@
+// Package servicetest tests a service of package service: in both simulations, across an upgrade, and as a cluster
+// within the test's process.
+package servicetest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/servertest"
+	"github.com/seaworthy-raft/seaworthy/service"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/simtest"
+)
+
+// Options configures a simulation of a service whose state is an S. The zero value is valid.
+type Options[S any] struct {
+	// Seeds is the number of seeds in each simulation. Zero means what package simtest chooses for replicas alone, and
+	// 5 for the whole server.
+	Seeds int
+	// Arguments replaces the random arguments of some operations. By default they are drawn by reflection, from a few
+	// short strings and small numbers, so that commands often meet.
+	Arguments []Generator
+	// Invariant, if not nil, returns an error if a state is invalid. It is called after each command.
+	Invariant func(*S) error
+	// Ignore lists the fields of S that are not replicated, such as caches; see simtest.Spec.
+	Ignore []string
+}
+
+// Simulate tests a service under faults, in two subtests.
+//
+// "replicas" runs the state in [simtest.Machine]. It finds commands that are not deterministic, queries that change the
+// state and snapshots that lose something, and reports the field that differs.
+//
+// "server" runs the whole service, with its Setup and its client, in [servertest.Simulate]. It checks that states
+// converge, that the cluster recovers from crashes, restores and membership changes, and that no goroutine leaks.
+func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
+	t.Helper()
+	calls := callsOf(t, s, o.Arguments)
+	t.Run("replicas", func(t *testing.T) { simulateReplicas(t, s, &o, calls) })
+	t.Run("server", func(t *testing.T) { servertest.Simulate(t, cmp.Or(o.Seeds, 5), serverOf(t, s, &o, calls)) })
+}
+
+func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) {
+	spec := simtest.Spec[*machine.Machine[S]]{
+		Command: calls.commandOrUpgrade, Describe: machine.Describe, Ignore: o.Ignore,
+		State:  func(m *machine.Machine[S]) any { return m.State },
+		Config: simtest.Config{Seeds: uint64(o.Seeds)},
+	}
+	if s.Open == nil {
+		spec.New = func() *machine.Machine[S] { return mustOpen(t, s) }
+	} else {
+		spec.Open = func(dir string) (*machine.Machine[S], error) { return open(s, dir) }
+		spec.State = func(m *machine.Machine[S]) any { return m.Digest() }
+	}
+	if len(calls.queries) > 0 {
+		spec.Query = calls.query
+	}
+	if o.Invariant != nil {
+		spec.Invariant = func(m *machine.Machine[S]) error { return o.Invariant(m.State) }
+	}
+	simtest.Adapted(t, spec, simtest.Adapter[*machine.Machine[S]]{Apply: "a command", Query: "a query",
+		Wrap: func(m *machine.Machine[S]) simtest.StateMachine { return m }, SnapshotHeader: machine.EmptyHeaderBytes})
+}
+
+// checked is a machine that checks an invariant after each command.
+type checked[S any] struct {
+	*machine.Machine[S]
+	check func(*S)
+}
+
+func (c checked[S]) Apply(index, time uint64, command, reply []byte) []byte {
+	reply = c.Machine.Apply(index, time, command, reply)
+	c.check(c.State)
+	return reply
+}
+
+func (o *Options[S]) checking(t *testing.T, s *service.Service[S]) func() replica.StateMachine {
+	var report sync.Once
+	return func() replica.StateMachine {
+		if o.Invariant == nil {
+			return mustOpen(t, s)
+		}
+		return checked[S]{mustOpen(t, s), func(state *S) {
+			if err := o.Invariant(state); err != nil {
+				report.Do(func() { t.Errorf("the invariant is broken: %v", err) })
+			}
+		}}
+	}
+}
+
+func serverOf[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) servertest.Service {
+	return servertest.Service{
+		New: o.checking(t, s),
+		Request: func(r *rand.Rand) ([]byte, bool) {
+			if len(calls.queries) > 0 && r.IntN(3) == 0 {
+				return calls.query(r), true
+			}
+			return calls.command(r), false
+		},
+		Serve: func(ctx context.Context, running *server.Server, l net.Listener) {
+			if err := calls.definition.Serve(ctx, running, l); err != nil {
+				t.Error(err)
+			}
+		},
+		Call: func(ctx context.Context, network servertest.Network, input []byte, read bool) ([]byte, error) {
+			call, _ := machine.DecodeCall(input)
+			result, err := calls.definition.Call(ctx, failover.Config{Addresses: network.Addresses, Dial: network.Dial}, call, read)
+			if rejection, ok := errors.AsType[*service.Rejection](err); ok {
+				return []byte("error: " + rejection.Message), nil
+			} else if errors.Is(err, service.ErrUnknown) {
+				err = fmt.Errorf("%w: %w", server.ErrUnknown, err)
+			}
+			return result, err
+		},
+	}
+}
+
+// Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
+// [simtest.Upgrade]. next must have a higher Version. Clients call its operations, also before they are in effect.
+func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.Service[S], o Options[S]) {
+	t.Helper()
+	callsOf(t, old, nil)
+	calls := callsOf(t, next, o.Arguments)
+	spec := simtest.UpgradeSpec{
+		Old: func() replica.StateMachine { return mustOpen(t, old) }, New: o.checking(t, next),
+		Command:  func(r *rand.Rand, _ uint32) []byte { return calls.command(r) },
+		Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
+	}
+	if len(calls.queries) > 0 {
+		spec.Query = func(r *rand.Rand, _ uint32) []byte { return calls.query(r) }
+	}
+	simtest.Upgrade(t, spec)
+}
+
+// Start starts three replicas of a service in this process, without TLS or a token. It returns a client, and the
+// replicas' HTTP addresses. The replicas listen on 127.0.0.1, and are closed when the test ends.
+func Start[S any](t testing.TB, s *service.Service[S]) (c *service.Client, addresses []string) {
+	t.Helper()
+	var machines []replica.StateMachine
+	var definition *machine.Definition[S]
+	for range 3 {
+		m, err := open(s, t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = m.Close() }) // its directory is about to be removed
+		machines, definition = append(machines, m), m.Definition
+	}
+	var serving sync.WaitGroup
+	for _, running := range servertest.Start(t, machines...) {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		addresses = append(addresses, l.Addr().String())
+		serving.Go(func() {
+			if err := definition.Serve(t.Context(), running, l); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	t.Cleanup(serving.Wait)
+	c, err := service.NewClient(client.Config{Addresses: addresses})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c, addresses
+}
+
+// open returns a machine that starts empty, as every host here expects.
+func open[S any](s *service.Service[S], dir string) (*machine.Machine[S], error) {
+	opened, err := s.Machine(dir)
+	if err != nil {
+		return nil, err
+	}
+	m := opened.(*machine.Machine[S])
+	m.Volatile = true
+	return m, nil
+}
+
+// mustOpen is for goroutines that cannot end the test. callsOf has already reported any mistake in the definition.
+func mustOpen[S any](t *testing.T, s *service.Service[S]) *machine.Machine[S] {
+	dir := ""
+	if s.Open != nil {
+		dir = t.TempDir()
+	}
+	m, err := open(s, dir)
+	if err != nil {
+		panic(err)
+	}
+	return m
+}
