@@ -229,8 +229,12 @@ func (f *file) Truncate(size int64) error {
 	return full(f.File.Truncate(size))
 }
 
-// zeros is what Fill writes at once.
-var zeros [1 << 20]byte
+// zeros is what Fill writes at once. Linux caches a file in folios as large as the writes that filled it, and each later
+// write or sync walks all blocks of its folio, so a larger size makes small writes slower.
+var zeros [64 << 10]byte
+
+// fillPieceBytes is how much Fill sends to the disk at once. The syncs of other files may queue behind it.
+const fillPieceBytes = 1 << 20
 
 // Fill implements vfs.File.
 func (f *file) Fill(size int64) error {
@@ -243,10 +247,11 @@ func (f *file) Fill(size int64) error {
 		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
 			return err
 		}
-		// Otherwise all of it would reach the disk at once, and the syncs of other files would queue behind it.
-		if err := full(writeBack(f.File, at, int64(len(zeros)))); err != nil {
-			f.failed = err // the next sync would not report it again
-			return err
+		if end := at + int64(len(zeros)); end%fillPieceBytes == 0 {
+			if err := full(writeBack(f.File, end-fillPieceBytes, fillPieceBytes)); err != nil {
+				f.failed = err // the next sync would not report it again
+				return err
+			}
 		}
 	}
 	return nil
