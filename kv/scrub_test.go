@@ -3,6 +3,8 @@ package kv
 import (
 	"fmt"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/session"
 )
 
 // scrubAll makes one pass, and returns its number of steps.
@@ -18,17 +20,21 @@ func TestScrubFindsFlippedBits(t *testing.T) {
 	const n = 2*scrubItems + 500
 	s := newStore(t, DefaultLimits()).latest()
 	s.fill("k", n, 8, 0)
-	var ids []uint64
 	for range scrubItems + 1 {
-		ids = append(ids, s.register())
+		s.register()
 	}
+	var sessions []*session.Session
+	s.table.Ascend(func(x *session.Session) bool {
+		sessions = append(sessions, x)
+		return true
+	})
 	before := s.Digest()
 	if steps, err := scrubAll(s.Machine); err != nil || steps != 5 {
 		t.Fatalf("a pass over an intact state takes %d steps, and ends with %v", steps, err)
 	}
 	flips := map[string]func(){
-		"first session": func() { s.table.find(ids[0]).serial ^= 1 },
-		"last session":  func() { s.table.find(ids[scrubItems]).serial ^= 1 },
+		"first session": func() { sessions[0].Serial ^= 1 },
+		"last session":  func() { sessions[scrubItems].Serial ^= 1 },
 	}
 	for _, i := range []int{0, scrubItems - 1, scrubItems, n - 1} {
 		r := *s.records.get(fmt.Appendf(nil, "k%06d", i)) // its slices are the stored bytes
