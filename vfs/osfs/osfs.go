@@ -5,6 +5,7 @@
 package osfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -34,6 +36,9 @@ type Dir struct {
 	readOnly bool
 	syncing  sync.Mutex // snapshots are saved on another goroutine
 	failed   error      // of Sync
+
+	freeing sync.WaitGroup // see removeGradually
+	closing atomic.Bool
 }
 
 // Open opens the directory, creating it if necessary, and locks it exclusively until Close. It returns ErrLocked if the
@@ -100,6 +105,8 @@ func openToRead(path string) (*os.File, error) {
 
 // Close releases the directory and its lock. It does not close the files that were opened in it.
 func (d *Dir) Close() error {
+	d.closing.Store(true)
+	d.freeing.Wait()
 	if d.lock == nil {
 		return d.self.Close()
 	}
@@ -163,7 +170,7 @@ func (d *Dir) Remove(name string) error {
 	if err != nil {
 		return err
 	}
-	return remove(path)
+	return d.removeGradually(path)
 }
 
 // Names implements vfs.Dir.
@@ -201,14 +208,24 @@ func (d *Dir) Sync() error {
 type file struct {
 	*os.File
 	failed error // of Sync
+	dirty  int   // bytes written since the last sync or write-back
+	lost   error // of a write-back, for the next Sync to report
 }
+
+// dirtyBytesMax bounds what a sync sends to the disk at once. The syncs of other files would queue behind a whole
+// snapshot.
+const dirtyBytesMax = 2 << 20
 
 // WriteAt implements vfs.File.
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if f.failed != nil {
 		return 0, f.failed
 	}
+	if f.dirty >= dirtyBytesMax && f.lost == nil {
+		f.dirty, f.lost = 0, writeBack(f.File, 0, 0) // the whole file
+	}
 	n, err := f.File.WriteAt(p, off)
+	f.dirty += n
 	return n, full(err)
 }
 
@@ -262,7 +279,8 @@ func (f *file) Sync() error {
 	if f.failed != nil {
 		return f.failed
 	}
-	err := full(syncData(f.File))
+	f.dirty = 0
+	err := full(cmp.Or(f.lost, syncData(f.File)))
 	if !errors.Is(err, fs.ErrClosed) {
 		f.failed = err
 	}

@@ -1,0 +1,68 @@
+package osfs
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// Freeing the blocks of a large file takes about a second per gigabyte, during which the syncs of other files wait too.
+// A file of more than largeBytes therefore loses its name at once, and its blocks in steps.
+const (
+	largeBytes = 32 << 20
+	stepBytes  = 4 << 20
+	stepPause  = 2 * time.Millisecond
+)
+
+// removeGradually removes a file, and frees the blocks of a large one in the background. Close waits for that.
+func (d *Dir) removeGradually(path string) error {
+	if s, err := os.Lstat(path); err != nil || !s.Mode().IsRegular() || s.Size() <= largeBytes {
+		return remove(path)
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return remove(path)
+	}
+	if err := remove(path); err != nil {
+		_ = f.Close() // nothing was written
+		return err
+	}
+	d.freeing.Go(func() {
+		defer f.Close() // which frees whatever is left
+		// A crash must not bring the file back with a part missing.
+		if syncPath(filepath.Dir(path)) != nil {
+			return
+		}
+		for size := unsharedSize(f) - stepBytes; size > 0 && !d.closing.Load() && f.Truncate(size) == nil; size -= stepBytes {
+			time.Sleep(stepPause)
+		}
+	})
+	return nil
+}
+
+// syncPath syncs a directory through a descriptor of its own, so that Dir.Sync still sees any error.
+func syncPath(path string) error {
+	dir, err := openDir(path)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return syncDir(dir)
+}
+
+// unsharedSize returns the size of f if it has no name and nobody else has it open, and otherwise zero. A backup may
+// have linked or opened it.
+func unsharedSize(f *os.File) int64 {
+	var s syscall.Stat_t
+	fd := f.Fd()
+	if syscall.Fstat(int(fd), &s) != nil || s.Nlink != 0 {
+		return 0
+	}
+	// The kernel grants a write lease only to the sole user of a file.
+	if _, _, errno := syscall.Syscall(syscall.SYS_FCNTL, fd, syscall.F_SETLEASE, syscall.F_WRLCK); errno != 0 {
+		return 0
+	}
+	_, _, _ = syscall.Syscall(syscall.SYS_FCNTL, fd, syscall.F_SETLEASE, syscall.F_UNLCK) // closing ends it too
+	return s.Size
+}
