@@ -121,6 +121,7 @@ client < internal/lockload < nemesis, internal/serversim/kvload
 vfs < sim/workload
 internal/node/metrics < kvserver/internal/redisapi
 vfs/osfs < kv/bolt
+server, internal/failover < service/internal/machine
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 
