@@ -237,7 +237,8 @@ func (l *loop) noteDamage(err error) {
 	c := &l.s.comparison
 	c.scrub.damage, c.changed = err, true
 	l.s.measures.Divergences.Add(1)
-	l.s.logger.Error("this replica's state is corrupt, and has diverged from its digest; repair the replica", "error", err)
+	l.s.logger.Error("this replica's state is corrupt, and has diverged from its digest; repair the replica",
+		"error", err)
 	l.s.observers.emit(Event{Kind: EventDamaged, Replica: l.s.config.ID, Term: l.seen.Term, Index: l.seen.Applied})
 	if own := c.standings.of(l.s.config.ID).samples; len(own) > 0 {
 		l.noteOwnDigest(own[len(own)-1].index, own[len(own)-1].digest)
@@ -370,7 +371,8 @@ func (l *loop) announce(s *standing) {
 	case self:
 		logger.Error(stoppedMessage, "index", s.index)
 	default:
-		logger.Error("a peer's state has diverged from the majority's; repair that replica", "peer", s.id, "index", s.index)
+		logger.Error("a peer's state has diverged from the majority's; repair that replica",
+			"peer", s.id, "index", s.index)
 	}
 	if kind != EventAgreed {
 		l.s.measures.Divergences.Add(1)

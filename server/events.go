@@ -33,7 +33,7 @@ const (
 	EventConnected    EventKind = "connected"    // the connection to Replica is up
 	EventDisconnected EventKind = "disconnected" // the connection to Replica is down
 	EventDiverged     EventKind = "diverged"     // the state of Replica differs from the majority's at Index
-	EventDisputed     EventKind = "disputed"     // the state of Replica differs from this one's at Index, without a majority
+	EventDisputed     EventKind = "disputed"     // Replica differs from this one at Index, and there is no majority
 	EventDamaged      EventKind = "damaged"      // this replica's state contradicts its digest; see replica.Scrubber
 	EventAgreed       EventKind = "agreed"       // the state of Replica agrees again at Index
 )

@@ -43,7 +43,8 @@ func (l *loop) checkFitness() {
 	// The core refuses the transfer, and nothing happens, unless another voter is fit.
 	l.replica.Transfer(l.wait(&request{kind: requestTransfer, done: func(r Result, err error) {
 		if err == nil {
-			l.s.logger.Warn("transferred leadership, because the state machine is stuck, far behind or wrong", "to", r.Leader)
+			l.s.logger.Warn("transferred leadership, because the state machine is stuck, far behind or wrong",
+				"to", r.Leader)
 		}
 	}}), 0)
 }

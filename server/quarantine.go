@@ -50,8 +50,8 @@ func (l *loop) withholds(m *core.Message) bool {
 	if !l.s.comparison.stopped() {
 		return false
 	}
-	return m.Kind == core.KindInstallSnapshot ||
-		m.Kind == core.KindRequestVote && m.RequestVote.Pre && l.now-l.lastContact < leaderLagElections*l.electionTimeout()
+	lastResort := l.now-l.lastContact >= leaderLagElections*l.electionTimeout()
+	return m.Kind == core.KindInstallSnapshot || m.Kind == core.KindRequestVote && m.RequestVote.Pre && !lastResort
 }
 
 // maybeResume ends the quarantine once the state agrees with a quorum and the latest snapshot can be trusted too.

@@ -132,7 +132,7 @@ func (l *loop) verifyRepair(r *repair) (done bool, err error) {
 		return false, nil
 	}
 	leader := l.connTo(l.replica.Leader())
-	if c.interval == 0 || leader != nil && leader.supported != l.s.versions.supported { // there is nothing to compare with
+	if c.interval == 0 || leader != nil && leader.supported != l.s.versions.supported { // nothing to compare with
 		if c.stopped() {
 			l.resume(r.restored)
 		}

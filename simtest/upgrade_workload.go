@@ -165,8 +165,8 @@ func (w *upgradeWorkload) record(e core.Entry) {
 		for _, q := range w.queries {
 			if a, b := older.Query(q, nil), newer.Query(q, nil); !bytes.Equal(a, b) {
 				w.fail(buildsAgree, "at version %d, after entry %d, %s, the old build answers %s to the query %s, and "+
-					"the new build %s; %s", r.version, e.Index, w.subject.Text(e.Data), script.Quote(a), w.subject.Text(q),
-					script.Quote(b), advice)
+					"the new build %s; %s", r.version, e.Index, w.subject.Text(e.Data), script.Quote(a),
+					w.subject.Text(q), script.Quote(b), advice)
 			}
 		}
 		r.digests[oldBuild] = older.Digest()
@@ -289,7 +289,8 @@ type upgradeSnapshot struct {
 }
 
 func (s *upgradeSnapshot) String() string {
-	return fmt.Sprintf("the snapshot that %v has made of entry %d, at version %d", s.build, s.Index, s.w.log[s.Index].version)
+	return fmt.Sprintf("the snapshot that %v has made of entry %d, at version %d",
+		s.build, s.Index, s.w.log[s.Index].version)
 }
 
 // Snapshot implements replica.StateMachine.
