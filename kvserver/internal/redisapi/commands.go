@@ -13,7 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 )
 
-// command describes one Redis command. Exactly one of plan, change and do implements it.
+// command describes one Redis command. Exactly one of plan, change and do implements an invocation of it.
 type command struct {
 	name string
 	// arity is the number of arguments, including the name. A negative arity is a minimum.
@@ -33,6 +33,9 @@ type command struct {
 	// change executes the command on a transaction buffer. After a conflict it is called again with a new buffer. If it
 	// returns an error, its output is discarded.
 	change func(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error
+	// needsChange chooses between plan and change if a command has both. commandTable moves change to asChange.
+	needsChange func(args [][]byte) bool
+	asChange    *command
 	// do implements all other commands.
 	do func(c *clientConn, args [][]byte)
 }
@@ -62,11 +65,15 @@ const (
 // commandTable returns all commands by name, each with fresh counters.
 func commandTable() map[string]*command {
 	all := map[string]*command{}
-	for _, list := range [][]command{stringCommands, keyCommands, expiryCommands, keyspaceCommands, transactionCommands, sessionCommands,
-		scriptCommands, connectionCommands, serverCommands, clusterCommands} {
+	for _, list := range [][]command{stringCommands, compareCommands, keyCommands, expiryCommands, keyspaceCommands, transactionCommands,
+		sessionCommands, scriptCommands, connectionCommands, serverCommands, clusterCommands} {
 		for _, one := range list {
 			c := &one
 			c.counts = &outcomeCounts{}
+			if c.needsChange != nil {
+				c.asChange = new(one)
+				c.asChange.plan, c.change = nil, nil
+			}
 			name, part, isPart := strings.Cut(c.name, "|")
 			if !isPart {
 				all[name] = c
@@ -137,6 +144,8 @@ func (r *Server) find(args [][]byte) (call invocation) {
 	}
 	if n := call.arity; n > 0 && len(args) != n || len(args) < -n {
 		call.refused = wrongNumber(call.name)
+	} else if call.needsChange != nil && call.needsChange(args) {
+		call.command = call.asChange
 	}
 	return call
 }

@@ -71,6 +71,10 @@ func near(a, b string) bool {
 // created and deleted again, and the number of keys while some have expired.
 var onAllKeys = []string{"DBSIZE", "KEYS", "FLUSHDB"}
 
+// inScripts lists commands that the test also calls from a script.
+var inScripts = []string{"SET", "SETNX", "GETSET", "GETDEL", "INCR", "DECRBY", "APPEND", "INCRBYFLOAT", "GETRANGE", "MGET", "DEL",
+	"EXISTS", "TYPE", "RENAME", "PERSIST", "PSETEX", "EXPIRE", "GETEX"}
+
 // commandsOf generates supported commands, with valid, invalid and boundary arguments.
 type commandsOf struct{ *rand.Rand }
 
@@ -143,7 +147,11 @@ func (r commandsOf) command() []string {
 	if r.IntN(200) == 0 {
 		return []string{"FLUSHDB"}
 	}
-	return all[r.IntN(len(all))]
+	args := all[r.IntN(len(all))]
+	if r.IntN(4) == 0 && slices.Contains(inScripts, args[0]) {
+		return append([]string{"EVAL", "return redis." + r.one("call", "pcall") + "(unpack(ARGV))", "0"}, args...)
+	}
+	return args
 }
 
 // encode encodes a command as an array, or sometimes inline.

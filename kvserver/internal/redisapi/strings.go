@@ -16,8 +16,9 @@ var stringCommands = []command{
 	{name: "get", arity: 2, flags: flagRead, keys: oneKey,
 		summary: "Return the value of a key", plan: planGet, answer: answerGet},
 	{name: "set", arity: -3, flags: flagWrite, keys: oneKey,
-		summary: "Set a key; NX: only if it does not exist; XX: only if it exists; GET: return the old value",
-		plan:    planSet, answer: answerSet},
+		summary: "Set a key; NX: only if it does not exist; XX: only if it exists; IFEQ: only if it has a value; " +
+			"GET: return the old value",
+		plan: planSet, answer: answerSet, change: setIf, needsChange: setNeedsChange},
 	{name: "setnx", arity: 3, flags: flagWrite, keys: oneKey,
 		summary: "Set a key if it does not exist", plan: planSetNX, answer: answerNX},
 	{name: "getset", arity: 3, flags: flagWrite, keys: oneKey,
@@ -85,6 +86,8 @@ func answerOK(out *resp.Reply, _ [][]byte, _ *kv.Reply) { out.Status("OK") }
 type setOptions struct {
 	absent, exists, get, keepTTL bool
 	life                         lifetime
+	compare                      comparison // zero: none
+	operand                      []byte
 }
 
 func parseSet(args [][]byte) (o setOptions, refused string) {
@@ -106,10 +109,14 @@ func parseSet(args [][]byte) (o setOptions, refused string) {
 			}
 			o.life, o.life.number = unit, args[i]
 		default:
-			return o, errSyntax
+			compare := comparisonOf(args[i])
+			if i++; compare == 0 || i == len(args) || o.compare != 0 && o.compare != compare {
+				return o, errSyntax
+			}
+			o.compare, o.operand = compare, args[i]
 		}
 	}
-	if o.absent && o.exists || o.keepTTL && o.life.number != nil {
+	if o.absent && o.exists || o.compare != 0 && (o.absent || o.exists) || o.keepTTL && o.life.number != nil {
 		return o, errSyntax
 	}
 	return o, ""
@@ -127,6 +134,8 @@ func planSet(p *kv.Command, args [][]byte) string {
 			p.Conditions = append(p.Conditions, kv.Condition{Kind: kv.ConditionAbsent, Key: key})
 		case o.exists:
 			p.Conditions = append(p.Conditions, kv.Condition{Kind: kv.ConditionExists, Key: key})
+		case o.compare == ifEqual:
+			p.Conditions = append(p.Conditions, kv.Condition{Kind: kv.ConditionValue, Key: key, Value: o.operand})
 		}
 		if o.get || o.keepTTL {
 			p.Reads = append(p.Reads, key)

@@ -263,9 +263,9 @@ func (r *rewriter) assignment(s *ast.AssignStmt) ast.Stmt {
 		if field, ok := s.Lhs[0].(*ast.AttrGetExpr); ok {
 			return hookStatement(line, hookSet, field.Object, field.Key, s.Rhs[0])
 		}
-		return s
 	}
-	// All operands are evaluated into temporaries first, and the targets are assigned from right to left.
+	// All operands are evaluated into temporaries first, and the targets are assigned from right to left. Even a single
+	// variable needs that: for p = f(p), the compiler would overwrite a function's last parameter before it is read.
 	operands := at(line, &ast.LocalAssignStmt{})
 	temporary := func() ast.Expr {
 		operands.Names = append(operands.Names, fmt.Sprintf("(%d)", len(operands.Names)))
@@ -304,8 +304,40 @@ func (r *rewriter) function(f *ast.FunctionExpr) ast.Expr {
 	return literal(f.Line(), closureBytes+upvalueBytes*min(r.names-before, 255))
 }
 
-// concatOperandsMax keeps a long chain of concatenations within the interpreter's registers.
-const concatOperandsMax = 64
+// constructor rewrites a table constructor. The compiler stores listed fields in groups. It misplaces them if a keyed
+// field or a call with several results directly follows a full group, or if there are more than 511 groups.
+func (r *rewriter) constructor(e *ast.TableExpr) ast.Expr {
+	line := e.Line()
+	var keyed, listed []*ast.Field
+	var spread []ast.Expr
+	for i, f := range e.Fields {
+		if f.Value = r.expr(f.Value); i == len(e.Fields)-1 && f.Key == nil && expands(f.Value) {
+			spread, e.Fields = []ast.Expr{f.Value}, e.Fields[:i]
+			break
+		}
+		if truncate(f.Value); f.Key == nil {
+			listed = append(listed, f)
+			continue
+		}
+		if _, constant := f.Key.(*ast.StringExpr); !constant {
+			f.Key = callHook(line, hookKey, r.expr(f.Key))
+		}
+		keyed = append(keyed, f)
+	}
+	if len(listed) > 500*lua.FieldsPerFlush {
+		panic(fmt.Sprintf("%s:%d: too many items in a constructor", chunkName, line))
+	}
+	if len(listed) >= lua.FieldsPerFlush {
+		e.Fields = slices.Concat(keyed, listed)
+		if last := len(e.Fields) - 1; spread != nil && len(listed)%lua.FieldsPerFlush == 0 {
+			spread, e.Fields = []ast.Expr{e.Fields[last].Value, spread[0]}, e.Fields[:last]
+		}
+	}
+	if spread != nil {
+		e.Fields = append(e.Fields, &ast.Field{Value: at(line, &ast.FuncCallExpr{Func: name(line, hookSpread), Args: spread})})
+	}
+	return callHook(line, hookTable, e, literal(line, len(keyed)), literal(line, len(listed)+len(spread)))
+}
 
 func (r *rewriter) expr(expr ast.Expr) ast.Expr {
 	if expr == nil {
@@ -317,27 +349,12 @@ func (r *rewriter) expr(expr ast.Expr) ast.Expr {
 	switch e := expr.(type) {
 	case *ast.StringConcatOpExpr:
 		var operands []ast.Expr
-		for ; e != nil && len(operands) < concatOperandsMax; e, _ = expr.(*ast.StringConcatOpExpr) {
+		for ; e != nil; e, _ = expr.(*ast.StringConcatOpExpr) {
 			operands, expr = append(operands, r.expr(e.Lhs)), e.Rhs
 		}
 		return callHook(line, hookConcat, append(operands, r.expr(expr))...)
 	case *ast.TableExpr:
-		keyed := 0
-		for i, f := range e.Fields {
-			spreads := i == len(e.Fields)-1 && f.Key == nil && expands(f.Value)
-			if f.Value = r.expr(f.Value); spreads {
-				f.Value = at(line, &ast.FuncCallExpr{Func: name(line, hookSpread), Args: []ast.Expr{f.Value}})
-			}
-			if f.Key == nil {
-				continue
-			}
-			keyed++
-			truncate(f.Value)
-			if _, constant := f.Key.(*ast.StringExpr); !constant {
-				f.Key = callHook(line, hookKey, r.expr(f.Key))
-			}
-		}
-		return callHook(line, hookTable, e, literal(line, keyed), literal(line, len(e.Fields)-keyed))
+		return r.constructor(e)
 	case *ast.FunctionExpr:
 		return callHook(line, hookCharge, r.function(e), e)
 	case *ast.IdentExpr:
