@@ -47,7 +47,7 @@ func TestWideNeedsTheUpgrade(t *testing.T) {
 	for _, c := range commands {
 		equal(t, "at version 4", s.do(c).Status, StatusOK)
 	}
-	equal(t, "without Wide", s.do(Command{Op: OpTxn, Count: true, Writes: many}).Status, StatusTooLarge)
+	equal(t, "without Wide", s.bytes(AppendCommand(nil, &Command{Op: OpTxn, Count: true, Writes: many})).Status, StatusTooLarge)
 }
 
 func TestWideTransactions(t *testing.T) {
@@ -55,7 +55,7 @@ func TestWideTransactions(t *testing.T) {
 	keys := numberedKeys(WideTxnPartsMax + 1)
 	tooMany := Command{Op: OpTxn, Wide: true, Writes: writesOf(OpPut, keys)}
 	equal(t, "Check", tooMany.Check(), ErrTooLarge)
-	equal(t, "one write too many", s.do(tooMany).Status, StatusTooLarge)
+	equal(t, "one write too many", s.bytes(AppendCommand(nil, &tooMany)).Status, StatusTooLarge)
 	equal(t, "puts", s.do(Command{Op: OpTxn, Wide: true, Writes: tooMany.Writes[1:]}).Version, 1)
 	equal(t, "count", s.query(Command{Op: OpTxn, Wide: true, Count: true, Reads: keys[:1000]}).Count, 999)
 

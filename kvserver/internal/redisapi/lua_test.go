@@ -125,5 +125,9 @@ func (r programsOf) block(depth int) string {
 	return r.fill(r.one("V = E; B", "a, b = E, E; B", "c, t.x = two(E); B", "t[1], a = E, E, E; B", "local c = E; B", "local a, b = E, E; B",
 		"if C then B elseif C then B else B end B", "for i = 1, 2 do B if C then break end end", "for _, a in ipairs{E, 1} do B end B",
 		"repeat local e = true B until e or C; B", "while C do B break end", "pcall(function() B error() end); B",
-		"local d = C; V = d and E or E; B", "do local function g() B end g() end B"), depth)
+		"local d = C; V = d and E or E; B", "do local function g() B end g() end B",
+		"for i = 1, 2 do local n; V = n or E; n = E; B end B", "if C then local n, m else local n = E end local m; V = m or 9; B",
+		"do local h while true do if true then local n = E; h = function() return n end break end end local m = E; V = h() end B",
+		"do local k = 0 while (C or true) and k < 2 do B k = k + 1 end end B", "do local k = 0 repeat B k = k + 1 until k > 1 or C end B",
+		"do local k = 0 while nil or k < 2 do k = k + 1 end V = k end B"), depth)
 }

@@ -1,7 +1,7 @@
 // Package script runs the Lua scripts of Redis clients in a sandbox, with bounds on time and memory.
 //
 // The parser and the interpreter are gopher-lua's. Its standard library is not used, except for math, because it
-// neither accounts for memory nor can be interrupted, and formats numbers as Go does. compile.go routes the language's
+// neither accounts for memory nor can be interrupted, and formats numbers as Go does. rewrite.go routes the language's
 // own allocations through hooks.go.
 //
 // A script is charged for every allocation, and is not credited for garbage. Its bounds are thus independent of the

@@ -34,7 +34,7 @@ func TestTimeIsBounded(t *testing.T) {
 	for _, body := range []string{
 		"while true do end",
 		"local function f() return f() end f()",
-		"::again:: goto again",
+		"repeat until false",
 		"while true do pcall(function() while true do end end) end",
 		"s:find(('.-'):rep(20) .. 'y')",
 		"s:match(('x*'):rep(20) .. 'y')",
@@ -127,7 +127,8 @@ func TestRecursionIsAnError(t *testing.T) {
 		}
 	}
 	for _, source := range []string{"return " + strings.Repeat("{", 50_000) + strings.Repeat("}", 50_000),
-		"return 1" + strings.Repeat("+a", 50_000), strings.Repeat(" ", SourceBytesMax+1), "return +", "#!js\nreturn 1", "#!lua"} {
+		"return 1" + strings.Repeat("+a", 50_000), strings.Repeat(" ", SourceBytesMax+1), "return +", "::a:: goto a",
+		"#!js\nreturn 1", "#!lua"} {
 		if _, err := Compile([]byte(source)); err == nil {
 			t.Errorf("%.30q has compiled", source)
 		}
