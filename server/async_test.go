@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -158,5 +159,26 @@ func TestCloseIsNoticedWhoeverHoldsTheTurn(t *testing.T) {
 			t.Fatal("the iteration leaves work")
 		}
 		l.stop(1)
+	})
+}
+
+func TestACommandAllocatesNothing(t *testing.T) {
+	inLab(t, func(l *lab) {
+		s := l.start(1, foundedBy(1), running(&hooked{}))
+		_, err := s.Submit(l.within(time.Minute), nil)
+		l.must(err)
+		commands := slices.Repeat([][]byte{make([]byte, 16)}, 500)
+		var all sync.WaitGroup
+		done := func(int, Result, error) { all.Done() }
+		perBatch := testing.AllocsPerRun(20, func() {
+			all.Add(len(commands))
+			l.must(s.ProposeBatch(commands, done))
+			all.Wait()
+		})
+		// The log's pages and the chunks are shared. Under the race detector, a pool drops a quarter of what it is given.
+		if perBatch > 0.8*float64(len(commands)) {
+			t.Errorf("%v allocations for %d commands", perBatch, len(commands))
+		}
+		t.Log(perBatch)
 	})
 }

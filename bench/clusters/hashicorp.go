@@ -83,7 +83,7 @@ func (r *hashicorpReplica) write(_ context.Context, command []byte) error {
 	return r.raft.Apply(command, 0).Error()
 }
 
-// read gives a slightly weaker guarantee than the others: it may miss entries that are committed but not yet applied.
+// read gives a weaker guarantee than the others; see the method in table.go.
 func (r *hashicorpReplica) read(_ context.Context, key []byte) error {
 	if err := r.raft.VerifyLeader().Error(); err != nil {
 		return err

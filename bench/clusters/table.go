@@ -161,7 +161,8 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
 - Each round starts new clusters in new processes. After %v of writes, a cluster gets its loads in the order of the table, each for
   %v after a warm-up of %v. Each figure is the median of %d rounds.
 - Reads are linearizable: ´Read´, dragonboat's ´SyncRead´, and hashicorp's ´VerifyLeader´ followed by a lookup at the leader. The last
-  does not wait until all committed entries have been applied.
+  is weaker: it accepts the response to a heartbeat that was sent before the read began, and does not wait until all committed entries
+  have been applied.
 - "CPU µs" is the CPU time per request of the three replicas and the clients. "CPU of others" is the share of the machine that other
   processes and kernel threads used meanwhile.
 - dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs for it. For the others it does.

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestAReplicaCanListenAtAReservedAddress(t *testing.T) {
+	address, release, err := reserveAddress()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer release()
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = l.Close()
+}
+
+func TestTheSummaryComparesWithTheBestPeerOfEachColumn(t *testing.T) {
+	s := setup{Shape: smallCommands, Loads: []load{{Clients: 256}}}
+	title := s.title(s.Loads[0])
+	r := run{contestants: contestants, setups: []setup{s}, results: map[cell][]figures{
+		{title, seaworthy.name}:     {{PerSecond: 900, P50: 2, P99: 90}, {PerSecond: 100, P50: 1, P99: 20}, {PerSecond: 300, P50: 9, P99: 10}},
+		{title, bare.name}:          {{PerSecond: 400, P50: 1, P99: 1}},
+		{title, hashicorp.name}:     {{PerSecond: 100, P50: 8, P99: 10}},
+		{title, dragonboatTan.name}: {{PerSecond: 150, P50: 4, P99: 40}},
+	}}
+	path := filepath.Join(t.TempDir(), "page.md")
+	head := r.summary()[:1].markdown(1)
+	if err := os.WriteFile(path, []byte("before\n\n"+head+"| old |\n\nafter\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := replaceTable(path, r.summary()); err != nil {
+		t.Fatal(err)
+	}
+	want := "before\n\n" + head + "| writes, one process, 256 clients | 300 | 2.00 | 0.75 | 0.50 | 2.00 | 2.00 |\n\nafter\n"
+	if got, _ := os.ReadFile(path); string(got) != want {
+		t.Errorf("the page is\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestAStallAtTheEndCountsAsLatency(t *testing.T) {
+	w, seen := &window{from: time.Second, until: 2 * time.Second}, tally{}
+	seen.add(w, 1500*time.Millisecond, 5*time.Second, nil)
+	if seen.answered != 0 || len(seen.took) != 1 {
+		t.Errorf("%d answers and the latencies %v", seen.answered, seen.took)
+	}
+}
