@@ -97,6 +97,14 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "After that, peers and clients cannot connect. See Rotate secrets in docs/operating.md."
 
+      - alert: SeaworthyStatesDiffer
+        expr: seaworthy_divergence_alarm == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports that the states of some replicas differ"
+          description: "kvctl status names the replica. See Repair a replica in docs/state-checks-and-upgrades.md."
+
       - alert: SeaworthySecretsInvalid
         expr: seaworthy_secrets_invalid == 1
         for: 2m

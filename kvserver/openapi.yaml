@@ -362,6 +362,26 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Members"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/members/{id}/repair:
+    post:
+      operationId: repairMember
+      tags: [cluster]
+      summary: Replace this replica's state with a snapshot from the leader, after it has diverged
+      description: Send it to that replica itself. It has no timeout, and is abandoned if the client disconnects.
+      parameters:
+        - {name: id, in: path, required: true, schema: {type: integer, format: uint64}}
+      responses:
+        "200":
+          description: The state agrees with the majority's again.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [replica, verified]
+                properties:
+                  replica: {type: integer, format: uint64}
+                  verified: {type: integer, format: uint64, description: The checkpoint at which the states agreed.}
+        default: {$ref: "#/components/responses/Error"}
   /v1/snapshot:
     post:
       operationId: takeSnapshot
@@ -620,7 +640,7 @@ components:
       type: object
       required: [code, message, applied]
       properties:
-        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, quota_exceeded, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, busy, no_leader, not_leader, stopped, unknown, timeout]}
+        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, quota_exceeded, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, diverged, busy, no_leader, not_leader, stopped, unknown, timeout]}
         message: {type: string}
         applied: {type: string, enum: ["no", unknown], description: "no: the request had no effect and never will. unknown: it may have taken effect, or may do so later."}
         leader: {type: string, description: "The leader's client address, for not_leader."}

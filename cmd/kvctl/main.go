@@ -188,7 +188,7 @@ Exit codes:
 // commands returns the commands that are also available in kvctl shell.
 func (p *program) commands() []*cobra.Command {
 	return []*cobra.Command{p.get(), p.put(), p.delete(), p.increment(), p.scan(), p.txn(), p.status(), p.members(), p.transfer(),
-		p.barrier(), p.snapshot(), p.backup(), p.checkBackup(), p.bench()}
+		p.barrier(), p.repair(), p.snapshot(), p.backup(), p.checkBackup(), p.bench()}
 }
 
 // isTerminal reports whether an input or output stream is a terminal.

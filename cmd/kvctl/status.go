@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // replica is the status that a replica reports.
@@ -27,6 +30,8 @@ type replica struct {
 	History string `json:"history"`
 	Build   string `json:"build"`
 	Version uint32 `json:"cluster_version"`
+
+	Divergence server.Divergence `json:"divergence"`
 }
 
 func (p *program) status() *cobra.Command {
@@ -35,7 +40,8 @@ func (p *program) status() *cobra.Command {
 		Use:   "status",
 		Short: "Show the role and progress of each replica",
 		Long: `status shows the role, term, log position and version of each member. It fails if the
-addresses in --at, or those of the members, lead to more than one cluster.`,
+addresses in --at, or those of the members, lead to more than one cluster, or if the
+states of some replicas differ.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for {
@@ -74,7 +80,7 @@ func (p *program) showStatus(cmd *cobra.Command) error {
 	} else {
 		err = p.printStatus(all.Replicas)
 	}
-	return cmp.Or(err, p.checkOneCluster(ctx, all.Replicas))
+	return cmp.Or(err, p.checkOneCluster(ctx, all.Replicas), checkStates(all.Replicas))
 }
 
 func (p *program) printStatus(all []replica) error {
@@ -88,6 +94,21 @@ func (p *program) printStatus(all []replica) error {
 		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Replica, r.Role, r.Term, r.Commit, r.Applied, max(r.Version, 1), cmp.Or(r.Build, "-"))
 	}
 	return w.Flush()
+}
+
+// checkStates returns an error that says what to do if the states of some replicas differ.
+func checkStates(all []replica) error {
+	var errs []error
+	for _, r := range all {
+		switch d := r.Divergence; {
+		case d.Stopped || d.Damaged:
+			errs = append(errs, fmt.Errorf("the state of replica %d has diverged; run 'kvctl repair %[1]d'", r.Replica))
+		case len(d.Disputed) > 0:
+			errs = append(errs, fmt.Errorf("the state of replica %d differs from that of %v at entry %d, and none has a majority; "+
+				"see 'kvctl repair --help'", r.Replica, d.Disputed, d.Index))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // probeTime is how long status waits for one address.

@@ -92,3 +92,13 @@ func (c *Client) Stream(ctx context.Context, method, path string) (io.ReadCloser
 	}
 	return nil, errors.Join(failed...)
 }
+
+// Await sends a request without a timeout to one address, which need not be ready, and returns the response's body.
+func (c *Client) Await(ctx context.Context, at, method, path string) ([]byte, error) {
+	body, err := c.openGuarded(ctx, at, method, path)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(body)
+}

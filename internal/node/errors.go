@@ -53,6 +53,7 @@ var Codes = map[string]int{
 	"id_used":         http.StatusConflict,
 	"other_cluster":   http.StatusConflict,
 	"removed":         http.StatusServiceUnavailable,
+	"diverged":        http.StatusServiceUnavailable,
 	"busy":            http.StatusTooManyRequests,
 	"no_leader":       http.StatusServiceUnavailable,
 	"not_leader":      http.StatusServiceUnavailable,
@@ -106,6 +107,11 @@ func ErrorOf(err error) *Error {
 		e.Applied = Unknown
 	case errors.Is(err, server.ErrRemoved):
 		e = NewError("removed", "this replica was removed from the cluster; ask another one")
+	case errors.Is(err, server.ErrDiverged):
+		e = NewError("diverged", "this replica's state differs from the others'; ask another one, and run kvctl repair")
+		if errors.As(err, &refused) {
+			_, e.Leader = server.SplitAddress(refused.Address)
+		}
 	case errors.Is(err, server.ErrAddress):
 		e = NewError("bad_request", err.Error())
 	case errors.Is(err, server.ErrBusy):

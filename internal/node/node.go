@@ -130,7 +130,7 @@ func (s *Node) Barrier(ctx context.Context) error {
 func (s *Node) WithLeader(ctx context.Context, read func() error) error {
 	for {
 		err := read()
-		if !errors.Is(err, server.ErrNotLeader) {
+		if !errors.Is(err, server.ErrNotLeader) || errors.Is(err, server.ErrDiverged) {
 			return err
 		}
 		if st, err := s.Server.Status(ctx); err == nil && st.Leader == 0 && removed(&st) {

@@ -122,6 +122,9 @@ func (n *node) retire(how ending) {
 
 // Process is one start of a replica.
 type Process struct {
+	// OnExit, if a Workload sets it in Launch, is called once the replica is closed or has failed to start.
+	OnExit func()
+
 	Cluster *Cluster
 	Slot    int
 	Host    *streams.Host
@@ -207,6 +210,9 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	defer p.kill(false)
 	var serve func() func(context.Context)
 	c.Machine, serve = w.workload.Launch(p)
+	if p.OnExit != nil {
+		defer p.OnExit()
+	}
 	c.Listener = p.Host.Listen(p.peerAddress)
 	change(c)
 	w.Logf("%v starts", p)

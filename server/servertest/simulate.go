@@ -26,6 +26,8 @@ import (
 type Service struct {
 	// New returns an empty state machine. It is called at each start of a replica.
 	New func() replica.StateMachine
+	// Close, if set, releases a state machine when its replica has stopped.
+	Close func(replica.StateMachine)
 	// Request draws a command or, if read is set, a query.
 	Request func(r *rand.Rand) (input []byte, read bool)
 	// Model, if set, is what the replies must be linearizable against. Without it, replies are not checked.

@@ -33,7 +33,11 @@ func (s *Service) workload(w *serversim.World) serversim.Workload {
 }
 
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
-	return l.New(), func() func(context.Context) {
+	machine := l.New()
+	if l.Close != nil {
+		p.OnExit = func() { l.Close(machine) }
+	}
+	return machine, func() func(context.Context) {
 		if l.Serve == nil {
 			return func(context.Context) {}
 		}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -100,7 +101,8 @@ func (o *Options[S]) checking(t *testing.T, s *service.Service[S]) func() replic
 
 func serverOf[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) servertest.Service {
 	return servertest.Service{
-		New: o.checking(t, s),
+		New:   o.checking(t, s),
+		Close: func(m replica.StateMachine) { _ = m.(io.Closer).Close() }, // its directory is not used again
 		Request: func(r *rand.Rand) ([]byte, bool) {
 			if len(calls.queries) > 0 && r.IntN(3) == 0 {
 				return calls.query(r), true
@@ -178,18 +180,16 @@ func Start[S any](t testing.TB, s *service.Service[S]) (c *service.Client, addre
 	return c, addresses
 }
 
-// open returns a machine that starts empty, as every host here expects.
 func open[S any](s *service.Service[S], dir string) (*machine.Machine[S], error) {
 	opened, err := s.Machine(dir)
 	if err != nil {
 		return nil, err
 	}
-	m := opened.(*machine.Machine[S])
-	m.Volatile = true
-	return m, nil
+	return opened.(*machine.Machine[S]), nil
 }
 
-// mustOpen is for goroutines that cannot end the test. callsOf has already reported any mistake in the definition.
+// mustOpen returns an empty machine that does not resume, for a host that cannot give it the same directory again. It
+// cannot end the test, but callsOf has already reported any mistake in the definition.
 func mustOpen[S any](t *testing.T, s *service.Service[S]) *machine.Machine[S] {
 	dir := ""
 	if s.Open != nil {
@@ -199,5 +199,6 @@ func mustOpen[S any](t *testing.T, s *service.Service[S]) *machine.Machine[S] {
 	if err != nil {
 		panic(err)
 	}
+	m.Volatile = true
 	return m
 }

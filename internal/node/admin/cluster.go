@@ -2,14 +2,17 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // respond writes the outcome of a call of the service.
@@ -101,6 +104,19 @@ func (h *Handler) change(q *web.Request, change func(context.Context, node.Calle
 	return respond(q, all, err)
 }
 
+// repair replaces this replica's state with the leader's. It takes as long as the state is large, so it has no timeout,
+// and is abandoned if the client disconnects.
+func (h *Handler) repair(q *web.Request) error {
+	id, err := node.ParseMemberID(q.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	conn := http.NewResponseController(q.W)
+	_, _ = conn.SetReadDeadline(time.Time{}), conn.SetWriteDeadline(time.Time{}) // not supported by test recorders
+	repaired, err := h.node.Repair(q.Context(), callerOf(q), id)
+	return respond(q, repaired, err)
+}
+
 func (h *Handler) leader(q *web.Request) error {
 	m, err := h.node.Leader(q.Context())
 	return respond(q, m, err)
@@ -131,10 +147,15 @@ func (h *Handler) live(q *web.Request) error {
 func (h *Handler) ready(q *web.Request) error {
 	ctx, cancel := context.WithTimeout(q.Context(), node.RetryTime)
 	defer cancel()
-	if err := h.node.Server.Barrier(ctx); err != nil {
+	if err := h.node.Server.Barrier(ctx); errors.Is(err, server.ErrDiverged) {
+		return err
+	} else if err != nil {
 		return node.NewError("no_leader", "not ready: "+err.Error())
 	}
 	h.NameCluster(q.W)
 	fmt.Fprintln(q.W, "ok")
+	if h.node.Server.Divergence().Alarm { // to fail here could take every replica out of service
+		fmt.Fprintln(q.W, "alarm: the states of some replicas differ; see kvctl status")
+	}
 	return nil
 }

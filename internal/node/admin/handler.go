@@ -69,6 +69,7 @@ func (h *Handler) Routes() []web.Route {
 		route("PUT /v1/members/{id}", h.updateMember, web.Body),
 		route("DELETE /v1/members/{id}", h.removeMember, web.Session),
 		route("POST /v1/snapshot", h.snapshot, web.Local|web.Lasting),
+		route("POST /v1/members/{id}/repair", h.repair, web.Local|web.Lasting),
 		route("GET /v1/backup", h.backup, web.Lasting),
 		route("GET /v1/events", h.events, web.Local),
 		route("GET /{$}", h.page, web.Local|web.AnyParams),

@@ -45,6 +45,12 @@ var gauges = []gauge{
 		func(s *server.Status) float64 { return flag(s.Missing != core.EntryID{}) }},
 	{Describe("disk_full", "1 while the disk is full and writes wait."),
 		func(s *server.Status) float64 { return flag(s.Disk.Full) }},
+	{Describe("divergence_alarm", "1 while this replica knows that the states of some replicas differ."),
+		func(s *server.Status) float64 { return flag(s.Divergence.Alarm) }},
+	{Describe("diverged", "1 while this replica refuses reads because its own state differs; see kvctl repair."),
+		func(s *server.Status) float64 { return flag(s.Divergence.Stopped) }},
+	{Describe("verified_index", "Index of the latest checkpoint at which this replica's state agreed with a majority."),
+		func(s *server.Status) float64 { return float64(s.Divergence.Verified) }},
 }
 
 // role has one series per role. The current role has the value 1.
@@ -84,6 +90,8 @@ var measured = []struct {
 		func(m *server.Measures) *server.Times { return &m.Snapshots }},
 	{Describe("restore_duration_seconds", "Time to restore the state machine from a leader's snapshot."),
 		func(m *server.Measures) *server.Times { return &m.Restores }},
+	{Describe("checkpoint_duration_seconds", "Time to compute the state's digest at a checkpoint."),
+		func(m *server.Measures) *server.Times { return &m.Checkpoints }},
 }
 
 var (
@@ -91,6 +99,7 @@ var (
 	clusterVersion   = Describe("cluster_version", "The cluster version in effect at this replica.")
 	supportedVersion = Describe("cluster_version_supported", "The highest cluster version that this build supports.")
 	snapshotsFailed  = Describe("snapshots_failed_total", "Snapshots that could not be saved.")
+	divergences      = Describe("divergences_total", "Times that this replica has raised the divergence alarm.")
 	logBytes         = Describe("log_written_bytes_total", "Bytes written to the log, including its size at startup.")
 	busy             = Describe("busy_seconds_total",
 		"Time that the event loop has spent working; a rate of 1 is saturation.")
@@ -118,7 +127,7 @@ func (c replicaCollector) Describe(out chan<- *prometheus.Desc) {
 		out <- t.Desc
 	}
 	for _, d := range []*prometheus.Desc{role, peerUp, peerRoundTrip, peerClock, peerSent, peerLost, peerLag, peerSnapshot, snapshotsFailed, logBytes, busy,
-		buildInfo, clusterVersion, supportedVersion} {
+		buildInfo, clusterVersion, supportedVersion, divergences} {
 		out <- d
 	}
 }
@@ -137,6 +146,7 @@ func (c replicaCollector) Collect(out chan<- prometheus.Metric) {
 	emit(clusterVersion, prometheus.GaugeValue, float64(version.Cluster))
 	emit(supportedVersion, prometheus.GaugeValue, float64(version.Supported))
 	emit(snapshotsFailed, prometheus.CounterValue, float64(m.SnapshotsFailed.Load()))
+	emit(divergences, prometheus.CounterValue, float64(m.Divergences.Load()))
 	emit(logBytes, prometheus.CounterValue, float64(m.LogBytes.Load()))
 	emit(busy, prometheus.CounterValue, m.Busy().Seconds())
 

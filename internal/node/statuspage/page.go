@@ -121,6 +121,14 @@ func describe(e *server.Event) string {
 		return fmt.Sprintf("Entry %s has changed the membership.", humanize.Comma(uint64(e.Index)))
 	case server.EventSnapshot:
 		return fmt.Sprintf("A snapshot up to entry %s is saved.", humanize.Comma(uint64(e.Index)))
+	case server.EventDiverged:
+		return fmt.Sprintf("The state of replica %d differs from the majority's at entry %s.", e.Replica, humanize.Comma(uint64(e.Index)))
+	case server.EventDisputed:
+		return fmt.Sprintf("The state of replica %d differs from this one's at entry %s.", e.Replica, humanize.Comma(uint64(e.Index)))
+	case server.EventAgreed:
+		return fmt.Sprintf("The state of replica %d agrees again at entry %s.", e.Replica, humanize.Comma(uint64(e.Index)))
+	case server.EventDamaged:
+		return "This replica's state contradicts its own digest."
 	case server.EventConnected, server.EventDisconnected:
 		return fmt.Sprintf("Replica %d is %s.", e.Replica, e.Kind)
 	}

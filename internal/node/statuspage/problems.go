@@ -62,6 +62,7 @@ func (c *Cluster) problems() []problem {
 			p.add(warning, name, "does not answer:", s.Error)
 			continue
 		}
+		checkState(&p, name, s)
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
 		checkQuota(&p, name, s)
@@ -137,6 +138,21 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 		if k.State != server.LinkConnected && answers {
 			p.add(warning, name, fmt.Sprintf("is not connected to replica %d:", k.Peer), cmp.Or(k.Refused, string(k.State)))
 		}
+	}
+}
+
+// checkState reports what a replica has found about its own state. A diverged peer reports itself.
+func checkState(p *problems, name string, s *node.Status) {
+	d, repair := &s.Divergence, fmt.Sprintf("Run kvctl repair %d.", s.Replica)
+	at := "at entry " + humanize.Comma(uint64(d.Index))
+	switch {
+	case d.Damaged:
+		p.add(critical, name, "has a corrupt state, which contradicts its own digest.", repair)
+	case d.Stopped:
+		p.add(critical, name, "has diverged from the majority", at+", and refuses reads.", repair)
+	case len(d.Disputed) > 0:
+		p.add(critical, name, "has another state than replicas", fmt.Sprint(d.Disputed), at+", and no state has a majority.",
+			"A command may not be deterministic.")
 	}
 }
 

@@ -73,6 +73,9 @@ func (h *Handler) watch(q *web.Request) error {
 	if h.service.Changes.Ended(h.service.Server.Done()) {
 		return server.ErrClosed
 	}
+	if h.diverged() {
+		return server.ErrDiverged
+	}
 	defer h.watches.open.Add(-1)
 	if h.watches.open.Add(1) > watchesMax {
 		return service.Busy("there are " + strconv.Itoa(watchesMax) + " watches at this replica already")
@@ -170,6 +173,9 @@ func (h *Handler) barrier(ctx context.Context) error {
 	return h.service.Barrier(ctx)
 }
 
+// diverged reports whether this replica's changes may be wrong. Its watches then end, and resume at another replica.
+func (h *Handler) diverged() bool { return h.service.Server.Divergence().Stopped }
+
 // await returns the next change as soon as there is one. At time until it returns false, which guarantees that no write
 // acknowledged by then has changed the range. It fails if the reader was too slow, the client or the replica is gone,
 // or no quorum is reachable.
@@ -177,6 +183,9 @@ func (h *Handler) await(q *web.Request, r *service.Reader, until time.Time) (kv.
 	ctx, cancel := context.WithDeadline(q.Context(), until)
 	defer cancel()
 	for woken := false; !h.service.Changes.Ended(h.service.Server.Done()); woken = true {
+		if h.diverged() {
+			return kv.EntryChange{}, false, server.ErrDiverged
+		}
 		c, ok, err := r.Next()
 		if ok || err != nil {
 			return c, ok, err
@@ -208,7 +217,7 @@ func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *service.Reader) 
 		if err == nil && !ok {
 			s.write(progressEvent(r))
 		}
-		for ok && s.err == nil && !h.service.Changes.Ended(h.service.Server.Done()) {
+		for ok && s.err == nil && !h.diverged() && !h.service.Changes.Ended(h.service.Server.Done()) {
 			index, before := c.Index, fmt.Sprintf("id: %d\ndata: [", c.Index)
 			for ok && c.Index == index {
 				s.change(before, &c)

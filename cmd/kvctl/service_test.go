@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+type tally struct{ Sum int }
+
+// newTally returns a service that adds one too many, once, whenever skew is set.
+func newTally(skew *atomic.Bool) (*service.Service[tally], service.Op[int, int], service.Op[struct{}, int]) {
+	s := &service.Service[tally]{Name: "tally"}
+	add := service.Command(s, "add", func(t *tally, _ service.Entry, n int) (int, error) {
+		if t.Sum += n; skew.Swap(false) {
+			t.Sum++
+		}
+		return t.Sum, nil
+	})
+	return s, add, service.Query(s, "sum", func(t *tally, _ struct{}) (int, error) { return t.Sum, nil })
+}
+
+// The cluster commands work with any service: a diverged replica is reported and repaired, and a backup is restored.
+func TestAdministerAService(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	var members, at []string
+	for id := 1; id <= 4; id++ {
+		peers, err1 := loopback.Free()
+		clients, err2 := loopback.Free()
+		if err1 != nil || err2 != nil {
+			t.Fatal(err1, err2)
+		}
+		members, at = append(members, fmt.Sprintf("--member=%d=%s,%s", id, peers, clients)), append(at, clients)
+	}
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	var skews [4]atomic.Bool
+	start := func(id int, flags ...string) {
+		s, _, _ := newTally(&skews[id-1])
+		flags = append([]string{"start", fmt.Sprint("--id=", id), "--dir=" + filepath.Join(dir, fmt.Sprint(id)),
+			"--compare-interval=50ms"}, flags...)
+		running.Go(func() {
+			if code := s.Run(ctx, flags, io.Discard, t.Output()); code != 0 {
+				t.Errorf("replica %d has exited with %d", id, code)
+			}
+		})
+	}
+	for id := 1; id <= 3; id++ {
+		start(id, members[:3]...)
+	}
+	await := func(code int, text string, args ...string) {
+		t.Helper()
+		for {
+			got, output := kvctl(t, append([]string{"--at", strings.Join(at[:3], ",")}, args...)...)
+			if got == code && strings.Contains(output, text) {
+				return
+			} else if ctx.Err() != nil {
+				t.Fatalf("kvctl %s: exit code %d: %s", args, got, output)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+	s, add, sum := newTally(new(atomic.Bool))
+	dial := func(addresses ...string) *service.Client {
+		c, err := service.NewClient(client.Config{Addresses: addresses})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		return c
+	}
+	await(0, "replica 2 leads", "transfer", "2")
+	skews[1].Store(true)
+	if _, err := add.Call(ctx, dial(at[:3]...), 40); err != nil {
+		t.Fatal(err)
+	}
+	await(exitFailed, "run 'kvctl repair 2'", "status")
+	await(exitFailed, "not a member", "repair", "9")
+	await(0, "replica 2 is repaired", "repair", "2")
+	await(0, "", "status")
+	if got, err := sum.Call(ctx, dial(at[1]), struct{}{}); got != 40 || err != nil {
+		t.Errorf("the repaired replica has %d (%v)", got, err)
+	}
+
+	backup := filepath.Join(dir, "backup")
+	await(0, "", "backup", backup)
+	restore := []string{"restore", backup, "--dir=" + filepath.Join(dir, "4"), "--cluster=second", members[3]}
+	if code := s.Run(ctx, restore, io.Discard, t.Output()); code != 0 {
+		t.Fatalf("restore has exited with %d", code)
+	}
+	start(4, "--cluster=second", members[3])
+	if got, err := add.Call(ctx, dial(at[3]), 2); got != 42 || err != nil {
+		t.Errorf("the restored cluster has %d (%v)", got, err)
+	}
+}
