@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: adapter states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
+.PHONY: adapter sqlite states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
 
 all: check test
 
@@ -34,6 +34,10 @@ test:
 # The adapters for other Raft libraries are a separate module, which ./... does not include.
 adapter:
 	cd adapter && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./... && $(GO) test ./...
+
+# The SQLite example is a separate module, and needs a C compiler.
+sqlite:
+	cd examples/sqlite && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./... && $(GO) test ./...
 
 # The simulator is single-threaded, so the race detector matters only for campaign and the code around it.
 race:
@@ -155,7 +159,11 @@ peers:
 
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
-	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md
+	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md
+
+# Measure clusters, and then kvd beside Redis and etcd. Takes about 12 minutes; run it on a quiet machine.
+performance: clusters
+	cd bench && $(GO) run ./kvd $(KVDFLAGS) -out ../docs/results/kvd-compared.md
 
 # Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.
 clients:
