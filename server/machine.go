@@ -71,7 +71,9 @@ func (m *machine) runTask(t *replica.Task) {
 	case replica.TaskApply:
 		s.measures.Applies.Add(took, 1)
 	case replica.TaskRestore:
-		s.measures.Restores.Add(took, 1)
+		if !t.Skipped() {
+			s.measures.Restores.Add(took, 1)
+		}
 	}
 	if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
 		s.versions.noteState()
