@@ -122,6 +122,7 @@ vfs < sim/workload
 internal/node/metrics < kvserver/internal/redisapi
 vfs/osfs < kv/bolt
 server, internal/failover < service/internal/machine
+internal/cputime < cmd/kvd
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 
