@@ -171,7 +171,11 @@ clients:
 
 # Run lock, rate-limit and cache libraries against kvd and Redis.
 clients-libraries:
-	cd bench/clients && $(GO) run . -libraries -out ../../docs/results/redis-clients.md
+	cd bench/clients && $(GO) run . -libraries -out ../../docs/redis.md
+
+# Compare a script on one key with INCR.
+clients-hot-key:
+	cd bench/clients && $(GO) run . -hot-key -out ../../docs/results/redis-clients.md
 
 # Compare how this and other write-ahead logs handle corrupt files. damage-page also writes the results page.
 damage:
