@@ -47,7 +47,7 @@ func (s *Service[S]) Run(ctx context.Context, args []string, stdout, stderr io.W
 
 func (s *Service[S]) program() *daemon.Program {
 	flagsSet := new(sync.Once)
-	return &daemon.Program{
+	p := &daemon.Program{
 		Name:     s.Name,
 		Short:    "Run the replicated service " + s.Name,
 		Long:     s.Name + " is a replicated service. It stays available while a majority of its replicas\nis up.",
@@ -66,6 +66,10 @@ func (s *Service[S]) program() *daemon.Program {
 			return a
 		},
 	}
+	if s.Open != nil {
+		p.StateDir = stateDir
+	}
+	return p
 }
 
 func (s *Service[S]) examples(d daemon.Dev) (first, afterKill string) {

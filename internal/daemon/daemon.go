@@ -19,6 +19,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -37,6 +38,9 @@ type Program struct {
 	Short, Long string
 	// Flags adds the program's own flags. It is called for each command, and again whenever the settings are reloaded.
 	Flags func(*pflag.FlagSet) App
+	// StateDir, if not empty, is where the state machine keeps its files within the data directory. The program then has
+	// the command refetch.
+	StateDir string
 	// Examples returns the lines that dev suggests: some to try first, and one for after the leader has been killed.
 	Examples func(Dev) (first, afterKill string)
 }
@@ -107,6 +111,9 @@ Exit codes:
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usage(err) })
 	root.AddCommand(p.dev(), (&startOptions{program: p}).command(), p.restore(), p.recover())
+	if p.StateDir != "" {
+		root.AddCommand(p.refetch())
+	}
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -119,6 +126,9 @@ Exit codes:
 		return ExitUsage
 	}
 	fmt.Fprintf(stderr, "%s: %v\n", p.Name, err)
+	if p.StateDir != "" && cmd.Name() == "start" && errors.Is(err, replica.ErrStateLost) {
+		fmt.Fprintf(stderr, "see '%s refetch --help'\n", p.Name)
+	}
 	if errors.Is(err, server.ErrDirectory) {
 		return ExitRefused
 	}

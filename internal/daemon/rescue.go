@@ -3,7 +3,9 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -107,5 +109,41 @@ expire, and watches fail with "compacted".`,
 	cmd.Flags().UintSliceVar(&voters, "voters", nil, "`ids` of the surviving replicas (default: only the one in --dir)")
 	cmd.Flags().Lookup("voters").DefValue = ""
 	cmd.Flags().BoolVar(&accepted, "accept-lost-writes", false, "confirm that acknowledged writes may be lost")
+	return cmd
+}
+
+func (p *Program) refetch() *cobra.Command {
+	var dir string
+	cmd := &cobra.Command{
+		Use:   "refetch",
+		Short: "Prepare a replica whose state is lost or corrupt to get it from the leader",
+		Long: `refetch is for a stopped replica that cannot start because the files of its state are
+lost or corrupt. It renames what is left of them to DIR/` + p.StateDir + `.old, and discards the log
+that depends on them. At its next start the replica gets the state from the leader. It
+keeps its id and its votes.
+
+Make sure that the other replicas have their state. If a majority refetches, the
+cluster needs restore or recover.`,
+		Example: p.expand(`  $name refetch --dir /var/lib/$name`),
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if dir == "" {
+				return cli.Usage(errors.New("--dir is missing"))
+			}
+			state := filepath.Join(dir, p.StateDir)
+			if _, err := os.Lstat(state + ".old"); err == nil {
+				return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", state)
+			}
+			if err := server.Refetch(dir); err != nil {
+				return err
+			}
+			if err := os.Rename(state, state+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			fmt.Fprintln(cmd.OutOrStdout(), "the replica gets its state from the leader at its next start")
+			return nil
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", "", "data `directory` of the replica")
 	return cmd
 }

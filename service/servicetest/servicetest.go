@@ -39,8 +39,8 @@ type Options[S any] struct {
 
 // Simulate tests a service under faults, in two subtests.
 //
-// "replicas" runs the state in [simtest.Machine]. It finds commands that are not deterministic, queries that change the
-// state and snapshots that lose something, and reports the field that differs.
+// "replicas" runs the state in [simtest.Machine]. It finds commands that are not deterministic, queries and rejected
+// commands that change the state, and snapshots that lose something. It logs how often each operation has succeeded.
 //
 // "server" runs the whole service, with its Setup and its client, in [servertest.Simulate]. It checks that states
 // converge, that the cluster recovers from crashes, restores and membership changes, and that no goroutine leaks.
@@ -52,25 +52,35 @@ func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 }
 
 func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) {
-	spec := simtest.Spec[*machine.Machine[S]]{
+	tally := newTally(t, calls)
+	spec := simtest.Spec[*observed[S]]{
 		Command: calls.commandOrUpgrade, Describe: machine.Describe, Ignore: o.Ignore,
-		State:  func(m *machine.Machine[S]) any { return m.State },
+		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
+		Invariant: func(m *observed[S]) error {
+			if m.mistake != nil || o.Invariant == nil {
+				return m.mistake
+			}
+			return o.Invariant(m.State)
+		},
 	}
 	if s.Open == nil {
-		spec.New = func() *machine.Machine[S] { return mustOpen(t, s) }
+		spec.New = func() *observed[S] { return observe(mustOpen(t, s), tally) }
 	} else {
-		spec.Open = func(dir string) (*machine.Machine[S], error) { return open(s, dir) }
-		spec.State = func(m *machine.Machine[S]) any { return m.Digest() }
+		spec.Open = func(dir string) (*observed[S], error) {
+			m, err := open(s, dir)
+			if err != nil {
+				return nil, err
+			}
+			return observe(m, tally), nil
+		}
+		spec.State = func(m *observed[S]) any { return m.Digest() }
 	}
 	if len(calls.queries) > 0 {
 		spec.Query = calls.query
 	}
-	if o.Invariant != nil {
-		spec.Invariant = func(m *machine.Machine[S]) error { return o.Invariant(m.State) }
-	}
-	simtest.Adapted(t, spec, simtest.Adapter[*machine.Machine[S]]{Apply: "a command", Query: "a query",
-		Wrap: func(m *machine.Machine[S]) simtest.StateMachine { return m }, SnapshotHeader: machine.EmptyHeaderBytes})
+	simtest.Adapted(t, spec, simtest.Adapter[*observed[S]]{SnapshotHeader: machine.EmptyHeaderBytes,
+		Wrap: func(m *observed[S]) simtest.StateMachine { return m }})
 }
 
 // checked is a machine that checks an invariant after each command.

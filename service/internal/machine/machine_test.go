@@ -1,0 +1,133 @@
+package machine
+
+import (
+	"bytes"
+	"encoding/json"
+	"math/big"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+type stock struct{ Items map[string]int }
+
+func newStock(t testing.TB, version uint32) *Machine[stock] {
+	fresh := func() *stock { return &stock{map[string]int{"initial": 1}} }
+	d := &Definition[stock]{Version: version, Hooks: func(*stock) Hooks { return Hooks{} }, Ops: map[string]*Op[stock]{
+		"add": {Run: func(s *stock, _ Entry, name []byte) (Status, []byte) {
+			delete(s.Items, "initial")
+			s.Items[string(name)]++
+			return OK, strconv.AppendInt(nil, int64(s.Items[string(name)]), 10)
+		}},
+	}}
+	m, err := New(d, fresh(), fresh, 10*time.Millisecond)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// The log and the snapshots of a service must stay readable, and equal builds must agree on the digest.
+const (
+	goldenRegister = "r\x09\x00\x00\x00\x00\x00\x00\x00"
+	goldenCall     = "c\x01\x01\x03addrope"
+	goldenSnapshot = "SWSV\x01\x13\x00\x00\x00\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02\x011{\"Items\":{\"rope\":1}}"
+	goldenDigest   = uint64(0x5d7d1bc50c0d80a4)
+)
+
+func TestFormats(t *testing.T) {
+	call := Call{Session: 1, Serial: 1, Name: "add", Argument: []byte("rope")}
+	if string(Register(9)) != goldenRegister || string(call.Encode()) != goldenCall {
+		t.Errorf("commands %q and %q", Register(9), call.Encode())
+	}
+	m := newStock(t, 2)
+	m.Apply(1, 5, []byte(goldenRegister), nil)
+	m.Apply(2, 6, []byte(goldenCall), nil)
+	m.Apply(3, 7, m.UpgradeCommand(2, 11), nil)
+	snapshot, sum := m.Snapshot(), m.Digest()
+	m.Apply(4, 8, []byte("c\x01\x02\x03addsail"), nil) // must not reach the snapshot
+	var b bytes.Buffer
+	if _, err := snapshot.WriteTo(&b); err != nil || b.String() != goldenSnapshot || sum != goldenDigest {
+		t.Fatalf("snapshot %q (%v), digest %#x", &b, err, sum)
+	}
+	if err := m.Restore(&b); err != nil || m.Digest() != goldenDigest || len(m.State.Items) != 1 {
+		t.Errorf("restored %v (%v), digest %#x", m.State, err, m.Digest())
+	}
+	if reply := m.Apply(4, 8, []byte(goldenCall), nil); string(reply) != "\x011" {
+		t.Errorf("a retry after a restore: %q", reply)
+	}
+	if reply := m.Apply(5, 9+uint64(time.Hour/m.tick), []byte(goldenCall), nil); Status(reply[0]) != SessionUnknown {
+		t.Errorf("a retry after an hour: %q", reply)
+	}
+	if err := newStock(t, 1).Restore(strings.NewReader(goldenSnapshot)); err == nil || !strings.Contains(err.Error(), "newer build") {
+		t.Errorf("an older build: %v", err)
+	}
+	for n := range len(goldenSnapshot) {
+		if m.Restore(strings.NewReader(goldenSnapshot[:n])) == nil {
+			t.Errorf("a snapshot of %d bytes is accepted", n)
+		}
+	}
+}
+
+// No bytes crash a machine.
+func FuzzBytes(f *testing.F) {
+	for _, seed := range []string{goldenRegister, goldenCall, goldenSnapshot, "", "c\xff", "c\x00\x01\x00", "\xffupgrade"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		m := newStock(t, 2)
+		if len(m.Apply(1, 1, b, nil)) == 0 || len(m.Query(b, nil)) == 0 {
+			t.Error("no reply")
+		}
+		_ = m.Restore(bytes.NewReader(b))
+	})
+}
+
+type everything struct {
+	Flag   bool
+	Int    int8
+	Float  float64
+	Text   string
+	Bytes  []byte
+	List   []int
+	Array  [2]uint
+	Map    map[string][]int
+	Next   *everything
+	Time   time.Time
+	Big    big.Int
+	Cached int `json:"-"`
+}
+
+// The default digest tells all these states apart, and a snapshot changes none of them.
+func TestHash(t *testing.T) {
+	seen := map[uint64]string{}
+	for _, text := range []string{`{}`, `{"Flag":true}`, `{"Int":1}`, `{"Int":-1}`, `{"Float":0.5}`, `{"Text":"a"}`, `{"Text":"b"}`,
+		`{"Bytes":"AA=="}`, `{"Bytes":"AAA="}`, `{"List":[0]}`, `{"List":[0,0]}`, `{"List":[0,1]}`, `{"List":[1,0]}`,
+		`{"Array":[0,1]}`, `{"Array":[1,0]}`, `{"Map":{"":[]}}`, `{"Map":{"a":[1],"b":[2]}}`, `{"Map":{"a":[2],"b":[1]}}`,
+		`{"Next":{}}`, `{"Next":{"Int":1}}`, `{"Time":"2020-01-01T00:00:00Z"}`, `{"Big":7}`} {
+		var state, restored everything
+		if err := json.Unmarshal([]byte(text), &state); err != nil {
+			t.Fatal(err)
+		}
+		state.Cached = len(text)
+		sum := hashOf(reflect.ValueOf(&state).Elem())
+		if other, ok := seen[sum]; ok {
+			t.Errorf("%s and %s have the same hash", text, other)
+		}
+		seen[sum] = text
+		if err := decodeState(bytes.NewReader(encodeState(&state).bytes), &restored); err != nil || hashOf(reflect.ValueOf(&restored).Elem()) != sum {
+			t.Errorf("%s changes in a snapshot (%v)", text, err)
+		}
+	}
+	older := struct{ Text string }{"a"}
+	if seen[hashOf(reflect.ValueOf(&older).Elem())] != `{"Text":"a"}` {
+		t.Error("fields that are not in use change the hash")
+	}
+	cycle := &everything{}
+	cycle.Next = cycle
+	if hashOf(reflect.ValueOf(cycle).Elem()) != 1 {
+		t.Error("a cycle is not noticed")
+	}
+}

@@ -1,0 +1,147 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"math/big"
+	"math/rand/v2"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/servertest"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+)
+
+type halfSnapshotter struct{}
+
+func (*halfSnapshotter) Snapshot() io.WriterTo { return nil }
+
+func checkOf[S any]() error { return (&Service[S]{Name: "test"}).check() }
+
+// A definition that would lose data or diverge is refused before it runs, with the place and the remedy.
+func TestMistakesInADefinition(t *testing.T) {
+	type job struct{ owner string }
+	type tree struct{ Children []*tree }
+	withOp := func(change func(*Service[int])) error {
+		s := &Service[int]{Name: "test"}
+		change(s)
+		return s.check()
+	}
+	for want, err := range map[string]error{
+		".Jobs.owner is unexported": checkOf[struct{ Jobs map[string]*job }](),
+		".Value is an interface":    checkOf[struct{ Value []any }](),
+		".Done is a chan":           checkOf[struct{ Done chan int }](),
+		"the keys of a map":         checkOf[map[[2]int]int](),
+		"use a pointer":             checkOf[map[string]big.Int](),
+		"is unexported":             checkOf[struct{ sync.Mutex }](),
+		"remove that option": checkOf[struct {
+			N int `json:",omitempty"`
+		}](),
+		"Snapshot, Restore and Digest": checkOf[halfSnapshotter](),
+		"must be a letter":             withOp(func(s *Service[int]) { s.Name = "my queue" }),
+		"Open needs a Durable":         withOp(func(s *Service[int]) { s.Open = func(string) (*int, error) { return nil, nil } }),
+		"so raise Version":             withOp(func(s *Service[int]) { Query(s, "q", func(*int, int) (int, error) { return 0, nil }).Since(2) }),
+		"by value":                     withOp(func(s *Service[int]) { Query(s, "q", func(*int, *int) (int, error) { return 0, nil }) }),
+		"q: service.job.owner":         withOp(func(s *Service[int]) { Query(s, "q", func(*int, int) (job, error) { return job{"me"}, nil }) }),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	if err := checkOf[struct {
+		Tree  tree
+		At    map[time.Time]time.Time
+		Big   big.Int
+		Raw   json.RawMessage
+		Cache *job `json:"-"`
+	}](); err != nil {
+		t.Error(err)
+	}
+}
+
+// counterModel accepts a history in which each increment has returned the next number.
+type counterModel struct{}
+
+func (counterModel) Init() any { return 0 }
+
+func (counterModel) Step(state any, input, output []byte) (any, bool, error) {
+	n := state.(int)
+	if machine.Describe(input) == "increment" {
+		n++
+	}
+	return n, output == nil || string(output) == strconv.Itoa(n), nil
+}
+
+// Through crashes, partitions and lost responses, the client and the sessions apply each command exactly once.
+func TestExactlyOnceUnderFaults(t *testing.T) {
+	s := &Service[int]{Name: "counter"}
+	Command(s, "increment", func(n *int, _ Entry, _ struct{}) (int, error) { *n++; return *n, nil })
+	Query(s, "get", func(n *int, _ struct{}) (int, error) { return *n, nil })
+	servertest.Simulate(t, testsize.Pick(4, 40), servertest.Service{
+		Model: counterModel{},
+		New: func() replica.StateMachine {
+			m, _ := s.Machine("")
+			return m
+		},
+		Request: func(r *rand.Rand) ([]byte, bool) {
+			name := []string{"get", "increment", "increment"}[r.IntN(3)]
+			return (&machine.Call{Name: name}).Encode(), name == "get"
+		},
+		Serve: func(ctx context.Context, running *server.Server, l net.Listener) { _ = s.serve(ctx, running, l) },
+		Call: func(ctx context.Context, network servertest.Network, input []byte, read bool) ([]byte, error) {
+			call, _ := machine.DecodeCall(input)
+			result, err := callOnce(ctx, failover.Config{Addresses: network.Addresses, Dial: network.Dial}, call, read)
+			if errors.Is(err, ErrUnknown) {
+				err = server.ErrUnknown
+			}
+			return result, err
+		},
+	})
+}
+
+// scripted is a transport whose attempts fail as told.
+type scripted struct {
+	local
+	errs []error
+}
+
+func (s *scripted) register(context.Context) (uint64, error) { return 1, nil }
+
+func (s *scripted) send(ctx context.Context, _ *machine.Call, _ server.Level) ([]byte, bool, bool, error) {
+	repeated, uncertain, err := retry(ctx, func() (err error) {
+		err, s.errs = s.errs[0], s.errs[1:]
+		return err
+	})
+	return nil, repeated, uncertain, err
+}
+
+// An error says that a command had no effect only if that is true of every attempt.
+func TestOutcomes(t *testing.T) {
+	for name, c := range map[string]struct {
+		attempts        []error
+		failed, unknown bool
+	}{
+		"a lost reply":                {[]error{server.ErrUnknown, nil}, false, false},
+		"an idle session has expired": {[]error{node.SessionUnknown(), nil}, false, false},
+		"expired after a lost reply":  {[]error{server.ErrUnknown, node.SessionUnknown()}, true, true},
+		"rejected after a lost reply": {[]error{server.ErrUnknown, rejected("no")}, true, false},
+		"stopped after a lost reply":  {[]error{server.ErrUnknown, server.ErrClosed}, true, true},
+		"stopped after a refusal":     {[]error{server.ErrBusy, server.ErrClosed}, true, false},
+	} {
+		_, err := (&Client{transport: &scripted{errs: c.attempts}}).call(t.Context(), "op", false, nil)
+		if (err != nil) != c.failed || errors.Is(err, ErrUnknown) != c.unknown {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

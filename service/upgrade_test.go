@@ -1,0 +1,90 @@
+package service_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/service"
+	"github.com/seaworthy-raft/seaworthy/service/servicetest"
+)
+
+func TestBank(t *testing.T) {
+	servicetest.Simulate(t, Service, servicetest.Options[Bank]{
+		Seeds: 3,
+		Arguments: []servicetest.Generator{servicetest.Arguments(Pay, func(r *rand.Rand) Payment {
+			accounts := []string{"mint", "ada", "bob"}
+			return Payment{From: accounts[r.IntN(3)], To: accounts[r.IntN(3)], Amount: r.Int64N(100)}
+		})},
+		Invariant: func(b *Bank) error {
+			var total int64
+			for _, balance := range b.Balances {
+				total += balance
+			}
+			if total != 1_000_000 {
+				return fmt.Errorf("the bank has %d", total)
+			}
+			return nil
+		},
+	})
+}
+
+// BankV2 can freeze accounts.
+type BankV2 struct {
+	Bank
+	Frozen map[string]bool
+}
+
+func (b *BankV2) Upgrade(e service.Entry) {
+	if e.Version == 2 {
+		b.Frozen = map[string]bool{}
+	}
+}
+
+func (b *BankV2) Freeze(_ service.Entry, account string) (struct{}, error) {
+	b.Frozen[account] = true
+	return struct{}{}, nil
+}
+
+func (b *BankV2) Pay(e service.Entry, p Payment) (int64, error) {
+	if e.Version >= 2 && b.Frozen[p.From] {
+		return 0, errors.New("the account is frozen")
+	}
+	return b.Bank.Pay(e, p)
+}
+
+var (
+	ServiceV2 = &service.Service[BankV2]{Name: "bank", Version: 2, New: func() *BankV2 { return &BankV2{Bank: *NewBank()} }}
+	Freeze    = service.Command(ServiceV2, "freeze", (*BankV2).Freeze).Since(2)
+	_         = service.Command(ServiceV2, "pay", (*BankV2).Pay)
+	_         = service.Query(ServiceV2, "balance", (*BankV2).Balance)
+)
+
+func TestBankUpgrade(t *testing.T) {
+	servicetest.Upgrade(t, Service, ServiceV2, servicetest.Options[BankV2]{Seeds: 3})
+}
+
+// A new build takes over the data and raises the version, and the old build then refuses to start.
+func TestOldBuildIsRefused(t *testing.T) {
+	t.Parallel()
+	l := newLone(t)
+	stop := l.start(Service.Run)
+	must(Pay.Call(t.Context(), l.client, Payment{"mint", "ada", 5}))
+	l.want("200", "POST /v1/snapshot", "")
+	stop()
+	stop = l.start(ServiceV2.Run)
+	eventually(t, "the upgrade", func() bool {
+		_, err := Freeze.Call(t.Context(), l.client, "ada")
+		return err == nil
+	})
+	l.want("frozen", "POST /v1/call/pay", `{"from":"ada","amount":1}`)
+	l.want("200 5", "POST /v1/call/balance", `"ada"`)
+	stop()
+	var out strings.Builder
+	code := Service.Run(t.Context(), []string{"start", "--id=1", "--dir", l.dir + "/data", "--member=1=" + l.peers + "," + l.web}, &out, &out)
+	if code != 3 || !strings.Contains(out.String(), "version 2") {
+		t.Errorf("exit code %d: %s", code, &out)
+	}
+}
