@@ -76,6 +76,8 @@ func (c *codec) decompress(b []byte) ([]byte, error) {
 
 // writer writes a stream to a snapshot file.
 type writer struct {
+	skip, backoff int // blocks; see backoffBlocksMax
+
 	codec  *codec
 	file   vfs.File
 	life   Life
@@ -103,16 +105,26 @@ func (w *writer) Write(b []byte) (int, error) {
 	return n, nil
 }
 
+// backoffBlocksMax bounds how many blocks are stored as they are after one that compression did not shrink. A failed
+// attempt costs several times as much as all the rest of saving a block.
+const backoffBlocksMax = 31
+
 // flush writes the buffered block.
 func (w *writer) flush() error {
 	b, k := w.block, block{offset: w.at}
-	if len(b) >= compressMin {
+	if w.skip > 0 {
+		w.skip--
+	} else if len(b) >= compressMin {
 		packed, err := w.codec.compress(b)
 		if err != nil {
 			return err
 		}
 		if len(packed) <= len(b)-len(b)/8 {
 			b, k.compressed = packed, true
+			w.backoff = 0
+		} else {
+			w.backoff = min(2*w.backoff+1, backoffBlocksMax)
+			w.skip = w.backoff
 		}
 	}
 	k.digest = digest.Bytes(blockSeed(w.life, w.number, len(w.blocks)), b)
