@@ -24,7 +24,7 @@ const (
 	fillPipeline   = 16
 	repeatedKeys   = 1_000_000 // larger stores are filled only once
 	retryPause     = 10 * time.Millisecond
-	settleMemory   = 5 * time.Second
+	idleTime       = 4 * time.Second        // before memory is measured
 	snapshotLinger = 500 * time.Millisecond // the old snapshot is removed after the request for a new one is answered
 )
 
@@ -99,7 +99,7 @@ func (l *lab) fillStages(ctx context.Context, stages []stage) error {
 			return err
 		}
 		if keys > keysFirst {
-			sleep(ctx, settleMemory)
+			c.awaitIdle(ctx)
 		}
 		after, resident, peak, err := c.usage()
 		if err != nil {
@@ -120,6 +120,20 @@ func (l *lab) fillStages(ctx context.Context, stages []stage) error {
 	millis, err := c.writeDuringSnapshots(ctx, keys)
 	last.snapshotMillis = append(last.snapshotMillis, millis)
 	return err
+}
+
+// awaitIdle returns when the servers have been nearly idle for idleTime, or after a minute.
+func (c *cluster) awaitIdle(ctx context.Context) {
+	const step = 500 * time.Millisecond
+	var before time.Duration
+	for begin, busy := time.Now(), time.Now(); ctx.Err() == nil && time.Since(busy) < idleTime && time.Since(begin) < time.Minute; {
+		sleep(ctx, step)
+		cpu, _, _, _ := c.usage() // the caller's next reading reports a failure
+		if cpu-before > step/2 {
+			busy = time.Now()
+		}
+		before = cpu
+	}
 }
 
 // catchUp returns when every replica has applied all writes.

@@ -7,6 +7,8 @@ import (
 	"runtime/metrics"
 	"sync"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 )
 
 // By default Go lets the heap double between collections, because it assumes that a collection costs in proportion to
@@ -18,9 +20,9 @@ const (
 	// gcPercentMax keeps a small heap from overshooting when it grows quickly.
 	gcPercentMax = 400
 
-	// A process is idle if it has allocated less than idleBytes during idleInterval.
-	idleInterval = 2 * time.Second
-	idleBytes    = 1 << 20
+	// A process is idle if it has used less than idleCPU during idleInterval.
+	idleInterval = time.Second
+	idleCPU      = idleInterval / 10
 )
 
 var collectorTuned sync.Once
@@ -47,17 +49,22 @@ func gcPercent(live, scanned uint64) int {
 	return int(min(100*garbage/max(live, 1), gcPercentMax))
 }
 
-// releaseWhenIdle returns free memory to the operating system once after each burst of work. The runtime would wait for
-// the next collection, which takes minutes in an idle process.
+// releaseWhenIdle returns free memory to the operating system after each burst of work. The runtime would wait for the
+// next collection, which takes minutes in an idle process. It waits for two idle intervals, because the server may begin a
+// snapshot after one.
 func releaseWhenIdle() {
-	var before, released uint64
+	var used time.Duration
+	var released uint64
+	idle := 0
 	for range time.Tick(idleInterval) {
-		allocated := readMetric("/gc/heap/allocs:bytes")
-		if allocated-before < idleBytes && allocated-released > garbageBytesMin {
+		before := used
+		if used, idle = cputime.Process(), idle+1; used-before >= idleCPU {
+			idle = 0
+		}
+		if allocated := readMetric("/gc/heap/allocs:bytes"); idle >= 2 && allocated-released > garbageBytesMin {
 			debug.FreeOSMemory()
 			released = allocated
 		}
-		before = allocated
 	}
 }
 
