@@ -4,11 +4,12 @@
 // the clients use their default settings.
 //
 //	cd bench/clients && go run . [-kills 5] [-only redigo,ioredis] [-out FILE]
-//	cd bench/clients && go run . -speed [-out FILE]
+//	cd bench/clients && go run . -libraries [-only redlock] [-out FILE]
+//	cd bench/clients && go run . -hot-key [-out FILE]
 //
 // With -out, the table replaces the one between the markers in that page. Clients that cannot be installed are skipped,
-// and the table lists them. With -speed, no replica is killed: the command measures throughput through one replica,
-// with redis-benchmark and with HTTP clients.
+// and the table lists them. With -libraries, no replica is killed: the command checks libraries for locks, rate limits
+// and caches against the cluster and against redis-server. With -hot-key, it compares a script on one key with INCR.
 package main
 
 import (
@@ -27,14 +28,18 @@ import (
 func main() {
 	kills := flag.Int("kills", 5, "number of kills for each row of the table")
 	only := flag.String("only", "", "comma-separated clients to test (default: all)")
-	speed := flag.Bool("speed", false, "measure throughput through one replica instead, for Redis clients and over HTTP")
+	libraries := flag.Bool("libraries", false, "check libraries for locks, rate limits and caches instead")
+	hotKey := flag.Bool("hot-key", false, "compare the throughput of a script on one key with that of INCR instead")
 	out := flag.String("out", "", "Markdown page in which to replace the table between the markers")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	what, measure := "clients", func(c *cluster) (string, error) { return compare(ctx, c, *kills, *only) }
-	if *speed {
-		what, measure = "clients-speed", func(c *cluster) (string, error) { return speeds(ctx, c) }
+	switch {
+	case *libraries:
+		what, measure = "clients-libraries", func(c *cluster) (string, error) { return compareLibraries(ctx, c, *only) }
+	case *hotKey:
+		what, measure = "clients-hot-key", func(c *cluster) (string, error) { return compareHotKey(ctx, c) }
 	}
 	if err := run(ctx, measure, what, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "clients:", err)

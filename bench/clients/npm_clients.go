@@ -19,6 +19,8 @@ var (
 	packageJSON []byte
 	//go:embed clients.mjs
 	clientsScript []byte
+	//go:embed libraries.mjs
+	librariesScript []byte
 )
 
 // npmClients is the directory in which they are installed.
@@ -35,9 +37,11 @@ func installOthers(ctx context.Context) (n npmClients, err error) {
 		return n, err
 	}
 	err = errors.Join(os.WriteFile(filepath.Join(n.dir, "package.json"), packageJSON, 0o600),
-		os.WriteFile(filepath.Join(n.dir, "clients.mjs"), clientsScript, 0o600))
+		os.WriteFile(filepath.Join(n.dir, "clients.mjs"), clientsScript, 0o600),
+		os.WriteFile(filepath.Join(n.dir, "libraries.mjs"), librariesScript, 0o600))
 	if err == nil {
-		install := exec.CommandContext(ctx, "npm", "install", "--silent", "--no-audit", "--no-fund", "--ignore-scripts")
+		install := exec.CommandContext(ctx, "npm", "install", "--silent", "--no-audit", "--no-fund", "--ignore-scripts",
+			"--prefer-offline")
 		install.Dir = n.dir
 		if out, e := install.CombinedOutput(); e != nil {
 			err = fmt.Errorf("redis and ioredis of npm (%w %s)", e, out)
