@@ -33,6 +33,8 @@ const (
 	roundReplyBytes = 1 << 20
 	// claimPoll is the pause between two reads of keys that another lane has claimed.
 	claimPoll = 500 * time.Microsecond
+	// claimPatience is how long a lane waits for another one's claim.
+	claimPatience = commandTimeout / 6
 )
 
 var (
@@ -336,7 +338,7 @@ func (m *committer) runJob(ctx context.Context, tx *service.TxnBuffer, j *job) e
 // does not wait for long, because their replica may have crashed.
 func (m *committer) fetchInTurn(ctx context.Context, keys [][]byte, fetches *int) ([]kv.Item, uint64, error) {
 	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true, Wide: true, Claim: m.claim}
-	for began := time.Now(); p.Check() == nil && time.Since(began) < commandTimeout/6; time.Sleep(claimPoll) {
+	for began := time.Now(); p.Check() == nil && time.Since(began) < claimPatience; time.Sleep(claimPoll) {
 		r, err := m.store.execute(ctx, p)
 		if err != nil {
 			return nil, 0, err
@@ -381,7 +383,7 @@ func (m *committer) commit(ctx context.Context, tx *service.TxnBuffer, fetches i
 // releaseClaim gives up the place in the queue of claims, if the committer has one. The claim also expires by itself.
 func (m *committer) releaseClaim() {
 	if m.contended && m.store.server.service.AllowsClaims() {
-		ctx, cancel := context.WithTimeout(m.store.server.context, commandTimeout/6)
+		ctx, cancel := context.WithTimeout(m.store.server.context, claimPatience)
 		defer cancel()
 		_, _ = m.store.execute(ctx, &kv.Command{Op: kv.OpPassTime, Claim: m.claim})
 	}
