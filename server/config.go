@@ -77,8 +77,8 @@ type Config struct {
 	// seconds, and then fail with ErrBusy. A follower may exceed it by an eighth.
 	LogMemoryBytes uint64
 	// LogMemoryPercent raises LogMemoryBytes to this percentage of the size of a Sized state machine, so that the cost
-	// of snapshots per command does not grow with the state. Use it for a state that is held in memory. Zero keeps the
-	// limit fixed.
+	// of snapshots per command does not grow with the state. A quarter of the usual log then suffices for a snapshot
+	// when writes pause for a second. Use it for a state that is held in memory. Zero keeps the limit fixed.
 	LogMemoryPercent uint32
 	// CompareInterval, if not zero, makes the replicas compare the digests of their states about that often; see
 	// [Divergence]. It must be the same on all replicas, and [DefaultCompareInterval] suits most. Enable it only if the

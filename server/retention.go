@@ -44,6 +44,7 @@ type retention struct {
 	published  core.Index    // of that snapshot
 	peakBytes  uint64        // the largest size of the state since it last caused a snapshot by shrinking
 	shrunk     bool          // that snapshot is not published yet
+	idle       idleLog
 
 	held      []*request // proposals that wait for memory, oldest first
 	heldBytes uint64
@@ -67,7 +68,7 @@ func (l *loop) maybeSnapshot() {
 		r.peakBytes, r.shrunk = size, true
 	}
 	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval ||
-		l.dataIsSpent() {
+		l.dataIsSpent() || l.logIsIdle() {
 		l.replica.TakeSnapshot()
 	}
 }
