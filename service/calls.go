@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"net/http"
@@ -24,6 +25,7 @@ const (
 	callPath     = "/v1/call/"
 	sessionsPath = "/v1/sessions"
 
+	jsonType     = "application/json"
 	codeRejected = "rejected"
 )
 
@@ -162,6 +164,9 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 		head.Set("Leader", leader)
 	}
 	_, _ = q.W.Write(result.Reply) // the client has disconnected
+	if r.contentType == jsonType {
+		_, _ = io.WriteString(q.W, "\n")
+	}
 	return nil
 }
 

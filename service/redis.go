@@ -67,6 +67,8 @@ func (r *Replica) dispatchRedis(ctx context.Context, c *redis.Command, out *resp
 	var e node.Error
 	switch {
 	case x.answered:
+	case x.status == http.StatusOK && r.contentType == jsonType:
+		out.Bulk(bytes.TrimSuffix(x.body.Bytes(), []byte("\n")))
 	case x.status == http.StatusOK:
 		out.Bulk(x.body.Bytes())
 	case json.Unmarshal(x.body.Bytes(), &e) == nil && e.Code != "":

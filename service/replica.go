@@ -32,7 +32,7 @@ type Replica struct {
 
 func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
 	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
-		contentType: "application/json", mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
+		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
 	if o.Secrets != nil {
 		r.metrics.ExportSecrets(o.Secrets)
 	}

@@ -26,6 +26,8 @@ import (
 //	Err() error      // reports that the state is unusable, which halts the replica before it replies
 //	Close() error    // is called when the replica has stopped
 //
+// A state with its own Digest may also have the method Scrub of [replica.Scrubber].
+//
 // The methods of a state, its commands and its queries are never called concurrently.
 type Service[S any] struct {
 	// Name is the name of the program and of its default cluster, and the prefix of its environment variables.
@@ -105,6 +107,9 @@ func hooksOf[S any](state *S) (h machine.Hooks) {
 	}
 	if s, ok := any(state).(interface{ Digest() uint64 }); ok {
 		h.Digest = s.Digest
+	}
+	if s, ok := any(state).(interface{ Scrub([]byte) ([]byte, error) }); ok {
+		h.Scrub = s.Scrub
 	}
 	if s, ok := any(state).(Durable); ok {
 		h.Commit, h.Committed = s.Commit, s.Committed

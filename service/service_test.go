@@ -80,7 +80,7 @@ func (counterModel) Step(state any, input, output []byte) (any, bool, error) {
 	if machine.Describe(input) == "increment" {
 		n++
 	}
-	return n, output == nil || string(output) == strconv.Itoa(n), nil
+	return n, output == nil || strings.TrimSpace(string(output)) == strconv.Itoa(n), nil
 }
 
 // Through crashes, partitions and lost responses, the client and the sessions apply each command exactly once.

@@ -37,18 +37,19 @@ type Options[S any] struct {
 	Ignore []string
 }
 
-// Simulate tests a service under faults, in two subtests.
+// Simulate tests a service under faults, in both simulations.
 //
-// "replicas" runs the state in [simtest.Machine]. It finds commands that are not deterministic, queries and rejected
-// commands that change the state, and snapshots that lose something. It logs how often each operation has succeeded.
+// The subtest "server" runs the whole service, with its Setup and its client, in [servertest.Simulate]. It checks that
+// states converge, that the cluster recovers from crashes, restores and membership changes, and that no goroutine leaks.
 //
-// "server" runs the whole service, with its Setup and its client, in [servertest.Simulate]. It checks that states
-// converge, that the cluster recovers from crashes, restores and membership changes, and that no goroutine leaks.
+// The other subtests run the state in [simtest.Machine], in parallel and after Simulate has returned. They find commands
+// that are not deterministic, queries and rejected commands that change the state, and snapshots that lose something.
+// They log how often each operation has succeeded.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, o.Arguments)
-	t.Run("replicas", func(t *testing.T) { simulateReplicas(t, s, &o, calls) })
 	t.Run("server", func(t *testing.T) { servertest.Simulate(t, cmp.Or(o.Seeds, 5), serverOf(t, s, &o, calls)) })
+	simulateReplicas(t, s, &o, calls) // not in a subtest, where simtest would not find the caller's package
 }
 
 func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) {

@@ -24,20 +24,21 @@ const (
 // BytesMax bounds an encoded argument, a result, and the message of a rejection.
 const BytesMax = 1 << 20
 
-// Status is the first byte of a reply. Snapshots contain replies, so the values must not change.
+// Status is the first byte of a reply. Snapshots contain replies, so the values must not change. They are printable
+// because the simulator's reports quote replies.
 type Status byte
 
 // Only OK and BadResult can mean that this copy of a command has had an effect.
 const (
-	OK Status = iota + 1
-	Rejected
-	NoSuchOp
-	BadArgument
-	BadResult // the result is too large or cannot be encoded, or a query has panicked
-	SessionUnknown
-	SerialOld
-	SerialReused
-	Malformed
+	OK             Status = '='
+	Rejected       Status = '!'
+	NoSuchOp       Status = '?'
+	BadArgument    Status = 'A'
+	BadResult      Status = 'R' // the result is too large or cannot be encoded, or a query has panicked
+	SessionUnknown Status = 'S'
+	SerialOld      Status = 'O'
+	SerialReused   Status = 'U'
+	Malformed      Status = 'M'
 )
 
 // Call is a command or a query of the service.

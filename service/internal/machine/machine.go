@@ -57,6 +57,7 @@ type Hooks struct {
 	Snapshot  func() io.WriterTo
 	Restore   func(io.Reader) error
 	Digest    func() uint64
+	Scrub     func(from []byte) ([]byte, error)
 	Commit    func(record []byte) error
 	Committed func() ([]byte, error)
 	Due       func() (time.Duration, bool)
@@ -89,6 +90,7 @@ var _ interface {
 	replica.Timed
 	replica.Fallible
 	replica.Persistent
+	replica.Scrubber
 } = (*Machine[int])(nil)
 
 // The limits of sessions decide replies, so every build must have the same.
@@ -201,6 +203,14 @@ func (m *Machine[S]) Digest() uint64 {
 		return digest.Finish(digest.Word(h, m.hooks.Digest()))
 	}
 	return digest.Finish(digest.Word(h, hashOf(reflect.ValueOf(m.State).Elem())))
+}
+
+// Scrub implements replica.Scrubber. The default digest needs no scrubbing, because it reads the whole state.
+func (m *Machine[S]) Scrub(from []byte) (next []byte, err error) {
+	if m.hooks.Scrub == nil {
+		return nil, nil
+	}
+	return m.hooks.Scrub(from)
 }
 
 var timerCommand = []byte{kindTimer}

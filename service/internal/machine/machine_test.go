@@ -33,7 +33,7 @@ func newStock(t testing.TB, version uint32) *Machine[stock] {
 const (
 	goldenRegister = "r\x09\x00\x00\x00\x00\x00\x00\x00"
 	goldenCall     = "c\x01\x01\x03addrope"
-	goldenSnapshot = "SWSV\x01\x13\x00\x00\x00\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02\x011{\"Items\":{\"rope\":1}}"
+	goldenSnapshot = "SWSV\x01\x13\x00\x00\x00\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02=1{\"Items\":{\"rope\":1}}"
 	goldenDigest   = uint64(0x5d7d1bc50c0d80a4)
 )
 
@@ -55,7 +55,7 @@ func TestFormats(t *testing.T) {
 	if err := m.Restore(&b); err != nil || m.Digest() != goldenDigest || len(m.State.Items) != 1 {
 		t.Errorf("restored %v (%v), digest %#x", m.State, err, m.Digest())
 	}
-	if reply := m.Apply(4, 8, []byte(goldenCall), nil); string(reply) != "\x011" {
+	if reply := m.Apply(4, 8, []byte(goldenCall), nil); string(reply) != "=1" {
 		t.Errorf("a retry after a restore: %q", reply)
 	}
 	if reply := m.Apply(5, 9+uint64(time.Hour/m.tick), []byte(goldenCall), nil); Status(reply[0]) != SessionUnknown {
