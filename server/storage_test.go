@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -127,4 +128,13 @@ func TestSegmentBytes(t *testing.T) {
 			t.Error("segments of 100 bytes are accepted")
 		}
 	})
+}
+
+// Every later build must read this identity file.
+func TestIdentityOfFormat3(t *testing.T) {
+	want := identityFile{Format: 3, Cluster: 7, ID: 2, Markers: true, Storage: &storageRecord{Life: wal.Life{1, 2}, Boots: 4, Used: true,
+		Founding: core.Configuration{Voters: []core.ReplicaID{1, 2}, Members: []core.Member{{ID: 2, Address: "b:1", Priority: 1}}}}}
+	if i, err := readIdentity(filepath.Join("testdata", "identity-3")); err != nil || !reflect.DeepEqual(i.identityFile, want) {
+		t.Errorf("got %+v (%v), want %+v", i, err, want)
+	}
 }

@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -293,5 +294,18 @@ func TestDamagedDurableFileIsRefused(t *testing.T) {
 	}
 	if refused == 0 {
 		t.Error("no damage is found")
+	}
+}
+
+// Every later build must resume from this file. It has a deleted range, a session and a key with a deadline.
+func TestFileOfFormat1(t *testing.T) {
+	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
+		t.Skip("a bbolt file has the byte order of its machine")
+	}
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, os.DirFS("testdata")))
+	m := resume(t, openDurable(t, filepath.Join(dir, "format-1.db")))
+	if index, term, _ := m.Applied(); index != 5 || term != 2 || m.Sessions() != 1 || m.DigestFull() != 0x7c01a18dbce4732c {
+		t.Errorf("it resumes at %d@%d with %d sessions and the digest %#x", index, term, m.Sessions(), m.DigestFull())
 	}
 }
