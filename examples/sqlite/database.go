@@ -1,0 +1,223 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"encoding/binary"
+	"errors"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"sync"
+
+	_ "github.com/mattn/go-sqlite3" // registers the driver
+
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+)
+
+// database is a service.Durable on one SQLite connection. Changes gather in a transaction until Commit.
+//
+// SQLite commits to its write-ahead log, and changes the main file only in a checkpoint. A snapshot is therefore the main
+// file itself, with checkpoints suspended until it has been read.
+type database struct {
+	name, schema string
+	pool         *sql.DB
+	conn         *sql.Conn
+	// file is the main file. It stays open with the connection, because closing it would release SQLite's locks.
+	file *os.File
+	// frozen is held from Snapshot until the snapshot is closed.
+	frozen sync.Mutex
+
+	// digest is the sum of the hashes of all rows. Commands keep it up to date.
+	digest        uint64
+	inTransaction bool
+	err           error
+}
+
+const setup = `
+PRAGMA journal_mode = WAL;
+PRAGMA synchronous = FULL;
+PRAGMA wal_autocheckpoint = 0;
+CREATE TABLE IF NOT EXISTS replication (id INTEGER PRIMARY KEY CHECK (id = 1), record BLOB, digest INTEGER) STRICT;`
+
+// restoringSuffix is appended to the name of the main file while a snapshot is being copied.
+const restoringSuffix = ".restoring"
+
+func openDatabase(name, schema string) (_ *database, err error) {
+	d := &database{schema: schema}
+	if d.name, err = filepath.Abs(name); err != nil {
+		return nil, err
+	}
+	if err := d.open(); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+func (d *database) open() (err error) {
+	if d.file, err = os.OpenFile(d.name, os.O_RDONLY|os.O_CREATE, 0o600); err != nil {
+		return err
+	}
+	// The exclusive lock keeps other processes from making a checkpoint.
+	source := url.URL{Scheme: "file", Path: filepath.ToSlash(d.name), RawQuery: "_locking_mode=EXCLUSIVE&_busy_timeout=200"}
+	if d.pool, err = sql.Open("sqlite3", source.String()); err != nil {
+		return err
+	}
+	if d.conn, err = d.pool.Conn(context.Background()); err != nil {
+		return err
+	}
+	d.err, d.inTransaction = nil, false
+	d.run(setup + d.schema)
+	var digest int64
+	d.scan("SELECT digest FROM replication", nil, &digest)
+	if d.digest = uint64(digest); d.err != nil {
+		return d.err
+	}
+	if err := os.Remove(d.name + restoringSuffix); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// run executes SQL. After an error it does nothing, and the replica halts before it sends any reply; see Err.
+func (d *database) run(query string, args ...any) {
+	if d.err == nil {
+		_, d.err = d.conn.ExecContext(context.Background(), query, args...)
+	}
+}
+
+// exec makes a change in the open transaction.
+func (d *database) exec(query string, args ...any) {
+	if !d.inTransaction {
+		d.run("BEGIN")
+		d.inTransaction = true
+	}
+	d.run(query, args...)
+}
+
+// scan reads the first row of a query, and reports whether there is one.
+func (d *database) scan(query string, args []any, into ...any) bool {
+	if d.err != nil {
+		return false
+	}
+	err := d.conn.QueryRowContext(context.Background(), query, args...).Scan(into...)
+	if !errors.Is(err, sql.ErrNoRows) {
+		d.err = err
+	}
+	return err == nil
+}
+
+// hashRow returns a row's term of the digest. columns must name the table too.
+func hashRow(columns string, blob []byte) uint64 {
+	h := sha256.New()
+	h.Write(append([]byte(columns), 0))
+	h.Write(blob)
+	return binary.BigEndian.Uint64(h.Sum(nil))
+}
+
+// Err reports a failure of the database.
+func (d *database) Err() error { return d.err }
+
+// Digest implements service.Snapshotter.
+func (d *database) Digest() uint64 { return d.digest }
+
+// Commit implements service.Durable.
+func (d *database) Commit(record []byte) error {
+	d.exec("REPLACE INTO replication VALUES (1, ?, ?)", record, int64(d.digest))
+	d.run("COMMIT")
+	d.inTransaction = false
+	if d.frozen.TryLock() {
+		defer d.frozen.Unlock()
+		d.checkpoint()
+	}
+	return d.err
+}
+
+// Committed implements service.Durable.
+func (d *database) Committed() (record []byte, err error) {
+	d.scan("SELECT record FROM replication", nil, &record)
+	return record, d.err
+}
+
+// checkpoint moves everything that is committed into the main file.
+func (d *database) checkpoint() {
+	var busy, frames, moved int
+	if d.scan("PRAGMA wal_checkpoint(TRUNCATE)", nil, &busy, &frames, &moved); busy != 0 {
+		d.err = errors.New("the database is too busy for a checkpoint")
+	}
+}
+
+// Snapshot implements service.Snapshotter.
+func (d *database) Snapshot() io.WriterTo {
+	d.frozen.Lock()
+	d.checkpoint()
+	s := &snapshot{file: d.file, release: sync.OnceFunc(d.frozen.Unlock)}
+	info, err := d.file.Stat()
+	if d.err = cmp.Or(d.err, err); d.err == nil {
+		s.size = info.Size()
+	}
+	return s
+}
+
+type snapshot struct {
+	file    *os.File
+	size    int64
+	release func()
+}
+
+// WriteTo implements io.WriterTo.
+func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	return io.CopyN(w, io.NewSectionReader(s.file, 0, s.size), s.size)
+}
+
+// Close allows checkpoints again.
+func (s *snapshot) Close() error {
+	s.release()
+	return nil
+}
+
+// Restore implements service.Snapshotter. A crash leaves the old database or the whole new one, with the record of its
+// own last Commit.
+func (d *database) Restore(r io.Reader) error {
+	f, err := os.OpenFile(d.name+restoringSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, r)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	d.frozen.Lock()
+	defer d.frozen.Unlock()
+	// Closing removes the write-ahead log, which must never meet the new file.
+	dir := filepath.Dir(d.name)
+	if err := errors.Join(d.Close(), osfs.SyncDir(dir)); err != nil {
+		return err
+	}
+	if _, err := os.Stat(d.name + "-wal"); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(errors.New("SQLite could not empty its write-ahead log"), err)
+	}
+	if err := errors.Join(os.Rename(f.Name(), d.name), osfs.SyncDir(dir)); err != nil {
+		return err
+	}
+	return d.open()
+}
+
+// Close discards the changes since the last Commit.
+func (d *database) Close() (err error) {
+	if d.conn != nil {
+		err = d.conn.Close()
+	}
+	if d.pool != nil {
+		err = errors.Join(err, d.pool.Close())
+	}
+	if d.file != nil {
+		err = errors.Join(err, d.file.Close())
+	}
+	d.conn, d.pool, d.file, d.err = nil, nil, nil, fs.ErrClosed
+	return err
+}
