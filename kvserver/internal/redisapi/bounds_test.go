@@ -107,7 +107,8 @@ func TestRedisToken(t *testing.T) {
 // Commands at each size limit work, and larger ones are refused with a reason.
 func TestRedisLargest(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, servers := startRedis(t, 1, service.Options{})
+	awaitUpgrade(servers)
 	c := testkit.DialRedis(t, addresses[0])
 	many := func(n int, word string, more ...string) (all []string) {
 		all = append(all, word)

@@ -9,10 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/testleader"
 	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/script"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
+	"github.com/seaworthy-raft/seaworthy/server/servertest"
 )
 
 // Steps bound the scripts of these tests. The wall time of an overloaded machine must not.
@@ -53,7 +56,8 @@ const unlock = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call(
 
 func TestScriptCommands(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, servers := startRedis(t, 1, service.Options{})
+	awaitUpgrade(servers)
 	sha, set := script.SHA([]byte(unlock)), `redis.call("set", "a", "1") `
 	expectReplies(t, testkit.DialRedis(t, addresses[0]), []exchange{
 		{"EVALSHA " + sha + " 1 lock mine", "-NOSCRIPT No matching script. Please use EVAL."},
@@ -131,7 +135,8 @@ func TestScriptsInPipeline(t *testing.T) {
 // Clients at all replicas add to one key by reading and writing it. Each gets a different number, and no error.
 func TestScriptsOnOneKey(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 3, service.Options{})
+	addresses, apis, servers := startRedis(t, 3, service.Options{})
+	awaitUpgrade(servers)
 	const clients = 64
 	rounds := testsize.Pick(10, 100)
 	const add = `local n = (redis.call("get", "n") or 0) + 1 redis.call("set", "n", n, "px", 3600000) return n`
@@ -204,7 +209,8 @@ func TestScriptCacheEvictsLeastRecentlyUsed(t *testing.T) {
 
 func TestManyKeys(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, servers := startRedis(t, 1, service.Options{})
+	awaitUpgrade(servers)
 	const n = 10_000
 	var keys, pairs, pages []string
 	for i := range n {
@@ -236,4 +242,54 @@ func TestManyKeys(t *testing.T) {
 		{with("DEL", pages), ":240"},
 		{"DBSIZE", ":0"},
 	})
+}
+
+// olderMachine stands for a build that supports cluster version 3.
+type olderMachine struct{ *kv.Machine }
+
+func (m olderMachine) Versions() (current, supported uint32) {
+	current, _ = m.Machine.Versions()
+	return current, 3
+}
+
+// During a rolling upgrade, scripts and wide reads work, and a wide write is refused without effect.
+func TestScriptsAndManyKeysBeforeTheUpgrade(t *testing.T) {
+	t.Parallel()
+	servers := servertest.Start(t, kv.New(kv.DefaultLimits()), olderMachine{kv.New(kv.DefaultLimits())})
+	testleader.Hold(t, servers)
+	addresses, _ := serveRedis(t, servers[:1], service.Options{}, time.Minute)
+	var numbers []string
+	for i := range 400 {
+		numbers = append(numbers, fmt.Sprint(i))
+	}
+	many, large, refused := strings.Join(numbers, " "), strings.Repeat("x", kv.ValueBytesMax), "-ERR "+service.ErrNotWide.Message
+	expectReplies(t, testkit.DialRedis(t, addresses[0]), []exchange{
+		{eval("return redis.call('incr', KEYS[1])", "1", "7"), ":1"},
+		{"MSET " + many, refused},
+		{"DEL " + many, refused},
+		{eval("for i = 1, 200 do redis.call('set', i, i) end", "0"), refused + nothingDone},
+		{"EXISTS " + many, ":1"},
+		{array("SET", "a", large), "+OK"},
+		{array("SET", "b", large), "+OK"},
+		{"DEL a b c", ":2"},
+	})
+}
+
+// A replica waits for a claim of another one, but not forever: that one may have crashed.
+func TestScriptsYieldToClaims(t *testing.T) {
+	t.Parallel()
+	addresses, apis, servers := startRedis(t, 1, service.Options{})
+	awaitUpgrade(servers)
+	c, key := testkit.DialRedis(t, addresses[0]), []byte("n")
+	r, err := apis[0].service.Execute(t.Context(), &kv.Command{Op: kv.OpTxn, Claim: 2,
+		Conditions: []kv.Condition{{Kind: kv.ConditionExists, Key: key}}, Writes: []kv.TxnWrite{{Op: kv.OpPut, Key: key}}},
+		service.ExecOptions{})
+	if err != nil || r.Status != kv.StatusConflict {
+		t.Fatal(r, err)
+	}
+	began := time.Now() // log time, and with it the claim, stands still until the next write
+	expectReplies(t, c, []exchange{{eval("return redis.call('incr', KEYS[1])", "1", "n"), ":1"}})
+	if waited := time.Since(began); waited < claimPatience {
+		t.Errorf("the script has waited for only %v", waited)
+	}
 }
