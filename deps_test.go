@@ -136,7 +136,7 @@ var foreign = map[string][]string{
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/daemon"},
 	"github.com/klauspost/compress":         {"wal"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
-	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources"},
+	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources", "cmd/kvctl"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
 	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/node/metrics", "service"},
 	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/node/metrics"},

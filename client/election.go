@@ -32,13 +32,17 @@ func (l *Lock) lead(ctx context.Context, f func(context.Context, *Lock) error) (
 	defer func() {
 		release, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.ttl)
 		defer cancel()
-		_ = l.Unlock(release) // otherwise the lock expires
+		lost = errors.Is(l.Unlock(release), ErrLockLost) // after any other error, the lock expires
 	}()
-	term, cancel := context.WithCancelCause(l.Context())
+	term, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })()
-	err = f(lockContext{term, l}, l)
-	return errors.Is(context.Cause(l.Context()), ErrLockLost), err
+	check := func() {
+		if held := l.Context(); held.Err() != nil {
+			cancel(context.Cause(held))
+		}
+	}
+	defer context.AfterFunc(l.ctx, check)()
+	return false, f(checkedContext{term, check}, l)
 }
 
 // Holder describes who holds a lock, or leads an election. The zero value means that nobody does.

@@ -45,21 +45,22 @@ func (l *Lock) Condition() kv.Condition {
 // Context returns a context that is canceled by [Lock.Unlock], when the lock turns out to be lost, and at the latest a
 // fifth of the TTL before the lock can expire. In the last two cases, context.Cause matches [ErrLockLost]. The context
 // has the values of the one that was passed to [Client.Lock].
-func (l *Lock) Context() context.Context { return lockContext{l.ctx, l} }
+func (l *Lock) Context() context.Context { return checkedContext{l.ctx, l.checkDeadline} }
 
-// lockContext reads the clock on each call, because the timer may not have fired yet after the process was paused.
-type lockContext struct {
+// checkedContext calls check, which may cancel it, before each use. After the process was paused, a timer may not have
+// fired yet.
+type checkedContext struct {
 	context.Context
-	lock *Lock
+	check func()
 }
 
-func (c lockContext) Err() error {
-	c.lock.checkDeadline()
+func (c checkedContext) Err() error {
+	c.check()
 	return c.Context.Err()
 }
 
-func (c lockContext) Done() <-chan struct{} {
-	c.lock.checkDeadline()
+func (c checkedContext) Done() <-chan struct{} {
+	c.check()
 	return c.Context.Done()
 }
 

@@ -187,16 +187,23 @@ func TestLockReportsAnUnknownOutcome(t *testing.T) {
 func TestCampaignContinuesAfterALoss(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *virtualStore, c *client.Client) {
 		var tokens []uint64
-		err := c.Campaign(t.Context(), "helm", client.LockOptions{}, func(ctx context.Context, l *client.Lock) error {
-			if tokens = append(tokens, l.Token()); len(tokens) == 2 {
-				return io.EOF
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := c.Campaign(ctx, "helm", client.LockOptions{}, func(ctx context.Context, l *client.Lock) error {
+			switch tokens = append(tokens, l.Token()); len(tokens) {
+			case 2: // only the release notices this loss
+				s.set(func() { s.apply(&kv.Command{Op: kv.OpDelete, Key: []byte("helm")}) })
+				return nil
+			case 3:
+				<-ctx.Done()
+				return ctx.Err()
 			}
 			s.set(func() { s.down = true })
 			<-ctx.Done()
 			s.set(func() { s.down = false })
 			return ctx.Err()
 		})
-		if err != io.EOF || len(tokens) != 2 || tokens[1] <= tokens[0] || s.exists("helm") {
+		if err != context.DeadlineExceeded || len(tokens) != 3 || tokens[1] <= tokens[0] || s.exists("helm") {
 			t.Errorf("tokens %v: %v", tokens, err)
 		}
 	})

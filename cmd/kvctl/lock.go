@@ -40,16 +40,17 @@ func (p *program) lock() *cobra.Command {
 		Use:   "lock NAME -- COMMAND [ARGUMENT...]",
 		Short: "Run a command under a lock",
 		Long: `lock waits for the lock NAME, runs COMMAND while it renews the lock, and releases it.
-The lock is the key NAME. COMMAND finds the fencing token in KVCTL_LOCK_TOKEN, and
-receives the signals that are sent to kvctl.
+The lock is the key NAME. COMMAND finds the fencing token in KVCTL_LOCK_TOKEN. kvctl
+forwards the signals INT, QUIT, TERM, HUP, USR1 and USR2 to it.
 
 If the lock cannot be renewed, COMMAND gets SIGTERM a fifth of --ttl before the lock can
-expire, and SIGKILL a tenth before. Unless standard input is a terminal, the signals also
-reach the processes that COMMAND has started, and those that outlive it are killed.
+expire, and SIGKILL a tenth before. So do the processes that COMMAND has started; in a
+terminal, that works only on Linux. Processes that it leaves behind when it exits are
+killed too, except in a terminal.
 
 The exit code is that of COMMAND, or:
     4  cluster unavailable; COMMAND has not run
-    5  another client still held the lock after --wait; COMMAND has not run
+    5  another client held the lock, and --wait has passed; COMMAND has not run
     6  as 4, but the lock may block others until it expires
     7  the lock was lost while COMMAND ran
   126  COMMAND cannot be run
@@ -100,7 +101,7 @@ func (r *lockRun) run(cmd *cobra.Command, child *exec.Cmd) error {
 	defer cancel()
 	switch err := l.Unlock(release); {
 	case errors.Is(err, client.ErrLockLost):
-		return &lockError{exitLockLost, err}
+		return &lockError{code: exitLockLost, err: err}
 	case err != nil:
 		fmt.Fprintf(cmd.ErrOrStderr(), "kvctl: cannot release the lock, which expires within %v: %s\n", r.ttl, explain(err))
 	}
@@ -138,7 +139,7 @@ func (r *lockRun) acquire(cmd *cobra.Command) (*client.Lock, error) {
 	case cmd.Context().Err() != nil:
 		return nil, &lockError{code: exitInterrupted}
 	case waiting.Err() != nil:
-		return nil, &lockError{exitConflict, fmt.Errorf("lock %q is held by %.80q", r.name, holder.Value)}
+		return nil, &lockError{code: exitConflict, err: fmt.Errorf("lock %q was not acquired within --wait; its holder was %.80q", r.name, holder.Value)}
 	}
 	return nil, err
 }
@@ -146,10 +147,14 @@ func (r *lockRun) acquire(cmd *cobra.Command) (*client.Lock, error) {
 // supervise runs child until it exits, and stops it if held ends first.
 func (r *lockRun) supervise(held context.Context, child *exec.Cmd) error {
 	signals := make(chan os.Signal, len(forwardedSignals))
-	signal.Notify(signals, forwardedSignals...)
+	for _, s := range forwardedSignals {
+		if !signal.Ignored(s) { // as under nohup; the command then inherits that
+			signal.Notify(signals, s)
+		}
+	}
 	defer signal.Stop(signals)
 	child.WaitDelay = r.ttl / 10 // for pipes that the command's own children keep open
-	job, err := startJob(child, isTerminal(r.in))
+	job, err := startJob(child)
 	if err != nil {
 		return startError(err)
 	}
@@ -170,25 +175,23 @@ func (r *lockRun) supervise(held context.Context, child *exec.Cmd) error {
 			if child.ProcessState == nil {
 				return err
 			}
-			if code := job.exitCode(); code != 0 {
-				return &lockError{code: code}
-			}
-			return nil
+			return job.result()
 		}
 	}
 }
 
 func startError(err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return &lockError{exitNoSuchBinary, err}
+		return &lockError{code: exitNoSuchBinary, err: err}
 	}
-	return &lockError{exitCannotRun, err}
+	return &lockError{code: exitCannotRun, err: err}
 }
 
 // lockError ends kvctl lock with an exit code. err is nil if there is nothing to print.
 type lockError struct {
 	code int
 	err  error
+	die  func() // if set, ends the process as the command has ended
 }
 
 func (e *lockError) Error() string { return fmt.Sprintf("exit code %d: %v", e.code, e.err) }
@@ -201,6 +204,9 @@ func lockExit(err error, stderr io.Writer) (code int, ok bool) {
 	}
 	if e.err != nil {
 		fmt.Fprintf(stderr, "kvctl: %s\n", e.err)
+	}
+	if e.die != nil {
+		e.die()
 	}
 	return e.code, true
 }

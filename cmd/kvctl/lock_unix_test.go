@@ -25,8 +25,8 @@ func TestLockRunsACommand(t *testing.T) {
 	}
 	c.want("", exitNotFound, anything, "get", "helm")
 	c.want("", 0, anything, "put", "helm", "\x1b[2J")
-	c.want("", exitConflict, `kvctl: lock "helm" is held by "\\x1b\[2J"\n`, "lock", "helm", "--wait", "0", "--", "echo")
-	c.want("", exitConflict, `kvctl: lock "helm" is held by .*\n`, "lock", "helm", "--wait", "50ms", "--", "echo")
+	c.want("", exitConflict, `kvctl: lock "helm" .* holder was "\\x1b\[2J"\n`, "lock", "helm", "--wait", "0", "--", "echo")
+	c.want("", exitConflict, `kvctl: lock "helm" was not acquired .*\n`, "lock", "helm", "--wait", "50ms", "--", "echo")
 }
 
 // The command ignores SIGTERM, and has a child of its own. The pipe is closed only when both are dead.
