@@ -95,7 +95,7 @@ func TestKilledReplicas(t *testing.T) {
 	runFaults(t, Options{Faults: []string{"kill"}, Most: *kills})
 }
 
-// The same holds with the bbolt engine, whose file is never synced and is rebuilt at each start.
+// The same holds with the bbolt engine, from whose file a replica resumes.
 func TestKilledReplicasWithStoresInFiles(t *testing.T) {
 	t.Parallel()
 	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Flags: []string{"--engine=bbolt"}})
