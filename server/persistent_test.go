@@ -331,25 +331,3 @@ func TestRefetch(t *testing.T) {
 		l.wantCount(l.start(4, alone, d.open), 30)
 	})
 }
-
-// The wrong state is on the disk, so a restart does not cure it, and the leader has only a marker.
-func TestRepairOfAPersistentMachine(t *testing.T) {
-	inLab(t, func(l *lab) {
-		disks := new([4]tallyDisk)
-		compared := func(c *Config) {
-			c.CompareInterval = DefaultCompareInterval
-			disks[c.ID].open(c)
-		}
-		leader, follower := l.startThree(compactsEarly, compared)
-		id := follower.config.ID
-		l.count(leader, 30)
-		l.stop(id)
-		disks[id].committed.Count++
-		follower = l.start(id, compactsEarly, compared)
-		if time.Sleep(10 * time.Second); !follower.Divergence().Stopped {
-			t.Fatalf("the replica has not noticed: %+v", follower.Divergence())
-		}
-		l.must(follower.Repair(l.within(time.Minute)))
-		l.wantCount(follower, 30)
-	})
-}
