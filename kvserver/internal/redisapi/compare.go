@@ -33,7 +33,9 @@ const (
 	ifDigestNotEqual
 )
 
-var comparisons = map[string]comparison{"ifeq": ifEqual, "ifne": ifNotEqual, "ifdeq": ifDigestEqual, "ifdne": ifDigestNotEqual}
+var comparisons = map[string]comparison{
+	"ifeq": ifEqual, "ifne": ifNotEqual, "ifdeq": ifDigestEqual, "ifdne": ifDigestNotEqual,
+}
 
 // comparisonOf returns the comparison that an option names, or zero.
 func comparisonOf(option []byte) comparison {

@@ -197,7 +197,8 @@ func (c *clientConn) scriptsExist(args [][]byte) {
 }
 
 func (c *clientConn) flushScripts(args [][]byte) {
-	if len(args) > 3 || len(args) == 3 && !bytes.EqualFold(args[2], []byte("sync")) && !bytes.EqualFold(args[2], []byte("async")) {
+	mode := strings.ToLower(string(args[len(args)-1]))
+	if len(args) > 3 || len(args) == 3 && mode != "sync" && mode != "async" {
 		c.out.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		return
 	}
@@ -240,7 +241,8 @@ func outOfLimits(err error) bool {
 }
 
 // evaluate runs a script on tx, and appends its reply to out. After an error, neither has changed.
-func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.TxnBuffer, e *evaluation, out *resp.Reply) error {
+func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.TxnBuffer, e *evaluation,
+	out *resp.Reply) error {
 	if e.refused != "" {
 		out.Error(e.refused)
 		return nil

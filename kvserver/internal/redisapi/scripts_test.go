@@ -287,7 +287,7 @@ func TestScriptsYieldToClaims(t *testing.T) {
 	if err != nil || r.Status != kv.StatusConflict {
 		t.Fatal(r, err)
 	}
-	began := time.Now() // log time, and with it the claim, stands still until the next write
+	began := time.Now() // the claim cannot expire before the next write advances log time
 	expectReplies(t, c, []exchange{{eval("return redis.call('incr', KEYS[1])", "1", "n"), ":1"}})
 	if waited := time.Since(began); waited < claimPatience {
 		t.Errorf("the script has waited for only %v", waited)
