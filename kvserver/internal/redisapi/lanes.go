@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 //     from that read to the commit, so the order is a valid linearization.
 //   - Between lanes, also those of different replicas, the loser of a conflict goes first; see kv.Command.Claim.
 //
+// A script that conflicts on a key that it has not declared moves to that key's lane.
 // A script that needs more than briefLimits, or whose writes do not fit in with the others, leaves its lane and runs
 // alone.
 
@@ -39,6 +41,7 @@ const (
 
 var (
 	errScriptAlone   = errors.New("kvserver: the script must run alone")
+	errScriptMoves   = errors.New("kvserver: the script must move to another lane")
 	errScriptStarved = errors.New("kvserver: the script keeps conflicting")
 	errScriptPanic   = errors.New("kvserver: a script has panicked")
 )
@@ -49,6 +52,11 @@ type job struct {
 	deadline time.Time
 	done     chan struct{}
 	share    *service.Share // the client's, for out
+
+	// contested, unless nil, is the undeclared key that decides the job's lane. conflict is the one to move to.
+	contested, conflict []byte
+	// seen are the keys that an attempt which exceeded its limits has read. The next one reads them at once.
+	seen [][]byte
 
 	out    resp.Reply
 	starts []int // of each script's reply in out
@@ -68,6 +76,10 @@ type lane struct {
 
 // keys yields the keys by which a job is assigned to a lane.
 func (j *job) keys(yield func([]byte) bool) {
+	if j.contested != nil {
+		yield(j.contested)
+		return
+	}
 	for i := range j.scripts {
 		keys := j.scripts[i].keys
 		if len(keys) == 0 {
@@ -140,27 +152,42 @@ func (j *job) finished() bool {
 
 // runScripts runs scripts in order and replies to each. It returns where each reply starts in c.out.
 func (c *clientConn) runScripts(all []evaluation) (starts []int) {
-	r := c.server
-	j := c.newJob(all)
-	if l, isNew := r.scripts.lanes.join(j); isNew {
-		r.running.Go(func() { r.serveLane(l) })
-	}
-	if <-j.done; !errors.Is(j.err, errScriptAlone) {
+	j := c.runInLane(all)
+	if !errors.Is(j.err, errScriptAlone) {
 		return c.deliver(j)
 	}
-	if len(all) > 1 { // most of them are probably brief
-		for i := range all {
-			starts = append(starts, c.runScripts(all[i:i+1])...)
-		}
-		return starts
+	if len(all) == 1 {
+		return c.deliver(c.runAlone(j))
 	}
-	j = c.newJob(all)
-	alone := newCommitter(r, &r.scripts.long)
+	for i := range all { // most of them are probably brief
+		starts = append(starts, c.runScripts(all[i:i+1])...)
+	}
+	return starts
+}
+
+// runInLane returns the finished job of some scripts.
+func (c *clientConn) runInLane(scripts []evaluation) *job {
+	r, j := c.server, c.newJob(scripts)
+	for {
+		if l, isNew := r.scripts.lanes.join(j); isNew {
+			r.running.Go(func() { r.serveLane(l) })
+		}
+		if <-j.done; !errors.Is(j.err, errScriptMoves) {
+			return j
+		}
+		j.contested, j.err, j.done = j.conflict, nil, make(chan struct{})
+	}
+}
+
+// runAlone runs a job that has left its lane, within fullLimits.
+func (c *clientConn) runAlone(left *job) *job {
+	j, alone := c.newJob(left.scripts), newCommitter(c.server, &c.server.scripts.long)
+	j.seen = left.seen
 	for finished := false; !finished; {
 		finished = len(alone.round([]*job{j})) > 0
 	}
 	alone.releaseClaim()
-	return c.deliver(j)
+	return j
 }
 
 func (c *clientConn) newJob(scripts []evaluation) *job {
@@ -184,6 +211,8 @@ func (c *clientConn) deliver(j *job) (starts []int) {
 	switch {
 	case errors.Is(j.err, errScriptStarved):
 		text = "BUSY other clients keep changing the same keys" + nothingDone
+	case service.ErrorOf(j.err).Applied == "unknown":
+		text = "UNKNOWN it is not known whether the script will take effect; read its keys to find out"
 	case service.ErrorOf(j.err).Applied == "no" && !strings.Contains(text, nothingDone):
 		text += nothingDone
 	}
@@ -208,7 +237,8 @@ type committer struct {
 	store     clientConn // has no connection, and only executes commands of the store
 	pool      *interpreters
 	claim     uint64
-	contended bool // its latest commit has conflicted, so it has a place in the queue of claims
+	lost      []byte // the key on which its latest commit has conflicted
+	contended bool   // its latest commit has conflicted, so it has a place in the queue of claims
 }
 
 func newCommitter(r *Server, pool *interpreters) *committer {
@@ -247,16 +277,33 @@ func (m *committer) round(jobs []*job) (finished []*job) {
 	defer cancel()
 	defer m.store.share.Release()
 	fetches, writes := 0, slices.ContainsFunc(jobs, (*job).mayWrite)
-	tx := service.NewWideTxnBuffer(&r.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
-		if fetches == 0 && writes {
-			return m.fetchInTurn(ctx, keys, &fetches)
+	var reads []kv.Condition // the buffer forgets those of an aborted script
+	patience := time.Now().Add(claimPatience)
+	tx := service.NewWideTxnBuffer(&r.budget, func(keys [][]byte) (items []kv.Item, revision uint64, err error) {
+		if writes {
+			items, revision, err = m.fetchInTurn(ctx, keys, &fetches, patience)
+		} else {
+			items, revision, err = m.store.fetch(ctx, keys, &fetches)
 		}
-		return m.store.fetch(ctx, keys, &fetches)
+		for i := range items[:min(len(items), kv.WideTxnPartsMax-len(reads))] {
+			reads = append(reads, service.Unchanged(keys[i], items[i].Version, revision))
+		}
+		return items, revision, err
 	})
 	defer tx.Discard()
 
 	ran, finished := m.run(ctx, tx, jobs)
+	for _, j := range finished {
+		j.seen = nil
+		for i := range reads {
+			j.seen = append(j.seen, reads[i].Key)
+		}
+	}
 	if len(ran) == 0 {
+		if outOfLimits(jobs[0].err) && fetches > 1 && m.sawChange(reads) {
+			jobs[0].err, m.contended = nil, true // it may have looped on a state that never existed
+			return nil
+		}
 		return finished
 	}
 	if time.Until(jobs[0].deadline) < r.timeout/2 { // a commit in a hurry would probably end with an unknown outcome
@@ -270,7 +317,33 @@ func (m *committer) round(jobs []*job) (finished []*job) {
 	case err != nil || committed:
 		return append(finished, fail(ran, err)...)
 	}
+	for _, j := range ran {
+		if m.isShared() && j.contested == nil && len(m.lost) > 0 && !slices.ContainsFunc(jobs, m.declaresLost) {
+			j.conflict, j.err, finished = m.lost, errScriptMoves, append(finished, j)
+		}
+	}
 	return finished
+}
+
+func (m *committer) declaresLost(j *job) bool {
+	for key := range j.keys {
+		if key == nil || bytes.Equal(key, m.lost) { // scripts without keys already share a lane
+			return true
+		}
+	}
+	return false
+}
+
+// sawChange reports whether a key has changed since it was read.
+func (m *committer) sawChange(reads []kv.Condition) bool {
+	ctx, cancel := m.store.context()
+	defer cancel()
+	p := &kv.Command{Op: kv.OpTxn, Conditions: reads, Wide: true}
+	if p.Check() != nil {
+		return false
+	}
+	r, err := m.store.execute(ctx, p)
+	return err == nil && r.Status == kv.StatusConflict
 }
 
 func (m *committer) isShared() bool { return m.pool == &m.store.server.scripts.brief }
@@ -293,9 +366,11 @@ func (m *committer) run(ctx context.Context, tx *service.TxnBuffer, jobs []*job)
 		for i := range j.scripts {
 			keys = append(keys, j.scripts[i].keys...)
 		}
+		if keys = append(keys, j.seen...); j.contested != nil {
+			keys = append(keys, j.contested)
+		}
 	}
-	// Reading ahead is an optimization. If it exceeds a limit, the scripts read what they really need.
-	if err := tx.Atomically(func() error { return tx.Prepare(keys) }); err != nil && !isAboutSize(err) {
+	if err := readAhead(tx, keys); err != nil {
 		return nil, fail(jobs[:1], err)
 	}
 	replies := 0
@@ -335,10 +410,11 @@ func (m *committer) runJob(ctx context.Context, tx *service.TxnBuffer, j *job) e
 }
 
 // fetchInTurn is clientConn.fetch, but first lets the lanes go ahead that have lost a conflict on one of the keys. It
-// does not wait for long, because their replica may have crashed.
-func (m *committer) fetchInTurn(ctx context.Context, keys [][]byte, fetches *int) ([]kv.Item, uint64, error) {
+// waits only until a deadline, because their replica may have crashed.
+func (m *committer) fetchInTurn(ctx context.Context, keys [][]byte, fetches *int,
+	until time.Time) ([]kv.Item, uint64, error) {
 	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true, Wide: true, Claim: m.claim}
-	for began := time.Now(); p.Check() == nil && time.Since(began) < claimPatience; time.Sleep(claimPoll) {
+	for ; p.Check() == nil && time.Now().Before(until); time.Sleep(claimPoll) {
 		r, err := m.store.execute(ctx, p)
 		if err != nil {
 			return nil, 0, err
@@ -356,6 +432,7 @@ func (m *committer) fetchInTurn(ctx context.Context, keys [][]byte, fetches *int
 
 // commit commits tx. It returns false if a key that tx has read has changed.
 func (m *committer) commit(ctx context.Context, tx *service.TxnBuffer, fetches int) (bool, error) {
+	tx.KeepDeadlines()
 	p, err := tx.Commit()
 	if err != nil {
 		return false, err
@@ -376,6 +453,9 @@ func (m *committer) commit(ctx context.Context, tx *service.TxnBuffer, fetches i
 	}
 	if m.contended = r.Status == kv.StatusConflict; !m.contended && r.Status != kv.StatusOK {
 		return false, service.ReplyError(r)
+	}
+	if m.contended {
+		m.lost = p.Conditions[r.Failed].Key
 	}
 	return !m.contended, nil
 }

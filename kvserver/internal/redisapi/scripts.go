@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -206,8 +207,9 @@ func (c *clientConn) flushScripts(args [][]byte) {
 	c.out.Status("OK")
 }
 
-// evaluation is a parsed EVAL or one of its variants.
+// evaluation is a parsed EVAL or one of its variants, or another command of a transaction that has one.
 type evaluation struct {
+	other      *invocation
 	program    *script.Program
 	keys, args [][]byte
 	readOnly   bool
@@ -246,6 +248,9 @@ func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.T
 	if e.refused != "" {
 		out.Error(e.refused)
 		return nil
+	}
+	if e.other != nil {
+		return e.other.applyTo(tx, out)
 	}
 	vm, err := pool.acquire(ctx)
 	if err != nil {
@@ -303,7 +308,7 @@ func (c *clientConn) callFromScript(tx *service.TxnBuffer, args [][]byte, readOn
 // evalInTxn runs a script that is part of a client's transaction.
 func (c *clientConn) evalInTxn(ctx context.Context, tx *service.TxnBuffer, args [][]byte) error {
 	e, s := c.parseEval(args), &c.server.scripts
-	if err := tx.Prepare(e.keys); err != nil {
+	if err := readAhead(tx, e.keys); err != nil {
 		return err
 	}
 	err := c.server.evaluate(ctx, &s.brief, tx, &e, &c.out)
@@ -311,6 +316,35 @@ func (c *clientConn) evalInTxn(ctx context.Context, tx *service.TxnBuffer, args 
 		err = c.server.evaluate(ctx, &s.long, tx, &e, &c.out)
 	}
 	return err
+}
+
+// execInLane executes the queued commands of a transaction with a script as one job, so that it does not conflict with
+// other scripts. It returns false, without any effect, if there is no script or a command needs the connection.
+func (c *clientConn) execInLane(calls []invocation) bool {
+	isScript := func(call invocation) bool { return call.flags&flagScript != 0 }
+	needsConn := func(call invocation) bool { return call.do != nil && !isScript(call) }
+	if !slices.ContainsFunc(calls, isScript) || slices.ContainsFunc(calls, needsConn) {
+		return false
+	}
+	all := make([]evaluation, len(calls))
+	for i := range calls {
+		if call := &calls[i]; isScript(*call) {
+			all[i] = c.parseEval(call.args)
+		} else {
+			all[i] = evaluation{other: call, keys: call.keysOf(), readOnly: call.flags&flagWrite == 0}
+		}
+	}
+	j := c.runInLane(all)
+	if errors.Is(j.err, errScriptAlone) {
+		j = c.runAlone(j)
+	}
+	if j.err == nil {
+		c.out.Array(len(calls))
+	} else {
+		j.scripts = []evaluation{{}} // one error for all
+	}
+	c.deliver(j)
+	return true
 }
 
 // eval runs a script outside a transaction, together with the scripts that directly follow it in a pipeline.

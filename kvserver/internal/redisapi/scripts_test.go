@@ -103,6 +103,12 @@ func TestScriptCommands(t *testing.T) {
 		{"GET n", "$1 5"},
 		{"ROLLBACK", "+OK"},
 		{"GET n", "$1 4"},
+		{"MULTI", "+OK"},
+		{"INCR n", "+QUEUED"},
+		{eval("string.rep('x', 1e9)", "0"), "+QUEUED"},
+		{"EXEC", "-ERR the script has exceeded its memory…nothing was done"},
+		{"GET n", "$1 4"},
+		{eval("return {verbatim_string = {format = 'txt', string = 'hi'}}", "0"), "$2 hi"},
 	})
 	if used := apis[0].budget.Used(); used != 0 {
 		t.Errorf("%d bytes are left", used)
@@ -144,10 +150,17 @@ func TestScriptsOnOneKey(t *testing.T) {
 	var running sync.WaitGroup
 	for i := range clients {
 		c := testkit.DialRedis(t, addresses[i%len(addresses)])
-		keys := [][]string{{"1", "n"}, {"0"}, {"2", fmt.Sprint("own", i), "n"}, {"1", fmt.Sprint("own", i%8)}}[i%4]
+		keys := [][]string{{"1", "n"}, {"0"}, {"2", fmt.Sprint("own", i), "n"}, {"1", fmt.Sprint("own", i)}}[i%4]
 		running.Go(func() {
 			for len(counts[i]) < rounds {
+				inMulti := i%5 == 0
+				if inMulti {
+					c.Do("MULTI")
+				}
 				got := c.Do(eval(add, keys...))
+				if inMulti {
+					got = strings.TrimPrefix(c.Do("EXEC"), "*1 ")
+				}
 				n, err := strconv.Atoi(got[1:])
 				if err != nil {
 					t.Error(got)
@@ -238,8 +251,14 @@ func TestManyKeys(t *testing.T) {
 		{with("MGET", pages), "-ERR a transaction may write 1 MiB and read 4 MiB…"},
 		{with("MGET", slices.Repeat(pages[:1], 1000)), "-ERR the reply would have more than 8 MiB"},
 		{with("EXISTS", pages[:60]), ":60"},
+		{"BEGIN", "+OK"},
+		{with("DEL", pages), ":300"},
+		{"ROLLBACK", "+OK"},
+		{eval("redis.call('del', unpack(KEYS)) string.rep('x', 1e9)", append([]string{"300"}, pages...)...), "-ERR the script has exceeded its memory…"},
 		{with("DEL", pages[:60]), ":60"},
-		{with("DEL", pages), ":240"},
+		{"MULTI", "+OK"},
+		{with("UNLINK", pages), "+QUEUED"},
+		{"EXEC", "*1 :240"},
 		{"DBSIZE", ":0"},
 	})
 }
@@ -291,5 +310,27 @@ func TestScriptsYieldToClaims(t *testing.T) {
 	expectReplies(t, c, []exchange{{eval("return redis.call('incr', KEYS[1])", "1", "n"), ":1"}})
 	if waited := time.Since(began); waited < claimPatience {
 		t.Errorf("the script has waited for only %v", waited)
+	}
+}
+
+// A script that writes back the time to live that it has read does not extend the key's life.
+func TestScriptKeepsDeadline(t *testing.T) {
+	t.Parallel()
+	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	c := testkit.DialRedis(t, addresses[0])
+	deadline := func() uint64 {
+		r, err := apis[0].service.Execute(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("k")},
+			service.ExecOptions{Share: new(apis[0].service.NewShare())})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Deadline
+	}
+	c.Do("SET k 0 PX 3600000")
+	before := deadline()
+	const rewrite = "local left = redis.call('pttl', KEYS[1]) for i = 1, 1e6 do end return redis.call('set', KEYS[1], 1, 'px', left)"
+	expectReplies(t, c, slices.Repeat([]exchange{{eval(rewrite, "1", "k"), "+OK"}}, 3))
+	if after := deadline(); after != before {
+		t.Errorf("the deadline has moved from %d to %d", before, after)
 	}
 }

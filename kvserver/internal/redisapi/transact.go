@@ -20,6 +20,10 @@ func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
 		return nil
 	case call.change != nil:
 		return call.change(tx, call.args, out)
+	case call.flags&flagCounts != 0 && call.flags&flagWrite != 0:
+		existed, err := tx.Delete(call.args[1:])
+		out.Int(int64(existed))
+		return err
 	}
 	var m merged
 	m.add(call)
@@ -137,10 +141,14 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 	for _, one := range watched.conditions {
 		keys = append(keys, one.Key)
 	}
+	required := keys
 	for i := range calls {
 		keys = append(keys, calls[i].keysOf()...)
 	}
-	if err := tx.Prepare(keys); err != nil {
+	if err := readAhead(tx, keys); err != nil {
+		return false, err
+	}
+	if err := tx.Prepare(required); err != nil {
 		return false, err
 	}
 	for _, one := range watched.conditions {
@@ -178,6 +186,15 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 		return false, errWatched
 	}
 	return false, nil
+}
+
+// readAhead reads keys in as few requests as possible. If they exceed a limit it reads none, and leaves it to each command
+// to read what it really needs.
+func readAhead(tx *service.TxnBuffer, keys [][]byte) error {
+	if err := tx.Atomically(func() error { return tx.Prepare(keys) }); err != nil && !isAboutSize(err) {
+		return err
+	}
+	return nil
 }
 
 // applyInTxn executes any command that is part of a transaction.

@@ -93,6 +93,7 @@ func (c *clientConn) exec(_ [][]byte) {
 		c.out.NullArray()
 	case len(q.calls) == 0 && len(watched.conditions) == 0:
 		c.out.Array(0)
+	case len(watched.conditions) == 0 && c.execInLane(q.calls):
 	case !c.execBlind(q.calls, watched):
 		c.transact(q.calls, watched, true)
 	}
@@ -199,7 +200,7 @@ func (c *clientConn) runInTxn(call *invocation) {
 	defer cancel()
 	begin := len(c.out.Bytes)
 	err := c.txn.Atomically(func() error {
-		if err := c.txn.Prepare(call.keysOf()); err != nil {
+		if err := readAhead(c.txn, call.keysOf()); err != nil {
 			return err
 		}
 		err := c.applyInTxn(ctx, c.txn, call)

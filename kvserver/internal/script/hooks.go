@@ -6,6 +6,10 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// The interpreter stores t[n] in an array of n elements if n is below this process-wide setting. With the default, one
+// key such as a date would take hundreds of megabytes.
+func init() { lua.MaxArrayIndex = 1 << 20 }
+
 // shape records for which parts of a table the script has been charged.
 type shape struct {
 	slots            int // the interpreter's array part has no gaps, so it is as long as the highest index
@@ -57,6 +61,9 @@ func (v *VM) grow(t *lua.LTable, key lua.LValue) {
 		v.charge(entryBytes)
 	}
 	index := arrayIndex(key)
+	if key == lua.LNumber(lua.MaxArrayIndex) && t.RawGetInt(lua.MaxArrayIndex-1) != lua.LNil {
+		v.abort(ErrMemory) // the length of the list would be wrong
+	}
 	_, isString := key.(lua.LString)
 	switch {
 	case index > 0 && index <= s.slots:

@@ -190,6 +190,28 @@ func (v *VM) replyTagged(t *lua.LTable, out *resp.Reply, depth int) bool {
 		}
 		return true
 	}
+	if digits, ok := t.RawGetString("big_number").(lua.LString); ok {
+		v.charge(4 * len(digits))
+		if text := oneLine.Replace(string(digits)); out.V3 {
+			out.Bytes = append(out.Bytes, "("+text+"\r\n"...)
+		} else {
+			out.Text(text)
+		}
+		return true
+	}
+	if verbatim, ok := t.RawGetString("verbatim_string").(*lua.LTable); ok {
+		format, ok1 := verbatim.RawGetString("format").(lua.LString)
+		if text, ok2 := verbatim.RawGetString("string").(lua.LString); ok1 && ok2 {
+			v.charge(3*len(text) + len(format))
+			if begin := len(out.Bytes); out.V3 {
+				out.Text(string((format + "   ")[:3] + ":" + text))
+				out.Bytes[begin] = '='
+			} else {
+				out.Text(string(text))
+			}
+			return true
+		}
+	}
 	members, isMap := t.RawGetString("map").(*lua.LTable)
 	if !isMap {
 		if members, _ = t.RawGetString("set").(*lua.LTable); members == nil {

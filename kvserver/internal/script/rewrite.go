@@ -115,7 +115,7 @@ func (r *rewriter) statement(out []ast.Stmt, stmt ast.Stmt) []ast.Stmt {
 		}
 		return append(out, r.assignment(at(line, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{s.Func}})))
 	case *ast.LocalAssignStmt:
-		if len(s.Names) == 1 && len(s.Exprs) == 1 {
+		if len(s.Names) == 1 && len(s.Exprs) == 1 && s.LastLine() != 0 { // the parser sets that for "local function" only
 			if f, ok := s.Exprs[0].(*ast.FunctionExpr); ok { // it must keep this form to be able to call itself
 				return append(out, hookStatement(line, hookCharge, r.function(f)), s)
 			}

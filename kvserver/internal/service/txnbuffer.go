@@ -68,8 +68,9 @@ type bufferedKey struct {
 
 	// ttl is the time to live, in the unit of the items and commands that the buffer receives; zero means none. ttlSet
 	// is true if the transaction has set it.
-	ttl    uint64
-	ttlSet bool
+	ttl     uint64
+	ttlSet  bool
+	ttlRead uint64 // ttl as it was loaded
 
 	remembered int // the latest TxnBuffer.scope in which its state was saved
 }
@@ -126,7 +127,7 @@ func (tx *TxnBuffer) Load(items []kv.Item, revision uint64) error {
 			return err
 		}
 		tx.add(it.Key, &bufferedKey{version: it.Version, revision: revision, exists: it.Version > 0, value: it.Value,
-			ttl: it.Deadline})
+			ttl: it.Deadline, ttlRead: it.Deadline})
 	}
 	return nil
 }
@@ -220,6 +221,50 @@ func (tx *TxnBuffer) Prepare(keys [][]byte) error {
 		}
 	}
 	return nil
+}
+
+// Delete deletes keys, and returns how many of them existed. Their values do not count against the buffer's limits.
+func (tx *TxnBuffer) Delete(keys [][]byte) (existed int, err error) {
+	for chunk := 1024; len(keys) > 0; {
+		part := keys[:min(chunk, len(keys))]
+		unknown := slices.DeleteFunc(slices.Clone(part), func(key []byte) bool { return tx.keys[string(key)] != nil })
+		if len(unknown) > 0 {
+			items, revision, err := tx.fetch(unknown)
+			if err != nil && ErrorOf(err).Code == "too_large" && len(part) > 1 {
+				chunk = len(part) / 2
+				continue
+			}
+			for i := range items {
+				items[i].Value = nil
+			}
+			if err == nil {
+				err = tx.Load(items, revision)
+			}
+			if err != nil {
+				return 0, err
+			}
+		}
+		for _, key := range part {
+			if tx.lookup(key).exists {
+				existed++
+				if err := tx.Put(key, nil, false); err != nil {
+					return 0, err
+				}
+			}
+		}
+		keys = keys[len(part):]
+	}
+	return existed, nil
+}
+
+// KeepDeadlines leaves a key's deadline alone if the transaction has given it the time to live that it has read.
+// Rounding would otherwise extend the key's life each time. It suits only a transaction that commits without delay.
+func (tx *TxnBuffer) KeepDeadlines() {
+	for _, e := range tx.keys {
+		if e.read && e.exists && e.ttl != 0 && e.ttl == e.ttlRead {
+			e.ttlSet = false
+		}
+	}
 }
 
 // Put sets a key without a time to live, or deletes it if exists is false. The buffer takes ownership of value.

@@ -11,6 +11,7 @@ return {redis.status_reply("GOOD"), redis.error_reply("bad"), redis.error_reply(
 return {map = {a = 1}}
 return {2^53, -2^63, function() end, cjson.null}
 return 1, 2
+return {big_number = "123456789012345678901234567890"}
 
 -- Commands
 return {redis.call("set", KEYS[1], 1.5), redis.call("get", KEYS[1]), redis.call("get", "none"), redis.call("mget", "a", "none")}
@@ -88,6 +89,8 @@ local o = {inner = {}} function o.inner:get(x) return self.v + x end function o.
 local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(15)
 local fs = {} for i = 1, 3 do fs[i] = function() return i end end local n = 0 for k, v in pairs{a = 1, b = 2, 3} do n = n + v end repeat local d = true until d return {fs[1](), fs[3](), n}
 local t = {} for i = 1, 5000 do t[i] = i end return select("#", unpack(t))
+local f = 1 local f = function() return f end return type(f())
+local t = {[20261226] = 1} t[20261227] = 2 local n = 0 for _, v in pairs(t) do n = n + v end return {n, t[20261227], #t}
 
 -- JSON
 return {cjson.encode({1, "a/\"\n\1\200", true, cjson.null, {}, {x = 0.1}, 1e15}), cjson.encode({[1] = 1, [3] = 3}), cjson.encode("s")}
