@@ -18,9 +18,10 @@ const (
 	// commandTimeout is how long a command may wait for a leader and for its outcome. It is below the two or three
 	// seconds after which some clients reconnect and resend a command, although the first copy may still take effect.
 	commandTimeout = 1500 * time.Millisecond
-	// argsMax bounds the number of arguments of a command, and commandBytesMax its size.
-	argsMax         = 32<<10 + 1
-	commandBytesMax = kv.CommandBytesMax + 64<<10
+	// argsMax bounds the number of arguments of a command, and commandBytesMax its size. Both exceed the store's
+	// limits, so that a command beyond those gets an error reply instead of a closed connection.
+	argsMax         = 64<<10 + 1
+	commandBytesMax = 4 * kv.CommandBytesMax
 	// flushBytes is the size at which replies are sent even though more commands are waiting.
 	flushBytes = 64 << 10
 	// bufferKept is the size of the read and write buffers that a connection keeps.
