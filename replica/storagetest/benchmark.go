@@ -3,10 +3,10 @@ package storagetest
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -40,7 +40,6 @@ func Benchmark(b *testing.B, open func(b *testing.B, dir string) (storage replic
 					uncompacted = 0
 				}
 			}
-			b.ReportMetric(float64(b.N*c.entries)/b.Elapsed().Seconds(), "entries/s")
 		})
 	}
 	state := bytes.Join(benchData(benchSnapshotBytes/256, 256), nil)
@@ -85,10 +84,12 @@ const (
 )
 
 func benchData(n, size int) [][]byte {
-	random, all := rand.NewChaCha8([32]byte{}), make([][]byte, n)
+	all := make([][]byte, n)
 	for i := range all {
 		all[i] = make([]byte, size)
-		_, _ = random.Read(all[i][:size/2]) // it cannot fail
+		for j := range size / 2 {
+			all[i][j] = byte(digest.Finish(digest.Word(uint64(i), uint64(j))))
+		}
 	}
 	return all
 }
