@@ -795,6 +795,7 @@ components:
             disputed: {type: array, items: {type: integer, format: uint64}, description: The peers that differ from this replica where no state has a majority.}
             index: {type: integer, format: uint64, description: The checkpoint that raised the alarm.}
             verified: {type: integer, format: uint64, description: The latest checkpoint at which this replica agreed with a majority.}
+        tick_ns: {type: integer, format: int64, description: The unit of log time.}
         secrets_invalid: {type: boolean, description: "A TLS or token file is invalid; the replica's log says why."}
         certificate_expiry: {type: string, format: date-time, description: "When the replica's certificate or its CA expires, whichever is earlier."}
         disk: {$ref: "#/components/schemas/Disk"}

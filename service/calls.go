@@ -56,6 +56,7 @@ func (r *Replica) execute(ctx context.Context, c *machine.Call, level server.Lev
 			return err
 		})
 	} else {
+		r.ensureHistory(ctx)
 		result, err = r.node.Server.Submit(ctx, c.Encode())
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
@@ -79,8 +80,11 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 	case machine.Rejected:
 		return nil, rejected(string(rest))
 	case machine.NoSuchOp:
+		if version, err := strconv.ParseUint(string(rest), 10, 32); err != nil || uint64(op.since) <= version {
+			return nil, buildsDiffer("the leader's build has no command " + name)
+		}
 		return nil, node.NewError("refused", fmt.Sprintf(
-			"%s needs version %d, which takes effect once every member runs a build that has it", name, max(op.since, 1)))
+			"%s needs version %d, which takes effect once every member runs a build that has it", name, op.since))
 	case machine.BadResult:
 		e := &node.Error{Code: "bad_result", Message: name + ": " + string(rest), Applied: node.Unknown}
 		if op.read {
@@ -94,7 +98,14 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 	case machine.SerialReused:
 		return nil, node.ErrSerialReused
 	}
-	return nil, web.BadRequest("the leader's build cannot decode the argument of " + name)
+	return nil, buildsDiffer("the leader's build cannot decode the argument of " + name)
+}
+
+// buildsDiffer returns the error for a command that the leader has refused, and that this replica's build executes.
+func buildsDiffer(what string) *node.Error {
+	return node.WithStatus(&node.Error{Code: "refused", Applied: node.Unknown, Message: what + ", but this replica executes it, " +
+		"so their states may now differ; a build that adds or changes a command must raise Service.Version and use Op.Since"},
+		http.StatusConflict)
 }
 
 func rejected(message string) *node.Error {
@@ -116,6 +127,15 @@ func (r *Replica) register(ctx context.Context) (uint64, error) {
 	return binary.LittleEndian.Uint64(result.Reply[1:]), err
 }
 
+// ensureHistory gives a new cluster its history ID before its first command, by opening a session. After a failure, the
+// next command tries again.
+func (r *Replica) ensureHistory(ctx context.Context) {
+	unknown := func() bool { return r.node.Server.Version().History == 0 }
+	if unknown() && r.node.Barrier(ctx) == nil && unknown() {
+		_, _ = r.register(ctx)
+	}
+}
+
 // registered is the response to POST /v1/sessions.
 type registered struct {
 	Session uint64 `json:"session"`
@@ -123,7 +143,7 @@ type registered struct {
 
 // routes returns the routes through which clients call the service.
 func (r *Replica) routes() []web.Route {
-	params := []string{"consistency"}
+	params := []string{"consistency", "max_age"}
 	return []web.Route{
 		{Pattern: "POST " + callPath + "{name}", Serve: r.serveCall, Traits: web.Body | web.Session, Params: params},
 		{Pattern: "GET " + callPath + "{name}", Serve: r.serveCall, Params: params},
@@ -144,6 +164,12 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	case command && q.Params.Has("consistency"):
 		return web.BadRequest(c.Name + " is a command, and only a query has a consistency")
 	}
+	maxAge := server.AgeUnknown
+	if q.Params.Has("max_age") {
+		if maxAge, err = time.ParseDuration(q.Params.Get("max_age")); err != nil || level != server.Stale {
+			return web.BadRequest("max_age must be a duration, such as 2s, and needs consistency=stale")
+		}
+	}
 	if c.Session, c.Serial, err = q.Session(); err != nil {
 		return err
 	}
@@ -153,6 +179,9 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 		}
 	}
 	result, err := r.execute(q.Context(), &c, level, &q.Share)
+	if result.Age > maxAge {
+		result, err = r.execute(q.Context(), &c, server.Linearizable, &q.Share)
+	}
 	if err != nil {
 		return err
 	}
@@ -160,6 +189,9 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	head := q.W.Header()
 	head.Set("Content-Type", r.contentType)
 	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
+	if result.Level == server.Stale {
+		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
+	}
 	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
 		head.Set("Leader", leader)
 	}

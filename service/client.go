@@ -137,8 +137,17 @@ func (r remote) send(ctx context.Context, c *machine.Call, level server.Level) (
 	if c.Session != 0 {
 		header = http.Header{"Session": {strconv.FormatUint(c.Session, 10)}, "Serial": {strconv.FormatUint(c.Serial, 10)}}
 	}
-	a, err := r.SendWith(ctx, header, 0, http.MethodPost, path, c.Argument, true)
-	return a.Body, a.Repeated, a.Uncertain, err
+	earlier := false
+	for from := 0; ; from++ { // during an upgrade, only some replicas have a new operation
+		a, err := r.SendWith(ctx, header, from, http.MethodPost, path, c.Argument, true)
+		if err != nil {
+			a.Body = nil
+		}
+		if codeOf(err) != "not_found" || from+1 >= len(r.Addresses()) {
+			return a.Body, earlier || a.Repeated, earlier || a.Uncertain, err
+		}
+		earlier = earlier || a.Uncertain
+	}
 }
 
 func (r remote) register(ctx context.Context) (uint64, error) {

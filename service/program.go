@@ -141,7 +141,7 @@ func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 			return nil, err
 		}
 	}
-	if c.Machine, err = a.service.machine(dir, cmp.Or(c.Tick, defaultTick)); err != nil {
+	if c.Machine, err = a.service.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger); err != nil {
 		return nil, err
 	}
 	return instance[S]{a.service, c.Machine.(io.Closer)}, nil

@@ -120,6 +120,10 @@ func TestHTTP(t *testing.T) {
 	l := newLone(t)
 	stop := l.start(Service.Run, "--snapshot-bytes=1")
 	const pay, five = "POST /v1/call/pay", `{"from":"mint","to":"ada","amount":5}`
+	l.want("422", pay, "{}")
+	l.want(`"history":`, "GET /v1/status", "") // without any session
+	l.want("200 0", "GET /v1/call/balance?consistency=stale&max_age=1ns", "")
+	l.want("400", "GET /v1/call/balance?max_age=1s", "")
 	session := l.session()
 	l.want("200 999995", pay, five, session, "Serial: 1")
 	l.want("200 999995", pay, five, session, "Serial: 1")

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"reflect"
 	"regexp"
@@ -135,10 +136,10 @@ const defaultTick = 10 * time.Millisecond
 // Machine returns a new state machine of the service, for a host with ticks of 10 ms, such as package simtest. dir is
 // passed to Open. The machine is an io.Closer. Programs call [Service.Main] instead.
 func (s *Service[S]) Machine(dir string) (replica.StateMachine, error) {
-	return s.machine(dir, defaultTick)
+	return s.machine(dir, defaultTick, nil)
 }
 
-func (s *Service[S]) machine(dir string, tick time.Duration) (replica.StateMachine, error) {
+func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger) (replica.StateMachine, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}
@@ -162,6 +163,7 @@ func (s *Service[S]) machine(dir string, tick time.Duration) (replica.StateMachi
 	if err != nil {
 		return nil, err
 	}
+	m.Logger = cmp.Or(logger, m.Logger)
 	return m, nil
 }
 

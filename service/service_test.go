@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"math/big"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +19,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -143,5 +147,54 @@ func TestOutcomes(t *testing.T) {
 		if (err != nil) != c.failed || errors.Is(err, ErrUnknown) != c.unknown {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// A command that the leader's build lacks has had no effect only if this build has refused it too.
+func TestLeaderLacksACommand(t *testing.T) {
+	for since, applied := range map[uint32]string{0: "unknown", 2: "unknown", 3: "no"} {
+		if _, err := resultOf("wipe", signature{since: since}, []byte("?2")); node.ErrorOf(err).Applied != applied {
+			t.Errorf("since version %d: %+v", since, node.ErrorOf(err))
+		}
+	}
+}
+
+func TestNewQueryFindsAnUpgradedReplica(t *testing.T) {
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		web.WriteError(w, node.NewError("not_found", "there is no such query"))
+	}))
+	defer old.Close()
+	upgraded := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "7") }))
+	defer upgraded.Close()
+	for want, second := range map[string]*httptest.Server{"7": upgraded, "": old} {
+		config := failover.Config{Addresses: []string{old.Listener.Addr().String(), second.Listener.Addr().String()}}
+		if got, err := callOnce(t.Context(), config, machine.Call{Name: "new"}, true); string(got) != want || (err == nil) == (want == "") {
+			t.Errorf("%q, %v; want %q", got, err, want)
+		}
+	}
+}
+
+type stuck struct{}
+
+func (*stuck) Due() (time.Duration, bool) { return time.Second, true }
+func (*stuck) Fire(Entry)                 {}
+
+// A timer that stays due is reported once, and is not proposed again at once.
+func TestStalledTimer(t *testing.T) {
+	var log strings.Builder
+	m, err := (&Service[stuck]{Name: "stuck"}).machine("", defaultTick, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for index, before := uint64(1), uint64(0); index <= 3; index++ {
+		at, command := m.(replica.Timed).Due()
+		if at < before+100 {
+			t.Errorf("due at tick %d, after firing at %d", at, before)
+		}
+		m.Apply(index, at, command, nil)
+		before = at
+	}
+	if strings.Count(log.String(), "left something due") != 1 {
+		t.Error(&log)
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/service"
 	"github.com/seaworthy-raft/seaworthy/service/servicetest"
 )
@@ -81,10 +83,36 @@ func TestOldBuildIsRefused(t *testing.T) {
 	})
 	l.want("frozen", "POST /v1/call/pay", `{"from":"ada","amount":1}`)
 	l.want("200 5", "POST /v1/call/balance", `"ada"`)
+	for want, join := range map[string]struct {
+		run  runFunc
+		tick string
+	}{"supports only version 1": {Service.Run, "10ms"}, "its tick is 10ms": {ServiceV2.Run, "20ms"}} {
+		var out strings.Builder
+		other := newLone(t)
+		if code := join.run(t.Context(), []string{"start", "--id=2", "--dir", other.dir + "/data", "--join", l.web, "--tick", join.tick,
+			"--member=2=" + other.peers + "," + other.web, "--token-file", l.dir + "/token", "--log-level=error"}, &out, &out); code != 1 ||
+			!strings.Contains(out.String(), want) {
+			t.Errorf("a replica that does not fit: exit code %d: %s", code, &out)
+		}
+	}
+	backup := must(os.Create(l.dir + "/backup"))
+	admin := must(client.New(client.Config{Addresses: []string{l.web}, Token: token}))
+	defer admin.Close()
+	eventually(t, "a backup", func() bool {
+		_, err := admin.Backup(t.Context(), backup)
+		return err == nil
+	})
 	stop()
-	var out strings.Builder
-	code := Service.Run(t.Context(), []string{"start", "--id=1", "--dir", l.dir + "/data", "--member=1=" + l.peers + "," + l.web}, &out, &out)
-	if code != 3 || !strings.Contains(out.String(), "version 2") {
-		t.Errorf("exit code %d: %s", code, &out)
+	member := "--member=1=" + l.peers + "," + l.web
+	restore := []string{"restore", backup.Name(), "--dir", l.dir + "/restored", "--cluster=bank-2", member}
+	if err := backup.Close(); err != nil || Service.Run(t.Context(), restore, t.Output(), t.Output()) != 0 {
+		t.Fatal("the backup cannot be restored", err)
+	}
+	for dir, cluster := range map[string]string{"/data": "bank", "/restored": "bank-2"} {
+		var out strings.Builder
+		code := Service.Run(t.Context(), []string{"start", "--id=1", "--dir", l.dir + dir, "--cluster", cluster, member}, &out, &out)
+		if code != 3 || !strings.Contains(out.String(), "version 2") {
+			t.Errorf("%s: exit code %d: %s", dir, code, &out)
+		}
 	}
 }

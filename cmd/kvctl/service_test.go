@@ -88,6 +88,8 @@ func TestAdministerAService(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(exitFailed, "run 'kvctl repair 2'", "status")
+	await(exitFailed, "(diverged)", "status")
+	await(exitFailed, "has diverged", "transfer", "2")
 	await(exitFailed, "not a member", "repair", "9")
 	await(0, "replica 2 is repaired", "repair", "2")
 	await(0, "", "status")

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -30,6 +32,8 @@ type replica struct {
 	History string `json:"history"`
 	Build   string `json:"build"`
 	Version uint32 `json:"cluster_version"`
+	// Supported is the highest version of the replica's build.
+	Supported uint32 `json:"supported_version"`
 
 	Divergence server.Divergence `json:"divergence"`
 }
@@ -79,6 +83,7 @@ func (p *program) showStatus(cmd *cobra.Command) error {
 		_, err = p.out.Write(answer)
 	} else {
 		err = p.printStatus(all.Replicas)
+		printNotes(cmd.ErrOrStderr(), all.Replicas)
 	}
 	return cmp.Or(err, p.checkOneCluster(ctx, all.Replicas), checkStates(all.Replicas))
 }
@@ -91,22 +96,47 @@ func (p *program) printStatus(all []replica) error {
 			fmt.Fprintf(w, "%d\tno answer\t-\t-\t-\t-\t-\n", r.Replica)
 			continue
 		}
+		if r.diverged() {
+			r.Role += " (diverged)"
+		}
 		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Replica, r.Role, r.Term, r.Commit, r.Applied, max(r.Version, 1), cmp.Or(r.Build, "-"))
 	}
 	return w.Flush()
 }
 
-// checkStates returns an error that says what to do if the states of some replicas differ.
+func (r replica) diverged() bool { return r.Divergence.Stopped || r.Divergence.Damaged }
+
+// printNotes explains what the table does not make obvious.
+func printNotes(w io.Writer, all []replica) {
+	answering := slices.DeleteFunc(slices.Clone(all), func(r replica) bool { return r.Error != "" })
+	if !slices.ContainsFunc(answering, func(r replica) bool { return r.Role == "leader" }) {
+		fmt.Fprintf(w, "warning: %d of %d replicas answer, and none of them leads; writes need a majority of the voters\n",
+			len(answering), len(all))
+	}
+	if slices.ContainsFunc(answering, func(r replica) bool { return r.Supported != answering[0].Supported }) {
+		var builds []string
+		for _, r := range answering {
+			builds = append(builds, fmt.Sprintf("replica %d supports version %d", r.Replica, max(r.Supported, 1)))
+		}
+		fmt.Fprintf(w, "an upgrade is in progress: %s\n", strings.Join(builds, ", "))
+	}
+}
+
+// checkStates returns an error that says what to do if the states of some replicas differ. A dispute counts only if no
+// replica has a verdict, because some may not have seen all digests yet.
 func checkStates(all []replica) error {
 	var errs []error
+	var disputing []string
 	for _, r := range all {
-		switch d := r.Divergence; {
-		case d.Stopped || d.Damaged:
+		if r.diverged() {
 			errs = append(errs, fmt.Errorf("the state of replica %d has diverged; run 'kvctl repair %[1]d'", r.Replica))
-		case len(d.Disputed) > 0:
-			errs = append(errs, fmt.Errorf("the state of replica %d differs from that of %v at entry %d, and none has a majority; "+
-				"see 'kvctl repair --help'", r.Replica, d.Disputed, d.Index))
+		} else if len(r.Divergence.Disputed) > 0 {
+			disputing = append(disputing, fmt.Sprint(r.Replica))
 		}
+	}
+	if errs == nil && disputing != nil {
+		return fmt.Errorf("states differ and none has a majority, as seen by replica %s; see 'kvctl repair --help'",
+			strings.Join(disputing, ", "))
 	}
 	return errors.Join(errs...)
 }

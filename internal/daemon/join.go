@@ -48,7 +48,13 @@ func (p *Process) join(ctx context.Context, self node.Member, addresses []string
 		}
 	}()
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, joinBackoffMax) {
-		_, err := c.Call(ctx, http.MethodPost, "/v1/members", body) // after a failure, it tries another address first
+		theirs, err := p.statusAt(ctx, addresses)
+		if mismatch := p.checkFit(&theirs); mismatch != nil {
+			return fmt.Errorf("cannot join the cluster at %s: %w", at, mismatch)
+		}
+		if err == nil {
+			_, err = c.Call(ctx, http.MethodPost, "/v1/members", body) // after a failure, it tries another address first
+		}
 		var refused *failover.Error
 		switch {
 		case p.Replica.Err() != nil:
@@ -68,4 +74,36 @@ func (p *Process) join(ctx context.Context, self node.Member, addresses []string
 		case <-time.After(pause):
 		}
 	}
+}
+
+// statusAt returns the status of one of the replicas at some addresses. It fails only if none answers in time: a refusal
+// is left for the request to join to report.
+func (p *Process) statusAt(ctx context.Context, addresses []string) (theirs node.Status, err error) {
+	c, err := p.setup.client(addresses...)
+	if err != nil {
+		return theirs, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, joinBackoffMax)
+	defer cancel()
+	text, err := c.Call(ctx, http.MethodGet, "/v1/status", nil)
+	if err != nil && ctx.Err() != nil {
+		return theirs, errors.New(err.Error()) // the refusal of one attempt is not final
+	}
+	_ = json.Unmarshal(text, &theirs) // a zero status fits
+	return theirs, nil
+}
+
+// checkFit returns an error if the cluster's replicas would refuse this one's connections. It would otherwise become a
+// learner that never catches up.
+func (p *Process) checkFit(theirs *node.Status) error {
+	switch supported, tick := p.Replica.Version().Supported, p.Replica.Tick(); {
+	case theirs.Cluster != node.ClusterText(p.Replica.Cluster()):
+	case theirs.ClusterVersion > supported:
+		return fmt.Errorf("it is at version %d, and this build supports only version %d; run a newer build", theirs.ClusterVersion,
+			supported)
+	case theirs.Tick != 0 && theirs.Tick != tick:
+		return fmt.Errorf("its tick is %v, not %v; start again with --tick %[1]v and an empty --dir", theirs.Tick, tick)
+	}
+	return nil
 }

@@ -43,6 +43,7 @@ func (c *Client) Send(ctx context.Context, from int, method, path string, body [
 func (c *Client) SendWith(ctx context.Context, header http.Header, from int, method, path string, body []byte,
 	idempotent bool) (a Answer, err error) {
 	uncertain := false
+	var cause error // why a connection has last failed, other than by a timeout
 	timeout := attemptTimeoutMin
 	if !idempotent {
 		timeout = attemptTimeoutMax // there may be no second attempt
@@ -54,6 +55,9 @@ func (c *Client) SendWith(ctx context.Context, header http.Header, from int, met
 		for i := range addresses {
 			at := addresses[(i+from)%len(addresses)]
 			if err != nil && ctx.Err() != nil {
+				if cause != nil && errors.Is(err, context.DeadlineExceeded) {
+					err = fmt.Errorf("%w; an earlier one: %w", err, cause)
+				}
 				return Answer{Uncertain: uncertain}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
 			}
 			begin, limit := time.Now(), timeout
@@ -78,6 +82,8 @@ func (c *Client) SendWith(ctx context.Context, header http.Header, from int, met
 				ownAnswered = true
 			case errors.Is(err, ErrOtherCluster):
 				foreign = err
+			case ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded):
+				cause = err
 			}
 			if !errors.Is(ctx.Err(), context.Canceled) { // a hedged read cancels its slower half
 				c.avoid(at)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -283,6 +284,11 @@ func (s *Node) Transfer(ctx context.Context, by Caller, to core.ReplicaID) (lead
 		e := ErrorOf(err)
 		e.Applied = Unknown // the target may still receive the request to campaign
 		err = e
+	}
+	if err != nil && ErrorOf(err).Code == "refused" && slices.Contains(s.Server.Divergence().Diverged, to) {
+		e := *ErrorOf(err)
+		e.Message = fmt.Sprintf("%s: the state of replica %d has diverged; run kvctl repair %[2]d first", e.Message, to)
+		err = &e
 	}
 	s.Logger.Info("a client transfers leadership", "to", to, "client", by.Address, "error", err)
 	return leader, err

@@ -47,6 +47,8 @@ type Status struct {
 	// ClusterVersion is the one in effect, and SupportedVersion the highest that this build supports.
 	ClusterVersion   uint32 `json:"cluster_version,omitempty"`
 	SupportedVersion uint32 `json:"supported_version,omitempty"`
+	// Tick is the unit of log time, which all members share.
+	Tick time.Duration `json:"tick_ns,omitempty"`
 
 	// Keys is the number of keys in this replica's state, and StoreBytes what they count against QuotaBytes.
 	Keys       uint64 `json:"keys"`
@@ -135,7 +137,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Last: st.Last.Index, Snapshot: st.Snapshot.Index, Missing: st.Missing != (core.EntryID{}),
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
-		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported,
+		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported, Tick: s.Server.Tick(),
 		Keys: keys, StoreBytes: bytes, QuotaBytes: quota,
 		SecretsInvalid: !valid, CertificateExpiry: expiry, Divergence: st.Divergence,
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,

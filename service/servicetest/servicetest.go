@@ -59,6 +59,9 @@ func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S],
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {
+			if m.Stalled {
+				return errors.New(machine.StalledTimer)
+			}
 			if m.mistake != nil || o.Invariant == nil {
 				return m.mistake
 			}

@@ -13,8 +13,8 @@ import (
 //	't'                                                                     advances log time for a Timer
 //	0xff ...                                                                an upgrade; see replica.ClusterVersion
 //
-// A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection, or
-// u64(session).
+// A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection,
+// u64(session), or for NoSuchOp the version in effect as a decimal number.
 const (
 	kindCall     = 'c'
 	kindRegister = 'r'

@@ -9,8 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"reflect"
+	"runtime/debug"
+	"strconv"
 	"strings"
 	"time"
 
@@ -75,6 +78,12 @@ type Machine[S any] struct {
 	// Volatile makes a state with a disk behave like one without, for a host that gives it a new directory at each start.
 	Volatile bool
 
+	// Logger receives the mistakes of the service.
+	Logger *slog.Logger
+	// Stalled is set while the last Fire has left something due. It only delays proposals, so it is not replicated.
+	Stalled bool
+
+	fired    uint64    // log time of the last Fire
 	fresh    func() *S // returns the initial state, unless the state has its own Restore
 	hooks    Hooks
 	tick     time.Duration
@@ -105,7 +114,7 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 	m := &Machine[S]{Definition: d, State: state, fresh: fresh, hooks: d.Hooks(state), tick: tick,
 		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
 			SessionTicks: uint64(sessionTime / tick)}}
-	m.Supported = d.Version
+	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
 	if err := m.resume(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
@@ -118,11 +127,7 @@ func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 	before, _ := m.Versions()
 	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Version: before}
 	m.sessions.Expire(m.limits, now)
-	if m.hooks.Due != nil {
-		if at, ok := m.hooks.Due(); ok && at <= e.Time {
-			m.hooks.Fire(e)
-		}
-	}
+	m.maybeFire(e, now)
 	if c, ok := DecodeCall(command); ok {
 		return m.call(&c, e, now, reply)
 	}
@@ -141,6 +146,29 @@ func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 		return append(reply, byte(Malformed))
 	}
 	return append(reply, byte(OK))
+}
+
+// StalledTimer describes the mistake that Machine.Stalled reports.
+const StalledTimer = "Fire has left something due; it must handle everything whose time is at or before Entry.Time"
+
+// stalledPause keeps a stalled timer from flooding the log.
+const stalledPause = time.Second
+
+func (m *Machine[S]) maybeFire(e Entry, now uint64) {
+	due := func() bool {
+		at, ok := m.hooks.Due()
+		return ok && at <= e.Time
+	}
+	if m.hooks.Due == nil || !due() {
+		m.Stalled = false
+		return
+	}
+	m.hooks.Fire(e)
+	stalled := due()
+	if stalled && !m.Stalled {
+		m.Logger.Error(StalledTimer, "index", e.Index)
+	}
+	m.Stalled, m.fired = stalled, now
 }
 
 func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
@@ -165,7 +193,7 @@ func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 	op := m.Definition.Ops[c.Name]
 	if op == nil || op.Read != read || op.Since > e.Version {
-		return append(reply, byte(NoSuchOp))
+		return strconv.AppendUint(append(reply, byte(NoSuchOp)), uint64(e.Version), 10)
 	}
 	status, result := op.Run(m.State, e, c.Argument)
 	if len(result) > BytesMax && status == OK {
@@ -184,6 +212,7 @@ func (m *Machine[S]) Query(query, reply []byte) (out []byte) {
 	}
 	defer func() {
 		if p := recover(); p != nil {
+			m.Logger.Error("a query has panicked", "query", c.Name, "panic", p, "stack", string(debug.Stack()))
 			out = fmt.Appendf(append(reply, byte(BadResult)), "the query has panicked: %.1000v", p)
 		}
 	}()
@@ -224,7 +253,11 @@ func (m *Machine[S]) Due() (uint64, []byte) {
 	if !ok {
 		return 0, nil
 	}
-	return uint64((max(at, 1)-1)/m.tick + 1), timerCommand
+	ticks := uint64((max(at, 1)-1)/m.tick + 1)
+	if m.Stalled && ticks <= m.fired {
+		ticks = m.fired + uint64(stalledPause/m.tick) + 1
+	}
+	return ticks, timerCommand
 }
 
 // History implements replica.Versioned.

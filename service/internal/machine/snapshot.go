@@ -9,6 +9,7 @@ import (
 	"math"
 
 	"github.com/seaworthy-raft/seaworthy/internal/session"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // A snapshot is:
@@ -72,8 +73,8 @@ func (m *Machine[S]) setHeader(d *decoder) error {
 		return errCorrupt
 	}
 	if version > uint64(m.Supported) {
-		return fmt.Errorf("service: the state has version %d, and this build supports only %d; run a newer build", version,
-			m.Supported)
+		return fmt.Errorf("%w: the state has version %d, and this build supports only %d; run a newer build",
+			server.ErrDirectory, version, m.Supported)
 	}
 	m.Current, m.HistoryID, m.epoch, m.sessions = uint32(version), history, epoch, sessions
 	return nil
@@ -128,7 +129,7 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 	case err != nil:
 		return fmt.Errorf("service: reading the snapshot: %w", err)
 	case string(prefix[:len(snapshotMagic)]) != snapshotMagic || size > headerBytesMax:
-		return errors.New("service: the snapshot was not written by a service; is the directory or backup another program's?")
+		return fmt.Errorf("%w: its snapshot was written by another kind of program", server.ErrDirectory)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, size))
 	if err == nil {
