@@ -149,7 +149,7 @@ func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 }
 
 // StalledTimer describes the mistake that Machine.Stalled reports.
-const StalledTimer = "Fire has left something due; it must handle everything whose time is at or before Entry.Time"
+const StalledTimer = "the method Fire has left something due; it must handle everything whose time is at or before Entry.Time"
 
 // stalledPause keeps a stalled timer from flooding the log.
 const stalledPause = time.Second
