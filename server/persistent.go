@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"time"
 
@@ -43,7 +44,7 @@ func (s *Server) noteResumed() error {
 }
 
 const stateLostAdvice = "Put the state machine's files back. If they are gone, get the state from the other replicas " +
-	"with server.Refetch, replace this replica under a new id, or restore a backup"
+	"(the command refetch, or server.Refetch); if none has it, restore a backup"
 
 // dataKeptFor is how long a snapshot with data stays the latest one, in case another peer or backup needs it.
 const dataKeptFor = 5 * time.Second
@@ -87,11 +88,31 @@ func Refetch(dir string) error {
 		if err != nil {
 			return err
 		}
-		if members := c.Configuration(); members.Joint().Alone(i.ID) || i.Fork != nil {
-			return fmt.Errorf("%w, and no other voter has it", replica.ErrStateLost)
+		if i.Fork != nil {
+			return fmt.Errorf("%w: replica %d was chosen for a recovery, which needs its state. Put the files back, or "+
+				"recover another survivor without it", ErrDirectory, i.ID)
+		}
+		if members := c.Configuration(); members.Joint().Alone(i.ID) {
+			return fmt.Errorf("%w: replica %d is the only voter, so there is no leader to get the state from. Put the "+
+				"files back, or restore a backup", ErrDirectory, i.ID)
 		}
 		return log.DiscardSnapshot()
 	})
+}
+
+// NeedsState reports whether the log of the stopped replica in dir depends on the files of its persistent state machine.
+// If it does not, the replica can rebuild them. NeedsState reports false for a directory that holds no replica, and does
+// not support Config.Storage.
+func NeedsState(dir string) (bool, error) {
+	needed := errors.New("the latest snapshot is a marker")
+	switch err := withoutMarker(dir, func(*wal.Log, *replica.Opened, *identity) error { return needed }); {
+	case errors.Is(err, needed):
+		return true, nil
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	default:
+		return false, err
+	}
 }
 
 // withoutMarker calls remove if the latest snapshot in dir is a marker, and then records that the log has none.

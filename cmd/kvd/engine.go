@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -105,8 +106,9 @@ func openInMemory(dir string) (*kv.Machine, io.Closer, error) {
 	return kv.New(kv.DefaultLimits()), io.NopCloser(nil), nil
 }
 
-// openBolt resumes the store in the data directory. If its file is missing or corrupt, the store starts empty, and is
-// rebuilt from the log or from the leader.
+// openBolt resumes the store in the data directory. If its file is missing or corrupt, the store is rebuilt from the log
+// if that is possible. Otherwise the replica refuses to start, and nothing changes: the same mistake may have hit every
+// replica, so only an operator can decide to discard the log.
 func openBolt(dir string) (*kv.Machine, io.Closer, error) {
 	file := filepath.Join(dir, keysFile)
 	_, err := os.Stat(filepath.Join(dir, "log", "LOCK"))
@@ -122,23 +124,16 @@ func openBolt(dir string) (*kv.Machine, io.Closer, error) {
 	}
 	m, engine, err := resumeBolt(file)
 	if errors.Is(err, kv.ErrDamaged) && used {
-		if refused := server.Refetch(dir); refused != nil {
-			return nil, nil, fmt.Errorf("%w: %w", err, refused)
+		if needed, failed := server.NeedsState(dir); needed || failed != nil {
+			return nil, nil, errors.Join(failed, fmt.Errorf("%w: %w: %w", server.ErrDirectory, replica.ErrStateLost, err))
 		}
+		slog.Warn("the engine's file is corrupt, and is rebuilt from the log", "error", err, "kept", file+damagedSuffix)
 		if err := os.Rename(file, file+damagedSuffix); err != nil {
 			return nil, nil, err
 		}
-		m, engine, err = resumeBolt(file)
+		return resumeBolt(file)
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	if index, _, _ := m.Applied(); index == 0 {
-		if err := server.Refetch(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, errors.Join(fmt.Errorf("%s is missing or empty: %w", file, err), engine.Close())
-		}
-	}
-	return m, engine, nil
+	return m, engine, err
 }
 
 func resumeBolt(file string) (*kv.Machine, io.Closer, error) {

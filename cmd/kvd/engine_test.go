@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/daemon"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -156,17 +158,47 @@ func TestEnginesResumeAndSwitch(t *testing.T) {
 		r.stop()
 		write(t, scratch, "")
 	}
-	// The only voter has nobody to ask, so a mistake must destroy nothing.
 	r.must(os.Rename(keys, keys+".away"))
-	if _, _, err := newStore("bbolt", r.config.Dir); !errors.Is(err, server.ErrDirectory) {
-		t.Fatalf("without its file, the store opens with %v", err)
+	r.wantRefused("bbolt")
+	if code := r.command("refetch"); code != daemon.ExitRefused {
+		t.Errorf("refetch at the only voter exits with %d", code)
 	}
 	r.must(os.Rename(keys+".away", keys))
 	r.start("bbolt")
 	r.wantKeys(5)
 }
 
-func TestDamagedEngineFileIsRebuiltFromPeers(t *testing.T) {
+// wantRefused checks that the replica does not start, for want of its state.
+func (r *engineReplica) wantRefused(engine string) {
+	r.t.Helper()
+	m, closer, err := newStore(engine, r.config.Dir)
+	if err == nil {
+		defer closer.Close()
+		r.config.Machine = m
+		r.config.Listener, err = net.Listen("tcp", "127.0.0.1:0")
+		r.must(err)
+		defer r.config.Listener.Close()
+		_, err = server.Start(r.config)
+	}
+	if !errors.Is(err, server.ErrDirectory) || !errors.Is(err, replica.ErrStateLost) {
+		r.t.Fatalf("without its state, the replica starts with %v", err)
+	}
+}
+
+// command runs a command of kvd on the replica's directory, and returns its exit code.
+func (r *engineReplica) command(args ...string) int {
+	return program.Run(r.t.Context(), append(args, "--dir", r.config.Dir), io.Discard, r.t.Output())
+}
+
+func (r *engineReplica) corrupt() {
+	keys := filepath.Join(r.config.Dir, keysFile)
+	data, err := os.ReadFile(keys)
+	r.must(err)
+	write(r.t, keys, strings.ReplaceAll(string(data), "key0", "kez0"))
+}
+
+// A mistake can hit the files of all replicas, so a start without them must destroy nothing.
+func TestLostEngineFiles(t *testing.T) {
 	all := engineCluster(t, 3)
 	for _, r := range all {
 		r.start("bbolt")
@@ -174,14 +206,43 @@ func TestDamagedEngineFileIsRebuiltFromPeers(t *testing.T) {
 	for n, r := range all {
 		r.put(fmt.Sprint("key", n))
 	}
-	r, keys := all[0], filepath.Join(all[0].config.Dir, keysFile)
+	for _, r := range all {
+		r.stop()
+		keys := filepath.Join(r.config.Dir, keysFile)
+		r.must(os.Rename(keys, keys+".away"))
+		r.wantRefused("bbolt")
+		r.wantRefused(memory)
+		if code := r.command("recover", "--accept-lost-writes"); code != daemon.ExitRefused {
+			t.Errorf("recover without the file exits with %d", code)
+		}
+		r.must(os.Rename(keys+".away", keys))
+	}
+	for _, r := range all {
+		r.start("bbolt")
+	}
+	r := all[0]
+	r.wantKeys(3)
 	r.stop()
-	data, err := os.ReadFile(keys)
-	r.must(err)
-	write(t, keys, strings.ReplaceAll(string(data), "key0", "kez0"))
+	r.corrupt()
+	r.wantRefused("bbolt")
+	r.wantRefused(memory)
+	if code := r.command("refetch"); code != 0 {
+		t.Fatalf("refetch exits with %d", code)
+	}
 	r.start("bbolt")
 	r.wantKeys(3)
-	if _, err := os.Stat(keys + damagedSuffix); err != nil {
+}
+
+func TestCorruptEngineFileIsRebuiltFromAWholeLog(t *testing.T) {
+	r := engineCluster(t, 1)[0]
+	r.config.RetainSnapshots = 1
+	r.start("bbolt")
+	r.put("key0")
+	r.stop()
+	r.corrupt()
+	r.start("bbolt")
+	r.wantKeys(1)
+	if _, err := os.Stat(filepath.Join(r.config.Dir, keysFile+damagedSuffix)); err != nil {
 		t.Error(err)
 	}
 }

@@ -13,6 +13,7 @@ var program = &daemon.Program{
 	Long: `kvd is the server of a replicated key-value store with HTTP and Redis APIs. The store
 stays available while a majority of its replicas is up.`,
 	Flags:    addFlags,
+	StateDir: keysFile,
 	Examples: examples,
 }
 

@@ -96,6 +96,9 @@ expire, and watches fail with "compacted".`,
 			for _, v := range voters {
 				ids = append(ids, core.ReplicaID(v))
 			}
+			if err := p.checkState(dir); err != nil {
+				return err
+			}
 			id, err := server.Rescue(dir, ids)
 			if err != nil {
 				return err
@@ -112,6 +115,19 @@ expire, and watches fail with "compacted".`,
 	return cmd
 }
 
+// checkState refuses a data directory whose log is useless, because the state machine's files are missing.
+func (p *Program) checkState(dir string) error {
+	state := filepath.Join(dir, p.StateDir)
+	if _, err := os.Lstat(state); p.StateDir == "" || err == nil {
+		return nil
+	}
+	needed, err := server.NeedsState(dir)
+	if needed {
+		return fmt.Errorf("%w: %s is missing; put it back, or recover another survivor", server.ErrDirectory, state)
+	}
+	return err
+}
+
 func (p *Program) refetch() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
@@ -122,8 +138,8 @@ lost or corrupt. It renames what is left of them to DIR/` + p.StateDir + `.old, 
 that depends on them. At its next start the replica gets the state from the leader. It
 keeps its id and its votes.
 
-Make sure that the other replicas have their state. If a majority refetches, the
-cluster needs restore or recover.`,
+Make sure that the other replicas have their state: this cannot be undone. If a
+majority refetches, the cluster needs restore or recover.`,
 		Example: p.expand(`  $name refetch --dir /var/lib/$name`),
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -110,7 +110,7 @@ func guarded(name string, visiting *bool, f func() error) (err error) {
 		if _, fault := what.(interface{ Addr() uintptr }); !fault && visiting != nil && *visiting {
 			panic(what)
 		}
-		err = fmt.Errorf("bolt: %s is damaged or cannot be read: %v: %w", name, what, kv.ErrDamaged)
+		err = fmt.Errorf("bolt: cannot read %s (%v): %w", name, what, kv.ErrDamaged)
 	}()
 	return f()
 }
