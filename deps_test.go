@@ -42,12 +42,12 @@ vfs < vfs/osfs
 replica, wire, vfs < wal
 kv < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
-kv < kv/bolt < cmd/kvd
+kv, vfs/osfs < kv/bolt < cmd/kvd
 core < sim/internal/spec
 replica, sim/internal/spec < sim/check
 core, internal/choice < sim/internal/plan
 sim/internal/plan, netsim < sim/scenario
-sim/internal/plan, replica, linearizability < sim/workload
+sim/internal/plan, replica, vfs, linearizability < sim/workload
 sim/scenario, sim/workload, sim/check < sim/internal/kvload < sim
 sim/internal/plan < sim/internal/simclock < sim
 replica, netsim < sim/internal/show < sim
@@ -69,7 +69,6 @@ wal, vfs/osfs < cmd/waldump
 server < cmd/kvctl
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
-internal/testsize
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
 internal/testsize
 internal/buildinfo < internal/cmdline < campaign
@@ -81,7 +80,7 @@ internal/resources, vfs/osfs < internal/system
 internal/address, internal/system < server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
-internal/cmdline < cmd/kvd
+internal/cmdline, internal/cputime < cmd/kvd
 internal/textfile < internal/strictjson < kv
 internal/textfile < internal/secrets < cmd/kvd, cmd/kvctl
 internal/testca < internal/secrets, nemesis
@@ -92,9 +91,8 @@ core/ids < internal/kvapi < client, kvserver/internal/service
 core < internal/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/service, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit
-kvserver/internal/service < kvserver/internal/web < kvserver/internal/riotapi < kvserver
-kvserver/internal/service, internal/humanize < kvserver/internal/statuspage < kvserver/internal/httpapi
-kvserver/internal/web, kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
+kvserver/internal/riotapi < kvserver
+kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/service, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 internal/audit < server
 internal/system < internal/serversim/machine < internal/serversim
@@ -112,17 +110,12 @@ internal/node/metrics < kvserver/internal/metrics
 internal/node/web, kvserver/internal/service < kvserver/internal/riotapi, kvserver/internal/httpapi
 internal/kvapi, internal/bearer < internal/failover < client
 internal/node, internal/failover, internal/secrets, internal/connlimit, internal/cli, internal/cmdline, internal/origin < internal/daemon < cmd/kvd
-replica, internal/session < service/internal/machine < service
+server, internal/failover, internal/session < service/internal/machine < service
 internal/node, internal/resp < service/internal/redis < service
 internal/daemon, internal/node/admin, client < service < service/jobqueue
 service, simtest, server/servertest < service/servicetest
 internal/resp < kvserver/internal/script < kvserver/internal/redisapi
 client < internal/lockload < nemesis, internal/serversim/kvload
-vfs < sim/workload
-internal/node/metrics < kvserver/internal/redisapi
-vfs/osfs < kv/bolt
-server, internal/failover < service/internal/machine
-internal/cputime < cmd/kvd
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 

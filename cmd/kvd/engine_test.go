@@ -168,7 +168,7 @@ func TestEnginesResumeAndSwitch(t *testing.T) {
 	r.wantKeys(5)
 }
 
-// wantRefused checks that the replica does not start, for want of its state.
+// wantRefused checks that the replica does not start without its state.
 func (r *engineReplica) wantRefused(engine string) {
 	r.t.Helper()
 	m, closer, err := newStore(engine, r.config.Dir)

@@ -162,8 +162,9 @@ func (s *Service) version(ctx context.Context, wanted uint32) (uint32, error) {
 	return s.Server.Version().Cluster, nil
 }
 
-// encode encodes into buffer a command with the parts that the cluster version allows: a fingerprint, this replica's clock, and its
-// quota. Retries may pass through other replicas and builds, so the fingerprint covers only what the client has sent.
+// encode encodes into buffer a command with the parts that the cluster version allows: a fingerprint, this replica's
+// clock, and its quota. Retries may pass through other replicas and builds, so the fingerprint covers only what the
+// client has sent.
 func (s *Service) encode(buffer []byte, c kv.Command, version uint32) []byte {
 	c.Clock = 0
 	if version < checkedVersion || c.Serial == 0 {
