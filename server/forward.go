@@ -99,7 +99,10 @@ func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Resu
 	if isClosed(s.done) {
 		return Result{}, ErrClosed
 	}
-	if lead.leader == 0 || lead.leader == s.config.ID {
+	switch lead.leader {
+	case 0: // a request that waited in the loop's queue when ctx ended would have an unknown outcome
+		return Result{}, &RefusedError{Reason: core.RefusedNotLeader}
+	case s.config.ID:
 		return s.execute(ctx, r)
 	}
 	var c *conn
