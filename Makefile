@@ -159,7 +159,7 @@ peers:
 
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
-	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md
+	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md
 
 # Measure clusters, and then kvd beside Redis and etcd. Takes about 12 minutes; run it on a quiet machine.
 performance: clusters
