@@ -369,7 +369,7 @@ paths:
       summary: Replace this replica's state with a snapshot from the leader, after it has diverged
       description: Send it to that replica itself. It has no timeout, and is abandoned if the client disconnects.
       parameters:
-        - {name: id, in: path, required: true, schema: {type: integer, format: uint64}}
+        - {name: id, in: path, required: true, schema: {type: integer, format: int64}}
       responses:
         "200":
           description: The state agrees with the majority's again.
@@ -379,8 +379,8 @@ paths:
                 type: object
                 required: [replica, verified]
                 properties:
-                  replica: {type: integer, format: uint64}
-                  verified: {type: integer, format: uint64, description: The checkpoint at which the states agreed.}
+                  replica: {type: integer, format: int64}
+                  verified: {type: integer, format: int64, description: The checkpoint at which the states agreed.}
         default: {$ref: "#/components/responses/Error"}
   /v1/snapshot:
     post:
@@ -791,10 +791,10 @@ components:
             alarm: {type: boolean, description: "Some states differ, or this one is damaged."}
             stopped: {type: boolean, description: This replica refuses reads until it is repaired.}
             damaged: {type: boolean, description: This replica's state contradicts its own digest.}
-            diverged: {type: array, items: {type: integer, format: uint64}, description: The members that differ from a majority.}
-            disputed: {type: array, items: {type: integer, format: uint64}, description: The peers that differ from this replica where no state has a majority.}
-            index: {type: integer, format: uint64, description: The checkpoint that raised the alarm.}
-            verified: {type: integer, format: uint64, description: The latest checkpoint at which this replica agreed with a majority.}
+            diverged: {type: array, items: {type: integer, format: int64}, description: The members that differ from a majority.}
+            disputed: {type: array, items: {type: integer, format: int64}, description: The peers that differ from this replica where no state has a majority.}
+            index: {type: integer, format: int64, description: The checkpoint that raised the alarm.}
+            verified: {type: integer, format: int64, description: The latest checkpoint at which this replica agreed with a majority.}
         tick_ns: {type: integer, format: int64, description: The unit of log time.}
         secrets_invalid: {type: boolean, description: "A TLS or token file is invalid; the replica's log says why."}
         certificate_expiry: {type: string, format: date-time, description: "When the replica's certificate or its CA expires, whichever is earlier."}

@@ -11,15 +11,14 @@ const binary = "application/octet-stream"
 
 // The generated client can use every operation.
 func TestGeneratedClient(t *testing.T) {
-	url := startReplica(t)
-	v := newValidator(t, url)
-	c, err := NewClientWithResponses(url, WithHTTPClient(v))
-	if err != nil {
-		t.Fatal(err)
-	}
+	kvd := buildKvd(t)
+	alone, three := startCluster(t, kvd, 1)[0], startCluster(t, kvd, 3)
+	v := newValidator(t, append(three, alone)...)
+	c := must(NewClientWithResponses(alone, WithHTTPClient(v)))
 	for _, use := range []func(*testing.T, *ClientWithResponses){keys, ranges, transactions, sessions, cluster, monitoring, riot} {
 		use(t, c)
 	}
+	repair(t, v, three)
 	for operation := range v.unused {
 		t.Errorf("%s has never succeeded", operation)
 	}
@@ -122,6 +121,21 @@ func cluster(t *testing.T, c *ClientWithResponses) {
 	want(t, len(must(c.RemoveMemberWithResponse(ctx, 2)).JSON200.Members), 1)
 	want(t, must(c.TakeSnapshotWithResponse(ctx)).JSON200.Index > 0, true)
 	want(t, bytes.Contains(must(c.GetBackupWithResponse(ctx)).Body, []byte("seaworthy_backup")), true)
+}
+
+// repair needs three replicas: a follower, and a quorum without it. It tries each in turn, because the leader refuses.
+func repair(t *testing.T, v *validator, urls []string) {
+	id := int64(0)
+	eventually(t, "no replica can be repaired", func() bool {
+		id = id%int64(len(urls)) + 1
+		c := must(NewClientWithResponses(urls[id-1], WithHTTPClient(v)))
+		repaired := must(c.RepairMemberWithResponse(t.Context(), id)).JSON200
+		if repaired != nil {
+			want(t, repaired.Replica, id)
+			want(t, repaired.Verified > 0, true)
+		}
+		return repaired != nil
+	})
 }
 
 func monitoring(t *testing.T, c *ClientWithResponses) {

@@ -2,13 +2,14 @@ package openapitest
 
 import (
 	"bytes"
-	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -28,7 +29,7 @@ type validator struct {
 	unused map[string]bool
 }
 
-func newValidator(t *testing.T, url string) *validator {
+func newValidator(t *testing.T, urls ...string) *validator {
 	doc, err := openapi3.NewLoader().LoadFromFile("../openapi.yaml")
 	if err == nil {
 		err = doc.Validate(t.Context())
@@ -47,7 +48,10 @@ func newValidator(t *testing.T, url string) *validator {
 			schema.Value.AdditionalProperties.Has = new(false)
 		}
 	}
-	doc.Servers = openapi3.Servers{{URL: url}}
+	doc.Servers = nil
+	for _, url := range urls {
+		doc.AddServer(&openapi3.Server{URL: url})
+	}
 	if v.router, err = gorillamux.NewRouter(doc); err != nil {
 		t.Fatal(err)
 	}
@@ -89,35 +93,50 @@ func (v *validator) Do(q *http.Request) (*http.Response, error) {
 	return r, nil
 }
 
-// startReplica builds kvd, starts a cluster of one replica, and returns its URL once it is ready.
-func startReplica(t *testing.T) string {
-	dir := t.TempDir()
-	kvd, tokenFile := filepath.Join(dir, "kvd"), filepath.Join(dir, "token")
+// buildKvd builds kvd from this checkout, and returns its path.
+func buildKvd(t *testing.T) string {
+	kvd := filepath.Join(t.TempDir(), "kvd")
 	if out, err := exec.Command("go", "build", "-C", "../..", "-o", kvd, "./cmd/kvd").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return kvd
+}
+
+// startCluster starts n replicas, and returns their URLs in the order of their IDs once all are ready.
+func startCluster(t *testing.T, kvd string, n int) (urls []string) {
+	tokenFile := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	at := freeAddresses(t, 2)
-	ctx, kill := context.WithCancel(context.Background())
-	cmd := exec.CommandContext(ctx, kvd, "start", "--id", "1", "--dir", filepath.Join(dir, "data"),
-		"--member", "1="+at[0]+","+at[1], "--token-file", tokenFile)
-	cmd.Stderr = t.Output()
-	t.Cleanup(func() {
-		kill()
-		_ = cmd.Wait() // it reports the kill
-	})
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+	at, args := freeAddresses(t, 2*n), []string{"start", "--token-file", tokenFile}
+	for i := range n {
+		args = append(args, "--member", fmt.Sprintf("%d=%s,%s", i+1, at[2*i], at[2*i+1]))
+		urls = append(urls, "http://"+at[2*i+1])
 	}
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if r, err := http.Get("http://" + at[1] + "/readyz"); err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK {
-			return "http://" + at[1]
+	for i := range n {
+		cmd := exec.CommandContext(t.Context(), kvd, append(args, "--id", strconv.Itoa(i+1), "--dir", t.TempDir())...)
+		cmd.Stderr = t.Output()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = cmd.Wait() }) // it reports the kill
+	}
+	for _, url := range urls {
+		eventually(t, "kvd does not become ready", func() bool {
+			r, err := http.Get(url + "/readyz")
+			return err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK
+		})
+	}
+	return urls
+}
+
+func eventually(t *testing.T, failure string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal(failure)
 		}
 	}
-	t.Fatal("kvd does not become ready")
-	return ""
 }
 
 func freeAddresses(t *testing.T, n int) (addresses []string) {
