@@ -12,11 +12,14 @@ const ClaimTicks = 50
 const (
 	claimsMax    = 1024
 	claimKeysMax = 8
+	// starvedLosses is more consecutive conflicts than senders that take turns usually cause each other.
+	starvedLosses = 3
 )
 
 // claim is a sender that has lost a race.
 type claim struct {
 	sender uint64
+	losses int
 	time   uint64   // of its latest conflict
 	keys   []uint64 // hashes of the latest keys whose conditions have failed
 }
@@ -38,6 +41,7 @@ func (m *Machine) updateClaims(c *Command) {
 		m.claims = append(m.claims, claim{sender: c.Claim})
 	}
 	own, key := &m.claims[i], hashKey(c.Conditions[m.reply.Failed].Key)
+	own.losses++
 	if own.time = m.time; !slices.Contains(own.keys, key) {
 		own.keys = append(own.keys[max(len(own.keys)+1-claimKeysMax, 0):], key)
 	}
@@ -62,4 +66,24 @@ func (m *Machine) mustWait(c *Command) bool {
 		}
 	}
 	return false
+}
+
+// Starved returns a function that reports whether transactions with a [Command.Claim] keep conflicting on a key, or nil
+// if there is no such key. A server should briefly delay other writes to those keys. The function describes the time of
+// this call, and is safe for concurrent use.
+func (m *Machine) Starved() func(key []byte) bool {
+	var keys []uint64
+	for _, one := range m.claims {
+		if one.losses >= starvedLosses && m.time-one.time < ClaimTicks {
+			keys = append(keys, one.keys...)
+		}
+	}
+	if keys == nil {
+		return nil
+	}
+	slices.Sort(keys)
+	return func(key []byte) bool {
+		_, found := slices.BinarySearch(keys, hashKey(key))
+		return found
+	}
 }

@@ -58,7 +58,7 @@ const nothingDone = ", and nothing was done"
 
 var (
 	errScriptTime = service.NewError("too_large",
-		"the script has exceeded its time limit of 25 million steps or 1 s"+nothingDone)
+		"the script has exceeded its time limit of 25 million steps or 1 s (keys that are not in KEYS are slow to read)"+nothingDone)
 	errScriptMemory = service.NewError("too_large",
 		"the script has exceeded its memory limit of 64 MiB of allocations"+nothingDone)
 	errScriptReply = service.NewError("too_large", "the script's reply would have more than 8 MiB"+nothingDone)

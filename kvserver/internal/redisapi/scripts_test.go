@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -204,6 +205,71 @@ func TestLongScriptsBlockNobody(t *testing.T) {
 		t.Error(got)
 	}
 	expectReplies(t, other, []exchange{{"GET n", "$2 50"}})
+}
+
+// Plain writes at the other replicas yield to a script that keeps losing against them.
+func TestPlainWritesDoNotStarveScripts(t *testing.T) {
+	t.Parallel()
+	addresses, _, servers := startRedis(t, 3, service.Options{})
+	awaitUpgrade(servers)
+	const writers, scripts = 16, 10
+	var stop atomic.Bool
+	var writes atomic.Int64
+	var running sync.WaitGroup
+	for i := range writers {
+		c := testkit.DialRedis(t, addresses[i%2])
+		running.Go(func() {
+			for ; !stop.Load(); writes.Add(1) {
+				expectReplies(t, c, []exchange{{"INCR n", ":…"}})
+			}
+		})
+	}
+	c := testkit.DialRedis(t, addresses[2])
+	add := eval("for i = 1, 4e4 do end return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 0) + 1)", "1", "n")
+	for i := 0; i < scripts && !t.Failed(); i++ {
+		expectReplies(t, c, []exchange{{add, "+OK"}})
+	}
+	stop.Store(true)
+	running.Wait()
+	expectReplies(t, c, []exchange{{"INCRBY n 0", fmt.Sprint(":", writes.Load()+scripts)}})
+}
+
+// jobsOf returns a job for each script, on the key n.
+func jobsOf(r *Server, sources ...string) (jobs []*job) {
+	for _, source := range sources {
+		c := &clientConn{server: r, share: r.service.NewShare()}
+		jobs = append(jobs, c.newJob([]evaluation{c.parseEval([][]byte{[]byte("eval"), []byte(source), []byte("1"), []byte("n")})}))
+	}
+	return jobs
+}
+
+// However many clients send a runaway script, a round tries it only twice.
+func TestRoundSkipsRepeatedRunaways(t *testing.T) {
+	t.Parallel()
+	_, apis, _ := startRedis(t, 1, service.Options{})
+	jobs := jobsOf(apis[0], append(slices.Repeat([]string{"while true do end"}, 10), "return redis.call('incr', 'n')")...)
+	newCommitter(apis[0], &apis[0].scripts.brief).round(jobs)
+	for i, j := range jobs[:10] {
+		if tried := len(j.starts) > 0; tried != (i < 2) || j.err != errScriptAlone {
+			t.Errorf("runaway %d: tried %v, %v", i, tried, j.err)
+		}
+	}
+	if j := jobs[10]; j.err != nil || string(j.out.Bytes) != ":1\r\n" {
+		t.Errorf("the brief script: %q, %v", j.out.Bytes, j.err)
+	}
+}
+
+// A script whose deadline has passed because of other scripts does not report that a healthy cluster is down.
+func TestLateScriptReportsNoOutage(t *testing.T) {
+	t.Parallel()
+	_, apis, _ := startRedis(t, 1, service.Options{})
+	jobs := jobsOf(apis[0], "return redis.call('incr', 'n')", "return redis.call('incr', 'undeclared')")
+	m := newCommitter(apis[0], &apis[0].scripts.brief)
+	m.round(jobs[:1])
+	jobs[1].deadline = time.Now()
+	if m.round(jobs[1:]); jobs[1].err != nil && jobs[1].err != error(errScriptsBusy) {
+		t.Error(errorReply(jobs[1].err))
+	}
 }
 
 func TestScriptCacheEvictsLeastRecentlyUsed(t *testing.T) {

@@ -161,6 +161,8 @@ func errorReply(err error) string {
 	switch status, _ := service.StatusOf(e); {
 	case e.Applied == "unknown":
 		return "UNKNOWN " + e.Message
+	case errors.Is(err, errScriptsBusy):
+		return "BUSY " + e.Message + nothingDone + "; try again later"
 	case e.Code == "busy":
 		return "BUSY the request queue is full, and nothing was done; try again later"
 	case e.Code == "quota_exceeded":

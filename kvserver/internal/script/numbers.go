@@ -142,10 +142,20 @@ func (v *VM) completeMath(L *lua.LState, library *lua.LTable) {
 	})
 	library.RawSetString("huge", lua.LNumber(math.Inf(1)))
 	library.RawSetString("mod", library.RawGetString("fmod"))
-	L.SetFuncs(library, map[string]lua.LGFunction{"random": v.mathRandom, "randomseed": func(L *lua.LState) int {
+	L.SetFuncs(library, map[string]lua.LGFunction{"log10": log10, "random": v.mathRandom, "randomseed": func(L *lua.LState) int {
 		v.random = rand.New(rand.NewPCG(uint64(checkInt(L, 1)), 0))
 		return 0
 	}})
+}
+
+// log10 is exact for powers of ten, as in C, because scripts count digits with it. Go's function is not.
+func log10(L *lua.LState) int {
+	n := checkNumber(L, 1)
+	log := math.Log10(n)
+	if whole := math.Round(log); math.Pow10(int(whole)) == n {
+		log = whole
+	}
+	return push(L, lua.LNumber(log))
 }
 
 func (v *VM) mathRandom(L *lua.LState) int {

@@ -301,7 +301,8 @@ func (v *VM) step(n int) {
 		v.abort(ErrTime)
 	}
 	// No operand is larger than all allocations together, so that size bounds the time of one step.
-	if v.credit -= n * (1 + (v.request.Limits.Bytes-v.left.Bytes)>>16); v.credit < 0 {
+	used := v.request.Limits.Bytes - v.left.Bytes
+	if v.credit -= min(n, clockSteps) * (1 + max(min(used>>12, clockSteps/32), used>>16)); v.credit <= 0 {
 		v.credit = clockSteps
 		if time.Since(v.began) > v.request.Limits.Time || v.ctx.Err() != nil {
 			v.abort(ErrTime)

@@ -118,6 +118,7 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 		}
 		return server.Result{Reply: kv.AppendReply(nil, &kv.Reply{Status: kv.StatusFull})}, nil
 	}
+	s.yieldToScripts(ctx, c)
 	buffer := encodings.Get().(*[encodingBytes]byte)
 	defer encodings.Put(buffer)
 	command := s.encode(buffer[:0], *c, version)

@@ -39,9 +39,10 @@ type Service struct {
 	*node.Node
 	Changes *Changes // nil: watches are not available
 
-	now      func() time.Time
-	monitor  monitor
-	caughtUp atomic.Bool // this replica has once applied everything that was acknowledged
+	now        func() time.Time
+	monitor    monitor
+	starvation starvationWatch
+	caughtUp   atomic.Bool // this replica has once applied everything that was acknowledged
 }
 
 // New returns the service of a replica whose state machine is a kv.Machine.

@@ -97,3 +97,4 @@ return {cjson.encode({1, "a/\"\n\1\200", true, cjson.null, {}, {x = 0.1}, 1e15})
 local v = cjson.decode(' {"a": [1, 2.5e1, "\\u00e9\\ud83d\\ude00\\n", null, false], "b": {}} ') return {v.a, v.a[4] == cjson.null, type(v.b)}
 local all = {} for i, s in ipairs{"", "{", "[1,]", '{"a" 1}', '"\\x"', "1 2", '"\\ud800"', "nul", '"a'} do all[i] = (pcall(cjson.decode, s)) end return all
 local t = {} t.t = t return {(pcall(cjson.encode, t)), (pcall(cjson.encode, {[100] = 1})), (pcall(cjson.encode, 1/0)), (pcall(cjson.encode, type))}
+local t = {tostring(math.log10(0))} for i = -22, 22 do t[#t + 1] = math.floor(math.log10("1e" .. i)) end return t
