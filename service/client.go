@@ -26,14 +26,13 @@ type Rejection struct{ Message string }
 // Error returns Message.
 func (r *Rejection) Error() string { return r.Message }
 
-// Is makes errors.Is match the service's own error values, by their text. The operation may have wrapped one at the
-// start or the end of its message, as fmt.Errorf does with "%w: ..." or "...: %w".
+// Is makes errors.Is match the service's own error values, by their text. The operation may have wrapped one between
+// colons, as fmt.Errorf does with "%w: ...", "...: %w" or "...: %w: ...".
 func (r *Rejection) Is(target error) bool {
 	if target == ErrUnknown || target == context.Canceled || target == context.DeadlineExceeded {
 		return false // these describe the call, and the message may quote a client
 	}
-	text := target.Error()
-	return r.Message == text || strings.HasPrefix(r.Message, text+": ") || strings.HasSuffix(r.Message, ": "+text)
+	return strings.Contains(": "+r.Message+": ", ": "+target.Error()+": ")
 }
 
 // Client reaches a cluster for [Op.Call]. It is safe for concurrent use, and should be reused: it keeps one session for

@@ -198,3 +198,13 @@ func TestStalledTimer(t *testing.T) {
 		t.Error(&log)
 	}
 }
+
+func TestRejectionMatchesWrappedErrors(t *testing.T) {
+	taken := errors.New("taken")
+	for message, want := range map[string]bool{"taken": true, "taken: 7": true, "seat 7: taken": true,
+		"seat 7: taken: try 8": true, "not taken": false, "seat 7: taken back": false} {
+		if got := errors.Is(&Rejection{message}, taken); got != want {
+			t.Errorf("%q matches: %v", message, got)
+		}
+	}
+}

@@ -3,13 +3,16 @@
 package servicetest
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 
@@ -147,6 +150,9 @@ func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.
 	t.Helper()
 	callsOf(t, old, nil)
 	calls := callsOf(t, next, o.Arguments)
+	if err := checkSuccessor(mustOpen(t, old), mustOpen(t, next), calls.command); err != nil {
+		t.Fatal(err)
+	}
 	spec := simtest.UpgradeSpec{
 		Old: func() replica.StateMachine { return mustOpen(t, old) }, New: o.checking(t, next),
 		Command:  func(r *rand.Rand, _ uint32) []byte { return calls.command(r) },
@@ -156,6 +162,37 @@ func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.
 		spec.Query = func(r *rand.Rand, _ uint32) []byte { return calls.query(r) }
 	}
 	simtest.Upgrade(t, spec)
+}
+
+// checkSuccessor checks that next has the commands of old and reads its snapshots, which a few seeds may not show. It
+// closes both.
+func checkSuccessor[Old, S any](old *machine.Machine[Old], next *machine.Machine[S], command func(*rand.Rand) []byte) (err error) {
+	defer func() { err = errors.Join(err, old.Close(), next.Close()) }()
+	for _, name := range slices.Sorted(maps.Keys(old.Definition.Ops)) {
+		if op := next.Definition.Ops[name]; !old.Definition.Ops[name].Read && (op == nil || op.Read) {
+			return fmt.Errorf("the new build lacks the command %q, which logs may contain", name)
+		}
+	}
+	old.Apply(1, 0, old.UpgradeCommand(old.Supported, 1), nil)
+	r := rand.New(rand.NewPCG(1, 1))
+	for index := uint64(2); index < 100; index++ {
+		if old.Apply(index, 0, command(r), nil); index%10 != 0 {
+			continue
+		}
+		var saved bytes.Buffer
+		snapshot := old.Snapshot()
+		_, err := snapshot.WriteTo(&saved)
+		if c, ok := snapshot.(io.Closer); ok {
+			err = errors.Join(err, c.Close())
+		}
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(next.Restore(&saved), next.Sync()); err != nil {
+			return fmt.Errorf("the new build cannot restore the old build's snapshot: %w", err)
+		}
+	}
+	return nil
 }
 
 // Start starts three replicas of a service in this process, without TLS or a token. It returns a client, and the

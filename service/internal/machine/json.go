@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -35,22 +36,40 @@ func (e encoded) WriteTo(w io.Writer) (int64, error) {
 // decodeState decodes a default snapshot into an initial state. The fields that the snapshot has are cleared first,
 // because encoding/json would merge maps. Those that a later build has added keep their initial values, as they do on a
 // replica that replays the whole log.
-func decodeState[S any](r io.Reader, state *S) error {
-	text, err := io.ReadAll(r)
-	if err != nil {
-		return err
-	}
-	v := reflect.ValueOf(state).Elem()
-	if v.Kind() != reflect.Struct || marshals(v.Type(), true) {
+func decodeState[S any](text []byte, hash uint64, state *S) error {
+	if v := reflect.ValueOf(state).Elem(); v.Kind() != reflect.Struct || marshals(v.Type(), true) {
 		v.SetZero()
-		return json.Unmarshal(text, state)
+	} else {
+		var present map[string]skipped
+		if err := json.Unmarshal(text, &present); err != nil {
+			return err
+		}
+		clearPresent(v, present)
 	}
-	var present map[string]skipped
-	if err := json.Unmarshal(text, &present); err != nil {
+	strict := json.NewDecoder(bytes.NewReader(text))
+	strict.DisallowUnknownFields()
+	unknown := strict.Decode(state)
+	if unknown == nil {
+		return nil
+	}
+	if err := checkNothingLost[S](text, hash, unknown); err != nil {
 		return err
 	}
-	clearPresent(v, present)
 	return json.Unmarshal(text, state)
+}
+
+// checkNothingLost returns an error if the fields of a snapshot that S lacks hold data. During an upgrade a newer build
+// may write such fields, but they are empty, and so do not count in its hash.
+func checkNothingLost[S any](text []byte, hash uint64, unknown error) error {
+	var known S
+	if err := json.Unmarshal(text, &known); err != nil {
+		return err
+	}
+	if hashOf(reflect.ValueOf(&known).Elem()) != hash {
+		return fmt.Errorf("data would be lost (%w); check that it belongs to this service, give a renamed field its old "+
+			"name in a json tag, and leave a new field empty until its version is in effect", unknown)
+	}
+	return nil
 }
 
 // skipped decodes any value to nothing.

@@ -91,6 +91,7 @@ type Machine[S any] struct {
 	sessions session.Table
 	epoch    uint64
 	disk     disk
+	missing  error // the log has a command that this build has dropped
 }
 
 var _ interface {
@@ -192,6 +193,12 @@ func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
 // run answers an operation of a later version exactly as a build does that lacks it.
 func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 	op := m.Definition.Ops[c.Name]
+	// Replicas propose only commands that their builds have. A newer build that skipped one would silently lose its
+	// effect, because the states of different builds are not compared.
+	if !read && (op == nil || op.Read) && e.Version < m.Supported && m.missing == nil {
+		m.missing = fmt.Errorf("service: entry %d has the command %.64q of version %d, which this build lacks; run a build "+
+			"that has it under that name", e.Index, c.Name, e.Version)
+	}
 	if op == nil || op.Read != read || op.Since > e.Version {
 		return strconv.AppendUint(append(reply, byte(NoSuchOp)), uint64(e.Version), 10)
 	}
@@ -271,8 +278,8 @@ func (m *Machine[S]) Fork(index, history uint64) {
 
 // Err implements replica.Fallible.
 func (m *Machine[S]) Err() error {
-	if m.disk.err != nil || m.hooks.Err == nil {
-		return m.disk.err
+	if err := cmp.Or(m.missing, m.disk.err); err != nil || m.hooks.Err == nil {
+		return err
 	}
 	return m.hooks.Err()
 }

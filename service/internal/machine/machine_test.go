@@ -33,8 +33,9 @@ func newStock(t testing.TB, version uint32) *Machine[stock] {
 const (
 	goldenRegister = "r\x09\x00\x00\x00\x00\x00\x00\x00"
 	goldenCall     = "c\x01\x01\x03addrope"
-	goldenSnapshot = "SWSV\x01\x13\x00\x00\x00\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02=1{\"Items\":{\"rope\":1}}"
-	goldenDigest   = uint64(0x5d7d1bc50c0d80a4)
+	goldenSnapshot = "SWSV\x01\x13\x00\x00\x00\x91\x84\xea\xa5\xb4\xe9 |" +
+		"\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02=1{\"Items\":{\"rope\":1}}"
+	goldenDigest = uint64(0x5d7d1bc50c0d80a4)
 )
 
 func TestFormats(t *testing.T) {
@@ -67,6 +68,46 @@ func TestFormats(t *testing.T) {
 	for n := range len(goldenSnapshot) {
 		if m.Restore(strings.NewReader(goldenSnapshot[:n])) == nil {
 			t.Errorf("a snapshot of %d bytes is accepted", n)
+		}
+	}
+}
+
+// A build may lack the fields of a snapshot, at any depth, only if they are empty.
+func TestUnknownFields(t *testing.T) {
+	type older struct {
+		Text string
+		Next *struct{ Int int8 }
+		Own  int // only the reader has it
+	}
+	for text, loses := range map[string]bool{`{"Text":"a"}`: false, `{"Text":"a","Next":{"Int":1},"Map":{},"List":[]}`: false,
+		`{"Flag":true}`: true, `{"List":[0]}`: true, `{"Map":{"a":[]}}`: true, `{"Next":{"Text":"a"}}`: true,
+		`{"Time":"2020-01-01T00:00:00Z"}`: true} {
+		var state everything
+		if err := json.Unmarshal([]byte(text), &state); err != nil {
+			t.Fatal(err)
+		}
+		restored := older{Own: 7}
+		err := decodeState(encodeState(&state).bytes, hashOf(reflect.ValueOf(&state).Elem()), &restored)
+		if (err != nil) != loses || !loses && (restored.Text != "a" || restored.Own != 7) {
+			t.Errorf("%s: restored %+v, %v", text, restored, err)
+		}
+	}
+	renamed := strings.Replace(goldenSnapshot, "Items", "Goods", 1)
+	if err := newStock(t, 2).Restore(strings.NewReader(renamed)); err == nil || !strings.Contains(err.Error(), `"Goods"`) {
+		t.Errorf("a renamed field: %v", err)
+	}
+}
+
+// An older build refuses a command that it lacks, and a newer one halts. A query never causes a halt.
+func TestMissingCommand(t *testing.T) {
+	call := (&Call{Name: "remove"}).Encode()
+	for supported, halts := range map[uint32]bool{1: false, 2: true} {
+		m := newStock(t, supported)
+		if m.Query(call, nil); m.Err() != nil {
+			t.Error(m.Err())
+		}
+		if reply := m.Apply(1, 1, call, nil); Status(reply[0]) != NoSuchOp || (m.Err() != nil) != halts {
+			t.Errorf("a build of version %d: %q, %v", supported, reply, m.Err())
 		}
 	}
 }
@@ -117,7 +158,7 @@ func TestHash(t *testing.T) {
 			t.Errorf("%s and %s have the same hash", text, other)
 		}
 		seen[sum] = text
-		if err := decodeState(bytes.NewReader(encodeState(&state).bytes), &restored); err != nil || hashOf(reflect.ValueOf(&restored).Elem()) != sum {
+		if err := decodeState(encodeState(&state).bytes, sum, &restored); err != nil || hashOf(reflect.ValueOf(&restored).Elem()) != sum {
 			t.Errorf("%s changes in a snapshot (%v)", text, err)
 		}
 	}

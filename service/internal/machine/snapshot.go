@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/internal/session"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -14,13 +15,15 @@ import (
 
 // A snapshot is:
 //
-//	"SWSV" u8(1) u32(len(header)) header state
+//	"SWSV" u8(1) u32(len(header)) u64(hash) header state
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
 //
-// state is JSON, or whatever the state's own Snapshot writes. The log's checksums cover all of it.
+// state is JSON, or whatever the state's own Snapshot writes. hash is the default digest of a JSON state, and otherwise
+// zero; see checkNothingLost. The log's checksums cover all of it.
 const (
 	snapshotMagic = "SWSV\x01"
-	prefixBytes   = len(snapshotMagic) + 4
+	hashOffset    = len(snapshotMagic) + 4
+	prefixBytes   = hashOffset + 8
 	// EmptyHeaderBytes is what precedes the state in a snapshot without sessions.
 	EmptyHeaderBytes = prefixBytes + 4
 	headerBytesMax   = sessionBytesMax + BytesMax + 64*(sessionsMax+1)
@@ -82,23 +85,24 @@ func (m *Machine[S]) setHeader(d *decoder) error {
 
 type snapshot struct {
 	header header
+	hash   uint64
 	state  io.WriterTo
 }
 
 // Snapshot implements replica.StateMachine.
 func (m *Machine[S]) Snapshot() io.WriterTo {
 	if m.hooks.Snapshot == nil {
-		return &snapshot{m.header(), encodeState(m.State)}
+		return &snapshot{m.header(), hashOf(reflect.ValueOf(m.State).Elem()), encodeState(m.State)}
 	}
 	if err := m.Sync(); err != nil { // a state with a disk may rely on having no changes pending
 		return encoded{err: err}
 	}
-	return &snapshot{m.header(), m.hooks.Snapshot()}
+	return &snapshot{m.header(), 0, m.hooks.Snapshot()}
 }
 
 // WriteTo implements io.WriterTo.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
-	b := s.header.append([]byte(snapshotMagic + "size"))
+	b := s.header.append(binary.LittleEndian.AppendUint64([]byte(snapshotMagic+"size"), s.hash))
 	binary.LittleEndian.PutUint32(b[len(snapshotMagic):], uint32(len(b)-prefixBytes))
 	n, err := w.Write(b)
 	if err != nil {
@@ -141,9 +145,13 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 	if m.hooks.Restore != nil {
 		return m.hooks.Restore(r)
 	}
+	text, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
 	state := m.fresh()
-	if err := decodeState(r, state); err != nil {
-		return fmt.Errorf("service: the snapshot does not fit %T: %w", state, err)
+	if err := decodeState(text, binary.LittleEndian.Uint64(prefix[hashOffset:]), state); err != nil {
+		return fmt.Errorf("%w: its snapshot does not fit %T: %w", server.ErrDirectory, state, err)
 	}
 	m.State, m.hooks = state, m.Definition.Hooks(state)
 	return nil
