@@ -24,10 +24,10 @@ type entryPage struct {
 	bytes []uint64
 }
 
-// pageMin and pageMax bound a page, in entries: 1 KiB and 256 KiB, without the data.
+// pageMin and pageMax bound a page, in entries: 1 KiB and 1 MiB, without the data.
 const (
 	pageMin = 16
-	pageMax = 4096
+	pageMax = 16384
 )
 
 func (p *entryPage) last() Index { return p.first + Index(len(p.entries)) - 1 }

@@ -121,7 +121,7 @@ type image struct {
 // last is where the log ends.
 func (m *image) last() position {
 	if n := m.trail.count; n > 0 {
-		return *m.trail.at(n - 1)
+		return m.trail.at(n - 1)
 	}
 	return m.base
 }
@@ -267,7 +267,7 @@ func (m *image) compact(i core.Index) bool {
 		return false
 	}
 	n := int(i - m.base.Index)
-	m.base, m.hole = *m.trail.at(n - 1), false
+	m.base, m.hole = m.trail.at(n - 1), false
 	m.trail.drop(n)
 	if m.entries != nil {
 		clear(m.entries[:n])

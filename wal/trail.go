@@ -1,37 +1,68 @@
 package wal
 
-// trail holds the positions of the log's entries, which is all that the log needs of them after recovery. It is paged,
-// so it grows without copying and compaction frees memory.
+import (
+	"slices"
+	"sort"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// trail holds the positions of the log's entries, which is all that the log needs of them after recovery. The digests
+// are paged, so they grow without copying and compaction frees memory. The other fields are run-length encoded, because
+// a busy log has thousands of entries per tick.
 type trail struct {
-	pages [][]position // each has trailPage positions; the last may have fewer
-	gone  int          // number of compacted positions in the first page
+	pages [][]uint64 // each has trailPage digests; the last may have fewer
+	gone  int        // number of compacted digests in the first page
 	count int
-	spare []position
+	spare []uint64
+	runs  []trailRun
+}
+
+// trailRun begins a sequence of positions with one term, one time and consecutive indexes.
+type trailRun struct {
+	from int // negative if the beginning has been compacted
+	core.EntryID
+	time uint64
 }
 
 const trailPage = 128
 
-func (t *trail) at(i int) *position {
-	i += t.gone
-	return &t.pages[i/trailPage][i%trailPage]
+func (r *trailRun) at(i int, digest uint64) position {
+	return position{core.EntryID{Term: r.Term, Index: r.Index + core.Index(i-r.from)}, digest, r.time}
+}
+
+// runsBefore returns the number of runs that begin before position i.
+func (t *trail) runsBefore(i int) int {
+	if n := len(t.runs); n == 0 || t.runs[n-1].from < i {
+		return n
+	}
+	return sort.Search(len(t.runs), func(k int) bool { return t.runs[k].from >= i })
+}
+
+func (t *trail) at(i int) position {
+	paged := i + t.gone
+	return t.runs[t.runsBefore(i+1)-1].at(i, t.pages[paged/trailPage][paged%trailPage])
 }
 
 func (t *trail) add(p position) {
+	if n := len(t.runs); n == 0 || t.runs[n-1].at(t.count, p.digest) != p {
+		t.runs = append(t.runs, trailRun{t.count, p.EntryID, p.time})
+	}
 	last := len(t.pages) - 1
 	if last < 0 || len(t.pages[last]) == trailPage {
 		if t.spare == nil {
-			t.spare = make([]position, 0, trailPage)
+			t.spare = make([]uint64, 0, trailPage)
 		}
 		t.pages, t.spare = append(t.pages, t.spare), nil
 		last++
 	}
-	t.pages[last] = append(t.pages[last], p)
+	t.pages[last] = append(t.pages[last], p.digest)
 	t.count++
 }
 
 // keep drops all but the first n.
 func (t *trail) keep(n int) {
-	t.count = n
+	t.count, t.runs = n, t.runs[:t.runsBefore(n)]
 	n += t.gone
 	for last := len(t.pages) - 1; last >= 0 && n <= last*trailPage; last-- {
 		t.spare, t.pages = t.pages[last][:0], t.pages[:last]
@@ -43,6 +74,10 @@ func (t *trail) keep(n int) {
 
 // drop drops the first n.
 func (t *trail) drop(n int) {
+	t.runs = slices.Delete(t.runs, 0, max(t.runsBefore(n+1)-1, 0))
+	for i := range t.runs {
+		t.runs[i].from -= n
+	}
 	t.count -= n
 	t.gone += n
 	whole := t.gone / trailPage
