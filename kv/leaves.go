@@ -259,6 +259,7 @@ func (s *records) maybeSplit(l *leaf) {
 	if l.n <= s.leafMax && (l.bytes <= leafBytes || l.n == 1) {
 		return
 	}
+	l.prefetch()
 	var first tally
 	var middle []byte
 	s.peek(l.start, l.end, func(r *record) bool {

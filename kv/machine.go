@@ -93,6 +93,7 @@ type Machine struct {
 	changed bool // a key was changed; the revision has not grown yet
 	inTxn   bool // replaced records go to undo
 	undo    []undo
+	ranks   []undoRank
 	was     footprint // of the record that is being changed, from writable to seal
 	growth  int64     // net bytes that a transaction's writes have added
 	overdue bool      // a query has met a key that has expired by Command.Clock, but not by clock

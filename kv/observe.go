@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 )
 
@@ -95,10 +96,10 @@ func (m *Machine) notifyTransaction() {
 	if m.observer == nil {
 		return
 	}
-	slices.SortStableFunc(m.undo, func(a, b undo) int { return bytes.Compare(a.key, b.key) })
-	for i := 0; i < len(m.undo); i++ {
-		u := m.undo[i] // the first undo record has the state before the transaction, and the last one that after it
-		for i+1 < len(m.undo) && bytes.Equal(u.key, m.undo[i+1].key) {
+	order := m.sortUndo()
+	for i := 0; i < len(order); i++ {
+		u := m.undo[order[i].at] // the first undo record has the state before the transaction, and the last one that after it
+		for i+1 < len(order) && bytes.Equal(u.key, m.undo[order[i+1].at].key) {
 			i++
 		}
 		existed := u.old != nil
@@ -106,10 +107,36 @@ func (m *Machine) notifyTransaction() {
 			m.notify(u.old, GoneExpired)
 			existed = false
 		}
-		if r := m.undo[i].now; r != nil && !m.expired(r) {
+		if r := m.undo[order[i].at].now; r != nil && !m.expired(r) {
 			m.notify(r, "")
 		} else if existed {
 			m.notify(u.old, GoneDeleted)
 		}
 	}
+}
+
+// undoRank stands for an undo record in a sort, which then moves no pointers and rarely loads a key.
+type undoRank struct {
+	head uint64 // of the key, after the prefix that all keys share
+	at   int
+}
+
+// sortUndo returns the undo records in the order of their keys, and those of one key in the order of writing.
+func (m *Machine) sortUndo() []undoRank {
+	skip := KeyBytesMax
+	for i := range m.undo {
+		key := m.undo[i].key
+		skip = commonPrefix(m.undo[0].key, key[:min(skip, len(key))])
+	}
+	m.ranks = m.ranks[:0]
+	for i := range m.undo {
+		m.ranks = append(m.ranks, undoRank{headOf(m.undo[i].key[skip:]), i})
+	}
+	slices.SortFunc(m.ranks, func(a, b undoRank) int {
+		if a.head != b.head {
+			return cmp.Compare(a.head, b.head)
+		}
+		return cmp.Or(bytes.Compare(m.undo[a.at].key, m.undo[b.at].key), a.at-b.at)
+	})
+	return m.ranks
 }

@@ -123,3 +123,19 @@ func TestObserver(t *testing.T) {
 	s.put("g", "")
 	equal(t, "keys known after a change", len(heard.keys), 1)
 }
+
+func TestSortUndoIsStable(t *testing.T) {
+	m := New(DefaultLimits())
+	for i := range 200 {
+		keys := [...]string{"key:b", "key:", "key:a-long-key-2", "key:\x00", "key:a-long-key-1", "key:a", "key:b"}
+		m.undo = append(m.undo, undo{key: []byte(keys[i%len(keys)])})
+	}
+	order := m.sortUndo()
+	equal(t, "records", len(order), len(m.undo))
+	for i := 1; i < len(order); i++ {
+		a, b := order[i-1].at, order[i].at
+		if x, y := string(m.undo[a].key), string(m.undo[b].key); x > y || x == y && a >= b {
+			t.Fatalf("write %d to %q precedes write %d to %q", a, x, b, y)
+		}
+	}
+}

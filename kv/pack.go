@@ -184,6 +184,7 @@ func (p *pack) maybeCompact() {
 	if p.garbage <= p.used/4+chunkBytesMin {
 		return
 	}
+	p.prefetch()
 	fresh := pack{skip: p.skip, slots: p.slots[:0]} // each slot is read before it is overwritten
 	fresh.extend(p, p.slots, int(p.used))
 	*p = fresh

@@ -7,8 +7,11 @@ package kv
 const (
 	// prefetchKeysMin is the size from which a store no longer fits into the nearest caches.
 	prefetchKeysMin = 4096
+	// prefetchLeavesMin is the same for the index alone.
+	prefetchLeavesMin = 4096
 	// slotsPerLine is how many slots share a cache line.
 	slotsPerLine = 8
+	lineBytes    = 64
 )
 
 // prefetch loads the memory that the reads and writes of c will use.
@@ -22,10 +25,8 @@ func (s *records) prefetch(c *Command) {
 		keys = append(keys, c.Writes[i].Key)
 	}
 	var all [len(group)]*leaf
-	leaves, sum := all[:len(keys)], 0
-	for i, key := range keys {
-		leaves[i] = s.leaves.floor(key, true)
-	}
+	leaves := all[:len(keys)]
+	sum := s.leaves.floorEach(keys, leaves)
 	for _, l := range leaves {
 		sum += len(l.slots) + int(l.open) + l.deadlines
 	}
@@ -51,4 +52,63 @@ func (s *records) prefetch(c *Command) {
 		}
 	}
 	s.prefetched = sum // so that the compiler keeps the loads
+}
+
+// floorEach sets leaves to those that cover up to TxnWritesMax keys. It returns a sum of what it has prefetched.
+func (x *index) floorEach(keys [][]byte, leaves []*leaf) (sum int) {
+	var all [TxnWritesMax]*branch
+	branches := all[:len(keys)]
+	for i, key := range keys {
+		branches[i] = x.root.items[x.root.floor(key, true)]
+	}
+	if x.n >= prefetchLeavesMin {
+		for _, b := range branches {
+			if len(b.prefix) > 0 {
+				sum += int(b.prefix[0])
+			}
+		}
+		sum += prefetchHeads(branches, keys)
+	}
+	var positions [len(all)]int
+	for i, b := range branches {
+		positions[i] = b.floor(keys[i], true)
+	}
+	for i, b := range branches {
+		leaves[i] = b.items[positions[i]]
+	}
+	return sum
+}
+
+// prefetchHeads makes the loads of node.floor's bisection, one level at a time for all keys.
+func prefetchHeads(branches []*branch, keys [][]byte) (sum int) {
+	var all [TxnWritesMax]struct {
+		head     uint64
+		at, left int
+	}
+	for i, b := range branches {
+		s := &all[i]
+		s.head, s.at, s.left = headOf(keys[i][min(len(b.prefix), len(keys[i])):]), 1, len(b.heads)-1
+	}
+	for left := branchLeaves; left >= slotsPerLine/2; left /= 2 {
+		for i, b := range branches {
+			if s := &all[i]; s.left > 0 {
+				s.at += (s.left + 1) / 2 * less(b.heads[s.at+(s.left-1)/2], s.head)
+				s.left /= 2
+				sum += s.at
+			}
+		}
+	}
+	return sum
+}
+
+// prefetch loads the small records of p, which a walk in key order would fetch from memory one by one.
+//
+//go:noinline
+func (p *pack) prefetch() (sum byte) {
+	for _, chunk := range p.chunks {
+		for i := 0; i < len(chunk) && len(chunk) <= chunkBytesMax; i += lineBytes {
+			sum += chunk[i]
+		}
+	}
+	return sum // so that the compiler keeps the loads
 }

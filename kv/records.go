@@ -296,7 +296,10 @@ func (v *recordsView) ascend(visit func(*record) bool) error {
 		return peekRecords(v.view, nil, nil, visit)
 	}
 	var r record
-	v.leaves.Ascend(func(l *leaf) bool { return l.each(l.slots, &r, visit) })
+	v.leaves.Ascend(func(l *leaf) bool {
+		l.prefetch()
+		return l.each(l.slots, &r, visit)
+	})
 	return nil
 }
 
