@@ -8,9 +8,10 @@ import (
 )
 
 // Freeing the blocks of a large file takes about a second per gigabyte, during which the syncs of other files wait too.
-// A file of more than largeBytes therefore loses its name at once, and its blocks in steps.
+// A file of more than largeBytes therefore loses its name at once, and its blocks in steps. That includes the log's
+// segments, of which a compaction may remove dozens, so only one file is freed at a time.
 const (
-	largeBytes = 32 << 20
+	largeBytes = 8 << 20
 	stepBytes  = 4 << 20
 	stepPause  = 2 * time.Millisecond
 )
@@ -29,6 +30,8 @@ func (d *Dir) removeGradually(path string) error {
 		return err
 	}
 	d.freeing.Go(func() {
+		d.freeingOne <- struct{}{}
+		defer func() { <-d.freeingOne }()
 		defer f.Close() // which frees whatever is left
 		// A crash must not bring the file back with a part missing.
 		if syncPath(filepath.Dir(path)) != nil {

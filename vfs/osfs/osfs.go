@@ -37,8 +37,9 @@ type Dir struct {
 	syncing  sync.Mutex // snapshots are saved on another goroutine
 	failed   error      // of Sync
 
-	freeing sync.WaitGroup // see removeGradually
-	closing atomic.Bool
+	freeing    sync.WaitGroup // see removeGradually
+	freeingOne chan struct{}  // a lock; waiting for a Mutex would stop the clock of testing/synctest
+	closing    atomic.Bool
 }
 
 // Open opens the directory, creating it if necessary, and locks it exclusively until Close. It returns ErrLocked if the
@@ -66,7 +67,7 @@ func Open(path string) (*Dir, error) {
 			_ = os.Remove(filepath.Join(path, e.Name()))
 		}
 	}
-	return &Dir{path: path, self: self, lock: lock}, nil
+	return &Dir{path: path, self: self, lock: lock, freeingOne: make(chan struct{}, 1)}, nil
 }
 
 // OpenReadOnly opens a directory for reading. It does not even create the lock file, so it works on read-only media. If
@@ -222,7 +223,10 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		return 0, f.failed
 	}
 	if f.dirty >= dirtyBytesMax && f.lost == nil {
-		f.dirty, f.lost = 0, writeBack(f.File, 0, 0) // the whole file
+		f.lost = writeBack(f.File, 0, 0) // the whole file
+		// A stream this long is a snapshot, which is rarely read. Caching it would claim new memory for every page.
+		evict(f.File, max(off-int64(f.dirty), 0), int64(f.dirty))
+		f.dirty = 0
 	}
 	n, err := f.File.WriteAt(p, off)
 	f.dirty += n
@@ -269,6 +273,7 @@ func (f *file) Fill(size int64) error {
 				f.failed = err // the next sync would not report it again
 				return err
 			}
+			f.dirty = 0
 		}
 	}
 	return nil

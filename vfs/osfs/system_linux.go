@@ -24,6 +24,11 @@ func writeBack(f *os.File, offset, length int64) error {
 	})
 }
 
+// evict asks the kernel to drop the clean pages of a range from its cache. It is only a hint, so errors are ignored.
+func evict(f *os.File, offset, length int64) {
+	_ = control(f, "evict", func(fd int) error { return unix.Fadvise(fd, offset, length, unix.FADV_DONTNEED) })
+}
+
 // control makes a system call on the file, and repeats it while it is interrupted.
 func control(f *os.File, op string, call func(fd int) error) error {
 	c, err := f.SyscallConn()
