@@ -205,6 +205,11 @@ func (s *Server) readFrames(c *conn) error {
 		if i := a.message.InstallSnapshot; i != nil {
 			i.Data = bytes.Clone(i.Data) // b is valid only until the next frame
 		}
+		if a.message.Kind == core.KindAppendEntries {
+			c.link.leading.Store(c)
+		} else if a.message.Kind != core.KindReadIndexResponse {
+			c.link.leading.Store(nil)
+		}
 		a.bytes = len(b)
 		s.inbox.receive(a)
 	}

@@ -9,8 +9,8 @@ import (
 
 // On a slow link, heartbeats would wait behind entries and snapshot chunks, and their responses behind forwarded
 // commands, long enough to cause elections. Reordering the send queue would not help, because the kernel buffers
-// megabytes too. But two replicas have two connections, and each sends on the one that it has dialed. The other one is
-// almost idle in that direction, and serves as an express lane for copies of those small messages.
+// megabytes too. But two replicas have two connections, and each sends bulk data on the one that it has dialed. The other
+// one is almost idle in that direction, and serves as an express lane for copies of those small messages.
 
 const (
 	// congestedBytes is the amount of unacknowledged data from which a connection counts as congested.

@@ -64,7 +64,7 @@ func (o *outbox) run(c *conn) {
 		batches, o.batches = o.batches, batches[:0]
 		o.mu.Unlock()
 		for i, b := range batches {
-			if len(b) > 0 && c.send(b) != nil {
+			if c.send(b) != nil {
 				_ = c.Close()
 				return
 			}

@@ -60,6 +60,8 @@ type link struct {
 	version  uint32 // likewise: the highest cluster version supported
 
 	serving atomic.Pointer[conn] // the connection that serve uses, or nil
+	// leading is the connection of the peer's latest AppendEntries, or nil if the peer has stopped sending those.
+	leading atomic.Pointer[conn]
 
 	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
 	roundTrip atomic.Int64   // nanoseconds
@@ -124,12 +126,16 @@ func (k *link) sendNow() bool {
 	if !first {
 		return false
 	}
+	// A response on the request's own connection carries TCP's acknowledgement, which would otherwise be another packet.
+	if back := k.leading.Load(); back != nil && !isClosed(back.closed) && !back.outdated() {
+		c = back
+	}
 	taken, complete := c.sendNow(k.next)
 	if !taken {
 		return false
 	}
 	if !complete {
-		k.notify()
+		c.out.post(func(dst []byte, _ int) []byte { return dst }) // the outbox sends the rest
 	}
 	k.sent.Add(uint64(len(k.next)))
 	k.next = keepSmall(k.next)
