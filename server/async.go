@@ -1,6 +1,9 @@
 package server
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // ProposeAsync is like [Server.Propose], but returns immediately. If it returns nil, done is called exactly once with
 // the outcome. Otherwise the command had no effect, and done is not called.
@@ -21,7 +24,7 @@ func (s *Server) ProposeBatch(commands [][]byte, done func(i int, result Result,
 		return nil
 	}
 	var space [64]*request
-	requests := space[:0]
+	requests := slices.Grow(space[:0], len(commands))
 	for i, command := range commands {
 		c := s.takeAsyncCall()
 		c.request.reuse(requestPropose, command, Linearizable)

@@ -119,8 +119,9 @@ func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Resu
 	case len(r.change.Operations) > operationsMax:
 		return Result{}, &RefusedError{Reason: core.RefusedTooManyMembers}
 	}
-	r.term = lead.term
-	return s.forward(ctx, c, lead, &r)
+	forwarded := r // only this copy escapes to the heap
+	forwarded.term = lead.term
+	return s.forward(ctx, c, lead, &forwarded)
 }
 
 func (s *Server) refusal(reason core.RefusalReason, leader core.ReplicaID) *RefusedError {

@@ -222,6 +222,12 @@ func (in *inbox) take(spare batch) (b batch) {
 	return b
 }
 
+func (in *inbox) queuedProposalBytes() uint64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.proposalBytes
+}
+
 // takeProposals returns the queued proposals if they amount to at least bytesMin, and reuses spare for the next ones.
 func (in *inbox) takeProposals(spare []*request, bytesMin uint64) (proposals []*request) {
 	in.mu.Lock()

@@ -36,6 +36,8 @@ type loop struct {
 	// The last index of the latest batch of proposals, and the value of ticked at that time.
 	proposed   core.Index
 	proposedAt int64
+	// crowded is set if that batch had several proposals. The next one then waits until yieldToProposers sets yielded.
+	crowded, yielded bool
 
 	// For Measures: total idle time, the last contact with a leader before this iteration, that leader's term, and the
 	// proposals in flight.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"runtime"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ func (l *loop) run() {
 		if l.rest() {
 			l.awaitTurn()
 		}
+		l.yieldToProposers()
 	}
 	l.shutdown()
 }
@@ -60,12 +62,35 @@ func (l *loop) gathers() bool {
 	return st.Role == core.RoleLeader && l.proposed > max(st.Persisted, st.Commit)
 }
 
+// yieldMax is the time after which yieldToProposers does not yield again.
+const yieldMax = 4 * time.Millisecond
+
+// yieldToProposers lets runnable goroutines add to the next batch, for as long as it grows. When the processors are
+// saturated, many small batches would spend them on fsyncs and messages. When one is idle, yielding takes no time.
+func (l *loop) yieldToProposers() {
+	if !l.crowded || l.gathers() {
+		return
+	}
+	l.yielded = true
+	for before, end := uint64(0), l.clock.now()+yieldMax; l.clock.now() < end; runtime.Gosched() {
+		queued := l.s.inbox.queuedProposalBytes()
+		if queued == before || queued >= gatherBytesMax {
+			return
+		}
+		before = queued
+	}
+}
+
 // takeProposals returns the proposals for this iteration. A request that is not a read never overtakes a proposal.
 func (l *loop) takeProposals(b *batch) []*request {
 	bytesMin := uint64(0)
-	if l.gathers() && !slices.ContainsFunc(b.requests, func(r *request) bool { return r.kind != requestRead }) {
+	waits := l.gathers() || l.crowded && !l.yielded
+	if waits && !slices.ContainsFunc(b.requests, func(r *request) bool { return r.kind != requestRead }) {
 		bytesMin = gatherBytesMax
 	}
 	l.taken = l.s.inbox.takeProposals(l.taken, bytesMin)
+	if l.yielded = false; len(l.taken) > 0 {
+		l.crowded = len(l.taken) > 1
+	}
 	return l.taken
 }

@@ -76,12 +76,10 @@ func (h *Handler) ownRoutes() []web.Route {
 
 // matchKey routes a path that ends with a key.
 func (h *Handler) matchKey(q *http.Request) (next http.Handler, matched bool) {
-	path, txn, key := keyPattern(q.URL.Path)
+	path, _, _ := keyPattern(q.URL.Path)
 	if path == "" {
 		return nil, false
 	}
-	q.SetPathValue("txn", txn)
-	q.SetPathValue("key", key)
 	return h.byKey[q.Method+" "+path], true
 }
 

@@ -97,7 +97,11 @@ func (h *Handler) openTransaction(q *web.Request) error {
 }
 
 func txnID(q *web.Request) uint64 {
-	id, _ := strconv.ParseUint(q.PathValue("txn"), 10, 64) // no transaction has ID 0
+	pattern, text, _ := keyPattern(q.URL.Path)
+	if pattern == "" {
+		text = q.PathValue("txn")
+	}
+	id, _ := strconv.ParseUint(text, 10, 64) // no transaction has ID 0
 	return id
 }
 

@@ -36,7 +36,10 @@ func (h *Handler) get(q *web.Request) error {
 	return nil
 }
 
-func key(q *web.Request) []byte { return []byte(q.PathValue("key")) }
+func key(q *web.Request) []byte {
+	_, _, key := keyPattern(q.URL.Path)
+	return []byte(key)
+}
 
 // put sets a key to the body. With If-Match it does so only if the key has that version, and with "If-None-Match: *"
 // only if there is no such key. With "?ttl=30s" the key expires after that time.
