@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: adapter sqlite states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
+.PHONY: adapter sqlite modules states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
 
 all: check test
 
@@ -38,6 +38,12 @@ adapter:
 # The SQLite example is a separate module, and needs a C compiler.
 sqlite:
 	cd examples/sqlite && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./... && $(GO) test ./...
+
+# Check the remaining modules: the benchmarks, and the validation of the Kubernetes manifests.
+modules:
+	@set -e; for file in $$(find bench deploy -name go.mod -not -path '*/node_modules/*' | sort); do \
+		echo "$${file%/*}"; (cd "$${file%/*}" && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...); \
+	done
 
 # The simulator is single-threaded, so the race detector matters only for campaign and the code around it.
 race:
@@ -82,7 +88,7 @@ arch:
 
 # Generate a client from kvserver/openapi.yaml, and use every operation against kvd (in a separate module).
 openapi:
-	cd kvserver/openapitest && $(GO) generate . && $(GO) test -count 1 .
+	cd kvserver/openapitest && $(GO) generate . && $(GO) vet . && $(GO) run $(STATICCHECK) . && $(GO) test -count 1 .
 
 # Test the Windows build under Wine. .ci/wine lists the packages that it needs.
 wine:
@@ -159,11 +165,11 @@ peers:
 
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
-	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md
+	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md
 
-# Measure clusters, and then kvd beside Redis and etcd. Takes about 12 minutes; run it on a quiet machine.
+# Measure clusters, and then kvd beside Redis and etcd. Takes about 20 minutes; run it on a quiet machine.
 performance: clusters
-	cd bench && $(GO) run ./kvd $(KVDFLAGS) -out ../docs/results/kvd-compared.md
+	cd bench && $(GO) run ./kvd $(KVDFLAGS) -out ../docs/performance.md
 
 # Record what third-party Redis clients, redis-cli, redis-benchmark and curl report while replicas are killed.
 clients:

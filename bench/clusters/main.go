@@ -2,7 +2,7 @@
 // a bare replicated log, one after another in a single run. Replicas communicate over TCP on 127.0.0.1, and fsync
 // whatever their libraries fsync.
 //
-//	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 3] [-procs 8]
+//	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 5] [-procs 8]
 //		[-out FILE] [-summary FILE] [-profile FILE]
 package main
 
@@ -113,7 +113,7 @@ func compare() error {
 	only := flag.String("only", strings.Join(names, ","), "which clusters")
 	loads := flag.String("loads", "", "only the loads whose titles match this regular expression, such as 'writes, one.*256'")
 	seconds := flag.Float64("seconds", 1.2, "length of each measurement in seconds")
-	flag.IntVar(&r.rounds, "rounds", 3, "number of rounds, each with new clusters; medians are reported")
+	flag.IntVar(&r.rounds, "rounds", 5, "number of rounds, each with new clusters; medians are reported")
 	flag.IntVar(&r.procs, "procs", 8, "GOMAXPROCS, the same for all")
 	flag.StringVar(&r.profile, "profile", "", "write a CPU profile of the last cluster's client process to this file")
 	out := flag.String("out", "", "also write a Markdown page to this file")

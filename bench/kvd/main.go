@@ -1,5 +1,5 @@
 // Command kvd measures three kvd processes beside one redis-server and three etcd processes, and how kvd's memory, CPU
-// time and latency grow with the number of keys. It prints Markdown tables, and takes about four minutes on two cores.
+// time and latency grow with the number of keys. It prints Markdown tables, and takes about seven minutes on two cores.
 //
 //	cd bench && go run ./kvd [-only redis,http,scale] [-keys 10000000] [-out FILE]
 //
@@ -46,11 +46,11 @@ func main() {
 	flag.StringVar(&l.etcd, "etcd", "etcd", "etcd `program`")
 	flag.StringVar(&l.dir, "dir", "", "`directory` for the servers' data, on the disk to measure (default: the temporary one)")
 	flag.IntVar(&l.port, "port", 23100, "first `port` for the servers, below those that the system gives to clients")
-	flag.IntVar(&l.rounds, "rounds", 3, "`number` of measurements of which the median is reported")
+	flag.IntVar(&l.rounds, "rounds", 5, "`number` of measurements of which the median is reported")
 	flag.DurationVar(&l.duration, "time", 1500*time.Millisecond, "length of one measurement of throughput")
 	flag.IntVar(&l.keys, "keys", 10_000_000, "`number` of keys of the largest store")
 	only := flag.String("only", "redis,http,scale", "comma-separated `parts` to run")
-	out := flag.String("out", "", "also write the tables to this `file`")
+	out := flag.String("out", "", "also replace the tables with the same first heading in this Markdown `file`")
 	flag.Parse()
 	var chosen []part
 	for name := range strings.SplitSeq(*only, ",") {
@@ -89,8 +89,7 @@ func (l *lab) run(ctx context.Context, chosen []part, out string) (err error) {
 			return fmt.Errorf("cannot build kvd; run this command in the directory bench, or set -kvd: %w\n%s", err, text)
 		}
 	}
-	page := fmt.Sprintf("Medians of %d rounds. All servers and clients share %d cores and one disk.\n", l.rounds, runtime.NumCPU())
-	fmt.Print(page)
+	fmt.Printf("Medians of %d rounds. All servers and clients share %d cores and one disk.\n", l.rounds, runtime.NumCPU())
 	for _, p := range chosen {
 		table, failure := p.measure(l, ctx)
 		if failure != nil {
@@ -98,12 +97,26 @@ func (l *lab) run(ctx context.Context, chosen []part, out string) (err error) {
 			continue
 		}
 		fmt.Print("\n", table)
-		page += "\n" + table
-	}
-	if out != "" {
-		err = errors.Join(err, os.WriteFile(out, []byte(page), 0o644))
+		if out != "" {
+			err = errors.Join(err, replaceTable(out, table))
+		}
 	}
 	return err
+}
+
+// replaceTable replaces the table in a Markdown file whose first column has the same heading as that of table.
+func replaceTable(path, table string) error {
+	page, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	heading, _, _ := strings.Cut(table, " |")
+	before, rest, found := strings.Cut(string(page), "\n\n"+heading+" |")
+	if !found {
+		return fmt.Errorf("%s has no table that begins with %q", path, heading)
+	}
+	_, after, _ := strings.Cut(rest, "\n\n")
+	return os.WriteFile(path, []byte(before+"\n\n"+table+"\n"+after), 0o644)
 }
 
 func progress(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }

@@ -171,6 +171,10 @@ func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, 
 	if err != nil {
 		return 0, err
 	}
+	// A replica that has applied nothing since its latest snapshot would not take another.
+	if err := errors.Join(fill(ctx, servers[0].redis, 0, 1, new(longest)), c.catchUp(ctx)); err != nil {
+		return 0, err
+	}
 	var slowest longest
 	var stop atomic.Bool
 	wait := startClients(ctx, servers[0].redis, 1, func(conn net.Conn, in *bufio.Reader) (err error) {
