@@ -267,7 +267,7 @@ func (m *image) compact(i core.Index) bool {
 		return false
 	}
 	n := int(i - m.base.Index)
-	m.base, m.hole = m.trail.at(n - 1), false
+	m.base, m.hole = m.trail.at(n-1), false
 	m.trail.drop(n)
 	if m.entries != nil {
 		clear(m.entries[:n])
