@@ -195,9 +195,11 @@ func (m *committer) run(ctx context.Context, tx *service.TxnBuffer, jobs []*job)
 type overruns map[string]int
 
 // expected reports whether trying j would probably only delay the round. A single overrun may be due to a pause of the
-// process.
+// process. After overruns of two different scripts, only those that have been brief before are tried.
 func (o overruns) expected(j *job) bool {
-	return slices.ContainsFunc(j.scripts, func(e evaluation) bool { return e.program != nil && o[e.program.SHA] >= 2 })
+	return slices.ContainsFunc(j.scripts, func(e evaluation) bool {
+		return e.program != nil && (o[e.program.SHA] >= 2 || len(o) >= 2 && !e.program.Brief.Load())
+	})
 }
 
 func (m *committer) runJob(ctx context.Context, tx *service.TxnBuffer, j *job) error {

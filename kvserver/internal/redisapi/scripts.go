@@ -277,6 +277,8 @@ func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.T
 		return errScriptTime
 	case errors.Is(err, script.ErrMemory):
 		return errScriptMemory
+	case err == nil && pool == &r.scripts.brief:
+		e.program.Brief.Store(true)
 	}
 	return err
 }

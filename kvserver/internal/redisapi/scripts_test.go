@@ -243,19 +243,25 @@ func jobsOf(r *Server, sources ...string) (jobs []*job) {
 	return jobs
 }
 
-// However many clients send a runaway script, a round tries it only twice.
+// However many clients send runaway scripts, equal or different ones, a round tries only two.
 func TestRoundSkipsRepeatedRunaways(t *testing.T) {
 	t.Parallel()
 	_, apis, _ := startRedis(t, 1, service.Options{})
-	jobs := jobsOf(apis[0], append(slices.Repeat([]string{"while true do end"}, 10), "return redis.call('incr', 'n')")...)
-	newCommitter(apis[0], &apis[0].scripts.brief).round(jobs)
-	for i, j := range jobs[:10] {
-		if tried := len(j.starts) > 0; tried != (i < 2) || j.err != errScriptAlone {
-			t.Errorf("runaway %d: tried %v, %v", i, tried, j.err)
+	for round, variants := range []int{1, 10} {
+		var sources []string
+		for i := range 10 {
+			sources = append(sources, fmt.Sprint("while true do end -- ", i%variants))
 		}
-	}
-	if j := jobs[10]; j.err != nil || string(j.out.Bytes) != ":1\r\n" {
-		t.Errorf("the brief script: %q, %v", j.out.Bytes, j.err)
+		jobs := jobsOf(apis[0], append(sources, "return redis.call('incr', 'n')")...)
+		newCommitter(apis[0], &apis[0].scripts.brief).round(jobs)
+		for i, j := range jobs[:10] {
+			if tried := len(j.starts) > 0; tried != (i < 2) || j.err != errScriptAlone {
+				t.Errorf("runaway %d: tried %v, %v", i, tried, j.err)
+			}
+		}
+		if j := jobs[10]; j.err != nil || string(j.out.Bytes) != fmt.Sprintf(":%d\r\n", round+1) {
+			t.Errorf("the brief script: %q, %v", j.out.Bytes, j.err)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/parse"
@@ -29,6 +30,8 @@ type Program struct {
 	ReadOnly bool
 	// Bytes estimates the memory that the program occupies.
 	Bytes int
+	// Brief is for the caller, to record that a run has ended within its tighter limits.
+	Brief atomic.Bool
 
 	proto *lua.FunctionProto
 }
