@@ -55,7 +55,7 @@ func (r *Replica) execute(ctx context.Context, c *machine.Call, level server.Lev
 			result, err = r.node.Read(ctx, query, level, share)
 			return err
 		})
-	} else {
+	} else if err = r.checkInEffect(ctx, c.Name, op); err == nil {
 		r.ensureHistory(ctx)
 		result, err = r.node.Server.Submit(ctx, c.Encode())
 	}
@@ -83,8 +83,7 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 		if version, err := strconv.ParseUint(string(rest), 10, 32); err != nil || uint64(op.since) <= version {
 			return nil, buildsDiffer("the leader's build has no command " + name)
 		}
-		return nil, node.NewError("refused", fmt.Sprintf(
-			"%s needs version %d, which takes effect once every member runs a build that has it", name, op.since))
+		return nil, notInEffect(name, op)
 	case machine.BadResult:
 		e := &node.Error{Code: "bad_result", Message: name + ": " + string(rest), Applied: node.Unknown}
 		if op.read {
@@ -134,6 +133,23 @@ func (r *Replica) ensureHistory(ctx context.Context) {
 	if unknown() && r.node.Barrier(ctx) == nil && unknown() {
 		_, _ = r.register(ctx)
 	}
+}
+
+// checkInEffect keeps a command of a later version out of the log, where every future build would have to know it.
+func (r *Replica) checkInEffect(ctx context.Context, name string, op signature) error {
+	inEffect := func() bool { return op.since <= r.node.Server.Version().Cluster }
+	if inEffect() {
+		return nil
+	}
+	if err := r.node.Barrier(ctx); err != nil || inEffect() { // this replica may lag behind the upgrade
+		return err
+	}
+	return notInEffect(name, op)
+}
+
+func notInEffect(name string, op signature) error {
+	return node.NewError("refused", fmt.Sprintf(
+		"%s needs version %d, which takes effect once every member runs a build that has it", name, op.since))
 }
 
 // registered is the response to POST /v1/sessions.

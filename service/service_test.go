@@ -159,6 +159,37 @@ func TestLeaderLacksACommand(t *testing.T) {
 	}
 }
 
+// A command that is not in effect stays out of the log, so it does not halt a build between the cluster's and its own.
+func TestEarlyCommandIsNotLogged(t *testing.T) {
+	var machines []replica.StateMachine
+	builds := []*Service[int]{{Name: "s", Version: 1}, {Name: "s", Version: 2}, {Name: "s", Version: 3}}
+	Command(builds[2], "new", func(*int, Entry, int) (int, error) { return 0, nil }).Since(3)
+	for _, s := range builds {
+		m, err := s.Machine("")
+		if err != nil {
+			t.Fatal(err)
+		}
+		machines = append(machines, m)
+	}
+	servers := servertest.Start(t, machines...)
+	replicas := make([]*Replica, len(servers))
+	for i, s := range servers {
+		r, err := builds[i].newReplica(s, node.Options{}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.node.Close()
+		replicas[i] = r
+	}
+	_, err := replicas[2].execute(t.Context(), &machine.Call{Name: "new", Argument: []byte("1")}, 0, nil)
+	if err == nil || !strings.Contains(err.Error(), "needs version 3") {
+		t.Errorf("the call returns %v", err)
+	}
+	if err := replicas[1].node.Barrier(t.Context()); err != nil {
+		t.Errorf("the build of version 2: %v", err)
+	}
+}
+
 func TestNewQueryFindsAnUpgradedReplica(t *testing.T) {
 	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		web.WriteError(w, node.NewError("not_found", "there is no such query"))

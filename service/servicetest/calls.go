@@ -71,6 +71,15 @@ func callsOf[S any](t *testing.T, s *service.Service[S], own []Generator) *calls
 func (c *calls[S]) command(r *rand.Rand) []byte { return c.draw(r, c.commands) }
 func (c *calls[S]) query(r *rand.Rand) []byte   { return c.draw(r, c.queries) }
 
+// commandAt only advances the time in place of a command that a replica would not propose at that version.
+func (c *calls[S]) commandAt(r *rand.Rand, version uint32) []byte {
+	command := c.command(r)
+	if call, ok := machine.DecodeCall(command); ok && c.definition.Ops[call.Name].Since > version {
+		return machine.TimerCommand
+	}
+	return command
+}
+
 // commandOrUpgrade also raises the version now and then, for a host that does not.
 func (c *calls[S]) commandOrUpgrade(r *rand.Rand) []byte {
 	if top := c.definition.Version; top > 1 && r.IntN(16) == 0 {

@@ -145,7 +145,7 @@ func serverOf[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *
 }
 
 // Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
-// [simtest.Upgrade]. next must have a higher Version. Clients call its operations, also before they are in effect.
+// [simtest.Upgrade]. next must have a higher Version. Clients call all its operations that a replica would accept.
 func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.Service[S], o Options[S]) {
 	t.Helper()
 	callsOf(t, old, nil)
@@ -155,7 +155,7 @@ func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.
 	}
 	spec := simtest.UpgradeSpec{
 		Old: func() replica.StateMachine { return mustOpen(t, old) }, New: o.checking(t, next),
-		Command:  func(r *rand.Rand, _ uint32) []byte { return calls.command(r) },
+		Command:  calls.commandAt,
 		Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
 	}
 	if len(calls.queries) > 0 {

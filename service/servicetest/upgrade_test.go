@@ -34,3 +34,14 @@ func TestRenamesAreFound(t *testing.T) {
 	expectSuccessor(t, "increment", func(s *tagged) *int { return &s.Total }, `lacks the command "add"`)
 	expectSuccessor(t, "add", func(s *struct{ Total int }) *int { return &s.Total }, `unknown field "Count"`)
 }
+
+// A correct upgrade passes also if the old build is not the first, and so begins below its own version.
+func TestSecondUpgrade(t *testing.T) {
+	self := func(n *int) *int { return n }
+	next := counter(3, "add", self)
+	service.Command(next, "set", func(n *int, _ service.Entry, to int) (int, error) {
+		*n = to
+		return to, nil
+	}).Since(3)
+	Upgrade(t, counter(2, "add", self), next, Options[int]{Seeds: 5})
+}

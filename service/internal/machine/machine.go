@@ -249,7 +249,8 @@ func (m *Machine[S]) Scrub(from []byte) (next []byte, err error) {
 	return m.hooks.Scrub(from)
 }
 
-var timerCommand = []byte{kindTimer}
+// TimerCommand advances log time. It must not be modified.
+var TimerCommand = []byte{kindTimer}
 
 // Due implements replica.Timed.
 func (m *Machine[S]) Due() (uint64, []byte) {
@@ -264,7 +265,7 @@ func (m *Machine[S]) Due() (uint64, []byte) {
 	if m.Stalled && ticks <= m.fired {
 		ticks = m.fired + uint64(stalledPause/m.tick) + 1
 	}
-	return ticks, timerCommand
+	return ticks, TimerCommand
 }
 
 // History implements replica.Versioned.
@@ -300,7 +301,7 @@ func Describe(input []byte) string {
 	if version := new(replica.ClusterVersion).UpgradeVersion(input); version != 0 {
 		return fmt.Sprint("(upgrade to version ", version, ")")
 	}
-	if string(input) == string(timerCommand) {
+	if string(input) == string(TimerCommand) {
 		return "(timer)"
 	}
 	return fmt.Sprintf("%q", input)

@@ -33,9 +33,10 @@ func newStock(t testing.TB, version uint32) *Machine[stock] {
 const (
 	goldenRegister = "r\x09\x00\x00\x00\x00\x00\x00\x00"
 	goldenCall     = "c\x01\x01\x03addrope"
-	goldenSnapshot = "SWSV\x01\x13\x00\x00\x00\x91\x84\xea\xa5\xb4\xe9 |" +
+	goldenSnapshot = "SWSV\x02\x13\x00\x00\x00\x91\x84\xea\xa5\xb4\xe9 |" +
 		"\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02=1{\"Items\":{\"rope\":1}}"
-	goldenDigest = uint64(0x5d7d1bc50c0d80a4)
+	goldenFormat1 = "SWSV\x01\x13\x00\x00\x00\x02\t\x00\x01\x01\x01\x06\xed\xea\xa3\x99\xbd\xc3\xc2\xbcR\x02=1{\"Items\":{\"rope\":1}}"
+	goldenDigest  = uint64(0x5d7d1bc50c0d80a4)
 )
 
 func TestFormats(t *testing.T) {
@@ -64,6 +65,9 @@ func TestFormats(t *testing.T) {
 	}
 	if err := newStock(t, 1).Restore(strings.NewReader(goldenSnapshot)); err == nil || !strings.Contains(err.Error(), "newer build") {
 		t.Errorf("an older build: %v", err)
+	}
+	if err := m.Restore(strings.NewReader(goldenFormat1)); err != nil || m.Digest() != goldenDigest {
+		t.Errorf("format 1: %v, digest %#x", err, m.Digest())
 	}
 	for n := range len(goldenSnapshot) {
 		if m.Restore(strings.NewReader(goldenSnapshot[:n])) == nil {

@@ -15,13 +15,14 @@ import (
 
 // A snapshot is:
 //
-//	"SWSV" u8(1) u32(len(header)) u64(hash) header state
+//	"SWSV" u8(2) u32(len(header)) u64(hash) header state
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
 //
 // state is JSON, or whatever the state's own Snapshot writes. hash is the default digest of a JSON state, and otherwise
-// zero; see checkNothingLost. The log's checksums cover all of it.
+// zero; see checkNothingLost. Format 1 has no hash. The log's checksums cover all of it.
 const (
-	snapshotMagic = "SWSV\x01"
+	snapshotMagic = "SWSV\x02"
+	formerMagic   = "SWSV\x01"
 	hashOffset    = len(snapshotMagic) + 4
 	prefixBytes   = hashOffset + 8
 	// EmptyHeaderBytes is what precedes the state in a snapshot without sessions.
@@ -124,15 +125,19 @@ func (s *snapshot) Close() error {
 func (m *Machine[S]) Restore(r io.Reader) error {
 	m.disk.dirty, m.disk.restored = true, true
 	var prefix [prefixBytes]byte
-	_, err := io.ReadFull(r, prefix[:])
+	n, err := io.ReadFull(r, prefix[:hashOffset])
+	magic := string(prefix[:len(snapshotMagic)])
+	if err == nil && magic == snapshotMagic {
+		_, err = io.ReadFull(r, prefix[hashOffset:])
+	}
 	size := int64(binary.LittleEndian.Uint32(prefix[len(snapshotMagic):]))
 	switch {
-	case err == io.EOF && m.hooks.Commit != nil:
+	case n == 0 && err == io.EOF && m.hooks.Commit != nil:
 		m.Current, m.HistoryID, m.epoch, m.sessions = 0, 0, 0, session.NewTable()
 		return m.hooks.Restore(r)
 	case err != nil:
 		return fmt.Errorf("service: reading the snapshot: %w", err)
-	case string(prefix[:len(snapshotMagic)]) != snapshotMagic || size > headerBytesMax:
+	case magic != snapshotMagic && magic != formerMagic || size > headerBytesMax:
 		return fmt.Errorf("%w: its snapshot was written by another kind of program", server.ErrDirectory)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, size))
