@@ -23,7 +23,7 @@ require (
 	github.com/mattn/go-isatty v0.0.12 // indirect
 	go.etcd.io/bbolt v1.3.6 // indirect
 	golang.org/x/exp v0.0.0-20220827204233-334a2380cb91 // indirect
-	golang.org/x/sys v0.0.0-20220728004956-3c1f35247d10 // indirect
+	golang.org/x/sys v0.49.0 // indirect
 )
 
 replace (
