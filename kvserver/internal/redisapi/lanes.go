@@ -117,6 +117,7 @@ func (ls *lanes) join(j *job) (l *lane, isNew bool) {
 func (ls *lanes) advance(l *lane, finished []*job) []*job {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+	l.waiting = slices.DeleteFunc(l.waiting, func(j *job) bool { return slices.Contains(finished, j) })
 	for _, j := range finished {
 		for key := range j.keys {
 			if l.keys[string(key)]--; l.keys[string(key)] > 0 {
@@ -126,23 +127,13 @@ func (ls *lanes) advance(l *lane, finished []*job) []*job {
 				delete(ls.byKey, string(key))
 			}
 		}
-		close(j.done)
+		close(j.done) // the client owns j again, and may move it to another lane
 	}
-	l.waiting = slices.DeleteFunc(l.waiting, (*job).finished)
 	n := 0
 	for scripts := 0; n < len(l.waiting) && scripts < roundScriptsMax; n++ {
 		scripts += len(l.waiting[n].scripts)
 	}
 	return slices.Clone(l.waiting[:n])
-}
-
-func (j *job) finished() bool {
-	select {
-	case <-j.done:
-		return true
-	default:
-		return false
-	}
 }
 
 // runScripts runs scripts in order and replies to each. It returns where each reply starts in c.out.
