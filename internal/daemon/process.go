@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -142,10 +143,17 @@ func (p *Process) shutdown() error {
 	defer cancel()
 	for _, err := range []error{p.Replica.Resign(ctx), p.HTTP.Shutdown(ctx), p.frontend.Redis.Shutdown(ctx)} {
 		if err != nil && ctx.Err() == nil { // running out of time is not an error
-			return errors.Join(err, p.Kill())
+			return p.abort(err)
 		}
 	}
 	return p.Kill()
+}
+
+// abort stops the process after err, and returns the cause. A failing replica answers requests with server.ErrClosed
+// before it reports its own error, which decides the exit code.
+func (p *Process) abort(err error) error {
+	killed := p.Kill()
+	return errors.Join(cmp.Or(p.Replica.Err(), err), killed)
 }
 
 // Kill stops immediately, like a crash.

@@ -117,7 +117,7 @@ are also reloaded whenever they change.`),
 				case cmd.Context().Err() != nil:
 					return p.shutdown()
 				case err != nil:
-					return errors.Join(err, p.Kill())
+					return p.abort(err)
 				}
 			}
 			go p.relocate(cmd.Context(), o.self, splitList(o.join), logger)
