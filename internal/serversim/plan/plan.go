@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// Format is the version of a plan's JSON encoding.
-const Format = 1
+// Format is the version of a plan's JSON encoding. Format 2 only adds fields and kinds, so a plan in format 1 is read
+// as it is.
+const Format = 2
 
 // Plan holds the settings and the fault schedule of a run. Durations are nanoseconds in JSON.
 type Plan struct {
@@ -30,7 +31,16 @@ type Plan struct {
 	SnapshotBytes uint64 `json:"snapshot_bytes"`
 	Tight         bool   `json:"tight"`
 	// Large makes some values tens of kilobytes long.
-	Large bool   `json:"large"`
+	Large bool `json:"large"`
+	// Service replaces the key-value store with a program of package service.
+	Service bool `json:"service,omitempty"`
+	// Durable gives the state machine its own disk. The store then runs on bbolt.
+	Durable bool `json:"durable,omitempty"`
+	// Secure turns on TLS and tokens.
+	Secure bool `json:"secure,omitempty"`
+	// Dense makes the run short, with many requests in flight and faults in quick succession.
+	Dense bool `json:"dense,omitempty"`
+
 	Steps []Step `json:"steps"`
 }
 
@@ -153,8 +163,8 @@ func pick[T comparable](r *rand.Rand, from ...T) T { return from[r.IntN(len(from
 func (p *Plan) Check() error {
 	within := func(d, low time.Duration) bool { return d >= low && d <= time.Hour }
 	switch {
-	case p.Format != Format:
-		return fmt.Errorf("the plan has format %d, and this build reads format %d", p.Format, Format)
+	case p.Format < 1 || p.Format > Format:
+		return fmt.Errorf("the plan has format %d, and this build reads formats 1 to %d", p.Format, Format)
 	case p.Replicas < 1 || p.Replicas > 5:
 		return errors.New("replicas must be from 1 to 5")
 	case !within(p.Duration, 0) || !within(p.Pause, time.Millisecond):
