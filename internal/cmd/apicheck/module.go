@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -48,13 +49,18 @@ type importerFunc func(path string) (*types.Package, error)
 
 func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
 
-// loadModule type-checks the module at root from source. It loads dependencies from the compiler's export data. The
-// platform is fixed, so that the result does not depend on the machine.
-func loadModule(ctx context.Context, root string) (*module, error) {
-	listing, err := goCommand(ctx, root, []string{"GOOS=linux", "GOARCH=amd64"},
-		"list", "-pgo=off", "-buildvcs=false", "-export", "-deps", "-json=ImportPath,Dir,GoFiles,Export,Module", "./...")
-	if err != nil {
-		return nil, err
+// loadModule type-checks the module at root from source, and treats the modules in the directories nested as parts of
+// it. It loads dependencies from the compiler's export data. The platform is fixed, so that the result does not depend
+// on the machine.
+func loadModule(ctx context.Context, root string, nested ...string) (*module, error) {
+	var listing []byte
+	for _, dir := range append([]string{"."}, nested...) {
+		out, err := goCommand(ctx, filepath.Join(root, dir), []string{"GOOS=linux", "GOARCH=amd64"},
+			"list", "-pgo=off", "-buildvcs=false", "-export", "-deps", "-json=ImportPath,Dir,GoFiles,Export,Module", "./...")
+		if err != nil {
+			return nil, err
+		}
+		listing = append(listing, out...)
 	}
 	fset := token.NewFileSet()
 	exportFiles := map[string]string{}
@@ -88,7 +94,7 @@ func loadModule(ctx context.Context, root string) (*module, error) {
 		if !listed.Module.Main || len(listed.GoFiles) == 0 {
 			continue
 		}
-		m.path = listed.Module.Path
+		m.path = cmp.Or(m.path, listed.Module.Path)
 		p := &goPackage{info: &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}}
 		for _, name := range listed.GoFiles {
 			file, err := parser.ParseFile(fset, filepath.Join(listed.Dir, name), nil, parser.SkipObjectResolution)
@@ -97,6 +103,7 @@ func loadModule(ctx context.Context, root string) (*module, error) {
 			}
 			p.files = append(p.files, file)
 		}
+		var err error
 		if p.types, err = config.Check(listed.ImportPath, fset, p.files, p.info); err != nil {
 			return nil, err
 		}
@@ -107,9 +114,11 @@ func loadModule(ctx context.Context, root string) (*module, error) {
 	return m, nil
 }
 
-// buildPrograms builds the programs below root/cmd into the empty directory bin, and returns their paths.
+// buildPrograms builds the programs below root/cmd into the empty directory bin, and returns their paths. It includes
+// jobqueue, which has the commands and flags of every program of package service.
 func buildPrograms(ctx context.Context, root, bin string) ([]string, error) {
-	if _, err := goCommand(ctx, root, nil, "build", "-pgo=off", "-buildvcs=false", "-o", bin, "./cmd/..."); err != nil {
+	_, err := goCommand(ctx, root, nil, "build", "-pgo=off", "-buildvcs=false", "-o", bin, "./cmd/...", "./service/jobqueue")
+	if err != nil {
 		return nil, err
 	}
 	return filepath.Glob(filepath.Join(bin, "*"))
