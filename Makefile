@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: adapter sqlite modules states all check fix test race fuzz nemesis kills hunt bench profile speed peers clusters performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
+.PHONY: adapter sqlite modules states all check fix test race fuzz nemesis kills hunt server-coverage bench profile speed peers clusters performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
 
 all: check test
 
@@ -69,6 +69,26 @@ kills:
 # make hunt SEEDS=2000 BASE=1000000
 hunt:
 	$(GO) run ./cmd/simrun hunt --seeds $(SEEDS) --base $(BASE)
+
+# Hunt in the whole server, and print the functions that are never called and the share of statements executed. Each
+# directory in COVERED counts together with its internal packages. To see lines: go tool cover -html .cache/server.cover
+# Example: make server-coverage SEEDS=50 HUNTFLAGS='--jobs 1 --shrink 0'
+COVERED ?= server client service kv/bolt
+server-coverage: SEEDS = 500
+server-coverage:
+	@mkdir -p .cache
+	$(GO) build -pgo=off -o .cache/simrun-coverage ./cmd/simrun
+	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; module=$$($(GO) list -m); status=0; \
+	packages=$$(for p in $(COVERED); do $(GO) list ./$$p/... | grep -E "^$$module/$$p(/internal/.*)?$$"; done | paste -s -d, -); \
+	GOCOVERDIR=$$dir GOFLAGS="$$GOFLAGS -cover -coverpkg=$$packages,$$module/internal/cmd/simworker" \
+		.cache/simrun-coverage server hunt --seeds $(SEEDS) --base $(BASE) $(HUNTFLAGS) || status=$$?; \
+	$(GO) tool covdata textfmt -i $$dir -pkg $$packages -o .cache/server.cover; \
+	echo "never called:"; \
+	$(GO) tool covdata func -i $$dir -pkg $$packages | sed "s|^$$module/||" | awk '$$NF == "0.0%" { print "  " $$1, $$2 }'; \
+	echo "statements executed:"; \
+	for p in $(COVERED); do grep -E "^$$module/$$p/(internal/.*|[^/]*):" .cache/server.cover | awk -v p=$$p \
+		'{ all += $$2; if ($$3) run += $$2 } END { printf "  %-16s %5.1f %%  %d of %d\n", p, all ? 100 * run / all : 0, run, all }'; \
+	done; exit $$status
 
 # Check that the same seeds give the same runs with one worker, as a 32-bit program, and on arm64 if an emulator is
 # installed.
