@@ -42,7 +42,7 @@ vfs < vfs/osfs
 replica, wire, vfs < wal
 kv < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
-kv, vfs/osfs < kv/bolt < cmd/kvd
+kv, internal/system < kv/bolt < cmd/kvd, internal/serversim/kvload
 core < sim/internal/spec
 replica, sim/internal/spec < sim/check
 core, internal/choice < sim/internal/plan

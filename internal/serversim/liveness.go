@@ -195,12 +195,16 @@ func (c *Cluster) compareStates(ctx context.Context) error {
 	for i, p := range c.Processes() {
 		digest := make(chan uint64, 1)
 		before, err := p.Server.Status(ctx)
-		err = errors.Join(err, p.Server.State(ctx, func(m replica.StateMachine) { digest <- m.Digest() }))
+		err = errors.Join(err, p.Server.State(ctx, func(m replica.StateMachine) {
+			if stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
+				digest <- m.Digest()
+			}
+		}))
 		after, err2 := p.Server.Status(ctx)
 		if err := errors.Join(err, err2); err != nil {
 			return err
 		}
-		if before.Applied != after.Last.Index || i > 0 && index != before.Applied {
+		if len(digest) == 0 || before.Applied != after.Last.Index || i > 0 && index != before.Applied {
 			return fmt.Errorf("%v has applied %d of %d entries, and another member %d", p, before.Applied, after.Last.Index, index)
 		}
 		index, digests = before.Applied, append(digests, <-digest)

@@ -138,6 +138,9 @@ type Process struct {
 	peerAddress      string
 	disk             *machine.Disk
 	system           *machine.Process
+	stateDir         string
+	releaseState     func()
+	launchErr        error
 	started          atomic.Bool
 	dead, terminated context.Context
 	die, terminate   context.CancelFunc
@@ -210,8 +213,9 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	defer p.kill(false)
 	var serve func() func(context.Context)
 	c.Machine, serve = w.workload.Launch(p)
-	if p.OnExit != nil {
-		defer p.OnExit()
+	defer p.exit()
+	if p.launchErr != nil {
+		return p.unlessKilled(p.launchErr)
 	}
 	c.Listener = p.Host.Listen(p.peerAddress)
 	change(c)
@@ -232,6 +236,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 		return nil
 	}
 	p.kill(false)
+	p.terminate()
 	stop(p.dead)
 	_ = p.Server.Close() // it cannot sync
 	return err

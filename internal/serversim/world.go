@@ -45,6 +45,7 @@ type World struct {
 	clusters  int
 	starts    int
 	addresses int
+	scratch   string // see scratchDir
 	health    health
 }
 
@@ -84,6 +85,7 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
 			w.admin = direct{}
 		}
+		defer w.removeScratch()
 		w.run()
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -26,6 +26,9 @@ func (OS) DiskFree(path string) int64 { return resources.DiskFree(path) }
 // SegmentBytes implements System.
 func (OS) SegmentBytes() int64 { return 0 }
 
+// Commit implements System.
+func (OS) Commit(_ string, write func() error) error { return write() }
+
 // MakeDir implements System.
 func (OS) MakeDir(path string) error { return osfs.MakeDir(path) }
 

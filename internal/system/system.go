@@ -17,8 +17,11 @@ type System interface {
 	OpenLog(path string) (LogDir, error)
 	// DiskFree returns the bytes available at path, or zero if that is unknown.
 	DiskFree(path string) int64
-	// SegmentBytes returns the size of the log's segments, or zero for the default.
+	// SegmentBytes returns the size of the log's segments, or zero for the default. A storage engine scales its files
+	// down likewise.
 	SegmentBytes() int64
+	// Commit calls write, with which a library changes and syncs a real file. A simulation may fail it instead.
+	Commit(path string, write func() error) error
 
 	// MakeDir, SyncDir and ReplaceFile are as in package osfs, and the others as in package os.
 	MakeDir(path string) error

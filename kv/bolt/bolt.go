@@ -202,7 +202,7 @@ func (e *Engine) Clear() error {
 func (e *Engine) clear() {
 	e.abandonCompaction()
 	e.file.drop(nil, lastKey)
-	e.file.cleared = e.file.used >= wasteBytesMin
+	e.file.cleared = e.file.used >= e.file.wasteMin
 }
 
 // Ascend implements kv.Engine.

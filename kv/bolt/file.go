@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"math/bits"
@@ -9,12 +10,17 @@ import (
 	"runtime"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
 // file is one bbolt database. Engine.mu guards it.
 type file struct {
 	name string // empty if close must not remove it
 	db   *bbolt.DB
+
+	system   system.System
+	wasteMin int64 // see wasteBytesMin
 
 	// Every commit to a durable file is synced. saves counts the calls to Durable.Save, and header is that of the last.
 	durable bool
@@ -64,6 +70,11 @@ const (
 
 var bucket = []byte("keys")
 
+func newFile(name string, durable bool) *file {
+	s := system.At(name)
+	return &file{name: name, system: s, wasteMin: cmp.Or(s.SegmentBytes()/4, wasteBytesMin), durable: durable, spans: spans{{}}}
+}
+
 // create creates an empty file, and maps mapSize bytes of it.
 func create(name string, mapSize int, durable bool) (*file, error) {
 	created := false
@@ -80,7 +91,8 @@ func create(name string, mapSize int, durable bool) (*file, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	f := &file{name: name, db: db, durable: durable, spans: spans{{}}}
+	f := newFile(name, durable)
+	f.db = db
 	if err := f.commit(); err != nil { // which creates the bucket
 		return nil, errors.Join(err, f.close())
 	}
@@ -174,12 +186,24 @@ func (f *file) commit() error {
 	}
 	tx := f.tx
 	f.tx, f.keys = nil, nil
-	if err := f.locking(tx.Commit); err != nil {
+	if err := f.locking(func() error { return f.store(tx) }); err != nil {
 		return err
 	}
 	clear(f.changes)
 	f.changes, f.bytes, f.deleted, f.shuffled = f.changes[:0], 0, false, false
 	return f.begin()
+}
+
+// store commits tx, or discards it.
+func (f *file) store(tx *bbolt.Tx) error {
+	if step := f.system.SegmentBytes(); step != 0 {
+		f.db.AllocSize = int(step)
+	}
+	err := f.system.Commit(f.name, tx.Commit)
+	if err != nil {
+		_ = tx.Rollback() // it fails if bbolt has done that
+	}
+	return err
 }
 
 // set sets key to value, which it keeps, or deletes key if value is nil.

@@ -39,7 +39,7 @@ const (
 )
 
 func (f *file) wasteful() bool {
-	return f.cleared || f.peak-f.used >= max(f.peak/3, wasteBytesMin) || int64(len(f.spans)) > spansMin+f.used/spanBytes
+	return f.cleared || f.peak-f.used >= max(f.peak/3, f.wasteMin) || int64(len(f.spans)) > spansMin+f.used/spanBytes
 }
 
 // collectable reports whether there is garbage that no view can read.

@@ -119,7 +119,7 @@ func reopen(name string) (f *file, err error) {
 	if _, err := os.Stat(name); err != nil {
 		return nil, err
 	}
-	f = &file{name: name, durable: true, spans: spans{{}}}
+	f = newFile(name, true)
 	var handle *os.File
 	err = guarded(name, nil, func() (err error) {
 		for size := mapBytes(); ; size >>= 4 {

@@ -42,7 +42,11 @@ func redisAddress(slot int) string {
 
 // Launch implements serversim.Workload. It wires a replica as kvd does.
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
-	machine := kv.New(kv.DefaultLimits())
+	machine, _, err := l.openStore(p, kv.DefaultLimits())
+	if err != nil {
+		p.FailLaunch(err)
+		return nil, nil
+	}
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, history: l.historyOf(p.Cluster), next: changes})
 	return machine, func() func(context.Context) {

@@ -51,6 +51,7 @@ type Disk struct {
 	random   *rand.Rand
 	logs     map[string]*vfs.Mem // by path within the data directory
 	files    map[string][]byte
+	state    Files // the state machine's own
 	short    [shortages]int
 	resumed  chan struct{} // closed when a stall ends
 	relieved time.Time     // the end of the latest shortage

@@ -21,8 +21,9 @@ type Process struct {
 	dir  string
 	dead chan struct{}
 	// The disk's lock guards the following fields.
-	open    int       // files and directories
-	refused time.Time // when the log directory first lacked space in the current shortage
+	stateDir string    // see OpenState
+	open     int       // files and directories
+	refused  time.Time // when the log directory first lacked space in the current shortage
 }
 
 var errDead = errors.New("the process was killed")
@@ -45,6 +46,7 @@ func (p *Process) Kill(powerLoss bool) {
 		return
 	}
 	close(p.dead)
+	p.keepState()
 	if powerLoss {
 		p.disk.losePower()
 	}

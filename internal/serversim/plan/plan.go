@@ -153,6 +153,7 @@ func New(seed uint64) *Plan {
 			p.Steps = append(p.Steps, s)
 		}
 	}
+	drawState(p)
 	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	return p
 }

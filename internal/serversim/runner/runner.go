@@ -86,8 +86,11 @@ func (r *Runner) Run(p *plan.Plan) *Run {
 	cmd := exec.CommandContext(ctx, r.program)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &stdout, &stderr
-	if r.Inexact == nil {
-		cmd.Env = append(os.Environ(), toolchain.RunEnvironment...)
+	if cmd.Env = os.Environ(); r.Inexact == nil {
+		cmd.Env = append(cmd.Env, toolchain.RunEnvironment...)
+	}
+	if p.Durable {
+		defer giveScratch(cmd)()
 	}
 	isolate(cmd)
 	err := cmd.Run()
