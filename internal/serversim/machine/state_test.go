@@ -17,7 +17,8 @@ func TestSuccessorGetsOnlyCommittedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := New(Options{WaitAnywhere: true})
 		p := d.Start("/1")
-		release := must(p.OpenState(first))
+		release, err := p.OpenState(first)
+		must(0, err)
 		file := filepath.Join(first, "f")
 		commit := func(text string) error {
 			return system.At(file).Commit(file, func() error { return os.WriteFile(file, []byte(text), 0o600) })
@@ -33,9 +34,11 @@ func TestSuccessorGetsOnlyCommittedState(t *testing.T) {
 			t.Error("a killed process has committed")
 		}
 		must(0, os.Remove(file))
-		defer must(d.Start("/2").OpenState(second))()
-		if got := string(must(os.ReadFile(filepath.Join(second, "f")))); got != "committed" {
-			t.Errorf("the successor reads %q", got)
+		releaseSecond, err := d.Start("/2").OpenState(second)
+		must(0, err)
+		defer releaseSecond()
+		if got, err := os.ReadFile(filepath.Join(second, "f")); string(got) != "committed" {
+			t.Errorf("the successor reads %q: %v", got, err)
 		}
 		release()
 		if _, err := os.Stat(first); !errors.Is(err, fs.ErrNotExist) {
