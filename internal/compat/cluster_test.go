@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -17,8 +19,35 @@ type member struct {
 	Address string
 }
 
+// An engine opens the store of the replica in a data directory.
+type engine func(t *testing.T, dir string) *kv.Machine
+
+func inMemory(*testing.T, string) *kv.Machine { return kv.New(kv.DefaultLimits()) }
+
+// onBolt resumes from the file of kvd --engine bbolt.
+func onBolt(t *testing.T, dir string) *kv.Machine {
+	skipUnlessLittleEndian(t)
+	e, err := bolt.OpenDurable(filepath.Join(dir, "keys.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := e.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	m, err := kv.Resume(kv.DefaultLimits(), e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if index, _, _ := m.Applied(); index == 0 {
+		t.Fatalf("%s resumes from an empty state", dir)
+	}
+	return m
+}
+
 // startCluster starts the members on their data directories, and maps their recorded addresses to new listeners.
-func startCluster(t *testing.T, f fixture, members []member) []*server.Server {
+func startCluster(t *testing.T, f fixture, members []member, open engine) []*server.Server {
 	listeners := map[string]net.Listener{}
 	for _, m := range members {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -37,11 +66,12 @@ func startCluster(t *testing.T, f fixture, members []member) []*server.Server {
 	var replicas []*server.Server
 	for _, m := range members {
 		dir := fmt.Sprint("replica-", m.ID)
+		copied := f.extract(t, dir)
 		s, err := server.Start(server.Config{
 			ID:       m.ID,
 			Cluster:  decode[struct{ Cluster core.ClusterID }](t, f, dir+"/replica.json")[0].Cluster,
-			Dir:      f.path(dir),
-			Machine:  kv.New(kv.DefaultLimits()),
+			Dir:      copied,
+			Machine:  open(t, copied),
 			Listener: listeners[m.Address],
 			Dial:     dial,
 		})
@@ -100,6 +130,12 @@ func scan(t *testing.T, s *server.Server) (reply kv.Reply) {
 }
 
 func TestDataDirectories(t *testing.T) {
+	forEachRelease(t, ".", func(t *testing.T, f fixture) { checkCluster(t, f, inMemory) })
+	forEachRelease(t, "bbolt", func(t *testing.T, f fixture) { checkCluster(t, f, onBolt) })
+}
+
+// checkCluster starts the recorded cluster, and compares its keys, sessions and members with the release's answers.
+func checkCluster(t *testing.T, f fixture, open engine) {
 	type session struct {
 		Session uint64
 		Key     string
@@ -108,48 +144,46 @@ func TestDataDirectories(t *testing.T) {
 			Number  int64
 		}
 	}
-	forEachRelease(t, func(t *testing.T, f fixture) {
-		members := decode[struct{ Members []member }](t, f, "members.json")[0].Members
-		var voters []core.ReplicaID
-		for _, m := range members {
-			voters = append(voters, m.ID)
-		}
-		replicas := startCluster(t, f, members)
+	members := decode[struct{ Members []member }](t, f, "members.json")[0].Members
+	var voters []core.ReplicaID
+	for _, m := range members {
+		voters = append(voters, m.ID)
+	}
+	replicas := startCluster(t, f, members, open)
 
-		// Each session has applied this increment already. Retrying it returns the cached reply and changes no key.
-		sessions := decode[session](t, f, "sessions.jsonl")
-		increment := func(s session, serial uint64) kv.Reply {
-			return propose(t, replicas,
-				kv.Command{Op: kv.OpIncrement, Key: []byte(s.Key), Delta: 5, Session: s.Session, Serial: serial})
+	// Each session has applied this increment already. Retrying it returns the cached reply and changes no key.
+	sessions := decode[session](t, f, "sessions.jsonl")
+	increment := func(s session, serial uint64) kv.Reply {
+		return propose(t, replicas,
+			kv.Command{Op: kv.OpIncrement, Key: []byte(s.Key), Delta: 5, Session: s.Session, Serial: serial})
+	}
+	for _, s := range sessions {
+		got := increment(s, 1)
+		if got.Status != kv.StatusOK || got.Number != s.Reply.Number || got.Version != s.Reply.Version {
+			t.Errorf("retry in session %d: got %+v, want the cached reply %+v", s.Session, got, s.Reply)
 		}
-		for _, s := range sessions {
-			got := increment(s, 1)
-			if got.Status != kv.StatusOK || got.Number != s.Reply.Number || got.Version != s.Reply.Version {
-				t.Errorf("retry in session %d: got %+v, want the cached reply %+v", s.Session, got, s.Reply)
-			}
-		}
+	}
 
-		var newest uint64
-		for _, s := range replicas {
-			keys := scan(t, s)
-			f.checkKeys(t, keys)
-			for _, item := range keys.Items {
-				newest = max(newest, item.Version)
-			}
-			status, err := s.Status(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := status.Configuration.Voters; !slices.Equal(got, voters) {
-				t.Errorf("replica %d has the voters %v, want %v", status.ID, got, voters)
-			}
+	var newest uint64
+	for _, s := range replicas {
+		keys := scan(t, s)
+		f.checkKeys(t, keys)
+		for _, item := range keys.Items {
+			newest = max(newest, item.Version)
 		}
+		status, err := s.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := status.Configuration.Voters; !slices.Equal(got, voters) {
+			t.Errorf("replica %d has the voters %v, want %v", status.ID, got, voters)
+		}
+	}
 
-		// The sessions accept new commands, and versions continue after the recorded ones.
-		for _, s := range sessions {
-			if got := increment(s, 2); got.Status != kv.StatusOK || got.Number != 110 || got.Version <= newest {
-				t.Errorf("next command in session %d: got %+v, want 110 at a version above %d", s.Session, got, newest)
-			}
+	// The sessions accept new commands, and versions continue after the recorded ones.
+	for _, s := range sessions {
+		if got := increment(s, 2); got.Status != kv.StatusOK || got.Number != 110 || got.Version <= newest {
+			t.Errorf("next command in session %d: got %+v, want 110 at a version above %d", s.Session, got, newest)
 		}
-	})
+	}
 }

@@ -5,9 +5,12 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,41 +19,82 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// A fixture is the directory into which the archive of a release was extracted.
-type fixture string
+// A fixture is the archive of a release, or a directory in it.
+type fixture struct{ fs.FS }
 
-func (f fixture) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
+// extract returns the path of a fresh copy of a directory or file.
+func (f fixture) extract(t *testing.T, name string) string {
+	t.Helper()
+	target := filepath.Join(t.TempDir(), path.Base(name))
+	info, err := fs.Stat(f, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.IsDir() {
+		err = os.CopyFS(target, f.sub(t, name))
+	} else {
+		err = os.WriteFile(target, f.read(t, name), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return target
+}
 
-// forEachRelease runs test on a fresh copy of each release's fixture.
-func forEachRelease(t *testing.T, test func(*testing.T, fixture)) {
+func (f fixture) read(t *testing.T, name string) []byte {
+	t.Helper()
+	data, err := fs.ReadFile(f, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func (f fixture) sub(t *testing.T, dir string) fixture {
+	t.Helper()
+	sub, err := fs.Sub(f.FS, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fixture{sub}
+}
+
+// firstRelease had neither the bbolt engine's own file, nor package service, nor plans.
+const firstRelease = "582866d"
+
+// forEachRelease runs test on the directory dir of each release's archive.
+func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
 	archives, err := filepath.Glob(filepath.Join("testdata", "*.zip"))
-	if err != nil || len(archives) == 0 {
-		t.Fatalf("no archives in testdata (%v)", err)
+	if err != nil || len(archives) < 2 {
+		t.Fatalf("testdata has only the archives %v (%v)", archives, err)
 	}
 	for _, name := range archives {
-		t.Run(strings.TrimSuffix(filepath.Base(name), ".zip"), func(t *testing.T) {
+		release := strings.TrimSuffix(filepath.Base(name), ".zip")
+		if release == firstRelease && dir != "." {
+			continue
+		}
+		t.Run(path.Join(release, dir), func(t *testing.T) {
 			archive, err := zip.OpenReader(name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer archive.Close()
-			dir := t.TempDir()
-			if err := os.CopyFS(dir, archive); err != nil {
-				t.Fatal(err)
-			}
-			test(t, fixture(dir))
+			t.Cleanup(func() { _ = archive.Close() })
+			test(t, fixture{archive}.sub(t, dir))
 		})
+	}
+}
+
+// skipUnlessLittleEndian skips a test of a bbolt file, which has the byte order of the machine that wrote it.
+func skipUnlessLittleEndian(t *testing.T) {
+	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
+		t.Skip("the bbolt files are little-endian")
 	}
 }
 
 // decode returns the JSON values in a file of the fixture.
 func decode[T any](t *testing.T, f fixture, name string) []T {
 	t.Helper()
-	data, err := os.ReadFile(f.path(name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return decodeAll[T](t, data)
+	return decodeAll[T](t, f.read(t, name))
 }
 
 func decodeAll[T any](t *testing.T, data []byte) []T {
@@ -94,15 +138,15 @@ func (f fixture) checkKeys(t *testing.T, scan kv.Reply) {
 	}
 }
 
-// build builds one of the module's programs and returns its path.
-func build(t *testing.T, name string) string {
+// build builds the program in a directory of the module, and returns its path.
+func build(t *testing.T, dir string) string {
 	t.Helper()
-	binary := filepath.Join(t.TempDir(), name)
-	cmd := exec.Command("go", "build", "-pgo=off", "-o", binary, "github.com/seaworthy-raft/seaworthy/cmd/"+name)
+	program := filepath.Join(t.TempDir(), path.Base(dir))
+	cmd := exec.Command("go", "build", "-pgo=off", "-o", program, "github.com/seaworthy-raft/seaworthy/"+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
-	return binary
+	return program
 }
 
 // execute runs a program, checks its exit code, and returns its standard output.

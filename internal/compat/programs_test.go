@@ -13,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/loopback"
 	"github.com/seaworthy-raft/seaworthy/internal/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 func freeAddress(t *testing.T) string {
@@ -24,71 +25,113 @@ func freeAddress(t *testing.T) string {
 	return address
 }
 
-// scanWithKVD starts kvd as the only replica of the cluster "restored" in dir, and reads all keys.
-func scanWithKVD(t *testing.T, kvd, dir, peers, clients string, flags ...string) (reply kv.Reply) {
+// A process is a program that runs the only replica of a cluster.
+type process struct {
+	clients string
+	running context.Context // done when the process has exited
+	kill    func()
+}
+
+// startAlone starts replica 1 in dir. If restore names a backup, it first creates dir from that.
+func startAlone(t *testing.T, program, dir, restore string, flags ...string) *process {
 	t.Helper()
-	cmd := exec.Command(kvd, append([]string{"start", "--id", "1", "--cluster", "restored", "--dir", dir,
+	peers, clients := freeAddress(t), freeAddress(t)
+	if restore != "" {
+		execute(t, 0, program, "restore", restore, "--dir", dir, "--cluster", "restored",
+			"--member", fmt.Sprintf("1=%s,%s", peers, clients))
+	}
+	cmd := exec.Command(program, append([]string{"start", "--id", "1", "--dir", dir,
 		"--listen-peers", peers, "--listen-clients", clients}, flags...)...)
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	exited := make(chan struct{})
-	running, cancel := context.WithCancel(t.Context())
+	running, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	go func() {
 		_ = cmd.Wait()
 		cancel()
 		close(exited)
 	}()
-	defer func() {
+	p := &process{clients, running, func() {
 		_ = cmd.Process.Kill()
 		<-exited
-	}()
+	}}
+	t.Cleanup(p.kill)
+	return p
+}
+
+// client returns a client that ignores the recorded address.
+func (p *process) client(t *testing.T) *client.Client {
+	t.Helper()
 	c, err := client.New(client.Config{
-		Addresses: []string{clients},
-		Dial: func(ctx context.Context, network, _ string) (net.Conn, error) { // Ignore the recorded address.
-			return new(net.Dialer).DialContext(ctx, network, clients)
+		Addresses: []string{p.clients},
+		Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, p.clients)
 		},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithTimeout(running, hangTimeout)
-	defer stop()
-	result, err := c.Read(ctx, &kv.Command{Op: kv.OpScan}, client.ReadOptions{})
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// scanWithKVD starts kvd as the only replica of the cluster "restored", reads all keys, and kills it.
+func scanWithKVD(t *testing.T, kvd, dir, restore, engine string) kv.Reply {
+	t.Helper()
+	p := startAlone(t, kvd, dir, restore, "--cluster", "restored", "--engine", engine)
+	defer p.kill()
+	result, err := p.client(t).Read(p.running, &kv.Command{Op: kv.OpScan}, client.ReadOptions{})
 	if err != nil {
 		t.Fatalf("kvd did not answer: %v", err)
 	}
 	return result.Reply
 }
 
+var engines = []string{"btree", "bbolt"}
+
 func TestKVD(t *testing.T) {
-	if !testsize.Full() {
-		t.Skip("builds kvd; set SEAWORTHY_FULL=1 to run it (TestDataDirectories opens the released data in process)")
-	}
-	kvd := build(t, "kvd")
-	forEachRelease(t, func(t *testing.T, f fixture) {
-		t.Run("restore", func(t *testing.T) {
-			dir, peers, clients := filepath.Join(t.TempDir(), "data"), freeAddress(t), freeAddress(t)
-			execute(t, 0, kvd, "restore", f.path("backup"), "--dir", dir, "--cluster", "restored",
-				"--member", fmt.Sprintf("1=%s,%s", peers, clients))
-			f.checkKeys(t, scanWithKVD(t, kvd, dir, peers, clients))
-		})
-		// This also checks that a cluster name still maps to the ID in the directory.
-		for _, engine := range []string{"btree", "bbolt"} {
-			t.Run("start with "+engine, func(t *testing.T) {
-				peers, clients := freeAddress(t), freeAddress(t)
-				f.checkKeys(t, scanWithKVD(t, kvd, f.path("restored"), peers, clients, "--engine", engine))
+	kvd := build(t, "cmd/kvd")
+	backups := func(t *testing.T, f fixture) {
+		for _, engine := range engines {
+			t.Run("restore with "+engine, func(t *testing.T) {
+				f.checkKeys(t, scanWithKVD(t, kvd, filepath.Join(t.TempDir(), "data"), f.extract(t, "backup"), engine))
+			})
+			// This also checks that a cluster name still maps to the ID in the directory.
+			t.Run("restored with "+engine, func(t *testing.T) {
+				f.checkKeys(t, scanWithKVD(t, kvd, f.extract(t, "restored"), "", engine))
 			})
 		}
+	}
+	if testsize.Full() {
+		forEachRelease(t, ".", backups)
+		forEachRelease(t, "bbolt", backups)
+	}
+	forEachRelease(t, "bbolt", func(t *testing.T, f fixture) {
+		skipUnlessLittleEndian(t)
+		for _, name := range []string{"stopped", "killed"} {
+			t.Run(name, func(t *testing.T) {
+				dir := f.extract(t, name)
+				if needed, err := server.NeedsState(dir); !needed || err != nil {
+					t.Fatalf("the log does not depend on keys.db (%v), so the test would prove little", err)
+				}
+				for range 2 { // The second start opens whatever the first has migrated.
+					f.checkKeys(t, scanWithKVD(t, kvd, dir, "", "bbolt"))
+				}
+			})
+		}
+		t.Run("switch to btree", func(t *testing.T) {
+			f.checkKeys(t, scanWithKVD(t, kvd, f.extract(t, "stopped"), "", "btree"))
+		})
 	})
 }
 
 func TestSimrun(t *testing.T) {
-	simrun := build(t, "simrun")
-	forEachRelease(t, func(t *testing.T, f fixture) {
+	simrun := build(t, "cmd/simrun")
+	forEachRelease(t, ".", func(t *testing.T, f fixture) {
 		t.Run("recordings", func(t *testing.T) {
-			dirs, err := filepath.Glob(f.path("recordings/*"))
+			dirs, err := filepath.Glob(filepath.Join(f.extract(t, "recordings"), "*"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +152,7 @@ func TestSimrun(t *testing.T) {
 				TraceHash         string `json:"trace_hash"`
 			}
 			const exitSafety = 1
-			dir, want := f.path("failure/seed-1"), decode[result](t, f, "failure/seed-1/repro.json")[0]
+			dir, want := f.extract(t, "failure/seed-1"), decode[result](t, f, "failure/seed-1/repro.json")[0]
 			for _, args := range [][]string{
 				{"replay", dir},
 				{"run", "--scenario", filepath.Join(dir, "scenario.json"), "--out", ""},

@@ -20,12 +20,13 @@ cd "$work/fixture"
 client() { echo "127.0.0.1:$((port + 10 + $1))"; }
 member() { echo "$1=127.0.0.1:$((port + $1)),$(client "$1")"; }
 
-start() {
-	local id=$1
-	shift
-	"$bin/kvd" start --id "$id" --cluster fixture --dir "replica-$id" --record "recordings/$id" "$@" 2>"$work/$id.log" &
-	pids[$id]=$!
+# launch ID PROGRAM FLAGS... starts a replica.
+launch() {
+	"$bin/$2" start --id "$1" "${@:3}" 2>"$work/$1.log" &
+	pids[$1]=$!
 }
+
+start() { launch "$1" kvd --cluster fixture --dir "replica-$1" --record "recordings/$1" "${@:2}"; }
 
 stop() {
 	kill "-$2" "${pids[$1]}"
@@ -62,31 +63,96 @@ populate() {
 	sleep 1
 } >/dev/null
 
-founding=(--member "$(member 1)" --member "$(member 2)" --member "$(member 3)")
-for id in 1 2 3; do start "$id" "${founding[@]}"; done
-for id in 1 2 3; do ready "$id"; done
+# store records a cluster of kvd, whose replicas have the given flags, in the current directory.
+store() {
+	local founding=(--member "$(member 1)" --member "$(member 2)" --member "$(member 3)")
+	for id in 1 2 3; do start "$id" "${founding[@]}" "$@"; done
+	for id in 1 2 3; do ready "$id"; done
 
-populate snapshot
-for id in 1 2 3; do "$bin/kvctl" --at "$(client "$id")" snapshot; done
+	populate snapshot
+	for id in 1 2 3; do "$bin/kvctl" --at "$(client "$id")" snapshot; done
 
-start 4 --member "$(member 4)" --join "$(client 2)"
-ready 4
-until [ "$(kvctl members | grep -c voter)" = 4 ]; do sleep 0.2; done
-kvctl members remove 1
+	start 4 --member "$(member 4)" --join "$(client 2)" "$@"
+	ready 4
+	until [ "$(kvctl members | grep -c voter)" = 4 ]; do sleep 0.2; done
+	kvctl members remove 1
+	stop 1 TERM
+	rm -r replica-1
+
+	populate log
+	kvctl del snapshot/key-4
+	kvctl put snapshot/key-5 "overwritten in the log"
+
+	http GET /v1/scan >keys.json
+	http GET /v1/members >members.json
+	kvctl backup backup # This takes a snapshot on the replica that serves it.
+	stop 4 KILL
+	stop 3 TERM
+	stop 2 TERM
+	"$bin/kvd" restore backup --dir restored --cluster restored --member "$(member 1)"
+}
+
+# alone PROGRAM DIR FLAGS... starts the only replica of a cluster.
+alone() {
+	launch 1 "$1" --dir "$2" --listen-peers "127.0.0.1:$((port + 1))" --listen-clients "$(client 1)" "${@:3}"
+	ready 1
+}
+lone() { "$bin/kvctl" --at "$(client 1)" "$@" >/dev/null; }
+
+# churn writes so many keys that the bbolt engine saves by itself.
+churn() { seq 2500 | sed "s|.*|put churn/$1-& value|" | lone shell; }
+
+store
+
+mkdir bbolt
+cd bbolt
+compacting=(--engine bbolt --trailing-log-bytes 1KiB)
+store "${compacting[@]}"
+rm -r recordings
+# These two have the keys of keys.json too, but only if the entries after the marker are applied.
+cp -r restored stopped
+alone kvd stopped --cluster restored "${compacting[@]}"
+lone put churn/before-the-marker value
+lone snapshot
+lone del --prefix churn/
 stop 1 TERM
-rm -r replica-1
+cp -r stopped killed
+alone kvd killed --cluster restored "${compacting[@]}"
+lone snapshot
+churn after-the-marker
+lone del --prefix churn/
+stop 1 KILL
+cd ..
 
-populate log
-kvctl del snapshot/key-4
-kvctl put snapshot/key-5 "overwritten in the log"
+# A service has jobs, a lease and a session in its snapshot, and more of each in its log.
+mkdir service
+cd service
+call() { curl -fsS "http://$(client 1)/v1/call/$1" -d "$2" "${@:3}"; }
+enqueue() {
+	local session reply
+	for payload in "$1" "<$1> & \\u2028 é \\u0000" ""; do call push "\"$payload\""; done
+	call take 86400 >>leases.jsonl
+	session=$(curl -fsS -X POST "http://$(client 1)/v1/sessions" | tr -dc 0-9)
+	reply=$(call push '"once"' -H "Session: $session" -H "Serial: 1")
+	echo "{\"session\":$session,\"reply\":$reply}" >>sessions.jsonl
+} >/dev/null
+alone jobqueue killed --member "$(member 1)"
+enqueue snapshot
+lone snapshot
+enqueue log
+call count '{}' >count.json
+stop 1 KILL
+cp -r killed stopped
+alone jobqueue stopped
+lone backup backup
+stop 1 TERM
+cp -r stopped "$work/drained"
+alone jobqueue "$work/drained"
+while call take 86400 >>waiting.jsonl 2>/dev/null; do :; done
+stop 1 TERM
+cd ..
 
-http GET /v1/scan >keys.json
-http GET /v1/members >members.json
-kvctl backup backup # This takes a snapshot on the replica that serves it.
-stop 4 KILL
-stop 3 TERM
-stop 2 TERM
-"$bin/kvd" restore backup --dir restored --cluster restored --member "$(member 1)"
+"$bin/saveplans" plans
 
 # A leader whose clock stops while it is partitioned violates its lease.
 cat >"$work/lease.json" <<'END'
