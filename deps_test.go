@@ -82,7 +82,7 @@ internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
 internal/cmdline, internal/cputime < cmd/kvd
 internal/textfile < internal/strictjson < kv
-internal/textfile < internal/secrets < cmd/kvd, cmd/kvctl
+internal/textfile, internal/system < internal/secrets < cmd/kvd, cmd/kvctl
 internal/testca < internal/secrets, nemesis
 internal/bearer < client, kvserver/internal/service
 internal/origin < kvserver/internal/httpapi

@@ -20,9 +20,9 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // Main runs the service as a program, and exits. The program has the commands start, dev, restore and recover, with the
@@ -137,7 +137,7 @@ const stateDir = "state"
 func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	dir := filepath.Join(c.Dir, stateDir)
 	if a.service.Open != nil {
-		if err := osfs.MakeDir(dir); err != nil {
+		if err := system.At(dir).MakeDir(dir); err != nil {
 			return nil, err
 		}
 	}

@@ -57,29 +57,46 @@ func launch(c server.Config, setup *Setup, app App, replicas int) (_ *Process, e
 		}
 		listeners = append(listeners, l)
 	}
+	if setup.Secrets.HasTLS() {
+		c.Dial = setup.Secrets.Dial
+	}
+	c.Listener, c.Logger = setup.Secrets.Listen(listeners[0], true), setup.Logger
+	instance, err := app.Open(&c, replicas)
+	if err != nil {
+		return nil, err
+	}
+	running, err := server.Start(c)
+	if err != nil {
+		return nil, errors.Join(err, instance.Close())
+	}
+	var redis net.Listener
+	if setup.Redis != "" {
+		redis = listeners[2]
+	}
+	p, err := Serve(running, instance, setup, listeners[1], redis)
+	if err != nil {
+		return nil, errors.Join(err, running.Close(), instance.Close())
+	}
+	go setup.Secrets.Watch(running.Done())
+	return p, nil
+}
+
+// Serve serves the clients of a replica that has started. It adds TLS and the limit on connections to the listeners,
+// and takes them over unless it fails. redisListener may be nil.
+func Serve(running *server.Server, instance Instance, setup *Setup, l, redisListener net.Listener) (_ *Process, err error) {
+	p := &Process{Replica: running, setup: setup, instance: instance}
+	if p.frontend, err = instance.Serve(running, setup); err != nil {
+		return nil, err
+	}
 	logger, secrets := setup.Logger, setup.Secrets
 	limit, httpRefusal, redisRefusal := connlimit.New(setup.ClientsMax, logger), tooManyHTTP, tooManyRedis
 	if secrets.HasTLS() {
-		c.Dial = secrets.Dial
 		httpRefusal, redisRefusal = "", "" // a refusal would need a handshake
 	}
-	c.Listener, c.Logger = secrets.Listen(listeners[0], true), logger
-	l := secrets.Listen(limit.Listen(listeners[1], 100, httpRefusal), false)
-	var redisListener net.Listener
-	if setup.Redis != "" {
-		redisListener = secrets.Listen(limit.Listen(listeners[2], 90, redisRefusal), false) // health checks still get through
+	l = secrets.Listen(limit.Listen(l, 100, httpRefusal), false)
+	if redisListener != nil {
+		redisListener = secrets.Listen(limit.Listen(redisListener, 90, redisRefusal), false) // health checks still get through
 	}
-	p := &Process{setup: setup}
-	if p.instance, err = app.Open(&c, replicas); err != nil {
-		return nil, err
-	}
-	if p.Replica, err = server.Start(c); err != nil {
-		return nil, errors.Join(err, p.instance.Close())
-	}
-	if p.frontend, err = p.instance.Serve(p.Replica, setup); err != nil {
-		return nil, errors.Join(err, p.Replica.Close(), p.instance.Close())
-	}
-	go secrets.Watch(p.Replica.Done())
 	p.HTTP = NewHTTPServer(p.frontend.HTTP, logger)
 	p.HTTP.ConnState = limit.ConnState
 	if p.frontend.Drain != nil {
@@ -141,12 +158,17 @@ const drainTime = 5 * time.Second
 func (p *Process) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
 	defer cancel()
-	for _, err := range []error{p.Replica.Resign(ctx), p.HTTP.Shutdown(ctx), p.frontend.Redis.Shutdown(ctx)} {
+	for _, err := range []error{p.Replica.Resign(ctx), p.Drain(ctx)} {
 		if err != nil && ctx.Err() == nil { // running out of time is not an error
 			return p.abort(err)
 		}
 	}
 	return p.Kill()
+}
+
+// Drain stops accepting clients, and waits for their requests until ctx is done.
+func (p *Process) Drain(ctx context.Context) error {
+	return errors.Join(p.HTTP.Shutdown(ctx), p.frontend.Redis.Shutdown(ctx))
 }
 
 // abort stops the process after err, and returns the cause. A failing replica answers requests with server.ErrClosed
@@ -158,10 +180,15 @@ func (p *Process) abort(err error) error {
 
 // Kill stops immediately, like a crash.
 func (p *Process) Kill() error {
+	return errors.Join(p.Disconnect(), p.Replica.Close(), p.instance.Close())
+}
+
+// Disconnect closes the listeners and connections of clients, and leaves the replica running.
+func (p *Process) Disconnect() error {
 	if p.frontend.Stop != nil {
 		p.frontend.Stop()
 	}
 	err := errors.Join(p.HTTP.Close(), p.frontend.Redis.Close())
 	p.done.Wait()
-	return errors.Join(err, p.Replica.Close(), p.instance.Close())
+	return err
 }

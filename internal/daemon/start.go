@@ -103,6 +103,10 @@ are also reloaded whenever they change.`),
 			if err != nil {
 				return cli.Usage(err)
 			}
+			if run := embedder(cmd.Context()); run != nil {
+				run(setup, o.app)
+				return nil
+			}
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)

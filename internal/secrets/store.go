@@ -15,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
 // Files names the files of a replica's secrets. An empty name means that the replica has no such secret.
@@ -55,7 +57,7 @@ func (f *file) read(name string) bool {
 	before := *f
 	info, err := os.Stat(name)
 	f.name, f.once = name, err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeDevice) != 0
-	f.text, f.err = os.ReadFile(name)
+	f.text, f.err = system.At(name).ReadFile(name)
 	return name != before.name || !bytes.Equal(f.text, before.text) || (f.err == nil) != (before.err == nil)
 }
 
@@ -121,8 +123,25 @@ func (s *Store) TLS() *tls.Config {
 
 // Dial opens a TLS connection to another replica.
 func (s *Store) Dial(ctx context.Context, address string) (net.Conn, error) {
-	d := tls.Dialer{Config: s.TLS()}
-	return d.DialContext(ctx, "tcp", address)
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return Handshake(ctx, conn, address, s.TLS())
+}
+
+// Handshake starts TLS on a connection that was dialed at an address. It closes the connection if it fails.
+func Handshake(ctx context.Context, conn net.Conn, address string, config *tls.Config) (_ net.Conn, err error) {
+	config = cmp.Or(config.Clone(), new(tls.Config))
+	secure := tls.Client(conn, config)
+	if config.ServerName, _, err = net.SplitHostPort(address); err == nil {
+		err = secure.HandshakeContext(ctx)
+	}
+	if err != nil {
+		_ = conn.Close() // nothing was sent that matters
+		return nil, err
+	}
+	return secure, nil
 }
 
 // Status describes the secrets in use.
