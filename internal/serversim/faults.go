@@ -27,6 +27,11 @@ func (w *World) inject(s plan.Step, n *node) {
 	w.Logf("%s (variant %d) at %v for %v", s.Kind, s.Variant, n, s.For)
 	var end undo
 	defer end.run()
+	if s.Kind == plan.Idle {
+		defer w.beginIdle()()
+		Sleep(w.context, s.For)
+		return
+	}
 	if s.Kind == plan.ReadOnly {
 		w.readOnly.Add(1)
 		defer w.readOnly.Add(-1)

@@ -31,6 +31,8 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		if w.attempt(n, takeSnapshot); s.Variant%2 == 1 { // a repair of a healthy replica must do no harm
 			w.attempt(c.target(s.Variant/2), func(ctx context.Context, p *Process) error { return p.Server.Repair(ctx) })
 		}
+	case plan.Backups:
+		c.backUp(n, s)
 	case plan.Reload:
 		w.attempt(n, func(ctx context.Context, p *Process) error {
 			settings, err := p.Server.Settings(ctx)

@@ -161,10 +161,13 @@ func (n *node) boot() *Process {
 	p.Logger = p.logger()
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.dial, LeaseDriftPPM: ClockDriftPPM,
-		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: 1 << 20, Limits: limits(w.Plan.Tight),
+		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
 		CompareInterval: compareInterval}
 	return p
 }
+
+// logMemoryBytes is the least that a server accepts.
+const logMemoryBytes = 1 << 20
 
 // compareInterval is short, so that each run has many checkpoints.
 const compareInterval = 100 * time.Millisecond

@@ -36,6 +36,14 @@ type Administrator interface {
 	Backup(ctx context.Context, p *Process, w io.Writer) error
 }
 
+// Store is implemented by a Workload that helps the operator to check backups.
+type Store interface {
+	// Fill appends an entry of at least that many bytes through a process. The entry must not change the state.
+	Fill(ctx context.Context, p *Process, bytes int) error
+	// CheckSnapshot returns an error unless a state machine's snapshot holds the cluster's state at an index.
+	CheckSnapshot(c *Cluster, index core.Index, snapshot io.Reader) error
+}
+
 // direct is the Administrator that calls the server.
 type direct struct{}
 

@@ -47,6 +47,7 @@ type World struct {
 	addresses int
 	scratch   string // see scratchDir
 	health    health
+	idle      idleness
 }
 
 // Slots is the number of machines for replicas. A slot keeps its client address, whichever replica runs there.

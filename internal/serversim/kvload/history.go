@@ -68,6 +68,21 @@ func (h *history) from(index uint64) int {
 	return sort.Search(len(h.changes), func(i int) bool { return h.changes[i].index >= index })
 }
 
+// stateAt returns the last change, up to an index, of each existing key with a prefix that begins with the cluster's name.
+func (h *history) stateAt(index uint64, prefix string) map[string]change {
+	state := map[string]change{}
+	for _, c := range h.changes {
+		switch {
+		case c.index > index || !strings.HasPrefix(c.key, prefix):
+		case c.gone != "":
+			delete(state, c.key)
+		default:
+			state[c.key] = c
+		}
+	}
+	return state
+}
+
 // inherited returns the changes that the history's first state contained.
 func (h *history) inherited() []change {
 	if h.parent == nil {

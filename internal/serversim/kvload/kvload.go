@@ -85,10 +85,10 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 				if c.Ended() {
 					left--
 				}
-				if l.world.ReadOnly() {
-					u.readExpiring()
-				} else {
+				if !l.world.ReadOnly() {
 					run(u)
+				} else if !l.world.Idle() {
+					u.readExpiring()
 				}
 			}
 		})

@@ -40,7 +40,12 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		},
 	}
 	l.world.Go(func() {
-		err := contest.Run(ctx)
+		var err error
+		for err == nil && ctx.Err() == nil && !h.cluster.Ended() {
+			active, cancel := l.world.UntilIdle(ctx)
+			err = contest.Run(active)
+			cancel()
+		}
 		_, violation := contest.Check(0)
 		l.world.Logf("locks: %d native holds, %d of them lost, and %d through Redis", contest.Native.Len(),
 			contest.Lost.Load(), contest.Redis.Len())

@@ -38,6 +38,8 @@ const (
 	NoDescriptors
 	// Stalled means that operations block.
 	Stalled
+	// NearlyFull means that snapshots do not fit, while everything else does.
+	NearlyFull
 	shortages
 )
 

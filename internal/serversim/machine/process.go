@@ -116,6 +116,8 @@ func (p *Process) do(name string, e effect, op func() error) error {
 		if err = errors.Join(vfs.ErrFull, syscall.ENOSPC); e&syncs == 0 && !p.refused.After(d.relieved) {
 			p.refused = time.Now()
 		}
+	case e&allocates != 0 && d.short[NearlyFull] > 0 && strings.HasPrefix(name, "snapshot-"):
+		err = errors.Join(vfs.ErrFull, syscall.ENOSPC)
 	case e != 0 && d.failures > 0:
 		if d.failures--; d.failures == 0 {
 			d.failed, err = true, syscall.EIO

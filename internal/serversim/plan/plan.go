@@ -80,6 +80,7 @@ const (
 	Descriptors Kind = "descriptors" // no file can be opened
 	SlowApply   Kind = "slow-apply"  // the state machine is stuck
 	ReadOnly    Kind = "read-only"   // clients stop writing, so that no entry carries the time
+	Idle        Kind = "idle"        // clients, probes and lock holders send nothing
 )
 
 // Procedures.
@@ -87,7 +88,8 @@ const (
 	Restart          Kind = "restart" // a graceful shutdown
 	Transfer         Kind = "transfer"
 	Snapshot         Kind = "snapshot"
-	Reload           Kind = "reload" // limits and timeouts change
+	Backups          Kind = "backups" // they overlap and fail, and then writes fill the log's memory
+	Reload           Kind = "reload"  // limits and timeouts change
 	Join             Kind = "join"
 	Remove           Kind = "remove"
 	Move             Kind = "move"              // one or all replicas restart at new addresses
@@ -104,8 +106,8 @@ const (
 // Faults and Procedures list all kinds.
 var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
-		DiskError, Descriptors, SlowApply, ReadOnly}
-	Procedures = []Kind{Restart, Transfer, Snapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
+		DiskError, Descriptors, SlowApply, ReadOnly, Idle}
+	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
 		CatchUp, AbandonedRemoval, Restore, Recover}
 )
 
@@ -154,6 +156,7 @@ func New(seed uint64) *Plan {
 		}
 	}
 	drawState(p)
+	drawCalls(p)
 	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	return p
 }
