@@ -49,7 +49,9 @@
 //	pending.go                  pending proposals
 //	reads.go                    pending reads
 //	time.go                     entries that a leader proposes to advance log time
-//	snapshot.go                 taking, retrying, restoring and releasing snapshots
+//	planner.go                  when to take a snapshot, and whether it has data
+//	snapshot.go                 taking, restoring and releasing snapshots
+//	persistent.go anchor.go     state machines with their own disk, and the history that they belong to
 //	resync.go panic.go          finding and replacing a wrong state, and naming the entry of a panic
 //	rescue.go                   recovering from permanent loss of quorum
 //	memory.go memory_clone.go   an in-memory Storage that simulates power loss

@@ -45,7 +45,7 @@ type Host interface {
 	// SaveFailed reports that a local snapshot could not be saved. The replica keeps running, and tries again after
 	// retryTicks. The delay doubles with each failure, up to 64 minimum election timeouts. Until a save succeeds, the
 	// log grows in memory and on disk, so the operator needs to free disk space. To retry sooner, the host may call
-	// Replica.TakeSnapshot once the current call into the Replica has returned.
+	// Replica.RequestSnapshot once the current call into the Replica has returned.
 	SaveFailed(err error, retryTicks uint64)
 }
 

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"sort"
 
@@ -67,10 +68,14 @@ func (r *Replica) perform(rd *core.Ready) {
 	}
 
 	// (5) Reads.
+	var foreign error
 	for _, c := range rd.Reads {
 		r.reads.confirm(c.Tag, c.Index)
+		foreign = cmp.Or(foreign, r.persistence.ahead.checkCommitted(c.Index))
 	}
-	r.handQueries()
+	if foreign == nil {
+		r.handQueries()
+	}
 
 	// (6) Outcomes of leadership requests, and refusals.
 	for _, d := range rd.Done {
@@ -96,6 +101,9 @@ func (r *Replica) perform(rd *core.Ready) {
 	// confirmed or refused in this step.
 	if r.unreadable != nil {
 		r.halt(HaltRead, r.unreadable)
+	}
+	if foreign != nil {
+		r.halt(HaltStateMachine, foreign)
 	}
 }
 
@@ -225,6 +233,7 @@ func (r *Replica) performApplied(t *Task) {
 	}
 	switch kind {
 	case TaskApply, TaskRestore:
+		r.confirmed = index >= r.Ahead()
 		r.in.Kind, r.in.Applied = core.InputApplied, index
 		_ = r.step()
 		r.maybeProposeDue()
@@ -263,6 +272,7 @@ func (r *Replica) handPage(entries []core.Entry) {
 	t := r.takeTask(TaskApply)
 	// The core keeps a page of committed entries valid until it is reported as applied.
 	t.Entries = entries
+	bytes := uint64(0)
 	for i := range t.Entries {
 		e := &t.Entries[i]
 		tag, waits, overtaken := r.pending.take(e.EntryID)
@@ -271,13 +281,14 @@ func (r *Replica) handPage(entries []core.Entry) {
 		} else if overtaken && !r.out.LostLeadership {
 			panic(fmt.Sprintf("replica: entry %v is committed while a proposal still waits for an earlier one", e.EntryID))
 		}
-		r.snapshots.bytes += e.Bytes()
+		bytes += e.Bytes()
 	}
 	if first := t.Entries[0].Index; first != r.handed+1 {
 		panic(fmt.Sprintf("replica: entry %d handed over for application after entry %d", first, r.handed))
 	}
 	r.handed = t.Entries[len(t.Entries)-1].Index
 	r.hand(t)
+	r.snapshots.noteHanded(bytes)
 	r.maybeTakeSnapshot()
 }
 
@@ -344,7 +355,7 @@ func (r *Replica) send(m *core.Message) {
 	if m.Kind == core.KindInstallSnapshot {
 		s := m.InstallSnapshot
 		if s.Snapshot.IsMarker() { // the core starts over with the snapshot that replaces it
-			r.WantSnapshotData()
+			r.snapshots.request(SnapshotRequest{Index: s.Snapshot.Index, Data: true})
 			return
 		}
 		if cap(r.chunk) < int(s.Length) {
@@ -412,7 +423,7 @@ func (r *Replica) takeTask(kind TaskKind) *Task {
 		t = &Task{}
 	}
 	t.Kind = kind
-	t.storage, t.fatalErr, t.persistence = r.storage, &r.fatalErr, r.snapshots.persistence
+	t.storage, t.fatalErr, t.persistence = r.storage, &r.fatalErr, &r.persistence
 	return t
 }
 

@@ -18,6 +18,8 @@ import (
 // Snapshot and Sync are called only between batches. After a crash or a power loss, the state must be the one of some
 // Commit that is not older than the last Sync. The only exception is Restore: from its beginning until the next Sync, a
 // crash may also leave the state empty.
+//
+// Implement Anchored too, so that the replica can tell its own files from those of another history.
 type Persistent interface {
 	StateMachine
 
@@ -39,12 +41,16 @@ type Persistent interface {
 // it had synced by then. Its files are missing or out of date, or it is not Persistent.
 var ErrStateLost = errors.New("replica: the state machine has lost state that the log no longer holds")
 
-// Resume sets Applied and Persistent for sm, if it is a Persistent state machine with a disk.
+// Resume sets Applied, Persistent and Anchor for sm, if it is a Persistent state machine with a disk.
 func (o *Options) Resume(sm StateMachine) {
 	if p, ok := sm.(Persistent); ok {
 		if index, term, ok := p.Applied(); ok {
 			o.Applied, o.Persistent = core.EntryID{Index: core.Index(index), Term: core.Term(term)}, true
 		}
+	}
+	if a, ok := sm.(Anchored); ok && o.Persistent {
+		cluster, digest := a.Anchor()
+		o.Anchor = Anchor{core.ClusterID(cluster), digest}
 	}
 }
 
@@ -61,22 +67,25 @@ func (markerSource) WriteTo(w io.Writer) (int64, error) {
 
 // persistence is what tasks need to know about a Persistent state machine. It does not change after startup.
 type persistence struct {
-	on bool
+	on      bool
+	cluster core.ClusterID
 	// ahead is the state machine's last entry if the log did not have it at startup, and otherwise zero. An entry is
 	// applied once it is committed, which may be before it is durable locally. The core then starts from the snapshot,
 	// but a marker cannot be restored. So the state stays as it is, and tasks skip what it already includes.
-	ahead core.EntryID
+	ahead position
 }
 
-// resume prepares the snapshots of a new replica.
-func (r *Replica) resume(st *core.State) error {
-	s, applied := &r.snapshots, r.options.Applied
-	if st.Snapshot.IsMarker() && (!r.options.Persistent || applied.Index < st.Snapshot.Index) {
-		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", ErrStateLost, applied.Index, st.Snapshot.Index)
+// resume prepares a new replica for its state machine and its latest snapshot.
+func (r *Replica) resume(cluster core.ClusterID, st *core.State) error {
+	o, s := &r.options, &r.snapshots
+	if st.Snapshot.IsMarker() && (!o.Persistent || o.Applied.Index < st.Snapshot.Index) {
+		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", ErrStateLost, o.Applied.Index, st.Snapshot.Index)
 	}
-	s.latest, s.persistence.on = st.Snapshot.Index, r.options.Persistent
-	if s.persistence.on && applied.Index > r.handed {
-		s.persistence.ahead = applied
+	s.markers, s.everyBytes = o.Persistent && !o.SnapshotData, o.SnapshotBytes
+	s.noteLatest(&st.Snapshot)
+	r.persistence = persistence{on: o.Persistent, cluster: cluster}
+	if o.Persistent && o.Applied.Index > r.handed {
+		r.persistence.ahead = position{o.Applied, o.Anchor}
 	}
 	for i := range st.Entries {
 		// Entries that are not applied again still count towards the next snapshot.
@@ -89,50 +98,20 @@ func (r *Replica) resume(st *core.State) error {
 
 // Ahead returns the index of the last entry of a Persistent state machine that was ahead of the log at startup, and
 // otherwise zero. Tasks with a lower Index find the state of that later entry.
-func (r *Replica) Ahead() core.Index { return r.snapshots.persistence.ahead.Index }
+func (r *Replica) Ahead() core.Index { return r.persistence.ahead.Index }
 
-// WantSnapshotData makes the next snapshot one with data instead of a marker, and takes it soon. The replica calls it
-// itself when a peer needs a snapshot.
-func (r *Replica) WantSnapshotData() {
-	s, latest := &r.snapshots, r.core.Snapshot()
-	s.wantData = r.takesMarkers() && (latest.IsMarker() || r.handed > s.latest)
-}
-
-// dataDue reports whether the next tick begins a snapshot with data.
-func (s *snapshots) dataDue() bool { return s.wantData && !s.taking && !s.failed() }
-
-func (r *Replica) takesMarkers() bool { return r.options.Persistent && !r.options.SnapshotData }
-
-// NextSnapshot returns the index at which TakeSnapshot would take a snapshot now.
-func (r *Replica) NextSnapshot() core.Index {
-	if r.takesMarkers() && !r.snapshots.wantData {
-		// A snapshot replaces only an earlier one. A marker leaves out the last entry, so that a snapshot with data can
-		// replace it even in an idle cluster.
-		return max(r.handed, 1) - 1
-	}
-	return r.handed
-}
-
-// skipApplied makes a TaskApply skip the entries that the state machine already has. No proposal waits for them,
-// because they were committed before this replica started.
+// skipApplied makes a TaskApply skip the entries that the state machine already has.
 func (t *Task) skipApplied() error {
 	ahead := t.persistence.ahead
 	if ahead.Index < t.Entries[0].Index {
 		return nil
 	}
-	n := min(ahead.Index, t.Index) - t.Entries[0].Index + 1
-	err := t.checkAhead(t.Entries[n-1].EntryID)
-	t.skipped = int(n)
-	return err
-}
-
-// checkAhead compares the state machine's last entry with a committed one.
-func (t *Task) checkAhead(committed core.EntryID) error {
-	if ahead := t.persistence.ahead; ahead.Index == committed.Index && ahead != committed {
-		return fmt.Errorf("replica: the state machine has applied entry %v, but the cluster has committed %v: "+
-			"they belong to different histories", ahead, committed)
+	t.skipped = int(min(ahead.Index, t.Index) - t.Entries[0].Index + 1)
+	if len(t.waiters) > 0 && t.waiters[0].entry < t.skipped { // it was proposed since this replica started
+		return ahead.checkCommitted(t.Entries[t.waiters[0].entry].Index - 1)
 	}
-	return nil
+	last := &t.Entries[t.skipped-1]
+	return ahead.check(last.EntryID, last.Digest)
 }
 
 // Skipped reports whether a TaskApply or a TaskRestore leaves the state machine alone, because it is further ahead; see
@@ -152,7 +131,7 @@ func (t *Task) commitBefore(sm StateMachine, i int) error {
 	if err := Failure(sm); err != nil {
 		return err
 	}
-	return commit(sm, t.Entries[i-1].EntryID)
+	return t.commit(sm, t.Entries[i-1].EntryID, t.Entries[i-1].Digest)
 }
 
 // commitLast ends the last batch of a task.
@@ -160,18 +139,16 @@ func (t *Task) commitLast(sm StateMachine) error {
 	switch {
 	case !t.persistence.on || t.Skipped():
 	case t.Kind == TaskApply:
-		return commit(sm, t.Entries[len(t.Entries)-1].EntryID)
+		last := &t.Entries[len(t.Entries)-1]
+		return t.commit(sm, last.EntryID, last.Digest)
 	case t.Kind == TaskRestore:
-		return commit(sm, t.Snapshot.EntryID)
+		return t.commit(sm, t.Snapshot.EntryID, t.Snapshot.Digest)
 	}
 	return nil
 }
 
-func commit(sm StateMachine, last core.EntryID) error {
-	if err := sm.(Persistent).Commit(uint64(last.Index), uint64(last.Term)); err != nil {
-		return err
-	}
-	return Failure(sm)
+func (t *Task) commit(sm StateMachine, last core.EntryID, digest uint64) error {
+	return Commit(sm.(Persistent), last, Anchor{t.persistence.cluster, digest})
 }
 
 // snapshot runs a TaskSnapshot.

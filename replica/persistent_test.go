@@ -44,7 +44,7 @@ func (*batchRecorder) Sync() error                            { return nil }
 
 func TestBatchesOfAPersistentMachine(t *testing.T) {
 	run := func(ahead core.EntryID) (*batchRecorder, error) {
-		task := Task{Kind: TaskApply, Index: 300, stage: taskHanded, fatalErr: new(error), persistence: persistence{true, ahead}}
+		task := Task{Kind: TaskApply, Index: 300, stage: taskHanded, fatalErr: new(error), persistence: &persistence{on: true, ahead: position{EntryID: ahead}}}
 		for i := range task.Index {
 			task.Entries = append(task.Entries, core.Entry{EntryID: core.EntryID{Term: 2, Index: i + 1}, Kind: core.EntryCommand})
 		}

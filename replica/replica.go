@@ -11,7 +11,7 @@ import (
 // Options holds the settings of a replica that are not in core.Config.
 type Options struct {
 	// SnapshotBytes is the size of the entries that are applied between automatic snapshots; 64 MiB is a good start.
-	// Zero disables automatic snapshots, and the log then grows without bound unless the host calls TakeSnapshot.
+	// Zero disables automatic snapshots, and the log then grows without bound unless the host calls RequestSnapshot.
 	SnapshotBytes uint64
 	// Applied is the last entry that a persistent state machine has applied; see StateMachine. Zero means that the
 	// state machine is empty.
@@ -22,6 +22,8 @@ type Options struct {
 	CheckpointTicks uint64
 	// Persistent says that the state machine is a Persistent one with a disk. Resume sets it, together with Applied.
 	Persistent bool
+	// Anchor is the anchor of an Anchored state machine. Resume sets it too.
+	Anchor Anchor
 	// SnapshotData gives every snapshot of a Persistent state machine data. Otherwise most are markers.
 	SnapshotData bool
 	// Recorder, if not nil, receives every input to the core.
@@ -75,6 +77,9 @@ type Replica struct {
 	pending   pending
 	dueTimer  dueTimer
 	reads     reads
+	// persistence does not change after startup. confirmed is set once a task has reached persistence.ahead.
+	persistence persistence
+	confirmed   bool
 	// requests are the tags of requests that the core has not answered. The core answers
 	// each in the step that brings it, except for one transfer or resignation: there are
 	// never more than two.
@@ -105,7 +110,7 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 	}
 	cfg.Boot, opened.State.Applied = opened.Boot, options.Applied
 	c, err := core.New(cfg, opened.State)
-	if err != nil {
+	if err := errors.Join(options.CheckState(cfg.Cluster, &opened.State), err); err != nil {
 		return nil, err
 	}
 	if options.Recorder != nil {
@@ -123,7 +128,7 @@ func New(cfg core.Config, options Options, storage Storage, host Host) (*Replica
 		dropped:        opened.Dropped,
 		droppedEntries: opened.DroppedEntries,
 	}
-	if err := r.resume(&opened.State); err != nil {
+	if err := r.resume(cfg.Cluster, &opened.State); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -139,7 +144,8 @@ func (r *Replica) Tick(n, jitter uint32, hasJitter bool) {
 	}
 	_ = r.step()
 	r.refuseOverdue(n)
-	r.tickSnapshots(n)
+	r.snapshots.tick(n, r.handed)
+	r.maybeTakeSnapshot()
 	r.dueTimer.pause -= min(r.dueTimer.pause, uint64(n))
 	r.maybeProposeDue()
 }
@@ -182,11 +188,8 @@ func (r *Replica) NextDeadline() uint32 {
 	if ticks, waits := r.ticksUntilDue(); waits {
 		next = min(next, max(ticks, 1))
 	}
-	if r.snapshots.failed() {
-		next = min(next, max(r.snapshots.retryTicks, 1))
-	}
-	if r.snapshots.dataDue() {
-		next = min(next, 1)
+	if ticks, waits := r.ticksUntilSnapshot(); waits {
+		next = min(next, ticks)
 	}
 	return uint32(next)
 }

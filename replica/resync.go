@@ -23,12 +23,13 @@ type Scrubber interface {
 func (r *Replica) Resync(follower core.ReplicaID) {
 	r.in = core.Input{Kind: core.InputResync, Target: follower}
 	_ = r.step()
-	due := false
+	due, match := false, core.Index(0)
 	r.core.Peers(func(p *progress.Progress) {
-		due = due || p.ID == follower && r.snapshots.latest <= p.Match && p.Match < r.handed
+		if p.ID == follower {
+			due, match = r.snapshots.latest <= p.Match && p.Match < r.handed, p.Match
+		}
 	})
-	if due && !r.snapshots.failed() {
-		r.WantSnapshotData()
-		r.TakeSnapshot()
+	if due {
+		r.RequestSnapshot(SnapshotRequest{Index: match + 1, Data: true})
 	}
 }

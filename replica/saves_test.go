@@ -151,7 +151,7 @@ func TestFailedSaveAndTheLeadersSnapshot(t *testing.T) {
 		n.tick()
 		n.settle()
 	}
-	if n.sm.index != 50 || n.replica.snapshots.failed() || n.replica.snapshots.taking {
+	if n.sm.index != 50 || n.replica.SnapshotErr(false) != nil || n.replica.snapshots.taking {
 		t.Errorf("applied up to %d, snapshots %+v", n.sm.index, n.replica.snapshots)
 	}
 }

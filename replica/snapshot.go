@@ -20,86 +20,89 @@ import (
 //	InputSnapshotInstalled      the last one is durable, and the checksum is right
 //	TaskRestore                 the state machine is replaced, in the order of the tasks
 type snapshots struct {
-	latest core.Index // of the latest durable snapshot
-	taking bool       // this replica is taking one
-	save   *Task      // the TaskSave that is with the host
-	bytes  uint64     // of the entries handed over since the last snapshot
-	// failures counts consecutive failed saves; after retryTicks more ticks the next snapshot
-	// is taken.
-	failures   uint32
-	retryTicks uint64
+	planner
+	save *Task // the TaskSave that is with the host
 	// later holds snapshots that the core released while a task to restore them was still outstanding.
 	later []core.Snapshot
-
-	persistence persistence
-	wantData    bool // the next snapshot must not be a marker
 }
 
-// maybeTakeSnapshot takes a snapshot as of the last entry handed over, if enough bytes have
-// been handed over since the last one.
-func (r *Replica) maybeTakeSnapshot() {
-	s := &r.snapshots
-	if r.options.SnapshotBytes != 0 && s.bytes >= r.options.SnapshotBytes && !s.failed() {
-		r.TakeSnapshot()
+// RequestSnapshot asks for a snapshot that meets q, and begins it as soon as the entries have been passed to the state
+// machine, no other snapshot is in progress, and the delay after a failed save is over. A zero q.Index stands for all
+// that such a snapshot can cover now. RequestSnapshot returns q with that index filled in.
+//
+// The request stands until the core's latest snapshot meets it. If Host.SaveFailed is called first, requests for data
+// are canceled, and the others are retried.
+func (r *Replica) RequestSnapshot(q SnapshotRequest) SnapshotRequest {
+	if q.Index == 0 {
+		q.Index = r.snapshots.reach(r.handed, q.Data)
+	}
+	r.snapshots.request(q)
+	r.maybeTakeSnapshot()
+	return q
+}
+
+// SnapshotErr returns the error of the latest save if that has failed and is to be retried, and otherwise nil. For a
+// Persistent state machine, data selects the snapshots with data instead of the markers, which compact the log.
+func (r *Replica) SnapshotErr(data bool) error { return r.snapshots.backoffOf(data).err }
+
+// TakeSnapshot starts a snapshot at NextSnapshot, without waiting for Options.SnapshotBytes or for the retry after a
+// failed save. It returns false if nothing has changed since the latest snapshot, a snapshot is already in progress, the
+// replica has halted, or it is joining and has no configuration yet. Unlike RequestSnapshot, it then has no later effect.
+func (r *Replica) TakeSnapshot() bool { return r.beginSnapshot(r.NextSnapshot()) }
+
+// NextSnapshot returns the index at which TakeSnapshot would take a snapshot now: that of the last entry passed to the
+// state machine, or one less for a marker.
+func (r *Replica) NextSnapshot() core.Index {
+	return r.snapshots.reach(r.handed, r.snapshots.wantData != 0)
+}
+
+// WantSnapshotData makes the next snapshot of a Persistent state machine one with data, and takes it soon.
+//
+// Deprecated: Use RequestSnapshot, with Data set.
+func (r *Replica) WantSnapshotData() {
+	if r.snapshots.markers {
+		r.snapshots.request(SnapshotRequest{Index: r.handed, Data: true})
 	}
 }
 
-// retryFactorMax bounds the time between a failed save and the next snapshot, in minimum
-// election timeouts.
-const retryFactorMax = 64
+// maybeTakeSnapshot begins the snapshot that the planner calls for, if any.
+func (r *Replica) maybeTakeSnapshot() { r.beginSnapshot(r.snapshots.next(r.handed)) }
 
-// failed reports whether the last snapshot could not be saved and a new one has not been begun.
-func (s *snapshots) failed() bool { return s.failures > 0 && !s.taking }
-
-// saveFailed schedules another snapshot after a save has failed. The delay doubles from one
-// failure to the next, from 2 to 64 minimum election timeouts. The log stays as it is.
-func (r *Replica) saveFailed(t *Task) {
-	s := &r.snapshots
-	s.taking = false
-	factor := uint64(retryFactorMax)
-	if s.failures < 5 {
-		factor = 2 << s.failures
+// snapshotAt returns the position of a snapshot at an index, if one can begin there now.
+func (r *Replica) snapshotAt(at core.Index) (snapshot core.Snapshot, ok bool) {
+	if s := &r.snapshots; at <= s.latest || s.taking || r.halted != nil || r.handed < r.Ahead() {
+		return snapshot, false
 	}
-	s.failures++
-	s.retryTicks = factor * uint64(r.electionTicks)
-	r.host.SaveFailed(fmt.Errorf("replica: snapshot %v not saved: %w", t.Snapshot.EntryID, t.err), s.retryTicks)
+	// The entry is still in the core's log: only a snapshot at or beyond it could have compacted it away.
+	return r.core.SnapshotAt(at)
 }
 
-// tickSnapshots takes another snapshot when the delay after a failure is over. There may be
-// nothing left to take, if a snapshot from the leader has replaced the state.
-func (r *Replica) tickSnapshots(n uint32) {
-	s := &r.snapshots
-	if !s.failed() {
-		if s.dataDue() {
-			s.wantData = r.TakeSnapshot()
-		}
-		return
-	}
-	s.retryTicks -= min(s.retryTicks, uint64(n))
-	if s.retryTicks == 0 && !r.TakeSnapshot() {
-		s.failures = 0
-	}
-}
-
-// TakeSnapshot starts a snapshot as of the last entry passed to the state machine, without waiting for
-// Options.SnapshotBytes or for the retry after a failed save. It returns false if nothing has changed since the latest
-// snapshot, a snapshot is already in progress, the replica has halted, or it is joining and has no configuration yet.
-// For a Persistent state machine, the snapshot is a marker; see NextSnapshot and WantSnapshotData.
-func (r *Replica) TakeSnapshot() bool {
-	s := &r.snapshots
-	// The last entry handed over is still in the core's log: only a snapshot at or beyond it
-	// could have compacted it away.
-	at := r.NextSnapshot()
-	snapshot, known := r.core.SnapshotAt(at)
-	if r.halted != nil || s.taking || at <= s.latest || !known || r.handed < r.Ahead() {
+func (r *Replica) beginSnapshot(at core.Index) bool {
+	snapshot, ok := r.snapshotAt(at)
+	if !ok {
 		return false
 	}
-	s.taking = true
-	s.bytes = 0
+	r.snapshots.began(at == r.handed)
 	t := r.takeTask(TaskSnapshot)
 	t.Snapshot = snapshot
 	r.hand(t)
 	return true
+}
+
+// saveFailed reports a failed save. The log stays as it is.
+func (r *Replica) saveFailed(t *Task) {
+	err := fmt.Errorf("replica: snapshot %v not saved: %w", t.Snapshot.EntryID, t.err)
+	r.host.SaveFailed(err, r.snapshots.failed(err, r.electionTicks))
+}
+
+// ticksUntilSnapshot returns the ticks until the planner next acts by itself; waits is false if it does not.
+func (r *Replica) ticksUntilSnapshot() (ticks uint64, waits bool) {
+	if at := r.snapshots.next(r.handed); at != 0 {
+		if _, ok := r.snapshotAt(at); ok {
+			return 1, true
+		}
+	}
+	return r.snapshots.deadline()
 }
 
 // handRestore hands over a task that replaces the state with the snapshot s.
@@ -107,7 +110,7 @@ func (r *Replica) handRestore(s *core.Snapshot) {
 	t := r.takeTask(TaskRestore)
 	t.Snapshot = *s
 	r.handed = s.Index
-	r.snapshots.bytes, r.snapshots.wantData = 0, false
+	r.snapshots.bytes = 0
 	r.hand(t)
 }
 
@@ -140,11 +143,10 @@ func (r *Replica) snapshotStage(t *Task) *Task {
 			return t
 		}
 		if t.err != nil {
-			r.snapshots.wantData = false // whoever still needs the data asks again
 			r.saveFailed(t)
 			return t
 		}
-		r.snapshots.failures = 0
+		r.snapshots.saved()
 		w := r.takeWrite()
 		w.PublishSet, w.Publish = true, t.Snapshot
 		r.submit(w)
@@ -160,15 +162,13 @@ func (r *Replica) snapshotInput(w *Write) (core.InputKind, core.Snapshot) {
 	case w.ChunkSet && w.Chunk.Last && w.SnapshotFailed:
 		return core.InputSnapshotFailed, w.Chunk.Snapshot
 	case w.ChunkSet && w.Chunk.Last:
-		s.latest = max(s.latest, w.Chunk.Snapshot.Index)
+		s.noteLatest(&w.Chunk.Snapshot)
 		return core.InputSnapshotInstalled, w.Chunk.Snapshot
 	case w.PublishSet:
-		s.taking, s.wantData = false, s.wantData && w.Publish.IsMarker()
-		if w.Publish.Index <= s.latest {
+		if s.published(); !s.noteLatest(&w.Publish) {
 			// A later snapshot from the leader was durable first: storage has dropped this one.
 			return 0, core.Snapshot{}
 		}
-		s.latest = w.Publish.Index
 		return core.InputSnapshotTaken, w.Publish
 	}
 	return 0, core.Snapshot{}

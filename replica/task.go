@@ -47,7 +47,7 @@ type Task struct {
 	Index core.Index
 
 	storage     Storage
-	persistence persistence
+	persistence *persistence
 	skipped     int // TaskApply: how many of the entries a Persistent state machine already has
 	// fatalErr is shared by all tasks of a replica. It holds the error of a failed restore or of a Fallible state
 	// machine; once it is set, no task may use the state machine.
@@ -262,7 +262,7 @@ func (t *Task) closeSource() error {
 
 func (t *Task) restore(sm StateMachine) error {
 	if t.Skipped() {
-		return t.checkAhead(t.Snapshot.EntryID)
+		return t.persistence.ahead.check(t.Snapshot.EntryID, t.Snapshot.Digest)
 	}
 	if t.Snapshot.IsZero() {
 		return sm.Restore(bytes.NewReader(nil))

@@ -68,14 +68,6 @@ func readBackupHead(in *bufio.Reader) (head backupHead, err error) {
 	return head, nil
 }
 
-// Snapshot takes a snapshot now and compacts the log. Once the snapshot is durable, Snapshot returns the index of its
-// last entry. Replicas also take snapshots automatically; see Config.SnapshotBytes. For a [replica.Persistent] state
-// machine, the snapshot is a marker without data, and ends one entry before the last applied one.
-func (s *Server) Snapshot(ctx context.Context) (core.Index, error) {
-	r, err := s.execute(ctx, request{kind: requestSnapshot})
-	return r.Index, err
-}
-
 // Backup writes a snapshot of the state to w, in the format that [Restore] reads, and returns the index of its last
 // entry. The backup includes every write that was acknowledged before the call. Any replica can make one. Once the
 // first byte is written, canceling ctx has no effect.
@@ -84,22 +76,9 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 		return 0, err
 	}
 	for {
-		upto, err := inspect(ctx, s, func(r *replica.Replica) core.Index {
-			r.WantSnapshotData()
-			return r.Core().Status().Applying
-		})
+		at, err := s.awaitSnapshot(ctx, true)
 		if err != nil {
 			return 0, err
-		}
-		if _, err := s.Snapshot(ctx); err != nil {
-			return 0, err
-		}
-		at, err := inspect(ctx, s, latestSnapshot)
-		if err != nil {
-			return 0, err
-		}
-		if at.IsMarker() || at.Index < upto {
-			continue
 		}
 		// A newer snapshot may have replaced this one, in which case nothing has been written yet.
 		if err := s.writeBackup(w, &at); !errors.Is(err, replica.ErrNoSnapshot) || ctx.Err() != nil {
@@ -107,8 +86,6 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) (core.Index, error) {
 		}
 	}
 }
-
-func latestSnapshot(r *replica.Replica) core.Snapshot { return r.Core().Snapshot() }
 
 func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
 	from, err := s.storage.OpenSnapshot(at)

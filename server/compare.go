@@ -175,7 +175,7 @@ func (s *Server) onLoop(f func()) bool {
 // requestDigest takes a sample of the state, which will have applied index when the queued tasks have run.
 func (l *loop) requestDigest(index core.Index) {
 	c := &l.s.comparison
-	if c.sampled = l.now; index == 0 || index < l.replica.Ahead() {
+	if c.sampled = l.now; index == 0 {
 		return
 	}
 	l.onMachine(func(m replica.StateMachine) func() {

@@ -1,14 +1,12 @@
 package server
 
 import (
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // loop is the event loop. It owns the replica, and implements replica.Host. Only the goroutine that holds the turn may
@@ -58,6 +56,7 @@ type loop struct {
 	fitness   fitness
 	freshness freshness
 	retention retention
+	refusals  refusals
 	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
 	founded bool
 	stopped bool  // batch will not be processed
@@ -176,6 +175,7 @@ func (l *loop) step(b *batch) {
 		if last := l.replica.Core().Status().Last.Index; last > before {
 			l.inFlight = append(l.inFlight, proposalBatch{last, int(last - before), l.now})
 			l.proposed, l.proposedAt = last, l.ticked
+			l.noteAccepted()
 		}
 		clear(l.proposals)
 		l.proposals = l.proposals[:0]
@@ -186,7 +186,7 @@ func (l *loop) step(b *batch) {
 		}
 	}
 	if b.snapshot {
-		l.replica.TakeSnapshot()
+		l.compact()
 	}
 }
 
@@ -262,24 +262,18 @@ func (l *loop) request(r *request) {
 	case requestResign:
 		l.replica.Resign(l.wait(r))
 	case requestSnapshot:
-		if len(l.saves) == savesMax {
-			r.done(Result{}, &RefusedError{Reason: core.RefusedReadsFull})
-			break
-		}
-		r.upto = l.replica.NextSnapshot()
-		l.saves = append(l.saves, r)
+		l.requestSnapshot(r)
 	case requestInspect:
 		r.inspect(l.replica)
 		r.done(Result{Age: min(l.silence(), l.now-l.lastContact)}, nil)
 	}
 }
 
-// savesMax bounds the requests that wait for a snapshot.
-const savesMax = 1024
-
 // queueRead passes a read that needs no particular index to the state machine.
 func (l *loop) queueRead(r *request) {
-	if l.s.machine.reserve(r) {
+	if !l.replica.Confirmed() {
+		r.done(Result{}, errUnconfirmed)
+	} else if l.s.machine.reserve(r) {
 		l.work = append(l.work, work{read: r})
 	} else {
 		r.done(Result{}, &RefusedError{Reason: core.RefusedReadsFull})
@@ -317,8 +311,7 @@ func (l *loop) reportChanges() {
 	if st.Snapshot.Index > before.Snapshot.Index {
 		latest := l.replica.Core().Snapshot()
 		l.s.disk.snapshotBytes.Store(int64(latest.Size))
-		l.retention.snapshotAt, l.retention.failing = l.now, false
-		l.s.shortages.set(shortSave, false)
+		l.retention.snapshotAt = l.now
 		if !l.s.comparison.stopped() {
 			l.s.offerSnapshot(latest)
 		}
@@ -326,14 +319,8 @@ func (l *loop) reportChanges() {
 	}
 	l.measure(before, &st)
 	l.seen = st
-	l.saves = slices.DeleteFunc(l.saves, func(r *request) bool {
-		if st.Snapshot.Index < r.upto {
-			l.replica.TakeSnapshot() // a no-op while one is in progress
-			return false
-		}
-		r.done(Result{Index: st.Snapshot.Index}, nil)
-		return true
-	})
+	l.reportSnapshots()
+	l.reportRefusals()
 }
 
 // publish copies the parts of the core's state that other goroutines need.
@@ -432,9 +419,12 @@ func (l *loop) Submit(w *replica.Write) {
 		l.retention.publishing, l.retention.published = w.Seq, w.Publish.Index
 		// Spare segments are kept for reuse, unless the state has shrunk, space is short, or an operator wants it back.
 		d := &l.s.disk
-		shrunk := l.retention.shrunk || int64(w.Publish.Size) < d.snapshotBytes.Load()/2
-		if l.retention.shrunk = false; shrunk || l.s.shortages.any() || len(l.saves) > 0 {
+		shrunk := l.retention.shrunk != 0 || int64(w.Publish.Size) < d.snapshotBytes.Load()/2
+		if shrunk || l.s.shortages.any() || len(l.saves) > 0 {
 			d.trim.Store(true)
+		}
+		if w.Publish.Index >= l.retention.shrunk {
+			l.retention.shrunk = 0
 		}
 	}
 	l.writes = append(l.writes, w)
@@ -476,6 +466,9 @@ func (l *loop) Answer(a *replica.Answer) {
 		}
 		r.done(Result{Reply: reply, Index: a.Index, Level: r.level, Time: logTime, Leader: a.Leader}, nil)
 	case replica.AnswerRefused:
+		if r.kind == requestPropose {
+			l.refusals.note(a.Reason, l.now)
+		}
 		r.done(Result{Reply: reply}, &RefusedError{Reason: a.Reason, Leader: a.Leader, Address: l.address(a.Leader)})
 	default:
 		r.done(Result{}, ErrUnknown)
@@ -505,17 +498,4 @@ func (l *loop) Event(e core.Event) {
 	}
 	l.s.observers.emit(Event{Kind: EventKind(e.Kind.String()), Replica: e.Replica,
 		Term: l.replica.Core().Status().Term})
-}
-
-// SaveFailed implements replica.Host.
-func (l *loop) SaveFailed(err error, retryTicks uint64) {
-	l.s.measures.SnapshotsFailed.Add(1)
-	l.retention.failing = true
-	l.s.shortages.set(shortSave, errors.Is(err, vfs.ErrFull))
-	l.s.logger.Error("cannot save a snapshot; the log grows, up to its limit in memory, until a retry succeeds",
-		"error", err, "retry", time.Duration(retryTicks)*l.tick)
-	for _, r := range l.saves {
-		r.done(Result{}, err)
-	}
-	l.saves = nil
 }

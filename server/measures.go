@@ -29,7 +29,8 @@ type Measures struct {
 	// LogBytes counts the bytes written to the log.
 	LogBytes atomic.Int64
 
-	busy atomic.Int64
+	busy     atomic.Int64
+	refusing atomic.Int64 // Status.RefusingWrites
 }
 
 // Measures returns the replica's live metrics, which keep changing after the call.

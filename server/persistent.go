@@ -43,6 +43,10 @@ func (s *Server) noteResumed() error {
 	return nil
 }
 
+// errUnconfirmed refuses a read of a state that is ahead of the log; see replica.Replica.Confirmed.
+var errUnconfirmed = fmt.Errorf("server: the state is ahead of the log, and waits for a leader to confirm it: %w",
+	&RefusedError{Reason: core.RefusedNoLeader})
+
 const stateLostAdvice = "Put the state machine's files back. If they are gone, get the state from the other replicas " +
 	"(the command refetch, or server.Refetch); if none has it, restore a backup"
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // tally is the state of a tallyMachine: it counts commands.
@@ -104,7 +105,7 @@ func (l *lab) wantCount(s *Server, want uint64) {
 }
 
 func (l *lab) latestSnapshot(s *Server) core.Snapshot {
-	at, err := inspect(l.within(time.Minute), s, latestSnapshot)
+	at, err := inspect(l.within(time.Minute), s, func(r *replica.Replica) core.Snapshot { return r.Core().Snapshot() })
 	l.must(err)
 	return at
 }

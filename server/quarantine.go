@@ -69,9 +69,8 @@ func (l *loop) maybeResume() {
 	}
 	if latest := l.replica.Core().Snapshot(); c.restored || latest.IsMarker() || latest.Index >= c.matchedAt {
 		l.resume(own.index)
-	} else if !l.retention.failing {
-		l.replica.WantSnapshotData() // a marker could not reach the last entry of an idle cluster
-		l.replica.TakeSnapshot()
+	} else { // a marker could not reach the last entry of an idle cluster
+		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: c.matchedAt, Data: true})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -138,14 +139,14 @@ type request struct {
 	kind  requestKind
 	level Level
 
-	age     time.Duration // Result.Age as of queued
-	queued  time.Time
-	time    uint64 // Result.Time
-	change  core.Change
-	target  core.ReplicaID
-	upto    core.Index // the index that the snapshot must reach
-	inspect func(*replica.Replica)
-	state   func(replica.StateMachine)
+	age      time.Duration // Result.Age as of queued
+	queued   time.Time
+	time     uint64 // Result.Time
+	change   core.Change
+	target   core.ReplicaID
+	snapshot replica.SnapshotRequest
+	inspect  func(*replica.Replica)
+	state    func(replica.StateMachine)
 }
 
 // reuse prepares an answered request for a proposal or a read, and touches only their fields.
@@ -175,7 +176,8 @@ func (s *Server) Propose(ctx context.Context, command []byte) (Result, error) {
 
 // Read runs a query against this replica's state machine at the given consistency level. Followers serve reads too. The
 // query is copied. Except at level Stale, Read returns [ErrNotLeader] while no leader is known. At a founder's first
-// start, it does so at every level until the other founders have answered or about two seconds have passed.
+// start, it does so at every level until the other founders have answered or about two seconds have passed, and likewise
+// while a [replica.Persistent] state machine is ahead of the log.
 func (s *Server) Read(ctx context.Context, query []byte, level Level) (Result, error) {
 	return s.executeData(ctx, requestRead, query, level)
 }
@@ -191,9 +193,18 @@ func (s *Server) Barrier(ctx context.Context) error {
 // State calls f with exclusive access to the state machine. f must be fast, and must not modify the state.
 //
 // The state may be as old as that of a Stale read; call [Server.Barrier] first to make it current. If ctx is done
-// first, State returns its error, and f may still be called later.
+// first, State returns its error; f may be running then, but is not called later. State returns [ErrNotLeader] while a
+// [replica.Persistent] state machine is ahead of the log, until a leader has supplied the missing entries.
 func (s *Server) State(ctx context.Context, f func(replica.StateMachine)) error {
-	_, err := s.execute(ctx, request{kind: requestState, state: f})
+	// The request stays queued after its caller has given up, and must not keep alive what f refers to.
+	wanted := new(atomic.Pointer[func(replica.StateMachine)])
+	wanted.Store(&f)
+	defer wanted.Store(nil)
+	_, err := s.execute(ctx, request{kind: requestState, state: func(m replica.StateMachine) {
+		if f := wanted.Load(); f != nil {
+			(*f)(m)
+		}
+	}})
 	return err
 }
 

@@ -35,15 +35,14 @@ type Sized interface {
 // shrinkBytesMin keeps a small state that grows and shrinks from causing a stream of snapshots.
 const shrinkBytesMin = 8 << 20
 
-// retention decides when to take snapshots and how much of the log to keep.
+// retention decides how much of the log to keep.
 type retention struct {
 	bytesMax   uint64
 	snapshotAt time.Duration // the latest snapshot, or startup
-	failing    bool          // the latest attempt to save a snapshot has failed
 	publishing uint64        // the Seq of the write that publishes a snapshot, or zero
 	published  core.Index    // of that snapshot
 	peakBytes  uint64        // the largest size of the state since it last caused a snapshot by shrinking
-	shrunk     bool          // that snapshot is not published yet
+	shrunk     core.Index    // of that snapshot, until it is published
 	idle       idleLog
 
 	held      []*request // proposals that wait for memory, oldest first
@@ -54,22 +53,19 @@ type retention struct {
 func (r *retention) share() uint64   { return r.bytesMax / 5 * 2 }
 func (r *retention) reserve() uint64 { return r.bytesMax / 8 }
 
-// maybeSnapshot takes a snapshot if the log in memory, Config.SnapshotInterval or a smaller state calls for one. The
+// maybeSnapshot requests a snapshot if the log in memory, Config.SnapshotInterval or a smaller state calls for one. The
 // disk goroutine watches the log on disk.
 func (l *loop) maybeSnapshot() {
 	r, interval := &l.retention, l.s.config.SnapshotInterval
-	if r.failing { // the replica retries with backoff
-		return
-	}
 	size := l.s.machine.stateBytes.Load()
 	r.bytesMax = max(l.s.config.LogMemoryBytes, size/100*uint64(l.s.config.LogMemoryPercent))
 	r.peakBytes = max(r.peakBytes, size)
-	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) && l.replica.TakeSnapshot() {
-		r.peakBytes, r.shrunk = size, true
+	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) {
+		r.peakBytes, r.shrunk = size, l.replica.RequestSnapshot(replica.SnapshotRequest{}).Index
 	}
 	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval ||
 		l.dataIsSpent() || l.logIsIdle() {
-		l.replica.TakeSnapshot()
+		l.compact()
 	}
 }
 
@@ -95,16 +91,18 @@ func (l *loop) admit(proposals []*request) []*request {
 	if len(proposals) == 0 || l.replica.Leader() != l.s.config.ID {
 		return proposals
 	}
+	failing := l.replica.SnapshotErr(false) != nil
 	free, reserve, used := l.freeMemory(0), l.freeMemory(r.reserve()), uint64(0)
 	return slices.DeleteFunc(proposals, func(p *request) bool {
-		if used < free || r.failing && used < reserve && len(p.data) <= smallCommandBytes {
+		if used < free || failing && used < reserve && len(p.data) <= smallCommandBytes {
 			used += p.bytes()
 			return false
 		}
 		if p.since == 0 {
 			p.since = l.now
 		}
-		if r.failing || l.now-p.since >= holdMax || r.heldBytes >= r.reserve() {
+		if failing || l.now-p.since >= holdMax || r.heldBytes >= r.reserve() {
+			l.refusals.note(core.RefusedUnappliedFull, l.now)
 			p.done(Result{}, &RefusedError{Reason: core.RefusedUnappliedFull})
 		} else {
 			r.held, r.heldBytes = append(r.held, p), r.heldBytes+p.bytes()
@@ -137,7 +135,7 @@ func (l *loop) limitEntries(m *core.Message) (deliver bool) {
 func (l *loop) complete(seq uint64, err error) {
 	r := &l.retention
 	if r.publishing != 0 && seq >= r.publishing {
-		r.publishing, r.failing = 0, false
+		r.publishing = 0
 		usual := l.replica.Settings()
 		raised := usual
 		if raised.Limits.TrailingBytes = l.neededByFollowers(); raised.Limits.TrailingBytes > usual.Limits.TrailingBytes {

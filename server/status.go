@@ -20,6 +20,9 @@ type Status struct {
 	Silence time.Duration
 	// UnappliedBytes is the size of the entries that the state machine has not applied yet.
 	UnappliedBytes uint64
+	// RefusingWrites is how long this leader has been refusing writes because its log is full or its disk has stalled.
+	// It is zero until that has lasted for a second.
+	RefusingWrites time.Duration
 	Links          []LinkStatus
 	Disk           DiskStatus
 	// Followers is the replication progress of each peer. It is empty except on the leader.
@@ -61,6 +64,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	}
 	st := <-out
 	st.Silence, st.Divergence = inspected.Age, s.Divergence()
+	st.RefusingWrites = time.Duration(s.measures.refusing.Load())
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	members := s.membership.Load()
 	s.mu.Lock()

@@ -159,7 +159,10 @@ func (d *driller) beginDrill(kind plan.Drill, leader int, address string) (what 
 		d.operator.send(plan.OpBarrier, at, core.Change{}, 0)
 		return fmt.Sprintf("replica %d was asked for a read", at+1), func() bool { return d.drilled.passed }
 	case plan.DrillSnapshot:
-		upto := min(h.replica.Core().Status().Applied, h.replica.NextSnapshot())
+		upto := h.replica.Core().Status().Applied
+		if h.machineDisk != nil { // a marker leaves out the last entry
+			upto = max(upto, 1) - 1
+		}
 		d.queue.push(d.now, eventSnapshot, uint8(leader), h.incarnation)
 		return fmt.Sprintf("it was asked for a snapshot up to entry %d", upto), func() bool { return h.replica == nil || h.replica.Core().Status().Snapshot.Index >= upto }
 	}

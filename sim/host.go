@@ -163,7 +163,7 @@ func (h *host) start() {
 	config := h.config()
 	config.Jitter = h.drawJitter()
 	options := replica.Options{SnapshotBytes: w.scenario.SnapshotBytes, Applied: h.machine.applied,
-		Persistent: h.machineDisk != nil}
+		Persistent: h.machineDisk != nil, Anchor: h.machineDisk.anchorAt(h.machine.applied)}
 	r, err := replica.New(config, options, storage{h.disk.shadowedStorage, h}, h.layered())
 	if errors.Is(err, replica.ErrFull) {
 		w.queue.push(w.now+electionNanos(w.scenario), eventStart, uint8(h.index), h.incarnation)

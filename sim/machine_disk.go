@@ -24,6 +24,9 @@ type machineDisk struct {
 	commits []core.EntryID
 	// restoring is set from a Restore to the next Sync. The state machine may then also open empty.
 	restoring bool
+	// anchors holds the anchor of each Commit, and anchor that of the next.
+	anchors map[core.EntryID]replica.Anchor
+	anchor  replica.Anchor
 }
 
 // startMachine gives a new process its state machine, and reports whether it could.
@@ -61,6 +64,11 @@ func (m *tracedMachine) reopen() bool {
 		return false
 	}
 	m.machine, m.applied, m.restored = p, options.Applied, 0
+	if want := d.anchors[m.applied]; options.Anchor != (replica.Anchor{}) && options.Anchor != want {
+		w.failAt(Safety, m.h.index, PropertyDurableState, fmt.Sprintf("the state machine opens at entry %v with the anchor "+
+			"%v, but was given %v for it", m.applied, options.Anchor, want))
+		return false
+	}
 	at := slices.Index(d.commits, m.applied)
 	switch {
 	case at >= 0:
@@ -99,8 +107,33 @@ func (m *tracedMachine) Applied() (index, term uint64, ok bool) {
 // Commit implements replica.Persistent.
 func (m *tracedMachine) Commit(index, term uint64) error {
 	d := m.h.machineDisk
-	d.commits = append(d.commits, core.EntryID{Index: core.Index(index), Term: core.Term(term)})
+	at := core.EntryID{Index: core.Index(index), Term: core.Term(term)}
+	if d.anchors == nil {
+		d.anchors = map[core.EntryID]replica.Anchor{}
+	}
+	d.commits, d.anchors[at] = append(d.commits, at), d.anchor
 	return m.machine.(replica.Persistent).Commit(index, term)
+}
+
+// SetAnchor implements replica.Anchored.
+func (m *tracedMachine) SetAnchor(cluster, digest uint64) {
+	m.h.machineDisk.anchor = replica.Anchor{Cluster: core.ClusterID(cluster), Digest: digest}
+	if a, ok := m.machine.(replica.Anchored); ok {
+		a.SetAnchor(cluster, digest)
+	}
+}
+
+// Anchor implements replica.Anchored.
+func (m *tracedMachine) Anchor() (cluster, digest uint64) {
+	a := m.h.machineDisk.anchorAt(m.applied)
+	return uint64(a.Cluster), a.Digest
+}
+
+func (d *machineDisk) anchorAt(applied core.EntryID) replica.Anchor {
+	if d == nil {
+		return replica.Anchor{}
+	}
+	return d.anchors[applied]
 }
 
 // Sync implements replica.Persistent.

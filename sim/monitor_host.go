@@ -217,9 +217,11 @@ func (mon *replicaMonitor) passSaved(t *replica.Task) {
 	}
 }
 
+// passSnapshotRequest asks for a snapshot. Every other request is for data, which matters to a persistent state machine.
 func (mon *replicaMonitor) passSnapshotRequest() {
 	mon.w.checker.OnTakeSnapshot(mon.index)
-	mon.replica.TakeSnapshot()
+	q := replica.SnapshotRequest{Data: mon.replica.Core().Status().Applying%2 == 0, Urgent: true}
+	mon.w.checker.OnSnapshotRequested(mon.index, mon.replica.RequestSnapshot(q))
 }
 
 // checkNotHalted fails the run if the replica does something although it has halted.

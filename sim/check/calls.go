@@ -99,6 +99,20 @@ func (c *Checker) OnTask(i int, t *replica.Task) {
 // OnTakeSnapshot must be called just before replica i is asked for a snapshot.
 func (c *Checker) OnTakeSnapshot(i int) { c.replicas[i].upkeep.asked = true }
 
+// OnSnapshotRequested must be called with the result of replica i's RequestSnapshot.
+func (c *Checker) OnSnapshotRequested(i int, q replica.SnapshotRequest) {
+	if c.off {
+		return
+	}
+	u := &c.replicas[i].upkeep
+	if u.requested.Index == 0 || q.Data || !u.requested.Data {
+		u.requested, u.idleSince = q, c.view.Ticks(i)
+	}
+	if u.wanted = max(u.wanted, q.Index); q.Urgent && q.Index > u.newest.Index {
+		u.retryAt = 0
+	}
+}
+
 // OnSaveFailed must be called when replica i reports that a snapshot could not be saved, and that it will retry after
 // the given number of ticks.
 func (c *Checker) OnSaveFailed(i int, ticks uint64) {

@@ -9,7 +9,7 @@ func (c *Checker) OnPersistent(i int, applied core.EntryID) {
 		return
 	}
 	r := &c.replicas[i]
-	if r.upkeep.unpaced = true; applied.Index > r.core.Status().Applied {
+	if r.upkeep.unpaced, r.upkeep.ahead = true, applied.Index; applied.Index > r.core.Status().Applied {
 		c.report(c.checkState(i, applied, "resumes from"))
 	}
 }

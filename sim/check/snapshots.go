@@ -28,7 +28,14 @@ type upkeep struct {
 	durable   bool       // that write is durable
 	due       bool       // a snapshot became due in this event, and none has been started since
 	unpaced   bool       // see OnPersistent
+	ahead     core.Index // where a persistent state machine has resumed
 	asked     bool       // its host asks for one in this event
+
+	// wanted is the highest index that its host has requested. requested is a request that is not met yet, and idleSince
+	// the tick since which no snapshot has been in progress for it.
+	wanted    core.Index
+	requested replica.SnapshotRequest
+	idleSince uint64
 
 	// After a failed save, the next one is due at the tick retryAt, which is zero if none has failed. before is the
 	// value of handed at the end of the previous event.
@@ -42,6 +49,7 @@ type upkeep struct {
 	kept      []keptSnapshot
 	restoring []keptSnapshot
 	stirred   bool
+	newest    core.Snapshot // the last of kept
 
 	hard core.HardState // as last written
 }
@@ -57,7 +65,7 @@ func keeps(s *core.Snapshot) keptSnapshot { return keptSnapshot{s.EntryID, s.Che
 // have kept its state.
 func newUpkeep(old *upkeep, d *replica.Durable, applied core.Index) upkeep {
 	return upkeep{handed: applied, since: d.Snapshot.Index, kept: append(old.kept[:0], keeps(&d.Snapshot)),
-		restoring: old.restoring[:0], hard: d.HardState}
+		restoring: old.restoring[:0], hard: d.HardState, newest: d.Snapshot}
 }
 
 // sizeUpTo is the size of all committed entries up to i.
@@ -83,7 +91,7 @@ func (c *Checker) checkTask(i int, t *replica.Task) *violation {
 	case replica.TaskSnapshot:
 		limit, size := c.view.SnapshotBytes(), c.sizeUpTo(u.handed)-c.sizeUpTo(u.since)
 		due := u.retryAt != 0 && c.view.Ticks(i) >= u.retryAt
-		if !u.unpaced && !u.asked && !due && (limit == 0 || size < limit) {
+		if !u.unpaced && !u.asked && !due && u.wanted <= c.replicas[i].st.Snapshot.Index && (limit == 0 || size < limit) {
 			return c.violation(i, PropertySnapshotPace,
 				"it begins a snapshot up to entry %d, %d bytes after the last one; it was not requested, and SnapshotBytes is %d",
 				t.Snapshot.Index, size, limit)
@@ -124,7 +132,7 @@ func (u *upkeep) noteKept(w *replica.Write) {
 		s, u.installed = &w.Chunk.Snapshot, w.Chunk.Snapshot.Index
 	}
 	if s != nil && s.Index > u.kept[len(u.kept)-1].Index {
-		u.kept, u.stirred = append(u.kept, keeps(s)), true
+		u.kept, u.stirred, u.newest = append(u.kept, keeps(s)), true, *s
 	}
 	for k := range w.Released {
 		u.forget(keeps(&w.Released[k]))
@@ -154,7 +162,11 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 	least, most := c.view.ElectionTicks()
 	factor := uint64(2) << min(u.failures, 5)
 	u.failures++
-	if ticks < factor*uint64(least) || ticks > factor*uint64(most) {
+	shortest, longest := factor*uint64(least), factor*uint64(most)
+	if u.requested = (replica.SnapshotRequest{}); u.unpaced { // markers and snapshots with data are delayed separately
+		shortest, longest = 2*uint64(least), 64*uint64(most)
+	}
+	if ticks < shortest || ticks > longest {
 		return c.violation(i, PropertySnapshotPace,
 			"after %d failed saves it waits for %d ticks, want %d election timeouts", u.failures, ticks, factor)
 	}
@@ -163,7 +175,25 @@ func (c *Checker) checkSaveFailed(i int, ticks uint64) *violation {
 }
 
 // pending reports whether checkUpkeep has anything to look at.
-func (u *upkeep) pending() bool { return u.durable || u.due || u.retryAt != 0 || u.stirred }
+func (u *upkeep) pending() bool {
+	return u.durable || u.due || u.retryAt != 0 || u.stirred || u.requested.Index != 0
+}
+
+// checkRequested: a request stands until a snapshot meets it or a save fails, even if nothing else happens.
+func (c *Checker) checkRequested(i int) *violation {
+	r := &c.replicas[i]
+	u, latest, now := &r.upkeep, &r.upkeep.newest, c.view.Ticks(i)
+	switch q := u.requested; {
+	case q.Index == 0 || q.MetBy(latest):
+		u.requested = replica.SnapshotRequest{}
+	case u.underWay || u.handed <= latest.Index || u.handed < u.ahead || !c.knowsMembers(i, q.Index):
+		u.idleSince = now
+	case now > u.idleSince+1:
+		return c.violation(i, PropertySnapshotPace, "it was asked for a snapshot up to entry %d (with data: %t), and has "+
+			"begun none since tick %d", q.Index, q.Data, u.idleSince)
+	}
+	return nil
+}
 
 // checkUpkeep: a snapshot that was due in this event was begun, and one that is durable is the latest now.
 func (c *Checker) checkUpkeep(i int) *violation {
@@ -175,6 +205,9 @@ func (c *Checker) checkUpkeep(i int) *violation {
 				"its snapshot up to entry %d is durable, but its latest one is %v", u.own, r.st.Snapshot)
 		}
 		u.underWay, u.durable, u.published = false, false, 0
+	}
+	if v := c.checkRequested(i); v != nil {
+		return v
 	}
 	if u.due {
 		// There may be a later snapshot from the leader, or no members known yet.

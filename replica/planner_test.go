@@ -1,0 +1,136 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// plannerWorld is a planner with the least of a replica around it.
+type plannerWorld struct {
+	planner
+	handed, saving core.Index
+	last           core.Snapshot
+	// open holds the requests that no failure has canceled: one for any snapshot, and one for data.
+	open [2]SnapshotRequest
+}
+
+var errNoSpace = errors.New("no space")
+
+func (w *plannerWorld) step() {
+	for kind, q := range w.open {
+		if q.MetBy(&w.last) {
+			w.open[kind] = SnapshotRequest{}
+		}
+	}
+	if at := w.next(w.handed); at != 0 {
+		w.saving = at
+		w.began(at == w.handed)
+	}
+}
+
+func (w *plannerWorld) ask(data, urgent bool) {
+	q, kind := SnapshotRequest{w.reach(w.handed, data), data, urgent}, 0
+	if q.Index == 0 {
+		return
+	} else if data {
+		kind = 1
+	}
+	w.open[kind] = q
+	w.request(q)
+}
+
+func (w *plannerWorld) finish() {
+	if !w.taking {
+		return
+	}
+	s := core.Snapshot{EntryID: core.EntryID{Index: w.saving}}
+	if !w.takingData {
+		s.Size, s.Checksum = 70, 0x0becd1ff61ce6371
+	}
+	w.saved()
+	if w.published(); w.noteLatest(&s) {
+		w.last = s
+	}
+}
+
+var plannerEvents = []struct {
+	name string
+	run  func(*plannerWorld)
+}{
+	{"write", func(w *plannerWorld) { w.handed++; w.noteHanded(1) }},
+	{"request", func(w *plannerWorld) { w.ask(false, true) }},
+	{"backup", func(w *plannerWorld) { w.ask(true, true) }},
+	{"peer", func(w *plannerWorld) { w.ask(true, false) }},
+	{"saved", (*plannerWorld).finish},
+	{"failed", func(w *plannerWorld) {
+		if w.taking {
+			w.failed(errNoSpace, 1)
+			w.open[1] = SnapshotRequest{}
+		}
+	}},
+	{"ticks", func(w *plannerWorld) { w.tick(2, w.handed) }},
+	{"installed", func(w *plannerWorld) {
+		w.handed += 2
+		w.last = core.Snapshot{EntryID: core.EntryID{Index: w.handed}}
+		w.noteLatest(&w.last)
+	}},
+}
+
+// After any seven events, time and a healthy disk must suffice to meet every request and to clear every failure.
+func TestPlannerSettlesWithoutWrites(t *testing.T) {
+	var path []string
+	var explore func(w plannerWorld)
+	explore = func(w plannerWorld) {
+		quiet, begun := w, 0
+		for range 4 {
+			quiet.finish()
+			quiet.tick(retryFactorMax, quiet.handed)
+			if quiet.step(); quiet.taking {
+				begun++
+			}
+		}
+		if _, waits := quiet.deadline(); begun > 2 || quiet.taking || waits || quiet.usual.err != nil || quiet.data.err != nil ||
+			quiet.open != [2]SnapshotRequest{} {
+			t.Fatalf("after %v and %d more snapshots: %+v", path, begun, quiet)
+		}
+		if len(path) == 7 {
+			return
+		}
+		for _, e := range plannerEvents {
+			next := w
+			e.run(&next)
+			if next.step(); next.planner != w.planner || next.handed != w.handed || next.open != w.open {
+				path = append(path, e.name)
+				explore(next)
+				path = path[:len(path)-1]
+			}
+		}
+	}
+	for _, markers := range []bool{false, true} {
+		explore(plannerWorld{planner: planner{markers: markers, everyBytes: 3}, handed: 2})
+	}
+}
+
+// A peer keeps asking for a copy of the state that does not fit on the disk.
+func TestMarkersCompactTheLogWhileDataFails(t *testing.T) {
+	w := plannerWorld{planner: planner{markers: true, everyBytes: 3}, handed: 2}
+	var delays []uint64
+	for range 200 {
+		w.handed++
+		w.noteHanded(1)
+		w.ask(true, false)
+		w.tick(1, w.handed)
+		if w.step(); w.taking && w.takingData {
+			delays = append(delays, w.failed(errNoSpace, 1))
+		}
+		if w.finish(); w.handed-w.latest > 5 || w.usual.err != nil {
+			t.Fatalf("the log is not compacted: %+v", w)
+		}
+	}
+	if got := fmt.Sprint(delays); got != "[2 4 8 16 32 64 64 64]" {
+		t.Errorf("the attempts are delayed by %s ticks", got)
+	}
+}
