@@ -18,13 +18,30 @@ type DurableEngine interface {
 	Unsaved() int
 }
 
+// AnchoredEngine is a DurableEngine that can keep a few bytes beside the header. The Machine stores its
+// replica.Anchor there, which builds without anchors must be able to ignore.
+type AnchoredEngine interface {
+	DurableEngine
+	// SetAnchor sets the bytes that the next Save stores atomically with its header. It may retain anchor.
+	SetAnchor(anchor []byte)
+	// Anchor returns the bytes that were stored last, or nil.
+	Anchor() []byte
+}
+
 // A header holds all of the state except the records:
 //
 //	u64(index) u64(term)   of the last Commit
 //	stream                 a snapshot that counts and digests the keys, but omits them
 //
 // An empty header means that the state is empty, whatever keys the engine has. A restore saves it until it is complete.
-const headerPrefixBytes = 16
+//
+// An anchor repeats the header's first two numbers, because a build without anchors leaves an outdated one:
+//
+//	u64(index) u64(term) u64(cluster) u64(digest)
+const (
+	headerPrefixBytes = 16
+	anchorBytes       = 32
+)
 
 // unsavedBytesMax is the DurableEngine.Unsaved at which a machine saves without a Sync. It bounds the engine's memory,
 // and the time for which Save blocks commands.
@@ -36,6 +53,8 @@ type durability struct {
 	index, term uint64        // of the last Commit
 	saved       bool          // the engine has saved that Commit
 	restored    bool          // it has not saved the last restore
+	// anchor is that of the last Commit, and nextAnchor that of the next one.
+	anchor, nextAnchor [2]uint64
 }
 
 // Resume is like NewOn, but continues from the state that e has saved, and returns a store that is a replica.Persistent.
@@ -53,6 +72,11 @@ func Resume(limits Limits, e DurableEngine) (*Machine, error) {
 	}
 	s := &engineRecords{engine: e, loading: true, durability: durability{durable: e, saved: true,
 		index: binary.LittleEndian.Uint64(header), term: binary.LittleEndian.Uint64(header[8:])}}
+	if e, ok := e.(AnchoredEngine); ok {
+		if a := e.Anchor(); len(a) == anchorBytes && bytes.HasPrefix(a, header[:headerPrefixBytes]) {
+			s.anchor = [2]uint64{binary.LittleEndian.Uint64(a[16:]), binary.LittleEndian.Uint64(a[24:])}
+		}
+	}
 	m, err := New(limits).restored(newBlockReader(bytes.NewReader(header[headerPrefixBytes:])), s)
 	s.loading = false
 	return m, err
@@ -83,6 +107,23 @@ func (m *Machine) Applied() (index, term uint64, ok bool) {
 	return 0, 0, false
 }
 
+// Anchor implements replica.Anchored. It returns zeros unless the engine is an AnchoredEngine.
+func (m *Machine) Anchor() (cluster, digest uint64) {
+	if s := m.records.engine; s != nil {
+		return s.anchor[0], s.anchor[1]
+	}
+	return 0, 0
+}
+
+// SetAnchor implements replica.Anchored.
+func (m *Machine) SetAnchor(cluster, digest uint64) {
+	if s := m.records.engine; s != nil {
+		if _, ok := s.durable.(AnchoredEngine); ok {
+			s.nextAnchor = [2]uint64{cluster, digest}
+		}
+	}
+}
+
 // Commit implements replica.Persistent. It saves the state only if enough has changed.
 func (m *Machine) Commit(index, term uint64) error {
 	if _, _, ok := m.Applied(); !ok {
@@ -90,6 +131,7 @@ func (m *Machine) Commit(index, term uint64) error {
 	}
 	s := m.records.engine
 	s.index, s.term, s.saved = index, term, false
+	s.anchor, s.nextAnchor = s.nextAnchor, [2]uint64{}
 	// Each save writes the whole header, so a large one needs as many changes to pay for it.
 	if e := s.durable; s.restored || e.Unsaved() >= max(unsavedBytesMax, len(e.Saved())) {
 		return m.Sync()
@@ -104,6 +146,10 @@ func (m *Machine) Sync() error {
 		return m.Err()
 	}
 	header := bytes.NewBuffer(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, s.index), s.term))
+	if e, ok := s.durable.(AnchoredEngine); ok {
+		anchor := binary.LittleEndian.AppendUint64(bytes.Clone(header.Bytes()), s.anchor[0])
+		e.SetAnchor(binary.LittleEndian.AppendUint64(anchor, s.anchor[1]))
+	}
 	w, _ := m.snapshotHeader().writeHeader(header)
 	w.flush(true) // a buffer cannot fail
 	s.note(s.durable.Save(header.Bytes()))

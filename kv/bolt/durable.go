@@ -9,11 +9,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Durable is a kv.DurableEngine and a kv.RangeDeleter. It holds changes in memory until Save writes them in one
+// Durable is a kv.AnchoredEngine and a kv.RangeDeleter. It holds changes in memory until Save writes them in one
 // transaction, so the file always has the state of some Save, whenever the background work commits.
 type Durable struct {
 	engine  *Engine
 	header  []byte
+	anchor  []byte // for the next Save
 	pending pending
 
 	unsaved  int
@@ -24,7 +25,7 @@ type Durable struct {
 }
 
 var _ interface {
-	kv.DurableEngine
+	kv.AnchoredEngine
 	kv.RangeDeleter
 } = (*Durable)(nil)
 
@@ -39,7 +40,7 @@ func OpenDurable(file string) (*Durable, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.maybeReclaim()
-	return &Durable{engine: e, header: f.header, largest: f.largest, pending: newPending()}, nil
+	return &Durable{engine: e, header: f.header, anchor: f.anchor, largest: f.largest, pending: newPending()}, nil
 }
 
 // OnFull is as for an Engine.
@@ -124,6 +125,12 @@ func (d *Durable) View() (kv.View, error) {
 // Saved implements kv.DurableEngine.
 func (d *Durable) Saved() []byte { return d.header }
 
+// SetAnchor implements kv.AnchoredEngine.
+func (d *Durable) SetAnchor(anchor []byte) { d.anchor = anchor }
+
+// Anchor implements kv.AnchoredEngine.
+func (d *Durable) Anchor() []byte { return d.anchor }
+
 // Unsaved implements kv.DurableEngine.
 func (d *Durable) Unsaved() int { return d.unsaved }
 
@@ -146,7 +153,7 @@ func (d *Durable) Save(header []byte) error {
 			return err
 		}
 		e.file.shuffled = e.file.shuffled || d.shuffled // more keys are likely to come in between
-		if err := e.file.save(e.file.saves+1, header); err != nil {
+		if err := e.file.save(e.file.saves+1, header, d.anchor); err != nil {
 			return err
 		}
 		return e.commit()

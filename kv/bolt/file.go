@@ -26,6 +26,7 @@ type file struct {
 	durable bool
 	saves   uint64
 	header  []byte
+	anchor  []byte
 
 	// The write transaction. It is committed periodically, to bound its memory, and before each view. bbolt discards
 	// a transaction whose commit fails, so begin replays the changes.

@@ -27,12 +27,15 @@ import (
 // the current one. Garbage is not recorded: it is whatever the spans do not cover.
 var savedName = bytes.Repeat([]byte{0xff}, binary.MaxVarintLen64+1)
 
+// The anchor has a record of its own, "anchor u32(CRC-32C)", under a later name, which builds without anchors never reach.
+var anchorName = append(bytes.Clone(savedName), 'a')
+
 const savedFormat = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // save adds the record to the transaction.
-func (f *file) save(saves uint64, header []byte) error {
+func (f *file) save(saves uint64, header, anchor []byte) error {
 	var b []byte
 	for _, v := range []uint64{savedFormat, saves, uint64(f.largest), uint64(len(f.spans))} {
 		b = binary.AppendUvarint(b, v)
@@ -41,23 +44,38 @@ func (f *file) save(saves uint64, header []byte) error {
 		b = append(binary.AppendUvarint(binary.AppendUvarint(b, s.generation), uint64(len(s.start))), s.start...)
 	}
 	b = append(b, header...)
-	f.saves, f.header = saves, header
+	f.saves, f.header, f.anchor = saves, header, anchor
 	defer func(largest int) { f.largest = largest }(f.largest) // the record is next to few keys
-	return f.write(savedName, binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)))
+	if err := f.write(savedName, withChecksum(b)); err != nil || anchor == nil {
+		return err
+	}
+	return f.write(anchorName, withChecksum(bytes.Clone(anchor)))
+}
+
+func withChecksum(b []byte) []byte {
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// readRecord returns a copy of a record without its checksum, or nil if there is none.
+func (f *file) readRecord(name []byte) (b []byte, intact bool) {
+	b = bytes.Clone(f.keys.Get(name))
+	end := len(b) - 4
+	if end < 0 {
+		return nil, b == nil
+	}
+	return b[:end], crc32.Checksum(b[:end], castagnoli) == binary.LittleEndian.Uint32(b[end:])
 }
 
 // load reads the record, if there is one.
 func (f *file) load() error {
-	b := bytes.Clone(f.keys.Get(savedName))
-	if b == nil {
+	damaged := fmt.Errorf("%w: its header is corrupt", kv.ErrDamaged)
+	b, intact := f.readRecord(savedName)
+	anchor, anchorIntact := f.readRecord(anchorName)
+	if f.anchor = anchor; !intact || !anchorIntact {
+		return damaged
+	} else if b == nil {
 		return nil
 	}
-	damaged := fmt.Errorf("%w: its header is corrupt", kv.ErrDamaged)
-	end := len(b) - 4
-	if end < 0 || crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
-		return damaged
-	}
-	b, intact := b[:end], true
 	number := func() uint64 {
 		v, n := binary.Uvarint(b)
 		b, intact = b[max(n, 0):], intact && n > 0
@@ -224,7 +242,7 @@ func (e *Engine) seal() error {
 		if err := errors.Join(next.begin(), osfs.SyncDir(filepath.Dir(e.name))); err != nil {
 			return err
 		}
-		if err := next.save(old.saves, old.header); err != nil {
+		if err := next.save(old.saves, old.header, old.anchor); err != nil {
 			return err
 		}
 		return next.commit()

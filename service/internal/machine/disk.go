@@ -7,23 +7,26 @@ import (
 
 // A state with its own disk stores a record with each of its commits:
 //
-//	u8(1) uvarint(index) uvarint(term) header
+//	u8(2) uvarint(index) uvarint(term) uvarint(cluster) uvarint(digest) header
+//
+// cluster and digest are the replica.Anchor, which format 1 lacks.
 //
 // The header grows with the number of sessions, so the state is committed only when the replica needs it to be durable,
 // or when enough work has accumulated to pay for it. That also bounds what a restart has to replay.
 const (
-	recordFormat       = 1
+	recordFormat       = 2
 	pendingBytesMax    = 4 << 20
 	pendingCommandsMax = 10_000
 )
 
 // disk is what has happened since the state's last commit.
 type disk struct {
-	index, term     uint64 // of the last batch
-	dirty, restored bool
-	bytes, commands int
-	recordBytes     int
-	err             error
+	index, term        uint64    // of the last batch
+	anchor, nextAnchor [2]uint64 // of the last batch and of the next
+	dirty, restored    bool
+	bytes, commands    int
+	recordBytes        int
+	err                error
 }
 
 func (d *disk) note(commandBytes int) {
@@ -39,11 +42,14 @@ func (m *Machine[S]) resume() error {
 	if err != nil || len(record) == 0 {
 		return err
 	}
-	if record[0] != recordFormat {
+	if record[0] == 0 || record[0] > recordFormat {
 		return fmt.Errorf("service: Committed has returned a record of the unknown format %d", record[0])
 	}
 	d := &decoder{rest: record[1:]}
 	m.disk.index, m.disk.term = d.uvarint(), d.uvarint()
+	if record[0] > 1 {
+		m.disk.anchor = [2]uint64{d.uvarint(), d.uvarint()}
+	}
 	return m.setHeader(d)
 }
 
@@ -52,11 +58,19 @@ func (m *Machine[S]) Applied() (index, term uint64, ok bool) {
 	return m.disk.index, m.disk.term, m.hooks.Commit != nil && !m.Volatile
 }
 
+// Anchor implements replica.Anchored.
+func (m *Machine[S]) Anchor() (cluster, digest uint64) { return m.disk.anchor[0], m.disk.anchor[1] }
+
+// SetAnchor implements replica.Anchored.
+func (m *Machine[S]) SetAnchor(cluster, digest uint64) {
+	m.disk.nextAnchor = [2]uint64{cluster, digest}
+}
+
 // Commit implements replica.Persistent.
 func (m *Machine[S]) Commit(index, term uint64) error {
 	d := &m.disk
 	d.dirty = d.dirty || index != d.index || term != d.term
-	d.index, d.term = index, term
+	d.index, d.term, d.anchor, d.nextAnchor = index, term, d.nextAnchor, [2]uint64{}
 	if d.restored || d.commands >= pendingCommandsMax || d.bytes >= max(pendingBytesMax, d.recordBytes) {
 		return m.Sync()
 	}
@@ -70,7 +84,11 @@ func (m *Machine[S]) Sync() error {
 		return err
 	}
 	h := m.header()
-	record := h.append(binary.AppendUvarint(binary.AppendUvarint([]byte{recordFormat}, d.index), d.term))
-	*d = disk{index: d.index, term: d.term, recordBytes: len(record), err: m.hooks.Commit(record)}
+	record := []byte{recordFormat}
+	for _, x := range [...]uint64{d.index, d.term, d.anchor[0], d.anchor[1]} {
+		record = binary.AppendUvarint(record, x)
+	}
+	record = h.append(record)
+	*d = disk{index: d.index, term: d.term, anchor: d.anchor, recordBytes: len(record), err: m.hooks.Commit(record)}
 	return d.err
 }

@@ -99,7 +99,7 @@ var _ interface {
 	replica.Forker
 	replica.Timed
 	replica.Fallible
-	replica.Persistent
+	replica.Anchored
 	replica.Scrubber
 } = (*Machine[int])(nil)
 

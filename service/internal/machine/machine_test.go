@@ -176,3 +176,30 @@ func TestHash(t *testing.T) {
 		t.Error("a cycle is not noticed")
 	}
 }
+
+func TestRecordsOfADurableState(t *testing.T) {
+	const format1, format2 = "\x01\x05\x02\x00\x00\x00\x00", "\x02\x06\x02\x07\x0b\x00\x00\x00\x00"
+	record := []byte(format1)
+	open := func() *Machine[stock] {
+		m, err := New(&Definition[stock]{Hooks: func(*stock) Hooks {
+			return Hooks{Committed: func() ([]byte, error) { return record, nil },
+				Commit: func(b []byte) error { record = b; return nil }}
+		}}, new(stock), nil, time.Millisecond)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	m := open()
+	index, term, _ := m.Applied()
+	if cluster, digest := m.Anchor(); index != 5 || term != 2 || cluster != 0 || digest != 0 {
+		t.Errorf("format 1 opens at %d@%d, with the anchor (%d, %d)", index, term, cluster, digest)
+	}
+	m.SetAnchor(7, 11)
+	if err := m.Commit(6, 2); err != nil || m.Sync() != nil || string(record) != format2 {
+		t.Errorf("the record is %q; error: %v", record, err)
+	}
+	if cluster, digest := open().Anchor(); cluster != 7 || digest != 11 {
+		t.Errorf("format 2 opens with the anchor (%d, %d)", cluster, digest)
+	}
+}
