@@ -61,6 +61,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full; its writes wait until space is freed"
 
+      - alert: SeaworthyRefusingWrites
+        expr: seaworthy_refusing_writes_seconds > 10
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has been refusing writes for {{ $value | humanizeDuration }}; see its log"
+
       - alert: SeaworthyStoreNearlyFull
         expr: seaworthy_store_bytes / (seaworthy_store_quota_bytes > 0) > 0.9
         for: 5m

@@ -35,7 +35,8 @@ type replica struct {
 	// Supported is the highest version of the replica's build.
 	Supported uint32 `json:"supported_version"`
 
-	Divergence server.Divergence `json:"divergence"`
+	Divergence     server.Divergence `json:"divergence"`
+	RefusingWrites time.Duration     `json:"refusing_writes_ns"`
 }
 
 func (p *program) status() *cobra.Command {
@@ -112,6 +113,12 @@ func printNotes(w io.Writer, all []replica) {
 	if !slices.ContainsFunc(answering, func(r replica) bool { return r.Role == "leader" }) {
 		fmt.Fprintf(w, "warning: %d of %d replicas answer, and none of them leads; writes need a majority of the voters\n",
 			len(answering), len(all))
+	}
+	for _, r := range answering {
+		if r.RefusingWrites > 0 {
+			fmt.Fprintf(w, "warning: replica %d has been refusing writes for %v; its log says why\n", r.Replica,
+				r.RefusingWrites.Round(time.Second))
+		}
 	}
 	if slices.ContainsFunc(answering, func(r replica) bool { return r.Supported != answering[0].Supported }) {
 		var builds []string

@@ -63,6 +63,9 @@ type Status struct {
 	// Divergence is the result of comparing the replicas' states. It is zero before the first comparison.
 	Divergence server.Divergence `json:"divergence,omitzero"`
 
+	// RefusingWrites is how long this leader has been refusing writes because its log is full or its disk has stalled.
+	RefusingWrites time.Duration `json:"refusing_writes_ns,omitempty"`
+
 	// Disk is nil if the replica could not be asked, or runs an older build.
 	Disk *Disk `json:"disk,omitempty"`
 	// Activity covers the last five minutes, oldest first. It is included only on request.
@@ -139,7 +142,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Cluster: own.Cluster, History: own.History, Build: buildinfo.Version(),
 		ClusterVersion: own.of.Cluster, SupportedVersion: own.of.Supported, Tick: s.Server.Tick(),
 		Keys: keys, StoreBytes: bytes, QuotaBytes: quota,
-		SecretsInvalid: !valid, CertificateExpiry: expiry, Divergence: st.Divergence,
+		SecretsInvalid: !valid, CertificateExpiry: expiry, Divergence: st.Divergence, RefusingWrites: st.RefusingWrites,
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},

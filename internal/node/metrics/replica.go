@@ -45,6 +45,8 @@ var gauges = []gauge{
 		func(s *server.Status) float64 { return flag(s.Missing != core.EntryID{}) }},
 	{Describe("disk_full", "1 while the disk is full and writes wait."),
 		func(s *server.Status) float64 { return flag(s.Disk.Full) }},
+	{Describe("refusing_writes_seconds", "How long this leader has been refusing writes because its log is full or its disk has stalled."),
+		func(s *server.Status) float64 { return s.RefusingWrites.Seconds() }},
 	{Describe("divergence_alarm", "1 while this replica knows that the states of some replicas differ."),
 		func(s *server.Status) float64 { return flag(s.Divergence.Alarm) }},
 	{Describe("diverged", "1 while this replica refuses reads because its own state differs; see kvctl repair."),

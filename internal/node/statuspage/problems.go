@@ -122,6 +122,9 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 	if own := c.Own.History; s.History != "" && own != "" && s.History != own {
 		p.add(critical, name, "has the history", s.History+", and this replica has", own+".", "They are not one cluster.")
 	}
+	if d := s.RefusingWrites; d > 0 {
+		p.add(critical, name, "has been refusing writes for", d.Round(time.Second).String()+".", "Its log says why.")
+	}
 	if s.Missing {
 		p.add(warning, name, "is fetching entries that its disk has lost.")
 	}
