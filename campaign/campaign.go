@@ -61,6 +61,8 @@ type Options struct {
 	// Execute, if not nil, runs a seed in place of the simulator, and is called from several goroutines. The campaign
 	// then only schedules the seeds and sums up their outcomes: it writes no files and repeats no seed.
 	Execute func(seed uint64) *Outcome
+	// Executor identifies the program that Execute runs. Shards resume and merge only if they agree on it.
+	Executor string
 	// Dir is the directory under which each failing seed gets its own directory. If it is empty, nothing is written.
 	Dir string
 
@@ -196,11 +198,11 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 			o.leaveFolder(out) // The workers keep running meanwhile.
 		}
 		s.add(out)
+		if o.Each != nil { // first, because it may set the Folder of an outcome from Execute
+			o.Each(out)
+		}
 		if kept != nil && !out.misused() {
 			kept.add(out, s)
-		}
-		if o.Each != nil {
-			o.Each(out)
 		}
 		// Deciding here, in seed order, makes the summary end with the same seed on every machine.
 		return s.Failures < o.FailuresMax && !s.misused()

@@ -2,6 +2,7 @@ package campaign
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -41,6 +42,7 @@ type Checkpoint struct {
 	Wanted   uint64        `json:"wanted"` // number of seeds in all shards together
 	Focus    string        `json:"focus,omitempty"`
 	Scenario *sim.Scenario `json:"scenario,omitempty"`
+	Executor string        `json:"executor,omitempty"`
 	Code
 	// Program is the digest of the executable. Two programs are known to produce the same runs if their digests match,
 	// or if both were built from the same unmodified commit.
@@ -58,6 +60,7 @@ type Checkpoint struct {
 	MarkSeeds      map[string]uint64 `json:"mark_seeds"`
 	Faults         map[string]uint64 `json:"faults"`
 	FaultSeeds     map[string]uint64 `json:"fault_seeds"`
+	Reached        map[string]uint64 `json:"reached,omitempty"`
 	// MarkPairs has one byte per pair of coverage marks: the number of runs that reached both, capped at two.
 	MarkPairs []byte         `json:"mark_pairs"`
 	Recovery  RecoveryCounts `json:"recovery_ticks"`
@@ -97,7 +100,8 @@ type keeper struct {
 func (o *Options) keep(s *Summary) (*keeper, error) {
 	k := &keeper{dir: o.Shard.folder(o.Dir), now: Checkpoint{
 		Version: checkpointVersion, Shard: o.Shard.Number, Shards: o.Shard.Of,
-		Base: o.Base, Wanted: o.Seeds, Focus: o.Focus, Scenario: o.Scenario, Code: builtCode(), FailuresMax: o.FailuresMax,
+		Base: o.Base, Wanted: o.Seeds, Focus: o.Focus, Scenario: o.Scenario, Executor: o.Executor, Code: builtCode(),
+		FailuresMax: o.FailuresMax,
 	}}
 	var err error
 	if k.now.Program, err = programDigest(); err != nil {
@@ -168,6 +172,9 @@ func (c *Checkpoint) differs(d *Checkpoint) (ofC, ofD string) {
 	}
 	if same, err := sameJSON(c.Scenario, d.Scenario); err != nil || !same {
 		return "a hunt with one scenario", "a hunt with another"
+	}
+	if c.Executor != d.Executor {
+		return "a hunt of " + cmp.Or(c.Executor, "the core"), "a hunt of " + cmp.Or(d.Executor, "the core")
 	}
 	if c.exact(d.Code) || c.Program == d.Program {
 		return "", ""
@@ -240,7 +247,7 @@ func replaceFile(dir, name string, text []byte) error {
 // take copies the counts from s.
 func (c *Checkpoint) take(s *Summary) {
 	s.measure()
-	c.Seeds, c.Verdicts, c.Totals = s.Seeds, s.Verdicts, s.Totals
+	c.Seeds, c.Verdicts, c.Totals, c.Reached = s.Seeds, s.Verdicts, s.Totals, s.Reached
 	c.SimulatedNanos, c.RealSeconds, c.CPUSeconds = s.SimulatedNanos, s.Real.Seconds(), s.CPU.Seconds()
 	c.Runs = []SeedLine{}
 	for _, o := range s.Failed {
@@ -265,6 +272,9 @@ func (c *Checkpoint) addTo(s *Summary) error {
 	s.Seeds += c.Seeds
 	for v, n := range c.Verdicts {
 		s.Verdicts[v] += n
+	}
+	for name, n := range c.Reached {
+		s.Reached[name] += n
 	}
 	s.Failures += len(c.Runs)
 	for i := range c.Runs {

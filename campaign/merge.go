@@ -35,7 +35,7 @@ func Merge(dirs ...string) (*Summary, error) {
 	}
 	slices.Sort(names)
 
-	m := merger{Summary: &Summary{Verdicts: map[string]uint64{}}}
+	m := merger{Summary: &Summary{Verdicts: map[string]uint64{}, Reached: map[string]uint64{}}}
 	for _, name := range slices.Compact(names) {
 		c, err := readCheckpoint(name)
 		if err != nil {
@@ -60,7 +60,7 @@ type merger struct {
 // take adds a shard, unless a copy that got at least as far is already present.
 func (m *merger) take(c *Checkpoint, dir string) error {
 	if m.shards == nil {
-		m.Base, m.Wanted, m.Focus, m.Shard.Of = c.Base, c.Wanted, c.Focus, c.Shards
+		m.Base, m.Wanted, m.Focus, m.Shard.Of, m.Executor = c.Base, c.Wanted, c.Focus, c.Shards, c.Executor
 		m.plain = c.Focus == "" && c.Scenario == nil
 		m.shards, m.dirs = make([]*Checkpoint, c.Shards), make([]string, c.Shards)
 	}

@@ -1,6 +1,8 @@
 package campaign
 
 import (
+	"time"
+
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
@@ -47,6 +49,11 @@ type Outcome struct {
 	// number of a scenario's decisions that the run never used.
 	Drift   string
 	Unasked int
+
+	// Options.Execute may set these: the names of its own coverage marks that the run has reached, and the CPU time
+	// that the run has spent in other processes.
+	Reached []string
+	CPU     time.Duration
 
 	TraceHash uint64
 	sim.Tally

@@ -363,3 +363,29 @@ func TestParseShard(t *testing.T) {
 		}
 	}
 }
+
+func TestShardsOfAnotherExecutor(t *testing.T) {
+	dir := t.TempDir()
+	run := func(shard Shard, executor string) (*Summary, error) {
+		return Run(t.Context(), Options{Base: 1, Seeds: 10, Shard: shard, Dir: dir, Executor: executor,
+			Execute: func(seed uint64) *Outcome {
+				return &Outcome{Seed: seed, Verdict: "passed", TraceHash: seed, Reached: []string{"any", "odd"}[:1+seed%2]}
+			}})
+	}
+	whole, err := run(Shard{}, "one build")
+	if _, err2 := run(Shard{1, 2}, "one build"); err != nil || err2 != nil {
+		t.Fatal(err, err2)
+	}
+	if _, err := run(Shard{2, 2}, "another build"); err == nil || !strings.Contains(err.Error(), "a hunt of one build") {
+		t.Errorf("a shard of another build: %v", err)
+	}
+	_, err = run(Shard{2, 2}, "one build")
+	merged, err2 := Merge(dir)
+	if err != nil || err2 != nil {
+		t.Fatal(err, err2)
+	}
+	if merged.TraceHash() != whole.TraceHash() || merged.Reached["any"] != 10 || merged.Reached["odd"] != 5 || merged.Executor != "one build" {
+		t.Errorf("the merged shards have reached %v, with the hash %x; want %v and %x", merged.Reached, merged.TraceHash(),
+			whole.Reached, whole.TraceHash())
+	}
+}

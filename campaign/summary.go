@@ -24,6 +24,9 @@ type Summary struct {
 	For    time.Duration
 	Jobs   int
 	Focus  string
+	// Executor is Options.Executor, and Reached counts the seeds for each name in Outcome.Reached.
+	Executor string
+	Reached  map[string]uint64
 	// Shard is the part of the campaign that the summary covers. After a merge, only Shard.Of is set.
 	Shard Shard
 	// After a merge, these list the shards that were missing, unfinished, or present more than once.
@@ -54,7 +57,7 @@ type Summary struct {
 	// nearest is the run that came closest to its recovery deadline.
 	nearest  struct{ seed, ticks, bound uint64 }
 	hash     uint64
-	earlier  struct{ real, cpu time.Duration } // spent by earlier processes
+	earlier  struct{ real, cpu time.Duration } // spent by other processes
 	began    time.Time
 	cpuBegan time.Duration
 }
@@ -100,9 +103,9 @@ func (t *Totals) add(u *Totals) {
 func newSummary(o *Options) *Summary {
 	return &Summary{
 		Base: o.Base, Wanted: o.Shard.seeds(o.Seeds), For: o.For, Jobs: o.Jobs, Focus: o.Focus, Shard: o.Shard,
-		Verdicts: map[string]uint64{},
-		plain:    o.Focus == "" && o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil,
-		began:    time.Now(), cpuBegan: cputime.Process(),
+		Verdicts: map[string]uint64{}, Executor: o.Executor, Reached: map[string]uint64{},
+		plain: o.Focus == "" && o.Scenario == nil && o.Workload == nil && o.Disk == nil && o.Host == nil,
+		began: time.Now(), cpuBegan: cputime.Process(),
 	}
 }
 
@@ -125,6 +128,10 @@ func (s *Summary) add(o *Outcome) {
 	if o.Twice {
 		s.Twice++
 	}
+	for _, name := range o.Reached {
+		s.Reached[name]++
+	}
+	s.earlier.cpu += o.CPU
 	s.Branches += o.others.runs
 	all := o.others
 	all.add(&o.Tally)

@@ -89,7 +89,7 @@ removes a feature and changes nothing else: --focus=-clock. The features are:
 	f.StringVar(&scenario, "scenario", "", "run the scenario in this `file` with every seed")
 	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
 	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
-	f.StringVar(&shard, "shard", "", "run only shard `I/N` of --seeds, such as 3/8; none disables sharding (default: from Slurm or Kubernetes)")
+	shardFlag(cmd, &shard)
 	p.shrinkFlag(cmd)
 	p.marksFlag(cmd)
 	return cmd
@@ -137,13 +137,7 @@ func (p *program) campaign(o campaign.Options) error {
 	} else if !p.json {
 		fmt.Fprintf(p.stderr, "simrun: %s\n", o.String())
 	}
-	o.GoesOn = func(s *campaign.Summary) {
-		if s.Seeds == s.Wanted {
-			fmt.Fprintf(p.stderr, "simrun: all %d seeds were run before\n", s.Seeds)
-			return
-		}
-		fmt.Fprintf(p.stderr, "simrun: resuming after the first %d of %d seeds, which were run before\n", s.Seeds, s.Wanted)
-	}
+	o.GoesOn = p.resuming
 	s, err := campaign.Run(ctx, o)
 	line.clear()
 	if err != nil {

@@ -34,20 +34,36 @@ type serverHunt struct {
 func (p *program) serverHunt() *cobra.Command {
 	h := &serverHunt{program: p, shown: map[string]bool{}}
 	o := &h.options
+	var shard string
 	cmd := &cobra.Command{
 		Use:   "hunt",
 		Short: "Search many seeds of the whole server for a failure, on all cores",
 		Long: `hunt runs consecutive seeds, each in its own process. Without --seeds and --for it
 runs until it is interrupted. One seed in twenty is run twice, to check that runs
 repeat. Each failing seed gets a directory with its plan, and a timeline with the
-replicas' logs. At the end, hunt shrinks the first run of each kind of failure.`,
-		Example: "  simrun server hunt --seeds 2000\n  simrun server hunt --base 1000000 --for 10m\n  simrun server hunt --seeds 300 --twice",
-		Args:    noArguments("--seeds"),
+replicas' logs. At the end, hunt shrinks the first run of each kind of failure.
+
+The summary says which of the runtime's error paths the hunt has reached; --marks
+lists them all. Without a terminal, hunt prints its progress every 30 seconds.
+
+--shard works as for simrun hunt: it runs a part of --seeds and can resume, and
+simrun merge combines the parts. All shards need the same source, at the same path,
+and the same Go release.`,
+		Example: "  simrun server hunt --seeds 2000\n  simrun server hunt --base 1000000 --for 10m\n  simrun server hunt --seeds 300 --twice\n" +
+			"  simrun server hunt --seeds 100000 --shard 3/8",
+		Args: noArguments("--seeds"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, name := range []string{"for", "failures"} {
 				if f := cmd.Flags().Lookup(name); f.Changed && strings.TrimSuffix(f.Value.String(), "s") == "0" {
 					return fmt.Errorf("--%s: must be more than zero", name)
 				}
+			}
+			if cmd.Flags().Changed("shard") && shard == "" {
+				return errors.New("--shard is empty: want I/N, or none")
+			}
+			var err error
+			if o.Shard, err = p.shardOf(shard); err != nil {
+				return err
 			}
 			if err := errors.Join(o.Check(), campaign.CheckDir(o.Dir)); err != nil {
 				return err
@@ -65,6 +81,8 @@ replicas' logs. At the end, hunt shrinks the first run of each kind of failure.`
 	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
 	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
 	f.IntVar(&h.runs, "shrink", serverShrinkRuns, "`number` of runs to spend on shrinking each kind of failure")
+	shardFlag(cmd, &shard)
+	f.BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
 	return cmd
 }
 
@@ -81,34 +99,40 @@ func (h *serverHunt) execute(seed uint64) *campaign.Outcome {
 	return out
 }
 
+// progressInterval is the time between two lines of progress where there is no terminal.
+const progressInterval = 30 * time.Second
+
 func (h *serverHunt) run(ctx context.Context, r *runner.Runner) error {
 	o, line := h.options, newStatusLine(h.stderr, h.json)
 	var broken error
-	h.runner, o.Execute = r, h.execute
+	h.runner, o.Execute, o.Executor = r, h.execute, r.Identity
 	o.Each = func(out *campaign.Outcome) {
 		line.clear()
 		broken = errors.Join(broken, h.report(out))
 	}
-	if line.on {
-		o.Progress = func(s *campaign.Summary) {
-			line.show(fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations)))
-		}
-	} else if !h.json {
+	if !line.on && !h.json {
 		fmt.Fprintf(h.stderr, "simrun: %s\n", o.String())
 	}
+	printed := time.Now()
+	o.Progress = func(s *campaign.Summary) {
+		text := fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations))
+		if line.show(text); !line.on && !h.json && time.Since(printed) >= progressInterval {
+			printed = time.Now()
+			fmt.Fprintf(h.stderr, "simrun: %s\n", text)
+		}
+	}
+	o.GoesOn = h.resuming
 	s, err := campaign.Run(ctx, o)
 	line.clear()
 	if err != nil {
 		return err
 	}
-	cpu := r.CPU()
 	for i, run := range h.firsts {
 		if h.runs > 0 && run.Property != plan.Determinism && ctx.Err() == nil {
 			broken = errors.Join(broken, h.shrinkServerRun(ctx, r, run, h.dirs[i], h.runs))
 		}
 	}
-	h.code = s.ExitCode()
-	return internal(errors.Join(broken, h.summarize(s, cpu)))
+	return internal(errors.Join(broken, s.NotSaved, h.serverResult(s)))
 }
 
 func (h *serverHunt) report(out *campaign.Outcome) error {
@@ -135,45 +159,4 @@ func serverFolder(out string, seed uint64) string {
 		return ""
 	}
 	return filepath.Join(out, fmt.Sprint("server-seed-", seed))
-}
-
-// serverSummaryLine is the last line of simrun server hunt --json. Its fields are those of campaign.SummaryLine.
-type serverSummaryLine struct {
-	Type             string                  `json:"type"`
-	Base             uint64                  `json:"base"`
-	Seeds            uint64                  `json:"seeds"`
-	Failures         int                     `json:"failures"`
-	Failed           []campaign.FailureGroup `json:"failed"`
-	Twice            uint64                  `json:"seeds_run_twice"`
-	Operations       uint64                  `json:"operations"`
-	SimulatedSeconds float64                 `json:"simulated_seconds"`
-	CPUSeconds       float64                 `json:"cpu_seconds"`
-	TraceHash        string                  `json:"trace_hash"`
-	Exact            bool                    `json:"exact"`
-	Interrupted      bool                    `json:"interrupted"`
-	ExitCode         int                     `json:"exit_code"`
-}
-
-func (h *serverHunt) summarize(s *campaign.Summary, cpu time.Duration) error {
-	l := s.Line()
-	if h.json {
-		return campaign.WriteLine(h.stdout, serverSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
-			l.SimulatedSeconds, cpu.Seconds(), l.TraceHash, h.runner.Inexact == nil, l.Interrupted, l.ExitCode})
-	}
-	verdict := "all passed"
-	if s.Failures > 0 {
-		verdict = fmt.Sprint(s.Failures, " failed")
-	}
-	if s.Interrupted {
-		verdict += ", interrupted"
-	}
-	_, err := fmt.Fprintf(h.stdout, `%s seeds of the whole server from %d: %s
-  simulated    %v in %v of CPU, with %s faults and procedures
-  requests     %s; %s acknowledged, %s with unknown outcome
-  run twice    %s seeds
-  trace hash   %s
-%s`, humanize.Comma(s.Seeds), s.Base, verdict, time.Duration(s.SimulatedNanos).Round(time.Second), cpu.Round(time.Second),
-		humanize.Comma(s.Steps), humanize.Comma(s.Operations), humanize.Comma(s.Acknowledged), humanize.Comma(s.UnknownOps),
-		humanize.Comma(s.Twice), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(h.stdout)))
-	return err
 }

@@ -10,6 +10,20 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 )
 
+func shardFlag(cmd *cobra.Command, shard *string) {
+	cmd.Flags().StringVar(shard, "shard", "",
+		"run only shard `I/N` of --seeds, such as 3/8; none disables sharding (default: from Slurm or Kubernetes)")
+}
+
+// resuming reports that a shard continues from its checkpoint.
+func (p *program) resuming(s *campaign.Summary) {
+	if s.Seeds == s.Wanted {
+		fmt.Fprintf(p.stderr, "simrun: all %d seeds were run before\n", s.Seeds)
+		return
+	}
+	fmt.Fprintf(p.stderr, "simrun: resuming after the first %d of %d seeds, which were run before\n", s.Seeds, s.Wanted)
+}
+
 // shardOf returns the shard that --shard selects or, without that flag, the environment. It logs its choice.
 func (p *program) shardOf(flag string) (campaign.Shard, error) {
 	switch flag {
@@ -33,10 +47,11 @@ func (p *program) merge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "merge DIR...",
 		Short: "Combine the results of a sharded hunt",
-		Long: `merge reads the checkpoints that hunt --shard wrote. Each DIR is the --out of a hunt
-or the directory of a single shard. merge prints the summary, the failures and the
-trace hash that one process would have produced for all the seeds. Like hunt, it
-also shrinks the first run of each kind of failure, for at most three kinds.
+		Long: `merge reads the checkpoints that hunt --shard or server hunt --shard wrote. Each DIR
+is the --out of a hunt or the directory of a single shard. merge prints the summary,
+the failures and the trace hash that one process would have produced for all the
+seeds. Like hunt, it also shrinks the first run of each kind of failure, for at most
+three kinds.
 
 merge lists the shards that are missing, unfinished or duplicated; a duplicate
 counts once. The exit code is 130 if seeds are left to run. It is a usage error to
@@ -58,6 +73,9 @@ merge shards from different hunts, or from builds that may differ.`,
 			}
 			if err != nil {
 				return err
+			}
+			if s.Executor != "" { // server hunt has shrunk its own failures
+				return internal(p.serverResult(s))
 			}
 			if p.json {
 				for _, o := range s.Failed {

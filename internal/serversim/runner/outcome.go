@@ -23,6 +23,7 @@ func (r *Run) Outcome() *campaign.Outcome {
 		verdict = sim.Liveness
 	}
 	o := &campaign.Outcome{Seed: r.Plan.Seed, Verdict: verdict.String(), ExitCode: verdict.ExitCode(), TraceHash: r.Hash,
+		Reached: r.reached(), CPU: r.CPU,
 		Tally: sim.Tally{Steps: uint64(len(r.Plan.Steps)), Deliveries: r.Writes, SimulatedNanos: uint64(r.Simulated),
 			Operations: r.Operations, Acknowledged: r.Acknowledged, UnknownOps: r.Unknown}}
 	if r.Property != "" {
@@ -37,7 +38,7 @@ func (r *Run) Outcome() *campaign.Outcome {
 // Repeat runs a plan again, and turns the first run into a violation of plan.Determinism if the two differ.
 func (r *Runner) Repeat(first *Run) {
 	second := r.Run(first.Plan)
-	if first.Hash == second.Hash && first.Property == second.Property {
+	if first.CPU += second.CPU; first.Hash == second.Hash && first.Property == second.Property {
 		return
 	}
 	first.Detail = fmt.Sprintf("two runs have the hashes %016x and %016x, and violate %q and %q",

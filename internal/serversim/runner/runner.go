@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,10 +23,15 @@ import (
 
 const workerPackage = "github.com/seaworthy-raft/seaworthy/internal/cmd/simworker"
 
+// InexactPrefix marks the Identity of a worker whose runs do not repeat exactly.
+const InexactPrefix = "an inexact build of "
+
 // Runner runs plans. It is safe for concurrent use.
 type Runner struct {
 	// Inexact is the reason why runs do not repeat exactly, or nil.
 	Inexact error
+	// Identity names the worker by its digest. It begins with InexactPrefix if Inexact is set.
+	Identity string
 
 	program string
 	cpu     atomic.Int64
@@ -45,7 +51,11 @@ func Build(ctx context.Context, tmp string, replace map[string]string) (*Runner,
 	if out, err := tools.Command(ctx, "build", "-buildvcs=false", "-ldflags=-w", "-o", r.program, workerPackage).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("building the simulation: %w\n%s", err, bytes.TrimSpace(out))
 	}
-	return r, nil
+	binary, err := os.ReadFile(r.program)
+	if r.Identity = fmt.Sprintf("the server with digest %.8x", sha256.Sum256(binary)); r.Inexact != nil {
+		r.Identity = InexactPrefix + r.Identity
+	}
+	return r, err
 }
 
 // sourceDir returns a directory in which the go command finds this module: the current one if it is within a checkout,
@@ -73,6 +83,8 @@ type Run struct {
 	plan.Result
 	// Timeline has the steps and the replicas' logs.
 	Timeline []byte
+	// CPU includes that of a repetition.
+	CPU time.Duration
 }
 
 // runTimeout is the real time after which a run counts as hung. A run usually takes less than a second.
@@ -94,12 +106,14 @@ func (r *Runner) Run(p *plan.Plan) *Run {
 	}
 	isolate(cmd)
 	err := cmd.Run()
+	var cpu time.Duration
 	if s := cmd.ProcessState; s != nil {
-		r.cpu.Add(int64(s.UserTime() + s.SystemTime()))
+		cpu = s.UserTime() + s.SystemTime()
+		r.cpu.Add(int64(cpu))
 	}
 	out := stdout.Bytes()
 	end := bytes.LastIndexByte(bytes.TrimRight(out, "\n"), '\n') + 1
-	run := &Run{Plan: p, Timeline: out[:end]}
+	run := &Run{Plan: p, Timeline: out[:end], CPU: cpu}
 	if err = cmp.Or(err, json.Unmarshal(out[end:], &run.Result)); err != nil {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("the run has not ended within %v of real time", runTimeout)
