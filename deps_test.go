@@ -77,6 +77,7 @@ internal/humanize < campaign/report
 internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
 internal/resources < internal/connlimit < cmd/kvd
 internal/resources, vfs/osfs < internal/system
+replica, wal, internal/system < server/internal/datadir < server
 internal/address, internal/system < server < server/servertest
 internal/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun

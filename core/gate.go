@@ -282,6 +282,9 @@ func (r *Raft) checkAgainstSent(term Term, id EntryID) error {
 // checkSnapshotContinues compares a leader's snapshot with what is committed here. One contains
 // the other, so a later snapshot must not have an earlier term, time or configuration than
 // the last committed entry.
+//
+// The exception is a recovery from the loss of quorum, which continues one survivor's log with a new configuration in
+// a later term. Another survivor may have committed more, so its log time goes back when it follows.
 func (r *Raft) checkSnapshotContinues(s *Snapshot) error {
 	if err := r.checkAgainstCommitted(s.EntryID, s.Digest); err != nil {
 		return err
@@ -291,7 +294,8 @@ func (r *Raft) checkSnapshotContinues(s *Snapshot) error {
 		return nil
 	}
 	term, _, _ := r.log.position(i)
-	if t := r.PositionTime(i); s.Term < term || s.Time < t {
+	mayBeRecovery := s.Configuration.Index > i && s.Configuration.Term > term
+	if t := r.PositionTime(i); s.Term < term || s.Time < t && !mayBeRecovery {
 		return fmt.Errorf("%w: snapshot at %v with log time %d, but %v with log time %d is committed",
 			ErrBadMessage, s.EntryID, s.Time, EntryID{Term: term, Index: i}, t)
 	}

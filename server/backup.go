@@ -8,14 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/wal"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // A backup is one line of JSON (backupHead), followed by the state machine's snapshot.
@@ -45,6 +43,14 @@ func (h backupHead) line() ([]byte, error) {
 		text, err = json.Marshal(h)
 	}
 	return append(text, '\n'), err
+}
+
+// check verifies the size and the checksum of the snapshot that follows the header.
+func (h backupHead) check(size, checksum uint64) error {
+	if size != h.Size || checksum != h.Checksum {
+		return errors.New("server: the backup is damaged, or not complete")
+	}
+	return nil
 }
 
 // readBackupHead reads and verifies the header.
@@ -110,6 +116,9 @@ func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
 // dir must be empty or not exist. cluster must differ from the ID of the cluster that made the backup, because replicas
 // of that cluster may still be running. At the first [Start], the log continues at a much higher index, so that no
 // index that clients may have seen is reused; see [replica.Forker].
+//
+// Restore a backup for one replica only: each restored directory is a cluster of its own. To catch that mistake, the
+// first Start is refused if Config.Founding has a lower ID than the replica's.
 func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Reader) (core.Index, error) {
 	in := bufio.NewReaderSize(backup, 1<<16)
 	head, err := readBackupHead(in)
@@ -120,7 +129,12 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 		return 0, errors.New("server: the backup is from a cluster of this name; " +
 			"give the new one another name, so that replicas of the two never mix")
 	}
-	return foundFrom(dir, cluster, first, &head, in)
+	err = datadir.Restore(dir, cluster, first, &datadir.Source{Last: core.EntryID{Term: head.Term, Index: head.Index},
+		Digest: head.Digest, Time: head.Time, Tick: head.Tick, Data: in, Check: head.check})
+	if err != nil {
+		return 0, err
+	}
+	return head.Index, nil
 }
 
 // Import is like [Restore] for a snapshot that another system made: snapshot yields the bytes that the state machine's
@@ -131,87 +145,8 @@ func Import(dir string, cluster core.ClusterID, first core.Member, last core.Ent
 		return fmt.Errorf("server: cannot import a snapshot of entry %v at log time %d: index and term must be at "+
 			"least 1, and no number may exceed 2^55", last, logTime)
 	}
-	_, err := foundFrom(dir, cluster, first, &backupHead{Term: last.Term, Index: last.Index, Time: logTime}, snapshot)
-	return err
+	return datadir.Restore(dir, cluster, first, &datadir.Source{Last: last, Time: logTime, Data: snapshot})
 }
 
 // importedMax keeps the index, the term and the log time from overflowing later.
 const importedMax = 1 << 55
-
-// foundFrom creates the data directory for Restore or Import. In an import, head.Backup is zero.
-func foundFrom(dir string, cluster core.ClusterID, first core.Member, head *backupHead, in io.Reader) (core.Index, error) {
-	// dir may be a mount point, which cannot be renamed, so the log is built in a subdirectory. The log is moved into
-	// place after the identity file is written, because it must never be opened without the fork plan.
-	sys := system.At(dir)
-	if err := sys.MakeDir(dir); err != nil {
-		return 0, err
-	}
-	files, err := sys.ReadDir(dir)
-	if err != nil {
-		return 0, err
-	}
-	part, log := filepath.Join(dir, "restoring"), filepath.Join(dir, logName)
-	for _, f := range files {
-		if name := f.Name; name != "lost+found" && (name != "restoring" || !isUnfinishedRestore(part)) {
-			return 0, fmt.Errorf("server: a new cluster needs an empty directory, and %s has %s in it", dir, name)
-		}
-	}
-	if err := errors.Join(sys.RemoveAll(part), sys.MakeDir(part)); err != nil {
-		return 0, err
-	}
-	if err := restoreLog(filepath.Join(part, logName), first, head, in); err != nil {
-		return 0, errors.Join(err, sys.RemoveAll(part))
-	}
-	i := &identity{dir: dir, identityFile: identityFile{Cluster: cluster, ID: first.ID, Tick: head.Tick,
-		Fork: &forkPlan{After: head.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}}
-	if err := i.save(); err != nil {
-		return 0, err
-	}
-	if err := sys.Rename(filepath.Join(part, logName), log); err != nil {
-		return 0, err
-	}
-	return head.Index, errors.Join(sys.RemoveAll(part), sys.SyncDir(dir))
-}
-
-// isUnfinishedRestore reports whether part holds nothing but what an interrupted Restore leaves.
-func isUnfinishedRestore(part string) bool {
-	files, err := system.At(part).ReadDir(part)
-	return err == nil && (len(files) == 0 ||
-		len(files) == 1 && files[0] == system.Entry{Name: logName, IsDir: true} && !isForeignLog(filepath.Join(part, logName)))
-}
-
-// restoreLog creates the log of a single-member cluster whose state is the backup.
-func restoreLog(dir string, first core.Member, head *backupHead, from io.Reader) (err error) {
-	files, err := system.At(dir).OpenLog(dir)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, files.Close()) }()
-	members := core.Configuration{Voters: []core.ReplicaID{first.ID}, Members: []core.Member{first}}
-	log := wal.New(files, wal.Options{New: true, Life: newLife(), Founding: members, SegmentBytes: system.At(dir).SegmentBytes()})
-	if _, err := log.Open(); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	at := core.EntryID{Term: head.Term, Index: head.Index}
-	s := core.Snapshot{EntryID: at, Digest: head.Digest, Time: head.Time, Configuration: members}
-	if err := log.SaveSnapshot(&s, stream{from}); err != nil {
-		return err
-	}
-	if head.Backup != 0 && (s.Size != head.Size || s.Checksum != head.Checksum) {
-		return errBackupDamaged
-	}
-	err = log.Append(&replica.Write{Seq: 1, PublishSet: true, Publish: s, Reset: true, ResetTo: s,
-		Mark:         core.LogMark{Term: at.Term, Index: at.Index},
-		HardStateSet: true, HardState: core.HardState{Term: at.Term, Commit: at.Index}})
-	if err != nil {
-		return err
-	}
-	return log.Sync(1)
-}
-
-// stream adapts an io.Reader to io.WriterTo.
-type stream struct{ io.Reader }
-
-// WriteTo implements io.WriterTo.
-func (s stream) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, s.Reader) }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bufio"
-	"errors"
 	"io"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -31,10 +30,8 @@ func CheckBackup(backup io.Reader) (BackupInfo, error) {
 	if _, err := io.Copy(&sum, in); err != nil {
 		return BackupInfo{}, err
 	}
-	if sum.Size() != head.Size || sum.Sum64() != head.Checksum {
-		return BackupInfo{}, errBackupDamaged
+	if err := head.check(sum.Size(), sum.Sum64()); err != nil {
+		return BackupInfo{}, err
 	}
 	return BackupInfo{Cluster: head.Cluster, Last: core.EntryID{Term: head.Term, Index: head.Index}, Bytes: head.Size}, nil
 }
-
-var errBackupDamaged = errors.New("server: the backup is damaged, or not complete")

@@ -2,16 +2,12 @@ package server
 
 import (
 	"math/bits"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -27,10 +23,6 @@ const digestByte = 0xf6
 
 // costShare limits Digest, and likewise Scrub, to one part in costShare of the state machine's time.
 const costShare = 200
-
-// divergedName is the file that marks the data directory of a diverged replica, whose snapshot may be wrong too. It
-// holds the index of the checkpoint.
-const divergedName = "diverged"
 
 // comparison is the state of the comparison. The loop owns everything but published, mark and marking.
 type comparison struct {
@@ -53,8 +45,8 @@ type comparison struct {
 	// first one since then at which it agreed, and restored is set once a peer's snapshot has replaced its state.
 	stoppedAt, matchedAt core.Index
 	restored             bool
-	mark                 atomic.Uint64 // stoppedAt, for the file divergedName
-	marking              chan struct{} // the lock of that file
+	mark                 atomic.Uint64 // stoppedAt, for the mark in the data directory
+	marking              chan struct{} // the lock of that mark
 
 	repair    *repair // of this replica, or nil
 	attempts  uint64
@@ -70,18 +62,18 @@ type scrub struct {
 	damage error // found since the last restore
 }
 
-// init prepares the comparison, and returns replica.Options.CheckpointTicks.
-func (c *comparison) init(config *Config) uint64 {
+// init prepares the comparison, and returns replica.Options.CheckpointTicks. diverged is the data directory's mark, which
+// holds even if the comparison is off: only a repair ends the quarantine then.
+func (c *comparison) init(config *Config, diverged core.Index) uint64 {
+	c.marking = make(chan struct{}, 1)
 	if config.CompareInterval > 0 {
-		c.periodTicks, c.marking = uint64(max(config.CompareInterval/config.Tick, 1)), make(chan struct{}, 1)
+		c.periodTicks = uint64(max(config.CompareInterval/config.Tick, 1))
 		c.interval = time.Duration(c.periodTicks) * config.Tick
-		if text, err := system.At(config.Dir).ReadFile(filepath.Join(config.Dir, divergedName)); err == nil {
-			index, _ := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
-			c.stoppedAt = core.Index(max(index, 1))
-			own := c.standings.of(config.ID)
-			own.verdict, own.index = verdictDiverged, c.stoppedAt
-			config.Logger.Error(stoppedMessage, "replica", config.ID, "index", c.stoppedAt)
-		}
+	}
+	if c.stoppedAt = diverged; c.stopped() {
+		own := c.standings.of(config.ID)
+		own.verdict, own.index = verdictDiverged, c.stoppedAt
+		config.Logger.Error(stoppedMessage, "replica", config.ID, "index", c.stoppedAt)
 	}
 	c.publish(config.ID)
 	return c.periodTicks

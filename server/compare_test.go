@@ -264,7 +264,7 @@ func TestQuarantineOutlastsARestart(t *testing.T) {
 				time.Sleep(twoCheckpoints)
 			}
 			l.wantDiverged()
-			if _, err := os.Stat(filepath.Join(l.dirOf(2), divergedName)); err == nil {
+			if _, err := os.Stat(filepath.Join(l.dirOf(2), "diverged")); err == nil {
 				t.Error("the data directory is still marked")
 			}
 			l.stop(2)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -87,7 +88,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 		return 0, err
 	}
 	if !s.markers && slices.ContainsFunc(writes[:n], func(w *replica.Write) bool { return w.PublishSet }) {
-		_ = s.identity.update(func(f *identityFile) { f.Markers = false }) // on failure, older builds merely stay locked out
+		_ = s.dir.Update(func(i *datadir.Identity) { i.Markers = false }) // on failure, older builds merely stay locked out
 	}
 	s.measures.Syncs.Add(time.Since(begin), 1)
 	now := s.storage.Written()
@@ -108,13 +109,13 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 // recordIdentity updates the identity file before the log holds anything that depends on it.
 func (d *disk) recordIdentity(writes []*replica.Write) error {
 	if version := d.s.versions.required.Load(); version > d.recorded {
-		if err := d.s.identity.require(version); err != nil {
+		if err := d.s.dir.Require(version); err != nil {
 			return err
 		}
 		d.recorded = version
 	}
 	if d.s.markers && slices.ContainsFunc(writes, func(w *replica.Write) bool { return w.PublishSet && w.Publish.IsMarker() }) {
-		if err := d.s.identity.update(func(f *identityFile) { f.Markers = true }); err != nil {
+		if err := d.s.dir.Update(func(i *datadir.Identity) { i.Markers = true }); err != nil {
 			return err
 		}
 	}
@@ -122,7 +123,7 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 	if d.tickKept || !slices.ContainsFunc(writes, (*replica.Write).ChangesLog) {
 		return nil
 	}
-	err := d.s.identity.update(func(f *identityFile) { f.Tick = d.s.config.Tick })
+	err := d.s.dir.Update(func(i *datadir.Identity) { i.Tick = d.s.config.Tick })
 	d.tickKept = err == nil
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -243,7 +244,7 @@ func payloadOf(t testing.TB, frame []byte) []byte {
 func TestGoldenProtocol2(t *testing.T) {
 	change := core.Change{IfSet: true, If: core.EntryID{Term: 2, Index: 3},
 		Operations: []core.Operation{{Kind: confchange.AddVoter, Priority: 1, ID: 4, Address: "a:1"}}}
-	intro := introduction{Build: "v1", Supported: 2, Required: 1, Empty: true, Lives: map[core.ReplicaID]string{1: "ab"}, Recovery: recovery{5, 6}}
+	intro := introduction{Build: "v1", Supported: 2, Required: 1, Empty: true, Lives: map[core.ReplicaID]string{1: "ab"}, Recovery: datadir.Recovery{After: 5, Index: 6}}
 	got := fmt.Sprintf("%x\n%x\n%x\n%x\n%q\n",
 		appendForwardRequest(nil, 7, &request{term: 2, data: []byte("put")}),
 		appendForwardRequest(nil, 8, &request{term: 2, kind: requestChange, change: change}),

@@ -1,17 +1,13 @@
 package server
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // An empty data directory means either a first start or lost data, and the replica itself cannot tell which. Its peers
@@ -74,9 +70,6 @@ func (l *loop) awaitEarlierCluster() {
 	}
 }
 
-const replaceAdvice = "If its own data directory is only unmounted or misnamed, start it on that. Otherwise remove it " +
-	"from the cluster and add a new replica under a new id, or recover from a replica that has the data"
-
 // checkOwnLife stops this replica if a handshake shows that it has lost its data, or would found a cluster beside a
 // running one of the same name. expected says that the dialer has found the replica that it was looking for.
 func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn, expected bool) {
@@ -92,9 +85,9 @@ func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn, ex
 	life, _ := s.storage.Identity()
 	known := intro.Lives[s.config.ID]
 	switch empty := s.empty.Load(); {
-	case refused == refusedLife || known != "" && known != lifeText(life):
+	case refused == refusedLife || known != "" && known != datadir.LifeText(life):
 		s.supersede(fmt.Sprintf("replica %d knows replica %d with another data directory, so this one has lost its data "+
-			"and votes. %s", theirs.from, s.config.ID, replaceAdvice))
+			"and votes. %s", theirs.from, s.config.ID, datadir.ReplaceAdvice))
 	case empty && refused == refusedRemoved:
 		s.supersede(fmt.Sprintf("replica %d reports that id %d was used before or removed. Join the cluster under a new id",
 			theirs.from, s.config.ID))
@@ -108,12 +101,8 @@ func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn, ex
 // is not credible: a stale process must not bring down a healthy cluster.
 func (s *Server) credible(theirs *hello, c net.Conn) bool {
 	return theirs.cluster == s.config.Cluster && theirs.from != s.config.ID && s.certified(c, theirs.from) &&
-		!s.identity.contradicts(theirs.from, theirs.life) && (s.empty.Load() || !s.removed(theirs.from))
+		!s.dir.Contradicts(theirs.from, theirs.life) && (s.empty.Load() || !s.removed(theirs.from))
 }
-
-// supersededName is a file in the data directory that prevents further starts, and says why. Without it, a supervisor
-// would restart the replica until the peer that knows better happens to be down.
-const supersededName = "superseded"
 
 // supersede stops the replica.
 func (s *Server) supersede(why string) {
@@ -123,21 +112,7 @@ func (s *Server) supersede(why string) {
 	}
 	defer close(s.marked)
 	s.inbox.nudge()
-	dir := s.config.Dir
-	if err := system.At(dir).ReplaceFile(filepath.Join(dir, supersededName), []byte(why+"\n")); err != nil {
+	if err := s.dir.MarkSuperseded(why); err != nil {
 		s.logger.Error("cannot mark the data directory as superseded", "error", err)
 	}
-}
-
-// checkNotSuperseded returns the reason that an earlier start has left in dir.
-func checkNotSuperseded(dir string) error {
-	name := filepath.Join(dir, supersededName)
-	why, err := system.At(dir).ReadFile(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return fmt.Errorf("%w: %s. To start on this directory nevertheless, delete %s",
-		ErrDirectory, strings.TrimSpace(string(why)), name)
 }

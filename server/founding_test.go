@@ -232,7 +232,7 @@ func TestForeignFilesSurvive(t *testing.T) {
 type slowSystem struct{ system.OS }
 
 func (s slowSystem) ReplaceFile(path string, content []byte) error {
-	if filepath.Base(path) == supersededName {
+	if filepath.Base(path) == "superseded" {
 		time.Sleep(time.Second)
 	}
 	return s.OS.ReplaceFile(path, content)
@@ -245,8 +245,8 @@ func TestSupersededDirectoryIsMarkedBeforeDone(t *testing.T) {
 		l.wipe(3)
 		t.Cleanup(system.Mount(l.dirOf(3), slowSystem{}))
 		<-l.start(3).Done()
-		if err := checkNotSuperseded(l.dirOf(3)); !errors.Is(err, ErrDirectory) {
-			t.Errorf("the next start would get %v", err)
+		if _, err := os.Stat(filepath.Join(l.dirOf(3), "superseded")); err != nil {
+			t.Errorf("the directory is not marked: %v", err)
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -168,13 +169,16 @@ func (s *Server) establish(c net.Conn, k *link, theirs *hello, intro *introducti
 	if what := s.introduction(theirs.from).conflict(intro); what != "" {
 		return nil, &HelloError{Peer: k.id, What: what}
 	}
-	switch rival, err := s.identity.follow(intro.Recovery); {
+	switch adopted, err := s.dir.Follow(intro.Recovery); {
+	case errors.Is(err, datadir.ErrRival):
+		return nil, &HelloError{Peer: k.id, What: err.Error()}
 	case err != nil:
 		return nil, err
-	case rival:
-		return nil, &HelloError{Peer: k.id, What: rivalRecoveries}
+	case adopted && !s.empty.Load():
+		s.logger.Warn("this replica follows a recovery from the loss of quorum, and discards any later entries of the old "+
+			"history, even committed ones", "peer", k.id, "after", intro.Recovery.After, "committed", s.committed.Load())
 	}
-	if err := s.identity.learn(intro.Lives, s.config.ID); err != nil {
+	if err := s.dir.LearnPeers(intro.Lives, linksMax); err != nil {
 		s.logger.Warn("cannot record the data directories that a peer knows", "peer", k.id, "error", err)
 	}
 	k.introduce(intro)
@@ -200,7 +204,7 @@ func (s *Server) checkHello(h *hello, c net.Conn) (*link, refusal) {
 		return nil, refusedCertificate
 	case s.removed(h.from):
 		return nil, refusedRemoved
-	case s.identity.contradicts(h.from, h.life):
+	case s.dir.Contradicts(h.from, h.life):
 		return nil, refusedLife
 	case h.protocol < protocolIntroduced && s.versions.required.Load() > 1:
 		return nil, refusedVersion
@@ -208,7 +212,7 @@ func (s *Server) checkHello(h *hello, c net.Conn) (*link, refusal) {
 	// An unknown peer is admitted, because it may be a new member. Only the directory IDs of known members are
 	// recorded, so that other peers cannot fill the identity file.
 	if s.membership.Load().has(h.from) {
-		switch same, err := s.identity.recordPeer(h.from, h.life); {
+		switch same, err := s.dir.RecordPeer(h.from, h.life); {
 		case err != nil:
 			s.logger.Error("cannot write the identity file", "error", err)
 			return nil, refusedIdentity

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"maps"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // introduction is what replicas of protocol 2 exchange after their hellos. Unknown fields are ignored, so later builds
@@ -26,7 +28,7 @@ type introduction struct {
 	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.
 	Lives map[core.ReplicaID]string `json:"lives,omitempty"`
 	// Recovery is the latest one that the sender has made, or has learned of from a peer.
-	Recovery recovery `json:"recovery,omitzero"`
+	Recovery datadir.Recovery `json:"recovery,omitzero"`
 	// Tick is Config.Tick, from protocol 3 on.
 	Tick time.Duration `json:"tick_ns,omitempty"`
 	// Moves are the new peer addresses of members, including the sender, that the sender's membership lacks.
@@ -51,11 +53,13 @@ func introduced(a, b *hello) bool {
 
 func (s *Server) introduction(to core.ReplicaID) *introduction {
 	members := s.membership.Load()
-	lives, recovered := s.identity.known(func(id core.ReplicaID) bool { return id == to || members.has(id) })
+	identity := s.dir.Identity()
+	lives := maps.Clone(identity.Met)
+	maps.DeleteFunc(lives, func(id core.ReplicaID, _ string) bool { return id != to && !members.has(id) })
 	leader := s.leadership.Load().leader
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
-		Empty: s.empty.Load(), Lives: lives, Recovery: recovered, Tick: s.config.Tick, Moves: s.addresses.moves(s.config.ID),
-		Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
+		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick,
+		Moves: s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
 }
 
 // conflict returns why replicas with these introductions cannot work together, or "".

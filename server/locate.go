@@ -9,6 +9,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // Addresses are part of the membership, and changing that takes a quorum, which replicas that have all moved cannot
@@ -125,15 +126,12 @@ func (s *Server) Address() (address string, moving bool) { return s.config.Addre
 
 // noteOwnAddress compares Config.Address with that of the previous start, and reports whether the replica has moved.
 // An unchanged setting never overrides the membership, which an operator may have updated.
-func (s *Server) noteOwnAddress(isNew bool) (moved bool, err error) {
-	own, before := s.config.Address, s.identity.Address
+func (s *Server) noteOwnAddress() (moved bool, err error) {
+	own, before := s.config.Address, s.dir.Identity().Address
 	if founders := s.storage.Founding(); before == "" {
 		before = founders.Member(s.config.ID).Address
 	}
 	switch {
-	case isNew:
-		s.identity.Address = own
-		return false, nil
 	case own == "" || own == before:
 		return false, nil
 	case address.IsWildcard(peerAddress(own)), s.checkAddress(core.Member{ID: s.config.ID, Address: own}, nil) != nil:
@@ -142,10 +140,10 @@ func (s *Server) noteOwnAddress(isNew bool) (moved bool, err error) {
 	}
 	s.addresses.announced[s.config.ID] = peerAddress(own)
 	// The move may be committed just before a crash. If the replica then returns to its old address, that is a move too.
-	return true, s.identity.update(func(f *identityFile) { f.Address = addressUnsettled })
+	return true, s.dir.Update(func(i *datadir.Identity) { i.Address = addressUnsettled })
 }
 
-// addressUnsettled is identityFile.Address during a move. It equals no Config.Address that a replica can move to.
+// addressUnsettled is Identity.Address during a move. It equals no Config.Address that a replica can move to.
 const addressUnsettled = "\x00"
 
 // moveRetry is the interval between attempts to update this replica's address.
@@ -160,7 +158,7 @@ func (s *Server) move() {
 		if s.Barrier(s.context) == nil {
 			m := s.membership.Load()
 			if m.latest.Member(id).Address == own && m.committed.Member(id).Address == own &&
-				s.identity.update(func(f *identityFile) { f.Address = own }) == nil {
+				s.dir.Update(func(i *datadir.Identity) { i.Address = own }) == nil {
 				s.logger.Info("the membership has this replica's address", "address", own)
 				return
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // tally is the state of a tallyMachine: it counts commands.
@@ -241,7 +242,7 @@ func TestMismatchedStateMachineIsRefused(t *testing.T) {
 		l.count(l.start(1, foundedBy(1), compactsEarly, d.open), 30)
 		l.stop(1)
 		for _, machine := range []func(*Config){empty.open, tallyInMemory} {
-			if why := stopsWith(t, l.config(1, foundedBy(1), machine)); !strings.Contains(why, stateLostAdvice) {
+			if why := stopsWith(t, l.config(1, foundedBy(1), machine)); !strings.Contains(why, datadir.StateLostAdvice) {
 				t.Errorf("a state machine without its files: %s", why)
 			}
 		}
@@ -258,18 +259,18 @@ func TestDetach(t *testing.T) {
 		l.count(l.start(1, foundedBy(1), compactsEarly, d.open), 30)
 		l.stop(1)
 		format := func() int {
-			i, err := readIdentity(l.dirOf(1))
+			i, err := datadir.ReadIdentity(l.dirOf(1))
 			l.must(err)
 			return i.Format
 		}
-		if format() != identityFormatStorage {
+		if format() != 3 {
 			t.Error("a build that knows no markers would open the directory")
 		}
 		if err := Detach(l.dirOf(1), &tallyMachine{disk: new(tallyDisk)}); !errors.Is(err, ErrDirectory) {
 			t.Errorf("Detach with an empty state machine returns %v", err)
 		}
 		d.losePower()
-		if l.must(Detach(l.dirOf(1), &tallyMachine{tally: d.committed, disk: &d})); format() != identityFormat {
+		if l.must(Detach(l.dirOf(1), &tallyMachine{tally: d.committed, disk: &d})); format() != 1 {
 			t.Errorf("the directory still has format %d", format())
 		}
 		l.wantCount(l.start(1, foundedBy(1), tallyInMemory), 30)

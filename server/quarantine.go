@@ -2,10 +2,9 @@ package server
 
 import (
 	"fmt"
-	"path/filepath"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -61,7 +60,8 @@ func (l *loop) maybeResume() {
 		return
 	}
 	own := c.standings.of(l.s.config.ID)
-	if own.verdict != verdictAgrees {
+	// A sole voter is its own quorum, so its agreement proves nothing.
+	if own.verdict != verdictAgrees || l.s.membership.Load().committed.Joint().Alone(l.s.config.ID) {
 		return
 	}
 	if c.matchedAt == 0 {
@@ -84,7 +84,10 @@ func (l *loop) resume(index core.Index) {
 	l.s.observers.emit(Event{Kind: EventAgreed, Replica: self, Term: l.seen.Term, Index: index})
 }
 
-// markDiverged updates the file divergedName in the background. Each writer stores the latest value, so their order
+// markRetry is the interval between attempts to update the mark, which a full disk may prevent for a while.
+const markRetry = time.Second
+
+// markDiverged updates the data directory's mark in the background. Each writer stores the latest value, so their order
 // does not matter.
 func (s *Server) markDiverged() {
 	c := &s.comparison
@@ -92,15 +95,15 @@ func (s *Server) markDiverged() {
 	s.running.Go(func() {
 		c.marking <- struct{}{}
 		defer func() { <-c.marking }()
-		sys, name := system.At(s.config.Dir), filepath.Join(s.config.Dir, divergedName)
-		var err error
-		if index := c.mark.Load(); index != 0 {
-			err = sys.ReplaceFile(name, fmt.Appendln(nil, index))
-		} else {
-			err = sys.RemoveAll(name)
-		}
-		if err != nil {
-			s.logger.Warn("cannot record the result of the comparison of states", "file", name, "error", err)
+		for first := true; ; first = false {
+			err := s.dir.MarkDiverged(core.Index(c.mark.Load()))
+			if err != nil && first {
+				s.logger.Warn("cannot record the result of the comparison of states yet", "error", err)
+			}
+			if err == nil || s.context.Err() != nil {
+				return
+			}
+			sleep(s.context, markRetry)
 		}
 	})
 }

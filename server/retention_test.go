@@ -100,7 +100,7 @@ func TestSnapshotReturnsDiskSpace(t *testing.T) {
 			t.Errorf("%d bytes of log remain in memory", bytes)
 		}
 		time.Sleep(time.Second)
-		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), logName, "log-*")); len(segments) != 1 {
+		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), "log", "log-*")); len(segments) != 1 {
 			t.Errorf("segments: %v", segments)
 		}
 		l.stop(1)
@@ -140,7 +140,7 @@ func TestShrinkingStateCausesASnapshot(t *testing.T) {
 				t.Errorf("after %v MiB: %d snapshots, want %d", step.mebibytes, saves.Load(), step.saves)
 			}
 		}
-		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), logName, "log-*")); len(segments) != 1 {
+		if segments, _ := filepath.Glob(filepath.Join(l.dirOf(1), "log", "log-*")); len(segments) != 1 {
 			t.Errorf("segments: %v", segments)
 		}
 	})

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,19 +14,17 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/wal"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // Server is a running replica, created by [Start]. Its methods are safe for concurrent use.
 type Server struct {
 	config        Config
 	logger        *slog.Logger
-	identity      *identity
-	dir           system.LogDir
-	files         *patientDir // wraps dir
+	dir           *datadir.Dir
+	files         *patientDir // wraps the files of the log
 	dialsTCP      bool        // Config.Dial is the default
-	storage       logStorage
+	storage       datadir.Storage
 	markers       bool         // most snapshots have no data; see replica.Persistent
 	process       uint64       // random
 	founders      uint32       // see hello
@@ -79,7 +75,7 @@ const linksMax = 1024
 
 // ErrDirectory means that the data directory cannot be used, for example because it belongs to another replica or its
 // log is corrupt. Restarting will not help. The wrapping error gives the cause and the remedy.
-var ErrDirectory = errors.New("server: the data directory is refused")
+var ErrDirectory = datadir.ErrRefused
 
 // Start opens the data directory and starts a replica. It returns once the log has been read; the replica connects to
 // its peers and catches up in the background. To wait for that, call [Server.Barrier] until it succeeds; it returns
@@ -120,6 +116,7 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	st := l.replica.Core().Status()
 	s.empty.Store(st.Term == 0 && st.Last.Index == 0)
+	s.committed.Store(uint64(st.Commit))
 	if founders := l.replica.Core().Configuration(); s.empty.Load() {
 		s.founding.begin(c.ID, &founders)
 	}
@@ -143,113 +140,6 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	go l.run()
 	return s, nil
-}
-
-// open creates the replica from the content of the data directory.
-func (s *Server) open(host replica.Host) (*replica.Replica, error) {
-	c := &s.config
-	isNew, err := s.openDir()
-	if err != nil {
-		return nil, err
-	}
-	options, err := s.resume(isNew) // no snapshot interval: disk requests the snapshots
-	if err != nil {
-		return nil, err
-	}
-	if s.identity.Fork != nil {
-		if options.Applied, err = s.fork(options); err != nil {
-			return nil, refuseDamaged(err)
-		}
-	}
-	if options.Applied.Index > 0 {
-		if err := s.noteResumed(); err != nil {
-			return nil, err
-		}
-	}
-	if s.storage, err = s.newStorage(isNew); err != nil {
-		return nil, refuseDamaged(err)
-	}
-	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
-		Jitter: rand.Uint32(), Limits: c.Limits}
-	if c.Record != "" {
-		s.recorder = newRecorder(c.Record, s.logger)
-		options.Recorder = s.recorder
-	}
-	options.CheckpointTicks = s.comparison.init(c)
-	r, err := replica.New(config, options, s.storage, host)
-	if err != nil {
-		return nil, refuseDamaged(err)
-	}
-	founders := s.storage.Founding()
-	s.founders = foundersOf(&founders)
-	if given := c.founding(); len(given.Voters) > 0 && foundersOf(&given) != s.founders {
-		s.logger.Info("this replica was not founded with these members; using only their addresses",
-			"given", given.Voters, "founders", founders.Voters)
-	}
-	moved, err := s.noteOwnAddress(isNew)
-	if err != nil {
-		return nil, err
-	}
-	s.moving.Store(moved)
-	if isNew {
-		// Mark the directory as used. If the log is missing later, the replica has lost its votes.
-		if err := s.identity.save(); err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
-}
-
-// openDir reads the identity and locks the log, and reports whether the data directory is new.
-func (s *Server) openDir() (isNew bool, err error) {
-	c := &s.config
-	if s.identity, isNew, err = openIdentity(c.Dir, c.Cluster, c.ID); err != nil {
-		if !errors.As(err, new(*fs.PathError)) { // an I/O error may be temporary
-			err = fmt.Errorf("%w: %w", ErrDirectory, err)
-		}
-		return false, err
-	}
-	log := filepath.Join(c.Dir, logName)
-	switch {
-	case isNew && c.ForbidFounding && len(c.Founding) > 0:
-		return false, fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a new "+
-			"cluster, allow it once. If replica %d has run before, it has lost its data. %s", ErrDirectory, c.Dir, c.ID, replaceAdvice)
-	case isNew && isForeignLog(log):
-		return false, fmt.Errorf("%w: %s holds other files; choose another data directory", ErrDirectory, log)
-	case s.identity.Version > s.versions.supported:
-		return false, fmt.Errorf("%w: %s needs cluster version %d, and this build supports only %d; upgrade it",
-			ErrDirectory, c.Dir, s.identity.Version, s.versions.supported)
-	case s.identity.Tick != 0 && s.identity.Tick != c.Tick:
-		return false, fmt.Errorf("%w: the data in %s counts time in ticks of %v, so a tick of %v would change every time to "+
-			"live. Keep the tick, and change the numbers of election and heartbeat ticks instead",
-			ErrDirectory, c.Dir, s.identity.Tick, c.Tick)
-	case isNew:
-		if err := s.checkFounders(c.Founding); err != nil {
-			return false, err
-		}
-	}
-	s.versions.require(s.identity.Version)
-	if err := checkNotSuperseded(c.Dir); err != nil {
-		return false, err
-	}
-	if err := system.At(c.Dir).MakeDir(c.Dir); err != nil {
-		return false, err
-	}
-	s.dir, err = system.At(c.Dir).OpenLog(log)
-	s.files = &patientDir{Dir: s.dir, shortages: &s.shortages, closed: s.closed}
-	return isNew, err
-}
-
-// refuseDamaged wraps in ErrDirectory those log errors that a restart will not cure.
-func refuseDamaged(err error) error {
-	if errors.Is(err, replica.ErrStateLost) {
-		return fmt.Errorf("%w: %w. %s", ErrDirectory, err, stateLostAdvice)
-	}
-	if errors.Is(err, core.ErrState) || errors.Is(err, core.ErrLostLog) || errors.Is(err, wal.ErrEmpty) ||
-		errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
-		return fmt.Errorf("%w: %w", ErrDirectory, err)
-	}
-	return err
 }
 
 // hello returns this replica's side of a handshake.

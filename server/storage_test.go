@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
@@ -46,7 +47,7 @@ func storageIn(root string) func(*Config) {
 
 func (l *lab) wantNoLog(id core.ReplicaID) {
 	l.t.Helper()
-	if files, err := os.ReadDir(filepath.Join(l.dirOf(id), logName)); err != nil || len(files) != 1 {
+	if files, err := os.ReadDir(filepath.Join(l.dirOf(id), "log")); err != nil || len(files) != 1 {
 		l.t.Errorf("the data directory has the log files %v, want only the lock: %v", files, err)
 	}
 }
@@ -132,9 +133,9 @@ func TestSegmentBytes(t *testing.T) {
 
 // Every later build must read this identity file.
 func TestIdentityOfFormat3(t *testing.T) {
-	want := identityFile{Format: 3, Cluster: 7, ID: 2, Markers: true, Storage: &storageRecord{Life: wal.Life{1, 2}, Boots: 4, Used: true,
+	want := datadir.Identity{Format: 3, Cluster: 7, ID: 2, Markers: true, Storage: &datadir.StorageRecord{Life: wal.Life{1, 2}, Boots: 4, Used: true,
 		Founding: core.Configuration{Voters: []core.ReplicaID{1, 2}, Members: []core.Member{{ID: 2, Address: "b:1", Priority: 1}}}}}
-	if i, err := readIdentity(filepath.Join("testdata", "identity-3")); err != nil || !reflect.DeepEqual(i.identityFile, want) {
+	if i, err := datadir.ReadIdentity(filepath.Join("testdata", "identity-3")); err != nil || !reflect.DeepEqual(i, want) {
 		t.Errorf("got %+v (%v), want %+v", i, err, want)
 	}
 }

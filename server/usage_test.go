@@ -16,7 +16,7 @@ func TestDiskUsage(t *testing.T) {
 	if err != nil || before.UsedBytes == 0 || before.FreeBytes == 0 {
 		t.Fatalf("%+v, %v", before, err)
 	}
-	if err := os.WriteFile(filepath.Join(s.config.Dir, logName, "other"), make([]byte, 1000), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(s.config.Dir, "log", "other"), make([]byte, 1000), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if after, err := s.DiskUsage(); err != nil || after.UsedBytes != before.UsedBytes+1000 {

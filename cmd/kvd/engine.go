@@ -73,6 +73,18 @@ func readHead(file string) (head [boltMagicOffset + 4]byte, ok bool) {
 	return head, err == nil || err == io.EOF
 }
 
+// reportEngine logs that --engine differs from the engine that the data directory has used so far.
+func reportEngine(name string, c *server.Config) {
+	_, err := os.Stat(filepath.Join(c.Dir, "replica.json"))
+	switch file := filepath.Join(c.Dir, keysFile); {
+	case err != nil || c.Logger == nil:
+	case name == memory && isBolt(file):
+		c.Logger.Warn("the data directory has used --engine bbolt; moving its keys into memory", "file", file)
+	case name == "bbolt" && !isBolt(file):
+		c.Logger.Info("the data directory has no file of --engine bbolt; it is built from the log or by the leader", "file", file)
+	}
+}
+
 // newStore opens the store on the named engine, and returns it with the engine to close afterwards.
 func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 	file := filepath.Join(dir, engineFile)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/internal/daemon"
+	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 )
 
 var program = &daemon.Program{
@@ -12,9 +13,10 @@ var program = &daemon.Program{
 	Short: "Run the key-value store",
 	Long: `kvd is the server of a replicated key-value store with HTTP and Redis APIs. The store
 stays available while a majority of its replicas is up.`,
-	Flags:    addFlags,
-	StateDir: keysFile,
-	Examples: examples,
+	Flags:     addFlags,
+	StateDir:  keysFile,
+	StateCopy: keysFile + bolt.CompactSuffix,
+	Examples:  examples,
 }
 
 func main() { program.Main() }

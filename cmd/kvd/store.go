@@ -51,6 +51,7 @@ type store struct {
 }
 
 func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
+	reportEngine(o.engine, c)
 	machine, engine, err := newStore(o.engine, c.Dir)
 	if err != nil {
 		return nil, err

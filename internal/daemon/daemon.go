@@ -41,6 +41,8 @@ type Program struct {
 	// StateDir, if not empty, is where the state machine keeps its files within the data directory. The program then has
 	// the command refetch.
 	StateDir string
+	// StateCopy, if not empty, is a second name there, from which the state machine resumes if StateDir is missing.
+	StateCopy string
 	// Examples returns the lines that dev suggests: some to try first, and one for after the leader has been killed.
 	Examples func(Dev) (first, afterKill string)
 }

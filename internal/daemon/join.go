@@ -8,11 +8,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 const (
@@ -25,10 +28,20 @@ const (
 // cluster answers.
 func (p *Process) join(ctx context.Context, self node.Member, addresses []string, logger *slog.Logger) error {
 	s, err := p.Replica.Status(ctx)
-	if err != nil || len(s.Configuration.Voters) > 0 {
+	if err != nil {
 		return cmp.Or(p.Replica.Err(), err)
 	}
 	at := strings.Join(addresses, ",")
+	if members := &s.Configuration; len(members.Voters) > 0 {
+		if !slices.ContainsFunc(members.Members, func(m core.Member) bool {
+			_, clients := server.SplitAddress(m.Address)
+			return m.ID != self.ID && slices.Contains(addresses, clients)
+		}) {
+			logger.Warn("the data directory already belongs to a cluster, and --join names none of its other members; to "+
+				"join a different cluster, start with an empty --dir", "join", at, "voters", members.Voters)
+		}
+		return p.Replica.Err()
+	}
 	c, err := p.setup.client(addresses...)
 	if err != nil {
 		return err

@@ -61,7 +61,7 @@ func launch(c server.Config, setup *Setup, app App, replicas int) (_ *Process, e
 		c.Dial = setup.Secrets.Dial
 	}
 	c.Listener, c.Logger = setup.Secrets.Listen(listeners[0], true), setup.Logger
-	instance, err := app.Open(&c, replicas)
+	instance, err := openLocked(app, &c, replicas)
 	if err != nil {
 		return nil, err
 	}

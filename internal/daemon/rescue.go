@@ -3,6 +3,7 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 func (p *Program) restore() *cobra.Command {
@@ -21,7 +23,8 @@ func (p *Program) restore() *cobra.Command {
 		Short: "Create a new cluster from a backup",
 		Long: `restore creates a data directory from a backup (kvctl backup). Its replica is the only
 member of a new cluster. That cluster needs a new name, because replicas of the old
-one may still be running. Start the replica, then let the others join.
+one may still be running. Restore on one machine only: start that replica, then let the
+others join it with empty directories.
 
 At the first start, log indexes and versions jump past all that the old cluster can
 have issued. Sessions expire, and watches fail with "compacted".`,
@@ -77,8 +80,9 @@ If a majority can still be started with its disks, do that instead.
 
 Otherwise stop all survivors. Choose the one with the newest log (waldump DIR/log: the
 highest term at its end, then the highest index), and run recover in its directory
-only. --voters must include that replica. Start it, then the others. Never start a
-lost replica again.
+only. --voters must include that replica. Start it, then the others, which discard
+whatever they have beyond its log. Never start a lost replica again. A replica whose
+state has diverged is refused: choose the next best.
 
 The recovery takes effect at that start; until then, another recover can correct
 --voters. Log indexes and versions jump past all that can have been issued, sessions
@@ -96,11 +100,13 @@ expire, and watches fail with "compacted".`,
 			for _, v := range voters {
 				ids = append(ids, core.ReplicaID(v))
 			}
-			if err := p.checkState(dir); err != nil {
+			var id core.ReplicaID
+			if err := whileLocked(dir, func() (err error) {
+				if err = p.checkState(dir); err == nil {
+					id, err = server.Rescue(dir, ids)
+				}
 				return err
-			}
-			id, err := server.Rescue(dir, ids)
-			if err != nil {
+			}); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(),
@@ -146,20 +152,33 @@ majority refetches, the cluster needs restore or recover.`,
 			if dir == "" {
 				return cli.Usage(errors.New("--dir is missing"))
 			}
-			state := filepath.Join(dir, p.StateDir)
-			if _, err := os.Lstat(state + ".old"); err == nil {
-				return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", state)
-			}
-			if err := server.Refetch(dir); err != nil {
-				return err
-			}
-			if err := os.Rename(state, state+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), "the replica gets its state from the leader at its next start")
-			return nil
+			return whileLocked(dir, func() error { return p.discardState(dir, cmd.OutOrStdout()) })
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "data `directory` of the replica")
 	return cmd
+}
+
+// discardState sets the state machine's files aside, and discards a log that depends on them.
+func (p *Program) discardState(dir string, out io.Writer) error {
+	state := filepath.Join(dir, p.StateDir)
+	if _, err := os.Lstat(state + ".old"); err == nil {
+		return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", state)
+	}
+	if err := server.Refetch(dir); err != nil {
+		return err
+	}
+	if other := filepath.Join(dir, p.StateCopy); p.StateCopy != "" {
+		if err := os.Rename(other, other+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := os.Rename(state, state+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := osfs.SyncDir(dir); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "at its next start, the replica gets its state from the leader, or from its own log if that is complete")
+	return nil
 }

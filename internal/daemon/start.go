@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,8 +67,9 @@ func (o *startOptions) command() *cobra.Command {
 first start and for all later ones.
 
 To found (bootstrap) a cluster, give every founder the same --member flags. Later
-membership changes are kept in the data directory. To add a replica to a running
-cluster, give it one --member for itself, and --join.
+membership changes are kept in the data directory, and the log says where they differ
+from the flags. To add a replica to a running cluster, give it one --member for itself,
+and --join.
 
 --member gives the addresses at which others reach a replica; to listen on different
 ones, such as 0.0.0.0, use --listen-peers and --listen-clients. To move replicas,
@@ -106,6 +106,9 @@ are also reloaded whenever they change.`),
 			if run := embedder(cmd.Context()); run != nil {
 				run(setup, o.app)
 				return nil
+			}
+			if err := checkJoinable(c.Dir, o.self.Client, splitList(o.join)); err != nil {
+				return err
 			}
 			hangup := make(chan os.Signal, 1)
 			signal.Notify(hangup, syscall.SIGHUP)
@@ -361,12 +364,6 @@ func checkMember(m core.Member, earlier []core.Member) error {
 		return fmt.Errorf("--member %d: %w", m.ID, err)
 	}
 	return nil
-}
-
-// hasReplica reports whether a replica has been started or restored in dir.
-func hasReplica(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "replica.json"))
-	return err == nil
 }
 
 // quiet returns a logger that shows only errors, for a cluster whose replicas are stopped on purpose.

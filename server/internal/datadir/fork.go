@@ -1,11 +1,9 @@
-package server
+package datadir
 
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
 // A restore or a recovery forks the history: entries that clients have seen may be gone. The new history therefore
@@ -22,8 +19,8 @@ import (
 // state machine derives from one, is issued twice. That snapshot needs the state machine, so Restore and Rescue only
 // record a plan, and the next Start carries it out.
 
-// forkPlan describes a fork that the next Start must make.
-type forkPlan struct {
+// ForkPlan describes a fork that the next Start must make.
+type ForkPlan struct {
 	// After is the last entry of the old history that this directory holds, or zero if it is not known yet.
 	After  core.Index       `json:"after"`
 	Voters []core.ReplicaID `json:"voters"`
@@ -31,32 +28,33 @@ type forkPlan struct {
 	Restored bool `json:"restored,omitempty"`
 }
 
-// recovery is a fork that was made from a replica's own log.
-type recovery struct {
+// Recovery is a fork that was made from a replica's own log.
+type Recovery struct {
 	After core.Index `json:"after"`
 	Index core.Index `json:"index"`
 }
 
 // rivals reports whether neither of two recoveries descends from the other.
-func (r recovery) rivals(o recovery) bool { return r.After < o.Index && o.After < r.Index }
+func (r Recovery) rivals(o Recovery) bool { return r.After < o.Index && o.After < r.Index }
 
-const rivalRecoveries = "the two follow different recoveries from the loss of quorum, which must be run on one survivor " +
-	"only; keep the side that has a majority, and replace the other replicas under new ids"
+// ErrRival is the result of following a recovery that rivals the one followed so far. A replica on the other side has
+// committed another history at the same term, which Raft cannot repair.
+var ErrRival = errors.New("the two follow different recoveries from the loss of quorum, which must be run on one " +
+	"survivor only; keep the side that has a majority, and replace the other replicas under new ids")
 
-// follow adopts a peer's recovery before any of its data arrives, and reports whether it rivals the one followed so
-// far. A replica on the other side has committed another history at the same term, which Raft cannot repair.
-func (i *identity) follow(r recovery) (rival bool, err error) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	before := i.Recovery
-	if rival = r != before && r.rivals(before); rival || r.Index <= before.Index {
-		return rival, nil
+// Follow adopts a peer's recovery before any of its data arrives, and reports whether it is news.
+func (d *Dir) Follow(r Recovery) (adopted bool, err error) {
+	rival := false
+	err = d.Update(func(i *Identity) {
+		rival = r != i.Recovery && r.rivals(i.Recovery)
+		if adopted = !rival && r.Index > i.Recovery.Index; adopted {
+			i.Recovery = r
+		}
+	})
+	if rival {
+		return false, ErrRival
 	}
-	i.Recovery = r
-	if err = i.save(); err != nil {
-		i.Recovery = before
-	}
-	return false, err
+	return adopted && err == nil, err
 }
 
 // forkTerms is how many terms a fork skips: lost replicas may have led terms that this one has never seen.
@@ -74,61 +72,26 @@ func forkIndex(last core.Index, now time.Time) core.Index {
 	return last + 1<<34 + core.Index(rand.Uint64N(1<<40))
 }
 
-// Rescue recovers from permanent loss of quorum, like RecoverCluster in hashicorp/raft. From the next [Start] of the
-// replica in dir, the given voters are the only members. They must include that replica; an empty list means that
-// replica alone. Rescue returns the replica's ID.
-//
-// Entries that this replica lacks are lost, even if they were acknowledged. Stop all survivors, call Rescue only for
-// the one with the most up-to-date log, and never start a lost replica again. The log continues at a much higher index,
-// so that no index that clients may have seen is reused; see [replica.Forker]. The log does not change until the next
-// Start, so a second call can correct a wrong list.
-func Rescue(dir string, voters []core.ReplicaID) (core.ReplicaID, error) {
-	i, err := readIdentity(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, fmt.Errorf("server: %s is not a data directory: %w", dir, err)
-	} else if err != nil {
-		return 0, err
-	}
-	if len(voters) == 0 {
-		voters = []core.ReplicaID{i.ID}
-	}
-	if !slices.Contains(voters, i.ID) {
-		return i.ID, fmt.Errorf("server: %s belongs to replica %d, which must be among the voters %v", dir, i.ID, voters)
-	}
-	files, err := system.At(dir).OpenLog(filepath.Join(dir, logName))
-	if err != nil {
-		return i.ID, err
-	}
-	if i.Storage != nil { // only Start can open it
-		return i.ID, errors.Join(i.plan(&forkPlan{Voters: voters}), files.Close())
-	}
-	log := wal.New(files, wal.Options{SegmentBytes: system.At(dir).SegmentBytes()})
-	opened, err := log.Open()
-	if err == nil {
-		err = i.planRescue(&opened.State, voters)
-	}
-	return i.ID, errors.Join(err, log.Close(), files.Close())
-}
-
-func (i *identity) planRescue(st *core.State, voters []core.ReplicaID) error {
+// planRescue records a recovery from st for the next start.
+func (d *Dir) planRescue(st *core.State, voters []core.ReplicaID) error {
 	last, _ := endOf(st)
 	if last.Index == 0 {
-		return fmt.Errorf("server: replica %d holds no data; recover a replica that does, or restore a backup", i.ID)
+		return fmt.Errorf("server: replica %d holds no data; recover a replica that does, or restore a backup", d.identity.ID)
 	}
 	if _, err := survivors(st, voters); err != nil {
 		return err
 	}
-	return i.plan(&forkPlan{After: last.Index, Voters: voters})
+	return d.plan(&ForkPlan{After: last.Index, Voters: voters})
 }
 
-// plan records a recovery for the next start.
-func (i *identity) plan(p *forkPlan) error {
-	p.Restored = i.Fork != nil && i.Fork.Restored
-	i.Fork = p
-	if err := i.save(); err != nil {
+// plan records a recovery for the next start. A superseded replica may then start again: what it has forgotten are
+// votes, and the new history begins beyond their terms.
+func (d *Dir) plan(p *ForkPlan) error {
+	p.Restored = d.identity.Fork != nil && d.identity.Fork.Restored
+	if err := d.Update(func(i *Identity) { i.Fork = p }); err != nil {
 		return err
 	}
-	return system.At(i.dir).RemoveAll(filepath.Join(i.dir, supersededName))
+	return system.At(d.path).RemoveAll(d.name(supersededName))
 }
 
 // endOf returns the last entry of a state, and its log time.
@@ -166,27 +129,40 @@ func survivors(st *core.State, voters []core.ReplicaID) (core.Configuration, err
 	return c, c.Check()
 }
 
-// fork executes the identity's fork plan, and returns the last entry that the state machine has applied afterwards. If an
-// interrupted startup had already written the snapshot, that is options.Applied.
-func (s *Server) fork(options replica.Options) (applied core.EntryID, err error) {
-	applied = options.Applied
-	log, err := s.newStorage(false)
+// Machine is the state machine that Fork moves into a new history.
+type Machine struct {
+	State replica.StateMachine
+	// Options says where State resumes.
+	Options replica.Options
+	// Tick is the unit of log time.
+	Tick time.Duration
+	// Check is called when State has reached the end of the old history. Its error prevents the fork.
+	Check func() error
+	// History is the ID that a restored cluster gets; see replica.Forker.
+	History uint64
+}
+
+// Fork executes the identity's fork plan, and returns the last entry that the state machine has applied afterwards. If an
+// interrupted startup had already written the snapshot, that is m.Options.Applied.
+func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err error) {
+	applied = m.Options.Applied
+	log, err := d.Storage(o)
 	if err != nil {
 		return applied, err
 	}
 	opened, err := log.Open()
-	if err == nil && s.identity.Fork.After == 0 {
-		err = s.identity.planRescue(&opened.State, s.identity.Fork.Voters)
+	if err == nil && d.identity.Fork.After == 0 {
+		err = d.planRescue(&opened.State, d.identity.Fork.Voters)
 	}
 	if err != nil {
 		return applied, errors.Join(err, log.Close())
 	}
-	plan := s.identity.Fork
+	plan := d.identity.Fork
 	st := &opened.State
 	w := replica.Write{Seq: 1, HardStateSet: true}
 	at := st.Snapshot
 	if at.Index <= plan.After {
-		at, err = s.forkSnapshot(log, st, plan, options)
+		at, err = m.forkSnapshot(log, st, plan)
 		w.PublishSet, w.Publish, w.Reset, w.ResetTo, applied = true, at, true, at, at.EntryID
 		if !st.Snapshot.IsZero() {
 			w.Released = []core.Snapshot{st.Snapshot}
@@ -202,17 +178,17 @@ func (s *Server) fork(options replica.Options) (applied core.EntryID, err error)
 	if err := errors.Join(err, log.Close()); err != nil {
 		return applied, err
 	}
-	s.logger.Warn("a new history begins; sessions and watch positions of the old one are void",
+	o.Logger.Warn("a new history begins; sessions and watch positions of the old one are void",
 		"after", plan.After, "index", at.Index, "voters", plan.Voters)
-	s.identity.Fork = nil
-	if !plan.Restored {
-		s.identity.Recovery = recovery{After: plan.After, Index: at.Index}
-	}
-	return applied, s.identity.save()
+	return applied, d.Update(func(i *Identity) {
+		if i.Fork = nil; !plan.Restored {
+			i.Recovery = Recovery{After: plan.After, Index: at.Index}
+		}
+	})
 }
 
 // forkSnapshot brings the state machine to the end of the log, and saves it as the beginning of a new history.
-func (s *Server) forkSnapshot(log replica.Storage, st *core.State, plan *forkPlan, options replica.Options) (core.Snapshot, error) {
+func (m *Machine) forkSnapshot(log replica.Storage, st *core.State, plan *ForkPlan) (core.Snapshot, error) {
 	members, err := survivors(st, plan.Voters)
 	if err != nil {
 		return core.Snapshot{}, err
@@ -220,19 +196,18 @@ func (s *Server) forkSnapshot(log replica.Storage, st *core.State, plan *forkPla
 	if plan.Restored {
 		members.Highest = 0 // a new cluster has retired no ID
 	}
-	if members.EntryID, err = s.forkState(log, st, plan, options); err != nil {
+	if members.EntryID, err = m.forkState(log, st, plan); err != nil {
 		return core.Snapshot{}, err
 	}
-	s.versions.noteState()
 	at := core.Snapshot{EntryID: members.EntryID, Digest: digest.Word(st.Snapshot.Digest, uint64(members.Index)),
-		Time: s.forkTime(st, options.Applied), Configuration: members}
-	err = saveState(log, &at, s.config.Machine)
+		Time: m.forkTime(st), Configuration: members}
+	err = saveState(log, &at, m.State)
 	return at, err
 }
 
 // forkState moves the state machine into the new history, and returns the first entry of that.
-func (s *Server) forkState(log replica.Storage, st *core.State, plan *forkPlan, options replica.Options) (core.EntryID, error) {
-	machine, applied := s.config.Machine, options.Applied
+func (m *Machine) forkState(log replica.Storage, st *core.State, plan *ForkPlan) (core.EntryID, error) {
+	machine, applied := m.State, m.Options.Applied
 	last, _ := endOf(st)
 	if staysAhead(st, applied) && applied.Term >= max(st.HardState.Term, last.Term)+forkTerms {
 		return applied, nil // an interrupted startup has committed the fork
@@ -240,7 +215,7 @@ func (s *Server) forkState(log replica.Storage, st *core.State, plan *forkPlan, 
 	if err := replay(machine, log, st, applied); err != nil {
 		return applied, err
 	}
-	if err := s.versions.checkState(); err != nil {
+	if err := m.Check(); err != nil {
 		return applied, err
 	}
 	at := core.EntryID{Term: max(st.HardState.Term, last.Term, applied.Term) + forkTerms,
@@ -248,11 +223,11 @@ func (s *Server) forkState(log replica.Storage, st *core.State, plan *forkPlan, 
 	if f, ok := machine.(replica.Forker); ok {
 		history := uint64(0)
 		if plan.Restored {
-			history = newHistory()
+			history = m.History
 		}
 		f.Fork(uint64(at.Index), history)
 	}
-	if err := replica.Failure(machine); err != nil || !options.Persistent {
+	if err := replica.Failure(machine); err != nil || !m.Options.Persistent {
 		return at, err
 	}
 	return at, machine.(replica.Persistent).Commit(uint64(at.Index), uint64(at.Term))
@@ -274,15 +249,15 @@ func staysAhead(st *core.State, applied core.EntryID) bool {
 const aheadMax = time.Minute
 
 // forkTime returns the log time at which the new history begins. It must not precede any that the state machine has seen.
-func (s *Server) forkTime(st *core.State, applied core.EntryID) uint64 {
+func (m *Machine) forkTime(st *core.State) uint64 {
 	_, logTime := endOf(st)
-	if !staysAhead(st, applied) {
+	if !staysAhead(st, m.Options.Applied) {
 		return logTime
 	}
-	if m, ok := s.config.Machine.(interface{ Time() uint64 }); ok {
-		return max(logTime, m.Time())
+	if timed, ok := m.State.(interface{ Time() uint64 }); ok {
+		return max(logTime, timed.Time())
 	}
-	return logTime + uint64(aheadMax/s.config.Tick)
+	return logTime + uint64(aheadMax/m.Tick)
 }
 
 // replay brings a state machine that has applied the given entry to the end of the log, committed or not.

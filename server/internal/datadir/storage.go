@@ -1,20 +1,22 @@
-package server
+package datadir
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
-// logStorage is what a server needs of its storage. The methods have the meaning that they have in wal.Log.
-type logStorage interface {
+// Storage is what a server needs of its storage. The methods have the meaning that they have in wal.Log.
+type Storage interface {
 	replica.Storage
 	Identity() (wal.Life, core.Boot)
 	Founding() core.Configuration
@@ -23,11 +25,47 @@ type logStorage interface {
 	Close() error
 }
 
-// newLog returns the write-ahead log of the data directory, unopened.
-func (s *Server) newLog(isNew bool) *wal.Log {
-	c := &s.config
-	return wal.New(s.files, wal.Options{New: isNew, Life: newLife(), Founding: c.founding(),
-		SegmentBytes: cmp.Or(c.SegmentBytes, system.At(c.Dir).SegmentBytes()), Lock: new(sync.Mutex), Background: background})
+// StorageOptions selects and configures a replica's storage.
+type StorageOptions struct {
+	// Files is Dir.Files, or a wrapper of it.
+	Files vfs.Dir
+	// Founding is the initial configuration of a new directory.
+	Founding core.Configuration
+	// SegmentBytes and Own are Config.SegmentBytes and Config.Storage.
+	SegmentBytes int64
+	Own          func(founding core.Configuration) (replica.Storage, error)
+	Logger       *slog.Logger
+}
+
+// Files returns the directory of the write-ahead log.
+func (d *Dir) Files() vfs.Dir { return d.files }
+
+// Storage returns the replica's storage, unopened.
+func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
+	switch i := &d.identity; {
+	case o.Own == nil && i.Storage != nil:
+		return nil, refusef("the log of %s is in a storage of the application; set Config.Storage", d.path)
+	case o.Own == nil:
+		return d.newLog(o), nil
+	case d.isNew:
+		i.Storage = &StorageRecord{Life: newLife(), Founding: o.Founding}
+	case i.Storage == nil:
+		if err := d.migrate(o); err != nil {
+			return nil, err
+		}
+	}
+	record := *d.identity.Storage
+	own, err := o.Own(record.Founding)
+	if err != nil {
+		return nil, fmt.Errorf("server: Config.Storage: %w", err)
+	}
+	return &ownStorage{Storage: own, dir: d, record: record}, nil
+}
+
+// newLog returns the write-ahead log, unopened.
+func (d *Dir) newLog(o *StorageOptions) *wal.Log {
+	return wal.New(o.Files, wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding,
+		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: background})
 }
 
 // background is wal.Options.Background.
@@ -40,31 +78,9 @@ func background(task func()) (wait func()) {
 	return func() { <-done }
 }
 
-// newStorage returns the replica's storage, unopened.
-func (s *Server) newStorage(isNew bool) (logStorage, error) {
-	c, i := &s.config, s.identity
-	switch {
-	case c.Storage == nil && i.Storage != nil:
-		return nil, fmt.Errorf("%w: the log of %s is in a storage of the application; set Config.Storage", ErrDirectory, c.Dir)
-	case c.Storage == nil:
-		return s.newLog(isNew), nil
-	case isNew:
-		i.Storage = &storageRecord{Life: newLife(), Founding: c.founding()}
-	case i.Storage == nil:
-		if err := s.migrate(); err != nil {
-			return nil, err
-		}
-	}
-	own, err := c.Storage(i.Storage.Founding)
-	if err != nil {
-		return nil, fmt.Errorf("server: Config.Storage: %w", err)
-	}
-	return &ownStorage{Storage: own, identity: i, record: *i.Storage, isNew: isNew}, nil
-}
-
-// storageRecord is the part of the identity file that describes a Config.Storage. The write-ahead log keeps the same
+// StorageRecord is the part of the identity file that describes a Config.Storage. The write-ahead log keeps the same
 // facts in its own files.
-type storageRecord struct {
+type StorageRecord struct {
 	Life     wal.Life           `json:"life"`
 	Founding core.Configuration `json:"founding"`
 	// Boots is the number of starts before the log moved to the storage.
@@ -76,11 +92,10 @@ type storageRecord struct {
 // ownStorage adapts a Config.Storage.
 type ownStorage struct {
 	replica.Storage
-	identity *identity
-	record   storageRecord
-	isNew    bool
-	boot     core.Boot
-	written  int64
+	dir     *Dir
+	record  StorageRecord
+	boot    core.Boot
+	written int64
 }
 
 func isEmpty(st *core.State) bool {
@@ -93,12 +108,12 @@ func (o *ownStorage) Open() (replica.Opened, error) {
 	switch empty := isEmpty(&opened.State); {
 	case err != nil:
 		return opened, err
-	case o.isNew && !empty:
+	case o.dir.isNew && !empty:
 		return opened, fmt.Errorf("%w: %s is new, but Config.Storage holds a log; each storage belongs to one data directory",
-			ErrDirectory, o.identity.dir)
+			ErrRefused, o.dir.path)
 	case o.record.Used && empty:
 		return opened, fmt.Errorf("%w: Config.Storage is empty, so the replica in %s has lost its log and votes. %s",
-			ErrDirectory, o.identity.dir, replaceAdvice)
+			ErrRefused, o.dir.path, ReplaceAdvice)
 	}
 	opened.Boot += o.record.Boots
 	o.boot = opened.Boot
@@ -123,7 +138,7 @@ func (o *ownStorage) Sync(upto uint64) error {
 		return err
 	}
 	o.record.Used = true
-	return o.identity.update(func(f *identityFile) { f.Storage = new(o.record) })
+	return o.dir.Update(func(i *Identity) { i.Storage = new(o.record) })
 }
 
 func (o *ownStorage) Identity() (wal.Life, core.Boot) { return o.record.Life, o.boot }
@@ -140,29 +155,29 @@ func closeIfCloser[T any](v T) error {
 }
 
 // migrate moves the write-ahead log into Config.Storage. It takes effect when the identity file is saved.
-func (s *Server) migrate() (err error) {
-	log := s.newLog(false)
+func (d *Dir) migrate(o *StorageOptions) (err error) {
+	log := d.newLog(o)
 	from, err := log.Open()
 	if err != nil {
 		return err
 	}
-	to, err := s.config.Storage(log.Founding())
+	to, err := o.Own(log.Founding())
 	if err == nil {
 		err = errors.Join(copyLog(to, log, &from.State), closeIfCloser(to))
 	}
 	if err := errors.Join(err, log.Close()); err != nil {
-		return fmt.Errorf("server: move the log of %s to Config.Storage: %w", s.config.Dir, err)
+		return fmt.Errorf("server: move the log of %s to Config.Storage: %w", d.path, err)
 	}
 	life, boots := log.Identity()
-	record := &storageRecord{Life: life, Founding: log.Founding(), Boots: boots, Used: !isEmpty(&from.State)}
-	if err := s.identity.update(func(f *identityFile) { f.Storage = record }); err != nil {
+	record := &StorageRecord{Life: life, Founding: log.Founding(), Boots: boots, Used: !isEmpty(&from.State)}
+	if err := d.Update(func(i *Identity) { i.Storage = record }); err != nil {
 		return err
 	}
-	s.logger.Info("the log has moved to the application's storage")
-	names, err := s.dir.Names()
+	o.Logger.Info("the log has moved to the application's storage")
+	names, err := d.files.Names()
 	for _, name := range names {
 		if name != "LOCK" {
-			err = errors.Join(err, s.dir.Remove(name))
+			err = errors.Join(err, d.files.Remove(name))
 		}
 	}
 	return err
@@ -173,7 +188,7 @@ func copyLog(to, from replica.Storage, st *core.State) error {
 	if opened, err := to.Open(); err != nil {
 		return err
 	} else if !isEmpty(&opened.State) {
-		return fmt.Errorf("%w: both hold a log. If an earlier move was interrupted, empty the storage", ErrDirectory)
+		return fmt.Errorf("%w: both hold a log. If an earlier move was interrupted, empty the storage", ErrRefused)
 	}
 	last, _ := endOf(st)
 	w := replica.Write{Seq: 1, HardStateSet: true, HardState: st.HardState, Entries: st.Entries,

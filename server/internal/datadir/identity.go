@@ -1,0 +1,156 @@
+package datadir
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"reflect"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// Identity is the content of the identity file. Its maps and pointers are replaced, never modified.
+type Identity struct {
+	Format  int            `json:"format"`
+	Cluster core.ClusterID `json:"cluster"`
+	ID      core.ReplicaID `json:"id"`
+	// Met holds the directory IDs (wal.Life) of the peers that this replica has talked to. A peer that returns with
+	// another ID has lost its disk, and with it its votes.
+	Met map[core.ReplicaID]string `json:"met,omitempty"`
+	// Version is the cluster version that a build must support to open the directory; zero: 1.
+	Version uint32 `json:"version,omitempty"`
+	// Fork is pending after a restore or a recovery, until the next start. Recovery is the one that this replica
+	// follows.
+	Fork     *ForkPlan `json:"fork,omitempty"`
+	Recovery Recovery  `json:"recovery,omitzero"`
+	// Tick is the unit of the log's times, or zero if that is not known yet.
+	Tick time.Duration `json:"tick_ns,omitempty"`
+	// Address is the Config.Address of an earlier start.
+	Address string `json:"address,omitempty"`
+	// Markers is set once the log may depend on the state machine's own files.
+	Markers bool `json:"markers,omitempty"`
+	// Storage is set if the log is in a Config.Storage.
+	Storage *StorageRecord `json:"storage,omitempty"`
+}
+
+// The file has a later format only while it holds something that earlier builds must not ignore, so that a replica can
+// be rolled back until it uses a new feature.
+const (
+	identityFormat        = 1
+	identityFormatVersion = 2
+	identityFormatStorage = 3
+)
+
+// ReadIdentity reads the identity file of the directory at path. Without the lock, the result may be outdated at once.
+func ReadIdentity(path string) (i Identity, err error) {
+	text, err := system.At(path).ReadFile(filepath.Join(path, identityName))
+	if err != nil {
+		return i, err
+	}
+	if err := json.Unmarshal(text, &i); err != nil {
+		return i, refusef("%s in %s cannot be read: %w", identityName, path, err)
+	}
+	if i.Format < identityFormat || i.Format > identityFormatStorage {
+		return i, refusef("%s was written by a newer version (format %d): run that version", path, i.Format)
+	}
+	return i, nil
+}
+
+// save durably replaces the identity file of the directory at path.
+func (i *Identity) save(path string) error {
+	i.Format = identityFormat
+	if i.Version > 1 || i.Fork != nil {
+		i.Format = identityFormatVersion
+	}
+	if i.Markers || i.Storage != nil {
+		i.Format = identityFormatStorage
+	}
+	text, err := json.MarshalIndent(i, "", "  ")
+	if err != nil {
+		return err
+	}
+	return system.At(path).ReplaceFile(filepath.Join(path, identityName), append(text, '\n'))
+}
+
+// Identity returns the current identity.
+func (d *Dir) Identity() Identity {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.identity
+}
+
+// Update durably changes the identity. If it fails, the identity stays as it was.
+func (d *Dir) Update(change func(*Identity)) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i := d.identity
+	if change(&i); d.saved && reflect.DeepEqual(i, d.identity) {
+		return nil
+	}
+	if err := i.save(d.path); err != nil {
+		return err
+	}
+	d.identity, d.saved = i, true
+	return nil
+}
+
+// Require records that only builds that support a cluster version may open the directory.
+func (d *Dir) Require(version uint32) error {
+	return d.Update(func(i *Identity) {
+		if version > max(i.Version, 1) {
+			i.Version = version
+		}
+	})
+}
+
+// RecordPeer records a peer's directory ID. It returns false if a different one is already known.
+func (d *Dir) RecordPeer(id core.ReplicaID, life wal.Life) (same bool, err error) {
+	err = d.Update(func(i *Identity) {
+		i.meet(map[core.ReplicaID]string{id: LifeText(life)})
+		same = i.Met[id] == LifeText(life)
+	})
+	return same, err
+}
+
+// LearnPeers adopts the directory IDs that a peer knows, unless limit or more are known already. That way, replicas that
+// joined while a member was down still detect that it was wiped.
+func (d *Dir) LearnPeers(lives map[core.ReplicaID]string, limit int) error {
+	return d.Update(func(i *Identity) {
+		if len(i.Met) < limit {
+			i.meet(lives)
+		}
+	})
+}
+
+// meet adds the directory IDs of those peers that are not known yet.
+func (i *Identity) meet(lives map[core.ReplicaID]string) {
+	met := map[core.ReplicaID]string{}
+	maps.Copy(met, lives)
+	delete(met, i.ID)
+	if maps.Copy(met, i.Met); len(met) > len(i.Met) {
+		i.Met = met
+	}
+}
+
+// Contradicts reports whether a different directory ID is known for a replica.
+func (d *Dir) Contradicts(id core.ReplicaID, life wal.Life) bool {
+	known, met := d.Identity().Met[id]
+	return met && known != LifeText(life)
+}
+
+// LifeText returns a directory ID as it appears in Identity.Met.
+func LifeText(life wal.Life) string { return hex.EncodeToString(life[:]) }
+
+// newLife returns the ID for a new directory. It must be unique, not secret, so it comes from the generator that a
+// simulation can seed.
+func newLife() (life wal.Life) {
+	for i := range life {
+		life[i] = byte(rand.Uint32())
+	}
+	return life
+}

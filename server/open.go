@@ -1,0 +1,80 @@
+package server
+
+import (
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+)
+
+// open creates the replica from the content of the data directory.
+func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
+	c := &s.config
+	if s.dir, err = datadir.Open(c.Dir, s.claim()); err != nil {
+		return nil, err
+	}
+	isNew, identity := s.dir.IsNew(), s.dir.Identity()
+	s.versions.require(identity.Version)
+	s.files = &patientDir{Dir: s.dir.Files(), shortages: &s.shortages, closed: s.closed}
+	storage := &datadir.StorageOptions{Files: s.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
+		Logger: s.logger}
+	options, err := s.resume(isNew) // no snapshot interval: disk requests the snapshots
+	if err != nil {
+		return nil, err
+	}
+	if identity.Fork != nil {
+		machine := &datadir.Machine{State: c.Machine, Options: options, Tick: c.Tick, Check: s.versions.checkState,
+			History: newHistory()}
+		if options.Applied, err = s.dir.Fork(storage, machine); err != nil {
+			return nil, datadir.RefuseDamaged(err)
+		}
+	}
+	if options.Applied.Index > 0 {
+		if err := s.noteResumed(); err != nil {
+			return nil, err
+		}
+	}
+	if s.storage, err = s.dir.Storage(storage); err != nil {
+		return nil, datadir.RefuseDamaged(err)
+	}
+	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
+		Jitter: rand.Uint32(), Limits: c.Limits}
+	if c.Record != "" {
+		s.recorder = newRecorder(c.Record, s.logger)
+		options.Recorder = s.recorder
+	}
+	options.CheckpointTicks = s.comparison.init(c, s.dir.Diverged())
+	r, err := replica.New(config, options, s.storage, host)
+	if err != nil {
+		return nil, datadir.RefuseDamaged(err)
+	}
+	founders := s.storage.Founding()
+	s.founders = foundersOf(&founders)
+	if isNew {
+		// This marks the directory as used. If the log is missing later, the replica has lost its votes.
+		return r, s.dir.Update(func(i *datadir.Identity) { i.Address = c.Address })
+	}
+	moved, err := s.noteOwnAddress()
+	if err != nil {
+		return nil, err
+	}
+	s.moving.Store(moved)
+	members := r.Core().Configuration()
+	reportOverridden(s.logger, c, &members, moved)
+	return r, nil
+}
+
+// claim returns the settings that the data directory must agree with.
+func (s *Server) claim() datadir.Claim {
+	c := &s.config
+	claim := datadir.Claim{Cluster: c.Cluster, ID: c.ID, Tick: c.Tick, Supported: s.versions.supported,
+		Founders: c.founding().Voters, IfNew: s.checkFounders(c.Founding)}
+	if c.ForbidFounding && len(c.Founding) > 0 {
+		claim.IfNew = fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a "+
+			"new cluster, allow it once. If replica %d has run before, it has lost its data. %s",
+			ErrDirectory, c.Dir, c.ID, datadir.ReplaceAdvice)
+	}
+	return claim
+}
