@@ -95,8 +95,8 @@ server/servertest, kv < kvserver/internal/testkit
 kvserver/internal/riotapi < kvserver
 kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/service, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
-internal/audit < server
-internal/system < internal/serversim/machine < internal/serversim
+core < internal/audit < server
+internal/system, wal < internal/serversim/machine < internal/serversim
 core/digest < internal/serversim/streams < internal/serversim
 internal/serversim/plan, server < internal/serversim
 internal/serversim, internal/serversim/toolchain, internal/cmdline, linearizability < server/servertest

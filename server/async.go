@@ -62,6 +62,7 @@ func (s *Server) takeAsyncCall() *asyncCall {
 	}
 	c := &asyncCall{}
 	c.request.done = func(result Result, err error) {
+		s.inbox.auditor.deliver(&c.request)
 		if c.done != nil {
 			c.done(result, err)
 		} else {

@@ -5,6 +5,8 @@ package server
 import (
 	"net"
 	"syscall"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
 // directWriter writes to a socket without ever waiting for it. It is not safe for concurrent use.
@@ -13,10 +15,15 @@ type directWriter struct {
 	write   func(fd uintptr) bool // writes data, and sets written
 	data    []byte
 	written int
+
+	simulated func([]byte) int // replaces all of the above
 }
 
 // newDirectWriter returns nil unless c is a plain TCP connection. A wrapper, such as TLS, must see every byte.
 func newDirectWriter(c net.Conn) *directWriter {
+	if s, ok := c.(system.Socket); ok && s.SimulatedSocket() != nil {
+		return &directWriter{simulated: s.SimulatedSocket()}
+	}
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return nil
@@ -35,6 +42,9 @@ func newDirectWriter(c net.Conn) *directWriter {
 
 // tryWrite writes as much of b as the socket accepts at once. It leaves errors to a normal write of the rest.
 func (w *directWriter) tryWrite(b []byte) int {
+	if w.simulated != nil {
+		return w.simulated(b)
+	}
 	w.data, w.written = b, 0
 	_ = w.raw.Write(w.write)
 	w.data = nil

@@ -33,6 +33,8 @@ type inbox struct {
 
 	commands, queries chunk // apart, because the log keeps commands
 	asyncCalls        sync.Pool
+
+	auditor *auditor // or nil
 }
 
 // batch holds the inputs of one iteration of the loop, other than proposals.
@@ -133,6 +135,9 @@ func (in *inbox) queue(r *request) error {
 	r.data = in.queries.copySmall(r.data)
 	in.requestBytes += r.queuedBytes()
 	in.now.requests = append(in.now.requests, r)
+	if in.auditor != nil {
+		in.auditor.accept(r)
+	}
 	return nil
 }
 
@@ -153,6 +158,9 @@ func (in *inbox) queueProposals(proposals ...*request) error {
 	for _, r := range proposals {
 		r.data = in.commands.copySmall(r.data)
 		in.proposals = append(in.proposals, r)
+		if in.auditor != nil {
+			in.auditor.accept(r)
+		}
 	}
 	in.proposalBytes += size
 	return nil

@@ -339,6 +339,9 @@ func (l *loop) publish(st *core.Status) {
 
 // flush hands the replica's outputs to the links, the disk and the state machine.
 func (l *loop) flush() {
+	if a := l.s.inbox.auditor; a != nil {
+		a.iteration(l)
+	}
 	if r := l.s.recorder; r != nil {
 		r.flush(l.replica.Core().Hash, false)
 	}
@@ -397,6 +400,9 @@ func (l *loop) link(id core.ReplicaID) *link {
 
 // Send implements replica.Host.
 func (l *loop) Send(m *core.Message) {
+	if a := l.s.inbox.auditor; a != nil {
+		a.send(l.replica.Core(), m)
+	}
 	k := l.link(m.To)
 	if k == nil || l.withholds(m) || k.repeatsChunk(m, l.now) {
 		return
@@ -450,6 +456,9 @@ func (l *loop) Answer(a *replica.Answer) {
 	l.free = append(l.free, a.Tag)
 	if l.withholdsAnswer(r, a) {
 		return
+	}
+	if auditor := l.s.inbox.auditor; auditor != nil {
+		auditor.answer(l.replica.Core(), r, a)
 	}
 	reply := a.Reply
 	if r.kind == requestChange {

@@ -138,6 +138,8 @@ type request struct {
 	since time.Duration // when the loop took it up, for a linearizable read or a proposal that is held
 	kind  requestKind
 	level Level
+	// unanswered is used only by the auditor.
+	unanswered bool
 
 	age      time.Duration // Result.Age as of queued
 	queued   time.Time
@@ -266,6 +268,7 @@ func (s *Server) takeCall() *call {
 	}
 	c := &call{answered: make(chan struct{}, 1)}
 	c.request.done = func(result Result, err error) {
+		s.inbox.auditor.deliver(&c.request)
 		c.result, c.err = result, err
 		c.result.Reply = bytes.Clone(result.Reply)
 		c.answered <- struct{}{}

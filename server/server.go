@@ -98,6 +98,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.shortages.logger = s.logger
 	s.addresses.init(c.Founding)
 	s.inbox.init(c.Limits.UnappliedBytes)
+	s.inbox.auditor = newAuditor(s)
 	s.disk.queue.init()
 	s.machine.queue.init()
 	s.versions.init(c.Machine)

@@ -1,5 +1,5 @@
-// Package audit lets a simulation check that an idle replica has released its memory budgets. Outside a simulation,
-// Register does nothing.
+// Package audit lets a simulation look inside a replica: at its memory budgets, at what it declares durable, and at the
+// answers that it owes. Outside a simulation, Register does nothing and At returns nil.
 package audit
 
 import (

@@ -8,3 +8,6 @@ import "runtime"
 const Exact = true
 
 func seedRuntime(seed uint64) { runtime.SeedSimulation(seed) }
+
+// goroutines are those of one process.
+type goroutines = runtime.SimulatedProcess

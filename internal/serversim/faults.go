@@ -21,7 +21,10 @@ func (u *undo) run() {
 }
 
 // inject starts a fault, and returns when it has ended.
-func (w *World) inject(s plan.Step, n *node) {
+func (w *World) inject(s plan.Step, n *node) { w.injectAt(s, n, hit{begun: func() {}}) }
+
+// injectAt is like inject, for a fault that may have waited for its moment.
+func (w *World) injectAt(s plan.Step, n *node, at hit) {
 	c := n.cluster
 	site, disk := streams.Site(n.slot), n.currentDisk()
 	w.Logf("%s (variant %d) at %v for %v", s.Kind, s.Variant, n, s.For)
@@ -38,12 +41,18 @@ func (w *World) inject(s plan.Step, n *node) {
 		Sleep(w.context, s.For)
 		return
 	}
-	end.add(w.impair(n.slot))
+	if s.Kind == plan.Strangers {
+		w.sendStrangers(n, s)
+		return
+	}
+	if s.Kind != plan.ClockJump { // no service depends on the wall clock
+		end.add(w.impair(n.slot))
+	}
 	switch s.Kind {
 	case plan.Crash:
 		end.add(n.down(kill))
 	case plan.PowerLoss:
-		if s.Variant%2 == 0 {
+		if s.Variant%2 == 0 || s.On != "" {
 			end.add(n.down(powerOff))
 			break
 		}
@@ -74,6 +83,11 @@ func (w *World) inject(s plan.Step, n *node) {
 		end.add(w.network.Cut(site, streams.Site(other)))
 		end.add(w.network.Cut(streams.Site(other), site))
 	case plan.Freeze:
+		if p := n.latest(); p != nil && Exact {
+			if end.add(p.execution.freeze()); s.Variant%2 == 0 { // only the process stops, and its kernel still answers
+				break
+			}
+		}
 		for peer := range streams.Site(streams.SitesMax) {
 			end.add(w.network.Cut(site, peer))
 			end.add(w.network.Cut(peer, site))
@@ -81,8 +95,13 @@ func (w *World) inject(s plan.Step, n *node) {
 		end.add(disk.Begin(machine.Stalled))
 	case plan.Reset:
 		end.add(w.impairAll())
+		if at.conn != nil {
+			at.conn.Break()
+			return
+		}
 		for until := time.Now().Add(s.For); time.Now().Before(until) && w.context.Err() == nil; {
 			w.network.Reset(site)
+			at.begun()
 			Sleep(w.context, time.Duration(1+w.intN(300))*time.Millisecond)
 		}
 		return
@@ -92,6 +111,20 @@ func (w *World) inject(s plan.Step, n *node) {
 	case plan.BlackHole:
 		end.add(w.impairAll())
 		w.network.BlackHole(site)
+	case plan.Hold:
+		end.add(w.impairAll())
+		end.add(w.hold(n, s.Variant))
+	case plan.Garble:
+		end.add(w.impairAll())
+		end.add(w.network.Garble(site, peerPort))
+	case plan.Elections:
+		end.add(w.impairAll())
+		c.churn(s)
+		return
+	case plan.ClockJump:
+		jump := clockJumps[s.Variant%len(clockJumps)]
+		n.moveWallClock(jump)
+		end.add(func() { n.moveWallClock(-jump) })
 	case plan.Delay:
 		end.add(w.impairAll())
 		w.network.Delay(site, time.Duration(1+s.Variant)*25*time.Millisecond)
@@ -107,14 +140,21 @@ func (w *World) inject(s plan.Step, n *node) {
 		end.add(disk.Begin(machine.Full + machine.Shortage(s.Variant%2)))
 	case plan.Descriptors:
 		end.add(disk.Begin(machine.NoDescriptors))
+		if s.Variant%2 == 0 {
+			end.add(w.network.Exhaust(site))
+		}
 	case plan.DiskError:
-		disk.FailAfter(1 + w.intN(30))
+		within := 30
+		if s.On != "" {
+			within = 2
+		}
+		disk.FailAfter(1 + w.intN(within))
 		end.add(func() { disk.FailAfter(0) })
 	case plan.SlowApply:
 		w.locked(func() { n.stuck++ })
 		end.add(func() { w.locked(func() { n.stuck-- }) })
 	}
-	if Sleep(w.context, s.For) {
+	if at.begun(); Sleep(w.context, s.For) {
 		w.Logf("%s at %v ends", s.Kind, n)
 	}
 }

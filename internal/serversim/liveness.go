@@ -222,6 +222,8 @@ func (c *Cluster) idleEverywhere(ctx context.Context) error {
 		switch held := audit.Held(p.Server); {
 		case err != nil:
 			return err
+		case p.trail.Unanswered(answerBound) != nil:
+			return fmt.Errorf("at %v, %w", p, p.trail.Unanswered(answerBound))
 		case len(held) > 0:
 			return fmt.Errorf("%v still holds memory for %s", p, strings.Join(held, ", "))
 		case st.Disk.Full:

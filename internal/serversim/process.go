@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/streams"
@@ -52,9 +53,9 @@ func (n *node) currentDisk() (d *machine.Disk) {
 	return d
 }
 
-// serving returns the node's process if it has started and is alive, or nil.
+// serving returns the node's process if it has started, is alive and is not frozen, or nil.
 func (n *node) serving() *Process {
-	if p := n.latest(); p != nil && p.started.Load() && p.Alive() {
+	if p := n.latest(); p != nil && p.started.Load() && p.Alive() && !p.execution.frozen() {
 		return p
 	}
 	return nil
@@ -141,6 +142,8 @@ type Process struct {
 	stateDir         string
 	releaseState     func()
 	launchErr        error
+	execution        execution
+	trail            *audit.Trail
 	started          atomic.Bool
 	dead, terminated context.Context
 	die, terminate   context.CancelFunc
@@ -158,7 +161,7 @@ func (n *node) boot() *Process {
 		Host: w.network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
 	p.dead, p.die = context.WithCancel(context.Background())
 	p.terminated, p.terminate = context.WithCancel(w.context)
-	p.Logger = p.logger()
+	p.Logger, p.Host.Sockets = p.logger(), w.Plan.Seed%4 != 0
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.dial, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
@@ -193,6 +196,7 @@ func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 func (p *Process) Alive() bool { return p.dead.Err() == nil }
 
 func (p *Process) kill(powerLoss bool) {
+	p.execution.kill()
 	p.die()
 	p.system.Kill(powerLoss)
 	p.Host.Kill(powerLoss)
@@ -211,6 +215,8 @@ const drainTime = time.Second
 // run runs the process to its end. It returns the error with which the replica refused to start or halted, or nil.
 func (p *Process) run(change func(*server.Config)) (err error) {
 	w, c := p.world, &p.config
+	defer p.enter()()
+	defer p.audit()()
 	defer system.Mount(c.Dir, p.system)()
 	defer p.terminate()
 	defer p.kill(false)
@@ -265,17 +271,20 @@ func (p *Process) unlessKilled(err error) error {
 // shutDown stops the process as kvd does on SIGTERM, and checks that it releases everything.
 func (p *Process) shutDown(stop func(context.Context)) {
 	w := p.world
+	p.reach(plan.Shutdown)
 	ctx, cancel := context.WithTimeout(p.dead, drainTime)
 	defer cancel()
 	late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
-		w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
+		if !p.Froze() {
+			w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
+		}
 		p.kill(false)
 	})
 	_ = p.Server.Resign(ctx) // Shutdown repeats it
 	stop(ctx)
 	err := p.Server.Shutdown(ctx)
 	late.Stop()
-	if err == nil && Sleep(p.dead, time.Millisecond) && p.system.Open()+p.Host.Open() > 0 {
+	if err == nil && Sleep(p.dead, time.Millisecond) && !p.Froze() && p.system.Open()+p.Host.Open() > 0 {
 		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
 			p, p.system.Open(), p.Host.Open()))
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
@@ -36,6 +36,7 @@ type World struct {
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	readOnly            atomic.Int32
+	aiming              atomic.Int32 // at least len(aims)
 
 	mu        sync.Mutex // never held while waiting
 	random    *rand.Rand
@@ -47,7 +48,11 @@ type World struct {
 	addresses int
 	scratch   string // see scratchDir
 	health    health
-	idle      idleness
+
+	aims         []*aim
+	wallClocks   [Slots]time.Duration // how far ahead they are
+	acknowledged map[acknowledger]core.Index
+	idle         idleness
 }
 
 // Slots is the number of machines for replicas. A slot keeps its client address, whichever replica runs there.
@@ -76,10 +81,14 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // a restore needs a plausible date
 		network := streams.Options{Seed: p.Seed, Delay: p.Latency}
 		if Exact {
-			network.BufferBytes = 64 << 10
+			if network.BufferBytes = 64 << 10; p.Dense && p.Tight {
+				network.BufferBytes = 1 << 10
+			}
 		}
-		w := &World{Plan: p, network: streams.New(network), root: root, began: time.Now(), timeline: timeline,
+		w := &World{Plan: p, acknowledged: map[acknowledger]core.Index{}, root: root, began: time.Now(), timeline: timeline,
 			random: rand.New(rand.NewPCG(p.Seed, 3))}
+		network.Tap = w.tap
+		w.network = streams.New(network)
 		w.context, w.cancel = context.WithCancel(context.Background())
 		w.Host = w.network.NewHost(clientSite, "client")
 		w.workload = newWorkload(w)
@@ -97,7 +106,7 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 
 func (w *World) run() {
 	if Exact {
-		w.Go(w.collectGarbage)
+		w.Go(w.lookWhileBlocked)
 	}
 	if c := w.found(); c != nil {
 		w.execute(c)
@@ -121,6 +130,7 @@ func (w *World) execute(first *Cluster) {
 	var monitor sync.WaitGroup
 	monitor.Go(func() { w.monitorAvailability(serving) })
 	monitor.Go(func() { w.monitorStates(serving) })
+	monitor.Go(func() { w.monitorClocks(serving) })
 	zero := time.Now()
 	var faults sync.WaitGroup
 	var procedures []plan.Step
@@ -132,7 +142,11 @@ func (w *World) execute(first *Cluster) {
 		w.locked(func() { w.health.planned++ })
 		faults.Go(func() {
 			defer w.locked(func() { w.health.planned-- })
-			if Sleep(w.context, s.At) {
+			switch {
+			case !Sleep(w.context, s.At):
+			case s.On != "":
+				w.strike(s)
+			default:
 				w.inject(s, w.current().target(s.Target))
 			}
 		})
@@ -160,18 +174,6 @@ func (w *World) execute(first *Cluster) {
 	}
 }
 
-// collectGarbage runs the collector while all other goroutines are blocked, so that it cannot affect their order.
-func (w *World) collectGarbage() {
-	interval := 2*time.Second + 1
-	if w.Plan.Large { // reusing memory is much cheaper than faulting in new pages
-		interval /= 5
-	}
-	for Sleep(w.context, interval) {
-		synctest.Wait()
-		runtime.GC()
-	}
-}
-
 // Go runs f on a goroutine that must have ended by the end of the run.
 func (w *World) Go(f func()) { w.others.Go(f) }
 
@@ -188,8 +190,8 @@ func (w *World) NewRandom() *rand.Rand {
 	return rand.New(rand.NewPCG(w.random.Uint64(), 4))
 }
 
-// Pause draws the time between two requests of a client. Procedures can prolong a run well beyond its last fault, and
-// clients then slow down, to keep it cheap.
+// Pause draws the time between two requests of a client. Procedures and late faults can prolong a run well beyond its
+// duration, and clients then slow down, to keep it cheap.
 func (w *World) Pause(r *rand.Rand) time.Duration {
 	mean := w.Plan.Pause
 	if w.Now() > w.Plan.Duration+time.Second {

@@ -110,7 +110,7 @@ func (j *judge) checkWrite(w *write) {
 			fail(plan.Linearizability, fmt.Sprintf("it depends on the %v\nbut took effect after %v", w.guard, e.change))
 		}
 	}
-	if w.ttl > 0 && w.history == j.history {
+	if w.ttl > 0 && w.history == j.history && !j.skewed(w) {
 		j.checkLifetime(w.keys[0], w.called+slowest(w.ttl), w.String())
 	}
 }

@@ -94,6 +94,9 @@ func (j *judge) checkIndex(r *read) {
 // expiryGrace is by how much a key may outlive its absolute expiry time, or its remaining TTL exceed the original.
 const expiryGrace = 500 * time.Millisecond
 
+// skewed reports whether a key expires by wall clocks that may be wrong. It must still never return.
+func (l *workload) skewed(w *write) bool { return w.absolute && l.world.Plan.Has(plan.ClockJump) }
+
 func (j *judge) checkExpiringRead(r *read) {
 	effects := j.byKey[r.key]
 	if len(effects) == 0 || effects[0].write == nil {
@@ -101,6 +104,10 @@ func (j *judge) checkExpiringRead(r *read) {
 	}
 	w := effects[0].write
 	switch {
+	case j.skewed(w):
+		if len(effects) > 1 && effects[1].at < r.called && r.lives > 0 && w.history == j.history {
+			j.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nthe key had expired at %.3f s", r, effects[1].at.Seconds()))
+		}
 	case r.lives > w.ttl+expiryGrace:
 		j.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nthe key has %v left, but was given %v: %v", r, r.lives, w.ttl, w))
 	case w.history != j.history:

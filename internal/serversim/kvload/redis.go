@@ -206,7 +206,7 @@ func (u *user) redisExpiring() {
 		option = fmt.Sprint(" PXAT ", time.Now().Add(w.ttl).UnixMilli()+1)
 	}
 	u.redisFinish(w, u.pipeline(w.redisCommand() + option)[0])
-	if w.absolute && w.outcome == acknowledged && w.done >= w.called+slowest(w.ttl) { // an expired key need not be stored
+	if w.absolute && w.outcome == acknowledged && (u.skewed(w) || w.done >= w.called+slowest(w.ttl)) { // an expired key need not be stored
 		w.outcome = unknown
 	}
 }

@@ -55,6 +55,8 @@ type file struct {
 	p    *Process
 	name string
 	file vfs.File
+	// written is what the writes since the last sync record. The disk's lock guards it.
+	written Promise
 }
 
 func (f *file) ReadAt(b []byte, offset int64) (n int, err error) {
@@ -71,9 +73,12 @@ func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {
 		e = allocates
 	}
 	err = f.p.do(f.name, e, func() (err error) {
-		n, err = f.file.WriteAt(b, offset)
+		if n, err = f.file.WriteAt(b, offset); err == nil {
+			f.written.merge(promiseIn(b))
+		}
 		return err
 	})
+	f.p.observe(Written, err)
 	return n, err
 }
 
@@ -93,7 +98,18 @@ func (f *file) Fill(size int64) error {
 	return f.p.do(f.name, allocates, func() error { return f.file.Fill(size) })
 }
 
-func (f *file) Sync() error { return f.p.do(f.name, syncsLog, f.file.Sync) }
+func (f *file) Sync() error {
+	err := f.p.do(f.name, syncsLog, func() error {
+		err := f.file.Sync()
+		if err == nil {
+			f.p.synced.merge(f.written)
+			f.written = Promise{}
+		}
+		return err
+	})
+	f.p.observe(Synced, err)
+	return err
+}
 
 func (f *file) Close() error {
 	return f.p.do(f.name, 0, func() error {

@@ -20,8 +20,11 @@ type Process struct {
 	disk *Disk
 	dir  string
 	dead chan struct{}
+
+	observer func(LogEvent) // or nil
 	// The disk's lock guards the following fields.
 	stateDir string    // see OpenState
+	synced   Promise   // according to the latest headers
 	open     int       // files and directories
 	refused  time.Time // when the log directory first lacked space in the current shortage
 }

@@ -53,6 +53,11 @@ type Step struct {
 	For    time.Duration `json:"for"`
 	// Variant selects among the forms that the kind can take.
 	Variant int `json:"variant"`
+	// On, if set, makes a fault wait from At for the Count-th occurrence of a moment, and then for After. The fault is
+	// dropped if the moment does not come within two seconds.
+	On    Moment        `json:"on,omitempty"`
+	Count int           `json:"count,omitempty"`
+	After time.Duration `json:"after,omitempty"`
 }
 
 // Leader is a Step's Target.
@@ -68,12 +73,17 @@ const (
 	Blackout    Kind = "blackout"     // a power loss of all machines
 	Isolate     Kind = "isolate"      // from its peers, in one or both directions; clients still reach it
 	CutLink     Kind = "cut-link"     // between two replicas
-	Freeze      Kind = "freeze"       // its network and disk stall, as in a paused virtual machine
+	Freeze      Kind = "freeze"       // the process stops; in odd variants also its network and disk, as in a paused virtual machine
 	Reset       Kind = "reset"        // connections are reset
 	LoseAnswers Kind = "lose-answers" // connections drop what the replica sends
 	BlackHole   Kind = "black-hole"   // its connections drop everything forever, but new ones work
 	Delay       Kind = "delay"        // its links have a high latency
 	Throttle    Kind = "throttle"     // its links are slow
+	Hold        Kind = "hold"         // some of its connections are held back, while others continue
+	Garble      Kind = "garble"       // bytes between it and its peers are damaged
+	Strangers   Kind = "strangers"    // other programs send bad bytes to its peer port
+	Elections   Kind = "elections"    // one follows another, often with the same winner
+	ClockJump   Kind = "clock-jump"   // its wall clock jumps, and later jumps back
 	DiskStall   Kind = "disk-stall"
 	DiskFull    Kind = "disk-full"
 	DiskError   Kind = "disk-error"
@@ -106,7 +116,7 @@ const (
 // Faults and Procedures list all kinds.
 var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
-		DiskError, Descriptors, SlowApply, ReadOnly, Idle}
+		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle}
 	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
 		CatchUp, AbandonedRemoval, Restore, Recover}
 )
@@ -116,6 +126,9 @@ func (s Step) String() string {
 	target := "the leader"
 	if s.Target != Leader {
 		target = fmt.Sprint("target ", s.Target)
+	}
+	if s.On != "" {
+		target += fmt.Sprintf(", %v after %s %d,", s.After, s.On, s.Count)
 	}
 	return fmt.Sprintf("%s (variant %d) at %s for %v", s.Kind, s.Variant, target, s.For)
 }
@@ -155,6 +168,7 @@ func New(seed uint64) *Plan {
 			p.Steps = append(p.Steps, s)
 		}
 	}
+	drawFaults(p)
 	drawState(p)
 	drawCalls(p)
 	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
@@ -180,6 +194,9 @@ func (p *Plan) Check() error {
 	for i, s := range p.Steps {
 		if !slices.Contains(Faults, s.Kind) && !slices.Contains(Procedures, s.Kind) {
 			return fmt.Errorf("step %d has the unknown kind %q; the kinds are %v and %v", i+1, s.Kind, Faults, Procedures)
+		}
+		if err := s.checkAim(); err != nil {
+			return fmt.Errorf("step %d: %w", i+1, err)
 		}
 		if !within(s.At, 0) || !within(s.For, 0) || s.Target < Leader || s.Variant < 0 {
 			return fmt.Errorf("step %d: at and for must be from 0 to 1 h, target at least -1, and variant at least 0", i+1)

@@ -39,6 +39,9 @@ const (
 	TimeBounds      Property = "Time Bounds"
 	MutualExclusion Property = "Mutual Exclusion"
 	Forks           Property = "Distinct Histories"
+	Durability      Property = "Durable Before Sent"
+	OneAnswer       Property = "One Answer"
+	Accounting      Property = "Accounting"
 	Deadlines       Property = "Deadlines"
 	Refusals        Property = "Refused Mistakes"
 	NoHalt          Property = "No Halt"
@@ -58,8 +61,11 @@ var meanings = map[Property]string{
 	TimeBounds:      "keys live as long as promised and then expire, and a stale read is no older than it reports",
 	MutualExclusion: "no two clients hold a lock at once, and fencing tokens only grow",
 	Forks:           "a restored or recovered cluster keeps what it should, and reuses no index or version",
+	Durability:      "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
+	OneAnswer:       "every request that a replica has accepted gets exactly one answer",
+	Accounting:      "a replica's counters match its queues, and no work waits while its goroutines sleep",
 	Deadlines:       "a call returns by its deadline",
-	Refusals:        "an operator's mistake is refused",
+	Refusals:        "an operator's mistake is refused, and so are bad bytes at the peer port",
 	NoHalt:          "a replica stops by itself only after an I/O error, or if its data directory is unusable",
 	NoLeak:          "idle replicas hold no budget, and closed ones leave no goroutine, connection or file",
 	NoCrash:         "no goroutine panics or loops forever",

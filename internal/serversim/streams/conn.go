@@ -1,11 +1,11 @@
 package streams
 
 import (
-	"bytes"
 	"io"
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -30,7 +30,9 @@ func (l *listener) Accept() (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for ; !l.closed; n.wait(&l.changed, time.Time{}, nil) {
-		if len(l.backlog) > 0 {
+		if len(l.backlog) > 0 && n.exhausted[l.host.site] > 0 {
+			return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: addr(l.address), Err: syscall.EMFILE}
+		} else if len(l.backlog) > 0 {
 			c := l.backlog[0]
 			l.backlog = l.backlog[1:]
 			return c, nil
@@ -74,6 +76,7 @@ type pipe struct {
 	bytes    int
 	last     time.Time // the arrival of the latest segment
 	muted    bool
+	holds    int
 	changed  signal
 }
 
@@ -91,6 +94,7 @@ type Conn struct {
 	in, out                     *pipe
 	local                       addr
 	readDeadline, writeDeadline time.Time
+	writes                      atomic.Int64
 	closed, reset               bool
 	vanished                    bool // in a power loss, so that the peer was not notified
 }
@@ -125,7 +129,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 			return c.fail("read", net.ErrClosed)
 		case passed(until):
 			return c.fail("read", os.ErrDeadlineExceeded)
-		case len(p.segments) == 0 || n.cut[c.peer.host.site][c.host.site] > 0:
+		case len(p.segments) == 0 || p.holds > 0 || n.cut[c.peer.host.site][c.host.site] > 0:
 		case !passed(p.segments[0].arrival):
 			if next := p.segments[0].arrival; until.IsZero() || next.Before(until) {
 				until = next
@@ -166,6 +170,12 @@ const segmentBytes = 8 << 10
 
 // Write implements net.Conn.
 func (c *Conn) Write(b []byte) (int, error) {
+	defer c.writes.Add(1)
+	return c.tapped(b, func(b []byte) (int, error) { return c.write(b, true) })
+}
+
+// write sends all of b if it may wait for room, and otherwise any part.
+func (c *Conn) write(b []byte, wait bool) (int, error) {
 	n := c.host.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -185,10 +195,15 @@ func (c *Conn) Write(b []byte) (int, error) {
 		}
 		if limit := n.options.BufferBytes; limit == 0 || c.out.bytes < limit {
 			break
+		} else if !wait {
+			return 0, nil
 		}
 	}
+	if !wait && n.random.IntN(16) == 0 { // the kernel is short of memory
+		b = b[:n.random.IntN(len(b)+1)]
+	}
 	n.record(c.host.site, c.peer.host.site, b)
-	for rest := bytes.Clone(b); len(rest) > 0 && !c.out.muted; {
+	for rest := c.received(b); len(rest) > 0 && !c.out.muted; {
 		size := min(len(rest), segmentBytes)
 		if n.random.IntN(16) == 0 { // a reader must cope with any split
 			size = 1 + n.random.IntN(size)

@@ -27,24 +27,28 @@ type Options struct {
 	Delay time.Duration
 	// BufferBytes is the amount of unread data at which writes block. Zero means that they never do.
 	BufferBytes int
+	// Tap may be nil.
+	Tap Tap
 }
 
 // Network connects hosts. All methods of this package are safe for concurrent use.
 type Network struct {
 	options Options
 
-	mu        sync.Mutex
-	random    *rand.Rand
-	listeners map[string]*listener
-	sites     map[string]Site // of the addresses that respond, if only with a refusal
-	conns     []*Conn         // the open ends, oldest first
-	cut       [SitesMax][SitesMax]int
-	off       [SitesMax]bool
-	slow      [SitesMax]int // bytes per second, or zero
-	delay     [SitesMax]time.Duration
-	healed    signal
-	hash      uint64
-	writes    uint64
+	mu                 sync.Mutex
+	random             *rand.Rand
+	listeners          map[string]*listener
+	sites              map[string]Site // of the addresses that respond, if only with a refusal
+	conns              []*Conn         // the open ends, oldest first
+	cut                [SitesMax][SitesMax]int
+	off                [SitesMax]bool
+	slow               [SitesMax]int // bytes per second, or zero
+	delay              [SitesMax]time.Duration
+	garbled, exhausted [SitesMax]int
+	garbledPort        string
+	healed             signal
+	hash               uint64
+	writes             uint64
 }
 
 // New returns a network without hosts.
@@ -165,6 +169,8 @@ func (n *Network) ExpireHalfOpen() {
 type Host struct {
 	// Label is for the caller's use; see Conn.PeerLabel.
 	Label string
+	// Sockets gives the host's connections a write that does not wait. Set it before the first connection.
+	Sockets bool
 
 	n         *Network
 	site      Site

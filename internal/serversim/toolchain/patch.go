@@ -37,9 +37,18 @@ var edits = []edit{
 	{file: "runtime/sema.go", text: "func internal_sync_nanotime() int64 {", insert: "if simulated() { return getg().bubble.now }"},
 
 	// Goroutines also switch between critical sections, and simulated time advances while they wait for a mutex.
-	{file: "sync/mutex.go", text: "func (m *Mutex) Lock() {", insert: "simYield()"},
+	{file: "sync/mutex.go", text: "func (m *Mutex) Lock() {", insert: "simLock()"},
 	{file: "runtime/runtime2.go", text: "var isIdleInSynctest = [len(waitReasonStrings)]bool{",
 		insert: "waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"},
+
+	// A goroutine belongs to the simulated process of whoever started it, or set its timer. It stops with that process,
+	// and reads that process's wall clock. Times get a monotonic reading, as they have outside a bubble.
+	{file: "runtime/runtime2.go", text: "fipsOnlyBypass  bool", insert: "simMutexes int32; simProcess *SimulatedProcess"},
+	{file: "runtime/proc.go", text: "newg.bubble = callergp.bubble", insert: "newg.simProcess, newg.simMutexes = callergp.simProcess, 0"},
+	{file: "runtime/proc.go", text: "mcall(park_m)", insert: "if simOn && reason.isIdleInSynctest() { simStopIfFrozen() }"},
+	{file: "sync/mutex.go", text: "func (m *Mutex) Unlock() {", insert: "simUnlock()"},
+	{file: "time/sleep.go", text: "func AfterFunc(d Duration, f func()) *Timer {", insert: "f = simBind(f)"},
+	{file: "time/time.go", text: "sec, nsec, mono := runtimeNow()", insert: "if mono == 0 { sec, nsec, mono = simNow(sec, nsec) }"},
 
 	// Heap addresses differ between runs, so they must not affect the order of a map. All of them get the same hash,
 	// which limits a map with pointer keys to one table of some 7,000 entries.
@@ -66,11 +75,69 @@ var (
 // SeedSimulation seeds all later scheduling decisions and random numbers of synctest bubbles.
 func SeedSimulation(seed uint64) { simOn, simState = true, seed }
 
-// YieldSimulation sometimes lets other goroutines of the bubble run.
-func YieldSimulation() {
-	if simulated() && getg().m.locks == 0 && simRand()%32 == 0 {
-		goyield()
+// SimulateLock precedes the locking of a mutex. It sometimes lets other goroutines of the bubble run.
+func SimulateLock() {
+	if !simulated() {
+		return
 	}
+	if getg().m.locks == 0 {
+		if simRand()%32 == 0 {
+			goyield()
+		}
+		simStopIfFrozen()
+	}
+	getg().simMutexes++
+}
+
+// SimulateUnlock precedes the unlocking of a mutex.
+func SimulateUnlock() {
+	if gp := getg(); gp.simMutexes > 0 {
+		gp.simMutexes--
+	}
+}
+
+// A SimulatedProcess is a set of goroutines in a bubble. The program must run on one processor.
+type SimulatedProcess struct {
+	frozen  bool
+	wall    int64
+	stopped gQueue
+}
+
+// CurrentSimulatedProcess returns the process of the calling goroutine, or nil.
+func CurrentSimulatedProcess() *SimulatedProcess { return getg().simProcess }
+
+// Enter makes the calling goroutine part of p, or of no process if p is nil.
+func (p *SimulatedProcess) Enter() {
+	getg().simProcess = p
+	simStopIfFrozen()
+}
+
+// SetFrozen stops or resumes the goroutines.
+func (p *SimulatedProcess) SetFrozen(frozen bool) {
+	for p.frozen = frozen; !frozen && !p.stopped.empty(); {
+		goready(p.stopped.pop(), 0)
+	}
+}
+
+// SetWallClock puts the wall clock that many nanoseconds ahead of the bubble's.
+func (p *SimulatedProcess) SetWallClock(ahead int64) { p.wall = ahead }
+
+// simStopIfFrozen is called when a goroutine wakes up or is about to lock a mutex. A goroutine that holds one continues
+// for now, because it may be a mutex that all processes share, such as the network's.
+func simStopIfFrozen() {
+	gp := getg()
+	if p := gp.simProcess; p != nil && p.frozen && gp.simMutexes == 0 {
+		p.stopped.pushBack(gp)
+		gopark(nil, nil, waitReasonSleep, traceBlockSleep, 1)
+	}
+}
+
+// SimulatedWallClock returns how far the caller's wall clock is ahead of the bubble's, and whether a simulation runs.
+func SimulatedWallClock() (ahead int64, ok bool) {
+	if p := getg().simProcess; p != nil {
+		ahead = p.wall
+	}
+	return ahead, simOn
 }
 
 //go:nosplit
@@ -91,7 +158,32 @@ func simRand() uint64 {
 
 import "runtime"
 
-func simYield() { runtime.YieldSimulation() }
+func simLock()   { runtime.SimulateLock() }
+func simUnlock() { runtime.SimulateUnlock() }
+`,
+	"time/simulation.go": `package time
+
+import "runtime"
+
+func simBind(f func()) func() {
+	p := runtime.CurrentSimulatedProcess()
+	if p == nil {
+		return f
+	}
+	return func() {
+		p.Enter()
+		f()
+	}
+}
+
+func simNow(sec int64, nsec int32) (_ int64, _ int32, mono int64) {
+	ahead, ok := runtime.SimulatedWallClock()
+	if !ok {
+		return sec, nsec, 0
+	}
+	now := sec*1e9 + int64(nsec)
+	return (now + ahead) / 1e9, int32((now + ahead) % 1e9), now + startNano
+}
 `,
 }
 

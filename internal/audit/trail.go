@@ -1,0 +1,109 @@
+package audit
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// An Observer checks what a replica claims against the world around it. The replica calls it on its event loop, before
+// the claim has any effect.
+type Observer interface {
+	// Sending announces a message. acknowledged is the last entry that it declares durable, or zero. The term of that
+	// entry is zero if the entry has been compacted.
+	Sending(m *core.Message, acknowledged core.EntryID)
+	// Persisted reports that the replica, in a term, counts its log as durable up to an entry.
+	Persisted(term core.Term, last core.EntryID)
+	// Replying announces the reply to a command, which a majority of these voters must have made durable.
+	Replying(entry core.EntryID, voters []core.ReplicaID)
+	// Broken reports a violation. Any goroutine may call it.
+	Broken(rule Rule, detail string)
+}
+
+// A Rule is something that a replica checks by itself while it is audited.
+type Rule int
+
+const (
+	// OneAnswer requires exactly one answer to every request that the replica has accepted.
+	OneAnswer Rule = iota
+	// Accounting requires that counters match the content of their queues, and stay within their bounds.
+	Accounting
+)
+
+// Trail is the audit of one start of a replica. It is safe for concurrent use.
+type Trail struct {
+	Observer
+	// Overlooked returns the work that no goroutine is going to do, or "". It may be called only while all goroutines
+	// are blocked. The replica sets it when it starts.
+	Overlooked func() string
+
+	mu      sync.Mutex
+	tickets Ticket
+	open    map[Ticket]accepted
+}
+
+// A Ticket identifies an accepted request.
+type Ticket uint64
+
+type accepted struct {
+	what string
+	at   time.Time
+}
+
+var trails sync.Map // from a data directory to its *Trail
+
+// Begin has the replica that starts in dir audited, until end is called.
+func Begin(dir string, o Observer) (t *Trail, end func()) {
+	t = &Trail{Observer: o, open: map[Ticket]accepted{}}
+	trails.Store(dir, t)
+	return t, func() { trails.Delete(dir) }
+}
+
+// At returns the audit of the replica in dir, or nil.
+func At(dir string) *Trail {
+	t, _ := trails.Load(dir)
+	trail, _ := t.(*Trail)
+	return trail
+}
+
+// Require reports a violation of a rule unless ok is true. want says what should hold.
+func (t *Trail) Require(rule Rule, ok bool, want string) {
+	if !ok {
+		t.Broken(rule, "it is not true that "+want)
+	}
+}
+
+// Accept records a request.
+func (t *Trail) Accept(what string) Ticket {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.tickets++
+	t.open[t.tickets] = accepted{what, time.Now()}
+	return t.tickets
+}
+
+// Answer records the answer to a request, and reports a violation if it is not the first.
+func (t *Trail) Answer(ticket Ticket) {
+	t.mu.Lock()
+	_, first := t.open[ticket]
+	delete(t.open, ticket)
+	t.mu.Unlock()
+	t.Require(OneAnswer, first, "a request is answered only once")
+}
+
+// Unanswered returns an error about the oldest request that has waited for at least age, or nil.
+func (t *Trail) Unanswered(age time.Duration) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.open) == 0 {
+		return nil
+	}
+	if r := t.open[slices.Min(slices.Collect(maps.Keys(t.open)))]; time.Since(r.at) >= age {
+		return fmt.Errorf("%s was accepted %v ago, and is the oldest of %d without an answer", r.what, time.Since(r.at), len(t.open))
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package serversim
+
+import (
+	"sync"
+	"time"
+)
+
+// execution is the state of a process that the operating system controls.
+type execution struct {
+	goroutines goroutines
+
+	mu      sync.Mutex
+	freezes int  // in effect
+	froze   bool // at any time
+	killed  bool
+}
+
+// change calls f under the lock, and then stops or resumes the goroutines. Those of a killed process must run, to exit.
+func (e *execution) change(f func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	f()
+	e.goroutines.SetFrozen(e.freezes > 0 && !e.killed)
+}
+
+// freeze stops the goroutines and timers of the process, until thaw is called.
+func (e *execution) freeze() (thaw func()) {
+	e.change(func() { e.freezes, e.froze = e.freezes+1, true })
+	return func() { e.change(func() { e.freezes-- }) }
+}
+
+func (e *execution) kill() { e.change(func() { e.killed = true }) }
+
+func (e *execution) frozen() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.freezes > 0
+}
+
+// Froze reports whether the process has ever been frozen, so that it may have missed any of its own deadlines.
+func (p *Process) Froze() bool {
+	p.execution.mu.Lock()
+	defer p.execution.mu.Unlock()
+	return p.execution.froze
+}
+
+// enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
+func (p *Process) enter() (leave func()) {
+	p.world.locked(func() { p.execution.goroutines.SetWallClock(int64(p.world.wallClocks[p.Slot])) })
+	p.execution.goroutines.Enter()
+	return (*goroutines)(nil).Enter
+}
+
+// clockJumps are the sizes of a jump of the wall clock, by variant.
+var clockJumps = [...]time.Duration{time.Hour, -time.Hour, 5 * time.Second, -5 * time.Second, 300 * time.Millisecond,
+	-300 * time.Millisecond}
+
+// moveWallClock moves the wall clock of a node's machine, for its current and later processes.
+func (n *node) moveWallClock(d time.Duration) {
+	w := n.cluster.world
+	w.locked(func() {
+		w.wallClocks[n.slot] += d
+		for _, m := range append([]*node{n}, w.cluster.nodes...) { // another replica may have taken the machine over
+			if m.slot == n.slot && m.process != nil {
+				m.process.execution.goroutines.SetWallClock(int64(w.wallClocks[n.slot]))
+			}
+		}
+	})
+}

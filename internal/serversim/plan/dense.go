@@ -1,0 +1,45 @@
+package plan
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// drawFaults makes some plans dense, and aims some faults of every plan.
+func drawFaults(p *Plan) {
+	r := rand.New(rand.NewPCG(p.Seed, 0xfa))
+	if r.IntN(5) < 2 && p.Duration < 10*time.Second {
+		drawDense(r, p)
+	}
+	drawAims(r, p)
+}
+
+// drawDense replaces the steps of a plan with many brief ones. Few of its procedures remain, because they take long.
+func drawDense(r *rand.Rand, p *Plan) {
+	const window = 2000 // milliseconds in which steps begin
+	p.Dense, p.Duration, p.Pause = true, 2500*time.Millisecond, millis(r, 60, 140)
+	p.Replicas, p.Tight = max(p.Replicas, 3), r.IntN(2) == 0
+	if p.Large {
+		p.Pause *= 2
+	}
+	kinds := []Kind{Elections, pick(r, Crash, PowerLoss, Restart, Restart), pick(r, Hold, Hold, Reset, Isolate, Freeze),
+		pick(r, DiskStall, DiskFull, DiskError, SlowApply), pick(r, Transfer, Snapshot, Reload, Restart)}
+	for _, s := range p.Steps {
+		if slices.Contains(Faults, s.Kind) && !slices.Contains(kinds, s.Kind) {
+			kinds = append(kinds, s.Kind)
+		}
+	}
+	p.Steps = nil
+	for range 6 + r.IntN(8) {
+		s := Step{At: millis(r, 0, window), Kind: pick(r, kinds...), Target: pick(r, Leader, r.IntN(60)),
+			For: millis(r, 10, pick(r, 100, 400, 900)), Variant: r.IntN(12)}
+		if s.Kind == DiskStall || s.Kind == SlowApply { // the next fault meets a backlog
+			next := s
+			next.At, next.For = s.At+s.For*time.Duration(5+r.IntN(5))/10, millis(r, 50, 500)
+			next.Kind = pick(r, DiskFull, DiskFull, DiskError, Restart, Elections, PowerLoss, Isolate)
+			p.Steps = append(p.Steps, next)
+		}
+		p.Steps = append(p.Steps, s)
+	}
+}

@@ -1,0 +1,154 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"testing/synctest"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+)
+
+// The rules in this file look inside a replica. They fire at the mistake itself, whereas a client would notice it only
+// if a fault followed at once.
+
+// observer checks the claims of one process, and announces its moments. It implements audit.Observer.
+type observer struct {
+	p   *Process
+	led core.Term // the latest term in which the process has led
+}
+
+// acknowledger is a replica in one term.
+type acknowledger struct {
+	cluster string
+	id      core.ReplicaID
+	term    core.Term
+}
+
+// audit has the process audited, until end is called. By then its replica must be closed.
+func (p *Process) audit() (end func()) {
+	p.system.Observe(func(e machine.LogEvent) {
+		p.reach([...]plan.Moment{machine.Written: plan.LogWritten, machine.Synced: plan.LogSynced}[e])
+	})
+	o := &observer{p: p}
+	trail, forget := audit.Begin(p.config.Dir, o)
+	p.trail = trail
+	return func() {
+		forget()
+		if err := trail.Unanswered(0); err != nil && p.Server != nil {
+			o.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
+		}
+	}
+}
+
+// Broken also counts after a kill, because the replica then sees nothing worse than failing disks and connections.
+func (o *observer) Broken(rule audit.Rule, detail string) {
+	property := plan.Accounting
+	if rule == audit.OneAnswer {
+		property = plan.OneAnswer
+	}
+	o.p.world.Fail(property, fmt.Sprintf("at %v, %s", o.p, detail))
+}
+
+func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
+	promise := machine.Promise{Term: m.Term}
+	if acknowledged.Term != core.TermUnknown {
+		promise.Entry = acknowledged
+	}
+	var moment plan.Moment
+	switch vote := &m.RequestVoteResponse; {
+	case m.Kind == core.KindRequestVote && !m.RequestVote.Pre:
+		promise.Vote, moment = m.From, plan.Campaign
+	case m.Kind == core.KindRequestVoteResponse && vote.Granted && !vote.Pre:
+		promise.Vote, moment = m.To, plan.Vote
+	case m.Kind == core.KindAppendEntries && m.Term > o.led:
+		o.led, moment = m.Term, plan.Elected
+	case m.Kind == core.KindTimeoutNow:
+		moment = plan.TimeoutNow
+	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindInstallSnapshotResponse:
+		moment = plan.Chunk
+	}
+	if err := o.p.system.Keeps(promise); err != nil {
+		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o.p, m, err))
+	}
+	o.acknowledge(m.Term, acknowledged.Index)
+	o.p.reach(moment)
+}
+
+func (o *observer) Persisted(term core.Term, last core.EntryID) {
+	if err := o.p.system.Keeps(machine.Promise{Entry: last}); err != nil {
+		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v counts entry %v as durable, but %v", o.p, last, err))
+	}
+	o.acknowledge(term, last.Index)
+}
+
+// acknowledge records a claim that has been checked against the disk.
+func (o *observer) acknowledge(term core.Term, index core.Index) {
+	if w, who := o.p.world, (acknowledger{o.p.Cluster.Name, o.p.node.id, term}); index > 0 {
+		w.locked(func() { w.acknowledged[who] = max(w.acknowledged[who], index) })
+	}
+}
+
+func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
+	w, durable := o.p.world, 0
+	w.locked(func() {
+		for _, id := range voters {
+			if w.acknowledged[acknowledger{o.p.Cluster.Name, id, entry.Term}] >= entry.Index {
+				durable++
+			}
+		}
+	})
+	if durable <= len(voters)/2 {
+		w.Fail(plan.Durability, fmt.Sprintf("%v replies to entry %v, which only %d of the voters %v have synced", o.p, entry, durable, voters))
+	}
+	o.p.reach(plan.Reply)
+}
+
+// answerBound is how long a request may be without an answer in a cluster that has recovered.
+const answerBound = 2 * time.Second
+
+// lookInterval is prime, so that looks do not keep step with any timer.
+const lookInterval = 13_000_027 * time.Nanosecond
+
+// lookWhileBlocked does, from time to time, what needs all other goroutines to be blocked. It looks for lost wakeups,
+// and runs the garbage collector, which then cannot affect the order of goroutines.
+func (w *World) lookWhileBlocked() {
+	collect := 2 * time.Second
+	if w.Plan.Large || w.Plan.Dense { // reusing memory is much cheaper than faulting in new pages
+		collect /= 4
+	}
+	for collected := w.Now(); Sleep(w.context, lookInterval); {
+		synctest.Wait()
+		if w.Now()-collected >= collect {
+			runtime.GC()
+			collected = w.Now()
+		}
+		if c, began := w.current(), w.Now(); c != nil {
+			for _, p := range c.Processes() {
+				if work := p.trail.Overlooked(); work != "" && p.Alive() && w.Now() == began { // a mutex may have taken time
+					w.Fail(plan.Accounting, fmt.Sprintf("at %v, all goroutines are blocked, but %s", p, work))
+				}
+			}
+		}
+	}
+}
+
+// monitorClocks reports a violation if a replica finds more drift than there is. Delays, freezes and jumps of the wall
+// clock are not drift. Pings have no checksum, so a damaged one may look like it.
+func (w *World) monitorClocks(ctx context.Context) {
+	for !w.Plan.Has(plan.Garble) && Sleep(ctx, time.Second) {
+		for _, p := range w.current().Processes() {
+			st, _ := p.Server.Status(ctx)
+			for _, k := range st.Links {
+				if k.ClockPPM > ClockDriftPPM && p.Alive() {
+					w.Fail(plan.TimeBounds, fmt.Sprintf("%v finds that the clock of replica %d drifts by %d ppm, but none drifts by more than %d",
+						p, k.Peer, k.ClockPPM, ClockDriftPPM))
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,169 @@
+package server
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// auditor shows a simulation what the replica claims, and checks the replica's own bookkeeping. It is nil outside a
+// simulation, where each hook costs one comparison.
+type auditor struct {
+	*audit.Trail
+	s *Server
+	// What the loop has last reported as durable.
+	term      core.Term
+	persisted core.Index
+}
+
+func newAuditor(s *Server) *auditor {
+	t := audit.At(s.config.Dir)
+	if t == nil {
+		return nil
+	}
+	a := &auditor{Trail: t, s: s}
+	t.Overlooked = a.overlooked
+	return a
+}
+
+// accept follows a request that the inbox has queued to its answer.
+func (a *auditor) accept(r *request) {
+	a.Require(audit.OneAnswer, !r.unanswered, "a request is reused only after its answer")
+	done, forwarded := r.done, r.term != 0
+	ticket := a.Accept(fmt.Sprintf("a request of kind %d (forwarded: %t)", r.kind, forwarded))
+	r.unanswered = true
+	r.done = func(result Result, err error) {
+		if a.Answer(ticket); !forwarded { // it may be reused; see deliver
+			r.done = done
+		}
+		done(result, err)
+	}
+}
+
+// deliver is called when a reusable request gets an answer.
+func (a *auditor) deliver(r *request) {
+	if a != nil {
+		a.Require(audit.OneAnswer, r.unanswered, "a call is answered only once")
+		r.unanswered = false
+	}
+}
+
+// entryAt returns the ID of an entry in the log. The term is zero if it has been compacted.
+func entryAt(c *core.Raft, i core.Index) core.EntryID {
+	if term, _, ok := c.Position(i); ok {
+		return core.EntryID{Term: term, Index: i}
+	}
+	return core.EntryID{Index: i}
+}
+
+func (a *auditor) send(c *core.Raft, m *core.Message) {
+	var acknowledged core.EntryID
+	if !m.AppendEntriesResponse.Reject {
+		acknowledged.Index = max(m.AppendEntriesResponse.Match, m.InstallSnapshotResponse.Match)
+	}
+	if m.Term != c.SoftState().Term { // the next leader may have replaced the entries while the message was held
+		a.Sending(m, core.EntryID{Term: core.TermUnknown, Index: acknowledged.Index})
+		return
+	}
+	a.Sending(m, entryAt(c, acknowledged.Index))
+}
+
+func (a *auditor) answer(c *core.Raft, r *request, answer *replica.Answer) {
+	if r.kind != requestPropose || answer.Kind != replica.AnswerApplied {
+		return
+	}
+	// After a change of leader or members, it is no longer known which quorum has committed the entry.
+	entry, members := entryAt(c, answer.Index), c.Configuration()
+	if entry.Term == c.SoftState().Term && members.Index <= entry.Index && len(members.Outgoing) == 0 {
+		a.Replying(entry, members.Voters)
+	}
+}
+
+func sumOf(requests []*request, size func(*request) uint64) (sum uint64) {
+	for _, r := range requests {
+		sum += size(r)
+	}
+	return sum
+}
+
+// iteration is called at the end of each iteration of the loop, before its outputs leave.
+func (a *auditor) iteration(l *loop) {
+	c, s, in := l.replica.Core(), a.s, &a.s.inbox
+	if st := c.Status(); st.Term != a.term || st.Persisted != a.persisted {
+		a.term, a.persisted = st.Term, st.Persisted
+		a.Persisted(st.Term, entryAt(c, st.Persisted))
+	}
+	require := func(ok bool, want string) { a.Require(audit.Accounting, ok, want) }
+	unused := 0
+	for _, r := range l.waiting {
+		if r == nil {
+			unused++
+		}
+	}
+	require(unused == len(l.free), "every tag is either free or has a request")
+	require(len(l.saves) <= savesMax, "the requests for a snapshot are within their bound")
+	require(l.retention.heldBytes == sumOf(l.retention.held, (*request).bytes), "the size of the held proposals is right")
+	require(l.fitness.restores >= 0 && s.driftingPeers.Load() >= 0, "the numbers of restores and drifting peers are not negative")
+	require(int64(s.machine.readBytes.Load()) >= 0, "the size of the stale reads is not negative")
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	require(in.idle == nil, "the loop runs only while it has the turn")
+	require(in.proposalBytes == sumOf(in.proposals, (*request).bytes), "the size of the queued proposals is right")
+	require(in.proposalBytes <= in.proposalBytesMax || len(in.proposals) == 1, "the queued proposals are within their bound")
+	require(in.requestBytes == sumOf(in.now.requests, (*request).queuedBytes), "the size of the queued requests is right")
+}
+
+// overlooked implements audit.Trail.Overlooked. The next tick or ping hides a lost wakeup, so that a client would see
+// only a delay.
+func (a *auditor) overlooked() (work string) {
+	s := a.s
+	s.mu.Lock()
+	conns, links := slices.Collect(maps.Keys(s.conns)), slices.Collect(maps.Values(s.links))
+	s.mu.Unlock()
+	if isClosed(s.closed) || slices.ContainsFunc(conns, func(c *conn) bool { return isClosed(c.closed) }) {
+		return "" // a goroutine may be blocked in closing a connection
+	}
+	note := func(overlooked bool, what string) {
+		if overlooked {
+			work = what
+		}
+	}
+	for _, c := range conns {
+		a.checkForwarding(c)
+		c.out.mu.Lock()
+		note(len(c.sending) == 0 && (len(c.out.batches) > 0 || len(c.unsent) > 0), "frames wait for an idle connection")
+		c.out.mu.Unlock()
+	}
+	for _, k := range links {
+		k.mu.Lock()
+		note(k.up && !k.draining && len(k.queue) > 0, "messages wait in the queue of an idle link")
+		k.mu.Unlock()
+	}
+	s.inbox.mu.Lock()
+	defer s.inbox.mu.Unlock()
+	if l := s.inbox.idle; l != nil {
+		note(s.inbox.hasWork(), "inputs wait for the idle loop")
+		// A timer is late by as much as the machine's clock is fast.
+		note(l.clock.now() > l.postponedDeadline(l.deadline())+max(5*l.tick, 50*time.Millisecond), "the loop sleeps past its deadline")
+	}
+	return work
+}
+
+func (a *auditor) checkForwarding(c *conn) {
+	c.calls.mu.Lock()
+	defer c.calls.mu.Unlock()
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	inFlight := uint64(0)
+	for _, call := range c.calls.waiting {
+		inFlight += call.bytes
+	}
+	a.Require(audit.Accounting, inFlight == c.calls.inFlight.Load(), "the size of the forwarded requests is right")
+	a.Require(audit.Accounting, c.out.bytes == 0 || c.out.bytes > 0 && len(c.sending)+len(c.out.batches) > 0,
+		"the size of a connection's outbox is right")
+}
