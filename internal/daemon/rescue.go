@@ -127,11 +127,10 @@ func (p *Program) checkState(dir string) error {
 	if _, err := os.Lstat(state); p.StateDir == "" || err == nil {
 		return nil
 	}
-	needed, err := server.NeedsState(dir)
-	if needed {
+	if needed, _ := server.NeedsState(dir); needed { // Rescue reports why a log cannot be opened
 		return fmt.Errorf("%w: %s is missing; put it back, or recover another survivor", server.ErrDirectory, state)
 	}
-	return err
+	return nil
 }
 
 func (p *Program) refetch() *cobra.Command {
