@@ -25,6 +25,9 @@ type disk struct {
 	written       int64
 	trim          atomic.Bool // the next compaction returns spare segments to the file system
 
+	history         atomic.Uint64 // see loop.noteHistory
+	historyRecorded uint64
+
 	gate    receiveGate
 	starved bool // a chunk of the snapshot that is being received did not fit
 }
@@ -118,6 +121,9 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 		if err := d.s.dir.Update(func(i *datadir.Identity) { i.Markers = true }); err != nil {
 			return err
 		}
+	}
+	if history := d.history.Load(); history != d.historyRecorded && d.s.dir.RecordHistory(history) == nil { // or next time
+		d.historyRecorded = history
 	}
 	// Until a leader has accepted this replica, its tick may be a mistake that the operator can still correct.
 	if d.tickKept || !slices.ContainsFunc(writes, (*replica.Write).ChangesLog) {

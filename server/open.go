@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 
@@ -24,12 +25,16 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.dir.CheckState(c.Machine, options.Applied); err != nil {
+		return nil, datadir.RefuseDamaged(err)
+	}
 	if identity.Fork != nil {
 		machine := &datadir.Machine{State: c.Machine, Options: options, Tick: c.Tick, Check: s.versions.checkState,
 			History: newHistory()}
 		if options.Applied, err = s.dir.Fork(storage, machine); err != nil {
-			return nil, datadir.RefuseDamaged(err)
+			return nil, s.refuse(err, core.EntryID{})
 		}
+		options.Resume(c.Machine)
 	}
 	if options.Applied.Index > 0 {
 		if err := s.noteResumed(); err != nil {
@@ -48,8 +53,12 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	options.CheckpointTicks = s.comparison.init(c, s.dir.Diverged())
 	r, err := replica.New(config, options, s.storage, host)
 	if err != nil {
-		return nil, datadir.RefuseDamaged(err)
+		return nil, s.refuse(err, core.EntryID{})
 	}
+	if err := s.dir.ClearForeign(); err != nil {
+		return nil, err
+	}
+	s.resumed = options
 	founders := s.storage.Founding()
 	s.founders = foundersOf(&founders)
 	if isNew {
@@ -64,6 +73,15 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	members := r.Core().Configuration()
 	reportOverridden(s.logger, c, &members, moved)
 	return r, nil
+}
+
+// refuse adds the remedy to an error about the data, and marks the directory if its state is foreign; see
+// datadir.Dir.MarkForeign for at.
+func (s *Server) refuse(err error, at core.EntryID) error {
+	if errors.Is(err, replica.ErrForeignState) {
+		return errors.Join(datadir.RefuseDamaged(err), s.dir.MarkForeign(at))
+	}
+	return datadir.RefuseDamaged(err)
 }
 
 // claim returns the settings that the data directory must agree with.

@@ -38,6 +38,15 @@ func (s *Server) noteResumed() error {
 	return nil
 }
 
+// noteHistory has the history ID of a confirmed state recorded with the next write.
+func (l *loop) noteHistory() {
+	s := l.s
+	if history := s.versions.applied.Load().History; s.resumed.Persistent && history != s.disk.history.Load() &&
+		l.replica.Confirmed() && !s.comparison.stopped() {
+		s.disk.history.Store(history)
+	}
+}
+
 // errUnconfirmed refuses a read of a state that is ahead of the log; see replica.Replica.Confirmed.
 var errUnconfirmed = fmt.Errorf("server: the state is ahead of the log, and waits for a leader to confirm it: %w",
 	&RefusedError{Reason: core.RefusedNoLeader})

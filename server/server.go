@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
@@ -25,11 +26,12 @@ type Server struct {
 	files         *patientDir // wraps the files of the log
 	dialsTCP      bool        // Config.Dial is the default
 	storage       datadir.Storage
-	markers       bool         // most snapshots have no data; see replica.Persistent
-	process       uint64       // random
-	founders      uint32       // see hello
-	clock         clock        // the loop has its own
-	driftingPeers atomic.Int32 // peers whose clocks drift too much for lease reads
+	resumed       replica.Options // with which the replica has started
+	markers       bool            // most snapshots have no data; see replica.Persistent
+	process       uint64          // random
+	founders      uint32          // see hello
+	clock         clock           // the loop has its own
+	driftingPeers atomic.Int32    // peers whose clocks drift too much for lease reads
 
 	recorder   *recorder // or nil
 	observers  observers
@@ -246,6 +248,9 @@ func (s *Server) Err() error {
 func (s *Server) loopExited(halted error) {
 	if s.superseded.Load() != nil { // the process may exit as soon as Done is closed
 		<-s.marked
+	}
+	if errors.Is(halted, replica.ErrForeignState) {
+		halted = s.refuse(halted, s.resumed.Applied)
 	}
 	if halted != nil {
 		s.err = fmt.Errorf("server: replica %d has failed: %w", s.config.ID, halted)

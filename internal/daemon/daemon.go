@@ -128,7 +128,7 @@ Exit codes:
 		return ExitUsage
 	}
 	fmt.Fprintf(stderr, "%s: %v\n", p.Name, err)
-	if p.StateDir != "" && cmd.Name() == "start" && errors.Is(err, replica.ErrStateLost) {
+	if p.StateDir != "" && cmd.Name() == "start" && (errors.Is(err, replica.ErrStateLost) || errors.Is(err, replica.ErrForeignState)) {
 		fmt.Fprintf(stderr, "see '%s refetch --help'\n", p.Name)
 	}
 	if errors.Is(err, server.ErrDirectory) {

@@ -4,7 +4,9 @@
 //	replica.json   the Identity
 //	log/           the write-ahead log, and the lock of the whole directory
 //	superseded     a mark: a peer knows this replica with another directory
-//	diverged       a mark: the state has differed from the majority's, and the log's snapshot may too
+//	diverged       a mark: the state has differed from the majority's, and the log's snapshot may too; or the
+//	               state machine's files belong to another history
+//	history        the history ID of a state machine with its own disk
 //	restoring/     the log that Restore is building
 //
 // Every user of an existing directory gets it from one function, open, which takes the lock, reads the identity and all
@@ -34,6 +36,7 @@ const (
 	logName        = "log"
 	supersededName = "superseded"
 	divergedName   = "diverged"
+	historyName    = "history"
 	restoringName  = "restoring"
 )
 
@@ -56,10 +59,11 @@ type Dir struct {
 	files system.LogDir // holds the lock
 
 	// What open has found.
-	isNew      bool       // there was no identity
-	superseded string     // the reason, or empty
-	diverged   core.Index // the checkpoint, or zero
-	restoring  bool       // a Restore is in progress, or was interrupted
+	isNew      bool          // there was no identity
+	superseded string        // the reason, or empty
+	diverged   core.Index    // the checkpoint, or zero
+	foreign    *core.EntryID // see MarkForeign; nil if there is no such mark
+	restoring  bool          // a Restore is in progress, or was interrupted
 
 	mu       sync.Mutex
 	identity Identity
@@ -156,7 +160,9 @@ func (d *Dir) read() (err error) {
 			return err
 		}
 		index, _ := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64) // the file counts whatever it holds
-		d.diverged = core.Index(max(index, 1))
+		if d.foreign = parseForeign(text); d.foreign == nil {
+			d.diverged = core.Index(max(index, 1))
+		}
 	}
 	d.restoring = has(restoringName) && (d.isNew || !has(logName)) && isUnfinishedRestore(d.name(restoringName))
 	return nil
@@ -169,6 +175,7 @@ func (d *Dir) read() (err error) {
 //	no replica            created       refused       refused       refused
 //	superseded            refused       clears it     refused       allowed
 //	diverged              quarantined   refused       keeps it      allowed
+//	foreign state         checked       refused       keeps it      allowed
 //	Config.Storage        allowed       allowed       refused       refused
 func (d *Dir) admit(u use, c *Claim) error {
 	i := &d.identity
@@ -190,6 +197,9 @@ func (d *Dir) admit(u use, c *Claim) error {
 		return refusef("the state of replica %d has diverged from the majority's at entry %d, so a recovery must not "+
 			"begin with it. Recover another survivor, even one with an older log, or restore a backup. If there is "+
 			"neither, and you accept the wrong state, delete %s", i.ID, d.diverged, d.name(divergedName))
+	case d.foreign != nil && u == useRescue:
+		return refusef("the state machine's files of replica %d belong to another history, so a recovery must not begin "+
+			"with them. Put its own files back and start it once, or recover another survivor", i.ID)
 	case i.Storage != nil && (u == useRewrite || u == useInspect):
 		return fmt.Errorf("server: the log of %s is in a storage of the application, which only Start can open", d.path)
 	}
@@ -259,6 +269,9 @@ func refusef(format string, args ...any) error {
 
 // RefuseDamaged wraps in ErrRefused those log errors that a restart will not cure.
 func RefuseDamaged(err error) error {
+	if errors.Is(err, replica.ErrForeignState) {
+		return refusef("%w. %s", err, foreignAdvice)
+	}
 	if errors.Is(err, replica.ErrStateLost) {
 		return refusef("%w. %s", err, StateLostAdvice)
 	}

@@ -162,7 +162,7 @@ func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err err
 	w := replica.Write{Seq: 1, HardStateSet: true}
 	at := st.Snapshot
 	if at.Index <= plan.After {
-		at, err = m.forkSnapshot(log, st, plan)
+		at, err = m.forkSnapshot(log, st, plan, d.identity.Cluster)
 		w.PublishSet, w.Publish, w.Reset, w.ResetTo, applied = true, at, true, at, at.EntryID
 		if !st.Snapshot.IsZero() {
 			w.Released = []core.Snapshot{st.Snapshot}
@@ -188,7 +188,7 @@ func (d *Dir) Fork(o *StorageOptions, m *Machine) (applied core.EntryID, err err
 }
 
 // forkSnapshot brings the state machine to the end of the log, and saves it as the beginning of a new history.
-func (m *Machine) forkSnapshot(log replica.Storage, st *core.State, plan *ForkPlan) (core.Snapshot, error) {
+func (m *Machine) forkSnapshot(log replica.Storage, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.Snapshot, error) {
 	members, err := survivors(st, plan.Voters)
 	if err != nil {
 		return core.Snapshot{}, err
@@ -196,23 +196,33 @@ func (m *Machine) forkSnapshot(log replica.Storage, st *core.State, plan *ForkPl
 	if plan.Restored {
 		members.Highest = 0 // a new cluster has retired no ID
 	}
-	if members.EntryID, err = m.forkState(log, st, plan); err != nil {
+	if members.EntryID, err = m.forkState(log, st, plan, cluster); err != nil {
 		return core.Snapshot{}, err
 	}
-	at := core.Snapshot{EntryID: members.EntryID, Digest: digest.Word(st.Snapshot.Digest, uint64(members.Index)),
+	at := core.Snapshot{EntryID: members.EntryID, Digest: forkDigest(st, members.Index),
 		Time: m.forkTime(st), Configuration: members}
 	err = saveState(log, &at, m.State)
 	return at, err
 }
 
+func forkDigest(st *core.State, at core.Index) uint64 {
+	return digest.Word(st.Snapshot.Digest, uint64(at))
+}
+
 // forkState moves the state machine into the new history, and returns the first entry of that.
-func (m *Machine) forkState(log replica.Storage, st *core.State, plan *ForkPlan) (core.EntryID, error) {
+func (m *Machine) forkState(log replica.Storage, st *core.State, plan *ForkPlan, cluster core.ClusterID) (core.EntryID, error) {
 	machine, applied := m.State, m.Options.Applied
 	last, _ := endOf(st)
+	from := applied
+	if err := m.Options.CheckState(cluster, st); err != nil && plan.Restored && !st.Snapshot.IsMarker() {
+		from = core.EntryID{} // the backup replaces what the old cluster has left
+	} else if err != nil {
+		return applied, err
+	}
 	if staysAhead(st, applied) && applied.Term >= max(st.HardState.Term, last.Term)+forkTerms {
 		return applied, nil // an interrupted startup has committed the fork
 	}
-	if err := replay(machine, log, st, applied); err != nil {
+	if err := replay(machine, log, st, from); err != nil {
 		return applied, err
 	}
 	if err := m.Check(); err != nil {
@@ -230,7 +240,7 @@ func (m *Machine) forkState(log replica.Storage, st *core.State, plan *ForkPlan)
 	if err := replica.Failure(machine); err != nil || !m.Options.Persistent {
 		return at, err
 	}
-	return at, machine.(replica.Persistent).Commit(uint64(at.Index), uint64(at.Term))
+	return at, replica.Commit(machine.(replica.Persistent), at, replica.Anchor{Cluster: cluster, Digest: forkDigest(st, at.Index)})
 }
 
 // continues reports whether a state machine that has applied the given entry can continue with the log.

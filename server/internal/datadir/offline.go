@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -123,6 +124,9 @@ func (d *Dir) replaceMarker(log *wal.Log, opened *replica.Opened, machine replic
 	var options replica.Options
 	options.Resume(machine)
 	st := &opened.State
+	if err := cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, st)); err != nil {
+		return err
+	}
 	if st.Applied = options.Applied; st.Applied.Index <= st.Snapshot.Index {
 		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", replica.ErrStateLost, st.Applied.Index, st.Snapshot.Index+1)
 	}
