@@ -3,11 +3,11 @@ package strictjson
 import (
 	"bytes"
 	"encoding"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -26,22 +26,23 @@ func syntaxError(text []byte) error {
 	if len(text) == 0 {
 		return errors.New("it is empty; want a JSON object")
 	}
-	// The final byte is valid nowhere, so an unexpected end is an error at a known offset.
-	syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(append(slices.Clip(text), 0), new(json.RawMessage)))
-	at, context := max(0, int(syntax.Offset)-1), syntax.Error()
-	r, _ := utf8.DecodeRune(text[min(at, len(text)):])
-	before := bytes.TrimSpace(text[:min(at, len(text))])
+	s := scanTo(text, len(text))
+	at := s.at
+	r, _ := utf8.DecodeRune(text[at:])
+	before := bytes.TrimSpace(text[:at])
 	var what string
 	switch {
 	case at >= len(text):
 		what = "the JSON ends too early; a closing bracket, brace or quote is missing"
-	case strings.Contains(context, "escape"):
+	case s.expected == wantLessDepth:
+		what = fmt.Sprintf("lists and objects are nested more than %d deep", depthMax)
+	case s.expected == wantEscape:
 		what = `a backslash in a string must be written as \\`
-	case strings.Contains(context, "in string"):
+	case s.expected == wantQuote:
 		what = `a string has no closing quote, or has a line break or a tab that must be written as \n or \t`
 	case r == '/' || r == '#':
 		what = "JSON has no comments"
-	case strings.Contains(context, "after top-level"):
+	case s.expected == wantEnd:
 		what = "there is more after the JSON object"
 	case (r == '}' || r == ']') && bytes.HasSuffix(before, []byte(",")):
 		at, what = len(before)-1, fmt.Sprintf("remove the comma before %q", r)
@@ -49,11 +50,11 @@ func syntaxError(text []byte) error {
 		what = `use straight double quotes (") around names and strings`
 	case r > unicode.MaxASCII || unicode.IsControl(r):
 		what = fmt.Sprintf("the character %#U is allowed only inside a string", r)
-	case strings.Contains(context, "beginning of object key"):
+	case s.expected == wantName:
 		what = fmt.Sprintf("want the name of a field in double quotes, not %q", r)
-	case strings.Contains(context, "after object key:value"), strings.Contains(context, "after array element"):
+	case s.expected == wantComma:
 		what = fmt.Sprintf("want a comma or a closing bracket before %q; numbers have no units, separators or leading zeros", r)
-	case strings.Contains(context, "after object key"):
+	case s.expected == wantColon:
 		what = fmt.Sprintf("want a colon after the name of the field, not %q", r)
 	default:
 		what = fmt.Sprintf("unexpected %q; want a string in double quotes, a number, true, false, null, a list or an object", r)
@@ -62,62 +63,55 @@ func syntaxError(text []byte) error {
 }
 
 // valueError describes err, which decoding well-formed JSON into a T has returned.
-func valueError[T any](text []byte, err error) error {
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		at, subject := int(wrong.Offset), "the JSON"
-		if wrong.Field != "" {
-			subject = "the field " + strconv.Quote(wrong.Field)
-			// An offset from an UnmarshalJSON method counts from the start of its value.
-			if ends := fieldsNamed(text, wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]); len(ends) > 0 {
-				at = max(at, ends[0])
-			}
-		}
-		return errorAt(text, at, fmt.Errorf("%s has %s; want %s", subject, describeValue(wrong.Value), describeType(wrong.Type)))
-	}
+func valueError[T any](text []byte, err error, decode func([]byte, *T) error) error {
+	// The mistake is in the last value of the shortest beginning of the text that has the same error.
 	message := err.Error()
-	quoted, _ := strconv.QuotedPrefix(message[max(0, strings.IndexByte(message, '"')):])
-	if name, _ := strconv.Unquote(quoted); strings.HasPrefix(message, "json: unknown field") {
-		// The name may be valid in another object. Misspelling an occurrence changes the error only if that occurrence
-		// is not after the unknown one.
-		ends := fieldsNamed(text, name)
-		after := sort.Search(len(ends), func(i int) bool {
-			other := decode(slices.Concat(text[:ends[i]], []byte("?"), text[ends[i]:]), new(T))
-			return other == nil || other.Error() == message
-		})
-		if err = fmt.Errorf("unknown field %s", quoted); after > 0 {
-			return errorAt(text, ends[after-1], err)
-		}
+	s := scanTo(text, sort.Search(len(text), func(offset int) bool {
+		other := decode(scanTo(text, offset).closed(), new(T))
+		return other != nil && other.Error() == message
+	}))
+	names, nameEnd := s.path()
+	subject := "the JSON"
+	if len(names) > 0 {
+		subject = "the field " + strconv.Quote(strings.Join(names, "."))
 	}
-	if at := bytes.Index(text, []byte(quoted)); quoted != "" && at >= 0 { // the value that a method has refused
+	if errors.As(err, new(base64.CorruptInputError)) {
+		return errorAt(text, s.at, fmt.Errorf("%s has a string that is not base64", subject))
+	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return errorAt(text, s.at, fmt.Errorf("%s has %s; want %s", subject, describeValue(wrong.Value), describeType(wrong.Type)))
+	}
+	if len(names) > 0 && message == unknownFieldMessage(names[len(names)-1]) {
+		return errorAt(text, nameEnd, fmt.Errorf("unknown field %q", names[len(names)-1]))
+	}
+	// A method has returned the error. It may lack something that the whole text lacks too, so s proves nothing.
+	quoted, _ := strconv.QuotedPrefix(message[max(0, strings.IndexByte(message, '"')):])
+	if at := bytes.Index(text, []byte(quoted)); quoted != "" && at >= 0 {
 		return errorAt(text, at, err)
 	}
 	return err
 }
 
-// fieldsNamed returns field.end for all fields with a name.
-func fieldsNamed(text []byte, name string) (ends []int) {
-	_ = walk(text, func(f field) error { // the text is well formed
-		if strings.EqualFold(f.name, name) {
-			ends = append(ends, f.end)
-		}
-		return nil
-	})
-	return ends
+// unknownFieldMessage returns how this release of encoding/json reports an unknown field. The error has no type.
+func unknownFieldMessage(name string) string {
+	object, _ := json.Marshal(map[string]int{name: 0}) // it cannot fail
+	return decode(object, new(struct{})).Error()
 }
 
 // describeValue rewords json.UnmarshalTypeError.Value.
 func describeValue(value string) string {
-	switch value {
-	case "array":
+	switch kind, literal, _ := strings.Cut(value, " "); {
+	case kind == "array":
 		return "a list"
-	case "object":
+	case kind == "object":
 		return "an object"
-	case "bool":
+	case kind == "bool":
 		return "true or false"
-	case "string", "number":
-		return "a " + value
+	case kind == "number" && literal != "":
+		return fmt.Sprintf("the %.40s", value)
+	default:
+		return "a " + kind
 	}
-	return fmt.Sprintf("the %.40s", value)
 }
 
 func describeType(t reflect.Type) string {

@@ -14,6 +14,8 @@ type ship struct {
 	Boat *struct {
 		Oars int8 `json:"oars"`
 	} `json:"boat"`
+	Flag  []byte `json:"flag"`
+	Fleet []ship `json:"fleet"`
 }
 
 type rig []string
@@ -49,6 +51,15 @@ var mistakes = [][2]string{
 	{`{"crew": 1,||"rig": "jib"}`, `line 3: the field "rig" has a string; want a list`},
 	{`{"rig": [|"jib",|"oar"]}`, `line 3: no sail "oar"`},
 	{`{"crew": 1,|"boat": {|"crew": 2},|"crew": 3}`, `line 3: unknown field "crew"`},
+	{`{"fleet": [{"crew": 1},|{"crew": 256},|{}]}`, `line 2: the field "fleet.crew" has the number 256; want a whole`},
+	{`{"fleet": [{"crew": 1}, {"boat":|[|1]}]}`, `line 2: the field "fleet.boat" has a list; want an object`},
+	{`{"name": "mast",|"m\u0061st":|{}}`, `line 2: unknown field "mast"`},
+	{`{|"flag": "red!"}`, `line 2: the field "flag" has a string that is not base64`},
+	{`{|"name": "\u00g8"}`, "line 2: a backslash"},
+	{`{|"crew": 013}`, "line 2: want a comma"},
+	{`{|"crew": 1.}`, "line 2: unexpected '}'"},
+	{strings.Repeat("[", depthMax+1) + strings.Repeat("]", depthMax+1), "line 1: lists and objects are nested"},
+	{`{"fleet": [{"crew": 1}, {"crew": 1, "boat": {},|"boat": {}}]}`, `line 2: the field "boat" appears twice`},
 	{`{"crew": 1,|"Crew": 2}`, `line 2: the field "Crew" appears twice`},
 }
 
@@ -72,7 +83,7 @@ func TestByteOrderMark(t *testing.T) {
 	}
 }
 
-// No text causes a panic, or an error in the words of encoding/json.
+// No text causes a panic, or an error in the words of encoding/json. The scanner agrees with that package on syntax.
 func FuzzUnmarshal(f *testing.F) {
 	for _, c := range mistakes {
 		f.Add([]byte(c[0]))
@@ -80,6 +91,9 @@ func FuzzUnmarshal(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if err := Unmarshal(text, new(ship)); err != nil && strings.HasPrefix(err.Error(), "json: ") {
 			t.Error(err)
+		}
+		if s := scanTo(text, len(text)); (s.expected == wantNothing) != json.Valid(text) {
+			t.Errorf("the scanner stops at %d with expectation %d", s.at, s.expected)
 		}
 	})
 }

@@ -28,14 +28,9 @@ func Unmarshal[T any](text []byte, into *T) error {
 		return syntaxError(text)
 	}
 	if err := decode(text, into); err != nil {
-		return valueError[T](text, err)
+		return valueError(text, err, decode[T])
 	}
-	return walk(text, func(f field) error {
-		if f.repeated {
-			return errorAt(text, f.end, fmt.Errorf("the field %q appears twice", f.name))
-		}
-		return nil
-	})
+	return checkRepeats(text)
 }
 
 // Peek is like Unmarshal, but ignores the fields that T does not have. It serves to read a version first.
@@ -43,8 +38,9 @@ func Peek[T any](text []byte, into *T) error {
 	if text = textfile.Decode(text); !json.Valid(text) {
 		return syntaxError(text)
 	}
-	if err := json.Unmarshal(text, into); err != nil {
-		return valueError[T](text, err)
+	lenient := func(text []byte, into *T) error { return json.Unmarshal(text, into) }
+	if err := lenient(text, into); err != nil {
+		return valueError(text, err, lenient)
 	}
 	return nil
 }
@@ -55,40 +51,27 @@ func decode[T any](text []byte, into *T) error {
 	return in.Decode(into)
 }
 
-// field is the name of a member of an object.
-type field struct {
-	name     string
-	end      int  // the offset of its closing quote
-	repeated bool // within its object
-}
-
-// walk visits the fields of well-formed JSON in order, until visit returns an error.
-func walk(text []byte, visit func(field) error) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	in.UseNumber()
-	return walkValue(in, visit)
-}
-
-func walkValue(in *json.Decoder, visit func(field) error) error {
-	open, err := in.Token()
-	if err != nil || open != json.Delim('{') && open != json.Delim('[') {
-		return err
-	}
-	seen := map[string]bool{}
-	for in.More() {
-		if open == json.Delim('{') {
-			token, _ := in.Token()
-			name := fmt.Sprint(token)
-			folded := strings.ToLower(strings.ToUpper(name)) // encoding/json ignores case
-			if err := visit(field{name, int(in.InputOffset()) - 1, seen[folded]}); err != nil {
-				return err
-			}
-			seen[folded] = true
+// checkRepeats returns an error if an object of well-formed JSON has a field twice.
+func checkRepeats(text []byte) error {
+	var seen []map[string]bool // by depth
+	for s := (scanner{text: text}); s.next(); {
+		depth := len(s.open) - 1
+		if depth >= 0 && !s.open[depth].used { // the value is an opening bracket
+			seen = append(seen[:depth], nil)
+			depth--
 		}
-		if err := walkValue(in, visit); err != nil {
-			return err
+		if depth < 0 || s.open[depth].name == nil {
+			continue
 		}
+		name := s.open[depth].member()
+		folded := strings.ToLower(strings.ToUpper(name)) // encoding/json ignores case
+		if seen[depth][folded] {
+			return errorAt(text, s.open[depth].nameEnd, fmt.Errorf("the field %q appears twice", name))
+		}
+		if seen[depth] == nil {
+			seen[depth] = map[string]bool{}
+		}
+		seen[depth][folded] = true
 	}
-	_, err = in.Token()
-	return err
+	return nil
 }
