@@ -112,6 +112,7 @@ internal/node/web, kvserver/internal/service < kvserver/internal/riotapi, kvserv
 internal/kvapi, internal/bearer < internal/failover < client
 internal/node, internal/failover, internal/secrets, internal/connlimit, internal/cli, internal/cmdline, internal/origin < internal/daemon < cmd/kvd
 server, internal/failover, internal/session < service/internal/machine < service
+service/internal/stablejson < service/internal/machine
 internal/node, internal/resp < service/internal/redis < service
 internal/daemon, internal/node/admin, client < service < service/jobqueue
 service, simtest, server/servertest < service/servicetest

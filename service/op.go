@@ -10,6 +10,7 @@ import (
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // Op is a command or a query with an argument of type A and a result of type R. Use struct{} for none. An encoded
@@ -111,13 +112,7 @@ func (s *Service[S]) codec() Codec {
 // jsonCodec takes an empty text for the zero value. It ignores unknown fields, which a newer build may have accepted.
 type jsonCodec struct{}
 
-func (jsonCodec) Marshal(v any) ([]byte, error) {
-	var b bytes.Buffer
-	out := json.NewEncoder(&b)
-	out.SetEscapeHTML(false)
-	err := out.Encode(v)
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
-}
+func (jsonCodec) Marshal(v any) ([]byte, error) { return stablejson.Marshal(v, false) }
 
 func (jsonCodec) Unmarshal(data []byte, v any) error {
 	if len(data) == 0 {
@@ -126,7 +121,8 @@ func (jsonCodec) Unmarshal(data []byte, v any) error {
 	return json.Unmarshal(data, v)
 }
 
-// checkJSON also refuses unknown fields: ignoring one would do something else than the client has asked for.
+// checkJSON also refuses unknown fields: ignoring one would do something else than the client has asked for. It
+// keeps an argument out of the log if replicas built with different Go releases would decode it differently.
 func checkJSON[A any](data []byte, argument *A) error {
 	if len(data) == 0 {
 		return nil
@@ -139,5 +135,5 @@ func checkJSON[A any](data []byte, argument *A) error {
 	if _, err := in.Token(); err != io.EOF {
 		return errors.New("there is more than one JSON value")
 	}
-	return nil
+	return stablejson.CheckText(data, reflect.TypeFor[A]())
 }

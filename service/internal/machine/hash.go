@@ -2,11 +2,11 @@ package machine
 
 import (
 	"bytes"
-	"encoding/json"
 	"math"
 	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // hashOf is the default digest, of a value that CheckJSON accepts. It covers what a default snapshot holds, and ignores
@@ -66,7 +66,7 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 // zeroJSON returns nil if the zero value cannot be encoded, as that of a type with a constructor may not.
 func zeroJSON(t reflect.Type) (text []byte) {
 	defer func() { _ = recover() }()
-	text, _ = json.Marshal(reflect.New(t).Interface())
+	text, _ = stablejson.Marshal(reflect.New(t).Interface(), true)
 	return text
 }
 
@@ -78,7 +78,7 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 		if v.CanAddr() {
 			v = v.Addr()
 		}
-		text, _ := json.Marshal(v.Interface()) // the next snapshot reports an error
+		text, _ := stablejson.Marshal(v.Interface(), true) // the next snapshot reports an error
 		if bytes.Equal(text, info.zero) {
 			return 0
 		}

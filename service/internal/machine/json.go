@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
 // encoded is a default snapshot.
@@ -18,7 +20,7 @@ type encoded struct {
 }
 
 func encodeState[S any](state *S) (e encoded) {
-	if e.bytes, e.err = json.Marshal(state); e.err != nil {
+	if e.bytes, e.err = stablejson.Marshal(state, true); e.err != nil {
 		e.err = fmt.Errorf("service: %T cannot be saved as JSON: %w", state, e.err)
 	}
 	return e
@@ -133,7 +135,10 @@ func fieldsOf(t reflect.Type) (fields []field) {
 // change makes replicas diverge. An argument or a result only has to arrive.
 func CheckJSON(t reflect.Type, state bool) error {
 	c := checker{state: state, seen: map[reflect.Type]bool{}}
-	return c.check(t, t.String(), true, true)
+	if err := c.check(t, t.String(), true, true); err != nil {
+		return err
+	}
+	return stablejson.CheckType(t)
 }
 
 type checker struct {
