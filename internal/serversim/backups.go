@@ -345,10 +345,11 @@ func (n *node) restoreDamaged(backup []byte) {
 	flipped[w.intN([...]int{bytes.IndexByte(backup, '\n'), len(backup)}[w.intN(2)])] ^= 1
 	spare := &node{cluster: c, id: n.id, slot: n.slot, disk: w.newDisk()}
 	restore := func(cluster core.ClusterID, backup []byte) error {
-		return spare.offline(func(dir string) error {
-			_, err := server.Restore(dir, cluster, n.member(), bytes.NewReader(backup))
+		_, err := spare.offline(func(p *Process) error {
+			_, err := server.Restore(p.Dir(), cluster, n.member(), bytes.NewReader(backup))
 			return err
 		})
+		return err
 	}
 	for _, damaged := range [][]byte{flipped, backup[:w.intN(len(backup))]} {
 		if _, err := server.CheckBackup(bytes.NewReader(damaged)); err == nil || restore(c.id+1, damaged) == nil {

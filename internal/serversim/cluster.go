@@ -35,10 +35,11 @@ type Cluster struct {
 	world *World
 	id    core.ClusterID
 	// The world's lock guards the following fields.
-	nodes   []*node // the members that should be running
-	highest core.ReplicaID
-	idle    []core.ReplicaID // members that never start
-	ended   bool
+	nodes    []*node // the members that should be running
+	highest  core.ReplicaID
+	idle     []core.ReplicaID // members that never start
+	ended    bool
+	incident *incident // the latest corruption
 }
 
 func (w *World) newCluster(origin Origin, parent *Cluster, id core.ClusterID) *Cluster {

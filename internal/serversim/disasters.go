@@ -1,8 +1,8 @@
 package serversim
 
 import (
-	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,13 +14,8 @@ import (
 // restore takes a backup, destroys the cluster some time later, and founds a new one from the backup.
 func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
 	w := c.world
-	var backup bytes.Buffer
-	var began time.Duration
-	if !c.atAnyMember("a backup", func(ctx context.Context, p *Process) error {
-		backup.Reset()
-		began = w.Now()
-		return w.admin.Backup(ctx, p, &backup)
-	}) {
+	backup, began := c.takeBackup()
+	if backup == nil {
 		return
 	}
 	Sleep(w.context, s.For/2)
@@ -30,13 +25,8 @@ func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
 	next.BackupBegan = began
 	first := next.newNode(n.slot)
 	first.id, first.peerAddress, next.highest = n.id, n.peerAddress, n.id
-	if w.await("the restore", func(context.Context) error {
-		return first.offline(func(dir string) error {
-			_, err := server.Restore(dir, next.id, first.member(), bytes.NewReader(backup.Bytes()))
-			return err
-		})
-	}) {
-		next.begin(serving, first, s.Variant%3 != 0)
+	if first.restoreFrom(backup) {
+		next.begin(serving, []*node{first}, s.Variant%3 != 0)
 	}
 }
 
@@ -62,18 +52,75 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 		start.run()
 		w.forbidLeading(3*time.Second, others...)
 	}
+	c.rescue(serving, n)
+}
+
+// recoverSeveral loses all members but n and the others, which must not be a majority without it. The recovery runs on
+// n. If older is set, n is behind the others, which must follow it nevertheless.
+func (c *Cluster) recoverSeveral(serving context.Context, n *node, others []*node, older bool) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if !w.await("convergence before a disaster", c.converged) {
+		return
+	}
+	for _, m := range append([]*node{n}, others...) { // each must know the others after a power loss
+		w.await("a durable membership", m.membershipIsDurable)
+	}
+	if older {
+		n.retire(kill)
+		for range 2 { // the second entry tells followers that the first is committed
+			c.atAnyMember(fmt.Sprint("a request without ", n), w.workload.Probe)
+		}
+		if len(others) > 0 && w.intN(2) == 0 {
+			w.attempt(others[0], takeSnapshot)
+		}
+	}
+	c.rescue(serving, append([]*node{n}, others...)...)
+}
+
+// rescue ends the cluster, and recovers the first of its survivors.
+func (c *Cluster) rescue(serving context.Context, survivors ...*node) {
+	w := c.world
 	c.end()
 	next := w.newCluster(Recovered, c, c.id)
 	next.highest = c.highest
-	survivor := &node{cluster: next, id: n.id, slot: n.slot, disk: n.disk, peerAddress: n.peerAddress, founding: n.founding}
-	if w.await("the recovery", func(context.Context) error {
-		return survivor.offline(func(dir string) error {
-			_, err := server.Rescue(dir, []core.ReplicaID{n.id})
+	// The new history begins at the current time in microseconds.
+	fork := core.Index(time.Now().UnixMicro())
+	var nodes []*node
+	var voters []core.ReplicaID
+	for i, n := range survivors {
+		m := &node{cluster: next, id: n.id, slot: n.slot, disk: n.disk, peerAddress: n.peerAddress, founding: n.founding}
+		if i > 0 {
+			w.locked(func() { m.follows, m.wrongUntil = fork, min(n.wrongUntil, fork-1) })
+		}
+		nodes, voters = append(nodes, m), append(voters, n.id)
+	}
+	rescue := func(voters []core.ReplicaID) bool {
+		return nodes[0].command("a recovery", func(p *Process) error {
+			_, err := server.Rescue(p.Dir(), voters)
 			return err
 		})
-	}) {
-		next.begin(serving, survivor, false)
 	}
+	if all := c.members(); w.intN(4) == 0 { // a second call corrects a wrong list
+		rescue([]core.ReplicaID{voters[0], all[len(all)-1].id})
+		if nodes[0].needsState() {
+			nodes[0].mustRefuse("a refetch after a recovery", func(p *Process) error { return server.Refetch(p.Dir()) })
+		}
+	}
+	if !rescue(voters) {
+		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused a recovery with the voters %v", nodes[0], voters))
+		return
+	}
+	next.begin(serving, nodes, false)
+}
+
+// ClusterAt returns the cluster whose history the process's state belongs to at an index. That is the parent for a
+// survivor of a recovery that has not received the new history yet.
+func (p *Process) ClusterAt(index uint64) *Cluster {
+	if core.Index(index) < p.node.follows {
+		return p.Cluster.Parent
+	}
+	return p.Cluster
 }
 
 // end stops all members permanently.
@@ -85,18 +132,20 @@ func (c *Cluster) end() {
 	c.world.Logf("operator: cluster %s is lost", c.Name)
 }
 
-// begin makes c the current cluster, and grows it from its first member.
-func (c *Cluster) begin(serving context.Context, first *node, withMistake bool) {
+// begin makes c the current cluster, and grows it from its first members.
+func (c *Cluster) begin(serving context.Context, nodes []*node, withMistake bool) {
 	w := c.world
-	w.locked(func() { c.nodes, w.cluster = []*node{first}, c })
-	first.supervise()
+	w.locked(func() { c.nodes, w.cluster = nodes, c })
+	for _, n := range nodes {
+		n.supervise()
+	}
 	if w.await("the first start of cluster "+c.Name, c.converged) {
 		w.workload.Clients(serving, c)
 		if withMistake {
-			c.startWithOldFlags(first)
+			c.startWithOldFlags(nodes[0])
 			w.locked(func() { c.highest = max(c.highest, c.Parent.highest) })
 		}
-		c.join(2, true)
+		c.join(max(3-len(nodes), 0), true)
 		Sleep(w.context, time.Second)
 	}
 }

@@ -41,6 +41,10 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 		Sleep(w.context, s.For)
 		return
 	}
+	if s.Kind == plan.CommandsAtRunning {
+		n.commandsAtRunning()
+		return
+	}
 	if s.Kind == plan.Strangers {
 		w.sendStrangers(n, s)
 		return

@@ -145,7 +145,10 @@ func (c *Cluster) converged(ctx context.Context) error {
 			return fmt.Errorf("%v is down", n)
 		}
 		st, err := p.Server.Status(ctx)
-		if err = errors.Join(err, p.Server.Barrier(ctx)); err != nil {
+		if !p.Quarantined() {
+			err = errors.Join(err, p.checkedBarrier(ctx))
+		}
+		if err != nil {
 			return fmt.Errorf("%v: %w", n, err)
 		}
 		got := &st.Configuration
@@ -196,7 +199,7 @@ func (c *Cluster) compareStates(ctx context.Context) error {
 		digest := make(chan uint64, 1)
 		before, err := p.Server.Status(ctx)
 		err = errors.Join(err, p.Server.State(ctx, func(m replica.StateMachine) {
-			if stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
+			if !p.wrong.Load() && stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
 				digest <- m.Digest()
 			}
 		}))

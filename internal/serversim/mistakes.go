@@ -1,10 +1,13 @@
 package serversim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -149,4 +152,62 @@ func (c *Cluster) hostSecondCluster(n *node, s plan.Step) {
 	second.supervise()
 	Sleep(w.context, s.For+time.Second)
 	second.retire(kill)
+}
+
+// startWithWrongMembers restarts a member with founders that contradict its data directory. It must refuse them, or say
+// that it does not follow them, and must work again with the right ones.
+func (c *Cluster) startWithWrongMembers(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if !w.await("convergence before a wrong start", c.converged) || !w.await("a durable membership", n.membershipIsDurable) {
+		return
+	}
+	var flags []core.Member
+	for _, m := range c.members() {
+		flags = append(flags, m.member())
+	}
+	wrong := w.newPeerAddress()
+	if at := slices.IndexFunc(flags, func(m core.Member) bool { return m.ID != n.id }); at >= 0 && s.Variant%2 == 0 {
+		flags[at].Address = wrong + " " + w.newPeerAddress()
+	} else {
+		flags = append(flags, core.Member{ID: 100, Address: wrong})
+		wrong = "100"
+	}
+	w.Logf("operator: %v gets the members %v", n, flags)
+	said := &mentions{text: []byte(wrong)}
+	start := n.down(ending(s.Variant % 3))
+	n.reconfigure(func(config *server.Config) {
+		config.Founding = flags
+		config.Logger = slog.New(slog.NewMultiHandler(config.Logger.Handler(), slog.NewTextHandler(said,
+			&slog.HandlerOptions{ReplaceAttr: withoutTime})))
+	})
+	n.setTampered(true)
+	start()
+	w.await(fmt.Sprint("a refusal or a message about the members of ", n), func(ctx context.Context) error {
+		if errors.Is(n.refusal(), server.ErrDirectory) {
+			return nil
+		}
+		if err := n.isDurable(ctx); err != nil || said.seen.Load() {
+			return err
+		}
+		return fmt.Errorf("it serves, and its log does not mention %s", wrong)
+	})
+	start = n.down(kill)
+	n.reconfigure(nil)
+	n.setTampered(false)
+	start()
+	w.await("convergence after a wrong start", c.converged)
+}
+
+// mentions is a log that only records whether it has contained a text.
+type mentions struct {
+	text []byte
+	seen atomic.Bool
+}
+
+func (m *mentions) Write(line []byte) (int, error) {
+	if bytes.Contains(line, m.text) {
+		m.seen.Store(true)
+	}
+	return len(line), nil
 }

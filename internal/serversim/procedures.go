@@ -63,6 +63,8 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		c.restore(serving, n, s)
 	case plan.Recover:
 		c.recover(serving, n, s)
+	default:
+		c.performOnState(serving, n, s)
 	}
 }
 

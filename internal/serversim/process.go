@@ -29,11 +29,16 @@ type node struct {
 	disk        *machine.Disk
 	peerAddress string
 	founding    []core.Member
-	process     *Process // the latest
-	holds       int      // reasons to stay down
-	retired     bool     // the supervisor exits
-	doomed      bool     // it may refuse to run, because it was wiped or removed
-	stuck       int      // reasons for the state machine to wait
+	process     *Process             // the latest
+	holds       int                  // reasons to stay down
+	retired     bool                 // the supervisor exits
+	doomed      bool                 // it may refuse to run, because it was wiped or removed
+	stuck       int                  // reasons for the state machine to wait
+	successes   int                  // starts that have succeeded
+	configure   func(*server.Config) // changes the configuration of each start, if set
+	tampered    bool                 // see setTampered
+	wrongUntil  core.Index           // the last entry at which its state may be wrong; see corrupt
+	follows     core.Index           // it has its parent cluster's history below this entry; see recoverSeveral
 }
 
 func (n *node) String() string { return fmt.Sprint(n.cluster.Name, n.id) }
@@ -141,6 +146,10 @@ type Process struct {
 	system           *machine.Process
 	stateDir         string
 	releaseState     func()
+	wrong            atomic.Bool // see NoteState
+	startedMarked    bool        // as diverged
+	tampered         bool        // the world's lock guards this and refusal
+	refusal          error
 	launchErr        error
 	execution        execution
 	trail            *audit.Trail
@@ -166,6 +175,9 @@ func (n *node) boot() *Process {
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.dial, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
 		CompareInterval: compareInterval}
+	if p.tampered = n.tampered; n.configure != nil {
+		n.configure(&p.config)
+	}
 	return p
 }
 
@@ -229,9 +241,11 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	c.Listener = p.Host.Listen(p.peerAddress)
 	change(c)
 	w.Logf("%v starts", p)
+	p.startedMarked = p.node.isMarked()
 	if p.Server, err = server.Start(*c); err != nil {
 		return p.unlessKilled(err)
 	}
+	w.locked(func() { p.node.successes++ })
 	events := p.Server.Events(p.dead)
 	w.Go(func() { p.watchAlarms(events) })
 	stop := serve()
@@ -251,10 +265,11 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	return err
 }
 
-// watchAlarms reports a violation if the replica finds that states differ, whether or not they do.
+// watchAlarms reports a violation if the replica finds that states differ, unless a step has corrupted one.
 func (p *Process) watchAlarms(events <-chan server.Event) {
 	for e := range events {
-		if e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged {
+		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
+		if alarm && !p.expectsAlarm(&e) {
 			p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
 				p, e.Replica, e.Kind, e.Index))
 		}
@@ -300,22 +315,16 @@ func (p *Process) judgeExit(err error) {
 	}
 	w.Logf("%v exits: %v", p, err)
 	var doomed bool
-	w.locked(func() { doomed = p.node.doomed })
+	faulted := injected || p.Server == nil && p.system.Faulted()
+	w.locked(func() {
+		if doomed = p.node.doomed || p.tampered; p.tampered && !faulted {
+			p.refusal = err
+		}
+	})
 	w.impair(p.Slot)()
 	// A start may fail during a shortage. The supervisor retries it.
 	if temporary := p.Server == nil && !errors.Is(err, server.ErrDirectory); !doomed && !temporary &&
 		(!injected || errors.Is(err, server.ErrDirectory)) {
 		w.Fail(plan.NoHalt, fmt.Sprintf("%v has stopped: %v", p, err))
 	}
-}
-
-// offline calls f with the data directory of a node that is down, as an operator's command would.
-func (n *node) offline(f func(dir string) error) error {
-	var p *Process
-	n.cluster.world.locked(func() { p = n.boot() })
-	defer system.Mount(p.config.Dir, p.system)()
-	defer p.terminate()
-	defer p.kill(false)
-	defer context.AfterFunc(p.terminated, func() { p.kill(false) })()
-	return f(p.config.Dir)
 }

@@ -25,13 +25,14 @@ func (w *World) write(source, text string, whileRunning bool) {
 
 // logger returns the logger of a process, which writes to the timeline.
 func (p *Process) logger() *slog.Logger {
-	brief := func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey {
-			return slog.Attr{}
-		}
-		return a
+	return slog.New(slog.NewTextHandler(logWriter{p}, &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+}
+
+func withoutTime(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.TimeKey {
+		return slog.Attr{}
 	}
-	return slog.New(slog.NewTextHandler(logWriter{p}, &slog.HandlerOptions{ReplaceAttr: brief}))
+	return a
 }
 
 type logWriter struct{ p *Process }

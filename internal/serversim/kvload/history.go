@@ -104,10 +104,14 @@ type tap struct {
 
 func (t *tap) Changed(c kv.Change) {
 	t.pending = append(t.pending, changeOf(0, &c))
+	if string(c.Key) == canary {
+		t.pending[len(t.pending)-1].value = canaryValue
+	}
 	t.next.Changed(c)
 }
 
 func (t *tap) Restored(index uint64) {
+	t.history = t.load.historyOf(t.process.ClusterAt(index))
 	t.load.mu.Lock()
 	if h := t.history; !h.based && index > 0 && t.process.Alive() {
 		h.base, h.based = index, true

@@ -66,7 +66,7 @@ func (j *judge) attribute() {
 			e.at = j.history.times[i-len(inherited)]
 		}
 		before := j.byKey[c.key]
-		if j.byKey[c.key] = append(before, e); c.gone != "" || isLock(c.key) {
+		if j.byKey[c.key] = append(before, e); c.gone != "" || isLock(c.key) || c.key == canary {
 			continue
 		}
 		number := c.number()

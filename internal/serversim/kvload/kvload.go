@@ -24,7 +24,8 @@ import (
 )
 
 type workload struct {
-	world *serversim.World
+	world  *serversim.World
+	stores sync.Map // from a process to its *corruptible
 
 	mu        sync.Mutex
 	histories []*history // one per cluster, oldest first
@@ -42,14 +43,14 @@ func redisAddress(slot int) string {
 
 // Launch implements serversim.Workload. It wires a replica as kvd does.
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
-	machine, _, err := l.openStore(p, kv.DefaultLimits())
+	machine, engine, err := l.openStore(p, kv.DefaultLimits())
 	if err != nil {
 		p.FailLaunch(err)
 		return nil, nil
 	}
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, history: l.historyOf(p.Cluster), next: changes})
-	return machine, func() func(context.Context) {
+	return l.maybeCorruptible(p, machine, engine), func() func(context.Context) {
 		redis := kvserver.NewRedis(p.Server, kvserver.Options{Changes: changes, Logger: p.Logger})
 		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,

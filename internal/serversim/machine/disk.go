@@ -53,7 +53,8 @@ type Disk struct {
 	random   *rand.Rand
 	logs     map[string]*vfs.Mem // by path within the data directory
 	files    map[string][]byte
-	state    Files // the state machine's own
+	state    Files                 // the state machine's own
+	locks    map[*vfs.Mem]*Process // the latest holder of each log's lock
 	short    [shortages]int
 	resumed  chan struct{} // closed when a stall ends
 	relieved time.Time     // the end of the latest shortage
@@ -66,7 +67,7 @@ type Disk struct {
 // New returns an empty disk.
 func New(o Options) *Disk {
 	return &Disk{options: o, began: time.Now(), random: rand.New(rand.NewPCG(o.Seed, 2)), logs: map[string]*vfs.Mem{},
-		files: map[string][]byte{}, resumed: make(chan struct{})}
+		files: map[string][]byte{}, locks: map[*vfs.Mem]*Process{}, resumed: make(chan struct{})}
 }
 
 // Begin starts a shortage, which lasts until end is called.

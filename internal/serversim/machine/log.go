@@ -47,6 +47,7 @@ func (d *logDir) Sync() error { return d.p.do("log", syncs|renames, d.files.Sync
 func (d *logDir) Close() error {
 	return d.p.do("log", 0, func() error {
 		d.p.open--
+		delete(d.p.disk.locks, d.files)
 		return nil
 	})
 }

@@ -22,11 +22,14 @@ type Process struct {
 	dead chan struct{}
 
 	observer func(LogEvent) // or nil
+	intruder bool           // see Intrude
 	// The disk's lock guards the following fields.
 	stateDir string    // see OpenState
 	synced   Promise   // according to the latest headers
 	open     int       // files and directories
 	refused  time.Time // when the log directory first lacked space in the current shortage
+	changed  bool      // see Changed
+	faulted  bool      // see Faulted
 }
 
 var errDead = errors.New("the process was killed")
@@ -127,8 +130,10 @@ func (p *Process) do(name string, e effect, op func() error) error {
 		}
 	}
 	if err != nil {
+		p.faulted = true
 		return &fs.PathError{Op: "access", Path: name, Err: err}
 	}
+	p.changed = p.changed || e&(allocates|overwrites|renames) != 0
 	return op()
 }
 
@@ -184,6 +189,9 @@ func (p *Process) OpenLog(path string) (dir system.LogDir, err error) {
 		logs, name := p.disk.logs, p.local(path)
 		if logs[name] == nil {
 			logs[name] = vfs.NewMem()
+		}
+		if err := p.lock(logs[name]); err != nil {
+			return err
 		}
 		p.open++
 		dir = &logDir{p, logs[name]}

@@ -116,9 +116,10 @@ const (
 // Faults and Procedures list all kinds.
 var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
-		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle}
+		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle, CommandsAtRunning}
 	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
-		CatchUp, AbandonedRemoval, Restore, Recover}
+		CatchUp, AbandonedRemoval, Restore, Recover,
+		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral}
 )
 
 // String describes the step without its time.
@@ -148,7 +149,7 @@ func New(seed uint64) *Plan {
 		kinds = append(kinds, pick(r, Faults...))
 	}
 	for range r.IntN(5) {
-		kinds = append(kinds, pick(r, Procedures...))
+		kinds = append(kinds, pick(r, repeatable...))
 	}
 	steps, longest := 3+r.IntN(12), 3*time.Second
 	if r.IntN(5) == 0 { // a few long faults test availability while a majority is healthy
