@@ -18,6 +18,8 @@ import (
 type file struct {
 	name string // empty if close must not remove it
 	db   *bbolt.DB
+	// handle belongs to db.
+	handle *os.File
 
 	system   system.System
 	wasteMin int64 // see wasteBytesMin
@@ -78,22 +80,21 @@ func newFile(name string, durable bool) *file {
 
 // create creates an empty file, and maps mapSize bytes of it.
 func create(name string, mapSize int, durable bool) (*file, error) {
-	created := false
+	var handle *os.File
 	o := durableOptions(mapSize)
 	o.NoSync, o.NoGrowSync, o.NoFreelistSync = !durable, !durable, !durable
-	o.OpenFile = func(name string, flag int, mode os.FileMode) (*os.File, error) {
-		f, err := os.OpenFile(name, flag|os.O_EXCL, mode)
-		created = err == nil
-		return f, err
+	o.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		handle, err = os.OpenFile(name, flag|os.O_EXCL, mode)
+		return handle, err
 	}
 	db, err := bbolt.Open(name, 0o600, &o)
-	if err != nil && created {
+	if err != nil && handle != nil {
 		return nil, errors.Join(err, remove(name))
 	} else if err != nil {
 		return nil, err
 	}
 	f := newFile(name, durable)
-	f.db = db
+	f.db, f.handle = db, handle
 	if err := f.commit(); err != nil { // which creates the bucket
 		return nil, errors.Join(err, f.close())
 	}
@@ -180,6 +181,9 @@ func (f *file) due() bool {
 // commit commits the transaction, and begins the next.
 func (f *file) commit() error {
 	if err := f.begin(); err != nil {
+		return err
+	}
+	if err := f.verifyChanged(); err != nil {
 		return err
 	}
 	if !f.shuffled && !f.deleted {

@@ -74,6 +74,9 @@ func (f *file) load() error {
 	if f.anchor = anchor; !intact || !anchorIntact {
 		return damaged
 	} else if b == nil {
+		if first, _ := f.keys.Cursor().First(); first != nil { // Every save writes the record with its keys.
+			return fmt.Errorf("%w: it has keys, but no header", kv.ErrDamaged)
+		}
 		return nil
 	}
 	number := func() uint64 {
@@ -129,22 +132,24 @@ func (f *file) findGarbage() error {
 // durableOptions syncs every commit. The free list is stored too: bbolt would rebuild it in a goroutine of its own, which
 // ends the process if the file is corrupt.
 func durableOptions(mapSize int) bbolt.Options {
-	return bbolt.Options{FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapSize, Timeout: 200 * time.Millisecond}
+	return bbolt.Options{FreelistType: bbolt.FreelistMapType, InitialMmapSize: mapSize, Timeout: lockTimeout}
 }
+
+// lockTimeout is how long to wait for another process to close a file.
+const lockTimeout = 200 * time.Millisecond
 
 // reopen opens an existing durable file.
 func reopen(name string) (f *file, err error) {
-	if _, err := os.Stat(name); err != nil {
-		return nil, err
-	}
 	f = newFile(name, true)
-	var handle *os.File
 	err = guarded(name, nil, func() (err error) {
+		if err := verifyFile(name); err != nil {
+			return err
+		}
 		for size := mapBytes(); ; size >>= 4 {
 			o := durableOptions(size)
 			o.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
-				handle, err = os.OpenFile(name, flag&^os.O_CREATE, mode)
-				return handle, err
+				f.handle, err = os.OpenFile(name, flag&^os.O_CREATE, mode)
+				return f.handle, err
 			}
 			if f.db, err = bbolt.Open(name, 0o600, &o); err == nil {
 				break
@@ -170,8 +175,8 @@ func reopen(name string) (f *file, err error) {
 	case f.db != nil:
 		f.name = "" // keep the file
 		_ = f.close()
-	case handle != nil:
-		_ = handle.Close() // bbolt has done that, unless it has panicked
+	case f.handle != nil:
+		_ = f.handle.Close() // bbolt has done that, unless it has panicked
 	}
 	return nil, err
 }
