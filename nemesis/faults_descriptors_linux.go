@@ -14,7 +14,7 @@ import (
 // exhaustDescriptors leaves a replica without a free file descriptor, while idle clients queue up at its listeners and
 // it is asked for a snapshot, which needs a new file.
 func exhaustDescriptors(r *run, i int) (activeFault, error) {
-	if slices.Contains(r.old(), i) {
+	if r.primitive() && slices.Contains(r.old(), i) {
 		return activeFault{what: "the other build keeps its descriptors", majority: true}, nil
 	}
 	r.cluster.mu.Lock()

@@ -31,9 +31,10 @@ func needsThree(r *run) string {
 
 // wipe restarts a replica with its usual flags on an empty directory. It must exit, and is then replaced.
 func wipe(r *run, i int) (activeFault, error) {
-	if r.mixed() {
+	if r.primitive() {
 		return postponed, nil
 	}
+	i = r.spareLastOld(i)
 	b := activeFault{what: fmt.Sprintf("%d loses its data, and is replaced", r.cluster.ID(i)), majority: true}
 	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()
@@ -49,7 +50,7 @@ func wipe(r *run, i int) (activeFault, error) {
 	}
 }
 
-// postponed is the outcome of a fault that older builds are not expected to survive.
+// postponed is the outcome of a fault that the other build is not expected to survive, or that would replace it.
 var postponed = activeFault{what: "not while an older build runs", majority: true}
 
 // restore replaces the cluster with one from a backup that lacks the latest writes.

@@ -41,9 +41,7 @@ func (r *run) promote(id core.ReplicaID) error {
 
 // replace removes a replica permanently, and adds a new one in its place.
 func replace(r *run, i int) (activeFault, error) {
-	if slices.Equal(r.old(), []int{i}) { // that would complete the upgrade
-		i = (i + 1) % r.n
-	}
+	i = r.spareLastOld(i)
 	b := activeFault{what: fmt.Sprintf("%d is replaced", r.cluster.ID(i)), majority: true}
 	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 // move restarts one replica, or all at once, at new peer addresses. Client addresses stay, so that the workload finds
 // the replicas.
 func move(r *run, i int) (activeFault, error) {
-	if len(r.old()) > 0 {
+	if r.primitive() {
 		return activeFault{what: "nothing moves while the other build runs", majority: true}, nil
 	}
 	who := []int{i}

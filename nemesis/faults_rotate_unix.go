@@ -22,7 +22,7 @@ import (
 // and the run fails if an HTTP client of the workload is refused. The victim is left with a certificate that does not
 // match its key for a while.
 func rotate(r *run, victim int) (activeFault, error) {
-	if r.mixed() {
+	if r.primitive() {
 		return postponed, nil
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)

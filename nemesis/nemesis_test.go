@@ -98,7 +98,7 @@ func TestKilledReplicas(t *testing.T) {
 // The same holds with the bbolt engine, from whose file a replica resumes.
 func TestKilledReplicasWithStoresInFiles(t *testing.T) {
 	t.Parallel()
-	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Flags: []string{"--engine=bbolt"}})
+	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Engine: "bbolt"})
 }
 
 // No fault is visible to clients, except as latency. The quick size injects only a leadership transfer, a

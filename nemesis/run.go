@@ -20,7 +20,9 @@ import (
 type Options struct {
 	Program string // path of the kvd binary
 	// Other, if set, is an older kvd binary. It founds the cluster, which is then upgraded to Program under faults.
-	Other    string
+	Other string
+	// Engine is kvd's storage engine: "btree", which is the default, or "bbolt".
+	Engine   string
 	Dir      string   // directory for the replicas' data and logs
 	Flags    []string // additional flags of kvd, as for NewCluster
 	Replicas int      // number of replicas; the default is 3
@@ -74,14 +76,15 @@ type run struct {
 	operator *client.Client
 	start    time.Time
 	*era
-	eras     int
-	token    uint64 // the highest fencing token of earlier eras
-	veterans veterans
-	patterns []int          // patterns of cut links that are still to come
-	mounted  bool           // ownDisks has been called
-	noDisks  string         // why it failed
-	cleanups []func() error // run at the end
-	report   Report
+	eras         int
+	token        uint64 // the highest fencing token of earlier eras
+	veterans     veterans
+	otherVersion uint32         // the highest cluster version that Options.Other supports
+	patterns     []int          // patterns of cut links that are still to come
+	mounted      bool           // ownDisks has been called
+	noDisks      string         // why it failed
+	cleanups     []func() error // run at the end
+	report       Report
 }
 
 // clients is the number of HTTP clients.
@@ -106,11 +109,15 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 			err = errors.Join(err, cleanup())
 		}
 	}()
+	flags, err := o.replicaFlags(ctx)
+	if err != nil {
+		return nil, err
+	}
 	choice, err := r.possible()
 	if err != nil {
 		return nil, err
 	}
-	if r.cluster, err = NewCluster(o.Program, o.Dir, r.n, append(o.Flags, "--lease-drift-ppm=1000")...); err != nil {
+	if r.cluster, err = NewCluster(o.Program, o.Dir, r.n, flags...); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(choice, func(f fault) bool { return f.secure }) {
@@ -169,7 +176,9 @@ func (r *run) injectFaults(ctx context.Context, choice []fault) error {
 	serving, retire := context.WithCancel(own)
 	retired := make(chan error, 1)
 	go func() { retired <- r.veterans.run(serving) }()
-	err = r.ready()
+	if err = r.ready(); err == nil && r.mixed() {
+		err = r.noteOtherVersion()
+	}
 	var order []int
 	next := func() *fault { // every kind once, in random order, before any repeats
 		if len(order) == 0 {

@@ -13,10 +13,32 @@ import (
 
 // With Options.Other, the cluster is founded by that build. For the first half of the run, the fault "upgrade" moves
 // replicas to and from Options.Program and always leaves an old one, so that all other faults meet a mixed cluster.
-// Then it upgrades the rest. There is no way back from that, because the cluster version rises.
+// Then it upgrades the rest. There is no way back from that, because the cluster version may rise.
 
 // mixed reports whether a replica still runs the other build.
 func (r *run) mixed() bool { return len(r.old()) > 0 }
+
+// primitive reports whether a replica runs a build of cluster version 1. Such a build does not survive wiped
+// directories, moved addresses, rotated secrets or a lack of descriptors.
+func (r *run) primitive() bool { return r.mixed() && r.otherVersion <= 1 }
+
+// noteOtherVersion must be called while all replicas run the other build.
+func (r *run) noteOtherVersion() error {
+	ctx, cancel := context.WithTimeout(r.ctx, stuckTimeout)
+	defer cancel()
+	var s kvserver.Status
+	err := r.callReplica(ctx, 0, http.MethodGet, "/v1/status", &s)
+	r.otherVersion = s.SupportedVersion
+	return err
+}
+
+// spareLastOld returns i, or the next place if replacing the replica at i would complete the upgrade.
+func (r *run) spareLastOld(i int) int {
+	if slices.Equal(r.old(), []int{i}) {
+		return (i + 1) % r.n
+	}
+	return i
+}
 
 // old returns the places of the replicas that run the other build.
 func (r *run) old() []int {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"archive/zip"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,37 +10,94 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 )
 
-// build builds kvd with a wall clock that jumps, and with the bug of --bug, if any.
-func (p *program) build(ctx context.Context, dir string) (string, error) {
+// buildMissing builds, in dir, the programs that the flags do not name as binaries. Their wall clocks jump.
+func (p *program) buildMissing(ctx context.Context, dir string) error {
+	o := &p.options
+	_, notBinary := exec.LookPath(o.Other)
+	otherIsCommit := o.Other != "" && notBinary != nil
+	if o.Program != "" && !otherIsCommit {
+		return nil
+	}
 	replace, err := jumpingClock(ctx, dir)
 	if err != nil {
 		fmt.Fprintf(p.stderr, "nemesis: running without wall-clock jumps: %v\n", err)
 	}
+	if otherIsCommit {
+		source, name := filepath.Join(dir, "other-source"), filepath.Join(dir, "kvd-other")
+		if err := checkOut(ctx, o.Other, source); err != nil {
+			return fmt.Errorf("--other %s is neither a program nor a commit of the repository in this directory: %w", o.Other, err)
+		}
+		if err := errors.Join(build(ctx, source, name, replace), os.RemoveAll(source)); err != nil {
+			return fmt.Errorf("cannot build kvd of %s; pass a binary with --other: %w", o.Other, err)
+		}
+		o.Other = name
+	}
+	if o.Program != "" {
+		return nil
+	}
 	if p.bug != "" {
 		bug, err := findBug(p.bug)
 		if err != nil {
-			return "", err
+			return err
 		}
 		patched, err := bug.Replace(dir)
 		if err != nil {
-			return "", failure{err}
+			return failure{err}
 		}
 		maps.Copy(replace, patched)
 	}
-	overlay, name := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "kvd")
+	o.Program = filepath.Join(dir, "kvd")
+	if err := build(ctx, ".", o.Program, replace); err != nil {
+		return fmt.Errorf("cannot build kvd; pass a binary with --kvd: %w", err)
+	}
+	return nil
+}
+
+// build builds kvd from the module in source as the file name, with some source files replaced.
+func build(ctx context.Context, source, name string, replace map[string]string) error {
+	overlay := name + "-overlay.json"
 	if err := bugbank.WriteOverlay(overlay, replace); err != nil {
-		return "", failure{err}
+		return failure{err}
 	}
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", name, "-overlay", overlay, "github.com/seaworthy-raft/seaworthy/cmd/kvd")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("cannot build kvd; pass a binary with --kvd: %w\n%s", err, out)
+	cmd.Dir = source
+	if source != "." { // It may lie within a repository whose commit is not its own.
+		cmd.Args = slices.Insert(cmd.Args, 2, "-buildvcs=false")
 	}
-	return name, nil
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
+}
+
+// checkOut copies the files of a commit to a new directory.
+func checkOut(ctx context.Context, commit, dir string) error {
+	git := func(in string, args ...string) ([]byte, error) {
+		out, err := exec.CommandContext(ctx, "git", append([]string{"-C", in}, args...)...).Output()
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+			err = fmt.Errorf("git: %s", bytes.TrimSpace(exit.Stderr))
+		}
+		return out, err
+	}
+	root, err := git(".", "rev-parse", "--show-toplevel")
+	if err != nil {
+		return err
+	}
+	data, err := git(strings.TrimSpace(string(root)), "archive", "--format=zip", "-0", "--end-of-options", commit)
+	if err != nil {
+		return err
+	}
+	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return err
+	}
+	return os.CopyFS(dir, archive)
 }
 
 // findBug looks up a bug in the bank, and then among the bugs that only real processes can show.

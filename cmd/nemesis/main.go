@@ -89,7 +89,9 @@ Disk faults need root, and some need strace.
 		Example: `  nemesis                               all faults, for two minutes
   nemesis --for 1h --seed 7
   nemesis --faults kill,pause --for 10m
-  nemesis --other ./kvd-before          with rolling upgrades from an older build
+  nemesis --engine bbolt                with the store in a file
+  nemesis --other 3456f39               with rolling upgrades from that release
+  nemesis --other ./kvd-before          or from any older build
   nemesis --bug B074                    with a known bug, which it should find
   nemesis --list                        list the faults`,
 		Args:          cobra.NoArgs,
@@ -107,7 +109,8 @@ Disk faults need root, and some need strace.
 		"names of the faults, separated by commas (default: all that this machine supports)")
 	f.StringVar(&o.Program, "kvd", "", "kvd binary to run (default: built from the current source tree)")
 	f.StringVar(&o.Other, "other", "",
-		"an older build of kvd; it founds the cluster, which is then upgraded under faults")
+		"an older kvd, as a binary or a git commit; it founds the cluster, which is then upgraded under faults")
+	f.StringVar(&o.Engine, "engine", "", "storage engine of kvd: btree (the default) or bbolt")
 	f.StringVar(&p.bug, "bug", "", "id of a bug from the bug bank to build into kvd")
 	f.StringVar(&p.out, "out", "nemesis-out", "directory for the files of a failed run")
 	f.BoolVar(&p.quiet, "quiet", false, "do not print each fault")
@@ -141,10 +144,8 @@ func (p *program) runCluster(ctx context.Context) error {
 		return failure{err}
 	}
 	repeat := p.repeatCommand()
-	if o.Program == "" {
-		if o.Program, err = p.build(ctx, dir); err != nil {
-			return errors.Join(err, os.RemoveAll(dir))
-		}
+	if err := p.buildMissing(ctx, dir); err != nil {
+		return errors.Join(err, os.RemoveAll(dir))
 	}
 	story, err := os.Create(filepath.Join(dir, "story.txt"))
 	if err != nil {
@@ -177,13 +178,14 @@ func (p *program) runCluster(ctx context.Context) error {
 }
 
 // repeatCommand returns the command that repeats the run. It must be called before kvd is built, while
-// options.Program is still the value of --kvd.
+// options.Program and options.Other are still the values of their flags.
 func (p *program) repeatCommand() string {
 	o := &p.options
 	command := fmt.Sprintf("%s --seed %d --for %v --replicas %d --rate %d",
 		cmdline.Program("nemesis"), o.Seed, o.For, o.Replicas, o.Rate)
 	for _, flag := range []struct{ name, value string }{
 		{"faults", strings.Join(o.Faults, ",")}, {"kvd", o.Program}, {"bug", p.bug}, {"other", o.Other},
+		{"engine", o.Engine},
 	} {
 		if flag.value != "" {
 			command += " --" + flag.name + " " + cmdline.Quote(flag.value)

@@ -19,6 +19,8 @@ func TestUsage(t *testing.T) {
 		{"--version", "nemesis version devel", 0},
 		{"--rate 0", "must be more than zero", exitUsage},
 		{"--kvd none --faults storm", `no fault "storm"`, exitUsage},
+		{"--kvd none --engine lsm", `no engine "lsm"`, exitUsage},
+		{"--kvd none --other no-such-commit", "neither a program nor a commit", exitUsage},
 		{"now", `unknown command "now"`, exitUsage},
 	} {
 		var out bytes.Buffer
@@ -33,7 +35,7 @@ func TestUsage(t *testing.T) {
 func failingRun(t *testing.T, out string) string {
 	t.Helper()
 	var output bytes.Buffer
-	args := []string{"--seed", "7", "--faults", "kill", "--kvd", "./no such kvd", "--out", out}
+	args := []string{"--seed", "7", "--faults", "kill", "--kvd", "./no such kvd", "--engine", "bbolt", "--out", out}
 	if code := run(args, &output, &output); code != exitFailed {
 		t.Fatalf("exit code %d, want %d:\n%s", code, exitFailed, &output)
 	}
@@ -43,7 +45,7 @@ func failingRun(t *testing.T, out string) string {
 func TestFailureRecordsVersionAndCommand(t *testing.T) {
 	out := t.TempDir()
 	const repeat = "go run ./cmd/nemesis --seed 7 --for 2m0s --replicas 3 --rate 300 " +
-		"--faults kill --kvd './no such kvd'\n"
+		"--faults kill --kvd './no such kvd' --engine bbolt\n"
 	if output := failingRun(t, out); !strings.Contains(output, repeat) {
 		t.Errorf("the output lacks %q:\n%s", repeat, output)
 	}
