@@ -129,7 +129,7 @@ func (in *inbox) queue(r *request) error {
 		return in.queueProposals(r)
 	case in.closed:
 		return ErrClosed
-	case in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > inboxBytes:
+	case in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > uint64(in.auditor.bound(inboxBytes)):
 		return &RefusedError{Reason: core.RefusedReadsFull}
 	}
 	r.data = in.queries.copySmall(r.data)
@@ -170,7 +170,7 @@ func (in *inbox) queueProposals(proposals ...*request) error {
 func (in *inbox) receive(a *arrival) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for in.now.messageBytes > inboxBytes && !in.closed {
+	for in.now.messageBytes > in.auditor.bound(inboxBytes) && !in.closed {
 		if in.idle != nil {
 			in.wakeAndUnlock()
 			in.mu.Lock()
@@ -224,7 +224,7 @@ func (in *inbox) take(spare batch) (b batch) {
 	defer in.mu.Unlock()
 	b, in.now = in.now, spare
 	in.requestBytes = 0
-	if b.messageBytes > inboxBytes {
+	if b.messageBytes > in.auditor.bound(inboxBytes) {
 		in.drained.Broadcast()
 	}
 	return b

@@ -98,7 +98,7 @@ func (k *link) flush() {
 	k.mu.Lock()
 	up, size := k.up, uint64(len(k.next))
 	switch {
-	case !up || len(k.queue) >= queueBytes:
+	case !up || len(k.queue) >= k.s.inbox.auditor.bound(queueBytes):
 		k.lost.Add(1)
 		size = 0
 	case len(k.queue) == 0:

@@ -86,7 +86,7 @@ func (m *machine) runTask(t *replica.Task) {
 
 // reserve accounts for a read that is about to be queued, and reports whether it fits.
 func (m *machine) reserve(r *request) bool {
-	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > queuedReadBytes {
+	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > uint64(m.s.inbox.auditor.bound(queuedReadBytes)) {
 		return false
 	}
 	m.readBytes.Add(r.queuedBytes())

@@ -40,6 +40,9 @@ type Trail struct {
 	// Overlooked returns the work that no goroutine is going to do, or "". It may be called only while all goroutines
 	// are blocked. The replica sets it when it starts.
 	Overlooked func() string
+	// Shrink is the number of times that the replica halves the fixed bounds of its queues, so that a small load reaches
+	// them. Set it before the replica starts.
+	Shrink uint
 
 	mu      sync.Mutex
 	tickets Ticket

@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -115,10 +116,13 @@ func (p *Process) reach(m plan.Moment) {
 
 // tap announces the moments of the network. It is a streams.Tap.
 func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
+	from, to := c.Sites()
+	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
+		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
+	}
 	if w.aiming.Load() == 0 || len(b) == 0 {
 		return 0, nil
 	}
-	from, to := c.Sites()
 	moment := plan.ClientByte
 	if c.OnPort(peerPort) {
 		moment = plan.PeerByte

@@ -183,6 +183,10 @@ func (c *Cluster) expel(n *node) {
 	}
 	w.locked(func() { c.nodes = slices.DeleteFunc(c.nodes, func(m *node) bool { return m == n }) })
 	w.await("the removal", c.converged)
+	if w.intN(2) == 0 { // it restarts, and dials members that know it as removed
+		n.down(kill)()
+		Sleep(w.context, 300*time.Millisecond)
+	}
 	n.retire(kill)
 }
 

@@ -112,6 +112,7 @@ func (n *node) down(how ending) (release func()) {
 		p.terminate()
 		select {
 		case <-p.dead.Done():
+			p.kill(false) // the goroutine that ends it may not have reached its disk yet
 		case <-p.world.context.Done():
 		}
 	default:

@@ -36,7 +36,9 @@ func (p *Process) audit() (end func()) {
 	})
 	o := &observer{p: p}
 	trail, forget := audit.Begin(p.config.Dir, o)
-	p.trail = trail
+	if p.trail = trail; p.world.Plan.Dense && p.world.Plan.Tight {
+		trail.Shrink = 13 // from megabytes to kilobytes
+	}
 	return func() {
 		forget()
 		if err := trail.Unanswered(0); err != nil && p.Server != nil {

@@ -42,6 +42,8 @@ const (
 	helloAsk, helloWelcome, helloBytes                      = 1, 2, 80
 )
 
+const helloBootAt, helloMagic = 40, "seaworth"
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func withChecksum(b []byte) []byte {
@@ -51,7 +53,7 @@ func withChecksum(b []byte) []byte {
 // hello returns a valid hello, with the changes that edit makes.
 func (s *stranger) hello(edit func(b []byte)) []byte {
 	b := make([]byte, helloBytes-4)
-	copy(b, "seaworth")
+	copy(b, helloMagic)
 	b[helloVersionAt], b[helloKindAt], b[helloProtocolAt] = 1, helloAsk, 4
 	for i, v := range []uint64{uint64(s.cluster), uint64(s.id), uint64(s.to), 1, 1, 1} { // and boot, process and life
 		binary.LittleEndian.PutUint64(b[helloClusterAt+8*i:], v)
@@ -59,6 +61,9 @@ func (s *stranger) hello(edit func(b []byte)) []byte {
 	edit(b)
 	return withChecksum(b)
 }
+
+// plainIntroduction is acceptable to any replica, and makes no claim about it.
+const plainIntroduction = `{"supported":1000,"required":1,"empty":true}`
 
 func introduction(text string) []byte {
 	b := binary.LittleEndian.AppendUint32(nil, uint32(len(text)))
@@ -75,7 +80,7 @@ func (s *stranger) noise(n int) []byte {
 
 // visits returns one visit of each kind.
 func (s *stranger) visits() []visit {
-	valid, intro := s.hello(func([]byte) {}), introduction(`{"supported":1000,"required":1,"empty":true}`)
+	valid, intro := s.hello(func([]byte) {}), introduction(plainIntroduction)
 	join := func(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 	wrong := func(what string, edit func([]byte)) visit {
 		return visit{what: "a hello " + what, bytes: join(s.hello(edit), intro), unwelcome: true}
@@ -133,6 +138,37 @@ func (s *stranger) visits() []visit {
 	}
 }
 
+// ghosts returns the visits of processes that have been members: one that was removed, and one that runs on an old copy
+// of a member's data directory.
+func (s *stranger) ghosts(n *node) (visits []visit) {
+	w := n.cluster.world
+	add := func(what string, edit func([]byte)) {
+		visits = append(visits, visit{what: what, bytes: append(s.hello(edit), introduction(plainIntroduction)...), unwelcome: true})
+	}
+	for _, other := range n.cluster.members() {
+		var seen []byte
+		w.locked(func() { seen = w.hellos[other.slot] })
+		if seen != nil && other != n && binary.LittleEndian.Uint64(seen[helloFromAt:]) == uint64(other.id) {
+			add(fmt.Sprint("the hello of an earlier start of ", other), func(b []byte) {
+				copy(b, seen)
+				binary.LittleEndian.PutUint64(b[helloToAt:], uint64(n.id))
+				binary.LittleEndian.PutUint64(b[helloBootAt:], 0)
+			})
+		}
+	}
+	if p := n.serving(); p != nil {
+		ctx, cancel := context.WithTimeout(w.context, 100*time.Millisecond)
+		defer cancel()
+		st, err := p.Server.Status(ctx)
+		for id := core.ReplicaID(1); err == nil && id < 10; id++ {
+			if c := &st.Configuration; c.Retired(id) && c.Index <= st.Commit {
+				add(fmt.Sprint("the hello of the removed replica ", id), func(b []byte) { binary.LittleEndian.PutUint64(b[helloFromAt:], uint64(id)) })
+			}
+		}
+	}
+	return visits
+}
+
 // sendStrangers has strangers visit a node. A node that only they affect still counts as healthy.
 func (w *World) sendStrangers(n *node, s plan.Step) {
 	var address string
@@ -142,7 +178,8 @@ func (w *World) sendStrangers(n *node, s plan.Step) {
 		return
 	}
 	r := w.NewRandom()
-	visits := (&stranger{Rand: r, id: core.ReplicaID(1000 + r.IntN(1000)), to: n.id, cluster: n.cluster.id}).visits()
+	visitor := &stranger{Rand: r, id: core.ReplicaID(1000 + r.IntN(1000)), to: n.id, cluster: n.cluster.id}
+	visits := append(visitor.visits(), visitor.ghosts(n)...)
 	r.Shuffle(len(visits), func(i, j int) { visits[i], visits[j] = visits[j], visits[i] })
 	for _, v := range visits {
 		w.Go(func() { w.visit(n, address, v) })
@@ -181,7 +218,7 @@ func (w *World) visit(n *node, address string, v visit) {
 	w.locked(func() { undisturbed = w.health.impaired[n.slot] == 0 && w.health.since[n.slot] < began })
 	switch {
 	case !undisturbed:
-	case v.unwelcome && len(answer) >= helloBytes && bytes.HasPrefix(answer, []byte("seaworth")) && answer[helloKindAt] == helloWelcome:
+	case v.unwelcome && len(answer) >= helloBytes && bytes.HasPrefix(answer, []byte(helloMagic)) && answer[helloKindAt] == helloWelcome:
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has welcomed a stranger that sent %s", n, v.what))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has not hung up within %v on a stranger that sent %s", n, patience, v.what))

@@ -49,6 +49,7 @@ type World struct {
 	scratch   string // see scratchDir
 	health    health
 
+	hellos       [Slots][]byte // the latest that each slot has sent in the clear
 	aims         []*aim
 	wallClocks   [Slots]time.Duration // how far ahead they are
 	acknowledged map[acknowledger]core.Index

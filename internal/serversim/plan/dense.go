@@ -34,10 +34,17 @@ func drawDense(r *rand.Rand, p *Plan) {
 	for range 6 + r.IntN(8) {
 		s := Step{At: millis(r, 0, window), Kind: pick(r, kinds...), Target: pick(r, Leader, r.IntN(60)),
 			For: millis(r, 10, pick(r, 100, 400, 900)), Variant: r.IntN(12)}
-		if s.Kind == DiskStall || s.Kind == SlowApply { // the next fault meets a backlog
-			next := s
-			next.At, next.For = s.At+s.For*time.Duration(5+r.IntN(5))/10, millis(r, 50, 500)
+		next := s
+		next.At, next.For = s.At+s.For*time.Duration(5+r.IntN(5))/10, millis(r, 50, 500)
+		switch s.Kind {
+		case DiskStall, SlowApply: // the next step meets a backlog
 			next.Kind = pick(r, DiskFull, DiskFull, DiskError, Restart, Elections, PowerLoss, Isolate)
+			p.Steps = append(p.Steps, next)
+		case DiskFull, Descriptors, Hold:
+			next.Kind = pick(r, Restart, Restart, Snapshot, Elections)
+			p.Steps = append(p.Steps, next)
+		case Snapshot: // it is interrupted
+			next.Kind, next.At = pick(r, DiskError, DiskFull, Crash, Descriptors), s.At+time.Duration(r.Int64N(int64(3*p.SyncTime)))
 			p.Steps = append(p.Steps, next)
 		}
 		p.Steps = append(p.Steps, s)
