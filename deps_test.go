@@ -99,6 +99,8 @@ core < internal/audit < server
 internal/system, wal < internal/serversim/machine < internal/serversim
 core/digest < internal/serversim/streams < internal/serversim
 internal/serversim/plan, server < internal/serversim
+internal/secrets, internal/failover < internal/serversim
+internal/serversim, service < internal/serversim/serviceload < internal/cmd/simworker
 internal/serversim, internal/serversim/toolchain, internal/cmdline, linearizability < server/servertest
 internal/serversim, kvserver, client, linearizability < internal/serversim/kvload < internal/cmd/simworker
 internal/serversim/plan, internal/serversim/toolchain, campaign < internal/serversim/runner < cmd/simrun, cmd/bugbank
@@ -133,7 +135,7 @@ var foreign = map[string][]string{
 	"github.com/dustin/go-humanize":         {"internal/cli"},
 	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources", "cmd/kvctl"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
-	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/node/metrics", "service"},
+	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/node/metrics", "service", "internal/serversim/serviceload"},
 	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/node/metrics"},
 	"github.com/KimMachineGun/automemlimit": {"cmd/kvd"},
 	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/daemon"},

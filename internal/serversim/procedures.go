@@ -59,6 +59,10 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		c.startWithWrongFlags(n, s)
 	case plan.SecondCluster:
 		c.hostSecondCluster(n, s)
+	case plan.Rotate:
+		c.rotate(s)
+	case plan.BadCredentials:
+		c.useBadCredentials(n, s)
 	case plan.Restore:
 		c.restore(serving, n, s)
 	case plan.Recover:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/streams"
@@ -136,8 +137,9 @@ type Process struct {
 	Slot    int
 	Host    *streams.Host
 	Logger  *slog.Logger
-	// Server is set before the Workload's serve function is called.
-	Server *server.Server
+	// Server and Secrets are set before the Workload's serve function is called.
+	Server  *server.Server
+	Secrets *secrets.Store
 
 	world            *World
 	node             *node
@@ -173,7 +175,7 @@ func (n *node) boot() *Process {
 	p.terminated, p.terminate = context.WithCancel(w.context)
 	p.Logger, p.Host.Sockets = p.logger(), w.Plan.Seed%4 != 0
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
-		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.dial, LeaseDriftPPM: ClockDriftPPM,
+		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
 		CompareInterval: compareInterval}
 	if p.tampered = n.tampered; n.configure != nil {
@@ -239,7 +241,8 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	if p.launchErr != nil {
 		return p.unlessKilled(p.launchErr)
 	}
-	c.Listener = p.Host.Listen(p.peerAddress)
+	p.openSecrets()
+	c.Listener = p.Secrets.Listen(p.Host.Listen(p.peerAddress), true)
 	change(c)
 	w.Logf("%v starts", p)
 	p.startedMarked = p.node.isMarked()

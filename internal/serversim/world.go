@@ -25,11 +25,12 @@ type World struct {
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
-	workload Workload
-	admin    Administrator
-	network  *streams.Network
-	root     string // of the data directories
-	began    time.Time
+	workload    Workload
+	admin       Administrator
+	credentials *credentials // nil unless the run is secure
+	network     *streams.Network
+	root        string // of the data directories
+	began       time.Time
 	// context is canceled at the first violation, and at the end.
 	context context.Context
 	cancel  context.CancelFunc
@@ -93,6 +94,7 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		w.context, w.cancel = context.WithCancel(context.Background())
 		w.Host = w.network.NewHost(clientSite, "client")
 		w.workload = newWorkload(w)
+		w.credentials = w.newCredentials()
 		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
 			w.admin = direct{}
 		}

@@ -16,8 +16,8 @@ import (
 
 // The workload implements serversim.Administrator with the requests that kvctl sends.
 
-func withClient(p *serversim.Process, f func(*client.Client) error) error {
-	c, err := client.New(client.Config{Addresses: []string{serversim.ClientAddress(p.Slot)}, Dial: p.Cluster.Dial})
+func (l *workload) withClient(p *serversim.Process, f func(*client.Client) error) error {
+	c, err := client.New(client.Config(l.world.ClientConfig(p.Cluster.Dial, serversim.ClientAddress(p.Slot))))
 	if err != nil {
 		return err
 	}
@@ -42,15 +42,15 @@ func (l *workload) Change(ctx context.Context, p *serversim.Process, op core.Ope
 	return nil
 }
 
-func (*workload) Transfer(ctx context.Context, p *serversim.Process, to core.ReplicaID) error {
-	return withClient(p, func(c *client.Client) error {
+func (l *workload) Transfer(ctx context.Context, p *serversim.Process, to core.ReplicaID) error {
+	return l.withClient(p, func(c *client.Client) error {
 		_, err := c.Call(ctx, http.MethodPost, fmt.Sprint("/v1/leader?to=", to), nil)
 		return err
 	})
 }
 
-func (*workload) Backup(ctx context.Context, p *serversim.Process, w io.Writer) error {
-	return withClient(p, func(c *client.Client) error {
+func (l *workload) Backup(ctx context.Context, p *serversim.Process, w io.Writer) error {
+	return l.withClient(p, func(c *client.Client) error {
 		_, err := c.Backup(ctx, w)
 		return err
 	})

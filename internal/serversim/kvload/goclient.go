@@ -26,7 +26,7 @@ func clientAddresses() (all []string) {
 
 // newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
 func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
-	c, err := client.New(client.Config{Addresses: clientAddresses(), Dial: l.dial})
+	c, err := client.New(client.Config(l.world.ClientConfig(l.dial, clientAddresses()...)))
 	if err != nil {
 		panic(err) // the addresses are constants
 	}

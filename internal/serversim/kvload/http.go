@@ -38,12 +38,13 @@ func (r *response) fields() (f fields) {
 // send makes one attempt at a request. header holds names and values in turn.
 func (u *user) send(ctx context.Context, slot int, method, path, body string, header ...string) (*response, error) {
 	if u.transport == nil {
-		u.transport = &http.Transport{DialContext: u.history.cluster.Dial}
+		u.transport = u.history.cluster.NewTransport()
 	}
 	q, err := http.NewRequestWithContext(ctx, method, "http://"+serversim.ClientAddress(slot)+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
+	u.transport.Authorize(q)
 	for i := 0; i < len(header); i += 2 {
 		q.Header.Set(header[i], header[i+1])
 	}

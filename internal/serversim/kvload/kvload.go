@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -37,10 +36,6 @@ type workload struct {
 // New returns the workload for one run.
 func New(w *serversim.World) serversim.Workload { return &workload{world: w} }
 
-func redisAddress(slot int) string {
-	return strings.TrimSuffix(serversim.ClientAddress(slot), "8000") + "6379"
-}
-
 // Launch implements serversim.Workload. It wires a replica as kvd does.
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
 	machine, engine, err := l.openStore(p, kv.DefaultLimits())
@@ -51,15 +46,15 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, history: l.historyOf(p.Cluster), next: changes})
 	return l.maybeCorruptible(p, machine, engine), func() func(context.Context) {
-		redis := kvserver.NewRedis(p.Server, kvserver.Options{Changes: changes, Logger: p.Logger})
+		redis := kvserver.NewRedis(p.Server, secure(p, kvserver.Options{Changes: changes, Logger: p.Logger}))
 		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
 			ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelWarn)}
 		web.RegisterOnShutdown(changes.Close)
-		httpListener, redisListener := p.Host.Listen(serversim.ClientAddress(p.Slot)), p.Host.Listen(redisAddress(p.Slot))
+		httpListener, redisListener := p.Host.Listen(serversim.ClientAddress(p.Slot)), p.Host.Listen(serversim.RedisAddress(p.Slot))
 		var serving sync.WaitGroup
-		serving.Go(func() { _ = web.Serve(httpListener) })
-		serving.Go(func() { _ = redis.Serve(redisListener) })
+		serving.Go(func() { _ = web.Serve(p.Secrets.Listen(httpListener, false)) })
+		serving.Go(func() { _ = redis.Serve(p.Secrets.Listen(redisListener, false)) })
 		return func(ctx context.Context) {
 			_, _ = web.Shutdown(ctx), redis.Shutdown(ctx) // a timeout is no error
 			_, _ = web.Close(), redis.Close()

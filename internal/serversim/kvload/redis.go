@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -23,10 +24,10 @@ func (u *user) connectRedis() bool {
 	u.closeRedis()
 	ctx, cancel := u.withTimeout()
 	defer cancel()
-	address := redisAddress(u.slot())
-	conn, err := u.history.cluster.Dial(ctx, "tcp", address)
+	slot := u.slot()
+	conn, err := u.history.cluster.DialRedis(ctx, slot)
 	if err == nil {
-		u.redis, u.name = &redisConn{conn, bufio.NewReader(conn)}, "a Redis client of "+address
+		u.redis, u.name = &redisConn{conn, bufio.NewReader(conn)}, "a Redis client of "+serversim.RedisAddress(slot)
 	}
 	return err == nil
 }

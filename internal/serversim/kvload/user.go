@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/bearer"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 )
 
@@ -80,7 +80,7 @@ type user struct {
 	name    string
 
 	patient   bool // it never asks a replica to give up early
-	transport *http.Transport
+	transport *bearer.Transport
 	redis     *redisConn
 	session   string
 	serial    int

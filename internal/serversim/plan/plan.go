@@ -110,6 +110,8 @@ const (
 	CatchUp          Kind = "catch-up"          // a replica misses a snapshot, and meets a fault while it catches up
 	AbandonedRemoval Kind = "abandoned-removal" // a removal is requested from a leader that cannot commit it, and given up
 	Restore          Kind = "restore"           // a new cluster is founded from a backup, at the same addresses
+	Rotate           Kind = "rotate"            // the CA, the certificates and the token are replaced; needs Secure
+	BadCredentials   Kind = "bad-credentials"   // clients and a member have invalid credentials or none; needs Secure
 	Recover          Kind = "recover"           // a majority is lost, and a survivor is recovered
 )
 
@@ -118,7 +120,7 @@ var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
 		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle, CommandsAtRunning}
 	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
-		CatchUp, AbandonedRemoval, Restore, Recover,
+		CatchUp, AbandonedRemoval, Restore, Recover, Rotate, BadCredentials,
 		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral}
 )
 
@@ -170,6 +172,7 @@ func New(seed uint64) *Plan {
 		}
 	}
 	drawFaults(p)
+	drawService(p)
 	drawState(p)
 	drawCalls(p)
 	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })

@@ -44,6 +44,7 @@ const (
 	Accounting      Property = "Accounting"
 	Deadlines       Property = "Deadlines"
 	Refusals        Property = "Refused Mistakes"
+	Authentication  Property = "Authentication"
 	NoHalt          Property = "No Halt"
 	NoLeak          Property = "No Leak"
 	NoCrash         Property = "No Crash"
@@ -66,6 +67,7 @@ var meanings = map[Property]string{
 	Accounting:      "a replica's counters match its queues, and no work waits while its goroutines sleep",
 	Deadlines:       "a call returns by its deadline",
 	Refusals:        "an operator's mistake is refused, and so are bad bytes at the peer port",
+	Authentication:  "a client or a peer without valid credentials is refused",
 	NoHalt:          "a replica stops by itself only after an I/O error, or if its data directory is unusable",
 	NoLeak:          "idle replicas hold no budget, and closed ones leave no goroutine, connection or file",
 	NoCrash:         "no goroutine panics or loops forever",

@@ -19,10 +19,10 @@ const (
 	RecoverSeveral    Kind = "recover-several"     // a recovery with several survivors, usually on the one that is behind
 )
 
-// repeatable lists the procedures of which a plan may have many. The others take long, so only drawState adds them.
+// repeatable lists the procedures of which a plan may have many. The others take long, so they are drawn separately.
 var repeatable = slices.DeleteFunc(slices.Clone(Procedures), func(k Kind) bool {
 	return slices.Contains([]Kind{Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped,
-		RestoreEach, RecoverSeveral}, k)
+		RestoreEach, RecoverSeveral, Rotate, BadCredentials}, k)
 })
 
 // drawState decides where a plan's state is kept, and what happens to it.

@@ -48,7 +48,8 @@ func Build(ctx context.Context, tmp string, replace map[string]string) (*Runner,
 		return nil, err
 	}
 	r := &Runner{Inexact: tools.Inexact, program: filepath.Join(tmp, "simworker.exe")}
-	if out, err := tools.Command(ctx, "build", "-buildvcs=false", "-ldflags=-w", "-o", r.program, workerPackage).CombinedOutput(); err != nil {
+	const link = "-ldflags=-w -X testing.testBinary=1" // only a test binary may seed crypto/rand
+	if out, err := tools.Command(ctx, "build", "-buildvcs=false", link, "-o", r.program, workerPackage).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("building the simulation: %w\n%s", err, bytes.TrimSpace(out))
 	}
 	binary, err := os.ReadFile(r.program)
