@@ -314,7 +314,7 @@ func (c *Cluster) overfillLog() {
 	}
 	before, err := p.peek()
 	for i := 0; err == nil && i < fillEntries; i++ {
-		w.Bounded("a write to a full log", attemptTimeout, func(ctx context.Context) { err = store.Fill(ctx, p, fillBytes) })
+		p.Bounded("a write to a full log", attemptTimeout, func(ctx context.Context) { err = store.Fill(ctx, p, fillBytes) })
 	}
 	w.Logf("operator: writes without snapshots end: %v", err)
 	if after, failed := p.peek(); err == nil && failed == nil && after.Role == core.RoleLeader && after.Term == before.Term &&

@@ -37,7 +37,8 @@ type Cluster struct {
 	// The world's lock guards the following fields.
 	nodes    []*node // the members that should be running
 	highest  core.ReplicaID
-	idle     []core.ReplicaID // members that never start
+	idle     []core.ReplicaID             // members that never start
+	leaders  map[core.Term]core.ReplicaID // as far as the members have reported them
 	ended    bool
 	incident *incident // the latest corruption
 }

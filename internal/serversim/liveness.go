@@ -162,7 +162,7 @@ func (c *Cluster) converged(ctx context.Context) error {
 				return fmt.Errorf("%v has %v at %q instead of %q", n, other, got.Member(m.ID).Address, m.Address)
 			}
 		}
-		if v := p.Server.Version(); v.Cluster != v.Supported && len(want.Learners) == 0 {
+		if v := p.Server.Version(); v.Cluster != c.version().Supported && len(want.Learners) == 0 {
 			return fmt.Errorf("%v is at cluster version %d of %d", n, v.Cluster, v.Supported)
 		}
 	}
@@ -177,6 +177,7 @@ func (w *World) awaitRecovery() {
 		ok = ok && w.await(fmt.Sprint("a request at ", n), func(context.Context) error { return w.probe(n) })
 	}
 	ok = ok && w.await("settling", func(context.Context) error { return w.workload.Settled(c) })
+	ok = ok && w.await("the snapshots that the options call for", c.keepsSnapshots)
 	w.network.ExpireHalfOpen()
 	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
 }
@@ -229,6 +230,10 @@ func (c *Cluster) idleEverywhere(ctx context.Context) error {
 			return fmt.Errorf("at %v, %w", p, p.trail.Unanswered(answerBound))
 		case len(held) > 0:
 			return fmt.Errorf("%v still holds memory for %s", p, strings.Join(held, ", "))
+		case st.RefusingWrites > 0 || st.UnappliedBytes > 0 || st.ReadsWaiting > 0:
+			return fmt.Errorf("%v still reports a backlog: %+v", p, st)
+		case p.isMoving():
+			return fmt.Errorf("%v still reports that it is moving", p)
 		case st.Disk.Full:
 			return fmt.Errorf("%v still reports a full disk", p)
 		case slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return st.Configuration.Retired(k.Peer) }):
@@ -236,4 +241,9 @@ func (c *Cluster) idleEverywhere(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (p *Process) isMoving() bool {
+	_, moving := p.Server.Address()
+	return moving
 }

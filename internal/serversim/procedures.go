@@ -23,10 +23,25 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 	switch s.Kind {
 	case plan.Restart:
 		defer w.disturb(n.slot)()
+		if s.Variant%4 == 3 {
+			c.resign(n, s)
+		}
 		defer n.down(shutDown)()
 		Sleep(w.context, s.For/4)
 	case plan.Transfer:
-		c.transfer(n, c.target(s.Variant))
+		if s.Variant%4 == 3 {
+			c.transferToAnyone(n)
+		} else {
+			c.transfer(n, c.target(s.Variant))
+		}
+	case plan.Demote:
+		c.demote(n, s)
+	case plan.InvalidRequests:
+		c.sendInvalid(n)
+	case plan.FillQuota:
+		c.fillQuota(s)
+	case plan.Upgrade:
+		c.upgrade(s)
 	case plan.Snapshot:
 		if w.attempt(n, takeSnapshot); s.Variant%2 == 1 { // a repair of a healthy replica must do no harm
 			w.attempt(c.target(s.Variant/2), func(ctx context.Context, p *Process) error { return p.Server.Repair(ctx) })
@@ -35,9 +50,9 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		c.backUp(n, s)
 	case plan.Reload:
 		w.attempt(n, func(ctx context.Context, p *Process) error {
-			settings, err := p.Server.Settings(ctx)
-			settings.Limits, settings.HeartbeatTicks = limits(s.Variant%2 == 0), 3+uint32(s.Variant%4)
-			return errors.Join(err, p.Server.Configure(ctx, settings))
+			return p.configure(ctx, func(settings *core.Settings) {
+				settings.Limits, settings.HeartbeatTicks = limits(s.Variant%2 == 0), 3+uint32(s.Variant%4)
+			})
 		})
 	case plan.Join:
 		c.join(1+s.Variant%2, s.Variant%4 < 2)
@@ -72,17 +87,25 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 	}
 }
 
+// anyAdmin returns the service's administrative API, or sometimes the server's own.
+func (w *World) anyAdmin() Administrator {
+	if w.intN(4) == 0 {
+		return direct{}
+	}
+	return w.admin
+}
+
 // attempt tries a request once, and records its outcome.
 func (w *World) attempt(n *node, request func(context.Context, *Process) error) {
 	if p := n.serving(); p != nil {
-		w.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) { w.Logf("operator: result %v", request(ctx, p)) })
+		p.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) { w.Logf("operator: result %v", request(ctx, p)) })
 	}
 }
 
 // transfer asks a member to transfer leadership. In a cluster that nothing else disturbs, that must succeed eventually.
 func (c *Cluster) transfer(at, to *node) {
 	w := c.world
-	request := func(ctx context.Context, p *Process) error { return w.admin.Transfer(ctx, p, to.id) }
+	request := func(ctx context.Context, p *Process) error { return w.anyAdmin().Transfer(ctx, p, to.id) }
 	if w.attempt(at, request); w.intN(2) == 0 {
 		return
 	}
@@ -111,8 +134,11 @@ func (c *Cluster) atAnyMember(what string, request func(context.Context, *Proces
 
 // reflects reports whether a configuration contains an operation's effect.
 func reflects(c *core.Configuration, op core.Operation) bool {
-	if op.Kind == confchange.Remove {
+	switch op.Kind {
+	case confchange.Remove:
 		return c.Retired(op.ID)
+	case confchange.Promote, confchange.Demote:
+		return c.Has(op.ID) && (c.Votes(op.ID) || c.Promotes(op.ID)) == (op.Kind == confchange.Promote)
 	}
 	return c.Has(op.ID) && c.Member(op.ID).Address == op.Address
 }
@@ -122,7 +148,7 @@ func (c *Cluster) change(kind confchange.OperationKind, m core.Member) bool {
 	what := fmt.Sprintf("the change %v %d", kind, m.ID)
 	var possible bool // some attempt may have taken effect
 	ok := c.atAnyMember(what, func(ctx context.Context, p *Process) error {
-		err := c.world.admin.Change(ctx, p, op)
+		err := c.world.anyAdmin().Change(ctx, p, op)
 		if possible = possible || err == nil || errors.Is(err, server.ErrUnknown); !possible {
 			c.checkNoEffect(op, fmt.Sprintf("%v has refused %s (%v)", p, what, err))
 		}
@@ -252,11 +278,14 @@ func (c *Cluster) move(n *node, s plan.Step) {
 	if !w.await("convergence before a move", c.converged) {
 		return
 	}
-	moving, all := []*node{n}, s.Variant%2 == 0
+	moving, all, locate := []*node{n}, s.Variant%2 == 0, s.Variant%4 == 2
 	if all {
 		moving = c.members()
-	} else if !w.await("a durable membership", n.membershipIsDurable) {
-		return
+	}
+	for _, n := range moving {
+		if (!all || locate) && !w.await("a durable membership", n.membershipIsDurable) {
+			return
+		}
 	}
 	var start undo
 	var flags []core.Member
@@ -269,12 +298,19 @@ func (c *Cluster) move(n *node, s plan.Step) {
 	}
 	for _, n := range moving {
 		w.locked(func() {
-			if n.founding = nil; all { // otherwise the replica finds its peers where they were
+			if n.founding = nil; all && !locate { // otherwise its peers are where they were, or the operator names them
 				n.founding = flags
 			}
 		})
 	}
 	Sleep(w.context, min(s.For/4, time.Second))
 	start.run()
-	w.await("the move", c.converged)
+	w.await("the move", func(ctx context.Context) error {
+		for _, p := range c.Processes() {
+			for i := 0; locate && i < len(flags); i++ {
+				p.Server.Locate(flags[i].ID, flags[i].Address)
+			}
+		}
+		return c.converged(ctx)
+	})
 }

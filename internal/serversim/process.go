@@ -243,6 +243,8 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	}
 	p.openSecrets()
 	c.Listener = p.Secrets.Listen(p.Host.Listen(p.peerAddress), true)
+	p.setOptions()
+	defer p.checkRecording()
 	change(c)
 	w.Logf("%v starts", p)
 	p.startedMarked = p.node.isMarked()
@@ -252,6 +254,8 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	w.locked(func() { p.node.successes++ })
 	events := p.Server.Events(p.dead)
 	w.Go(func() { p.watchAlarms(events) })
+	reported := p.Server.Events(p.dead)
+	w.Go(func() { p.checkReports(reported) })
 	stop := serve()
 	p.started.Store(true)
 	select {
@@ -299,10 +303,15 @@ func (p *Process) shutDown(stop func(context.Context)) {
 		}
 		p.kill(false)
 	})
+	if w.intN(4) == 0 { // the replica closes first, without resigning, and with requests in flight
+		_ = p.Server.Shutdown(p.terminated)
+	}
 	_ = p.Server.Resign(ctx) // Shutdown repeats it
 	stop(ctx)
 	err := p.Server.Shutdown(ctx)
-	late.Stop()
+	if late.Stop(); err == nil {
+		p.checkClosed()
+	}
 	if err == nil && Sleep(p.dead, time.Millisecond) && !p.Froze() && p.system.Open()+p.Host.Open() > 0 {
 		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
 			p, p.system.Open(), p.Host.Open()))

@@ -44,6 +44,14 @@ type Store interface {
 	CheckSnapshot(c *Cluster, index core.Index, snapshot io.Reader) error
 }
 
+// Limited is implemented by a Workload whose service observes Plan.QuotaBytes.
+type Limited interface {
+	// Grow adds about that many bytes to the state, and reports whether the quota has allowed it.
+	Grow(ctx context.Context, p *Process, bytes int) (fits bool, err error)
+	// Shrink removes what Grow has added.
+	Shrink(ctx context.Context, p *Process) error
+}
+
 // direct is the Administrator that calls the server.
 type direct struct{}
 

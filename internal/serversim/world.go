@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -55,6 +56,7 @@ type World struct {
 	wallClocks   [Slots]time.Duration // how far ahead they are
 	acknowledged map[acknowledger]core.Index
 	idle         idleness
+	upgraded     [Slots]bool // see Process.OldVersion
 }
 
 // Slots is the number of machines for replicas. A slot keeps its client address, whichever replica runs there.
@@ -99,6 +101,9 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 			w.admin = direct{}
 		}
 		defer w.removeScratch()
+		if p.Options.RetainSnapshots > 0 { // they are real files within the data directory
+			w.root = filepath.Join(w.scratchDir(), "data")
+		}
 		w.run()
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -225,10 +230,21 @@ func (w *World) Fail(p plan.Property, detail string) {
 
 // Bounded calls f with a timeout, and reports a violation if f returns after it.
 func (w *World) Bounded(what string, timeout time.Duration, f func(context.Context)) {
+	w.bounded(what, timeout, f, func() bool { return false })
+}
+
+// Bounded is like [World.Bounded], for a call of the process's own methods. Those can be late if it freezes.
+func (p *Process) Bounded(what string, timeout time.Duration, f func(context.Context)) {
+	p.world.bounded(what, timeout, f, p.Froze)
+}
+
+func (w *World) bounded(what string, timeout time.Duration, f func(context.Context), excused func() bool) {
 	ctx, cancel := context.WithTimeout(w.context, timeout)
 	defer cancel()
 	late := time.AfterFunc(timeout+100*time.Millisecond, func() {
-		w.Fail(plan.Deadlines, fmt.Sprintf("%s had a timeout of %v, and has not returned 100 ms after it", what, timeout))
+		if !excused() {
+			w.Fail(plan.Deadlines, fmt.Sprintf("%s had a timeout of %v, and has not returned 100 ms after it", what, timeout))
+		}
 	})
 	defer late.Stop()
 	f(ctx)

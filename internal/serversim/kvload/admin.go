@@ -17,7 +17,7 @@ import (
 // The workload implements serversim.Administrator with the requests that kvctl sends.
 
 func (l *workload) withClient(p *serversim.Process, f func(*client.Client) error) error {
-	c, err := client.New(client.Config(l.world.ClientConfig(p.Cluster.Dial, serversim.ClientAddress(p.Slot))))
+	c, err := l.newClient([]string{serversim.ClientAddress(p.Slot)}, p.Cluster.Dial)
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,13 @@ func (l *workload) withClient(p *serversim.Process, f func(*client.Client) error
 
 func (l *workload) Change(ctx context.Context, p *serversim.Process, op core.Operation) error {
 	method, path, body := http.MethodDelete, fmt.Sprint("/v1/members/", op.ID), ""
-	if op.Kind != confchange.Remove {
+	switch op.Kind {
+	case confchange.Remove:
+	case confchange.Promote:
+		method, path = http.MethodPost, path+"?promote"
+	case confchange.Demote:
+		method, path = http.MethodPost, path+"?demote"
+	default:
 		peers, clients := server.SplitAddress(op.Address)
 		method, path, body = http.MethodPost, "/v1/members", fmt.Sprintf(`{"id":%d,"address":%q,"client":%q}`, op.ID, peers, clients)
 	}

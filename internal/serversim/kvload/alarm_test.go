@@ -12,7 +12,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/testsize"
-	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -36,7 +35,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			var processes []*serversim.Process
 			var timeline bytes.Buffer
 			r := serversim.Run(t, shortPlan(seed+1), func(w *serversim.World) serversim.Workload {
-				return faulty{New(w).(*workload), func(p *serversim.Process, m *kv.Machine) replica.StateMachine {
+				return faulty{New(w).(*workload), func(p *serversim.Process, m replica.StateMachine) replica.StateMachine {
 					mu.Lock()
 					defer mu.Unlock()
 					processes = append(processes, p)

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/lockload"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -24,9 +26,14 @@ func clientAddresses() (all []string) {
 	return all
 }
 
+// newClient creates every Go client of the workload.
+func (l *workload) newClient(addresses []string, dial lockload.DialFunc) (*client.Client, error) {
+	return client.New(client.Config(l.world.ClientConfig(dial, addresses...)))
+}
+
 // newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
 func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
-	c, err := client.New(client.Config(l.world.ClientConfig(l.dial, clientAddresses()...)))
+	c, err := l.newClient(clientAddresses(), l.dial)
 	if err != nil {
 		panic(err) // the addresses are constants
 	}
@@ -44,11 +51,16 @@ func (c *goClient) request(u *user) {
 	put := func(key string, w *write) kv.TxnWrite {
 		return kv.TxnWrite{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)}
 	}
-	if u.random.IntN(20) == 0 {
-		c.burst(u)
+	rare := [...]func(*user){c.burst, c.burst, c.tryLock, c.tryLock, c.ownSession, c.refuseLocally, c.refuseRemotely, c.leader, c.snapshot}
+	if n := u.random.IntN(50); n < len(rare) {
+		rare[n](u)
 		return
 	}
-	switch u.random.IntN(10) {
+	switch u.random.IntN(12) {
+	case 10:
+		c.view(u)
+	case 11:
+		c.swap(u)
 	case 7:
 		c.call(u, u.newWrite(u.counter()))
 	case 0, 1:
@@ -60,7 +72,7 @@ func (c *goClient) request(u *user) {
 	case 3:
 		if r := c.read(u, u.register()); r != nil {
 			w := u.newWrite(r.key)
-			w.guard = r
+			w.guards = []*read{r}
 			c.write(u, w, &kv.Command{Op: kv.OpCompareAndSet, Key: []byte(r.key), Value: []byte(w.value), Version: r.version})
 		}
 	case 4, 5:
@@ -82,7 +94,9 @@ func (c *goClient) write(u *user, w *write, command *kv.Command) {
 			err = r.Err()
 		}
 		if err == nil {
-			w.version, w.sum = r.Version, r.Number
+			if w.version, w.sum = r.Version, r.Number; !r.Repeatedly {
+				w.index = r.Index
+			}
 		}
 		u.finishWith(w, fmt.Sprint("version ", r.Version), err)
 	})
@@ -113,18 +127,27 @@ func (c *goClient) call(u *user, w *write) {
 }
 
 func (u *user) finishWith(w *write, answer string, err error) {
-	refusal, _ := errors.AsType[*client.Error](err)
-	failure, _ := errors.AsType[*client.StatusError](err)
+	if err != nil {
+		u.checkValid(w.String(), err)
+	}
 	switch {
-	case refusal != nil && (refusal.Status == http.StatusBadRequest || refusal.Code == "serial_reused"),
-		failure != nil && failure.Status != kv.StatusConflict && !failure.Status.Unknown():
-		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nthe request is valid, but has failed with: %v", w, err))
 	case err == nil:
 		u.finish(w, acknowledged, answer)
 	case errors.Is(err, client.ErrUnknown):
 		u.finish(w, unknown, err.Error())
 	default:
 		u.finish(w, refused, err.Error())
+	}
+}
+
+// checkValid reports a violation if the Go client's error blames a request that is valid.
+func (u *user) checkValid(request string, err error) {
+	refusal, _ := errors.AsType[*client.Error](err)
+	failure, _ := errors.AsType[*client.StatusError](err)
+	expected := []kv.Status{kv.StatusConflict, kv.StatusFull, kv.StatusReplyTooLarge}
+	if refusal != nil && (refusal.Status == http.StatusBadRequest || refusal.Code == "serial_reused") ||
+		failure != nil && !slices.Contains(expected, failure.Status) && !failure.Status.Unknown() {
+		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s\nthe request is valid, but has failed with: %v", request, err))
 	}
 }
 

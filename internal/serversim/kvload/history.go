@@ -18,6 +18,7 @@ type change struct {
 	index, version uint64
 	key            string
 	value          string // shortened; see brief
+	bytes          int    // of the whole value
 	gone           kv.Gone
 }
 
@@ -33,7 +34,7 @@ func (c change) number() int {
 }
 
 func changeOf(index uint64, c *kv.Change) change {
-	return change{index, c.Version, string(c.Key), brief(string(c.Value)), c.Gone}
+	return change{index, c.Version, string(c.Key), brief(string(c.Value)), len(c.Value), c.Gone}
 }
 
 // history is what one cluster's state machines have done. The workload's lock guards it.

@@ -35,6 +35,12 @@ func (r *response) fields() (f fields) {
 	return f
 }
 
+// milliseconds returns the duration in a header, or zero.
+func (r *response) milliseconds(name string) time.Duration {
+	n, _ := strconv.ParseInt(r.header.Get(name), 10, 64)
+	return time.Duration(min(n, ageUnknown.Milliseconds())) * time.Millisecond
+}
+
 // send makes one attempt at a request. header holds names and values in turn.
 func (u *user) send(ctx context.Context, slot int, method, path, body string, header ...string) (*response, error) {
 	if u.transport == nil {
@@ -78,6 +84,7 @@ func (u *user) httpWrite(ctx context.Context, slot int, w *write, method, path, 
 	o, answer := claim(r, err)
 	if o == acknowledged {
 		w.version = r.fields().Version
+		w.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
 	}
 	u.finish(w, o, answer)
 }
@@ -100,14 +107,10 @@ func (u *user) httpGet(ctx context.Context, slot int, path, key, query string) (
 		}
 		r.body = ""
 	}
-	milliseconds := func(name string) time.Duration {
-		n, _ := strconv.ParseInt(r.header.Get(name), 10, 64)
-		return time.Duration(min(n, 1<<40)) * time.Millisecond
-	}
 	get.version, _ = strconv.ParseUint(strings.Trim(r.header.Get("ETag"), `"`), 10, 64)
 	get.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
-	if get.lives = milliseconds("Ttl-Ms"); strings.Contains(query, "stale") {
-		get.age, get.lives = milliseconds("Age-Ms"), 0
+	if get.lives = r.milliseconds("Ttl-Ms"); strings.Contains(query, "stale") {
+		get.age, get.lives = r.milliseconds("Age-Ms"), 0
 	}
 	if strings.Contains(query, "max_age") {
 		get.age = min(get.age, maxAge)
@@ -123,7 +126,13 @@ func (u *user) httpRequest() {
 	defer cancel()
 	slot := u.slot()
 	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
-	switch u.random.IntN(15) {
+	switch u.random.IntN(19) {
+	case 15, 16:
+		u.httpView(ctx, slot)
+	case 17:
+		u.httpMistake(ctx, slot)
+	case 18:
+		u.httpStatus(ctx, slot)
 	case 11:
 		u.updateWithTTL(ctx, slot)
 	case 12:
@@ -169,7 +178,7 @@ func (u *user) conditionalPut(ctx context.Context, slot int) {
 		return
 	}
 	w, condition := u.newWrite(r.key), []string{"If-Match", fmt.Sprintf(`"%d"`, r.version)}
-	if w.guard = r; r.value == "" {
+	if w.guards = []*read{r}; r.value == "" {
 		condition = []string{"If-None-Match", "*"}
 	}
 	u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+r.key, w.value, condition...)
@@ -207,7 +216,7 @@ func (u *user) think() {
 	serversim.Sleep(u.world.Context(), time.Duration(u.random.Int64N(int64(3*u.world.Plan.Pause))))
 }
 
-// httpTransaction reads one key and writes another in an interactive transaction.
+// httpTransaction reads one or two keys and writes another in an interactive transaction, which it may abort.
 func (u *user) httpTransaction(ctx context.Context, slot int) {
 	opened, err := u.send(ctx, slot, http.MethodPost, "/v1/txns", "")
 	if err != nil || opened.status != http.StatusOK {
@@ -219,6 +228,13 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 		return
 	}
 	u.think()
+	guards := []*read{r}
+	if key := u.register(); key != r.key && u.random.IntN(2) == 0 {
+		if r, err = u.httpGet(ctx, slot, path, key, ""); err != nil {
+			return
+		}
+		guards = append(guards, r)
+	}
 	var w *write
 	var query string
 	if u.random.IntN(3) == 0 {
@@ -231,7 +247,17 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 		u.finish(w, refused, "never committed: "+answer)
 		return
 	}
-	w.guard = r
+	if r, err := u.send(ctx, slot, http.MethodGet, path+"/kv/"+w.keys[0], ""); err == nil && r.body != w.value &&
+		(r.status == http.StatusOK || r.fields().Code == "not_found") {
+		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nits own transaction reads %.40s", w, r))
+	}
+	if w.guards = guards; u.random.IntN(6) == 0 {
+		if o, _ := claim(u.send(ctx, slot, http.MethodDelete, path, "")); o == acknowledged {
+			_, answer := claim(u.send(ctx, slot, http.MethodPost, path, ""))
+			u.finish(w, refused, "committed after its abort: "+answer)
+			return
+		}
+	}
 	u.httpWrite(ctx, slot, w, http.MethodPost, path, "")
 }
 
@@ -267,7 +293,7 @@ func (u *user) sendInSession(key string, send func(*write) (outcome, string)) {
 	case first == refused || second == acknowledged:
 		first, answer = second, again
 	}
-	if u.finish(w, first, answer); first == acknowledged && u.random.IntN(2) == 0 {
+	if u.finish(w, first, answer); first == acknowledged && u.random.IntN(2) == 0 && u.promises(checkedVersion) {
 		other := u.newWrite(key)
 		o, answer := send(other)
 		u.finish(other, o, answer)

@@ -41,7 +41,12 @@ func (l *workload) Check() (counts plan.Requests) {
 			}
 		}
 		j.checkReads()
+		j.checkViews()
+		j.checkQuota()
 		j.checkFork()
+	}
+	if err := l.checkCallbacks(); err != nil {
+		l.world.Fail(plan.ExactlyOnce, err.Error())
 	}
 	counts = plan.Requests{Operations: len(l.writes) + len(l.reads), Acknowledged: len(l.reads)}
 	for _, w := range l.writes {
@@ -66,7 +71,7 @@ func (j *judge) attribute() {
 			e.at = j.history.times[i-len(inherited)]
 		}
 		before := j.byKey[c.key]
-		if j.byKey[c.key] = append(before, e); c.gone != "" || isLock(c.key) || c.key == canary {
+		if j.byKey[c.key] = append(before, e); c.gone != "" || isOpaque(c.key) {
 			continue
 		}
 		number := c.number()
@@ -101,13 +106,15 @@ func (j *judge) checkWrite(w *write) {
 			fail(plan.Forks, "it took effect in another cluster")
 		}
 	case w.late:
-	case w.version != 0 && w.version != first.version, w.sum != 0 && fmt.Sprint(w.sum) != first.value:
+	case w.index != 0 && w.index != first.index, w.version != 0 && w.version != first.version, w.sum != 0 && fmt.Sprint(w.sum) != first.value:
 		fail(plan.TruthfulAnswers, "its answer differs from its effect")
 	case w.after != nil && w.after.outcome == acknowledged && len(j.byWrite[w.after.number]) > 0 && j.byWrite[w.after.number][0].index > first.index:
 		fail(plan.Linearizability, fmt.Sprint("it overtook an earlier command of its pipeline: ", w.after))
-	case w.guard != nil:
-		if e := j.intervening(w.guard, first.index); e != nil {
-			fail(plan.Linearizability, fmt.Sprintf("it depends on the %v\nbut took effect after %v", w.guard, e.change))
+	default:
+		for _, guard := range w.guards {
+			if e := j.intervening(guard, first.index); e != nil {
+				fail(plan.Linearizability, fmt.Sprintf("it depends on the %v\nbut took effect after %v", guard, e.change))
+			}
 		}
 	}
 	if w.ttl > 0 && w.history == j.history && !j.skewed(w) {

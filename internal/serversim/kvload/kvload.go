@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -30,7 +31,11 @@ type workload struct {
 	histories []*history // one per cluster, oldest first
 	writes    []*write   // by number
 	reads     []*read
+	views     []view
+	callbacks []*callback
 	watchers  []*watcher
+	elections []*election
+	shelves   int
 }
 
 // New returns the workload for one run.
@@ -45,8 +50,8 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	}
 	changes := kvserver.NewChanges(machine)
 	machine.Observe(&tap{load: l, process: p, history: l.historyOf(p.Cluster), next: changes})
-	return l.maybeCorruptible(p, machine, engine), func() func(context.Context) {
-		redis := kvserver.NewRedis(p.Server, secure(p, kvserver.Options{Changes: changes, Logger: p.Logger}))
+	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
+		redis := kvserver.NewRedis(p.Server, secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, QuotaBytes: l.world.Plan.QuotaBytes}))
 		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
 			ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelWarn)}
@@ -72,25 +77,50 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	}
 	l.readInherited(h)
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
-		(*user).redisRequest, (*user).redisRequest} {
-		u := &user{workload: l, history: h, random: l.world.NewRandom()}
-		l.world.Go(func() {
-			defer u.disconnect()
-			// After its cluster has ended, a client makes some more requests, which must not harm the next one.
-			for left := 8; left > 0 && serversim.Sleep(ctx, l.world.Pause(u.random)); {
-				if c.Ended() {
-					left--
-				}
-				if !l.world.ReadOnly() {
-					run(u)
-				} else if !l.world.Idle() {
-					u.readExpiring()
-				}
-			}
-		})
+		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests()} {
+		l.startUser(ctx, h, run, l.world.Pause)
+	}
+	if l.world.Plan.Dense {
+		l.startCrowd(ctx, h, shared)
 	}
 	l.startWatchers(h, shared)
 	l.startLocks(ctx, h)
+	l.startElection(ctx, h, shared)
+}
+
+// startUser starts a client that makes a request after each pause.
+func (l *workload) startUser(ctx context.Context, h *history, run func(*user), pause func(*rand.Rand) time.Duration) {
+	u := &user{workload: l, history: h, random: l.world.NewRandom()}
+	l.world.Go(func() {
+		defer u.disconnect()
+		// After its cluster has ended, a client makes some more requests, which must not harm the next one.
+		for left := 8; left > 0 && serversim.Sleep(ctx, pause(u.random)); {
+			if h.cluster.Ended() {
+				left--
+			}
+			if !l.world.ReadOnly() {
+				run(u)
+			} else if !l.world.Idle() {
+				u.readExpiring()
+			}
+		}
+	})
+}
+
+// startCrowd starts clients of all protocols that send their requests at the same moments, until the plan's end.
+func (l *workload) startCrowd(ctx context.Context, h *history, shared *goClient) {
+	const interval = 400 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, l.world.Plan.Duration)
+	context.AfterFunc(ctx, cancel)
+	together := func(r *rand.Rand) time.Duration {
+		return interval - l.world.Now()%interval + time.Duration(r.Int64N(2)*r.Int64N(int64(l.world.Plan.SyncTime)+1))
+	}
+	for range 4 {
+		for _, run := range []func(*user){shared.request, (*user).httpRequest, (*user).redisRequest, (*user).redisRequest,
+			(*user).embeddedRequest, (*user).embeddedRequest} {
+			l.startUser(ctx, h, run, together)
+		}
+	}
 }
 
 // readInherited reads the latest keys with a TTL that a restored or recovered cluster may have from its parent.
@@ -114,7 +144,7 @@ func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
 	defer u.disconnect()
 	key := u.register()
 	w := u.newWrite(key)
-	if u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value); w.outcome != acknowledged {
+	if u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value); w.outcome != acknowledged && !overQuota(w.answer) {
 		return errors.New("PUT: " + w.answer)
 	}
 	return u.httpRead(ctx, p.Slot, key, "")

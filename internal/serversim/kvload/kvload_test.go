@@ -56,12 +56,12 @@ func TestSeeds(t *testing.T) {
 // faulty is the workload with a fault in every replica.
 type faulty struct {
 	*workload
-	wrap func(*serversim.Process, *kv.Machine) replica.StateMachine
+	wrap func(*serversim.Process, replica.StateMachine) replica.StateMachine
 }
 
 func (f faulty) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
 	m, serve := f.workload.Launch(p)
-	return f.wrap(p, m.(*kv.Machine)), serve
+	return f.wrap(p, m), serve
 }
 
 // deaf ignores the commands that contain a text.
@@ -78,15 +78,17 @@ func (d deaf) Apply(index, now uint64, command, reply []byte) []byte {
 }
 
 func TestViolationsAreReported(t *testing.T) {
-	for want, wrap := range map[plan.Property]func(*serversim.Process, *kv.Machine) replica.StateMachine{
-		plan.TruthfulAnswers: func(_ *serversim.Process, m *kv.Machine) replica.StateMachine { return deaf{m, "A/t"} },
-		plan.Agreement: func(p *serversim.Process, m *kv.Machine) replica.StateMachine {
+	for want, wrap := range map[plan.Property]func(*serversim.Process, replica.StateMachine) replica.StateMachine{
+		plan.TruthfulAnswers: func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
+			return deaf{m.(*kv.Machine), "A/t"}
+		},
+		plan.Agreement: func(p *serversim.Process, m replica.StateMachine) replica.StateMachine {
 			if p.Slot == 0 {
-				return deaf{m, "A/r"}
+				return deaf{m.(*kv.Machine), "A/r"}
 			}
 			return m
 		},
-		plan.NoLeak: func(_ *serversim.Process, m *kv.Machine) replica.StateMachine {
+		plan.NoLeak: func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
 			go func() { select {} }()
 			return m
 		},

@@ -24,7 +24,7 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		Name: h.cluster.Name, TTL: time.Duration(500+random.IntN(1500)) * time.Millisecond,
 		Now: l.world.Now, Valid: func() bool { return !h.cluster.Ended() }, Dial: h.cluster.Dial,
 		NewClient: func(dial lockload.DialFunc) (*client.Client, error) {
-			return client.New(client.Config(l.world.ClientConfig(dial, clientAddresses()...)))
+			return l.newClient(clientAddresses(), dial)
 		},
 		NewRedis: func() (func(...string) (string, error), func()) {
 			u := &user{workload: l, history: h, random: l.world.NewRandom()}

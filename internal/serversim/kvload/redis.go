@@ -151,7 +151,13 @@ func (u *user) redisRequest() {
 	if (u.redis == nil || u.random.IntN(20) == 0) && !u.connectRedis() {
 		return
 	}
-	switch u.random.IntN(11) {
+	switch u.random.IntN(15) {
+	case 11, 12:
+		u.redisSwap()
+	case 13:
+		u.redisView()
+	case 14:
+		u.redisReadOnlyTransaction()
 	case 8:
 		u.redisAtLimit()
 	case 0, 1:
@@ -203,7 +209,7 @@ func (u *user) redisPipeline() {
 func (u *user) redisExpiring() {
 	w, _ := u.newExpiring()
 	option := fmt.Sprint(" PX ", w.ttl.Milliseconds())
-	if w.absolute = u.random.IntN(2) == 0; w.absolute {
+	if w.absolute = u.promises(boundedVersion) && u.random.IntN(2) == 0; w.absolute {
 		option = fmt.Sprint(" PXAT ", time.Now().Add(w.ttl).UnixMilli()+1)
 	}
 	u.redisFinish(w, u.pipeline(w.redisCommand() + option)[0])
@@ -214,18 +220,18 @@ func (u *user) redisExpiring() {
 
 // redisMulti writes two keys atomically, perhaps under WATCH. Some transactions contain a mistake, and must be aborted.
 func (u *user) redisMulti() {
-	var guard *read
+	var guards []*read
 	if u.random.IntN(3) > 0 {
 		r := &read{request: u.begin(), key: u.guarded()}
 		replies := u.pipeline("WATCH "+r.key, "GET "+r.key)
-		if guard = u.redisRecord(r, replies[1]); guard == nil || replies[0] != "+OK" {
+		if guards = append(guards, r); u.redisRecord(r, replies[1]) == nil || replies[0] != "+OK" {
 			u.closeRedis()
 			return
 		}
 		u.think()
 	}
 	w := u.newWrite(u.twoRegisters()...)
-	w.guard = guard
+	w.guards = guards
 	commands := []string{"MULTI", "SET " + w.keys[0] + " " + w.value, "SET " + w.keys[1] + " " + w.value}
 	if u.random.IntN(6) == 0 {
 		commands = append(commands, "SET incomplete")
@@ -234,7 +240,7 @@ func (u *user) redisMulti() {
 	u.redisFinish(w, replies[len(commands)])
 }
 
-// redisBegin reads one key and writes another in an interactive transaction, which it may abandon.
+// redisBegin reads one or two keys and writes another in an interactive transaction, which it may abandon.
 func (u *user) redisBegin() {
 	r := &read{request: u.begin(), key: u.guarded()}
 	if replies := u.pipeline("BEGIN", "GET "+r.key); replies[0] != "+OK" || u.redisRecord(r, replies[1]) == nil {
@@ -242,13 +248,20 @@ func (u *user) redisBegin() {
 		return
 	}
 	u.think()
+	guards := []*read{r}
+	if second := (&read{request: u.begin(), key: u.register()}); second.key != r.key && u.random.IntN(2) == 0 {
+		if guards = append(guards, second); u.redisRecord(second, u.pipeline("GET " + second.key)[0]) == nil {
+			u.closeRedis()
+			return
+		}
+	}
 	w := u.newWrite(u.register())
 	if reply := u.pipeline(w.redisCommand())[0]; reply != "+OK" || u.random.IntN(6) == 0 {
 		u.closeRedis()
 		u.finish(w, refused, "never committed: "+reply)
 		return
 	}
-	w.guard = r
+	w.guards = guards
 	reply := u.pipeline("COMMIT")[0]
 	if u.redisFinish(w, reply); reply != "+OK" {
 		u.closeRedis()
@@ -302,5 +315,5 @@ func (u *user) redisReadModifyWrite() {
 		return
 	}
 	u.finish(w, acknowledged, "the old value "+brief(old))
-	w.guard = &read{request: w.request, key: w.keys[0], value: brief(old)}
+	w.dependOn(w.keys[0], old)
 }

@@ -43,14 +43,15 @@ type write struct {
 	keys    []string
 	value   string // empty for an increment by number
 	outcome outcome
-	// version and sum are from the answer, or zero.
+	// index, version and sum are from the answer, or zero.
+	index   uint64
 	version uint64
 	sum     int64
 	ttl     time.Duration
 	// absolute is set if the key expires at a time of day, and not after a duration in which the cluster runs.
 	absolute bool
-	// guard is a read whose key must not have changed when the write takes effect.
-	guard *read
+	// guards are reads whose keys must not have changed when the write takes effect.
+	guards []*read
 	// after is an earlier write in the same pipeline.
 	after *write
 }
@@ -100,10 +101,20 @@ const (
 	expiring  = "/t"
 	updated   = "/u" // created without a TTL, and given one by a conditional write
 	flickers  = "/f" // set and deleted all the time
+	shelved   = "/s" // see shelf
+	ballast   = "/b" // they fill the quota
 )
 
+const registerCount = 4
+
+// ageUnknown is the age of a stale read that promises none.
+const ageUnknown = 1 << 40 * time.Millisecond
+
+// isOpaque reports whether a key's values do not name their writes.
+func isOpaque(key string) bool { return isLock(key) || isKind(key, shelved) || key == canary }
+
 func (u *user) key(kind string, n int) string { return fmt.Sprint(u.history.cluster.Name, kind, n) }
-func (u *user) register() string              { return u.key(registers, u.random.IntN(4)) }
+func (u *user) register() string              { return u.key(registers, u.random.IntN(registerCount)) }
 func (u *user) counter() string               { return u.key(counters, 0) }
 
 func isKind(key, kind string) bool { return strings.Contains(key, kind) }
@@ -115,7 +126,7 @@ func (u *user) twoRegisters() []string {
 
 // guarded returns a key for a conditional write.
 func (u *user) guarded() string {
-	if u.random.IntN(2) == 0 {
+	if u.random.IntN(2) == 0 && u.promises(checkedVersion) {
 		return u.key(flickers, 0)
 	}
 	return u.register()

@@ -72,11 +72,19 @@ func (w *watcher) deliver(c *kv.EntryChange) {
 
 // watch follows the changes with the Go client, which resumes at other replicas by itself.
 func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
-	for change, err := range c.Watch(ctx, client.WatchOptions{Prefix: w.prefix, From: from}) {
+	options := client.WatchOptions{Prefix: w.prefix, From: from}
+	if strings.HasSuffix(w.prefix, "0") {
+		options.Key, options.Prefix = w.prefix, ""
+	} else if w.random.IntN(2) == 0 {
+		options.Start, options.End, options.Prefix = w.prefix, string(kv.PrefixEnd([]byte(w.prefix))), ""
+	}
+	for change, err := range c.Watch(ctx, options) {
 		if err != nil {
 			return err
 		}
-		w.deliver(&change)
+		if w.deliver(&change); w.random.IntN(200) == 0 {
+			break
+		}
 	}
 	return nil
 }
@@ -104,7 +112,8 @@ func (w *watcher) poll(ctx context.Context, from uint64) error {
 	return ctx.Err()
 }
 
-// Settled implements serversim.Workload. All keys with a TTL have expired, and the watches have caught up.
+// Settled implements serversim.Workload. All keys with a TTL have expired, the watches have caught up, and
+// all callbacks have been called.
 func (l *workload) Settled(c *serversim.Cluster) error {
 	h := l.historyOf(c)
 	l.mu.Lock()
@@ -112,7 +121,7 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 	gone := map[string]bool{}
 	all := append(h.inherited(), h.changes...)
 	for i := len(all) - 1; i >= 0; i-- {
-		if c := all[i]; c.gone != "" || isLock(c.key) {
+		if c := all[i]; c.gone != "" || isOpaque(c.key) {
 			gone[c.key] = true
 		} else if n := c.number(); !gone[c.key] && !isKind(c.key, counters) && n >= 1 && n <= len(l.writes) && l.writes[n-1].ttl > 0 {
 			return fmt.Errorf("%v has not expired", c)
@@ -123,5 +132,10 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 			return fmt.Errorf("%s of %q has not delivered %v", w.name, w.prefix, next)
 		}
 	}
-	return nil
+	for _, e := range l.elections {
+		if err := e.settled(); e.history == h && err != nil {
+			return err
+		}
+	}
+	return l.checkCallbacks()
 }

@@ -40,6 +40,11 @@ type Plan struct {
 	Secure bool `json:"secure,omitempty"`
 	// Dense makes the run short, with many requests in flight and faults in quick succession.
 	Dense bool `json:"dense,omitempty"`
+	// QuotaBytes, if not zero, bounds the size of the store.
+	QuotaBytes uint64 `json:"quota_bytes,omitempty"`
+	// OldVersion, if not zero, is the highest cluster version that the replicas support before the step Upgrade.
+	OldVersion uint32  `json:"old_version,omitempty"`
+	Options    Options `json:"options,omitzero"`
 
 	Steps []Step `json:"steps"`
 }
@@ -98,8 +103,12 @@ const (
 	Restart          Kind = "restart" // a graceful shutdown
 	Transfer         Kind = "transfer"
 	Snapshot         Kind = "snapshot"
-	Backups          Kind = "backups" // they overlap and fail, and then writes fill the log's memory
-	Reload           Kind = "reload"  // limits and timeouts change
+	Backups          Kind = "backups"          // they overlap and fail, and then writes fill the log's memory
+	Reload           Kind = "reload"           // limits and timeouts change
+	InvalidRequests  Kind = "invalid-requests" // invalid changes, transfers, commands and settings
+	FillQuota        Kind = "fill-quota"       // see Plan.QuotaBytes
+	Upgrade          Kind = "upgrade"          // see Plan.OldVersion
+	Demote           Kind = "demote"           // a voter becomes a learner, and a voter again
 	Join             Kind = "join"
 	Remove           Kind = "remove"
 	Move             Kind = "move"              // one or all replicas restart at new addresses
@@ -120,7 +129,7 @@ var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
 		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle, CommandsAtRunning}
 	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
-		CatchUp, AbandonedRemoval, Restore, Recover, Rotate, BadCredentials,
+		InvalidRequests, FillQuota, Upgrade, Demote, CatchUp, AbandonedRemoval, Restore, Recover, Rotate, BadCredentials,
 		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral}
 )
 
@@ -191,6 +200,10 @@ func (p *Plan) Check() error {
 		return errors.New("replicas must be from 1 to 5")
 	case !within(p.Duration, 0) || !within(p.Pause, time.Millisecond):
 		return errors.New("duration must be from 0 to 1 h, and pause from 1 ms to 1 h, in nanoseconds")
+	case p.OldVersion > 3 || p.QuotaBytes != 0 && (p.OldVersion != 0 || p.QuotaBytes < 64<<10):
+		return errors.New("old_version must be at most 3; quota_bytes must be at least 65536, and excludes old_version")
+	case p.Options.SnapshotInterval < 0 || p.Options.RetainSnapshots < 0:
+		return errors.New("options must not be negative")
 	case min(p.Latency, p.SyncTime) < 0 || max(p.Latency, p.SyncTime) > 20*time.Millisecond:
 		return errors.New("latency and sync_time must be from 0 to 20 ms, in nanoseconds, so that elections can succeed; " +
 			"for more, use the steps delay and disk-stall")
