@@ -148,7 +148,10 @@ func (d *disk) append(w *replica.Write) error {
 	}
 	before := s.files.snapshotsFull.Load()
 	err := s.storage.Append(w)
-	d.starved = d.starved && w.Chunk.Offset > 0 || s.files.snapshotsFull.Load() != before
+	if d.starved = d.starved && w.Chunk.Offset > 0; !d.starved && s.files.snapshotsFull.Load() != before {
+		d.starved = true
+		d.gate.starve(w.Chunk.Offset + uint64(len(w.Chunk.Data)))
+	}
 	if d.starved && w.SnapshotFailed {
 		d.gate.close()
 	}

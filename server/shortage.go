@@ -192,14 +192,22 @@ type receiveGate struct {
 	mu    sync.Mutex
 	until time.Time // zero: open
 	pause time.Duration
-	free  int64 // when the gate was closed
+	free  int64 // space that is known not to be enough
+}
+
+// starve notes that a chunk has not fit after received bytes. The transfer fails only at its last chunk, and space that
+// is freed until then must count as new. The space of the discarded chunks must not.
+func (g *receiveGate) starve(received uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.free = g.diskFree() + int64(received)
 }
 
 func (g *receiveGate) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pause = min(max(2*g.pause, receivePauseMin), receivePauseMax)
-	g.until, g.free = time.Now().Add(g.pause), g.diskFree()
+	g.until, g.free = time.Now().Add(g.pause), min(g.free, g.diskFree())
 }
 
 func (g *receiveGate) isOpen() bool {
