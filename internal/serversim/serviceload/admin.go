@@ -31,7 +31,13 @@ func (l *workload) withClient(p *serversim.Process, f func(*client.Client) error
 
 func (l *workload) Change(ctx context.Context, p *serversim.Process, op core.Operation) error {
 	method, path, body := http.MethodDelete, fmt.Sprint("/v1/members/", op.ID), ""
-	if op.Kind != confchange.Remove {
+	switch op.Kind {
+	case confchange.Remove:
+	case confchange.Promote:
+		method, path = http.MethodPost, path+"?promote"
+	case confchange.Demote:
+		method, path = http.MethodPost, path+"?demote"
+	default:
 		peers, clients := server.SplitAddress(op.Address)
 		method, path, body = http.MethodPost, "/v1/members", fmt.Sprintf(`{"id":%d,"address":%q,"client":%q}`, op.ID, peers, clients)
 	}
