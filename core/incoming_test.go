@@ -3,7 +3,7 @@ package core
 import "testing"
 
 // An incoming snapshot is abandoned when the log is committed up to it or contradicts it, but not when the log is
-// merely older or agrees with it.
+// merely older, comes from an earlier leader than the snapshot, or agrees with it.
 func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 	type run = struct {
 		term Term
@@ -17,6 +17,7 @@ func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 		digest   uint64
 		useless  bool
 		installs bool
+		sentIn   Term
 	}{
 		{name: "behind the log", id: EntryID{Term: 5, Index: 9}},
 		{name: "committed", commit: 3, id: entries[2].EntryID, digest: entries[2].Digest, useless: true},
@@ -24,6 +25,8 @@ func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 		{name: "the same entry", id: entries[3].EntryID, digest: entries[3].Digest},
 		{name: "another entry of that term", id: entries[3].EntryID, digest: entries[3].Digest + 1, useless: true},
 		{name: "of an earlier term than the log", id: EntryID{Term: 3, Index: 4}, useless: true},
+		{name: "of an earlier term than the log, from its leader", id: EntryID{Term: 3, Index: 4}, sentIn: 4, useless: true},
+		{name: "of an earlier term than the log, from a later leader", id: EntryID{Term: 3, Index: 4}, sentIn: 5},
 		{name: "of a later term than the log", id: EntryID{Term: 5, Index: 4}},
 	} {
 		r, err := New(Config{ID: 1, Cluster: 7, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 2, Limits: testLimits()},
@@ -32,7 +35,7 @@ func TestIncomingSnapshotIsGivenUpWhenUseless(t *testing.T) {
 			t.Fatal(err)
 		}
 		in := &r.follower.incoming
-		in.snapshot, in.installing = Snapshot{EntryID: c.id, Digest: c.digest}, c.installs
+		in.snapshot, in.installing, in.term = Snapshot{EntryID: c.id, Digest: c.digest}, c.installs, c.sentIn
 		if r.dropObsoleteIncoming(); in.snapshot.IsZero() != c.useless {
 			t.Errorf("%s: given up: %t, want %t", c.name, in.snapshot.IsZero(), c.useless)
 		}

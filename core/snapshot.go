@@ -270,7 +270,8 @@ func (r *Raft) answerInstall(to ReplicaID, c *InstallSnapshot, received uint64, 
 }
 
 // dropObsoleteIncoming abandons an incoming snapshot that is no longer useful: the log is committed up to its index, or
-// has a different entry there with the same or a later term. Storage drops the data when the next transfer starts.
+// its sender or a later leader has put a different entry there with the same or a later term. An earlier leader's entry
+// proves nothing, whatever its term (dissertation figure 3.7). Storage drops the data when the next transfer starts.
 func (r *Raft) dropObsoleteIncoming() {
 	in := &r.follower.incoming
 	if in.snapshot.IsZero() || in.installing {
@@ -278,7 +279,7 @@ func (r *Raft) dropObsoleteIncoming() {
 	}
 	term, chain, ok := r.log.position(in.snapshot.Index)
 	contradicts := ok && (term > in.snapshot.Term || term == in.snapshot.Term && chain != in.snapshot.Digest)
-	if in.snapshot.Index <= r.log.commitIndex || contradicts {
+	if in.snapshot.Index <= r.log.commitIndex || contradicts && r.log.acceptTerm >= in.term {
 		*in = incomingSnapshot{}
 	}
 }
