@@ -130,6 +130,45 @@ heal`,
 		Start: "cluster 3" + oneBehind + "\nquietly snapshot 1", Bounds: Bounds{Terms: 1, Heartbeats: 1},
 		Candidates: ids{2}, LateDisks: ids{3}, Marks: []string{"snapshot-installed"}},
 		func(s *Scope) { s.Bounds[Restarts] = 1 }},
+	{Scope{Name: "snapshots-competing", About: "snapshots of several chunks from two leaders, and a newer one, for one follower",
+		Start: "cluster 3 chunk=2" + settled + `
+partition 1,2 3
+quietly propose 1 a b
+quietly stabilize
+quietly propose 1 c
+quietly stabilize
+quietly snapshot 1 2
+quietly propose 1 d
+quietly stabilize
+heal
+quietly tick 1 2
+quietly deliver
+quietly deliver`,
+		Bounds: Bounds{Terms: 1, Snapshots: 1, Heartbeats: 1, Timeouts: 1}, Candidates: ids{2},
+		Marks: []string{"election", "compaction", "snapshot-installed"}},
+		func(s *Scope) { s.Bounds[Restarts], s.Bounds[Timeouts] = 1, 0 }},
+	{Scope{Name: "snapshots-old-term", About: "a snapshot of several chunks that ends in an earlier term than the follower's log",
+		Start: "cluster 3 chunk=2 page=80" + settled + `
+partition 1 2,3
+quietly propose 1 abcde
+quietly expire 2 contact
+quietly expire 3 election
+quietly deliver
+quietly deliver
+quietly deliver
+quietly deliver
+partition 1,2 3
+stall machine 1
+quietly tick 1 2
+quietly stabilize
+quietly expire 1 election
+quietly stabilize
+quietly apply 1
+quietly snapshot 1
+quietly free machine 1
+heal`,
+		Bounds: Bounds{Heartbeats: 2, Snapshots: 1, Restarts: 1}, Marks: []string{"snapshot-installed"}},
+		func(s *Scope) { s.LateDisks = ids{3} }},
 	{Scope{Name: "single-server", About: "single-server changes by rival leaders among four replicas",
 		Start: "cluster 4" + settled + "\ncut from=1 to=4\ncut from=4 to=1", Bounds: Bounds{Terms: 2, Changes: 2},
 		Candidates: ids{1, 2}, Changes: []string{"remove=1", "remove=4"}, Marks: []string{"removal", "configuration-reverted"}},
@@ -177,6 +216,14 @@ heal`,
 		Start: "cluster 3" + settled, Bounds: Bounds{Terms: 1, Commands: 1, Corruptions: 1},
 		Marks: []string{"entries-missing", "entries-found"}},
 		func(s *Scope) { s.Bounds[Corruptions] = 2 }},
+	{Scope{Name: "missing-late", About: "entries lost to corruption, and sent again to a disk that is late and loses power",
+		Start: "cluster 3" + oneBehind, Bounds: Bounds{Terms: 1, Corruptions: 1, Heartbeats: 1, Restarts: 1},
+		Candidates: ids{3}, LateDisks: ids{2}, Marks: []string{"entries-missing", "entries-found"}},
+		func(s *Scope) { s.LateDisks = ids{1, 2} }},
+	{Scope{Name: "missing-snapshot", About: "entries lost to corruption, and replaced by a snapshot on a late disk",
+		Start: "cluster 3 chunk=2" + oneBehind, Bounds: Bounds{Corruptions: 1, Heartbeats: 1, Restarts: 1, Snapshots: 1},
+		LateDisks: ids{2}, Marks: []string{"entries-missing", "entries-found", "snapshot-installed"}},
+		func(s *Scope) { s.Bounds[Snapshots] = 2 }},
 }
 
 // Standing returns the standing scopes, in their small or large versions.

@@ -64,6 +64,8 @@ func (h *Hasher) Node(n *Node) uint64 {
 		s.add(n.Raft.CanonicalHash(h.Rename), n.Raft.Status().Clock)
 	}
 
+	s.add(n.receiving.Digest, n.receiving.bytes, uint64(n.receiving.term))
+
 	d := &n.Disk
 	h.hardState(&s, &d.HardState)
 	s.add(d.Log.Base.Digest, d.Log.Last().Digest, uint64(len(d.incoming)), uint64(len(d.snapshots)))

@@ -38,6 +38,7 @@ type Node struct {
 	log          Log       // the log with all writes, durable or not
 	requests     []request // without an outcome yet
 	claimed      core.Index
+	receiving    partial
 	contactTicks uint32 // since the start or the last message from a leader, at most ElectionTicks
 	resigned     bool
 	corrupted    bool // its disk has ever lost entries
@@ -47,6 +48,13 @@ type Node struct {
 type page struct {
 	restore *Snapshot
 	entries []core.Entry
+}
+
+// partial is a snapshot of which some chunks have been written, durably or not, but not the last.
+type partial struct {
+	Position
+	bytes uint64
+	term  core.Term // in which the first was written
 }
 
 // request is a tagged input.

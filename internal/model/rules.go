@@ -18,6 +18,10 @@ var (
 		"A vote or pre-vote is granted exactly if it is free, the log is up to date and no leader is heard (§3.6.1, §4.2.3)."}
 	appendRule = &Property{"Append Rule",
 		"A follower deletes only conflicting entries, and acknowledges and commits only what a message verifies (figure 3.1)."}
+	snapshotRule = &Property{"Snapshot Rule",
+		"A follower writes the chunks of one snapshot in order, and gives it up only for a later one or a later leader's (§5.1)."}
+	missingRule = &Property{"Missing Entries Rule",
+		"A replica reports lost entries as missing until its disk has made up for them, or a leader confirms its log."}
 	staleRule = &Property{"Stale Message Rule",
 		"A message of an older term has no effect, and a request is answered with the newer term alone (§3.3)."}
 	quorumRule = &Property{"CheckQuorum Rule",
@@ -57,6 +61,7 @@ func (s *step) check() {
 	s.checkTerm()
 	s.checkMembership()
 	s.checkTransfer()
+	s.checkMissing()
 	switch m := s.in.Message; {
 	case s.in.Kind == core.InputTick:
 		s.contactTicks = min(s.contactTicks+s.in.Ticks, s.Config.ElectionTicks)
@@ -69,8 +74,14 @@ func (s *step) check() {
 	case m.Kind == core.KindAppendEntries:
 		s.contactTicks = 0
 		s.checkAppend(m)
-	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindTimeoutNow:
+	case m.Kind == core.KindInstallSnapshot:
 		s.contactTicks = 0
+		s.checkChunk(m)
+	case m.Kind == core.KindTimeoutNow:
+		s.contactTicks = 0
+	}
+	if s.receiving.Index <= s.after.Commit {
+		s.receiving = partial{}
 	}
 	if s.after.Role == core.RoleLeader {
 		s.contactTicks = s.Config.ElectionTicks
@@ -160,6 +171,41 @@ func (s *step) checkAppend(m *core.Message) {
 		violate(appendRule, "replica %d receives %v and acknowledges index %d", s.ID(), m, r.Match)
 	case s.after.Commit > max(s.before.Commit, min(a.Commit, verified)):
 		violate(appendRule, "replica %d receives %v and commits index %d", s.ID(), m, s.after.Commit)
+	}
+}
+
+func (s *step) checkChunk(m *core.Message) {
+	c, had := m.InstallSnapshot, s.receiving
+	p := Position{c.Snapshot.EntryID, c.Snapshot.Digest}
+	installing := slices.ContainsFunc(s.Writes, func(w Write) bool { return w.Chunk != nil && w.Chunk.Last })
+	continues := p == had.Position && c.Offset == had.bytes
+	begins := p != had.Position && c.Offset == 0 && (p.Index > had.Index || m.Term > had.term)
+	if want := (continues || begins) && !installing && p.Index > s.before.Commit; s.out.ChunkSet != want {
+		violate(snapshotRule, "replica %d, with %d bytes of a snapshot at %v, receives %v and writes it: %t",
+			s.ID(), had.bytes, had.EntryID, m, s.out.ChunkSet)
+	}
+	if s.out.ChunkSet {
+		if begins {
+			s.receiving = partial{Position: p, term: m.Term}
+		}
+		s.receiving.bytes += uint64(len(c.Data))
+	}
+	r := s.response(snapshotRule, m, core.KindInstallSnapshotResponse).InstallSnapshotResponse
+	if p == s.receiving.Position && r.Received != s.receiving.bytes {
+		violate(snapshotRule, "replica %d has %d bytes of the snapshot at %v, and answers %v with %d",
+			s.ID(), s.receiving.bytes, p.EntryID, m, r.Received)
+	}
+	if s.out.Chunk.Last && s.out.ChunkSet {
+		s.receiving = partial{}
+	}
+}
+
+func (s *step) checkMissing() {
+	lost, d := s.before.Missing, &s.Disk
+	confirmed := s.in.Message != nil && s.in.Message.AppendEntries.Found == s.Config.Boot
+	if s.after.Missing != lost && !confirmed && !upToDate(d.Log.Last().EntryID, lost) && !upToDate(d.Latest().EntryID, lost) {
+		violate(missingRule, "replica %d no longer misses the entries up to %v, with entries up to %v and a snapshot at %v on its disk",
+			s.ID(), lost, d.Log.Last().EntryID, d.Latest().EntryID)
 	}
 }
 
