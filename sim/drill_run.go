@@ -37,7 +37,8 @@ func (d *driller) run() {
 	s := d.scenario
 	kind := plan.Drill(slices.Index(plan.DrillNames[:], s.Drill))
 	// In these scenarios, messages or disks may take too long for the drills' time bounds.
-	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 || s.Beyond || s.LeaveCut != "" {
+	if kind == plan.DrillNone || s.SlowDisk.Replica != 0 || s.HugeBytes != 0 && kind != plan.DrillStream || s.Beyond ||
+		s.LeaveCut != "" {
 		return
 	}
 	// A cluster can look stable and still be unable to commit, if it has not been asked to.
@@ -54,7 +55,7 @@ func (d *driller) run() {
 
 // try repeats a drill until it succeeds, and fails the run if it does not.
 func (d *driller) try(kind plan.Drill) {
-	if kind >= plan.DrillResign {
+	if kind >= plan.DrillResign && kind <= plan.DrillFound {
 		d.drillSuccession(kind)
 		return
 	}

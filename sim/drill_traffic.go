@@ -17,7 +17,7 @@ func (h *host) heartbeats(ticks uint64) uint64 {
 	return ticks/uint64(min(h.configured.own.heartbeat, h.configured.agreed.heartbeat)) + 2
 }
 
-// count runs one of the two drills that count messages, or the expiry drill.
+// count runs one of the two drills that count messages, the expiry drill or the stream drill.
 func (d *driller) count(kind plan.Drill) {
 	if d.scenario.Limits.UnappliedBytes < drillBytes {
 		return // a follower at its limit accepts entries later
@@ -35,6 +35,8 @@ func (d *driller) count(kind plan.Drill) {
 			done = d.drillCatchUp(d.leader())
 		case plan.DrillExpire:
 			done = d.drillExpire(d.leader())
+		case plan.DrillStream:
+			done = d.drillStream(d.leader())
 		}
 		if d.traffic.on = false; done && !d.over() {
 			d.mark(check.MarkDrilled)

@@ -11,7 +11,7 @@ import (
 )
 
 // reflexes is the driver of Scenario.Reflexes. scenario.Reflex describes the moments and the reactions, and
-// fault_reflex_network.go has the reactions that concern the network.
+// fault_reflex_network.go and fault_reflex_sequences.go have the more involved reactions.
 type reflexes struct {
 	w        *world
 	nemesis  *nemesis
@@ -27,7 +27,9 @@ type reflexes struct {
 	untilLeader      bool       // the current partition ends after the next election
 	held             []heldSync // by host
 	inboxes          []inbox    // by host; nil unless a reflex needs them
+	strays           []strays   // likewise
 	filters          uint32     // counts the filters; only the latest is in effect
+	churns, churned  int        // how many more elections the current churn waits for, and the replica that it aims at
 }
 
 type reflex struct {
@@ -54,6 +56,9 @@ const (
 	reactCampaign = plan.ReactionCount + iota
 	reactRelease
 	reactUnfilter
+	reactBlackOut
+	reactRequests
+	reactMoveLeader
 )
 
 func (r *reflexes) begin() {
@@ -68,6 +73,8 @@ func (r *reflexes) begin() {
 			w.stream("reflex/"+x.On+"/"+x.Do, 0, 0)})
 		if plan.Reaction(do) == plan.ReactEcho {
 			r.inboxes = make([]inbox, len(w.hosts))
+		} else if plan.Reaction(do) == plan.ReactStray {
+			r.strays = make([]strays, len(w.hosts))
 		}
 	}
 }
@@ -84,6 +91,10 @@ func (r *reflexes) saw(t trigger, h *host) {
 	if t == triggerLeader && r.untilLeader {
 		r.untilLeader = false
 		r.later(r.upTo(8), plan.ReactReconnect, h.index, 0)
+	}
+	if t == triggerLeader && r.churns > 0 {
+		r.churns--
+		r.later(r.upTo(2), reactRequests, r.churned, 0)
 	}
 	for i := range r.list {
 		if x := &r.list[i]; x.on == t {
@@ -176,6 +187,10 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		r.filter(h)
 	case do == plan.ReactEcho && has(FaultStraggle):
 		r.echo(h)
+	case do == plan.ReactStray && has(FaultStraggle) && r.strays != nil:
+		r.stray(h, l)
+	case do == plan.ReactPause && has(FaultPause):
+		n.pauseProcess(h.index)
 	case do == plan.ReactHoldSync && has(FaultDiskStall):
 		r.holdSync(h)
 	case do == plan.ReactStallApply && has(FaultApplyStall):
@@ -192,8 +207,20 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		}
 	case do == plan.ReactTimeOut && has(FaultClockJump):
 		n.jump(h.index, 2*electionNanos(w.scenario))
-	case do == plan.ReactSnapshot && w.scenario.SnapshotBytes != 0 && l >= 0:
-		w.queue.push(w.now, eventSnapshot, uint8(l), w.hosts[l].incarnation)
+	case do == plan.ReactSnapshot && l >= 0:
+		r.snapshot(&w.hosts[l])
+	case do == plan.ReactSnapshotAll:
+		r.snapshotAll()
+	case do == plan.ReactOutrun && has(FaultIsolate) && l >= 0:
+		r.outrun(h, l)
+	case do == plan.ReactReboot && has(FaultPowerOne) && h.replica != nil:
+		r.reboot(FaultPowerOne, 1<<h.index)
+	case do == plan.ReactLag && has(FaultDiskStall):
+		r.lag(h, l)
+	case do == plan.ReactFill && has(FaultDiskFull):
+		r.rare.fill(h.index)
+	case do == plan.ReactChurn:
+		r.churn(h)
 	case do == plan.ReactRequest:
 		r.request(-1)
 	case do == plan.ReactBurst:
@@ -203,6 +230,12 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		if l >= 0 && w.source.Chance(r.details, 1, 2) {
 			w.staysDown = &w.hosts[l]
 		}
+	case do == reactBlackOut:
+		r.blackOut(h)
+	case do == reactRequests:
+		r.churnRequests(h)
+	case do == reactMoveLeader:
+		r.moveLeader(h, l)
 	case do == reactCampaign:
 		r.operator.send(plan.OpCampaign, h.index, core.Change{}, 0)
 	case do == reactRelease:

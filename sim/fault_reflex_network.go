@@ -129,6 +129,9 @@ type inbox [core.KindTimeoutNow]struct {
 
 // sawDelivery implements messageObserver.
 func (r *reflexes) sawDelivery(h *host, m *core.Message, p *packet) {
+	if r.strays != nil && (m.Kind == core.KindInstallSnapshot || m.Kind == core.KindInstallSnapshotResponse) {
+		r.strays[h.index].keep(m, p)
+	}
 	if r.inboxes == nil || r.stopped {
 		return
 	}
@@ -153,27 +156,63 @@ func (r *reflexes) sawSend(*host, *core.Message) {}
 
 // echo delivers some of the messages that h has received again, as very late duplicates.
 func (r *reflexes) echo(h *host) {
-	w := r.w
-	for i := range w.hosts {
-		if w.hosts[i].lost {
-			return // no message from or to its lost disk may be in flight: see diskLoss
-		}
+	if !r.mayRepeat() {
+		return
 	}
-	spread := uint64(1) << w.source.Choose(r.details, 5)
+	spread := uint64(1) << r.w.source.Choose(r.details, 5)
 	for kind := range r.inboxes[h.index] {
-		box := &r.inboxes[h.index][kind]
-		for n := range box.kept {
-			if len(box.kept[n].bytes) == 0 || !w.source.Chance(r.details, 1, 3) {
-				continue
-			}
-			slot := w.packets.take()
-			w.packets.slots[slot].copyMessage(&box.kept[n])
-			w.fault(FaultStraggle)
-			w.release([]netsim.Released{{
-				Packet: netsim.Packet{From: netsim.End(box.kept[n].from), To: netsim.End(h.index),
-					Handle: uint64(slot)},
-				Delivery: netsim.Delivery{At: w.now + r.upTo(spread)},
-			}})
+		r.repeat(h, r.inboxes[h.index][kind].kept[:], spread)
+	}
+}
+
+// mayRepeat reports false once a disk is lost, because no message from or to it may be in flight: see diskLoss.
+func (r *reflexes) mayRepeat() bool {
+	return !slices.ContainsFunc(r.w.hosts, func(h host) bool { return h.lost })
+}
+
+// repeat delivers a third of the kept messages to h, within that many eighths of an election timeout.
+func (r *reflexes) repeat(h *host, kept []packet, eighths uint64) {
+	w := r.w
+	for n := range kept {
+		if len(kept[n].bytes) == 0 || !w.source.Chance(r.details, 1, 3) {
+			continue
+		}
+		slot := w.packets.take()
+		w.packets.slots[slot].copyMessage(&kept[n])
+		w.fault(FaultStraggle)
+		w.release([]netsim.Released{{
+			Packet:   netsim.Packet{From: netsim.End(kept[n].from), To: netsim.End(h.index), Handle: uint64(slot)},
+			Delivery: netsim.Delivery{At: w.now + r.upTo(eighths)},
+		}})
+	}
+}
+
+// strays keeps messages of the snapshot transfers that a host has taken part in. Those at the start and the end of a
+// transfer have the most effect, and an inbox seldom has them.
+type strays struct {
+	kept         [8]packet // the latest four of those, and four others of growing age
+	ends, others uint
+}
+
+func (s *strays) keep(m *core.Message, p *packet) {
+	a := &m.InstallSnapshotResponse
+	if m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Offset > 0 || a.Received > 0 && a.Match == 0 {
+		s.others++
+		s.kept[4+min(bits.TrailingZeros(s.others)/2, 3)].copyMessage(p)
+	} else {
+		s.ends++
+		s.kept[s.ends%4].copyMessage(p)
+	}
+}
+
+// stray delivers some of those messages again, to h and to the leader.
+func (r *reflexes) stray(h *host, leader int) {
+	if !r.mayRepeat() {
+		return
+	}
+	for i := range r.w.hosts {
+		if i == h.index || i == leader {
+			r.repeat(&r.w.hosts[i], r.strays[i].kept[:], 4)
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/plan"
 )
 
@@ -12,9 +14,11 @@ import (
 func eventful() Scenario {
 	s := calm(plan.OpTransfer, plan.OpReplace)
 	s.FaultNanos, s.SnapshotBytes, s.SegmentBytes, s.Limits.TrailingBytes = 3e9, 1<<10, 4<<10, 0
+	s.Limits.ChunkBytes, s.Disk.Slow, s.Disk.SlowFactor = 128, 500, 16
 	s.Traffic.RatePerSecond, s.Traffic.Keys = 40, 4
 	s.Faults = s.Faults.With(FaultIsolate, FaultLoss, FaultReorder, FaultStraggle, FaultDiskStall, FaultApplyStall,
-		FaultCrash, FaultPowerOne, FaultClockJump, FaultDiskSector, FaultDiskSectors, FaultDiskTail)
+		FaultCrash, FaultPowerOne, FaultClockJump, FaultDiskSector, FaultDiskSectors, FaultDiskTail, FaultDiskFull,
+		FaultPause)
 	s.Nemesis = NemesisScenario{EveryNanos: 500e6, DurationNanos: 700e6}
 	s.Strict = true
 	return s
@@ -88,5 +92,21 @@ func TestRoughRunsGetSomewhere(t *testing.T) {
 	if leaders < 3*seeds || installs < seeds || acknowledged < 40*seeds || steps > 15_000*seeds {
 		t.Errorf("%d runs: %d leaders, %d snapshots installed, %d operations acknowledged, %d steps",
 			seeds, leaders, installs, acknowledged, steps)
+	}
+}
+
+// Rough runs reach the states that their aims are for.
+func TestRoughRunsReachTheirAims(t *testing.T) {
+	missing := []check.Mark{check.MarkSnapshotInterrupted, check.MarkChunkRepeated, check.MarkChunkStray,
+		check.MarkStateAhead}
+	persistent := false
+	for seed := uint64(0); len(missing) > 0 || !persistent; seed++ {
+		r := Run(&Options{Seed: seed, Focus: "rough"})
+		if r.Failure != nil || seed == 60 {
+			t.Fatalf("seed %d: %+v; not reached: %v; a persistent store has installed a snapshot: %t",
+				seed, r.Failure, missing, persistent)
+		}
+		missing = slices.DeleteFunc(missing, func(m check.Mark) bool { return r.Marks[m] > 0 })
+		persistent = persistent || r.Scenario.PersistentState && r.SnapshotsInstalled > 0
 	}
 }

@@ -125,6 +125,9 @@ const (
 	triggerStepDown     // a replica stopped leading
 	triggerStart        // a process has started
 	triggerRestore      // a replica has a snapshot to restore
+	triggerStream       // a leader sends a chunk of a snapshot other than the first
+	triggerAhead        // a replica is given entries to apply that are not durable on its own disk
+	triggerPending      // a replica's term or leader has changed while it has unanswered requests
 	triggerCount
 )
 

@@ -77,6 +77,7 @@ type process struct {
 
 	resigned   bool // the replica was asked to resign
 	unsendable bool // reading the snapshot for a peer fails
+	receiving  bool // it has written chunks of a snapshot, but not the last
 	proposing  bool // a call to ProposeBatch is in progress
 	lingers    bool // the replica has halted, and the process has not exited yet
 	// stalled is zero until the replica reports its disk as stalled, and then 1 + the last durable index.
@@ -470,6 +471,9 @@ func (w *world) noteRole(h *host) {
 	} else if h.role.role == core.RoleLeader {
 		w.faults.saw(triggerStepDown, h)
 	}
+	if h.holdsRequests() {
+		w.faults.saw(triggerPending, h)
+	}
 	h.role = now
 	w.viewChanged = true
 	w.emit(TraceRole, h.index, uint64(now.role), uint64(now.term), uint64(now.leader), uint64(s.Commit))
@@ -504,6 +508,9 @@ func (h *host) Submit(wr *replica.Write) {
 		d.sawWrite(h, wr)
 	}
 	h.disk.append(h, wr)
+	if wr.ChunkSet {
+		h.receiving = !wr.Chunk.Last
+	}
 	if wr.ChunkSet && wr.Chunk.Last && !wr.SnapshotFailed {
 		w.result.SnapshotsInstalled++
 		if wr.Chunk.Snapshot.Size >= hugeBytes {
@@ -521,6 +528,9 @@ func (h *host) Apply(t *replica.Task) {
 	}
 	if t.Kind == replica.TaskRestore {
 		h.w.faults.saw(triggerRestore, h)
+	} else if t.Kind == replica.TaskApply && h.writes.synced < h.writes.submitted &&
+		t.Index > h.disk.memory.Durable().Last.Index {
+		h.w.faults.saw(triggerAhead, h)
 	}
 	h.work.tasks = append(h.work.tasks, t)
 }

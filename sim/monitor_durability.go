@@ -1,8 +1,27 @@
 package sim
 
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
+)
+
 // An acknowledgement from the disk may arrive after the replica has overwritten what it covers. If the replica credits
 // it to the new entries, nothing goes wrong unless it also counts them and then loses power. So in a Strict scenario the
 // monitor compares what the core takes to be durable with the disk.
+
+// checkHardState checks a hard state that is about to be written. A power loss may keep it and lose every entry that
+// is not durable yet, so it must claim nothing about those.
+func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
+	held := mon.disk.memory.Durable()
+	if hard.Commit > max(held.Last.Index, held.Snapshot.Index) {
+		mon.fail(PropertyTrueDurability, "it writes the commit index %d, but its durable log ends in %v", hard.Commit, held.Last)
+	}
+	if lost := held.HardState.Missing; hard.Missing != lost && !mon.found &&
+		!spec.UpToDate(held.Last, lost) && !spec.UpToDate(held.Snapshot.EntryID, lost) {
+		mon.fail(PropertyTrueDurability,
+			"it writes that the entries up to %v are no longer missing, but its durable log ends in %v", lost, held.Last)
+	}
+}
 
 // checkDurable is called at the end of each turn.
 func (mon *replicaMonitor) checkDurable() {

@@ -44,7 +44,10 @@ type observed struct {
 	strict    bool // Scenario.Strict applies to this process
 	elections elections
 	tenure    tenure
+	senders   senders
+	incoming  incoming
 	written   core.Persisted // what is durable once the core's last write is
+	found     bool           // a leader has told it that it holds whatever it was missing
 }
 
 func (mon *replicaMonitor) fail(p check.Property, format string, args ...any) {
@@ -117,9 +120,20 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 	if m.Kind == core.KindRequestVote {
 		mon.elections.unanswered |= bitOf(m.From)
 	}
-	if mon.react(m); mon.replica.Halted() == nil {
-		mon.checkElectionMessage(m, &before)
-		mon.checkTransferMessage(m, &before, diskWasIdle)
+	mon.found = mon.found || m.AppendEntries.Found != 0
+	peer := mon.streamAnswered(m, &before)
+	if m.Kind == core.KindInstallSnapshot && m.Term >= before.Term {
+		mon.passChunk(m, &before)
+	} else {
+		mon.react(m)
+	}
+	if mon.replica.Halted() != nil {
+		return
+	}
+	mon.checkElectionMessage(m, &before)
+	mon.checkTransferMessage(m, &before, diskWasIdle)
+	if peer.ID != 0 {
+		mon.checkStreamResponse(m, &peer)
 	}
 }
 
@@ -192,7 +206,11 @@ func (mon *replicaMonitor) passCompleted(previous uint64) {
 	seq := mon.writes.reported
 	mon.w.checker.OnCompleted(mon.index, seq)
 	mon.reads.releasing = true
-	mon.replica.Completed(seq, nil)
+	if last := mon.incoming.last; last != 0 && last <= seq && mon.replica.Halted() == nil {
+		mon.passInstalled(seq)
+	} else {
+		mon.replica.Completed(seq, nil)
+	}
 	mon.reads.releasing = false
 	if previous/repeatCompletionOneIn == seq/repeatCompletionOneIn || mon.replica.Halted() != nil {
 		return
@@ -244,6 +262,11 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 	if mon.elections.noteSent(m); m.Kind == core.KindTimeoutNow {
 		mon.tenure.asked = m.To
 	}
+	if m.Kind == core.KindInstallSnapshotResponse {
+		mon.incoming.noteSent(m)
+	} else if m.Kind == core.KindInstallSnapshot && mon.strict && mon.w.failure == nil {
+		mon.checkChunkSent(m)
+	}
 	mon.host.Send(m)
 }
 
@@ -255,6 +278,12 @@ func (mon *replicaMonitor) Submit(wr *replica.Write) {
 	mon.checkNotHalted("it writes")
 	if wr.HardState.Term != 0 {
 		mon.written = core.Persisted{Log: wr.Mark, Term: wr.HardState.Term, Vote: wr.HardState.Vote}
+	}
+	if wr.HardStateSet && mon.strict {
+		mon.checkHardState(&wr.HardState)
+	}
+	if wr.ChunkSet && mon.strict {
+		mon.incoming.noteWrite(wr, mon.replica.Core().SoftState().Term)
 	}
 	mon.host.Submit(wr)
 	mon.w.checker.OnSubmit(mon.index, wr)
@@ -337,6 +366,7 @@ func (mon *replicaMonitor) SaveFailed(err error, ticks uint64) {
 }
 
 func (mon *replicaMonitor) snapshotRejected(s *core.Snapshot) {
+	mon.incoming.failed = true
 	mon.w.checker.OnSnapshotFailed(mon.index, s)
 }
 
@@ -382,6 +412,10 @@ func (mon *replicaMonitor) idle(s core.SoftState) {
 	}
 	before, now := mon.role, role{s.Role, s.Term, s.Leader}
 	if mon.strict {
+		mon.checkChunksAnswered()
+		if s.Role == core.RoleLeader {
+			mon.checkStreams(s.Term)
+		}
 		mon.checkElectionTurn(now)
 		mon.checkTenure(&s)
 		mon.checkDurable()

@@ -76,6 +76,8 @@ func (h *host) Send(m *core.Message) {
 	}
 	if m.Kind == core.KindTimeoutNow {
 		w.faults.saw(triggerTimeoutNow, h)
+	} else if m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Offset > 0 {
+		w.faults.saw(triggerStream, h)
 	}
 	for _, d := range w.faults.messages {
 		d.sawSend(h, m)

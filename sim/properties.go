@@ -16,6 +16,10 @@ var (
 		Meaning: "A voter without a leader campaigns in time, vote requests are answered, and a campaign ends as its ballots say."}
 	PropertyTransferProgress = check.Property{Name: "Transfer Progress",
 		Meaning: "A leader that must step down asks a voter to take over as soon as it can, and a voter that is fit does so at once."}
+	PropertySnapshotProgress = check.Property{Name: "Snapshot Progress",
+		Meaning: "A snapshot transfer begins when it is needed, advances with each chunk and response, and starts over only for a reason."}
+	PropertyCatchUp = check.Property{Name: "Catch-Up",
+		Meaning: "Without faults, a replica catches up from a snapshot in one round trip for each chunk, even while the leader takes newer ones."}
 	PropertyTrueDurability = check.Property{Name: "True Durability",
 		Meaning: "The entries, the term and the vote that a replica takes to be durable are on its disk."}
 	PropertyFreshTimeouts = check.Property{Name: "Fresh Timeouts",

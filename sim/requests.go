@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -98,6 +99,11 @@ func (w *world) abandonRequests(host int) {
 	for i := range w.clients {
 		w.clients[i].cut(host)
 	}
+}
+
+// holdsRequests reports whether the replica has requests that it has not answered.
+func (h *host) holdsRequests() bool {
+	return slices.ContainsFunc(h.w.requests.slots, func(q request) bool { return q.out && int(q.host) == h.index })
 }
 
 // request handles the arrival of a client's request.

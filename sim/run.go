@@ -235,7 +235,7 @@ func (w *world) build() {
 		w.workload, w.inspector = o.Workload(), opaqueWorkload{}
 	} else {
 		store := kvload.New(&s.Traffic, kvload.Run{Source: w.source, History: &w.history, Marks: &w.result.Marks,
-			Engine: o.Engine})
+			Engine: o.Engine, Persistent: s.PersistentState})
 		w.workload, w.inspector = store, store
 	}
 	if w.checkWorkload(); w.failure != nil {

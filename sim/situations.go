@@ -2,6 +2,7 @@ package sim
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
@@ -30,6 +31,12 @@ func (w *world) mark(m check.Mark) {
 	}
 }
 
+// sendsSnapshot reports whether the replica is sending a snapshot to any peer.
+func (h *host) sendsSnapshot() (sends bool) {
+	h.replica.Core().Peers(func(p *progress.Progress) { sends = sends || p.State == progress.Snapshot })
+	return sends
+}
+
 // situation returns the abstract state in which the replica receives m. It leaves out all numbers, so that a hunt sees
 // only a few thousand different ones.
 func (h *host) situation(m *core.Message) Situation {
@@ -46,6 +53,8 @@ func (h *host) situation(m *core.Message) Situation {
 		st.Successor != 0,
 		st.Applied+1 < st.First, // it restores a snapshot
 		st.Missing != core.EntryID{},
+		h.receiving || h.sendsSnapshot(),
+		m.Term > st.Term && (st.Applied > st.Persisted || h.holdsRequests()), // the leader changes at a bad time
 	} {
 		if s <<= 1; flag {
 			s |= 1

@@ -95,6 +95,8 @@ func (s *shrinker) plainer() (changes []func(*sim.Scenario)) {
 	leaves(reflect.ValueOf(&to).Elem(), nil, func(path []int, value reflect.Value) {
 		if field := value.Addr().Interface(); field == &to.Strict || field == &to.Reflexes {
 			return // fewer checks make no run simpler, and reflexes go one at a time
+		} else if field == &to.PersistentState && !s.best.Scenario.PersistentState {
+			return // it would reshuffle the changes, and a failure saved without this field would shrink to another run
 		}
 		add(func(one *sim.Scenario) {
 			to.Name, to.FaultNanos = one.Name, one.FaultNanos

@@ -304,6 +304,9 @@ func (c *Checker) checkLeader(i int, now uint64) (v *violation) {
 	if v == nil && r.audience.looked != now {
 		v = c.checkAudience(i, now)
 	}
+	if v == nil && r.upkeep.lookedAt != now {
+		v = c.checkReleasedInTime(i, now)
+	}
 	return v
 }
 

@@ -50,6 +50,10 @@ type upkeep struct {
 	restoring []keptSnapshot
 	stirred   bool
 	newest    core.Snapshot // the last of kept
+	// As leader: the tick at which it last looked for an older snapshot that no peer is receiving, and its latest
+	// snapshot if there was one then.
+	lookedAt   uint64
+	unneededAt core.Index
 
 	hard core.HardState // as last written
 }
@@ -248,7 +252,7 @@ func (c *Checker) knowsMembers(i int, j core.Index) bool {
 
 // checkReleased checks that a replica keeps only its latest snapshot, one that it is being restored from, and, as
 // leader, an older one that a peer is receiving. A leader may take until its next tick to see that the peer is done, so
-// the last condition is enforced only at the end of a run, when the cluster is idle.
+// the last condition is enforced only if quiet is set.
 func (c *Checker) checkReleased(i int, quiet bool) *violation {
 	r := &c.replicas[i]
 	u, older := &r.upkeep, 0
@@ -267,6 +271,21 @@ func (c *Checker) checkReleased(i int, quiet bool) *violation {
 		}
 	}
 	return nil
+}
+
+// checkReleasedInTime is called for a leader once in each tick. An older snapshot that no peer was receiving at the
+// previous call must be gone.
+func (c *Checker) checkReleasedInTime(i int, now uint64) *violation {
+	r := &c.replicas[i]
+	u, v := &r.upkeep, c.checkReleased(i, true)
+	before := u.unneededAt
+	if u.lookedAt, u.unneededAt = now, 0; v != nil {
+		u.unneededAt = r.st.Snapshot.Index
+	}
+	if u.unneededAt != before {
+		return nil
+	}
+	return v
 }
 
 // checkCompaction checks that, with its own snapshot, a replica drops the log that the snapshot covers, except for

@@ -23,6 +23,9 @@ import (
 //	publish, restore                  it publishes a snapshot of its own, or is about to restore one
 //	members, joint, committed         it writes a configuration, or a joint one; it commits one as the leader
 //	transfer, timeout-now             it begins a leadership transfer, or sends TimeoutNow
+//	stream                            as the leader, it sends a chunk of a snapshot other than the first
+//	ahead                             it is to apply entries that are not durable on its own disk
+//	pending                           its role, term or leader changes while it has unanswered requests
 //
 // Do names the reaction. It has no effect unless the scenario enables the fault or the request in parentheses:
 //
@@ -36,6 +39,8 @@ import (
 //	reconnect    the current partition ends
 //	filter       messages of some kinds, from or to the replica, are lost or delayed for a while (loss, reorder)
 //	echo         messages that the replica received earlier arrive again (straggle)
+//	stray        so do chunks of this and earlier snapshots, and at the leader the responses to them (straggle)
+//	pause        its process is suspended (pause)
 //	hold-sync    its disk stalls until it replaces the end of its log or enters another term (disk-stall)
 //	stall-apply  its state machine stalls (apply-stall)
 //	crash        its process exits (crash)
@@ -44,6 +49,12 @@ import (
 //	damage       it stops, and its disk is corrupted (disk-sector, disk-sectors, disk-tail)
 //	time-out     its clock jumps ahead by a maximum election timeout (clock-jump)
 //	snapshot     the leader is asked for a snapshot, unless the scenario has none
+//	snapshot-all every replica is asked for one
+//	outrun       it is cut off, or another replica if it leads, while the rest commit and take snapshots (isolate)
+//	reboot       it loses power, and restarts at once (power-one)
+//	lag          its disk stalls under load, and then the power fails there or everywhere (disk-stall, power-one, power-all)
+//	fill         its disk is nearly full for a while (disk-full)
+//	churn        leadership moves several times in a row, each time just after it has got requests (transfer, isolate)
 //	request      the operator sends the leader any of its requests
 //	burst        all idle clients send it their next operation at once
 //	end          the faults end, unless the first third of their time is not over; see also [Scenario.LeaveDown]

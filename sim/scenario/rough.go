@@ -61,6 +61,22 @@ var themes = [...]theme{
 		[]string{"echo"}},
 }
 
+// An aim is a theme that needs a run almost to itself, because the faults of other themes would end what it builds up.
+// Its percent is the share of the rough scenarios that have it, and no scenario has two.
+var aims = [...]theme{
+	{"streams", 0, 28, draw.roughStreams,
+		[]string{"stream", "stream", "stream", "chunk", "chunk", "chunk", "install", "install", "restore"},
+		[]string{"snapshot", "snapshot-all", "reboot", "reboot", "crash", "tear", "hand-back", "churn", "flap", "strand",
+			"cut-off", "outrun", "request", "filter", "filter", "echo", "pause", "pause", "hold-sync", "lag", "stall-apply",
+			"fill", "damage", "time-out", "end"}},
+	{"lag", 0, 12, draw.roughLag,
+		[]string{"ahead", "ahead", "entries", "truncate", "vote", "install", "restore", "publish", "members", "leader", "start"},
+		[]string{"lag", "lag", "lag", "reboot", "tear", "strand", "outrun"}},
+	{"churn", 0, 10, draw.roughChurn,
+		[]string{"pending", "pending", "proposal", "members", "joint", "transfer", "timeout-now", "step-down"},
+		[]string{"churn", "churn", "churn", "hand-back", "flap", "echo"}},
+}
+
 // reactionFaults lists the faults that each reaction needs.
 var reactionFaults = [plan.ReactionCount][]FaultKind{
 	plan.ReactCutOff: {FaultIsolate}, plan.ReactFlap: {FaultIsolate}, plan.ReactStrand: {FaultIsolate},
@@ -68,10 +84,13 @@ var reactionFaults = [plan.ReactionCount][]FaultKind{
 	plan.ReactFilter: {FaultLoss, FaultReorder}, plan.ReactEcho: {FaultStraggle}, plan.ReactHoldSync: {FaultDiskStall},
 	plan.ReactStallApply: {FaultApplyStall}, plan.ReactCrash: {FaultCrash}, plan.ReactPowerLoss: {FaultPowerOne},
 	plan.ReactTear: {FaultPowerOne}, plan.ReactTimeOut: {FaultClockJump},
+	plan.ReactOutrun: {FaultIsolate}, plan.ReactReboot: {FaultPowerOne}, plan.ReactFill: {FaultDiskFull},
+	plan.ReactLag: {FaultDiskStall, FaultPowerOne}, plan.ReactChurn: {FaultIsolate},
+	plan.ReactStray: {FaultStraggle}, plan.ReactPause: {FaultPause},
 }
 
 // frequentMoments occur many times in each election timeout.
-var frequentMoments = []string{"proposal", "entries", "unsynced", "chunk", "publish"}
+var frequentMoments = []string{"proposal", "entries", "unsynced", "chunk", "publish", "stream", "ahead"}
 
 var roughSizeWeights = choice.NewWeights(54, 20, 16, 6, 1, 2, 1)
 
@@ -141,13 +160,17 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 		}
 	}
 
+	aim, outOf := d.aim(), uint32(100)
+	if aim != nil {
+		outOf = 300
+	}
 	for i := range themes {
-		if th := &themes[i]; d.Chance("rough/"+th.name, th.percent, 100) || focus.has(th.focus) {
-			th.tighten(d, s)
-			for range d.Between("rough/"+th.name+"/reflexes", 1, 3) {
-				d.reflex(s, th.name, th.moments, th.reactions)
-			}
+		if th := &themes[i]; d.Chance("rough/"+th.name, th.percent, outOf) || focus.has(th.focus) {
+			d.theme(s, th, 1, 3)
 		}
+	}
+	if aim != nil {
+		d.theme(s, aim, 2, 5)
 	}
 	// Any reaction may follow any moment, because the themes know only the windows that someone has thought of.
 	for range d.Between("rough/any/reflexes", 1, 2) {
@@ -158,15 +181,39 @@ func (d draw) roughen(s *Scenario, focus Focus) {
 	}
 }
 
-// reflex adds a reflex, and the faults that it needs.
+// aim draws one of the aims, or nil.
+func (d draw) aim() *theme {
+	n := uint32(d.Between("rough/aim", 0, 99))
+	for i := range aims {
+		if n += aims[i].percent; n >= 100 {
+			return &aims[i]
+		}
+	}
+	return nil
+}
+
+// theme adds a theme, with a number of reflexes between least and most.
+func (d draw) theme(s *Scenario, th *theme, least, most uint64) {
+	th.tighten(d, s)
+	for range d.Between("rough/"+th.name+"/reflexes", least, most) {
+		d.reflex(s, th.name, th.moments, th.reactions)
+	}
+}
+
+// reflex draws a reflex.
 func (d draw) reflex(s *Scenario, theme string, moments, reactions []string) {
 	what := "rough/" + theme
 	r := Reflex{On: oneOf(d, what+"/on", moments...), Do: oneOf(d, what+"/do", reactions...)}
 	if r.Percent = oneOf(d, what+"/percent", 20, 40, 70); slices.Contains(frequentMoments, r.On) {
 		r.Percent /= 5
 	}
-	s.Faults = s.Faults.With(reactionFaults[slices.Index(plan.ReactionNames[:], r.Do)]...)
-	s.Reflexes = append(s.Reflexes, r)
+	s.addReflex(r.On, r.Do, r.Percent)
+}
+
+// addReflex adds a reflex, and the faults that it needs.
+func (s *Scenario) addReflex(on, do string, percent int) {
+	s.Faults = s.Faults.With(reactionFaults[slices.Index(plan.ReactionNames[:], do)]...)
+	s.Reflexes = append(s.Reflexes, Reflex{On: on, Do: do, Percent: percent})
 }
 
 // roughElections makes messages slow enough for candidates to meet.
@@ -194,6 +241,77 @@ func (d draw) roughSnapshots(s *Scenario) {
 	s.Limits.TrailingBytes = d.Mostly("rough/trailing", 1, 4, 0, entry, 4*entry)
 	s.Limits.ChunkBytes = uint32(d.Mostly("rough/chunk", 3, 4, 64<<10, entry, 8*entry))
 	s.Faults = s.Faults.With(oneOf(d, "rough/snapshot/fault", FaultIsolate, FaultCrash, FaultSplit, FaultClog))
+}
+
+// roughStreams leaves replicas behind again and again, and makes each snapshot transfer last for up to a few election
+// timeouts, so that it meets newer snapshots, other leaders and membership changes.
+func (d draw) roughStreams(s *Scenario) {
+	d.roughSnapshots(s)
+	l, timeout := &s.Links, s.electionNanos()
+	s.FaultNanos = max(s.FaultNanos, 40*timeout)
+	s.Limits.ChunkBytes = uint32(d.Magnitude("rough/streams/chunk", 64, 511))
+	s.HugeBytes = uint64(s.Limits.ChunkBytes) * d.Magnitude("rough/streams/chunks", 2, 31)
+	switch d.Between("rough/streams/size", 0, 15) {
+	case 1, 2, 3, 4, 5, 6:
+		s.HugeBytes += d.Between("rough/streams/rest", 1, uint64(s.Limits.ChunkBytes)-1)
+	case 7, 8, 9:
+		s.HugeBytes = 0
+	case 10: // more than one block of package wal
+		s.HugeBytes, s.SnapshotBytes = d.Between("rough/streams/huge", 256<<10, 320<<10), 8*s.SnapshotBytes
+		s.Limits.ChunkBytes = uint32(d.Magnitude("rough/streams/huge/chunk", 16<<10, 128<<10))
+	}
+	l.BaseNanosMin = max(l.BaseNanosMin, d.Magnitude("rough/streams/link", timeout/64, timeout/12))
+	l.BaseNanosMax, l.BytesPerSecond, l.QueueBytes = max(l.BaseNanosMax, l.BaseNanosMin), 0, 0
+	s.SlowDisk, s.SaveNanos = SlowDiskScenario{}, min(s.SaveNanos, timeout)
+	s.Nemesis.EveryNanos = max(s.Nemesis.EveryNanos, 6*timeout)
+	s.PersistentState = d.Chance("rough/streams/persistent", 1, 4)
+	s.Faults = s.Faults.With(oneOf(d, "rough/streams/fault", FaultLoss, FaultDuplicate, FaultReorder,
+		FaultSaveFail, FaultDiskSectors))
+	s.addReflex("leader", "outrun", 50)
+	s.addReflex("proposal", "outrun", int(d.Between("rough/streams/outrun", 2, 6)))
+	if d.Chance("rough/streams/stray", 1, 2) {
+		s.addReflex("chunk", "stray", 10)
+	}
+	if d.Chance("rough/streams/few", 1, 3) {
+		s.SnapshotBytes *= 16 // a transfer that was interrupted then finds the same snapshot again
+	}
+	if d.Chance("rough/streams/members", 1, 3) {
+		d.roughMembers(s)
+	} else if d.Chance("rough/streams/transfers", 1, 2) {
+		d.roughTransfers(s)
+	}
+	if d.Chance("rough/streams/drill", 1, 3) {
+		s.Drill, s.LeaveDown, s.LeaveCut = plan.DrillNames[plan.DrillStream], 0, ""
+	}
+}
+
+// roughLag makes disks slower than messages, and state machines that survive a restart, so that memory is often ahead
+// of the log when the power fails.
+func (d draw) roughLag(s *Scenario) {
+	d.roughDisks(s)
+	d.roughPower(s)
+	if d.Chance("rough/lag/snapshots", 3, 4) {
+		d.roughSnapshots(s)
+	}
+	s.KeepsState, s.PersistentState = true, d.Chance("rough/lag/persistent", 1, 2)
+	s.Faults = s.Faults.With(FaultPowerAll)
+	if d.Chance("rough/lag/conflicts", 1, 2) { // the disk then has other entries than memory, not only fewer
+		s.addReflex("proposal", "strand", 5)
+		s.addReflex("truncate", "lag", 70)
+	}
+}
+
+// roughChurn makes clients wait long enough for their requests to see several leaders.
+func (d draw) roughChurn(s *Scenario) {
+	d.roughTransfers(s)
+	if d.Chance("rough/churn/members", 1, 2) {
+		d.roughMembers(s)
+	}
+	if d.Chance("rough/churn/reads", 1, 2) {
+		d.roughReads(s)
+	}
+	s.Traffic.TimeoutNanos = 4 * s.electionNanos()
+	s.Faults = s.Faults.With(FaultDiskStall, FaultApplyStall)
 }
 
 // roughMembers has the operator change the membership all the time, often through joint configurations.

@@ -36,6 +36,9 @@ type Scenario struct {
 	// KeepsState models state machines that persist their own state, and keep everything that they have applied,
 	// whatever the log loses.
 	KeepsState bool `json:"keeps_state,omitempty"`
+	// PersistentState makes the built-in store a replica.Persistent, so that logs are compacted under markers. A power
+	// loss may take it back to its last Sync. It overrides KeepsState, and has no effect on other workloads.
+	PersistentState bool `json:"persistent_state,omitempty"`
 	// StateElsewhere models state machines that share an external store, so that snapshots contain no bytes other than
 	// the padding of HugeBytes.
 	StateElsewhere bool `json:"state_elsewhere,omitempty"`
@@ -83,12 +86,13 @@ type Scenario struct {
 	// progress under it. Empty means none.
 	LeaveCut string `json:"leave_cut,omitempty"`
 	// Drill names a check that runs after the cluster has recovered: transfer, update, snapshot, barrier, stop,
-	// isolate, priority, calm, catch-up, expire, resign, remove, stall or found. Empty means none.
+	// isolate, priority, calm, catch-up, expire, resign, remove, stall, found or stream. Empty means none.
 	Drill string `json:"drill,omitempty"`
 	// Small makes the run also check its history by exhaustive search, without the help of log indexes.
 	Small bool `json:"small"`
-	// Strict adds checks of every step of elections and transfers, and compares each decoded message with the one that
-	// was sent. Drawn scenarios have it. It is optional so that a saved failure is not preempted by one of these checks.
+	// Strict adds checks of every step of elections, leadership transfers and snapshot transfers, and compares each
+	// decoded message with the one that was sent. Drawn scenarios have it. It is optional so that a saved failure is not
+	// preempted by one of these checks.
 	Strict bool `json:"strict,omitempty"`
 
 	// Decisions, if not nil, replaces the seed and sim.Options.Source. Every decision that is not listed is benign. A

@@ -49,6 +49,9 @@ func (s *Scenario) String() string {
 	if s.KeepsState {
 		p(", states kept")
 	}
+	if s.PersistentState {
+		p(", states persistent")
+	}
 	if s.StateElsewhere {
 		p(", states elsewhere")
 	}

@@ -3,6 +3,7 @@ package kvload
 import (
 	"strconv"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -41,6 +42,8 @@ type Run struct {
 	History *linearizability.History // the watch client records its reads here
 	Marks   *check.Marks
 	Engine  func() kv.Engine // returns the storage engine of a new store; nil keeps the keys in memory
+	// Persistent makes each store a replica.Persistent, whose disk the simulator models.
+	Persistent bool
 }
 
 // New returns the workload of one run.
@@ -86,6 +89,9 @@ func (w *Workload) Machine() replica.StateMachine {
 	if w.run.Engine != nil {
 		m.Machine = kv.NewOn(w.limits, w.run.Engine())
 	}
+	if w.run.Persistent {
+		m.committed = new(core.EntryID)
+	}
 	m.observe()
 	return m
 }
@@ -102,8 +108,25 @@ func (w *Workload) Revision(m replica.StateMachine) uint64 { return m.(machine).
 // machine adapts a kv.Machine to replica.StateMachine.
 type machine struct {
 	*kv.Machine
-	w       *Workload
-	changes *kv.Changes // nil if the scenario has no watcher
+	w         *Workload
+	changes   *kv.Changes   // nil if the scenario has no watcher
+	committed *core.EntryID // of the last Commit; nil unless Run.Persistent is set
+}
+
+// Applied implements replica.Persistent.
+func (m machine) Applied() (index, term uint64, ok bool) {
+	if m.committed == nil {
+		return m.Machine.Applied()
+	}
+	return uint64(m.committed.Index), uint64(m.committed.Term), true
+}
+
+// Commit implements replica.Persistent.
+func (m machine) Commit(index, term uint64) error {
+	if m.committed != nil {
+		*m.committed = core.EntryID{Index: core.Index(index), Term: core.Term(term)}
+	}
+	return m.Machine.Commit(index, term)
 }
 
 // Apply implements replica.StateMachine.

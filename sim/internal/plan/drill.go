@@ -19,9 +19,10 @@ const (
 	DrillRemove         // a voter is removed, and must learn of it; a leader must hand over
 	DrillStall          // the leader's disk stalls, and it must hand over
 	DrillFound          // replicas that have recovered their missing entries must say so
+	DrillStream         // a replica must catch up from a snapshot in time, under load
 	DrillCount
 )
 
 // DrillNames holds the values of scenario.Scenario.Drill.
 var DrillNames = [DrillCount]string{"", "transfer", "update", "snapshot", "barrier", "stop", "isolate", "priority",
-	"calm", "catch-up", "expire", "resign", "remove", "stall", "found"}
+	"calm", "catch-up", "expire", "resign", "remove", "stall", "found", "stream"}

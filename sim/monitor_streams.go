@@ -1,0 +1,169 @@
+package sim
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+// A snapshot transfer that stalls or starts over is hidden by the next retransmission, restart or election, as long as
+// snapshots are small. A large one would never arrive. So in a Strict scenario the monitor checks every step of the
+// sender, faults or not; monitor_streams_incoming.go does the same for the receiver. Together the steps bound the time
+// of a transfer: one round trip for each chunk, plus one timeout for each lost message.
+
+// outgoing is what a monitor knows of a leader's snapshot transfer to one peer. Times are in ticks of the host's clock.
+type outgoing struct {
+	// The leader's view of the peer at the end of the previous turn.
+	streams bool
+	stream  core.EntryID
+	boot    core.Boot
+	quiet   uint64
+
+	needsSince uint64 // 1 + the tick since which the peer has needed a snapshot and had no transfer, or zero
+
+	// The last chunk that was sent, how often it was repeated, and whether it was sent for the current message.
+	chunk   core.EntryID
+	offset  uint64
+	sentAt  uint64
+	repeats uint32
+	fresh   bool
+}
+
+// senders holds the transfers of a leader.
+type senders struct {
+	term    core.Term
+	to      []outgoing // by position
+	at      uint64     // the tick of the previous turn
+	latest  core.Index // the leader's latest snapshot then
+	olderAt uint64     // 1 + the last tick at which it may have kept an older snapshot for a peer, or zero
+}
+
+// chunkDoublings is how many times the timeout for a chunk doubles. It starts at two heartbeat intervals.
+const chunkDoublings = 5
+
+// sender returns the record of the transfer to a peer in the given term.
+func (mon *replicaMonitor) sender(term core.Term, peer core.ReplicaID) *outgoing {
+	s := &mon.senders
+	if s.term != term {
+		*s = senders{term: term, to: make([]outgoing, len(mon.w.hosts)), at: mon.clock.Delivered}
+	}
+	return &s.to[peer-1]
+}
+
+// peer returns the leader's view of a peer. Its ID is zero if there is no such peer.
+func (mon *replicaMonitor) peer(id core.ReplicaID) (found progress.Progress) {
+	mon.replica.Core().Peers(func(p *progress.Progress) {
+		if p.ID == id {
+			found = *p
+		}
+	})
+	return found
+}
+
+// checkChunkSent checks the size of a chunk, and records it.
+func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
+	c, o := m.InstallSnapshot, mon.sender(m.Term, m.To)
+	want := min(uint64(mon.replica.Core().Settings().Limits.ChunkBytes), c.Snapshot.Size-c.Offset)
+	if uint64(len(c.Data)) != want {
+		mon.fail(PropertySnapshotProgress, "it sends %v with %d bytes, want %d", m, len(c.Data), want)
+	}
+	if o.repeats++; o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
+		o.repeats = 0
+	}
+	o.chunk, o.offset, o.sentAt, o.fresh = c.Snapshot.EntryID, c.Offset, mon.clock.Delivered, true
+}
+
+// streamAnswered returns the leader's view of m's sender if m is a response that concerns a snapshot transfer, and
+// otherwise the zero value. It is called before the replica, which is in the state s, receives m.
+func (mon *replicaMonitor) streamAnswered(m *core.Message, s *core.SoftState) (p progress.Progress) {
+	if s.Role != core.RoleLeader || m.Term != s.Term {
+		return p
+	}
+	o, from := mon.sender(s.Term, m.From), &mon.w.hosts[m.From-1]
+	// Append responses from a replica whose disk has lost data may be ignored.
+	if m.Kind == core.KindInstallSnapshotResponse ||
+		m.Kind == core.KindAppendEntriesResponse && o.streams && !m.AppendEntriesResponse.Reject && !from.torn && !from.lost {
+		o.fresh, p = false, mon.peer(m.From)
+	}
+	return p
+}
+
+// checkStreamResponse checks that a leader acts on a response at once. before is the result of streamAnswered.
+func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress.Progress) {
+	p, a := mon.peer(m.From), &m.InstallSnapshotResponse
+	if p.ID == 0 || p.Lost {
+		return
+	}
+	forChunk := m.Kind == core.KindInstallSnapshotResponse
+	if forChunk && (p.QuietTicks != 0 || p.Match < a.Match || p.Round < a.Round || p.LeaseFrom < a.Sent) {
+		mon.fail(PropertySnapshotProgress, "it has got %v from replica %d, and does not count it as a response", m, m.From)
+	}
+	if before.State != progress.Snapshot || p.Boot != before.Boot {
+		return
+	}
+	o, s := mon.sender(m.Term, m.From), &before.Stream
+	goesOn := p.State == progress.Snapshot && p.Stream.ID == s.ID
+	same := forChunk && a.Snapshot == s.ID && a.Checksum == s.Checksum
+	wait := 2 * uint64(mon.w.scenario.HeartbeatTicks) << min(o.repeats, chunkDoublings)
+	switch {
+	case forChunk && p.Match >= s.ID.Index || !forChunk && p.Match+1 >= mon.replica.Core().Status().First:
+		if goesOn || p.State == progress.Probe && !p.ProbeSent {
+			mon.fail(PropertySnapshotProgress,
+				"after %v it knows that replica %d no longer needs the snapshot up to %v, but sends no entries", m, m.From, s.ID)
+		}
+	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
+	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
+	case same && (a.Received > s.Offset || a.Received < s.Offset && (a.Received == 0 || s.Repeats > 0)):
+		if !o.fresh || o.offset != a.Received {
+			mon.fail(PropertySnapshotProgress,
+				"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",
+				s.Offset, s.ID, m.From, a.Received)
+		}
+	case !o.fresh && mon.clock.Delivered-o.sentAt >= wait:
+		mon.fail(PropertySnapshotProgress,
+			"replica %d responds, but has not acknowledged the chunk at %d of the snapshot up to %v for %d ticks; "+
+				"it was to be sent again after %d", m.From, o.offset, s.ID, mon.clock.Delivered-o.sentAt, wait)
+	}
+}
+
+// checkStreams is called at the end of each turn of a leader. A transfer must begin with the next heartbeat at the
+// latest, end if the peer is gone, and otherwise not be given up.
+func (mon *replicaMonitor) checkStreams(term core.Term) {
+	mon.sender(term, mon.id)
+	var st core.Status
+	mon.replica.Core().ReadStatus(&st)
+	s, now, scenario := &mon.senders, mon.clock.Delivered, mon.w.scenario
+	// At most two snapshots are kept, so a transfer of the latest must give way if an older one is being sent.
+	crowded, older := s.olderAt > s.at && st.Snapshot.Index > s.latest, false
+	mon.replica.Core().Peers(func(p *progress.Progress) {
+		o, streams := &s.to[p.ID-1], p.State == progress.Snapshot
+		quiet := o.quiet + now - s.at // the longest silence in this turn
+		if o.streams && (!streams || p.Stream.ID != o.stream) {
+			done := p.Match >= min(o.stream.Index, st.First-1)
+			gone := p.Lost || p.Boot != o.boot || quiet >= 2*mon.electionTicksMin()
+			marker := mon.machineDisk != nil && (o.chunk != o.stream || o.offset == 0)
+			if !done && !gone && !(streams && (marker || crowded && o.stream.Index == s.latest)) {
+				mon.fail(PropertySnapshotProgress,
+					"it gives up sending the snapshot up to %v to replica %d, which responds and still needs it", o.stream, p.ID)
+			}
+		}
+		if streams && uint64(p.QuietTicks) >= 2*uint64(scenario.ElectionTicks) {
+			mon.fail(PropertySnapshotProgress,
+				"it still keeps a snapshot and the log after it for replica %d, which has been silent for %d ticks",
+				p.ID, p.QuietTicks)
+		}
+		switch {
+		case streams || p.Lost || p.ID == mon.id || p.Next >= st.First || quiet >= mon.electionTicksMin():
+			o.needsSince = 0
+		case o.needsSince == 0:
+			o.needsSince = now + 1
+		case now >= o.needsSince+uint64(scenario.HeartbeatTicks):
+			mon.fail(PropertySnapshotProgress,
+				"replica %d responds, and has needed a snapshot for %d ticks, but is sent none", p.ID, now+1-o.needsSince)
+		}
+		older = older || streams && p.Stream.ID.Index < st.Snapshot.Index
+		o.streams, o.stream, o.boot, o.quiet = streams, p.Stream.ID, p.Boot, uint64(p.QuietTicks)
+	})
+	if s.at, s.latest = now, st.Snapshot.Index; older {
+		s.olderAt = now + 1
+	}
+}
