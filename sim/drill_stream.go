@@ -43,7 +43,7 @@ func (d *driller) drillStream(leader int) bool {
 	d.emitFault(away.index, uint64(FaultIsolate), 0, 1<<away.index, 0, false, show.Replica(uint64(other)))
 	d.stays(leader, 3) // the leader gives up what it was sending
 	for n := 0; n < outrunWrites && undisturbed() && !behind() && d.operate(0, leader); n++ {
-		d.queue.push(d.now, eventSnapshot, uint8(leader), h.incarnation)
+		d.queue.push(d.now, eventWantSnapshot, uint8(leader), h.incarnation)
 	}
 	if d.network.Partition(nil); !undisturbed() || !behind() {
 		return false
@@ -74,7 +74,7 @@ func (d *driller) drillStream(leader int) bool {
 		if c := &d.clients[0]; d.quiet() {
 			d.probeAnswered, c.target = false, leader
 			c.wake(d.now)
-			d.queue.push(d.now, eventSnapshot, uint8(leader), h.incarnation)
+			d.queue.push(d.now, eventWantSnapshot, uint8(leader), h.incarnation)
 		}
 		d.runUntil(d.now + d.scenario.TickNanos)
 	}

@@ -10,14 +10,15 @@ import (
 type eventKind uint8
 
 const (
-	eventTick     eventKind = iota // the host's clock ticks
-	eventPacket                    // a packet arrives
-	eventDisk                      // the sync in flight completes
-	eventTask                      // the state machine finishes its first task
-	eventSave                      // the oldest snapshot save finishes
-	eventBatch                     // the batched proposals go to the replica
-	eventAdmin                     // an administrative request arrives
-	eventSnapshot                  // the replica is asked for a snapshot
+	eventTick         eventKind = iota // the host's clock ticks
+	eventPacket                        // a packet arrives
+	eventDisk                          // the sync in flight completes
+	eventTask                          // the state machine finishes its first task
+	eventSave                          // the oldest snapshot save finishes
+	eventBatch                         // the batched proposals go to the replica
+	eventAdmin                         // an administrative request arrives
+	eventSnapshot                      // the replica is asked for a snapshot
+	eventWantSnapshot                  // a replica gets a request for a snapshot, which stands until it is met
 
 	eventHostDriver // the first of the kinds that fault drivers address to a host
 )

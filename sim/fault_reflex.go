@@ -207,9 +207,9 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		}
 	case do == plan.ReactTimeOut && has(FaultClockJump):
 		n.jump(h.index, 2*electionNanos(w.scenario))
-	case do == plan.ReactSnapshot && l >= 0:
-		r.snapshot(&w.hosts[l])
-	case do == plan.ReactSnapshotAll:
+	case do == plan.ReactSnapshot && w.scenario.SnapshotBytes != 0 && l >= 0:
+		w.queue.push(w.now, eventSnapshot, uint8(l), w.hosts[l].incarnation)
+	case do == plan.ReactSnapshotAll && w.scenario.SnapshotBytes != 0:
 		r.snapshotAll()
 	case do == plan.ReactOutrun && has(FaultIsolate) && l >= 0:
 		r.outrun(h, l)

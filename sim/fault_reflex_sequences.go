@@ -12,13 +12,7 @@ import (
 // snapshot races with the one that it is receiving.
 func (r *reflexes) snapshotAll() {
 	for i := range r.w.hosts {
-		r.snapshot(&r.w.hosts[i])
-	}
-}
-
-func (r *reflexes) snapshot(h *host) {
-	if r.w.scenario.SnapshotBytes != 0 && h.replica != nil {
-		r.w.queue.push(r.w.now, eventSnapshot, uint8(h.index), h.incarnation)
+		r.w.queue.push(r.w.now, eventWantSnapshot, uint8(i), r.w.hosts[i].incarnation)
 	}
 }
 

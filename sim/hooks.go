@@ -153,6 +153,7 @@ type hostMonitor interface {
 	passAdmin(tag uint64, q *request)
 	passCompleted(previous uint64) // the writes up to writes.told are durable
 	passSaved(t *replica.Task)
+	passTakeSnapshot()
 	passSnapshotRequest()
 
 	// What else happens on the host.

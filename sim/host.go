@@ -406,6 +406,8 @@ func (h *host) dispatch(e *event) {
 	case eventAdmin:
 		h.receiveAdmin(e.arg)
 	case eventSnapshot:
+		h.monitor.passTakeSnapshot()
+	case eventWantSnapshot:
 		h.monitor.passSnapshotRequest()
 	default:
 		h.w.faults.owner[e.kind].handle(*e)

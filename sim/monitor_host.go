@@ -235,6 +235,11 @@ func (mon *replicaMonitor) passSaved(t *replica.Task) {
 	}
 }
 
+func (mon *replicaMonitor) passTakeSnapshot() {
+	mon.w.checker.OnTakeSnapshot(mon.index)
+	mon.replica.TakeSnapshot()
+}
+
 // passSnapshotRequest asks for a snapshot. Every other request is for data, which matters to a persistent state machine.
 func (mon *replicaMonitor) passSnapshotRequest() {
 	mon.w.checker.OnTakeSnapshot(mon.index)

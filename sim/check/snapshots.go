@@ -208,7 +208,7 @@ func (c *Checker) checkUpkeep(i int) *violation {
 			return c.violation(i, PropertySnapshotPace,
 				"its snapshot up to entry %d is durable, but its latest one is %v", u.own, r.st.Snapshot)
 		}
-		u.underWay, u.durable, u.published = false, false, 0
+		u.underWay, u.durable, u.published, u.idleSince = false, false, 0, c.view.Ticks(i)
 	}
 	if v := c.checkRequested(i); v != nil {
 		return v
