@@ -29,6 +29,7 @@ type reflexes struct {
 	inboxes          []inbox    // by host; nil unless a reflex needs them
 	strays           []strays   // likewise
 	filters          uint32     // counts the filters; only the latest is in effect
+	lagging          *host      // its disk stalls until the power fails; nil if there is none
 	churns, churned  int        // how many more elections the current churn waits for, and the replica that it aims at
 }
 
@@ -91,6 +92,9 @@ func (r *reflexes) saw(t trigger, h *host) {
 	if t == triggerLeader && r.untilLeader {
 		r.untilLeader = false
 		r.later(r.upTo(8), plan.ReactReconnect, h.index, 0)
+	}
+	if t == triggerAhead && h == r.lagging {
+		r.later(r.upTo(4), reactBlackOut, h.index, 0)
 	}
 	if t == triggerLeader && r.churns > 0 {
 		r.churns--

@@ -42,29 +42,37 @@ func (r *reflexes) reboot(kind FaultKind, set uint64) {
 	w.emitFault(-1, uint64(kind), 0, set, 0, false, show.Set(set)+", briefly")
 }
 
-// lag stalls the disk of h, lets its memory run ahead with commands and a snapshot, and then cuts the power.
+// lag stalls the disk of h, lets its memory run ahead with commands and a snapshot, and then cuts the power: soon
+// after h has applied what its disk lacks, or when that has taken too long. The others can commit without h only if
+// their disks work, so one replica lags at a time.
 func (r *reflexes) lag(h *host, leader int) {
 	w := r.w
-	if h.replica == nil || h.disk.stalled(w) {
+	if h.replica == nil || r.lagging != nil && !r.lagging.retired {
 		return
 	}
-	nanos := r.upTo(24)
+	r.lagging = h
+	nanos := electionNanos(w.scenario)/2 + r.upTo(16)
 	r.nemesis.slotFor(FaultDiskStall, h.index, nanos, "until the power fails")
-	h.disk.stalledUntil = w.now + nanos + 1
+	h.disk.stalledUntil = max(h.disk.stalledUntil, w.now+nanos+1)
 	h.replanSync()
 	if leader >= 0 {
 		r.burst(leader)
 	}
-	r.later(nanos/2, plan.ReactSnapshotAll, h.index, 0)
+	r.later(r.upTo(4), plan.ReactSnapshotAll, h.index, 0)
 	r.later(nanos, reactBlackOut, h.index, 0)
 }
 
 // blackOut ends a lag. The power fails at h alone, in the middle of the writes that have piled up there, or everywhere,
 // so that no other replica's memory can make up for the loss.
 func (r *reflexes) blackOut(h *host) {
+	if r.lagging != h {
+		return
+	}
+	r.lagging, h.disk.stalledUntil = nil, 0
 	switch n := r.w.source.Choose(r.details, 4); {
 	case n == 1:
 		r.strike(plan.ReactTear, h)
+		h.replanSync()
 	case n == 2 && r.w.scenario.Faults.Has(FaultPowerAll):
 		r.reboot(FaultPowerAll, r.w.machines())
 	default:

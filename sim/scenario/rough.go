@@ -295,6 +295,7 @@ func (d draw) roughLag(s *Scenario) {
 	}
 	s.KeepsState, s.PersistentState = true, d.Chance("rough/lag/persistent", 1, 2)
 	s.Faults = s.Faults.With(FaultPowerAll)
+	s.addReflex(oneOf(d, "rough/lag/always", "proposal", "entries"), "lag", 10)
 	if d.Chance("rough/lag/conflicts", 1, 2) { // the disk then has other entries than memory, not only fewer
 		s.addReflex("proposal", "strand", 5)
 		s.addReflex("truncate", "lag", 70)
