@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
@@ -126,7 +128,10 @@ func (r *run) fork(i int, disaster func(context.Context) error) (err error) {
 	if err := errors.Join(r.cluster.Start(i), r.cluster.Ready(ctx, i), r.callReplica(ctx, i, http.MethodGet, "/v1/status", &status)); err != nil {
 		return err
 	}
-	f.epoch = uint64(status.Snapshot)
+	_, epoch, _ := strings.Cut(status.History, "-")
+	if f.epoch, err = strconv.ParseUint(epoch, 10, 64); err != nil || f.epoch == 0 {
+		return fmt.Errorf("replica %d reports the history %q, which is not a new one", status.Replica, status.History)
+	}
 	r.veterans.note(func() { r.veterans.forks = append(r.veterans.forks, f) })
 	if r.operator, err = r.cluster.credentials.client(client.Config{Addresses: r.cluster.Addresses()}); err != nil {
 		return err

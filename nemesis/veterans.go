@@ -162,7 +162,8 @@ func (v *veterans) checkWatch(seen, acknowledged []uint64) error {
 		}
 	}
 	if slices.ContainsFunc(v.forks, func(f fork) bool { return first < f.epoch && f.epoch < last }) {
-		return fmt.Errorf("a watch has continued from version %d into another history, without an error", first)
+		return fmt.Errorf("a watch has continued from version %d into another history, up to version %d, without an error",
+			first, last)
 	}
 	for _, version := range acknowledged {
 		if _, found := slices.BinarySearch(seen, version); !found && first < version && version < last {
