@@ -16,7 +16,7 @@ func (o *Options) replicaFlags(ctx context.Context) ([]string, error) {
 	case "bbolt":
 		// With the default sizes, a short run would never save keys.db, compact the log under a marker, or send a
 		// snapshot to a replica that has been down.
-		engine = []string{"--engine=bbolt", "--snapshot-bytes=32KiB", "--trailing-log-bytes=8KiB"}
+		engine = []string{"--engine=bbolt", "--snapshot-bytes=1MiB", "--trailing-log-bytes=8KiB"}
 		if err := o.checkOtherResumes(ctx); err != nil {
 			return nil, err
 		}
