@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
 // auditor shows a simulation what the replica claims, and checks the replica's own bookkeeping. It is nil outside a
@@ -85,10 +87,19 @@ func (a *auditor) answer(c *core.Raft, r *request, answer *replica.Answer) {
 	if r.kind != requestPropose || answer.Kind != replica.AnswerApplied {
 		return
 	}
-	// After a change of leader or members, it is no longer known which quorum has committed the entry.
 	entry, members := entryAt(c, answer.Index), c.Configuration()
+	a.Require(audit.OneAnswer, r.term == 0 || entry.Term == 0 || entry.Term == r.term, "a forwarded command is accepted only in its term")
+	// After a change of leader or members, it is no longer known which quorum has committed the entry.
 	if entry.Term == c.SoftState().Term && members.Index <= entry.Index && len(members.Outgoing) == 0 {
 		a.Replying(entry, members.Voters)
+	}
+}
+
+// disconnect is called with the error that has ended the reading of a connection.
+func (a *auditor) disconnect(peer core.ReplicaID, err error) {
+	if a != nil && slices.ContainsFunc([]error{wire.ErrFrame, wire.ErrTruncated, wire.ErrChecksum, wire.ErrMalformed, errForwardFrame,
+		errControlFrame}, func(malformed error) bool { return errors.Is(err, malformed) }) {
+		a.Malformed(peer, err)
 	}
 }
 

@@ -256,6 +256,7 @@ func (s *Server) serveConn(c *conn) {
 	}
 	s.running.Go(func() { c.out.run(c) })
 	err := s.readFrames(c)
+	s.inbox.auditor.disconnect(c.link.id, err)
 	_ = c.Close()
 	s.inbox.process()
 	var refused *HelloError

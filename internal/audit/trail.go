@@ -20,6 +20,8 @@ type Observer interface {
 	Persisted(term core.Term, last core.EntryID)
 	// Replying announces the reply to a command, which a majority of these voters must have made durable.
 	Replying(entry core.EntryID, voters []core.ReplicaID)
+	// Malformed reports a frame from a peer that cannot be decoded. It is called on the connection's goroutine.
+	Malformed(from core.ReplicaID, err error)
 	// Broken reports a violation. Any goroutine may call it.
 	Broken(rule Rule, detail string)
 }
@@ -28,7 +30,8 @@ type Observer interface {
 type Rule int
 
 const (
-	// OneAnswer requires exactly one answer to every request that the replica has accepted.
+	// OneAnswer requires exactly one answer to every request that the replica has accepted, and in the term that
+	// a forwarded one names.
 	OneAnswer Rule = iota
 	// Accounting requires that counters match the content of their queues, and stay within their bounds.
 	Accounting

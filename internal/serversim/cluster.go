@@ -135,7 +135,11 @@ const ClockDriftPPM = 20_000
 
 func (w *World) newDisk() *machine.Disk {
 	r := w.NewRandom()
-	return machine.New(machine.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: 32 << 10 << r.IntN(3),
+	segmentBytes := int64(32 << 10)
+	if !w.Plan.Dense { // in a dense run, even a brief shortage meets the next segment
+		segmentBytes <<= r.IntN(3)
+	}
+	return machine.New(machine.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes,
 		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact})
 }
 

@@ -178,6 +178,9 @@ func (w *World) awaitRecovery() {
 	}
 	ok = ok && w.await("settling", func(context.Context) error { return w.workload.Settled(c) })
 	ok = ok && w.await("the snapshots that the options call for", c.keepsSnapshots)
+	if ok {
+		c.knock()
+	}
 	w.network.ExpireHalfOpen()
 	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
 }

@@ -262,6 +262,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	case <-p.dead.Done():
 	case <-p.Server.Done():
 		err = p.unlessKilled(p.Server.Err())
+		Sleep(p.dead, time.Duration(w.intN(30))*time.Millisecond) // requests still arrive until the process exits
 	case <-p.terminated.Done():
 		p.shutDown(stop)
 		return nil
@@ -269,6 +270,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	p.kill(false)
 	p.terminate()
 	stop(p.dead)
+	p.callWhileClosing()
 	_ = p.Server.Close() // it cannot sync
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // The rules in this file look inside a replica. They fire at the mistake itself, whereas a client would notice it only
@@ -108,6 +109,35 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 		w.Fail(plan.Durability, fmt.Sprintf("%v replies to entry %v, which only %d of the voters %v have synced", o.p, entry, durable, voters))
 	}
 	o.p.reach(plan.Reply)
+}
+
+func (o *observer) Malformed(from core.ReplicaID, err error) {
+	if w := o.p.world; from < strangerIDMin && !w.Plan.Has(plan.Garble) && o.p.Alive() {
+		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o.p, from, err))
+	}
+}
+
+// callWhileClosing makes requests of every kind race with the closing of a killed process's replica. None can have an
+// effect without a disk and a network, and each must still be answered.
+func (p *Process) callWhileClosing() {
+	w, s := p.world, p.Server
+	for _, call := range []func(context.Context){
+		func(ctx context.Context) { _, _ = s.Propose(ctx, []byte("late")) },
+		func(ctx context.Context) { _ = s.Barrier(ctx) },
+		func(ctx context.Context) { _ = s.State(ctx, func(replica.StateMachine) {}) },
+		func(ctx context.Context) { _, _ = s.Snapshot(ctx) },
+		func(ctx context.Context) { _ = s.Transfer(ctx, 0) },
+	} {
+		w.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), answerBound)
+			defer cancel()
+			call(ctx)
+			call(ctx)
+		})
+	}
+	for range w.intN(8) {
+		runtime.Gosched()
+	}
 }
 
 // answerBound is how long a request may be without an answer in a cluster that has recovered.

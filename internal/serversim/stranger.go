@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -26,6 +27,9 @@ type stranger struct {
 	id, to  core.ReplicaID
 	cluster core.ClusterID
 }
+
+// strangerIDMin is above the ID of every member.
+const strangerIDMin core.ReplicaID = 1000
 
 // A visit is what a stranger sends on one connection.
 type visit struct {
@@ -173,17 +177,33 @@ func (s *stranger) ghosts(n *node) (visits []visit) {
 func (w *World) sendStrangers(n *node, s plan.Step) {
 	var address string
 	w.locked(func() { address = n.peerAddress })
-	if s.Variant%6 == 5 {
+	if s.Variant%4 == 3 {
 		w.crowd(n, address, s.For)
 		return
 	}
 	r := w.NewRandom()
-	visitor := &stranger{Rand: r, id: core.ReplicaID(1000 + r.IntN(1000)), to: n.id, cluster: n.cluster.id}
+	visitor := &stranger{Rand: r, id: strangerIDMin + core.ReplicaID(r.IntN(1000)), to: n.id, cluster: n.cluster.id}
 	visits := append(visitor.visits(), visitor.ghosts(n)...)
 	r.Shuffle(len(visits), func(i, j int) { visits[i], visits[j] = visits[j], visits[i] })
 	for _, v := range visits {
 		w.Go(func() { w.visit(n, address, v) })
 		Sleep(w.context, min(s.For, time.Second)/time.Duration(len(visits)))
+	}
+}
+
+// knock checks that every member still accepts connections at its peer port, and turns former members away. Replicas can
+// hide a failure of the former for a long time, by using the connections that they have dialed.
+func (c *Cluster) knock() {
+	w := c.world
+	var visits sync.WaitGroup
+	defer visits.Wait()
+	for _, n := range c.members() {
+		var address string
+		w.locked(func() { address = n.peerAddress })
+		s := &stranger{Rand: w.NewRandom(), id: strangerIDMin, to: n.id, cluster: c.id}
+		for _, v := range append(s.ghosts(n), visit{what: "noise", bytes: s.noise(helloBytes), unwelcome: true}) {
+			visits.Go(func() { w.visit(n, address, v) })
+		}
 	}
 }
 

@@ -12,6 +12,9 @@ func drawFaults(p *Plan) {
 	if r.IntN(5) < 2 && p.Duration < 10*time.Second {
 		drawDense(r, p)
 	}
+	if r.IntN(12) == 0 { // they cost little, and need no other step
+		p.Steps = append(p.Steps, Step{At: millis(r, 0, 2000), Kind: Strangers, Target: r.IntN(60), For: millis(r, 50, 500), Variant: r.IntN(12)})
+	}
 	drawAims(r, p)
 }
 
@@ -24,16 +27,20 @@ func drawDense(r *rand.Rand, p *Plan) {
 		p.Pause *= 2
 	}
 	kinds := []Kind{Elections, pick(r, Crash, PowerLoss, Restart, Restart), pick(r, Hold, Hold, Reset, Isolate, Freeze),
-		pick(r, DiskStall, DiskFull, DiskError, SlowApply), pick(r, Transfer, Snapshot, Reload, Restart)}
+		pick(r, DiskStall, SlowApply),
+		pick(r, DiskFull, DiskFull, Descriptors), DiskError, pick(r, Transfer, Snapshot, Reload, Restart)}
 	for _, s := range p.Steps {
 		if slices.Contains(Faults, s.Kind) && !slices.Contains(kinds, s.Kind) {
 			kinds = append(kinds, s.Kind)
 		}
 	}
 	p.Steps = nil
-	for range 6 + r.IntN(8) {
+	for range 8 + r.IntN(8) {
 		s := Step{At: millis(r, 0, window), Kind: pick(r, kinds...), Target: pick(r, Leader, r.IntN(60)),
 			For: millis(r, 10, pick(r, 100, 400, 900)), Variant: r.IntN(12)}
+		if s.Kind == DiskFull {
+			s.For += 300 * time.Millisecond
+		}
 		next := s
 		next.At, next.For = s.At+s.For*time.Duration(5+r.IntN(5))/10, millis(r, 50, 500)
 		switch s.Kind {

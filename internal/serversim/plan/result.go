@@ -64,7 +64,7 @@ var meanings = map[Property]string{
 	Forks:           "a restored or recovered cluster keeps what it should, and reuses no index or version",
 	Durability:      "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
 	OneAnswer:       "every request that a replica has accepted gets exactly one answer",
-	Accounting:      "a replica's counters match its queues, and no work waits while its goroutines sleep",
+	Accounting:      "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",
 	Deadlines:       "a call returns by its deadline",
 	Refusals:        "an operator's mistake is refused, and so are bad bytes at the peer port",
 	Authentication:  "a client or a peer without valid credentials is refused",
