@@ -117,6 +117,7 @@ func (c *Cluster) corrupt(serving context.Context, n *node, s plan.Step) {
 	if !damage && s.Variant%12 == 11 {
 		c.dispute(n, corrupter)
 	} else if c.awaitQuarantine(i) {
+		n.checkQuarantine(w.context, corrupter)
 		watching, stop := context.WithCancel(w.context)
 		defer stop()
 		w.Go(func() { n.monitorQuarantine(watching, corrupter) })
@@ -229,7 +230,7 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 	if !sealed {
 		c.overwrite(corrupter)
 	}
-	healthy := func(ctx context.Context) error { return c.agrees(ctx, n) }
+	healthy := func(ctx context.Context) error { return c.agrees(ctx, n, sealed) }
 	if !w.await(fmt.Sprint("the repair of ", n), healthy) {
 		return
 	}
@@ -245,18 +246,12 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 		}
 	}
 	n.setTampered(false)
-	c.atAnyMember("a status", func(ctx context.Context, p *Process) error {
-		err := p.Server.Barrier(ctx)
-		st, failed := p.Server.Status(ctx)
-		if err = errors.Join(err, failed); err == nil {
-			w.locked(func() {
-				for _, m := range c.nodes {
-					m.wrongUntil = min(m.wrongUntil, st.Commit)
-				}
-				i.sealed = true
-			})
+	until := c.commitIndex()
+	w.locked(func() {
+		for _, m := range c.nodes {
+			m.wrongUntil = min(m.wrongUntil, until)
 		}
-		return err
+		i.sealed = true
 	})
 	w.Logf("operator: the cluster is repaired")
 }
@@ -266,7 +261,7 @@ func (c *Cluster) overwrite(corrupter Corrupter) {
 }
 
 // agrees takes the next step in the repair of n, and returns nil once no member is wrong or raises the alarm.
-func (c *Cluster) agrees(ctx context.Context, n *node) error {
+func (c *Cluster) agrees(ctx context.Context, n *node, sealed bool) error {
 	if n.refusal() != nil {
 		n.refetch()
 	}
@@ -274,6 +269,9 @@ func (c *Cluster) agrees(ctx context.Context, n *node) error {
 		err := p.Server.Repair(ctx)
 		if c.world.Logf("operator: the repair of %v: %v", p, err); err != nil {
 			return err
+		}
+		if sealed && p.wrong.Load() && p.Alive() {
+			c.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v reports that it is repaired, but is still wrong", p))
 		}
 	}
 	if err := c.converged(ctx); err != nil {

@@ -52,7 +52,7 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 		start.run()
 		w.forbidLeading(3*time.Second, others...)
 	}
-	c.rescue(serving, n)
+	c.rescue(serving, 0, n)
 }
 
 // recoverSeveral loses all members but n and the others, which must not be a majority without it. The recovery runs on
@@ -75,17 +75,30 @@ func (c *Cluster) recoverSeveral(serving context.Context, n *node, others []*nod
 			w.attempt(others[0], takeSnapshot)
 		}
 	}
-	c.rescue(serving, append([]*node{n}, others...)...)
+	const gap = 1000 // more than the entries in flight, and less than a recovery skips
+	c.rescue(serving, c.commitIndex()+gap, append([]*node{n}, others...)...)
 }
 
-// rescue ends the cluster, and recovers the first of its survivors.
-func (c *Cluster) rescue(serving context.Context, survivors ...*node) {
+// commitIndex returns an index that covers every entry that was committed before the call.
+func (c *Cluster) commitIndex() (index core.Index) {
+	c.atAnyMember("a barrier", func(ctx context.Context, p *Process) error {
+		if err := p.Server.Barrier(ctx); err != nil {
+			return err
+		}
+		st, err := p.Server.Status(ctx)
+		index = st.Commit
+		return err
+	})
+	return index
+}
+
+// rescue ends the cluster, and recovers the first of its survivors. For the others, the index fork separates the old
+// history from the new one.
+func (c *Cluster) rescue(serving context.Context, fork core.Index, survivors ...*node) {
 	w := c.world
 	c.end()
 	next := w.newCluster(Recovered, c, c.id)
 	next.highest = c.highest
-	// The new history begins at the current time in microseconds.
-	fork := core.Index(time.Now().UnixMicro())
 	var nodes []*node
 	var voters []core.ReplicaID
 	for i, n := range survivors {
@@ -95,19 +108,13 @@ func (c *Cluster) rescue(serving context.Context, survivors ...*node) {
 		}
 		nodes, voters = append(nodes, m), append(voters, n.id)
 	}
-	rescue := func(voters []core.ReplicaID) bool {
-		return nodes[0].command("a recovery", func(p *Process) error {
-			_, err := server.Rescue(p.Dir(), voters)
-			return err
-		})
-	}
 	if all := c.members(); w.intN(4) == 0 { // a second call corrects a wrong list
-		rescue([]core.ReplicaID{voters[0], all[len(all)-1].id})
+		nodes[0].command("a recovery", rescueWith(voters[0], all[len(all)-1].id))
 		if nodes[0].needsState() {
 			nodes[0].mustRefuse("a refetch after a recovery", func(p *Process) error { return server.Refetch(p.Dir()) })
 		}
 	}
-	if !rescue(voters) {
+	if !nodes[0].command("a recovery", rescueWith(voters...)) {
 		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused a recovery with the voters %v", nodes[0], voters))
 		return
 	}
@@ -136,10 +143,12 @@ func (c *Cluster) end() {
 func (c *Cluster) begin(serving context.Context, nodes []*node, withMistake bool) {
 	w := c.world
 	w.locked(func() { c.nodes, w.cluster = nodes, c })
+	cancel := nodes[0].maybeInterrupt()
 	for _, n := range nodes {
 		n.supervise()
 	}
-	if w.await("the first start of cluster "+c.Name, c.converged) {
+	started := w.await("the first start of cluster "+c.Name, c.converged)
+	if cancel(); started {
 		w.workload.Clients(serving, c)
 		if withMistake {
 			c.startWithOldFlags(nodes[0])

@@ -31,6 +31,7 @@ func (n *node) offline(command func(*Process) error) (faulted bool, err error) {
 	defer p.exit()
 	defer context.AfterFunc(p.terminated, func() { p.kill(false) })()
 	err = command(p)
+	p.disk.TakeFailure() // it is no excuse for a later halt
 	return p.system.Faulted() || !p.Alive(), err
 }
 
@@ -38,7 +39,12 @@ func (n *node) offline(command func(*Process) error) (faulted bool, err error) {
 // must leave the files as they are, except for the log, which counts the times that it is opened.
 func (n *node) command(what string, command func(*Process) error) (accepted bool) {
 	w, disk := n.cluster.world, n.currentDisk()
+	first := true
 	w.await(fmt.Sprint(what, " at ", n), func(context.Context) error {
+		if first {
+			first = false
+			defer n.maybeInterrupt()()
+		}
 		files := disk.Files()
 		faulted, err := n.offline(command)
 		w.Logf("operator: %s at %v: %v", what, n, err)
@@ -51,6 +57,31 @@ func (n *node) command(what string, command func(*Process) error) (accepted bool
 		return nil
 	})
 	return accepted
+}
+
+// maybeInterrupt sometimes makes one of the node's next few disk operations fail, or lose power, until cancel is called.
+// Offline commands and the first start of a new history are too brief for planned faults to strike them.
+func (n *node) maybeInterrupt() (cancel func()) {
+	w, disk := n.cluster.world, n.currentDisk()
+	switch w.intN(5) {
+	case 0:
+		disk.Trap(1+w.intN(8), func() {
+			w.Logf("%v loses power while it changes a directory", n)
+			n.latest().kill(true)
+		})
+		return func() { disk.Trap(0, nil) }
+	case 1:
+		disk.FailAfter(1 + w.intN(30))
+		return func() { disk.FailAfter(0) }
+	}
+	return func() {}
+}
+
+func rescueWith(voters ...core.ReplicaID) func(*Process) error {
+	return func(p *Process) error {
+		_, err := server.Rescue(p.Dir(), voters)
+		return err
+	}
 }
 
 func (n *node) mustRefuse(what string, command func(*Process) error) {
@@ -70,18 +101,12 @@ func (c *Cluster) commandAtStopped(n *node, s plan.Step) {
 		w.attempt(n, takeSnapshot)
 	}
 	start := n.down(ending(w.intN(3)))
-	rescue := func(voters ...core.ReplicaID) func(*Process) error {
-		return func(p *Process) error {
-			_, err := server.Rescue(p.Dir(), voters)
-			return err
-		}
-	}
 	// A state machine's own files may be removed once a command has said that the log does not need them.
 	var spare bool
 	switch s.Variant % 6 {
 	case 0:
-		n.mustRefuse("a recovery without itself", rescue(n.id+1))
-		n.mustRefuse("a recovery with a stranger", rescue(n.id, n.id+100))
+		n.mustRefuse("a recovery without itself", rescueWith(n.id+1))
+		n.mustRefuse("a recovery with a stranger", rescueWith(n.id, n.id+100))
 		n.mustRefuse("an import", func(p *Process) error { return importInto(p.Dir(), n) })
 	case 1, 2:
 		if len(c.members()) != 2 { // the other of two voters could not be elected alone

@@ -151,6 +151,7 @@ type Process struct {
 	releaseState     func()
 	wrong            atomic.Bool // see NoteState
 	startedMarked    bool        // as diverged
+	resumed          bool        // its state machine had a state at the start
 	tampered         bool        // the world's lock guards this and refusal
 	refusal          error
 	launchErr        error
@@ -247,7 +248,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	defer p.checkRecording()
 	change(c)
 	w.Logf("%v starts", p)
-	p.startedMarked = p.node.isMarked()
+	p.startedMarked, p.resumed = p.node.isMarked(), stateIndex(c.Machine) > 0
 	if p.Server, err = server.Start(*c); err != nil {
 		return p.unlessKilled(err)
 	}

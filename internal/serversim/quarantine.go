@@ -13,23 +13,26 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// monitorQuarantine reports a violation if the node serves from a state that it has found to be wrong.
 func (n *node) monitorQuarantine(ctx context.Context, corrupter Corrupter) {
-	w := n.cluster.world
 	for Sleep(ctx, 2*compareInterval) {
-		p := n.serving()
-		if p == nil || !p.wrong.Load() || !p.startedMarked && !p.Server.Divergence().Stopped {
-			continue
-		}
-		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		served := p.serves(attempt)
-		if served == "" {
-			served = corrupter.Serves(attempt, p)
-		}
-		cancel()
-		if served != "" && p.wrong.Load() && p.Alive() {
-			w.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", p, served))
-		}
+		n.checkQuarantine(ctx, corrupter)
+	}
+}
+
+// checkQuarantine reports a violation if the node serves from a state that it has found to be wrong.
+func (n *node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
+	p := n.serving()
+	if p == nil || !p.wrong.Load() || !p.startedMarked && !p.Server.Divergence().Stopped {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	served := p.serves(ctx)
+	if served == "" {
+		served = corrupter.Serves(ctx, p)
+	}
+	if served != "" && p.wrong.Load() && p.Alive() {
+		p.world.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", p, served))
 	}
 }
 
@@ -88,10 +91,7 @@ func (n *node) restartQuarantined(how ending) {
 	w := n.cluster.world
 	start := n.down(how)
 	if voters := []core.ReplicaID{n.id, n.cluster.others(n)[0].id}; n.isMarked() {
-		n.mustRefuse("a recovery from a diverged state", func(p *Process) error {
-			_, err := server.Rescue(p.Dir(), voters[:1+w.intN(2)])
-			return err
-		})
+		n.mustRefuse("a recovery from a diverged state", rescueWith(voters[:1+w.intN(2)]...))
 	}
 	start()
 	Sleep(w.context, time.Second)

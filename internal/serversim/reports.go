@@ -121,7 +121,7 @@ func (r *reports) contradiction(st *server.Status) string {
 		return fmt.Sprintf("its last event says that replica %d leads in term %d", r.leader, r.term)
 	case st.Snapshot.Index > r.snapshot || r.snapshot > st.Last.Index && st.Missing == (core.EntryID{}):
 		return fmt.Sprint("its last event says that its snapshot ends at entry ", r.snapshot)
-	case st.Leader == 0 && st.Silence == 0 && st.Term > 0:
+	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.Froze(): // a backlog arrives all at once
 		return "it knows no leader, but reports no silence"
 	case st.Configuration.Index != r.members:
 		return fmt.Sprint("its last event says that its membership is entry ", r.members)

@@ -2,9 +2,7 @@ package serversim
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -94,8 +92,13 @@ func (c *Cluster) replaceState(n *node, s plan.Step) {
 	}
 	w.Logf("operator: %v gets %s", n, what)
 	disk.SetState(wrong)
-	started := n.runTampered(start, min(s.For, time.Second)+time.Second/2)
-	start = n.down(kill)
+	if n.setTampered(true); w.intN(4) == 0 { // it must not put a wrong state into the log
+		n.command("a detach", detach)
+	}
+	start, started := n.runTampered(start, min(s.For, time.Second)+time.Second)
+	if n.isMarked() {
+		n.mustRefuse("a recovery from another cluster's state", rescueWith(n.id))
+	}
 	if disk.SetState(own); w.intN(2) == 0 && !started {
 		n.refetch()
 	}
@@ -111,11 +114,10 @@ func (c *Cluster) replaceState(n *node, s plan.Step) {
 	n.setTampered(false)
 }
 
-// runTampered lets the node start, and watches it for a while. It reports whether any start has succeeded.
-func (n *node) runTampered(start func(), d time.Duration) bool {
+// runTampered lets the node start, watches it for a while, and stops it again. It reports whether any start has succeeded.
+func (n *node) runTampered(start func(), d time.Duration) (restart func(), started bool) {
 	w := n.cluster.world
 	var before, after int
-	n.setTampered(true)
 	w.locked(func() { before = n.successes })
 	start()
 	for until := w.Now() + d; w.Now() < until && Sleep(w.context, restartDelay/2); {
@@ -125,45 +127,70 @@ func (n *node) runTampered(start func(), d time.Duration) bool {
 			break
 		}
 	}
-	n.down(kill)()
+	restart = n.down(kill)
 	w.locked(func() { after = n.successes })
-	return after > before
+	return restart, after > before
 }
 
 // otherState returns files that an operator could mistake for those of n's state machine, and describes them.
 func (c *Cluster) otherState(n *node, s plan.Step) (machine.Files, string) {
 	w := c.world
-	switch v := s.Variant % 6; {
+	var other *node
+	switch v := s.Variant % 12; {
 	case s.Kind != plan.WrongState:
 		return nil, ""
 	case v == 0:
 		return nil, "no state"
-	case v == 1:
+	case v <= 2:
 		earlier := n.savedState()
 		Sleep(w.context, time.Second)
 		return earlier, "its state from an earlier time"
-	case v == 2:
-		other := c.others(n)[0]
+	case v <= 4:
+		other = c.others(n)[0]
 		defer w.disturb(other.slot)()
-		return other.savedState(), fmt.Sprint("the state of ", other)
-	case c.Parent != nil && v == 3:
-		other := c.Parent.members()[0]
-		if other.currentDisk() != n.currentDisk() && c.Origin == Restored {
-			return other.currentDisk().State(), fmt.Sprint("the state of ", other)
+	case v == 5 && c.Origin == Restored:
+		other = c.Parent.members()[0]
+		return other.currentDisk().State(), fmt.Sprint("the state of ", other)
+	default:
+		if other = c.hostRival(n, v); other == nil {
+			return nil, ""
 		}
-	}
-	// A cluster that is restored from this one is far ahead of it, and one that is founded is behind.
-	others := c.hostUnrelated(1, s.Variant%6 != 5)
-	if len(others) == 0 {
-		return nil, ""
-	}
-	other := others[0]
-	defer other.retire(kill)
-	other.supervise()
-	if !w.await(fmt.Sprint("a request at ", other), func(context.Context) error { return w.probe(other) }) {
-		return nil, ""
+		defer other.retire(kill)
 	}
 	return other.savedState(), fmt.Sprint("the state of ", other)
+}
+
+// hostRival starts the only replica of another cluster, or returns nil. One that is restored from c is far ahead of it.
+// One that is founded gets about as many entries as n has, and in some variants it has c's name too.
+func (c *Cluster) hostRival(n *node, variant int) *node {
+	w, id := c.world, c.id+2000
+	if variant >= 9 && c.Origin == Founded {
+		id = c.id
+	}
+	others := c.hostUnrelated(id, 1, variant <= 6)
+	if len(others) == 0 {
+		return nil
+	}
+	other, margin := others[0], core.Index(w.intN(60))
+	other.supervise()
+	last := func(ctx context.Context, n *node) (index core.Index) {
+		_ = n.whileServing(func(ctx context.Context, p *Process) error {
+			st, err := p.Server.Status(ctx)
+			index = st.Last.Index
+			return err
+		})(ctx) // zero will do
+		return index
+	}
+	const entriesMax = 400 // more would take too long
+	w.await(fmt.Sprint("requests at ", other), func(ctx context.Context) error {
+		target := min(last(ctx, n), entriesMax) + margin
+		err := w.probe(other)
+		for i := 0; err == nil && i < entriesMax && last(w.context, other)+10 < target; i++ {
+			err = w.probe(other)
+		}
+		return err
+	})
+	return other
 }
 
 // savedState has the node save its state, and copies the files while it is down.
@@ -173,51 +200,4 @@ func (n *node) savedState() machine.Files {
 	defer w.await(fmt.Sprint("the return of ", n), n.isDurable)
 	defer n.down(kill)()
 	return n.currentDisk().State()
-}
-
-// identityName is the file that says which replica owns a data directory.
-const identityName = "/replica.json"
-
-// replaceDirectory starts a member without its log, or with the identity of another replica. It must refuse to run, and
-// run again once its own files are back.
-func (c *Cluster) replaceDirectory(n *node, s plan.Step) {
-	w := c.world
-	defer w.disturb(n.slot)()
-	if !w.await("convergence before a file is replaced", c.converged) {
-		return
-	}
-	var stranger *node
-	if others := c.others(n); s.Variant%3 == 1 && len(others) > 0 {
-		stranger = others[0]
-	} else if s.Variant%3 == 2 {
-		for _, stranger = range c.hostUnrelated(1, true) {
-			stranger.retire(kill)
-		}
-	}
-	start, disk := n.down(ending(w.intN(3))), n.currentDisk()
-	files, logs, what := disk.Files(), disk.Logs(), "no log"
-	if stranger == nil {
-		disk.SetLogs(machine.Logs{})
-	} else {
-		wrong := maps.Clone(files)
-		wrong[identityName], what = stranger.currentDisk().Files()[identityName], fmt.Sprint("the identity of ", stranger)
-		disk.SetFiles(wrong)
-	}
-	w.Logf("operator: %v gets %s", n, what)
-	n.setTampered(true)
-	start()
-	w.await(fmt.Sprint("a start of ", n), func(context.Context) error {
-		if err := n.refusal(); n.serving() != nil || err != nil && !errors.Is(err, server.ErrDirectory) {
-			w.Fail(plan.Refusals, fmt.Sprintf("%v has not refused a directory with %s: %v", n, what, err))
-		} else if err == nil {
-			return errors.New("it has neither started nor refused")
-		}
-		return nil
-	})
-	start = n.down(kill)
-	disk.SetFiles(files)
-	disk.SetLogs(logs)
-	n.setTampered(false)
-	start()
-	w.await(fmt.Sprint("the return of ", n), n.isDurable)
 }

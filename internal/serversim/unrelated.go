@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/machine"
 	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // hostUnrelated prepares up to count founders of another cluster on free machines, and does not start them. If restored
 // is set, a backup of c is restored on each. The caller retires them.
-func (c *Cluster) hostUnrelated(count int, restored bool) (nodes []*node) {
+func (c *Cluster) hostUnrelated(id core.ClusterID, count int, restored bool) (nodes []*node) {
 	w, free := c.world, c.freeSlots()
 	var backup []byte
 	if restored {
@@ -22,7 +23,7 @@ func (c *Cluster) hostUnrelated(count int, restored bool) (nodes []*node) {
 			return nil
 		}
 	}
-	other := w.newCluster(Unrelated, nil, c.id+2000)
+	other := w.newCluster(Unrelated, nil, id)
 	var founders []core.Member
 	for _, slot := range free[:min(count, len(free))] {
 		n := other.newNode(slot)
@@ -52,9 +53,14 @@ func (c *Cluster) takeBackup() (backup []byte, began time.Duration) {
 
 // restoreFrom creates the node's data directory from a backup.
 func (n *node) restoreFrom(backup []byte) bool {
-	w := n.cluster.world
+	w, disk := n.cluster.world, n.currentDisk()
 	if !n.command("a restore", func(p *Process) error {
 		_, err := server.Restore(p.Dir(), n.cluster.id, n.member(), bytes.NewReader(backup))
+		if err != nil && disk.Files()[identityName] != nil { // it was interrupted too late to be repeated
+			p.kill(false)
+			disk.SetFiles(machine.Files{})
+			disk.SetLogs(machine.Logs{})
+		}
 		return err
 	}) {
 		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused an intact backup", n))
@@ -66,7 +72,7 @@ func (n *node) restoreFrom(backup []byte) bool {
 // That must give one cluster, or be refused.
 func (c *Cluster) restoreEach() {
 	w := c.world
-	nodes := c.hostUnrelated(3, true)
+	nodes := c.hostUnrelated(c.id+2000, 3, true)
 	for _, n := range nodes {
 		defer n.retire(kill)
 		n.setTampered(true)

@@ -26,7 +26,8 @@ func (l *workload) openStore(p *serversim.Process, limits kv.Limits) (*kv.Machin
 		return nil, nil, err
 	}
 	file := filepath.Join(dir, keysFile)
-	m, engine, err := resume(file, limits)
+	eagerness := [...]int{1, 1, 128, 1024}[l.world.NewRandom().IntN(4)]
+	m, engine, err := resume(file, limits, eagerness)
 	if errors.Is(err, kv.ErrDamaged) {
 		p.NoteDamage(err)
 		if needed, failed := server.NeedsState(p.Dir()); failed != nil {
@@ -38,7 +39,7 @@ func (l *workload) openStore(p *serversim.Process, limits kv.Limits) (*kv.Machin
 		if err := os.Remove(file); err != nil {
 			return nil, nil, err
 		}
-		m, engine, err = resume(file, limits)
+		m, engine, err = resume(file, limits, eagerness)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -48,12 +49,20 @@ func (l *workload) openStore(p *serversim.Process, limits kv.Limits) (*kv.Machin
 	return m, engine, nil
 }
 
-func resume(file string, limits kv.Limits) (*kv.Machine, *bolt.Durable, error) {
+// eager overstates an engine's unsaved changes, so that a run's few writes cause saves between snapshots, and during them.
+type eager struct {
+	*bolt.Durable
+	factor int
+}
+
+func (e eager) Unsaved() int { return e.Durable.Unsaved() * e.factor }
+
+func resume(file string, limits kv.Limits, eagerness int) (*kv.Machine, *bolt.Durable, error) {
 	engine, err := bolt.OpenDurable(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	m, err := kv.Resume(limits, engine)
+	m, err := kv.Resume(limits, eager{engine, eagerness})
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", file, err), engine.Close())
 	}

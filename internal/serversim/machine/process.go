@@ -24,12 +24,13 @@ type Process struct {
 	observer func(LogEvent) // or nil
 	intruder bool           // see Intrude
 	// The disk's lock guards the following fields.
-	stateDir string    // see OpenState
-	synced   Promise   // according to the latest headers
-	open     int       // files and directories
-	refused  time.Time // when the log directory first lacked space in the current shortage
-	changed  bool      // see Changed
-	faulted  bool      // see Faulted
+	stateDir     string    // see OpenState
+	synced       Promise   // according to the latest headers
+	open         int       // files and directories
+	refused      time.Time // when the log directory first lacked space in the current shortage
+	stateRefused time.Time // when a Commit last did
+	changed      bool      // see Changed
+	faulted      bool      // see Faulted
 }
 
 var errDead = errors.New("the process was killed")
@@ -75,10 +76,11 @@ func (p *Process) Open() int {
 }
 
 // RefusedFor returns how long ago a write to the log directory first failed in the current shortage, or zero.
+// It is zero too if the state machine waits for space, because the replica then stops writing to its log.
 func (p *Process) RefusedFor() time.Duration {
 	p.disk.mu.Lock()
 	defer p.disk.mu.Unlock()
-	if !p.refused.After(p.disk.relieved) {
+	if !p.refused.After(p.disk.relieved) || p.stateRefused.After(p.disk.relieved) {
 		return 0
 	}
 	return time.Since(p.refused)

@@ -6,8 +6,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
 // A state machine's own files are real, because libraries such as bbolt need a descriptor. Each process gets a private
@@ -89,5 +91,11 @@ func (p *Process) Commit(path string, write func() error) error {
 	if p.disk.options.WaitAnywhere { // an engine waits for space while it holds its mutex
 		e |= allocates
 	}
-	return p.do(filepath.Base(path), e, write)
+	err := p.do(filepath.Base(path), e, write)
+	if errors.Is(err, vfs.ErrFull) {
+		p.disk.mu.Lock()
+		defer p.disk.mu.Unlock()
+		p.stateRefused = time.Now()
+	}
+	return err
 }

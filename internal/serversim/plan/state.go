@@ -11,7 +11,7 @@ const (
 	Corrupt           Kind = "corrupt"             // a state becomes wrong, meets other procedures in quarantine, and is repaired
 	WrongState        Kind = "wrong-state"         // a state's own files are lost, or come from another time, member or cluster
 	DamagedState      Kind = "damaged-state"       // they are corrupt at a start
-	WrongDirectory    Kind = "wrong-directory"     // the log is missing, or the identity file is another replica's
+	WrongDirectory    Kind = "wrong-directory"     // the log or the identity file is lost, old, or another replica's
 	WrongMembers      Kind = "wrong-members"       // a replica restarts with members that contradict its directory
 	CommandAtStopped  Kind = "command-at-stopped"  // an offline command, right or mistaken
 	CommandsAtRunning Kind = "commands-at-running" // all offline commands, on the directory of a running replica
@@ -29,13 +29,14 @@ var repeatable = slices.DeleteFunc(slices.Clone(Procedures), func(k Kind) bool {
 func drawState(p *Plan) {
 	r := rand.New(rand.NewPCG(p.Seed, 5))
 	p.Durable = r.IntN(3) == 0
-	kinds := []Kind{Corrupt, Corrupt, Corrupt, Corrupt, Corrupt, WrongDirectory, WrongMembers, CommandAtStopped, CommandsAtRunning,
-		RestoreEach, RecoverSeveral}
+	kinds := []Kind{Corrupt, Corrupt, Corrupt, Corrupt, Corrupt, WrongDirectory, WrongDirectory, WrongMembers, CommandAtStopped, CommandsAtRunning,
+		RestoreEach, RecoverSeveral, RecoverSeveral}
 	count := pick(r, 0, 0, 0, 1, 1)
 	if p.Durable {
-		kinds = append(kinds, WrongState, WrongState, WrongState, WrongState, DamagedState, DamagedState, DamagedState,
+		kinds = append(kinds, WrongState, WrongState, WrongState, WrongState,
+			WrongState, WrongState, WrongState, DamagedState, DamagedState, DamagedState,
 			CommandAtStopped, CommandAtStopped, CommandAtStopped, CommandsAtRunning)
-		count = pick(r, 0, 1, 1, 2)
+		count = pick(r, 1, 1, 2)
 	}
 	if p.Dense { // it must stay short
 		count = pick(r, 0, 0, 0, min(count, 1))

@@ -70,10 +70,21 @@ func (n *Network) Hold(selects func(*Conn) bool) (release func()) {
 	}
 }
 
-// Garble damages some of the writes that a site sends or receives on a port, until restore is called.
+// Garble damages some of the writes that a site sends or receives on a port, until restore is called. That
+// resets the connections that have lost or gained bytes: a control frame, which is a few bytes and their checksum, can
+// pass for the header of a huge frame there, which TCP never causes.
 func (n *Network) Garble(s Site, port string) (restore func()) {
 	n.change(func() { n.garbled[s], n.garbledPort = n.garbled[s]+1, port })
-	return func() { n.change(func() { n.garbled[s]-- }) }
+	return func() {
+		n.change(func() {
+			n.garbled[s]--
+			for _, c := range n.conns {
+				if c.shifted && !c.closed && !c.reset {
+					c.sever()
+				}
+			}
+		})
+	}
 }
 
 // received returns a copy of b as the other end will get it: under Garble, perhaps with a flipped bit, cut short, or
@@ -86,8 +97,10 @@ func (c *Conn) received(b []byte) []byte {
 	}
 	switch at := n.random.IntN(len(b)); n.random.IntN(6) {
 	case 0:
+		c.shifted = true
 		return b[:at]
 	case 1:
+		c.shifted = true
 		return slices.Insert(b, at, bytes.Repeat([]byte{byte(n.random.Uint32())}, 1+n.random.IntN(40))...)
 	default:
 		b[at] ^= 1 << n.random.IntN(8)

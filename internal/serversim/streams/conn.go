@@ -97,6 +97,7 @@ type Conn struct {
 	writes                      atomic.Int64
 	closed, reset               bool
 	vanished                    bool // in a power loss, so that the peer was not notified
+	shifted                     bool // see Garble
 }
 
 // PeerLabel returns the Label of the host at the other end.
