@@ -131,6 +131,8 @@ func (r *reports) contradiction(st *server.Status) string {
 		return "it has measured no command"
 	case st.Leader != 0 && m.Elections.Read().Count == 0:
 		return "it has measured no election"
+	case m.Busy() < 0 || m.Busy() > 2*r.world.Now():
+		return "it has been busy for an impossible time"
 	case m.Commits.Read().Count > uint64(st.Commit):
 		return "it has measured more commits than there are"
 	}
