@@ -8,6 +8,7 @@ import (
 )
 
 type quoted[T any] struct {
+	//lint:ignore SA5008 Some of the types are unsuited to the option on purpose.
 	A T `json:"a,string"`
 }
 
@@ -67,13 +68,13 @@ func TestCheckType(t *testing.T) {
 	tagged := func(tag reflect.StructTag) reflect.Type {
 		return reflect.SliceOf(reflect.StructOf([]reflect.StructField{{Name: "A", Type: reflect.TypeFor[int](), Tag: tag}}))
 	}
-	type tree struct {
-		*tree
-		Kids map[string]*tree `json:"a b-é,omitempty,omitzero"`
+	type Tree struct {
+		*Tree
+		Kids map[string]*Tree `json:"a b-é,omitempty,omitzero"`
 		At   time.Time
 	}
 	for typ, differs := range map[reflect.Type]bool{
-		reflect.TypeFor[tree](): false, tagged(`json:",string"`): false, tagged(`json:"-"`): false,
+		reflect.TypeFor[Tree](): false, tagged(`json:",string"`): false, tagged(`json:"-"`): false,
 		tagged(`json:"€"`): true, tagged(`json:",case:strict"`): true, tagged(`json:",format:hex"`): true,
 		tagged(`json:",embed"`): true, reflect.TypeFor[map[int]appender](): true, reflect.TypeFor[quoted[level]](): true,
 	} {
