@@ -26,6 +26,7 @@ type operations struct {
 	append, stamp, secret service.Op[Order, Receipt]
 	read                  service.Op[quirk, Receipt]
 	fill                  service.Op[string, struct{}] // changes nothing
+	canary                service.Op[struct{}, struct{}]
 }
 
 // state is a pointer to a state of any kind.
@@ -52,6 +53,10 @@ func define[S any, P state[S]](s *service.Service[S]) (ops operations) {
 	}
 	ops.read = service.Query(s, "read", func(state *S, q quirk) (Receipt, error) { return P(state).ledger().read(q) })
 	ops.fill = service.Command(s, "fill", func(*S, service.Entry, string) (struct{}, error) { return struct{}{}, nil })
+	ops.canary = service.Command(s, "canary", func(state *S, _ service.Entry, _ struct{}) (struct{}, error) {
+		P(state).ledger().resetCanary()
+		return struct{}{}, nil
+	})
 	return ops
 }
 
@@ -78,8 +83,8 @@ func (l *ownLedger) Digest() uint64 {
 // Scrub has the contract of replica.Scrubber.
 func (l *ownLedger) Scrub([]byte) ([]byte, error) {
 	defer l.tap.enter()()
-	if l.Previous != nil && l.Previous.Count+1 != l.Receipt.Count {
-		return nil, errors.New("the ledger does not follow its previous position")
+	if l.tap.damaged.Load() {
+		return nil, errors.New("the ledger is damaged")
 	}
 	return nil, nil
 }
@@ -107,6 +112,7 @@ func (s *snapshot) Close() error {
 func (l *ownLedger) Restore(r io.Reader) error {
 	defer l.tap.enter()()
 	l.tap.process.AwaitApply()
+	l.tap.damaged.Store(false)
 	text, err := io.ReadAll(r)
 	if l.Ledger = l.tap.newLedger(); err != nil || len(text) == 0 {
 		return err
@@ -123,12 +129,14 @@ type durableLedger struct {
 	failed error
 }
 
+const ledgerFile = "ledger.json"
+
 func openLedger(t *tap) (*durableLedger, error) {
 	dir, err := t.process.StateDir()
 	if err != nil {
 		return nil, err
 	}
-	l := &durableLedger{ownLedger: ownLedger{t.newLedger()}, file: filepath.Join(dir, "ledger.json")}
+	l := &durableLedger{ownLedger: ownLedger{t.newLedger()}, file: filepath.Join(dir, ledgerFile)}
 	text, err := os.ReadFile(l.file)
 	if err == nil {
 		err = json.Unmarshal(text, l)
@@ -136,6 +144,7 @@ func openLedger(t *tap) (*durableLedger, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	l.report()
 	return l, nil
 }
 

@@ -78,8 +78,9 @@ type tap struct {
 	history *history
 	local   *service.Client // set once the process serves
 
-	busy, closed atomic.Bool
-	snapshots    atomic.Int32 // that are not closed
+	busy, closed    atomic.Bool
+	misled, damaged atomic.Bool  // see Diverge and Damage
+	snapshots       atomic.Int32 // that are not closed
 }
 
 func (l *workload) tapOf(p *serversim.Process) *tap {
@@ -114,7 +115,7 @@ func (t *tap) record(before Position, c change, ledger *Ledger) {
 	}
 	if k == nil {
 		k = &link{Receipt: ledger.Receipt, change: c, parent: parent, history: h}
-		k.due, k.pending = ledger.Due()
+		k.due, k.pending = ledger.nextAlarm()
 		w := l.writeOf(k)
 		k.native = h.parent == nil || parent.native && parent.history == h || k.isWrite() && w != nil && w.history == h
 		l.links[k.Position] = k

@@ -57,6 +57,7 @@ type Ledger struct {
 	Receipt Receipt
 	Alarms  map[int]time.Duration // by the number of the write
 	Extras
+	Canary Extras // empty, unless the state is corrupt
 
 	tap *tap `json:"-"`
 }
@@ -70,6 +71,7 @@ type Extras struct {
 	Odd      bool
 	Text     string
 	Bytes    []byte
+	Seen     map[string]int
 	Address  netip.Addr // encodes itself
 }
 
@@ -142,8 +144,13 @@ func (l *Ledger) rejection(filler string) error {
 	return fmt.Errorf(rejectionFormat+" %w: because%s", l.Receipt.Count, l.Receipt.Chain, errPicky, filler)
 }
 
-// Due implements service.Timer.
+// Due implements service.Timer. It is also the first call after a default snapshot has been restored.
 func (l *Ledger) Due() (time.Duration, bool) {
+	l.report()
+	return l.nextAlarm()
+}
+
+func (l *Ledger) nextAlarm() (time.Duration, bool) {
 	if len(l.Alarms) == 0 {
 		return 0, false
 	}
