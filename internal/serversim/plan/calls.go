@@ -50,8 +50,10 @@ func drawCalls(p *Plan) {
 			p.SnapshotBytes, p.Options.SnapshotInterval, p.Options.RetainSnapshots = 4<<20, 0, 0
 		}
 	}
-	if !p.Service && p.only(repeatable) && maybe(Upgrade, 10, 0) {
-		if p.OldVersion = pick[uint32](r, 1, 2, 3); p.OldVersion == 1 && !p.only(unaffectedByHistory) {
+	if p.only(repeatable) && (maybe(Upgrade, 10, 0) || p.Service && maybe(Upgrade, 5, 0)) {
+		if p.OldVersion = pick[uint32](r, 1, 2, 3); p.Service { // its version 1 has a history ID, and lacks a command
+			p.OldVersion = pick[uint32](r, 1, 1, 1, 2)
+		} else if p.OldVersion == 1 && !p.only(unaffectedByHistory) {
 			p.OldVersion = 2
 		}
 		drop(FillQuota)

@@ -18,8 +18,8 @@ import (
 
 // The service exists with each kind of state, and in several versions. Version 2 adds the command stamp.
 
-// latestVersion skips a version, so that one entry can make two upgrades.
-const latestVersion = 3
+// latestVersion exceeds every Plan.OldVersion.
+const latestVersion = 4
 
 // operations are the handles through which clients call the service.
 type operations struct {

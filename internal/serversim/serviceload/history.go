@@ -73,10 +73,11 @@ func (l *workload) extend(h *history, k *link, witness fmt.Stringer) {
 
 // tap observes the state of one process.
 type tap struct {
-	load    *workload
-	process *serversim.Process
-	history *history
-	local   *service.Client // set once the process serves
+	load       *workload
+	process    *serversim.Process
+	history    *history
+	local      *service.Client // set once the process serves
+	setupFails bool
 
 	busy, closed    atomic.Bool
 	misled, damaged atomic.Bool  // see Diverge and Damage

@@ -138,7 +138,11 @@ func (u *user) httpRequest() {
 			own(r, pick(u.random, "linearizable", "lease"))
 		}
 	case 7:
-		u.askWrongly(ctx, slot)
+		if u.random.IntN(6) == 0 {
+			u.submitMalformed(ctx)
+		} else {
+			u.askWrongly(ctx, slot)
+		}
 	default:
 		u.httpRead(ctx, slot, pick(u.random, readQueries...))
 	}
@@ -186,7 +190,7 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 	const call = "/v1/call/append"
 	w := u.newWrite()
 	method, path, body, code, header := http.MethodPost, call, string(u.encode(w.order)), "bad_request", []string(nil)
-	switch u.random.IntN(11) {
+	switch u.random.IntN(12) {
 	case 0:
 		method, body, code = http.MethodGet, "", "wrong_method"
 	case 1:
@@ -210,6 +214,8 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 		}
 	case 9:
 		path, header = "/own/append", []string{"Argument", body[1:]} // the route's own error
+	case 10:
+		body = `{"Details":` + pick(u.random, ambiguousDetails...) + "," + strings.TrimLeft(body, codecTag+"{")
 	default:
 		if body = ""; u.world.Plan.Large {
 			body, code = string(u.encode(Order{Number: w.order.Number, Note: strings.Repeat("n", bytesMax)})), "too_large"

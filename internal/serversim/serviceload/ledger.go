@@ -1,16 +1,19 @@
 package serviceload
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -28,13 +31,37 @@ type Receipt struct {
 
 // Order is the argument of a command.
 type Order struct {
-	Number int
-	Alarm  time.Duration `json:",omitempty"` // sets a timer
-	Picky  bool          `json:",omitempty"` // rejects the command in some states
-	Note   string        `json:",omitempty"`
-	Weight float64       `json:",omitempty"`
-	Quirk  quirk         `json:",omitempty"`
+	Number  int
+	Alarm   time.Duration `json:",omitempty"` // sets a timer
+	Picky   bool          `json:",omitempty"` // rejects the command in some states
+	Note    string        `json:",omitempty"`
+	Weight  float64       `json:",omitempty"`
+	Quirk   quirk         `json:",omitempty"`
+	Details *Details      `json:",omitempty"` // nil, or detailsOf the number
 }
+
+// Details are the kinds of value whose JSON a replica examines before it accepts an argument.
+type Details struct {
+	Position
+	Peer   netip.Addr
+	Local  int `json:"-"`
+	Times  map[int][]time.Time
+	Counts map[time.Time]int
+	Number int         `json:"n,string"`
+	Odd    bool        `json:",string"`
+	Label  string      `json:",string"`
+	Exact  json.Number `json:",string"`
+}
+
+func detailsOf(number int) *Details {
+	at := time.Unix(int64(number), 0).UTC()
+	return &Details{Position{Count: 1}, netip.IPv6Loopback(), 0, map[int][]time.Time{-number: {at}}, map[time.Time]int{at: number}, number, number%2 == 1,
+		fmt.Sprintf("<\"%d\u00e9\\>", number), json.Number(fmt.Sprint(number, ".10"))}
+}
+
+// ambiguousDetails are texts that Go releases decode differently, and that must therefore stay out of the log.
+var ambiguousDetails = []string{`{"Times":{"null":[]}}`, `{"times":{"1":["2030-01-01T00:00:00\u005a"]}}`, `{"n":"+1"}`,
+	`{"label":"\"\\ud800\""}`, `{"Exact":"1x"}`}
 
 // A quirk makes an operation misbehave.
 type quirk string
@@ -101,6 +128,9 @@ func (l *Ledger) advance(c change, number int, e service.Entry) {
 func (l *Ledger) execute(c change, e service.Entry, o Order) (Receipt, error) {
 	defer l.tap.enter()()
 	l.tap.process.AwaitApply()
+	if o.Details != nil && !reflect.DeepEqual(o.Details, detailsOf(o.Number)) {
+		l.tap.load.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the argument of write w%d has arrived as %+v", o.Number, o.Details))
+	}
 	if o.Picky && l.Receipt.Chain%2 == 0 {
 		return Receipt{}, l.rejection("")
 	}

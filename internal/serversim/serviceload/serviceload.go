@@ -7,11 +7,11 @@
 package serviceload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"strings"
@@ -59,9 +59,9 @@ func New(w *serversim.World) serversim.Workload {
 	return l
 }
 
-// program returns the method Run of the build that a process starts.
-func (l *workload) program(t *tap) func(context.Context, []string, io.Writer, io.Writer) int {
-	switch version := uint32(latestVersion); {
+// program returns the build that a process starts.
+func (l *workload) program(t *tap) program {
+	switch version := cmp.Or(t.process.OldVersion(), latestVersion); {
 	case l.world.Plan.Durable:
 		return complete(t, &service.Service[durableLedger]{Version: version, Open: func(string) (*durableLedger, error) { return openLedger(t) }})
 	case l.ownSnapshots:
@@ -73,7 +73,7 @@ func (l *workload) program(t *tap) func(context.Context, []string, io.Writer, io
 	}
 }
 
-func complete[S any, P state[S]](t *tap, s *service.Service[S]) func(context.Context, []string, io.Writer, io.Writer) int {
+func complete[S any, P state[S]](t *tap, s *service.Service[S]) program {
 	s.Name, s.Codec, s.Flags = "simulated-ledger", t.load.codec, flag.NewFlagSet("", flag.ContinueOnError)
 	slot := s.Flags.Int("slot", -1, "the replica's machine")
 	s.Setup = func(r *service.Replica) error {
@@ -81,6 +81,9 @@ func complete[S any, P state[S]](t *tap, s *service.Service[S]) func(context.Con
 			return fmt.Errorf("--slot is %d, or the replica has another server", *slot)
 		}
 		t.local = r.Client()
+		if t.setupFails {
+			return cmp.Or(checkMisuse(r), errSetup)
+		}
 		return t.load.setUp(r)
 	}
 	define[S, P](s)
@@ -94,9 +97,12 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 	var app daemon.App
 	var output strings.Builder
 	clients, redis := serversim.ClientAddress(p.Slot), serversim.RedisAddress(p.Slot)
-	l.program(t)(daemon.Embed(context.Background(), func(s *daemon.Setup, a daemon.App) { setup, app = s, a }),
-		[]string{"start", "--id=1", "--dir=" + p.Dir() + "-unused", "--listen-peers=10.1.0.0:7000", "--listen-clients=" + clients,
-			"--listen-redis=" + redis, "--insecure-open-to-everybody", "--max-clients=500", fmt.Sprint("--slot=", p.Slot)}, &output, &output)
+	args := []string{"start", "--id=1", "--dir=" + p.Dir() + "-unused", "--listen-peers=10.1.0.0:7000", "--listen-clients=" + clients,
+		"--listen-redis=" + redis, "--insecure-open-to-everybody", "--max-clients=500", fmt.Sprint("--slot=", p.Slot)}
+	if l.world.Plan.Has(plan.WrongFlags) {
+		l.startMistakenly(p, l.program(t), args)
+	}
+	l.program(t)(daemon.Embed(context.Background(), func(s *daemon.Setup, a daemon.App) { setup, app = s, a }), args, &output, &output)
 	if app == nil {
 		l.world.Fail(plan.NoHalt, "the program has refused to start: "+output.String())
 		p.FailLaunch(errors.New(output.String()))
@@ -115,7 +121,9 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 		}
 	}
 	return config.Machine, func() func(context.Context) {
-		setup.Secrets = p.Secrets
+		if setup.Secrets = p.Secrets; l.world.Plan.Has(plan.WrongFlags) {
+			t.failSetup(instance, setup)
+		}
 		process, err := daemon.Serve(p.Server, instance, setup, p.Host.Listen(clients), p.Host.Listen(redis))
 		if err != nil {
 			l.world.Fail(plan.NoHalt, fmt.Sprintf("%v cannot serve: %v", p, err))

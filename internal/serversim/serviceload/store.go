@@ -1,7 +1,9 @@
 package serviceload
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -26,9 +28,13 @@ func (l *workload) CheckSnapshot(c *serversim.Cluster, index core.Index, snapsho
 		restored = new(stampedLedger)
 		return restored
 	}}
-	m, err := reader.Machine("")
+	content, err := io.ReadAll(snapshot)
+	m, failed := reader.Machine("")
+	if err = errors.Join(err, failed); err == nil {
+		err = m.Restore(bytes.NewReader(content))
+	}
 	if err == nil {
-		err = m.Restore(snapshot)
+		err = checkRefusals(l.world.NewRandom(), content, &restored.Ledger)
 	}
 	if err != nil {
 		return err

@@ -147,6 +147,8 @@ func (u *user) newVariedWrite() *request {
 			size <<= 6
 		}
 		o.Note, o.Weight = strings.Repeat("n", size), float64(o.Number)/7
+	case 3:
+		o.Details = detailsOf(o.Number)
 	}
 	return w
 }
