@@ -121,7 +121,8 @@ func (p *Process) do(name string, e effect, op func() error) error {
 	case e&opens != 0 && d.short[NoDescriptors] > 0:
 		err = syscall.EMFILE
 	case e&allocates != 0 && d.short[Full] > 0, e&(allocates|overwrites) != 0 && d.short[FullCopyOnWrite] > 0:
-		if err = errors.Join(vfs.ErrFull, syscall.ENOSPC); e&syncs == 0 && !p.refused.After(d.relieved) {
+		spare := name == "log-new" // the log prepares its next segment early, and does without if that fails
+		if err = errors.Join(vfs.ErrFull, syscall.ENOSPC); e&syncs == 0 && !spare && !p.refused.After(d.relieved) {
 			p.refused = time.Now()
 		}
 	case e&allocates != 0 && d.short[NearlyFull] > 0 && strings.HasPrefix(name, "snapshot-"):
