@@ -97,3 +97,15 @@ func (l *loop) readTime() uint64 {
 	}
 	return max(l.time, c.ticks+uint64(time.Since(c.received)/l.tick))
 }
+
+// timeFloor returns the highest log time that this replica has known during a read. If the leader changes before the
+// answer, readTime has only this replica's clock, which an entry with an old timestamp can have set far back.
+func (r *request) timeFloor(latest *leaderClock) uint64 {
+	switch {
+	case r.kind != requestRead:
+		return 0
+	case latest == r.clock:
+		return r.time
+	}
+	return max(r.time, latest.ticks)
+}

@@ -236,10 +236,11 @@ func (l *loop) wait(r *request) uint64 {
 func (l *loop) request(r *request) {
 	switch r.kind {
 	case requestRead:
+		r.time, r.clock = l.readTime(), l.s.leaderClock.Load()
 		if !l.founded {
 			r.done(Result{}, &RefusedError{Reason: core.RefusedNoLeader})
 		} else if r.level == Stale {
-			r.age, r.queued, r.time = l.freshness.age(l.now), time.Now(), l.readTime()
+			r.age, r.queued = l.freshness.age(l.now), time.Now()
 			l.freshness.wanted = true
 			l.queueRead(r)
 		} else if r.level == Lease && l.s.config.LeaseDriftPPM > 0 && l.s.driftingPeers.Load() == 0 {
@@ -470,7 +471,7 @@ func (l *loop) Answer(a *replica.Answer) {
 	case replica.AnswerApplied:
 		logTime := l.time
 		if a.Read {
-			if logTime = l.readTime(); r.level == Linearizable {
+			if logTime = max(l.readTime(), r.timeFloor(l.s.leaderClock.Load())); r.level == Linearizable {
 				l.freshness.confirm(r.since)
 			}
 		}

@@ -143,7 +143,8 @@ type request struct {
 
 	age      time.Duration // Result.Age as of queued
 	queued   time.Time
-	time     uint64 // Result.Time
+	time     uint64       // the log time when the loop took up a read
+	clock    *leaderClock // the latest reading at that moment
 	change   core.Change
 	target   core.ReplicaID
 	snapshot replica.SnapshotRequest
