@@ -46,6 +46,7 @@ type history struct {
 	// base is the index of the parent's state that this history began with, if based is set.
 	base     uint64
 	based    bool
+	epoch    uint64   // the index of its fork
 	expiring []*write // the acknowledged writes of new keys with a TTL
 }
 
@@ -97,6 +98,7 @@ func (h *history) inherited() []change {
 type tap struct {
 	load    *workload
 	process *serversim.Process
+	machine *kv.Machine
 	history *history
 	next    kv.Observer
 	pending []change
@@ -114,8 +116,13 @@ func (t *tap) Changed(c kv.Change) {
 func (t *tap) Restored(index uint64) {
 	t.history = t.load.historyOf(t.process.ClusterAt(index))
 	t.load.mu.Lock()
-	if h := t.history; !h.based && index > 0 && t.process.Alive() {
-		h.base, h.based = index, true
+	if h := t.history; index > 0 && t.process.Alive() {
+		_, epoch := t.machine.History()
+		// If the first state to be seen is the fork's, the survivor had none of its parent's changes.
+		if !h.based && (h.parent == nil || epoch <= h.parent.epoch) {
+			h.base = index
+		}
+		h.based, h.epoch = true, max(h.epoch, epoch)
 	}
 	t.load.mu.Unlock()
 	t.applied = index
