@@ -47,7 +47,7 @@ func (c *goClient) refuseLocally(u *user) {
 	u.finish(w, refused, "invalid")
 }
 
-// refuseRemotely makes a call that a replica refuses for good. The client must not retry it until its deadline.
+// refuseRemotely makes a call that a replica refuses permanently. The client must not retry it until its deadline.
 func (c *goClient) refuseRemotely(u *user) {
 	u.world.Bounded("an invalid call of the Go client", u.timeout(), func(ctx context.Context) {
 		var err error
