@@ -88,7 +88,7 @@ internal/testca < internal/secrets, nemesis
 internal/bearer < client, kvserver/internal/service
 internal/origin < kvserver/internal/httpapi
 internal/strictjson < sim/scenario
-core/ids < internal/kvapi < client, kvserver/internal/service
+core/ids < internal/kvapi < kv, client, kvserver/internal/service
 core < internal/testleader < kvserver/internal/testkit
 server, kv < kvserver/internal/service, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit
@@ -106,11 +106,11 @@ internal/serversim, kvserver, client, linearizability < internal/serversim/kvloa
 internal/serversim/plan, internal/serversim/toolchain, campaign < internal/serversim/runner < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
-server, kv, internal/kvapi, internal/bearer < internal/node < internal/node/web, internal/node/metrics, kvserver/internal/service
+server, internal/kvapi, internal/bearer, internal/strictjson < internal/node < internal/node/web, internal/node/metrics, kvserver/internal/service
 internal/node, internal/humanize < internal/node/statuspage
 internal/node/web, internal/node/metrics, internal/node/statuspage, internal/origin < internal/node/admin < kvserver/internal/httpapi
 internal/node/metrics < kvserver/internal/metrics
-internal/node/web, kvserver/internal/service < kvserver/internal/riotapi, kvserver/internal/httpapi
+internal/node/web < kvserver/internal/service < kvserver/internal/riotapi, kvserver/internal/httpapi
 internal/kvapi, internal/bearer < internal/failover < client
 internal/node, internal/failover, internal/secrets, internal/connlimit, internal/cli, internal/cmdline, internal/origin < internal/daemon < cmd/kvd
 server, internal/failover, internal/session < service/internal/machine < service

@@ -1,31 +1,8 @@
 package kv
 
-import (
-	"bytes"
-	"encoding/base64"
-	"unicode/utf8"
-)
+import "github.com/seaworthy-raft/seaworthy/internal/kvapi"
 
-// Text is the JSON form of a key or value. Valid UTF-8 is a plain string. Other bytes, and text that itself starts with
-// "base64:", are encoded as "base64:" followed by base64.
-type Text []byte
-
-var base64Prefix = []byte("base64:")
-
-// MarshalText implements encoding.TextMarshaler.
-func (t Text) MarshalText() ([]byte, error) {
-	if utf8.Valid(t) && !bytes.HasPrefix(t, base64Prefix) {
-		return t, nil
-	}
-	return base64.StdEncoding.AppendEncode(bytes.Clone(base64Prefix), t), nil
-}
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (t *Text) UnmarshalText(b []byte) (err error) {
-	if code, ok := bytes.CutPrefix(b, base64Prefix); ok {
-		*t, err = base64.StdEncoding.AppendDecode(nil, code)
-		return err
-	}
-	*t = bytes.Clone(b)
-	return nil
-}
+// Text is the JSON form of a key or value: a []byte that implements encoding.TextMarshaler and TextUnmarshaler. Valid
+// UTF-8 is a plain string. Other bytes, and text that itself starts with "base64:", are encoded as "base64:" followed by
+// base64.
+type Text = kvapi.Text

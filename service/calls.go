@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -233,7 +233,7 @@ func WriteError(w http.ResponseWriter, err error) { web.WriteError(w, responseOf
 
 // responseOf converts an error of Op.Call, or of the service's own code.
 func responseOf(err error) *node.Error {
-	refused, _ := errors.AsType[*client.Error](err)
+	refused, _ := errors.AsType[*failover.Error](err)
 	switch _, isRejection := errors.AsType[*Rejection](err); {
 	case errors.Is(err, ErrUnknown):
 		return node.WithStatus(&node.Error{Code: "unknown", Message: err.Error(), Applied: node.Unknown},

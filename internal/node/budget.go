@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -14,6 +13,8 @@ import (
 // budget. A read that finds it exhausted drops its reply, waits, and reads again.
 
 const (
+	// MessageBytesMax bounds one command or reply of any program on this host.
+	MessageBytesMax = 1 << 20
 	// RepliesBytesMax is that budget.
 	RepliesBytesMax = 64 << 20
 	// smallReplyBytes is the size up to which a reply is not counted: connections have buffers of that order anyway.
@@ -50,7 +51,7 @@ func (s *Node) Read(ctx context.Context, query []byte, level server.Level, share
 		return result, err
 	}
 	result = server.Result{}
-	if err := share.Wait(ctx, kv.ReplyBytesMax); err != nil {
+	if err := share.Wait(ctx, MessageBytesMax); err != nil {
 		return result, err
 	}
 	result, err = s.Server.Read(ctx, query, level)

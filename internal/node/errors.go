@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -20,8 +20,8 @@ type Error struct {
 	Applied string `json:"applied"`
 	Leader  string `json:"leader,omitempty"`
 	// Version and Value are those of the key whose condition does not hold.
-	Version uint64  `json:"version,omitempty"`
-	Value   kv.Text `json:"value,omitempty"`
+	Version uint64     `json:"version,omitempty"`
+	Value   kvapi.Text `json:"value,omitempty"`
 	// Oldest is the oldest index that can still be watched, if the code is "compacted".
 	Oldest uint64 `json:"oldest,omitempty"`
 

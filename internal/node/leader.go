@@ -14,7 +14,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -110,7 +109,7 @@ func (s *Node) legacy(ctx context.Context, leader, method, path string, body []b
 		return nil, nil, server.ErrUnknown
 	}
 	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, kv.ReplyBytesMax+1))
+	text, err := io.ReadAll(io.LimitReader(answer.Body, MessageBytesMax+1))
 	e := &Error{status: answer.StatusCode}
 	switch {
 	case answer.Header.Get(InVainHeader) != "":

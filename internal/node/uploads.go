@@ -5,15 +5,13 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
-
-	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // A request occupies memory from its first byte until it is answered, and clients may be slow. Large requests therefore
 // share a budget. Each reserves its whole size at once, because requests that waited with a part could deadlock.
 
 const (
-	// UploadsBytesMax is the budget of requests of up to kv.CommandBytesMax.
+	// UploadsBytesMax is the budget of requests of up to MessageBytesMax.
 	UploadsBytesMax = 32 << 20
 	// LongUploadsBytesMax is the budget of longer ones, which is separate so that a few of them cannot block all others.
 	LongUploadsBytesMax = 16 << 20
@@ -36,7 +34,7 @@ type Upload struct {
 // ReserveUpload waits until there is memory for a request of the given size, which is at most LongUploadsBytesMax.
 func (s *Node) ReserveUpload(ctx context.Context, bytes int64) (Upload, error) {
 	b := &s.uploads
-	if bytes > kv.CommandBytesMax {
+	if bytes > MessageBytesMax {
 		b = &s.longUploads
 	}
 	if !b.bytes.TryAcquire(bytes) {

@@ -11,7 +11,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/node"
 	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
-	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -48,7 +47,7 @@ func (h *Handler) members(q *web.Request) error {
 }
 
 func readMember(q *web.Request) (m node.Member, err error) {
-	b, err := q.ReadBody(kv.CommandBytesMax)
+	b, err := q.ReadBody(node.MessageBytesMax)
 	if err != nil {
 		return m, err
 	}

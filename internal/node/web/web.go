@@ -15,7 +15,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
-	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // Route is a kind of request. It declares every input that it honours, and Run refuses a request with any other: an
@@ -180,20 +179,6 @@ func (q *Request) Session() (session, serial uint64, err error) {
 		return 0, 0, BadRequest("the headers Session and Serial must both be numbers, from 1 on")
 	}
 	return session, serial, nil
-}
-
-// SetSession gives a command the session and serial in the headers, if there are any. A read needs none.
-func (q *Request) SetSession(c *kv.Command) error {
-	session, serial, err := q.Session()
-	switch {
-	case session == 0:
-		return err
-	case c.Session != 0 && (c.Session != session || c.Serial != serial):
-		return BadRequest("the headers Session and Serial contradict the command")
-	case !c.ReadOnly():
-		c.Session, c.Serial = session, serial
-	}
-	return nil
 }
 
 // LeaderOnly reports whether a request must not be forwarded, because the client forbids it or it was forwarded

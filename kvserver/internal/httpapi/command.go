@@ -21,7 +21,7 @@ func (h *Handler) command(q *web.Request) error {
 	if err := kv.DecodeCommand(b, &c); err != nil {
 		return web.BadRequest(err.Error())
 	}
-	if err := q.SetSession(&c); err != nil {
+	if err := service.SetSession(q, &c); err != nil {
 		return err
 	}
 	if q.Params.Has("ttl") {

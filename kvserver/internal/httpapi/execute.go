@@ -13,7 +13,7 @@ import (
 
 // do executes a command, and returns an error unless it has succeeded.
 func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
-	if err := q.SetSession(c); err != nil {
+	if err := service.SetSession(q, c); err != nil {
 		return nil, err
 	}
 	if err := c.Check(); errors.Is(err, kv.ErrTooLarge) {

@@ -157,7 +157,7 @@ func (h *Handler) commitTransaction(q *web.Request) error {
 	var c *kv.Command
 	err := h.txns.with(id, func(tx *service.TxnBuffer) (err error) {
 		if c, err = tx.Commit(); err == nil {
-			if err := q.SetSession(c); err != nil {
+			if err := service.SetSession(q, c); err != nil {
 				return err
 			}
 		}

@@ -102,7 +102,7 @@ func (h api) run(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	default:
 		return nil, web.BadRequest("qs is 0 or 1")
 	}
-	if err := q.SetSession(c); err != nil {
+	if err := service.SetSession(q, c); err != nil {
 		return nil, err
 	}
 	if err := c.Check(); err != nil {

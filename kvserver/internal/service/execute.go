@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -240,4 +241,21 @@ func (s *Service) Commit(ctx context.Context, c *kv.Command, opts ExecOptions) (
 		}
 	}
 	return s.Execute(ctx, &plain, opts)
+}
+
+// The host's budgets must hold any command or reply of the store.
+const _ = uint(node.MessageBytesMax - max(kv.CommandBytesMax, kv.ReplyBytesMax))
+
+// SetSession gives a command the session and serial in a request's headers, if there are any. A read needs none.
+func SetSession(q *web.Request, c *kv.Command) error {
+	session, serial, err := q.Session()
+	switch {
+	case session == 0:
+		return err
+	case c.Session != 0 && (c.Session != session || c.Serial != serial):
+		return web.BadRequest("the headers Session and Serial contradict the command")
+	case !c.ReadOnly():
+		c.Session, c.Serial = session, serial
+	}
+	return nil
 }
