@@ -188,16 +188,53 @@ var exemptBelow = []string{"math/bits"}
 const mapComment = "// order does not show: "
 
 func TestImportsPointOneWay(t *testing.T) {
-	h := readHouse(t)
+	h := readModule(t)
 	for _, c := range checkImports(h.files, parseTable(importTable)) {
 		t.Error(c)
 	}
 }
 
-func TestCoreNeedsNothingButTheStandardLibrary(t *testing.T) {
-	h := readHouse(t)
+// These rules hold whatever importTable says.
+func TestLayers(t *testing.T) {
+	h := readModule(t)
+	below := func(dir string, roots ...string) bool {
+		return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(dir+"/", root+"/") })
+	}
+	// reach reports each package below banned that f imports, directly or not.
+	var reach func(f source, banned []string, chain string, seen map[string]bool)
+	reach = func(f source, banned []string, chain string, seen map[string]bool) {
+		for _, imp := range f.imports {
+			dir, ours := strings.CutPrefix(imp.path, module+"/")
+			if !ours || seen[dir] {
+				continue
+			}
+			if seen[dir] = true; below(dir, banned...) {
+				t.Errorf("%s imports %s, but must not depend on any of %v", chain, dir, banned)
+				continue
+			}
+			for _, next := range h.files {
+				if next.dir == dir {
+					reach(next, banned, chain+" > "+dir, seen)
+				}
+			}
+		}
+	}
+	verification := []string{"internal/verify", "sim", "simtest", "netsim", "campaign", "nemesis", "linearizability"}
 	for _, f := range h.files {
-		if f.room != "core" && !strings.HasPrefix(f.room, "core/") {
+		if f.dir == "cmd/kvd" || f.dir == "cmd/kvctl" || f.dir == "service" {
+			reach(f, verification, f.name, map[string]bool{})
+		}
+		// service.NewClient takes the store's client.Config, which is released.
+		if below(f.dir, "internal/host", "service/internal") || f.dir == "service" && f.name != "service/client.go" || f.dir == "server" {
+			reach(f, []string{"kv", "kvserver", "client"}, f.name, map[string]bool{})
+		}
+	}
+}
+
+func TestCoreNeedsNothingButTheStandardLibrary(t *testing.T) {
+	h := readModule(t)
+	for _, f := range h.files {
+		if f.dir != "core" && !strings.HasPrefix(f.dir, "core/") {
 			continue
 		}
 		for _, imp := range f.imports {
@@ -209,7 +246,7 @@ func TestCoreNeedsNothingButTheStandardLibrary(t *testing.T) {
 }
 
 func TestDeterminismRules(t *testing.T) {
-	h := readHouse(t)
+	h := readModule(t)
 	complaints, used, err := h.checkDeterminism()
 	if err != nil {
 		t.Fatal(err)
@@ -225,11 +262,11 @@ func TestDeterminismRules(t *testing.T) {
 }
 
 func TestModelsUseOnlyCommandsAndReplies(t *testing.T) {
-	h := readHouse(t)
+	h := readModule(t)
 	allowed := map[string]bool{}
 	found := false
 	for _, f := range h.files {
-		if f.room != "kv" {
+		if f.dir != "kv" {
 			continue
 		}
 		found = true
@@ -245,7 +282,7 @@ func TestModelsUseOnlyCommandsAndReplies(t *testing.T) {
 		t.Fatal("package kv not found")
 	}
 	for _, f := range h.files {
-		if f.room != "linearizability" {
+		if f.dir != "linearizability" {
 			continue
 		}
 		for _, c := range checkKVNames(h.fset, f.syntax, allowed) {
@@ -305,15 +342,15 @@ func declared(d ast.Decl) []string {
 	return out
 }
 
-// house holds all non-test files of the module, parsed.
-type house struct {
+// sources holds all non-test files of the module, parsed.
+type sources struct {
 	fset  *token.FileSet
 	files []source
 }
 
-// source is one file: name is its slash-separated path in the module, and room its package directory.
+// source is one file: name is its slash-separated path in the module, and dir its package directory.
 type source struct {
-	name, room string
+	name, dir string
 	syntax     *ast.File
 	imports    []imported
 }
@@ -323,9 +360,9 @@ type imported struct {
 	at   string // file:line
 }
 
-func readHouse(t *testing.T) *house {
+func readModule(t *testing.T) *sources {
 	t.Helper()
-	h := &house{fset: token.NewFileSet()}
+	h := &sources{fset: token.NewFileSet()}
 	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -355,12 +392,12 @@ func readHouse(t *testing.T) *house {
 	return h
 }
 
-func (h *house) add(name, text string) error {
+func (h *sources) add(name, text string) error {
 	syntax, err := parser.ParseFile(h.fset, name, text, parser.ParseComments)
 	if err != nil {
 		return err
 	}
-	f := source{name: name, room: path.Dir(name), syntax: syntax}
+	f := source{name: name, dir: path.Dir(name), syntax: syntax}
 	for _, imp := range syntax.Imports {
 		p, err := strconv.Unquote(imp.Path.Value)
 		if err != nil {
@@ -387,27 +424,27 @@ func parseTable(text string) table {
 		var below []string
 		for _, step := range strings.Split(line, "<") {
 			var here []string
-			for _, room := range strings.Split(step, ",") {
-				room = strings.TrimSpace(room)
-				here = append(here, room)
-				direct[room] = append(direct[room], below...)
+			for _, dir := range strings.Split(step, ",") {
+				dir = strings.TrimSpace(dir)
+				here = append(here, dir)
+				direct[dir] = append(direct[dir], below...)
 			}
 			below = here
 		}
 	}
 	tab := table{}
-	var close func(room string, into map[string]bool)
-	close = func(room string, into map[string]bool) {
-		for _, b := range direct[room] {
+	var close func(dir string, into map[string]bool)
+	close = func(dir string, into map[string]bool) {
+		for _, b := range direct[dir] {
 			if !into[b] {
 				into[b] = true
 				close(b, into)
 			}
 		}
 	}
-	for room := range direct {
-		tab[room] = map[string]bool{}
-		close(room, tab[room])
+	for dir := range direct {
+		tab[dir] = map[string]bool{}
+		close(dir, tab[dir])
 	}
 	return tab
 }
@@ -424,19 +461,19 @@ func checkImports(files []source, tab table) []string {
 		if f.name == "doc.go" && len(f.imports) == 0 {
 			continue // the root package has only documentation
 		}
-		allowed, known := tab[f.room]
+		allowed, known := tab[f.dir]
 		if !known {
-			out = append(out, fmt.Sprintf("%s: %s is a new package; add it to importTable (deps_test.go)", f.name, f.room))
+			out = append(out, fmt.Sprintf("%s: %s is a new package; add it to importTable (deps_test.go)", f.name, f.dir))
 			continue
 		}
 		for _, imp := range f.imports {
 			if isStd(imp.path) {
 				continue
 			}
-			if room, ours := strings.CutPrefix(imp.path, module+"/"); ours {
-				if !allowed[room] {
+			if dir, ours := strings.CutPrefix(imp.path, module+"/"); ours {
+				if !allowed[dir] {
 					out = append(out, fmt.Sprintf("%s: %s imports %s; the table allows %s: move the code to a package that both may import, or pass the value in",
-						imp.at, f.room, room, orNothing(allowed)))
+						imp.at, f.dir, dir, orNothing(allowed)))
 				}
 				continue
 			}
@@ -448,58 +485,58 @@ func checkImports(files []source, tab table) []string {
 			}
 			switch {
 			case owner == "":
-				out = append(out, fmt.Sprintf("%s: %s imports %s, a module that no package may use yet: use the standard library, or add it to foreign (deps_test.go)", imp.at, f.room, imp.path))
-			case !slices.Contains(foreign[owner], f.room):
-				out = append(out, fmt.Sprintf("%s: %s imports %s, which is for %s only: call that package instead", imp.at, f.room, owner, strings.Join(foreign[owner], ", ")))
+				out = append(out, fmt.Sprintf("%s: %s imports %s, a module that no package may use yet: use the standard library, or add it to foreign (deps_test.go)", imp.at, f.dir, imp.path))
+			case !slices.Contains(foreign[owner], f.dir):
+				out = append(out, fmt.Sprintf("%s: %s imports %s, which is for %s only: call that package instead", imp.at, f.dir, owner, strings.Join(foreign[owner], ", ")))
 			}
 		}
 	}
 	return out
 }
 
-func orNothing(rooms map[string]bool) string {
-	if len(rooms) == 0 {
+func orNothing(dirs map[string]bool) string {
+	if len(dirs) == 0 {
 		return "the standard library only"
 	}
 	var names []string
-	for r := range rooms {
+	for r := range dirs {
 		names = append(names, r)
 	}
 	slices.Sort(names)
 	return strings.Join(names, ", ")
 }
 
-func isDeterministic(room string) bool {
+func isDeterministic(dir string) bool {
 	within := func(list []string) bool {
-		return slices.ContainsFunc(list, func(r string) bool { return room == r || strings.HasPrefix(room, r+"/") })
+		return slices.ContainsFunc(list, func(r string) bool { return dir == r || strings.HasPrefix(dir, r+"/") })
 	}
 	return within(deterministic) && !within(notDeterministic)
 }
 
 // checkDeterminism checks the deterministic packages, with their types. It also returns the
 // exemptions that were used.
-func (h *house) checkDeterminism() (complaints []string, used map[[2]string]bool, err error) {
+func (h *sources) checkDeterminism() (complaints []string, used map[[2]string]bool, err error) {
 	used = map[[2]string]bool{}
-	byRoom := map[string][]source{}
-	var rooms []string
+	byDir := map[string][]source{}
+	var dirs []string
 	for _, f := range h.files {
-		if !isDeterministic(f.room) {
+		if !isDeterministic(f.dir) {
 			continue
 		}
-		if byRoom[f.room] == nil {
-			rooms = append(rooms, f.room)
+		if byDir[f.dir] == nil {
+			dirs = append(dirs, f.dir)
 		}
-		byRoom[f.room] = append(byRoom[f.room], f)
+		byDir[f.dir] = append(byDir[f.dir], f)
 	}
-	if len(rooms) == 0 {
+	if len(dirs) == 0 {
 		return nil, used, errors.New("no deterministic package found: is this the root of the module?")
 	}
-	imp, err := exportImporter(h.fset, rooms)
+	imp, err := exportImporter(h.fset, dirs)
 	if err != nil {
 		return nil, used, err
 	}
-	for _, room := range rooms {
-		c, err := checkRoom(h.fset, imp, room, byRoom[room], used)
+	for _, dir := range dirs {
+		c, err := checkPackage(h.fset, imp, dir, byDir[dir], used)
 		if err != nil {
 			return nil, used, err
 		}
@@ -510,9 +547,9 @@ func (h *house) checkDeterminism() (complaints []string, used map[[2]string]bool
 
 // exportImporter returns an importer that reads the compiler's export data, which the go
 // command has in its cache.
-func exportImporter(fset *token.FileSet, rooms []string) (types.Importer, error) {
+func exportImporter(fset *token.FileSet, dirs []string) (types.Importer, error) {
 	args := []string{"list", "-export", "-deps", "-json=ImportPath,Export"}
-	for _, r := range rooms {
+	for _, r := range dirs {
 		args = append(args, "./"+r)
 	}
 	cmd := exec.Command("go", args...)
@@ -542,8 +579,8 @@ func exportImporter(fset *token.FileSet, rooms []string) (types.Importer, error)
 	}), nil
 }
 
-// checkRoom applies the rules to one package.
-func checkRoom(fset *token.FileSet, imp types.Importer, room string, files []source, used map[[2]string]bool) ([]string, error) {
+// checkPackage applies the rules to one package.
+func checkPackage(fset *token.FileSet, imp types.Importer, dir string, files []source, used map[[2]string]bool) ([]string, error) {
 	info := &types.Info{
 		Types: map[ast.Expr]types.TypeAndValue{},
 		Uses:  map[*ast.Ident]types.Object{},
@@ -554,9 +591,9 @@ func checkRoom(fset *token.FileSet, imp types.Importer, room string, files []sou
 		syntax = append(syntax, f.syntax)
 	}
 	conf := types.Config{Importer: imp}
-	pkg, err := conf.Check(module+"/"+room, fset, syntax, info)
+	pkg, err := conf.Check(module+"/"+dir, fset, syntax, info)
 	if err != nil {
-		return nil, fmt.Errorf("%s does not compile: %w", room, err)
+		return nil, fmt.Errorf("%s does not compile: %w", dir, err)
 	}
 	var all []string
 	for _, f := range files {
@@ -612,12 +649,12 @@ func (r *rules) importsOf() {
 		}
 		for name := p; name != "."; name = path.Dir(name) {
 			if instead, bad := forbidden[name]; bad {
-				r.complain(spec.Pos(), "import "+p, fmt.Sprintf("%s imports %s", r.file.room, p), instead)
+				r.complain(spec.Pos(), "import "+p, fmt.Sprintf("%s imports %s", r.file.dir, p), instead)
 				break
 			}
 		}
 		if p == "C" {
-			r.complain(spec.Pos(), "import C", r.file.room+" uses cgo", "write it in Go")
+			r.complain(spec.Pos(), "import C", r.file.dir+" uses cgo", "write it in Go")
 		}
 	}
 }
@@ -756,7 +793,7 @@ func TestRulesFire(t *testing.T) {
 		{"machine", "core/log/x.go", "import \"runtime\"\nvar _ = runtime.GOOS", "imports runtime"},
 		{"addresses", "core/x.go", "import \"unsafe\"\nvar _ unsafe.Pointer", "core imports unsafe"},
 		{"bits are fine", "core/x.go", "import \"math/bits\"\nvar _ = bits.Len", ""},
-		{"other rooms", "campaign/x.go", "import \"time\"\nvar _ = time.Second", ""},
+		{"other packages", "campaign/x.go", "import \"time\"\nvar _ = time.Second", ""},
 		{"goroutine", "sim/x.go", "func f() { go f() }", "a goroutine starts here"},
 		{"select", "sim/x.go", "func f(c chan int) { select { case <-c: default: } }", "select picks at random"},
 		{"literal", "core/x.go", "func f() bool { return 3 > 2.5 }", "floating point"},
@@ -779,14 +816,14 @@ func TestRulesFire(t *testing.T) {
 	imp := importer.ForCompiler(fset, "source", nil) // keeps what it has read
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			h := &house{fset: fset}
+			h := &sources{fset: fset}
 			if err := h.add(tt.file, "package x\n"+tt.text+"\n"); err != nil {
 				t.Fatal(err)
 			}
 			var got []string
-			if isDeterministic(h.files[0].room) {
+			if isDeterministic(h.files[0].dir) {
 				var err error
-				got, err = checkRoom(fset, imp, h.files[0].room, h.files, map[[2]string]bool{})
+				got, err = checkPackage(fset, imp, h.files[0].dir, h.files, map[[2]string]bool{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -834,7 +871,7 @@ func TestImportTableFires(t *testing.T) {
 	}
 	tab := parseTable(importTable)
 	for _, tt := range tests {
-		h := &house{fset: token.NewFileSet()}
+		h := &sources{fset: token.NewFileSet()}
 		if err := h.add(tt.file, fmt.Sprintf("package x\n\nimport _ %q\n", tt.imports)); err != nil {
 			t.Fatal(err)
 		}
@@ -847,7 +884,7 @@ func TestImportTableFires(t *testing.T) {
 
 // TestModelNamesFire checks that a model may not use the state machine of kv.
 func TestModelNamesFire(t *testing.T) {
-	h := &house{fset: token.NewFileSet()}
+	h := &sources{fset: token.NewFileSet()}
 	text := "package linearizability\nimport \"" + module + "/kv\"\nvar _ kv.Command\nvar _ = kv.NewMachine\n"
 	if err := h.add("linearizability/model.go", text); err != nil {
 		t.Fatal(err)
