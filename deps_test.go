@@ -34,15 +34,15 @@ const importTable = `
 core/digest < core/ids < core/quorum < core/progress < core/confchange < core < replica, wire
 replica < replica/storagetest
 core < core/coretest
-core < internal/model < internal/script < internal/explore < cmd/simrun
-internal/cputime, internal/humanize, internal/output < internal/explore
+core < internal/verify/model < internal/verify/corescript < internal/verify/explore < cmd/simrun
+internal/cputime, internal/humanize, internal/output < internal/verify/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
 vfs < vfs/osfs
 replica, wire, vfs < wal
 kv < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
-kv, internal/system < kv/bolt < cmd/kvd, internal/serversim/kvload
+kv, internal/system < kv/bolt < cmd/kvd, internal/verify/serversim/kvload
 core < sim/internal/spec
 replica, sim/internal/spec < sim/check
 core, internal/choice < sim/internal/plan
@@ -57,69 +57,69 @@ campaign/pool < campaign
 sim < campaign/report < campaign
 sim < campaign < simtest, cmd/simrun
 sim < campaign/shrink < campaign
-sim < internal/faulty < campaign/shrink, campaign/fate, simtest
+sim < internal/verify/faulty < campaign/shrink, campaign/fate, simtest
 campaign/shrink, campaign/pool < campaign/fate < cmd/simrun
-campaign, campaign/fate < internal/fateline < cmd/simrun, simtest
+campaign, campaign/fate < internal/verify/fateline < cmd/simrun, simtest
 core/digest < simtest/internal/deep
-replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/script < simtest
+replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/calls < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
-internal/loopback < internal/cmd/apicheck
+internal/verify/loopback < internal/cmd/apicheck
 wal, vfs/osfs < cmd/waldump
 server < cmd/kvctl
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
 internal/buildinfo < server, campaign, cmd/kvctl, cmd/waldump
-internal/testsize
+internal/verify/testsize
 internal/buildinfo < internal/cmdline < campaign
 internal/output, internal/cputime < campaign
 internal/humanize < campaign/report
 internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
-internal/resources < internal/connlimit < cmd/kvd
+internal/resources < internal/host/connlimit < cmd/kvd
 internal/resources, vfs/osfs < internal/system
 replica, wal, internal/system < server/internal/datadir < server
 internal/address, internal/system < server < server/servertest
-internal/loopback < cmd/kvd, kvserver, nemesis
+internal/verify/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
 internal/cmdline, internal/cputime < cmd/kvd
 internal/textfile < internal/strictjson < kv
-internal/textfile, internal/system < internal/secrets < cmd/kvd, cmd/kvctl
-internal/testca < internal/secrets, nemesis
-internal/bearer < client, kvserver/internal/service
-internal/origin < kvserver/internal/httpapi
+internal/textfile, internal/system < internal/host/secrets < cmd/kvd, cmd/kvctl
+internal/verify/testca < internal/host/secrets, nemesis
+internal/host/bearer < client, kvserver/internal/store
+internal/host/origin < kvserver/internal/httpapi
 internal/strictjson < sim/scenario
-core/ids < internal/kvapi < kv, client, kvserver/internal/service
-core < internal/testleader < kvserver/internal/testkit
-server, kv < kvserver/internal/service, kvserver/internal/metrics
+core/ids < internal/kvapi < kv, client, kvserver/internal/store
+core < internal/verify/testleader < kvserver/internal/testkit
+server, kv < kvserver/internal/store, kvserver/internal/metrics
 server/servertest, kv < kvserver/internal/testkit
 kvserver/internal/riotapi < kvserver
 kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
-kvserver/internal/service, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
+kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 core < internal/audit < server
-internal/system, wal < internal/serversim/machine < internal/serversim
-core/digest < internal/serversim/streams < internal/serversim
-internal/serversim/plan, server < internal/serversim
-internal/secrets, internal/failover < internal/serversim
-internal/serversim, service < internal/serversim/serviceload < internal/cmd/simworker
-internal/serversim, internal/serversim/toolchain, internal/cmdline, linearizability < server/servertest
-internal/serversim, kvserver, client, linearizability < internal/serversim/kvload < internal/cmd/simworker
-internal/serversim/plan, internal/serversim/toolchain, campaign < internal/serversim/runner < cmd/simrun, cmd/bugbank
+internal/system, wal < internal/verify/serversim/hardware < internal/verify/serversim
+core/digest < internal/verify/serversim/streams < internal/verify/serversim
+internal/verify/serversim/plan, server < internal/verify/serversim
+internal/host/secrets, internal/host/failover < internal/verify/serversim
+internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
+internal/verify/serversim, internal/verify/serversim/toolchain, internal/cmdline, linearizability < server/servertest
+internal/verify/serversim, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
+internal/verify/serversim/plan, internal/verify/serversim/toolchain, campaign < internal/verify/serversim/runner < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
-server, internal/kvapi, internal/bearer, internal/strictjson < internal/node < internal/node/web, internal/node/metrics, kvserver/internal/service
-internal/node, internal/humanize < internal/node/statuspage
-internal/node/web, internal/node/metrics, internal/node/statuspage, internal/origin < internal/node/admin < kvserver/internal/httpapi
-internal/node/metrics < kvserver/internal/metrics
-internal/node/web < kvserver/internal/service < kvserver/internal/riotapi, kvserver/internal/httpapi
-internal/kvapi, internal/bearer < internal/failover < client
-internal/node, internal/failover, internal/secrets, internal/connlimit, internal/cli, internal/cmdline, internal/origin < internal/daemon < cmd/kvd
-server, internal/failover, internal/session < service/internal/machine < service
+server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/host/node < internal/host/node/web, internal/host/node/metrics, kvserver/internal/store
+internal/host/node, internal/humanize < internal/host/node/statuspage
+internal/host/node/web, internal/host/node/metrics, internal/host/node/statuspage, internal/host/origin < internal/host/node/admin < kvserver/internal/httpapi
+internal/host/node/metrics < kvserver/internal/metrics
+internal/host/node/web < kvserver/internal/store < kvserver/internal/riotapi, kvserver/internal/httpapi
+internal/kvapi, internal/host/bearer < internal/host/failover < client
+internal/host/node, internal/host/failover, internal/host/secrets, internal/host/connlimit, internal/cli, internal/cmdline, internal/host/origin < internal/host/daemon < cmd/kvd
+server, internal/host/failover, internal/session < service/internal/machine < service
 service/internal/stablejson < service/internal/machine
-internal/node, internal/resp < service/internal/redis < service
-internal/daemon, internal/node/admin, client < service < service/jobqueue
+internal/host/node, internal/resp < service/internal/redis < service
+internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue
 service, simtest, server/servertest < service/servicetest
-internal/resp < kvserver/internal/script < kvserver/internal/redisapi
-client < internal/lockload < nemesis, internal/serversim/kvload
+internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
+client < internal/verify/lockload < nemesis, internal/verify/serversim/kvload
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
 
@@ -127,24 +127,24 @@ client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 // standard library, except for forbidden.
 var foreign = map[string][]string{
 	"github.com/zeebo/xxh3":                 {"kvserver/internal/redisapi"},
-	"github.com/yuin/gopher-lua":            {"kvserver/internal/script"},
+	"github.com/yuin/gopher-lua":            {"kvserver/internal/lua"},
 	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
 	"github.com/anishathalye/porcupine":     {"linearizability"},
-	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/daemon"},
+	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},
 	"github.com/klauspost/compress":         {"wal"},
 	"github.com/dustin/go-humanize":         {"internal/cli"},
 	"golang.org/x/sys":                      {"nemesis", "vfs/osfs", "internal/resources", "cmd/kvctl"},
 	"golang.org/x/term":                     {"cmd/simrun", "cmd/kvctl"},
-	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/node/metrics", "service", "internal/serversim/serviceload"},
-	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/node/metrics"},
+	"github.com/prometheus/client_golang":   {"kvserver/internal/metrics", "kvserver/internal/redisapi", "internal/host/node/metrics", "service", "internal/verify/serversim/serviceload"},
+	"github.com/prometheus/client_model":    {"kvserver/internal/metrics", "internal/host/node/metrics"},
 	"github.com/KimMachineGun/automemlimit": {"cmd/kvd"},
-	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/daemon"},
-	"github.com/spf13/pflag":                {"cmd/kvd", "internal/daemon", "service"},
+	"github.com/BurntSushi/toml":            {"cmd/kvd", "internal/host/daemon"},
+	"github.com/spf13/pflag":                {"cmd/kvd", "internal/host/daemon", "service"},
 	"pgregory.net/rapid":                    {"simtest", "kv/kvtest"},
 	"go.etcd.io/bbolt":                      {"kv/bolt"},
 	"go.uber.org/goleak":                    {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                    {"kvserver", "internal/cmd/apicheck"},
-	"golang.org/x/sync":                     {"kvserver/internal/service", "internal/node"},
+	"golang.org/x/sync":                     {"kvserver/internal/store", "internal/host/node"},
 }
 
 // kvForModels are the files of kv whose names linearizability may use: the models are
@@ -351,8 +351,8 @@ type sources struct {
 // source is one file: name is its slash-separated path in the module, and dir its package directory.
 type source struct {
 	name, dir string
-	syntax     *ast.File
-	imports    []imported
+	syntax    *ast.File
+	imports   []imported
 }
 
 type imported struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestDiff(t *testing.T) {

@@ -38,7 +38,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/script"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/corescript"
 )
 
 var update = flag.Bool("update", false, "write what the scripts in testdata put out into them")
@@ -42,8 +42,8 @@ func runScript(t *testing.T, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := script.Parse(string(text))
-	var c script.Cluster
+	blocks := corescript.Parse(string(text))
+	var c corescript.Cluster
 	failed := false
 	for i := range blocks {
 		b := &blocks[i]
@@ -60,7 +60,7 @@ func runScript(t *testing.T, name string) {
 		}
 	}
 	if *update && !t.Failed() {
-		if err := os.WriteFile(name, []byte(script.Format(blocks)), 0o644); err != nil {
+		if err := os.WriteFile(name, []byte(corescript.Format(blocks)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
 	storemetrics "github.com/seaworthy-raft/seaworthy/kvserver/internal/metrics"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/redisapi"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/riotapi"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -60,7 +60,7 @@ type SecretsStatus struct {
 	Problem error
 }
 
-func (o *Options) metrics(v *service.Service) *metrics.Metrics {
+func (o *Options) metrics(v *store.Service) *metrics.Metrics {
 	m := storemetrics.New(v.Server, v.Usage, v.Quota())
 	if secrets := o.secrets(); secrets != nil {
 		m.ExportSecrets(secrets)
@@ -68,7 +68,7 @@ func (o *Options) metrics(v *service.Service) *metrics.Metrics {
 	return m
 }
 
-func (o *Options) secrets() service.SecretsFunc {
+func (o *Options) secrets() store.SecretsFunc {
 	secrets := o.Secrets
 	if secrets == nil {
 		return nil
@@ -79,8 +79,8 @@ func (o *Options) secrets() service.SecretsFunc {
 	}
 }
 
-func (o *Options) service(s *server.Server) *service.Service {
-	options := service.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger,
+func (o *Options) service(s *server.Server) *store.Service {
+	options := store.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger,
 		Secrets: o.secrets(), QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
 	if token := o.Token; token != nil && o.Tokens == nil {
 		options.Tokens = func() []string { return []string{token()} }
@@ -88,7 +88,7 @@ func (o *Options) service(s *server.Server) *service.Service {
 	if o.Changes != nil {
 		options.Changes = o.Changes.feed
 	}
-	return service.New(s, options)
+	return store.New(s, options)
 }
 
 // New returns the HTTP API of a replica whose state machine is a kv.Machine. Each member's address must be its peer
@@ -128,10 +128,10 @@ func (r *Redis) Shutdown(ctx context.Context) error { return r.server.Shutdown(c
 func (r *Redis) Close() error { return r.server.Close() }
 
 // Changes keeps the latest 32 MiB of a machine's changes for watches. The state machine never waits for a watch.
-type Changes struct{ feed *service.Changes }
+type Changes struct{ feed *store.Changes }
 
 // NewChanges observes a machine that has not been started yet. Pass the result in Options.
-func NewChanges(m *kv.Machine) *Changes { return &Changes{service.NewChanges(m)} }
+func NewChanges(m *kv.Machine) *Changes { return &Changes{store.NewChanges(m)} }
 
 // Close ends all watches and refuses new ones. Call it before waiting for an HTTP server to drain.
 func (c *Changes) Close() { c.feed.Close() }
@@ -153,12 +153,12 @@ func (c *Changes) Restored(index uint64) { c.feed.Restored(index) }
 // The JSON objects of the HTTP API. openapi.yaml describes their fields.
 type (
 	// Error is the body of every error response: its Code, a Message, and in Applied either "no" or "unknown".
-	Error = service.Error
+	Error = store.Error
 	// Status is the response to GET /v1/status.
-	Status = service.Status
+	Status = store.Status
 	// Member is a replica of the cluster: its ID, Kind, peer Address and Client address.
-	Member = service.Member
+	Member = store.Member
 )
 
 // ClusterText formats a cluster ID as it appears in JSON and in the header Seaworthy-Cluster.
-func ClusterText(id core.ClusterID) string { return service.ClusterText(id) }
+func ClusterText(id core.ClusterID) string { return store.ClusterText(id) }

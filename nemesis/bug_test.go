@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // With the planted bug, two of four replicas count as a majority. Both halves then accept writes, and those of one half

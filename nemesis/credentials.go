@@ -15,7 +15,7 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 )
 
 // credentials holds the certificates and the token of a cluster that uses TLS. Each place has its own files, which a

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // connectionKiB is the memory that an idle connection may take.

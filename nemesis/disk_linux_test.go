@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // When the leader's disk fills up, another replica takes over and writes continue. Once space is freed, the replica

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/lockload"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // move restarts one replica, or all at once, at new peer addresses. Client addresses stay, so that the workload finds

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 )
 
 // rotate replaces the CA, all certificates and the token, in the three steps of docs/operating.md. No replica restarts,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/lockload"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
 )
 
 // LockTally counts how often locks were held.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 var overload = flag.Duration("overload", 0, "how long TestOverload has ten times as many clients as the cluster can serve, on a machine that does nothing else")

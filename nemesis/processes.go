@@ -18,7 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // Cluster is a cluster of kvd processes, with their data under one directory. Methods identify a replica by its place,

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/failover"
-	"github.com/seaworthy-raft/seaworthy/internal/node"
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )

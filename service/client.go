@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/failover"
-	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )

@@ -18,8 +18,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/seaworthy-raft/seaworthy/internal/daemon"
-	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"

@@ -9,7 +9,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 )

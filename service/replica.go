@@ -9,9 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node"
-	"github.com/seaworthy-raft/seaworthy/internal/node/admin"
-	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

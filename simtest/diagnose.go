@@ -10,12 +10,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
 // nativeNames are the methods of replica.StateMachine.
-var nativeNames = script.Names{Apply: "Apply", Query: "Query", Snapshot: "Snapshot", Write: "WriteTo", Restore: "Restore"}
+var nativeNames = calls.Names{Apply: "Apply", Query: "Query", Snapshot: "Snapshot", Write: "WriteTo", Restore: "Restore"}
 
 // explain returns the full report of a failure. If the state machine alone is to blame, the report begins with that,
 // and leaves out the elections and faults. run returns the options of the failing run, with a fresh recording source.
@@ -83,22 +83,22 @@ func diagnose(dog *watchdog.Dog, out *campaign.Outcome, run *sim.Options) string
 		subject.Describe = func(input []byte) string { return strings.TrimSuffix(d.Describe(input, nil), " -> ?") }
 	}
 	queries = queries[max(0, len(queries)-queriesMax):]
-	failed := script.Search(subject, dog, log, queries, min(1+callsMax/4/len(log), triesMax))
+	failed := calls.Search(subject, dog, log, queries, min(1+callsMax/4/len(log), triesMax))
 	if failed == nil && r.Verdict != sim.Linearizability {
-		failed = script.Play(subject, dog, script.Later(log), 1)
+		failed = calls.Play(subject, dog, calls.Later(log), 1)
 	}
 	if failed == nil || failed.Failure().Misuse() {
 		return ""
 	}
-	return script.Explain(script.Shrink(failed), failed)
+	return calls.Explain(calls.Shrink(failed), failed)
 }
 
 // subjectOf returns the state machine of a workload.
-func subjectOf(newWorkload func() sim.Workload) *script.Subject {
-	return &script.Subject{Names: nativeNames, ByDigest: true, Open: func(string) (script.Instance, error) {
+func subjectOf(newWorkload func() sim.Workload) *calls.Subject {
+	return &calls.Subject{Names: nativeNames, ByDigest: true, Open: func(string) (calls.Instance, error) {
 		w := newWorkload()
 		m := w.Machine()
-		instance := script.Instance{Machine: m, State: func() any { return m }}
+		instance := calls.Instance{Machine: m, State: func() any { return m }}
 		if sessions, ok := w.(sim.Sessions); ok {
 			instance.Repeated = func() bool { return sessions.Repeated(m) }
 		}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/sim"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
 )
 
 // StateMachine is replica.StateMachine without Digest, which [Machine] does not need. If a state machine does have that
@@ -134,11 +134,11 @@ func (s *Spec[M]) check() error {
 	return nil
 }
 
-func (s *Spec[M]) subject(a Adapter[M]) *script.Subject {
-	subject := &script.Subject{
+func (s *Spec[M]) subject(a Adapter[M]) *calls.Subject {
+	subject := &calls.Subject{
 		Files: s.Open != nil, Ignore: slices.Clone(s.Ignore), Describe: s.Describe, Command: s.Command, Query: s.Query,
 		SnapshotHeader: max(0, a.SnapshotHeader), Fuzzy: s.FuzzySnapshots,
-		Names: script.Names{
+		Names: calls.Names{
 			Apply: cmp.Or(a.Apply, nativeNames.Apply), Query: cmp.Or(a.Query, nativeNames.Query),
 			Snapshot: cmp.Or(a.Snapshot, nativeNames.Snapshot), Write: cmp.Or(a.WriteTo, nativeNames.Write),
 			Restore: cmp.Or(a.Restore, nativeNames.Restore),
@@ -147,7 +147,7 @@ func (s *Spec[M]) subject(a Adapter[M]) *script.Subject {
 	if s.Model != nil {
 		subject.NewModel = func() linearizability.Model { return s.Model }
 	}
-	subject.Open = func(dir string) (instance script.Instance, err error) {
+	subject.Open = func(dir string) (instance calls.Instance, err error) {
 		var m M
 		if s.New != nil {
 			m = s.New()
@@ -159,8 +159,8 @@ func (s *Spec[M]) subject(a Adapter[M]) *script.Subject {
 	return subject
 }
 
-func (s *Spec[M]) instance(m M, wrapped StateMachine) script.Instance {
-	in := script.Instance{Machine: wrapped, State: func() any { return m }, Close: closerOf(wrapped)}
+func (s *Spec[M]) instance(m M, wrapped StateMachine) calls.Instance {
+	in := calls.Instance{Machine: wrapped, State: func() any { return m }, Close: closerOf(wrapped)}
 	if s.State != nil {
 		in.State = func() any { return s.State(m) }
 	}

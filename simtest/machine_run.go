@@ -19,7 +19,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/sim"
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
@@ -36,7 +36,7 @@ const defaultTime = 6 * time.Second
 // A machineTest is one call of Machine.
 type machineTest struct {
 	*suite
-	subject    *script.Subject
+	subject    *calls.Subject
 	caller     func(n int, c *sim.Choices) sim.Caller
 	sessions   bool
 	operations int
@@ -49,7 +49,7 @@ func (m *machineTest) run(t *testing.T, c Config) {
 	m.suite = newSuite(t, &c)
 	m.describe = m.subject.Text
 	var local []string
-	var failure *script.Failure
+	var failure *calls.Failure
 	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { local, failure = m.subject.IgnoreLocal(dog) })
 	if failure != nil {
 		t.Fatal(failure)
@@ -177,11 +177,11 @@ func (m *machineTest) clock(t *testing.T) {
 		defer all.close()
 		var log []core.Entry
 		if m.subject.Command != nil {
-			log = script.RandomLog(m.subject, dog, rand.New(rand.NewPCG(1, 1)), commands, gap)
+			log = calls.RandomLog(m.subject, dog, rand.New(rand.NewPCG(1, 1)), commands, gap)
 		} else if sim.Run(m.options(2, all)); len(all.list) > 0 {
 			log = all.list[0].run.Script().Log
 		}
-		if failed := script.Play(m.subject, dog, script.Later(log), 1); failed != nil && !m.failed.Swap(true) {
+		if failed := calls.Play(m.subject, dog, calls.Later(log), 1); failed != nil && !m.failed.Swap(true) {
 			text = m.report(failed, dir)
 		}
 	})
@@ -191,13 +191,13 @@ func (m *machineTest) clock(t *testing.T) {
 }
 
 // report shrinks and explains a failure, and writes its script below dir or, if that is "", in a temporary directory.
-func (m *machineTest) report(failed *script.Run, dir string) string {
+func (m *machineTest) report(failed *calls.Run, dir string) string {
 	if f := failed.Failure(); f.Misuse() {
 		return f.Error() + "\n"
 	}
 	defer m.shrinks()()
-	small := script.Shrink(failed)
-	text := script.Explain(small, failed) + "\n"
+	small := calls.Shrink(failed)
+	text := calls.Explain(small, failed) + "\n"
 	name, err := m.write(small, dir)
 	if err != nil {
 		return text + "these steps could not be written: " + err.Error() + "\n"
@@ -206,8 +206,8 @@ func (m *machineTest) report(failed *script.Run, dir string) string {
 		m.replayCommand(name) + "\n"
 }
 
-func (m *machineTest) write(s script.Script, dir string) (name string, err error) {
-	text, err := script.Encode(s, m.test)
+func (m *machineTest) write(s calls.Script, dir string) (name string, err error) {
+	text, err := calls.Encode(s, m.test)
 	if err != nil {
 		return "", err
 	}
@@ -215,7 +215,7 @@ func (m *machineTest) write(s script.Script, dir string) (name string, err error
 		return "", err
 	}
 	name = filepath.Join(dir, scriptName)
-	isScript := func(old []byte) bool { _, _, err := script.Decode(old); return err == nil }
+	isScript := func(old []byte) bool { _, _, err := calls.Decode(old); return err == nil }
 	if err := errors.Join(output.CheckFile(name, "a script", isScript), os.MkdirAll(dir, 0o755)); err != nil {
 		return "", err
 	}
@@ -245,7 +245,7 @@ func (m *machineTest) replay(t *testing.T, name string, ownOnly bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, test, err := script.Decode(content)
+	s, test, err := calls.Decode(content)
 	switch {
 	case err != nil:
 		t.Fatalf("%s: %v", name, err)
@@ -257,10 +257,10 @@ func (m *machineTest) replay(t *testing.T, name string, ownOnly bool) {
 	}
 	text := ""
 	m.watch(t, name, func(dog *watchdog.Dog) {
-		if failed := script.Play(m.subject, dog, s, 2*script.Tries); failed == nil {
+		if failed := calls.Play(m.subject, dog, s, 2*calls.Tries); failed == nil {
 			return
 		} else if text = failed.Failure().Error(); !failed.Failure().Misuse() {
-			text = script.Explain(failed.Script(), failed)
+			text = calls.Explain(failed.Script(), failed)
 		}
 	})
 	if text != "" {
@@ -280,7 +280,7 @@ func (m *machineTest) inspect(t *testing.T, single *campaign.Single) {
 		single.Workload = all.add
 		in = inspect(ctx, dog, single)
 		if failed := all.failedRun(); failed != nil && !failed.Failure().Misuse() {
-			in.cause = script.Explain(script.Shrink(failed), failed)
+			in.cause = calls.Explain(calls.Shrink(failed), failed)
 		}
 	})
 	in.report(t)

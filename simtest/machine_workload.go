@@ -14,7 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
@@ -32,7 +32,7 @@ type workloads struct {
 }
 
 func (all *workloads) add() sim.Workload {
-	w := &machineWorkload{test: all.test, dog: all.dog, run: script.NewRun(all.test.subject, all.dog), live: map[int]bool{},
+	w := &machineWorkload{test: all.test, dog: all.dog, run: calls.NewRun(all.test.subject, all.dog), live: map[int]bool{},
 		scale: 1}
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -44,7 +44,7 @@ func (all *workloads) add() sim.Workload {
 }
 
 // failedRun returns the run in which the first workload has failed, or nil.
-func (all *workloads) failedRun() *script.Run {
+func (all *workloads) failedRun() *calls.Run {
 	if len(all.list) == 0 {
 		return nil
 	}
@@ -61,9 +61,9 @@ func (all *workloads) close() {
 type machineWorkload struct {
 	test  *machineTest
 	dog   *watchdog.Dog
-	run   *script.Run
+	run   *calls.Run
 	live  map[int]bool // the replicas of run that have a proxy
-	short *script.Run  // the short log that has failed after the simulation, if any
+	short *calls.Run   // the short log that has failed after the simulation, if any
 
 	// These are drawn with the first client.
 	seed    uint64
@@ -80,7 +80,7 @@ func (w sessionWorkload) Repeated(m replica.StateMachine) bool { return w.run.Re
 func (w *machineWorkload) Machine() replica.StateMachine {
 	p := &proxy{w: w, id: w.run.Next()}
 	w.live[p.id] = true
-	p.do(script.Step{Op: script.OpApply})
+	p.do(calls.Step{Op: calls.OpApply})
 	return p
 }
 
@@ -89,7 +89,7 @@ func (w *machineWorkload) Model() linearizability.Model { return orderModel{w.te
 
 // orderModel accepts every reply, because the run has checked them in log order. What remains for the simulator to
 // check is that this order agrees with real time.
-type orderModel struct{ subject *script.Subject }
+type orderModel struct{ subject *calls.Subject }
 
 func (orderModel) Init() any                                      { return 0 }
 func (orderModel) Step(state any, _, _ []byte) (any, bool, error) { return state, true, nil }
@@ -99,7 +99,7 @@ func (m orderModel) Describe(input, output []byte) string {
 	if len(output) == 0 {
 		return m.subject.Text(input)
 	}
-	return m.subject.Text(input) + " -> " + script.Quote(output)
+	return m.subject.Text(input) + " -> " + calls.Quote(output)
 }
 
 // Caller implements sim.Workload.
@@ -179,11 +179,11 @@ func (w *machineWorkload) trials() {
 	}
 	w.run.Trials(random, nil)
 	if w.run.Close(); w.run.Failure() == nil {
-		w.short = script.Explore(w.test.subject, w.dog, random, logs, gap*w.scale)
+		w.short = calls.Explore(w.test.subject, w.dog, random, logs, gap*w.scale)
 	}
 }
 
-func (w *machineWorkload) failedRun() *script.Run {
+func (w *machineWorkload) failedRun() *calls.Run {
 	if w.run.Failure() != nil {
 		return w.run
 	}
@@ -198,7 +198,7 @@ type proxy struct {
 	last  core.Index // of the last command
 }
 
-func (p *proxy) do(step script.Step) []byte {
+func (p *proxy) do(step calls.Step) []byte {
 	step.Replica, step.Index = p.id, p.index
 	return p.w.run.Do(step)
 }
@@ -211,7 +211,7 @@ func (p *proxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 		if p.index = e.Index; e.Kind == core.EntryCommand {
 			p.last = e.Index
 		}
-		p.do(script.Step{Op: script.OpApply})
+		p.do(calls.Step{Op: calls.OpApply})
 		replies = append(replies, p.w.run.Reply(e.Index))
 	}
 	return replies
@@ -225,7 +225,7 @@ func (p *proxy) Query(query, reply []byte) []byte {
 	if reply == nil {
 		reply = []byte{}
 	}
-	return append(reply, p.do(script.Step{Op: script.OpQuery, Query: bytes.Clone(query)})...)
+	return append(reply, p.do(calls.Step{Op: calls.OpQuery, Query: bytes.Clone(query)})...)
 }
 
 // Digest implements replica.StateMachine.
@@ -248,7 +248,7 @@ func (t ticket) checked() ticket {
 // Snapshot implements replica.StateMachine.
 func (p *proxy) Snapshot() io.WriterTo {
 	s := &proxySnapshot{p: p, ticket: ticket{Snapshot: uint64(p.w.run.Next()), Index: uint64(p.index), Last: uint64(p.last)}}
-	p.do(script.Step{Op: script.OpSnapshot, Snapshot: int(s.Snapshot)})
+	p.do(calls.Step{Op: calls.OpSnapshot, Snapshot: int(s.Snapshot)})
 	return s
 }
 
@@ -258,16 +258,16 @@ type proxySnapshot struct {
 	released bool
 }
 
-func (s *proxySnapshot) release(op script.Op) {
+func (s *proxySnapshot) release(op calls.Op) {
 	if !s.released && s.p.w.live[s.p.id] {
-		s.p.do(script.Step{Op: op, Snapshot: int(s.Snapshot)})
+		s.p.do(calls.Step{Op: op, Snapshot: int(s.Snapshot)})
 	}
 	s.released = true
 }
 
 // WriteTo implements io.WriterTo.
 func (s *proxySnapshot) WriteTo(w io.Writer) (int64, error) {
-	s.release(script.OpWrite)
+	s.release(calls.OpWrite)
 	b, _ := binary.Append(nil, binary.LittleEndian, s.checked()) // It has a fixed size.
 	n, err := w.Write(b)
 	return int64(n), err
@@ -275,7 +275,7 @@ func (s *proxySnapshot) WriteTo(w io.Writer) (int64, error) {
 
 // Close implements io.Closer.
 func (s *proxySnapshot) Close() error {
-	s.release(script.OpDiscard)
+	s.release(calls.OpDiscard)
 	return nil
 }
 
@@ -285,7 +285,7 @@ func (p *proxy) Restore(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	p.do(script.Step{Op: script.OpRestore, Snapshot: int(t.Snapshot)})
+	p.do(calls.Step{Op: calls.OpRestore, Snapshot: int(t.Snapshot)})
 	p.index, p.last = core.Index(t.Index), core.Index(t.Last)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/sim"
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
@@ -40,7 +40,7 @@ type suite struct {
 func newSuite(t testing.TB, c *Config) *suite {
 	t.Helper()
 	s := &suite{config: c, pkg: callerPackage(), test: t.Name(), callTimeout: callTimeoutDefault,
-		describe: (&script.Subject{}).Text, progress: os.Stderr, progressInterval: 10 * time.Second}
+		describe: (&calls.Subject{}).Text, progress: os.Stderr, progressInterval: 10 * time.Second}
 	err := c.check()
 	if err == nil {
 		s.seeds, err = c.seeds(os.Getenv, testing.Short())
@@ -155,7 +155,7 @@ func (s *suite) stallText(t *testing.T, what string, stall *watchdog.Stall) stri
 	fmt.Fprintf(&b, ", in %s\n  %s\n", what, strings.Join(stall.Goroutine.Lines(), "\n  "))
 	var lines []string
 	for _, c := range earlier {
-		if !script.IsCheck(c.Method) {
+		if !calls.IsCheck(c.Method) {
 			lines = append(lines, callText(c))
 		}
 	}

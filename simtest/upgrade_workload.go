@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
-	"github.com/seaworthy-raft/seaworthy/simtest/internal/script"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/calls"
 )
 
 // The simulator gets proxies of the user's state machines, as in machine_workload.go. They check each call against a
@@ -42,7 +42,7 @@ const queriesKept = 4
 // An upgradeWorkload is the sim.Workload of an UpgradeSpec.
 type upgradeWorkload struct {
 	spec    *UpgradeSpec
-	subject script.Subject // for its texts
+	subject calls.Subject // for its texts
 	// references apply the log and nothing else. The old one stops when the version rises above oldVersion.
 	references [2]replica.StateMachine
 	oldVersion uint32
@@ -63,7 +63,7 @@ type upgradeEntry struct {
 }
 
 func newUpgradeWorkload(spec *UpgradeSpec) *upgradeWorkload {
-	w := &upgradeWorkload{spec: spec, subject: script.Subject{Describe: spec.Describe}}
+	w := &upgradeWorkload{spec: spec, subject: calls.Subject{Describe: spec.Describe}}
 	w.references = [2]replica.StateMachine{w.open(oldBuild), w.open(newBuild)}
 	_, w.oldVersion = versionsOf(w.references[oldBuild])
 	w.log = []upgradeEntry{{version: 1}}
@@ -160,13 +160,13 @@ func (w *upgradeWorkload) record(e core.Entry) {
 		const advice = "the new build must behave like the old one until the cluster version rises"
 		if reply := applyEntry(older, e); !bytes.Equal(reply, r.reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
-				r.version, script.Quote(reply), e.Index, w.subject.Text(e.Data), script.Quote(r.reply), advice)
+				r.version, calls.Quote(reply), e.Index, w.subject.Text(e.Data), calls.Quote(r.reply), advice)
 		}
 		for _, q := range w.queries {
 			if a, b := older.Query(q, nil), newer.Query(q, nil); !bytes.Equal(a, b) {
 				w.fail(buildsAgree, "at version %d, after entry %d, %s, the old build answers %s to the query %s, and "+
-					"the new build %s; %s", r.version, e.Index, w.subject.Text(e.Data), script.Quote(a),
-					w.subject.Text(q), script.Quote(b), advice)
+					"the new build %s; %s", r.version, e.Index, w.subject.Text(e.Data), calls.Quote(a),
+					w.subject.Text(q), calls.Quote(b), advice)
 			}
 		}
 		r.digests[oldBuild] = older.Digest()
@@ -223,8 +223,8 @@ func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 			continue
 		}
 		if got := applyEntry(p.machine, e); !bytes.Equal(got, want) {
-			p.differs(fmt.Sprintf("it replies %s to %s instead of %s", script.Quote(got), w.subject.Text(e.Data),
-				script.Quote(want)))
+			p.differs(fmt.Sprintf("it replies %s to %s instead of %s", calls.Quote(got), w.subject.Text(e.Data),
+				calls.Quote(want)))
 		}
 		p.checkState()
 	}
@@ -245,8 +245,8 @@ func (p *upgradeProxy) Query(query, reply []byte) []byte {
 	got := p.machine.Query(query, nil)
 	if int(p.index) == len(w.log)-1 {
 		if want := w.references[p.build].Query(query, nil); !bytes.Equal(got, want) {
-			p.differs(fmt.Sprintf("it answers %s to the query %s instead of %s", script.Quote(got), w.subject.Text(query),
-				script.Quote(want)))
+			p.differs(fmt.Sprintf("it answers %s to the query %s instead of %s", calls.Quote(got), w.subject.Text(query),
+				calls.Quote(want)))
 		}
 	}
 	return append(reply, got...)

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 	"github.com/seaworthy-raft/seaworthy/simtest"
 )

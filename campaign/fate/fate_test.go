@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
-	"github.com/seaworthy-raft/seaworthy/internal/faulty"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/faulty"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 const example = `package example

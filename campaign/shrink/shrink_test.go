@@ -7,8 +7,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
-	"github.com/seaworthy-raft/seaworthy/internal/faulty"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/faulty"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 )
 
 func TestBarrier(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/daemon"
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

@@ -4,7 +4,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/seaworthy-raft/seaworthy/internal/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // site stands in for the machines of docs/operating.md. Their addresses and directories are mapped to this machine.

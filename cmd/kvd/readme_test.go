@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // The commands in the README's section about a local cluster work as printed. Their output matches the comments, except

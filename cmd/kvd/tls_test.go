@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/secrets"
-	"github.com/seaworthy-raft/seaworthy/internal/testca"
-	"github.com/seaworthy-raft/seaworthy/internal/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

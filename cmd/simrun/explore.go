@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/explore"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/explore"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/internal/explore"
-	"github.com/seaworthy-raft/seaworthy/internal/script"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/corescript"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/explore"
 )
 
 // scopeFlags holds the flags of simrun explore that select and shape scopes.
@@ -132,8 +132,8 @@ func (s *scopeFlags) shape(cmd *cobra.Command, scope *explore.Scope) error {
 // never complete, and the search would be exhausted without having checked it. The search itself reports a start or a
 // change that is invalid.
 func joinAdded(scope *explore.Scope) {
-	var cluster script.Cluster
-	for _, b := range script.Parse(strings.ReplaceAll(scope.Start, "\r\n", "\n")) {
+	var cluster corescript.Cluster
+	for _, b := range corescript.Parse(strings.ReplaceAll(scope.Start, "\r\n", "\n")) {
 		if _, err := cluster.Run(&b); err != nil {
 			return
 		}
@@ -143,7 +143,7 @@ func joinAdded(scope *explore.Scope) {
 		present[n.ID()] = true
 	}
 	for _, text := range scope.Changes {
-		change, _ := script.ParseChange(text)
+		change, _ := corescript.ParseChange(text)
 		for _, op := range change.Operations {
 			if (op.Kind == confchange.AddVoter || op.Kind == confchange.AddLearner) && !present[op.ID] {
 				present[op.ID] = true

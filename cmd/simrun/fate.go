@@ -9,7 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/fate"
-	"github.com/seaworthy-raft/seaworthy/internal/fateline"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 

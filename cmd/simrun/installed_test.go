@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // A binary that runs outside the checkout, and is not in PATH, prints a replay command that works there.

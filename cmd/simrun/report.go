@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/fateline"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 )
 
 func (p *program) report() *cobra.Command {

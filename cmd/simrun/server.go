@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/toolchain"
 )
 
 func (p *program) server() *cobra.Command {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
 )
 
 // serverHunt holds the options and the state of simrun server hunt.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
 )
 
 // serverShrinkRuns is the default budget for shrinking a plan.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
 )
 
 // serverSummaryLine is the last line of simrun server hunt --json. Its fields are those of campaign.SummaryLine.

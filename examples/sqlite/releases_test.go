@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // Each archive in testdata was written by a release (see record.sh there). It has the data directory of a sole voter,

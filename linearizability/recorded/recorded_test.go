@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/toolchain"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/serversim"
-	"github.com/seaworthy-raft/seaworthy/internal/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )

@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/node"
-	"github.com/seaworthy-raft/seaworthy/internal/testca"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 

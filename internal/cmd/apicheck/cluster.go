@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // kvd dev listens on a control port, followed by one port per replica for each of HTTP, peers and Redis.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -21,13 +21,13 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 	used := func() int { return int(o.budget.Used()) }
 	value := make([]byte, kv.ValueBytesMax-100) // two of them fit into a transaction
 	write := func(id uint64, name string) error {
-		return o.with(id, func(tx *service.TxnBuffer) error { return tx.Put([]byte(name), value, true) })
+		return o.with(id, func(tx *store.TxnBuffer) error { return tx.Put([]byte(name), value, true) })
 	}
 	var ids []uint64
 	for {
 		id, err := o.open()
 		if err != nil {
-			if service.ErrorOf(err).Code != "busy" {
+			if store.ErrorOf(err).Code != "busy" {
 				t.Error(err)
 			}
 			break
@@ -57,7 +57,7 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 // ones.
 func TestWatchesAreBounded(t *testing.T) {
 	m := kv.New(kv.DefaultLimits())
-	h := newHandler(t, service.NewChanges(m))
+	h := newHandler(t, store.NewChanges(m))
 	web := httptest.NewServer(h)
 	defer web.Close()
 	for i, value := range []int{1, largeBytes + 1} {
@@ -93,7 +93,7 @@ func TestWatchesAreBounded(t *testing.T) {
 // A client that does not read blocks no other, and is disconnected. If it reconnects too late, it gets ErrCompacted.
 func TestWatchTooSlow(t *testing.T) {
 	m := kv.New(kv.DefaultLimits())
-	h := newHandler(t, service.NewChanges(m))
+	h := newHandler(t, store.NewChanges(m))
 	h.watches.writeTimeout = 50 * time.Millisecond
 	web := httptest.NewServer(h)
 	defer web.Close()
@@ -104,7 +104,7 @@ func TestWatchTooSlow(t *testing.T) {
 		index++
 		m.Apply(index, 0, kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("k"), Value: make([]byte, kv.ValueBytesMax)}), nil)
 	}
-	for range service.ChangesBytesMax/kv.ValueBytesMax - 1 { // as JSON, more than the socket buffers hold
+	for range store.ChangesBytesMax/kv.ValueBytesMax - 1 { // as JSON, more than the socket buffers hold
 		apply()
 	}
 	for h.watches.open.Load() > 0 {
@@ -127,9 +127,9 @@ func TestWatchTooSlow(t *testing.T) {
 }
 
 // newHandler returns a handler whose watches see these changes, not those of its replica.
-func newHandler(t *testing.T, changes *service.Changes) *Handler {
+func newHandler(t *testing.T, changes *store.Changes) *Handler {
 	s := testkit.Start(t, 1)[0]
-	return New(service.New(s, service.Options{Changes: changes}), metrics.New(s), false)
+	return New(store.New(s, store.Options{Changes: changes}), metrics.New(s), false)
 }
 
 func want(t *testing.T, what, got, want string) {

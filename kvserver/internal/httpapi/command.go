@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // command executes any command in the encoding of package kv, and responds with the encoded reply, whatever its status.
@@ -21,7 +21,7 @@ func (h *Handler) command(q *web.Request) error {
 	if err := kv.DecodeCommand(b, &c); err != nil {
 		return web.BadRequest(err.Error())
 	}
-	if err := service.SetSession(q, &c); err != nil {
+	if err := store.SetSession(q, &c); err != nil {
 		return err
 	}
 	if q.Params.Has("ttl") {
@@ -50,7 +50,7 @@ func (h *Handler) transaction(q *web.Request) error {
 		return err
 	}
 	if commas(b) > txnCommasMax {
-		return service.ErrTooLarge
+		return store.ErrTooLarge
 	}
 	c, err := kv.ParseTransaction(b, h.ttlOf)
 	if err != nil {

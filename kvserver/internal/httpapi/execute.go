@@ -5,19 +5,19 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // do executes a command, and returns an error unless it has succeeded.
 func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
-	if err := service.SetSession(q, c); err != nil {
+	if err := store.SetSession(q, c); err != nil {
 		return nil, err
 	}
 	if err := c.Check(); errors.Is(err, kv.ErrTooLarge) {
-		return nil, service.ErrTooLarge
+		return nil, store.ErrTooLarge
 	} else if err != nil {
 		return nil, web.BadRequest(err.Error())
 	}
@@ -25,7 +25,7 @@ func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := service.ReplyError(&r.Reply)
+	e := store.ReplyError(&r.Reply)
 	switch {
 	case e == nil:
 		return &r.Reply, nil
@@ -38,8 +38,8 @@ func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 }
 
 // execute executes a command, and sets the response headers that describe the state that answered.
-func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error) {
-	opts := service.ExecOptions{Share: &q.Share, LeaderOnly: q.LeaderOnly()}
+func (h *Handler) execute(q *web.Request, c *kv.Command) (*store.Result, error) {
+	opts := store.ExecOptions{Share: &q.Share, LeaderOnly: q.LeaderOnly()}
 	var err error
 	if opts.Level, err = server.ParseLevel(q.Params.Get("consistency")); err != nil {
 		return nil, web.BadRequest(err.Error())
@@ -66,8 +66,8 @@ func (h *Handler) execute(q *web.Request, c *kv.Command) (*service.Result, error
 	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
 		head.Set("Leader", leader)
 	}
-	if q.Header.Get(service.ForwardedHeader) != "" {
-		head.Set(service.TimeHeader, strconv.FormatUint(result.Time, 10))
+	if q.Header.Get(store.ForwardedHeader) != "" {
+		head.Set(store.TimeHeader, strconv.FormatUint(result.Time, 10))
 	}
 	if result.Level == server.Stale {
 		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
@@ -84,7 +84,7 @@ func (h *Handler) ttlOf(text string) (uint64, error) {
 	if err != nil {
 		return 0, web.BadRequest("ttl is a time of at most 292 years, such as 30s or 1h30m")
 	}
-	return service.TicksOf(d, h.service.Server.Tick())
+	return store.TicksOf(d, h.service.Server.Tick())
 }
 
 // ttlParam returns ?ttl in ticks, or zero if there is none.

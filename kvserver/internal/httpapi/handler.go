@@ -8,16 +8,16 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/node/admin"
-	"github.com/seaworthy-raft/seaworthy/internal/node/metrics"
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // Handler serves the HTTP clients of one replica.
 type Handler struct {
 	*admin.Handler
-	service *service.Service
+	service *store.Service
 	txns    openTxns
 	watches watches
 
@@ -27,7 +27,7 @@ type Handler struct {
 }
 
 // New returns a handler that also serves the routes of other protocols, and pprof if profile is set.
-func New(s *service.Service, m *metrics.Metrics, profile bool, others ...web.Route) *Handler {
+func New(s *store.Service, m *metrics.Metrics, profile bool, others ...web.Route) *Handler {
 	h := &Handler{service: s, watches: newWatches(), byKey: map[string]http.Handler{},
 		Handler: admin.New(s.Node, m, profile, "openapi.yaml lists the routes")}
 	h.Match = h.matchKey

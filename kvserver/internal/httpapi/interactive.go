@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // An interactive transaction is a service.TxnBuffer on the replica that opened it. It is optimistic: it commits
@@ -29,12 +29,12 @@ const (
 type openTxns struct {
 	mu     sync.Mutex
 	all    map[uint64]*openTxn
-	budget service.Budget
+	budget store.Budget
 }
 
 type openTxn struct {
 	used   time.Time
-	buffer *service.TxnBuffer
+	buffer *store.TxnBuffer
 }
 
 // open opens a transaction, unless there are too many.
@@ -47,13 +47,13 @@ func (o *openTxns) open() (uint64, error) {
 		}
 	}
 	if len(o.all) >= txnsMax {
-		return 0, service.Busy("there are " + strconv.Itoa(txnsMax) + " open transactions already")
+		return 0, store.Busy("there are " + strconv.Itoa(txnsMax) + " open transactions already")
 	}
 	if o.all == nil {
 		o.all, o.budget.Max = map[uint64]*openTxn{}, txnBytesMax
 	}
 	id := rand.Uint64()>>11 | 1 // unguessable, and exact as a JavaScript number
-	o.all[id] = &openTxn{used: time.Now(), buffer: service.NewTxnBuffer(&o.budget, nil)}
+	o.all[id] = &openTxn{used: time.Now(), buffer: store.NewTxnBuffer(&o.budget, nil)}
 	return id, nil
 }
 
@@ -72,13 +72,13 @@ func (o *openTxns) drop(id uint64) {
 }
 
 // with calls f for an open transaction, under the lock of all transactions.
-func (o *openTxns) with(id uint64, f func(*service.TxnBuffer) error) error {
+func (o *openTxns) with(id uint64, f func(*store.TxnBuffer) error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	t := o.all[id]
 	if t == nil || time.Since(t.used) > txnIdle {
 		o.drop(id)
-		e := service.NewError("no_txn",
+		e := store.NewError("no_txn",
 			"there is no such transaction here: it has finished, was idle for a minute, or is open on another replica")
 		e.Applied = "unknown" // it may have been committed
 		return e
@@ -110,7 +110,7 @@ func (h *Handler) txnGet(q *web.Request) error {
 	id, name := txnID(q), key(q)
 	var value []byte
 	known, exists := false, false
-	peek := func(tx *service.TxnBuffer) error {
+	peek := func(tx *store.TxnBuffer) error {
 		value, exists, known = tx.Peek(name)
 		return nil
 	}
@@ -120,18 +120,18 @@ func (h *Handler) txnGet(q *web.Request) error {
 	if !known {
 		c := &kv.Command{Op: kv.OpTxn, Reads: [][]byte{name}, Revision: true}
 		if c.Check() != nil {
-			return service.NewError("too_large", "a key may have 1 KiB")
+			return store.NewError("too_large", "a key may have 1 KiB")
 		}
-		r, err := h.service.Execute(q.Context(), c, service.ExecOptions{Share: &q.Share})
+		r, err := h.service.Execute(q.Context(), c, store.ExecOptions{Share: &q.Share})
 		if err != nil {
 			return err
 		}
-		if err := h.txns.with(id, func(tx *service.TxnBuffer) error { return cmp.Or(tx.Load(r.Items, r.Version), peek(tx)) }); err != nil {
+		if err := h.txns.with(id, func(tx *store.TxnBuffer) error { return cmp.Or(tx.Load(r.Items, r.Version), peek(tx)) }); err != nil {
 			return err
 		}
 	}
 	if !exists {
-		return service.NewError("not_found", "there is no such key")
+		return store.NewError("not_found", "there is no such key")
 	}
 	web.WriteBytes(q.W, value)
 	return nil
@@ -144,20 +144,20 @@ func (h *Handler) txnPut(q *web.Request) error {
 	if err := cmp.Or(err1, err2); err != nil {
 		return err
 	}
-	return h.txns.with(txnID(q), func(tx *service.TxnBuffer) error { return tx.PutFor(key(q), value, true, ttl) })
+	return h.txns.with(txnID(q), func(tx *store.TxnBuffer) error { return tx.PutFor(key(q), value, true, ttl) })
 }
 
 func (h *Handler) txnDelete(q *web.Request) error {
-	return h.txns.with(txnID(q), func(tx *service.TxnBuffer) error { return tx.Put(key(q), nil, false) })
+	return h.txns.with(txnID(q), func(tx *store.TxnBuffer) error { return tx.Put(key(q), nil, false) })
 }
 
 // commitTransaction commits a transaction. Unless the request is malformed, the transaction ends whatever the outcome.
 func (h *Handler) commitTransaction(q *web.Request) error {
 	id := txnID(q)
 	var c *kv.Command
-	err := h.txns.with(id, func(tx *service.TxnBuffer) (err error) {
+	err := h.txns.with(id, func(tx *store.TxnBuffer) (err error) {
 		if c, err = tx.Commit(); err == nil {
-			if err := service.SetSession(q, c); err != nil {
+			if err := store.SetSession(q, c); err != nil {
 				return err
 			}
 		}
@@ -168,12 +168,12 @@ func (h *Handler) commitTransaction(q *web.Request) error {
 		return err
 	}
 	// A client that has lost the answer rebuilds the transaction, whose conditions then name later revisions.
-	c.Fingerprint = service.Fingerprint(kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: c.Writes}))
-	r, err := h.service.Commit(q.Context(), c, service.ExecOptions{Share: &q.Share})
+	c.Fingerprint = store.Fingerprint(kv.AppendCommand(nil, &kv.Command{Op: kv.OpTxn, Writes: c.Writes}))
+	r, err := h.service.Commit(q.Context(), c, store.ExecOptions{Share: &q.Share})
 	if err != nil {
 		return err
 	}
-	if e := service.ReplyError(&r.Reply); e != nil {
+	if e := store.ReplyError(&r.Reply); e != nil {
 		return e
 	}
 	writeTransaction(q.W, &r.Reply)
@@ -183,7 +183,7 @@ func (h *Handler) commitTransaction(q *web.Request) error {
 // abortTransaction discards a transaction.
 func (h *Handler) abortTransaction(q *web.Request) error {
 	id := txnID(q)
-	if err := h.txns.with(id, func(*service.TxnBuffer) error { h.txns.drop(id); return nil }); err != nil {
+	if err := h.txns.with(id, func(*store.TxnBuffer) error { h.txns.drop(id); return nil }); err != nil {
 		return err
 	}
 	web.WriteJSON(q.W, http.StatusOK, struct{}{})

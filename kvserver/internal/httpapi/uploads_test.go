@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -28,7 +28,7 @@ func (b *countedBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func reserve(t *testing.T, s *service.Service, bytes int64) {
+func reserve(t *testing.T, s *store.Service, bytes int64) {
 	u, err := s.ReserveUpload(t.Context(), bytes)
 	if err != nil {
 		t.Fatal(err)
@@ -39,10 +39,10 @@ func reserve(t *testing.T, s *service.Service, bytes int64) {
 // While the budget is exhausted, no route reads more than the beginning of a large body, and small requests still work.
 func TestUploadsAreBounded(t *testing.T) {
 	h := newHandler(t, nil)
-	for range service.UploadsBytesMax / kv.CommandBytesMax {
+	for range store.UploadsBytesMax / kv.CommandBytesMax {
 		reserve(t, h.service, kv.CommandBytesMax)
 	}
-	reserve(t, h.service, service.LongUploadsBytesMax)
+	reserve(t, h.service, store.LongUploadsBytesMax)
 	for _, route := range h.Routes() {
 		for _, length := range []int64{kv.ValueBytesMax, -1} {
 			method, path, _ := strings.Cut(route.Pattern, " ")
@@ -70,7 +70,7 @@ func TestStalledUploadGivesWay(t *testing.T) {
 	h := newHandler(t, nil)
 	server := httptest.NewServer(h)
 	defer server.Close()
-	for range service.UploadsBytesMax/kv.CommandBytesMax - 1 {
+	for range store.UploadsBytesMax/kv.CommandBytesMax - 1 {
 		reserve(t, h.service, kv.CommandBytesMax)
 	}
 	stalled, err := net.Dial("tcp", server.Listener.Addr().String())

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -68,7 +68,7 @@ func (h *Handler) watch(q *web.Request) error {
 		}
 	}
 	if h.service.Changes == nil {
-		return service.NewError("not_found", "watches are not enabled on this replica")
+		return store.NewError("not_found", "watches are not enabled on this replica")
 	}
 	if h.service.Changes.Ended(h.service.Server.Done()) {
 		return server.ErrClosed
@@ -78,7 +78,7 @@ func (h *Handler) watch(q *web.Request) error {
 	}
 	defer h.watches.open.Add(-1)
 	if h.watches.open.Add(1) > watchesMax {
-		return service.Busy("there are " + strconv.Itoa(watchesMax) + " watches at this replica already")
+		return store.Busy("there are " + strconv.Itoa(watchesMax) + " watches at this replica already")
 	}
 	from, err := h.watchedFrom(q, params)
 	if err != nil {
@@ -150,7 +150,7 @@ func (h *Handler) watchedFrom(q *web.Request, params url.Values) (uint64, error)
 			return 0, err
 		}
 		if n > uint64(st.Last.Index)+aheadMax {
-			e := service.NewError("compacted",
+			e := store.NewError("compacted",
 				"that index belongs to another history; read the keys, and watch from the Index of that answer")
 			e.Oldest = h.service.Changes.Next()
 			return 0, e
@@ -179,7 +179,7 @@ func (h *Handler) diverged() bool { return h.service.Server.Divergence().Stopped
 // await returns the next change as soon as there is one. At time until it returns false, which guarantees that no write
 // acknowledged by then has changed the range. It fails if the reader was too slow, the client or the replica is gone,
 // or no quorum is reachable.
-func (h *Handler) await(q *web.Request, r *service.Reader, until time.Time) (kv.EntryChange, bool, error) {
+func (h *Handler) await(q *web.Request, r *store.Reader, until time.Time) (kv.EntryChange, bool, error) {
 	ctx, cancel := context.WithDeadline(q.Context(), until)
 	defer cancel()
 	for woken := false; !h.service.Changes.Ended(h.service.Server.Done()); woken = true {
@@ -209,7 +209,7 @@ func (h *Handler) await(q *web.Request, r *service.Reader, until time.Time) (kv.
 // sendEvents sends one event per entry that has changed the range, until the client or the replica is gone. An event's
 // ID is the entry's index; see also progressEvent. A client that is too slow is disconnected, and gets the error when
 // it reconnects.
-func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *service.Reader) {
+func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *store.Reader) {
 	s.Header().Set("Content-Type", "text/event-stream")
 	s.write("retry: 200\n" + progressEvent(r))
 	for s.flush(); s.err == nil; s.flush() {
@@ -237,12 +237,12 @@ func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *service.Reader) 
 // progressEvent tells a client where to resume. It has data because some clients, such as npm's eventsource, forget the
 // ID of an event without data. Its type keeps it from onmessage, and to a client that ignores types it is an empty list
 // of changes.
-func progressEvent(r *service.Reader) string {
+func progressEvent(r *store.Reader) string {
 	return fmt.Sprintf("id: %d\nevent: progress\ndata: []\n\n", r.From-1)
 }
 
 // sendPoll waits up to wait for a change, and responds with the changes and the index to resume from.
-func (h *Handler) sendPoll(s *watchWriter, q *web.Request, r *service.Reader, wait time.Duration) error {
+func (h *Handler) sendPoll(s *watchWriter, q *web.Request, r *store.Reader, wait time.Duration) error {
 	c, ok, err := h.await(q, r, time.Now().Add(wait))
 	if err != nil {
 		return err

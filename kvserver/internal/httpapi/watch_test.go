@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // A long poll that outlasts the server's timeouts still reports its error, with HTTP/1 and HTTP/2.
@@ -17,7 +17,7 @@ func TestLateErrorOfALongPoll(t *testing.T) {
 	t.Parallel()
 	const timeout = 300 * time.Millisecond
 	for _, http2 := range []bool{false, true} {
-		changes := service.NewChanges(kv.New(kv.DefaultLimits()))
+		changes := store.NewChanges(kv.New(kv.DefaultLimits()))
 		h := newHandler(t, changes)
 		web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 			time.AfterFunc(2*timeout, changes.Close)

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testleader"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -21,7 +21,7 @@ import (
 // it, twice.
 func TestRedisOnce(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 3, service.Options{})
+	addresses, _, _ := startRedis(t, 3, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	var session int
 	if _, err := fmt.Sscanf(c.Do("SESSION NEW"), ":%d", &session); err != nil {
@@ -66,7 +66,7 @@ func unanswered(t *testing.T, address, command string) {
 // An unauthenticated client can only authenticate, and cannot make the server buffer much.
 func TestRedisToken(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{Tokens: func() []string { return []string{"secret"} }})
+	addresses, _, _ := startRedis(t, 1, store.Options{Tokens: func() []string { return []string{"secret"} }})
 	c := testkit.DialRedis(t, addresses[0])
 	for _, s := range []struct{ command, want string }{
 		{"GET a", "-NOAUTH Authentication required."},
@@ -107,7 +107,7 @@ func TestRedisToken(t *testing.T) {
 // Commands at each size limit work, and larger ones are refused with a reason.
 func TestRedisLargest(t *testing.T) {
 	t.Parallel()
-	addresses, _, servers := startRedis(t, 1, service.Options{})
+	addresses, _, servers := startRedis(t, 1, store.Options{})
 	awaitUpgrade(servers)
 	c := testkit.DialRedis(t, addresses[0])
 	many := func(n int, word string, more ...string) (all []string) {
@@ -152,7 +152,7 @@ func TestRedisLargest(t *testing.T) {
 // The longest commands are answered. One more byte or argument closes the connection with an error. A declared length
 // alone takes no memory.
 func TestRedisLongestCommand(t *testing.T) {
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	const head = "*2\r\n$4\r\nECHO\r\n$1000000\r\n"
 	most := commandBytesMax - len(head)
 	c := testkit.DialRedis(t, addresses[0])
@@ -189,7 +189,7 @@ func TestRedisLongestCommand(t *testing.T) {
 // A pipeline returns large values in order, even if they do not fit into one reply of the store.
 func TestRedisLargePipeline(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	value := strings.Repeat("v", 300<<10)
 	c.Send("SET a " + value[:60<<10])
@@ -213,7 +213,7 @@ func TestRedisLargePipeline(t *testing.T) {
 // A client may send a long pipeline, a million commands at full size, before it reads the first reply. All are answered
 // in order, and the server buffers little more than the replies.
 func TestRedisMillionCommands(t *testing.T) {
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET n 0")
 	n := testsize.Pick(100_000, 1_000_000)
@@ -263,7 +263,7 @@ func heapBytes() int64 {
 // A client that never reads is no longer served, and takes bounded memory.
 func TestRedisClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET a " + strings.Repeat("v", 60<<10))
 	var sent atomic.Int64
@@ -295,7 +295,7 @@ func TestRedisClientThatDoesNotRead(t *testing.T) {
 // Every replica accepts writes, also during a failover. Without a quorum, commands are refused.
 func TestRedisWithoutLeader(t *testing.T) {
 	t.Parallel()
-	addresses, _, servers := startRedis(t, 3, service.Options{})
+	addresses, _, servers := startRedis(t, 3, store.Options{})
 	for i, a := range addresses {
 		if got := testkit.DialRedis(t, a).Do("INCR n"); got != fmt.Sprintf(":%d", i+1) {
 			t.Error(got)
@@ -307,7 +307,7 @@ func TestRedisWithoutLeader(t *testing.T) {
 	}
 	leader := int(st.Leader) - 1
 	increment := "ONCE " + testkit.DialRedis(t, addresses[leader]).Do("SESSION NEW")[1:] + " 1 INCR n"
-	addresses, _ = serveRedis(t, servers, service.Options{}, commandTimeout)
+	addresses, _ = serveRedis(t, servers, store.Options{}, commandTimeout)
 	testleader.Release(t, servers)
 	if err := servers[leader].Close(); err != nil {
 		t.Fatal(err)
@@ -334,7 +334,7 @@ func TestRedisWithoutLeader(t *testing.T) {
 
 // Idle connections do not delay a shutdown.
 func TestRedisShutdown(t *testing.T) {
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	var idle []*testkit.RedisClient
 	for range 20 {
 		c := testkit.DialRedis(t, addresses[0])
@@ -358,23 +358,23 @@ func TestRedisShutdown(t *testing.T) {
 // A Redis transaction with large replies waits for the reply budget, and releases it afterwards.
 func TestRoomForTransactions(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	value := strings.Repeat("x", 300<<10)
 	c.Do(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$5\r\ncargo\r\n$%d\r\n%s", len(value), value))
 	budget := apis[0].service.Replies
-	if !budget.TryAcquire(service.RepliesBytesMax) {
+	if !budget.TryAcquire(store.RepliesBytesMax) {
 		t.Fatal("something is taken already")
 	}
 	c.Do("MULTI")
 	for range 4 {
 		c.Do("GET cargo")
 	}
-	time.AfterFunc(10*time.Millisecond, func() { budget.Release(service.RepliesBytesMax) })
+	time.AfterFunc(10*time.Millisecond, func() { budget.Release(store.RepliesBytesMax) })
 	if got := c.Do("EXEC"); strings.Count(got, value) != 4 {
 		t.Errorf("%d bytes: %.80s", len(got), got)
 	}
-	if err := budget.Acquire(t.Context(), service.RepliesBytesMax); err != nil {
+	if err := budget.Acquire(t.Context(), store.RepliesBytesMax); err != nil {
 		t.Error("part of the budget is not released")
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // command describes one Redis command. Exactly one of plan, change and do implements an invocation of it.
@@ -32,7 +32,7 @@ type command struct {
 	answer func(out *resp.Reply, args [][]byte, r *kv.Reply)
 	// change executes the command on a transaction buffer. After a conflict it is called again with a new buffer. If it
 	// returns an error, its output is discarded.
-	change func(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error
+	change func(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error
 	// needsChange chooses between plan and change if a command has both. commandTable moves change to asChange.
 	needsChange func(args [][]byte) bool
 	asChange    *command

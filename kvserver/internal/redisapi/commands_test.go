@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // startRedis starts a cluster of n replicas, and returns their Redis addresses. Its commands have a long timeout,
 // because a single fsync on a busy machine can exceed commandTimeout.
-func startRedis(t *testing.T, n int, o service.Options) (addresses []string, apis []*Server, servers []*server.Server) {
+func startRedis(t *testing.T, n int, o store.Options) (addresses []string, apis []*Server, servers []*server.Server) {
 	t.Helper()
 	servers = testkit.Start(t, n)
 	addresses, apis = serveRedis(t, servers, o, time.Minute)
@@ -29,14 +29,14 @@ func startRedis(t *testing.T, n int, o service.Options) (addresses []string, api
 }
 
 // serveRedis starts a Redis server for each replica.
-func serveRedis(t *testing.T, servers []*server.Server, o service.Options, timeout time.Duration) (addresses []string, apis []*Server) {
+func serveRedis(t *testing.T, servers []*server.Server, o store.Options, timeout time.Duration) (addresses []string, apis []*Server) {
 	t.Helper()
 	for _, s := range servers {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := New(service.New(s, o))
+		r := New(store.New(s, o))
 		r.timeout = timeout
 		served := make(chan error, 1)
 		go func() { served <- r.Serve(l) }()
@@ -53,7 +53,7 @@ func serveRedis(t *testing.T, servers []*server.Server, o service.Options, timeo
 // A session of commands, with the exact replies.
 func TestRedisCommands(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	for _, s := range []struct{ command, want string }{
 		{"PING", "+PONG"},
@@ -135,7 +135,7 @@ func TestRedisCommands(t *testing.T) {
 // Every replica reports a key's TTL, also if the query reaches the leader in a batch with a write.
 func TestRedisTimeLeftAnywhere(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 3, service.Options{})
+	addresses, _, _ := startRedis(t, 3, store.Options{})
 	for _, address := range addresses {
 		c := testkit.DialRedis(t, address)
 		c.Send("SET ship Fram EX 500000\r\n")
@@ -153,7 +153,7 @@ func TestRedisTimeLeftAnywhere(t *testing.T) {
 // A malformed command gets an error, after the replies to the commands before it.
 func TestRedisProtocolError(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Send("SET a 1\r\nGET a\r\n*1\r\n:1\r\nGET a")
 	for _, want := range []string{"+OK", "$1 1", "-ERR Protocol error: expected '$', got ':'"} {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // committer runs scripts, and commits their writes.
@@ -62,7 +62,7 @@ func (m *committer) round(jobs []*job) (finished []*job) {
 	var reads []kv.Condition // the buffer forgets those of an aborted script
 	began := time.Now()
 	patience := began.Add(claimPatience)
-	tx := service.NewWideTxnBuffer(&r.budget, func(keys [][]byte) (items []kv.Item, revision uint64, err error) {
+	tx := store.NewWideTxnBuffer(&r.budget, func(keys [][]byte) (items []kv.Item, revision uint64, err error) {
 		ctx, cancel := ctx, func() {}
 		if m.answered { // scripts have used up the time, which must not look like an outage
 			ctx, cancel = m.store.context()
@@ -75,7 +75,7 @@ func (m *committer) round(jobs []*job) (finished []*job) {
 		}
 		m.answered = err == nil
 		for i := range items[:min(len(items), kv.WideTxnPartsMax-len(reads))] {
-			reads = append(reads, service.Unchanged(keys[i], items[i].Version, revision))
+			reads = append(reads, store.Unchanged(keys[i], items[i].Version, revision))
 		}
 		return items, revision, err
 	})
@@ -141,7 +141,7 @@ func (m *committer) isShared() bool { return m.pool == &m.store.server.scripts.b
 
 // isAboutSize reports whether err is a refusal for which one script among several may be to blame.
 func isAboutSize(err error) bool {
-	code := service.ErrorOf(err).Code
+	code := store.ErrorOf(err).Code
 	return code == "too_large" || code == "quota_exceeded"
 }
 
@@ -151,7 +151,7 @@ func (j *job) mayWrite() bool {
 
 // run runs jobs on tx. It returns those whose replies depend on the commit, and those that have failed without effect.
 // If one fails for a reason that is not its own, the round is over.
-func (m *committer) run(ctx context.Context, tx *service.TxnBuffer, jobs []*job) (ran, failed []*job) {
+func (m *committer) run(ctx context.Context, tx *store.TxnBuffer, jobs []*job) (ran, failed []*job) {
 	var keys [][]byte
 	for _, j := range jobs {
 		for i := range j.scripts {
@@ -202,7 +202,7 @@ func (o overruns) expected(j *job) bool {
 	})
 }
 
-func (m *committer) runJob(ctx context.Context, tx *service.TxnBuffer, j *job) error {
+func (m *committer) runJob(ctx context.Context, tx *store.TxnBuffer, j *job) error {
 	for i := range j.scripts {
 		j.starts = append(j.starts, len(j.out.Bytes))
 		if err := m.store.server.evaluate(ctx, m.pool, tx, &j.scripts[i], &j.out); err != nil {
@@ -213,7 +213,7 @@ func (m *committer) runJob(ctx context.Context, tx *service.TxnBuffer, j *job) e
 		}
 	}
 	if !j.share.Fits(len(j.out.Bytes)) {
-		return service.ErrReplyBudget
+		return store.ErrReplyBudget
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (m *committer) fetchInTurn(ctx context.Context, keys [][]byte, fetches *int
 }
 
 // commit commits tx. It returns false if a key that tx has read has changed.
-func (m *committer) commit(ctx context.Context, tx *service.TxnBuffer, fetches int) (bool, error) {
+func (m *committer) commit(ctx context.Context, tx *store.TxnBuffer, fetches int) (bool, error) {
 	tx.KeepDeadlines()
 	p, err := tx.Commit()
 	if err != nil {
@@ -261,7 +261,7 @@ func (m *committer) commit(ctx context.Context, tx *service.TxnBuffer, fetches i
 		m.releaseClaim()
 	}
 	if m.contended = r.Status == kv.StatusConflict; !m.contended && r.Status != kv.StatusOK {
-		return false, service.ReplyError(r)
+		return false, store.ReplyError(r)
 	}
 	if m.contended {
 		m.lost = p.Conditions[r.Failed].Key

@@ -8,7 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // compareCommands are those of Redis 8.4 and Valkey 9 that compare a value. SET has the same comparisons.
@@ -86,7 +86,7 @@ func answerDelEx(out *resp.Reply, args [][]byte, r *kv.Reply) {
 	}
 }
 
-func delExIf(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func delExIf(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	value, exists, err := tx.Get(args[1])
 	if err != nil || !exists {
 		out.Int(0)
@@ -117,7 +117,7 @@ func setNeedsChange(args [][]byte) bool {
 }
 
 // setIf implements SET with IFNE, IFDEQ or IFDNE. A missing key differs from every value.
-func setIf(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func setIf(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	o, _ := parseSet(args[3:])
 	var p kv.Command
 	refused := planSet(&p, args)

@@ -3,14 +3,14 @@ package redisapi
 import (
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
 // The replies are those of redis-server 8.8.0, and of valkey-server 9.1.0 for DELIFEQ.
 func TestComparisons(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	const digestOfB, badDigest = "575a0b1c44d8843f", "-ERR must be exactly 16 hexadecimal characters"
 	session := []exchange{
 		{"SET k a IFEQ x", "$-1"},

@@ -11,7 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 const (
@@ -42,7 +42,7 @@ type clientConn struct {
 	conn   net.Conn
 	in     *resp.Reader
 	out    resp.Reply
-	share  service.Share // for out
+	share  store.Share // for out
 	id     int64
 
 	authenticated bool
@@ -60,10 +60,10 @@ type clientConn struct {
 	// merged is scratch space for runBatch.
 	merged merged
 
-	queue   *multiQueue        // of MULTI
-	watched watchSet           // of WATCH
-	txn     *service.TxnBuffer // of BEGIN
-	manual  bool               // AUTOCOMMIT OFF
+	queue   *multiQueue      // of MULTI
+	watched watchSet         // of WATCH
+	txn     *store.TxnBuffer // of BEGIN
+	manual  bool             // AUTOCOMMIT OFF
 
 	// unread holds the replies that wait while the client reads earlier ones.
 	unread struct {

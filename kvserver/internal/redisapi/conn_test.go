@@ -9,17 +9,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
 // pipeToRedis connects a client to a server without a replica, for commands that need none.
 func pipeToRedis(t *testing.T, token func() string) (*testkit.RedisClient, *Server) {
-	var o service.Options
+	var o store.Options
 	if token != nil {
 		o.Tokens = func() []string { return []string{token()} }
 	}
-	r := New(service.New(nil, o))
+	r := New(store.New(nil, o))
 	ours, theirs := net.Pipe()
 	r.connect(ours)
 	return testkit.Dialed(t, theirs), r

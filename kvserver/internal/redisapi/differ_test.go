@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/loopback"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -193,7 +193,7 @@ func sorted(reply string) string {
 func TestRedisAgainstRealOne(t *testing.T) {
 	t.Parallel()
 	address := realRedis(t)
-	ours, _, _ := startRedis(t, 1, service.Options{})
+	ours, _, _ := startRedis(t, 1, store.Options{})
 	seed := *redisSeed
 	if seed == 0 {
 		seed = rand.Uint64()

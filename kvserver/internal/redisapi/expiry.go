@@ -8,7 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -49,7 +49,7 @@ var expiryCommands = []command{
 // execute runs a command of the store. Reads use a lease if there is one. It sets Wide only if p needs it, so that
 // other commands work before cluster version 4.
 func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, error) {
-	if wide := service.IsWide(p); wide != p.Wide {
+	if wide := store.IsWide(p); wide != p.Wide {
 		exact := *p
 		exact.Wide, p = wide, &exact
 	}
@@ -65,18 +65,18 @@ func (c *clientConn) execute(ctx context.Context, p *kv.Command) (*kv.Reply, err
 		ticks.Writes = slices.Clone(p.Writes) // a pipeline's replies still need the milliseconds
 		for i := range ticks.Writes {
 			if w := &ticks.Writes[i]; limited(*w) {
-				w.TTL, _ = service.TicksOf(time.Duration(w.TTL)*time.Millisecond, tick) // within bounds
+				w.TTL, _ = store.TicksOf(time.Duration(w.TTL)*time.Millisecond, tick) // within bounds
 			}
 		}
 		p = &ticks
 	}
-	r, err := c.server.service.Commit(ctx, p, service.ExecOptions{Level: server.Lease, Share: &c.share})
+	r, err := c.server.service.Commit(ctx, p, store.ExecOptions{Level: server.Lease, Share: &c.share})
 	if err != nil {
 		return nil, err
 	}
 	for i := range r.Items {
 		if it := &r.Items[i]; it.Deadline != 0 && !isAbsolute(it.Deadline) {
-			it.Deadline = uint64(max(service.TimeLeft(it.Deadline, r.Server.Time, tick).Milliseconds(), 1))
+			it.Deadline = uint64(max(store.TimeLeft(it.Deadline, r.Server.Time, tick).Milliseconds(), 1))
 		}
 	}
 	return &r.Reply, nil
@@ -238,7 +238,7 @@ func (o *expireOptions) hold(ttl uint64, to expiry) bool {
 	return !o.none && !(o.sooner && after <= before) && !(o.later && after >= before)
 }
 
-func expire(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func expire(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	name := string(lower(args[0], new([24]byte)))
 	o, refused := parseExpire(args[3:])
 	l := timeUnits[name]
@@ -264,7 +264,7 @@ func expire(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 }
 
 // expireAfter sets the TTL of an existing key, or deletes the key if the time has passed.
-func expireAfter(tx *service.TxnBuffer, key []byte, e expiry) error {
+func expireAfter(tx *store.TxnBuffer, key []byte, e expiry) error {
 	if e.ttl == 0 {
 		return tx.Put(key, nil, false)
 	}
@@ -272,7 +272,7 @@ func expireAfter(tx *service.TxnBuffer, key []byte, e expiry) error {
 	return nil
 }
 
-func getEx(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func getEx(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	l, persists := lifetime{}, false
 	for i := 2; i < len(args); i++ {
 		option := string(lower(args[i], new([24]byte)))

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -33,7 +33,7 @@ func converse(t *testing.T, c *testkit.RedisClient, steps [][2]string) {
 
 func TestAbsoluteTimesAreKeptExactly(t *testing.T) {
 	t.Parallel()
-	addresses, _, servers := startRedis(t, 1, service.Options{})
+	addresses, _, servers := startRedis(t, 1, store.Options{})
 	awaitUpgrade(servers)
 	converse(t, testkit.DialRedis(t, addresses[0]), [][2]string{
 		{"SET a v PXAT 4000000000001", "+OK"},
@@ -77,8 +77,8 @@ func TestAbsoluteTimesPassWithoutLogTime(t *testing.T) {
 	} else if s.Leader == s.ID {
 		follower, leader = leader, follower
 	}
-	fast, _ := serveRedis(t, follower, service.Options{Now: ahead}, time.Minute)
-	slow, _ := serveRedis(t, leader, service.Options{}, time.Minute)
+	fast, _ := serveRedis(t, follower, store.Options{Now: ahead}, time.Minute)
+	slow, _ := serveRedis(t, leader, store.Options{}, time.Minute)
 	c, other := testkit.DialRedis(t, fast[0]), testkit.DialRedis(t, slow[0])
 	for _, step := range [][2]string{{"GET k", "$-1"}, {"KEYS *", "*0"}, {"PERSIST k", ":0"}, {"RENAME k l", "-ERR no such key"},
 		{"DEL k", ":0"}} {
@@ -94,7 +94,7 @@ func TestAbsoluteTimePassesInAnIdleCluster(t *testing.T) {
 	t.Parallel()
 	var skew atomic.Int64
 	addresses, apis, servers := startRedis(t, 1,
-		service.Options{Now: func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }})
+		store.Options{Now: func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }})
 	awaitUpgrade(servers)
 	converse(t, testkit.DialRedis(t, addresses[0]), [][2]string{{fmt.Sprint("SET k v EXAT ", time.Now().Unix()+600), "+OK"}})
 	skew.Store(int64(time.Hour))
@@ -105,7 +105,7 @@ func TestAbsoluteTimePassesInAnIdleCluster(t *testing.T) {
 
 func TestInfoKeyspace(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{QuotaBytes: 5000})
+	addresses, _, _ := startRedis(t, 1, store.Options{QuotaBytes: 5000})
 	c := testkit.DialRedis(t, addresses[0])
 	c.Do("SET a v")
 	for section, want := range map[string]string{"keyspace": "db0:keys=1,expires=0,avg_ttl=0 ", "memory": "used_memory:130 maxmemory:5000 "} {
@@ -125,7 +125,7 @@ func TestInfoKeyspace(t *testing.T) {
 // At the quota, each command of a pipeline gets the reply that it would get alone.
 func TestQuotaInPipelinesAndTransactions(t *testing.T) {
 	t.Parallel()
-	addresses, _, servers := startRedis(t, 1, service.Options{QuotaBytes: 300})
+	addresses, _, servers := startRedis(t, 1, store.Options{QuotaBytes: 300})
 	awaitUpgrade(servers)
 	c := testkit.DialRedis(t, addresses[0])
 	steps := [][2]string{{"SET a 1", "+OK"}, {"SET b 1", "+OK"}, {"SET c 1", "-OOM"}, {"GET a", "$1 1"}, {"INCR d", "-OOM"},

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -28,7 +28,7 @@ type heldGroup struct {
 }
 
 func holdGroup(t *testing.T, setup string) *heldGroup {
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	h := &heldGroup{t: t, address: addresses[0], server: apis[0]}
 	h.want(testkit.DialRedis(t, h.address).Do(setup), "+OK")
 	all := &h.server.groups
@@ -118,7 +118,7 @@ func TestGroupsAreBounded(t *testing.T) {
 
 func TestConcurrentClientsCountExactly(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	const clients, rounds = 4 * crowdMembers, 10
 	var all sync.WaitGroup
 	for i := range clients {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // keyCommands work on keys, whatever their values.
@@ -68,7 +68,7 @@ func answerType(out *resp.Reply, _ [][]byte, r *kv.Reply) {
 	out.Status("string")
 }
 
-func rename(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func rename(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	onlyFree := len(args[0]) == len("renamenx")
 	value, exists, err := tx.Get(args[1])
 	if err != nil {
@@ -97,7 +97,7 @@ func rename(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	return tx.PutFor(args[2], value, true, left)
 }
 
-func copyKey(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func copyKey(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	replace := false
 	for i := 3; i < len(args); i++ {
 		switch option := strings.ToLower(string(args[i])); {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -68,7 +68,7 @@ func (c *clientConn) page(from, end []byte, limit uint32) (items []kv.Item, next
 	if err != nil {
 		return nil, nil, err
 	}
-	if e := service.ReplyError(r); e != nil {
+	if e := store.ReplyError(r); e != nil {
 		return nil, nil, e
 	}
 	if r.More && len(r.Items) > 0 {
@@ -115,7 +115,7 @@ func (c *clientConn) listKeys(args [][]byte) {
 		}
 	}
 	if !c.share.Fits(size) {
-		c.out.Error(errorReply(service.ErrReplyBudget))
+		c.out.Error(errorReply(store.ErrReplyBudget))
 		return
 	}
 	c.out.Array(len(found))

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // In a batch, the reply to a command is derived from the values of its keys. This file runs the commands for which
@@ -46,12 +46,12 @@ func (c *clientConn) countInStore(call *invocation) {
 	ctx, cancel := c.context()
 	defer cancel()
 	switch r, err := c.execute(ctx, p); {
-	case errors.Is(err, service.ErrNotWide) && !service.IsWide(p):
+	case errors.Is(err, store.ErrNotWide) && !store.IsWide(p):
 		c.transact([]invocation{*call}, watchSet{}, false)
 	case err != nil:
 		c.out.Error(errorReply(err))
 	case r.Status != kv.StatusOK:
-		c.out.Error(errorReply(service.ReplyError(r)))
+		c.out.Error(errorReply(store.ReplyError(r)))
 	default:
 		c.out.Int(int64(r.Count))
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -16,7 +16,7 @@ import (
 func TestScriptsAgainstRealRedis(t *testing.T) {
 	t.Parallel()
 	real := testkit.DialRedis(t, realRedis(t))
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	ours := testkit.DialRedis(t, addresses[0])
 	compare := func(command string) {
 		t.Helper()

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // sessionCommands make retries safe. Within a session, the command with a given serial takes effect once, and every
@@ -46,7 +46,7 @@ func (c *clientConn) endSession(args [][]byte) {
 	}
 	if r := c.executeOrReply(&kv.Command{Op: kv.OpCloseSession, Session: session}); r == nil {
 		return
-	} else if e := service.ReplyError(r); e != nil {
+	} else if e := store.ReplyError(r); e != nil {
 		c.out.Error(errorReply(e))
 		return
 	}
@@ -73,7 +73,7 @@ func (c *clientConn) once(args [][]byte) {
 	// The arguments identify the request: the plan of a command with an absolute time differs from one copy to the
 	// next.
 	m.Session, m.Serial = session, serial
-	m.Fingerprint = service.Fingerprint(append([][]byte{[]byte(call.name)}, call.args[1:]...)...)
+	m.Fingerprint = store.Fingerprint(append([][]byte{[]byte(call.name)}, call.args[1:]...)...)
 	if r := c.executeOrReply(&m.Command); r != nil {
 		call.reply(&c.out, r)
 	}

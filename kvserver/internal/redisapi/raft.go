@@ -9,27 +9,27 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // clusterCommands administer the cluster. Their replies have the fields of the HTTP responses, in the same order.
 var clusterCommands = []command{
 	{name: "raft", arity: -2, summary: "Inspect and administer the cluster"},
 	{name: "raft|leader", arity: 2, flags: flagNoMulti,
-		summary: "Return the leader", do: report((*service.Service).Leader)},
+		summary: "Return the leader", do: report((*store.Service).Leader)},
 	{name: "raft|status", arity: 2, flags: flagNoMulti,
 		summary: "Return the status of this replica and its peer connections", do: report(briefStatus)},
 	{name: "raft|members", arity: 2, flags: flagNoMulti,
-		summary: "Return the members and their addresses", do: report((*service.Service).Members)},
+		summary: "Return the members and their addresses", do: report((*store.Service).Members)},
 	{name: "raft|add", arity: 5, flags: flagNoMulti,
 		summary: "RAFT ADD id peer-address client-address: add a replica, which votes once it has caught up",
 		do:      (*clientConn).addReplica},
 	{name: "raft|promote", arity: 3, flags: flagNoMulti,
-		summary: "Make a learner a voter", do: changeMember((*service.Service).Promote)},
+		summary: "Make a learner a voter", do: changeMember((*store.Service).Promote)},
 	{name: "raft|demote", arity: 3, flags: flagNoMulti,
-		summary: "Make a voter a learner", do: changeMember((*service.Service).Demote)},
+		summary: "Make a voter a learner", do: changeMember((*store.Service).Demote)},
 	{name: "raft|remove", arity: 3, flags: flagNoMulti,
-		summary: "Remove a replica", do: changeMember((*service.Service).Remove)},
+		summary: "Remove a replica", do: changeMember((*store.Service).Remove)},
 	{name: "raft|transfer", arity: -2, flags: flagNoMulti,
 		summary: "Transfer leadership to the given replica, or to the most up-to-date voter",
 		do:      (*clientConn).transferLeader},
@@ -44,10 +44,10 @@ func (c *clientConn) noCluster(_ [][]byte) {
 }
 
 // administer replies with the outcome of a call of the service.
-func administer[T any](c *clientConn, limit time.Duration, call func(context.Context, service.Caller) (T, error)) {
+func administer[T any](c *clientConn, limit time.Duration, call func(context.Context, store.Caller) (T, error)) {
 	ctx, cancel := context.WithTimeout(c.server.context, limit)
 	defer cancel()
-	answer, err := call(ctx, service.Caller{Address: c.conn.RemoteAddr().String()})
+	answer, err := call(ctx, store.Caller{Address: c.conn.RemoteAddr().String()})
 	if err != nil {
 		c.out.Error(errorReply(err))
 		return
@@ -64,21 +64,21 @@ func administer[T any](c *clientConn, limit time.Duration, call func(context.Con
 }
 
 // report returns a command that reports this replica's view.
-func report[T any](view func(*service.Service, context.Context) (T, error)) func(*clientConn, [][]byte) {
+func report[T any](view func(*store.Service, context.Context) (T, error)) func(*clientConn, [][]byte) {
 	return func(c *clientConn, _ [][]byte) {
-		administer(c, service.RequestTime, func(ctx context.Context, _ service.Caller) (T, error) { return view(c.server.service, ctx) })
+		administer(c, store.RequestTime, func(ctx context.Context, _ store.Caller) (T, error) { return view(c.server.service, ctx) })
 	}
 }
 
-type memberChange func(*service.Service, context.Context, service.Caller, core.ReplicaID) (service.Members, error)
+type memberChange func(*store.Service, context.Context, store.Caller, core.ReplicaID) (store.Members, error)
 
 // changeMember returns a command that changes the member named by its argument.
 func changeMember(change memberChange) func(*clientConn, [][]byte) {
 	return func(c *clientConn, args [][]byte) {
-		administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (service.Members, error) {
-			id, err := service.ParseMemberID(string(args[2]))
+		administer(c, store.RequestTime, func(ctx context.Context, by store.Caller) (store.Members, error) {
+			id, err := store.ParseMemberID(string(args[2]))
 			if err != nil {
-				return service.Members{}, err
+				return store.Members{}, err
 			}
 			return change(c.server.service, ctx, by, id)
 		})
@@ -86,9 +86,9 @@ func changeMember(change memberChange) func(*clientConn, [][]byte) {
 }
 
 func (c *clientConn) addReplica(args [][]byte) {
-	id, _ := service.ParseMemberID(string(args[2])) // the error for id 0 shows the whole form
-	administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (service.Members, error) {
-		return c.server.service.AddMember(ctx, by, service.Member{ID: id, Address: string(args[3]),
+	id, _ := store.ParseMemberID(string(args[2])) // the error for id 0 shows the whole form
+	administer(c, store.RequestTime, func(ctx context.Context, by store.Caller) (store.Members, error) {
+		return c.server.service.AddMember(ctx, by, store.Member{ID: id, Address: string(args[3]),
 			Client: string(args[4])})
 	})
 }
@@ -98,11 +98,11 @@ func (c *clientConn) transferLeader(args [][]byte) {
 		c.out.Error(wrongNumber("raft|transfer"))
 		return
 	}
-	administer(c, service.RequestTime, func(ctx context.Context, by service.Caller) (_ service.Member, err error) {
+	administer(c, store.RequestTime, func(ctx context.Context, by store.Caller) (_ store.Member, err error) {
 		var to core.ReplicaID
 		if len(args) == 3 {
-			if to, err = service.ParseTarget(string(args[2])); err != nil {
-				return service.Member{}, err
+			if to, err = store.ParseTarget(string(args[2])); err != nil {
+				return store.Member{}, err
 			}
 		}
 		return c.server.service.Transfer(ctx, by, to)
@@ -110,7 +110,7 @@ func (c *clientConn) transferLeader(args [][]byte) {
 }
 
 func (c *clientConn) snapshot(_ [][]byte) {
-	administer(c, service.SnapshotTime, func(ctx context.Context, _ service.Caller) (service.Saved, error) {
+	administer(c, store.SnapshotTime, func(ctx context.Context, _ store.Caller) (store.Saved, error) {
 		return c.server.service.Snapshot(ctx)
 	})
 }
@@ -154,6 +154,6 @@ func replyJSON(out *resp.Reply, in *json.Decoder) error {
 	return nil
 }
 
-func briefStatus(s *service.Service, ctx context.Context) (*service.Status, error) {
-	return s.Status(ctx, service.Brief)
+func briefStatus(s *store.Service, ctx context.Context) (*store.Status, error) {
+	return s.Status(ctx, store.Brief)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // Pipelined commands are batched into one transaction of the store. That costs one log entry, and one request to the
@@ -55,7 +55,7 @@ func (m *merged) add(call *invocation) bool {
 	part := kv.Command{Op: kv.OpTxn, Reads: m.Reads[before.reads:], Conditions: m.Conditions[before.conditions:],
 		Writes: m.Writes[before.writes:], Wide: true}
 	size := sizeOf(&part)
-	if service.Check(&part) != nil {
+	if store.Check(&part) != nil {
 		call.refused, size = errPartLarge, 0
 		m.cut(before)
 	}
@@ -174,9 +174,9 @@ func (c *clientConn) answer(calls []invocation, m *merged, r *kv.Reply) {
 		return
 	}
 	var begin partEnds
-	var tx *service.TxnBuffer
+	var tx *store.TxnBuffer
 	if len(m.Writes) > 0 && len(m.Reads) > 0 { // a command may read what an earlier one has written
-		tx = &service.TxnBuffer{}
+		tx = &store.TxnBuffer{}
 		_ = tx.Load(r.Items, 0) // within bounds
 	}
 	for i := range calls {
@@ -218,7 +218,7 @@ func (call *invocation) reply(out *resp.Reply, r *kv.Reply) {
 	case r.Status == kv.StatusReplyTooLarge:
 		text = errReplyLarge
 	default:
-		text = errorReply(service.ReplyError(r))
+		text = errorReply(store.ReplyError(r))
 	}
 	out.Error(text)
 }

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/script"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/lua"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // A script runs at the client's replica as an optimistic transaction, so only its writes enter the log. This file has
@@ -40,8 +40,8 @@ var scriptCommands = []command{
 // A script first runs within briefLimits, which keep the scripts behind it from waiting for long. If it exceeds them,
 // it starts again by itself within fullLimits.
 var (
-	briefLimits = script.Limits{Steps: 50_000, Time: 50 * time.Millisecond, Bytes: 1 << 20}
-	fullLimits  = script.Limits{Steps: 25_000_000, Time: time.Second, Bytes: 64 << 20}
+	briefLimits = lua.Limits{Steps: 50_000, Time: 50 * time.Millisecond, Bytes: 1 << 20}
+	fullLimits  = lua.Limits{Steps: 25_000_000, Time: time.Second, Bytes: 64 << 20}
 )
 
 const (
@@ -57,12 +57,12 @@ const (
 const nothingDone = ", and nothing was done"
 
 var (
-	errScriptTime = service.NewError("too_large",
+	errScriptTime = store.NewError("too_large",
 		"the script has exceeded its time limit of 25 million steps or 1 s (keys that are not in KEYS are slow to read)"+nothingDone)
-	errScriptMemory = service.NewError("too_large",
+	errScriptMemory = store.NewError("too_large",
 		"the script has exceeded its memory limit of 64 MiB of allocations"+nothingDone)
-	errScriptReply = service.NewError("too_large", "the script's reply would have more than 8 MiB"+nothingDone)
-	errScriptsBusy = service.Busy("too many scripts are running")
+	errScriptReply = store.NewError("too_large", "the script's reply would have more than 8 MiB"+nothingDone)
+	errScriptsBusy = store.Busy("too many scripts are running")
 )
 
 // scripts is a server's state for scripts.
@@ -80,19 +80,19 @@ func (s *scripts) init() {
 
 // interpreters bounds the number of scripts that run at once, and with it their memory.
 type interpreters struct {
-	limits script.Limits
+	limits lua.Limits
 	slots  chan struct{}
 
 	mu   sync.Mutex
-	idle []*script.VM
+	idle []*lua.VM
 }
 
-func (p *interpreters) init(count int, limits script.Limits) {
+func (p *interpreters) init(count int, limits lua.Limits) {
 	p.slots, p.limits = make(chan struct{}, count), limits
 }
 
 // acquire waits for an interpreter.
-func (p *interpreters) acquire(ctx context.Context) (*script.VM, error) {
+func (p *interpreters) acquire(ctx context.Context) (*lua.VM, error) {
 	select {
 	case p.slots <- struct{}{}:
 	case <-ctx.Done():
@@ -101,14 +101,14 @@ func (p *interpreters) acquire(ctx context.Context) (*script.VM, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.idle) == 0 {
-		return script.NewVM(), nil
+		return lua.NewVM(), nil
 	}
 	vm := p.idle[len(p.idle)-1]
 	p.idle = p.idle[:len(p.idle)-1]
 	return vm, nil
 }
 
-func (p *interpreters) release(vm *script.VM) {
+func (p *interpreters) release(vm *lua.VM) {
 	p.mu.Lock()
 	p.idle = append(p.idle, vm)
 	p.mu.Unlock()
@@ -123,7 +123,7 @@ type scriptCache struct {
 	bytes int
 }
 
-func (s *scriptCache) find(sha string) *script.Program {
+func (s *scriptCache) find(sha string) *lua.Program {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.bySHA[sha]
@@ -131,10 +131,10 @@ func (s *scriptCache) find(sha string) *script.Program {
 		return nil
 	}
 	s.byUse.MoveToFront(e)
-	return e.Value.(*script.Program)
+	return e.Value.(*lua.Program)
 }
 
-func (s *scriptCache) add(p *script.Program) {
+func (s *scriptCache) add(p *lua.Program) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.bySHA == nil {
@@ -145,7 +145,7 @@ func (s *scriptCache) add(p *script.Program) {
 	}
 	s.bySHA[p.SHA] = s.byUse.PushFront(p)
 	for s.bytes += p.Bytes; s.bytes > cacheBytesMax && s.byUse.Len() > 1; {
-		old := s.byUse.Remove(s.byUse.Back()).(*script.Program)
+		old := s.byUse.Remove(s.byUse.Back()).(*lua.Program)
 		delete(s.bySHA, old.SHA)
 		s.bytes -= old.Bytes
 	}
@@ -159,9 +159,9 @@ func (s *scriptCache) flush() {
 }
 
 // compile returns the program of a script and caches it, or returns an error reply.
-func (c *clientConn) compile(source []byte) (p *script.Program, refused string) {
+func (c *clientConn) compile(source []byte) (p *lua.Program, refused string) {
 	s := &c.server.scripts
-	if p = s.cache.find(script.SHA(source)); p != nil {
+	if p = s.cache.find(lua.SHA(source)); p != nil {
 		return p, ""
 	}
 	pool := &s.brief
@@ -175,7 +175,7 @@ func (c *clientConn) compile(source []byte) (p *script.Program, refused string) 
 		return nil, errorReply(err)
 	}
 	defer pool.release(vm)
-	if p, err = script.Compile(source); err != nil {
+	if p, err = lua.Compile(source); err != nil {
 		return nil, "ERR " + err.Error()
 	}
 	s.cache.add(p)
@@ -210,7 +210,7 @@ func (c *clientConn) flushScripts(args [][]byte) {
 // evaluation is a parsed EVAL or one of its variants, or another command of a transaction that has one.
 type evaluation struct {
 	other      *invocation
-	program    *script.Program
+	program    *lua.Program
 	keys, args [][]byte
 	readOnly   bool
 	refused    string // the error reply, if there is nothing to run
@@ -243,7 +243,7 @@ func outOfLimits(err error) bool {
 }
 
 // evaluate runs a script on tx, and appends its reply to out. After an error, neither has changed.
-func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.TxnBuffer, e *evaluation,
+func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *store.TxnBuffer, e *evaluation,
 	out *resp.Reply) error {
 	if e.refused != "" {
 		out.Error(e.refused)
@@ -260,7 +260,7 @@ func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.T
 	caller := clientConn{server: r} // receives the replies to the script's commands
 	begin := len(out.Bytes)
 	err = tx.Atomically(func() error {
-		err := vm.Run(r.context, script.Request{Program: e.program, Keys: e.keys, Args: e.args, Limits: pool.limits,
+		err := vm.Run(r.context, lua.Request{Program: e.program, Keys: e.keys, Args: e.args, Limits: pool.limits,
 			Call: func(args [][]byte) ([]byte, error) {
 				caller.out.Bytes = caller.out.Bytes[:0]
 				err := caller.callFromScript(tx, args, e.readOnly)
@@ -273,9 +273,9 @@ func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.T
 		return err
 	})
 	switch {
-	case errors.Is(err, script.ErrTime):
+	case errors.Is(err, lua.ErrTime):
 		return errScriptTime
-	case errors.Is(err, script.ErrMemory):
+	case errors.Is(err, lua.ErrMemory):
 		return errScriptMemory
 	case err == nil && pool == &r.scripts.brief:
 		e.program.Brief.Store(true)
@@ -284,7 +284,7 @@ func (r *Server) evaluate(ctx context.Context, pool *interpreters, tx *service.T
 }
 
 // callFromScript executes a command of a script.
-func (c *clientConn) callFromScript(tx *service.TxnBuffer, args [][]byte, readOnly bool) error {
+func (c *clientConn) callFromScript(tx *store.TxnBuffer, args [][]byte, readOnly bool) error {
 	switch call := c.server.find(args); {
 	case call.command == nil:
 		c.out.Error(fmt.Sprintf("ERR Unknown Redis command called from script: this server has no '%.128s'", cString(args[0])))
@@ -300,7 +300,7 @@ func (c *clientConn) callFromScript(tx *service.TxnBuffer, args [][]byte, readOn
 		err := call.applyTo(tx, &c.out)
 		if text, ok := bytes.CutPrefix(c.out.Bytes, []byte("-")); ok && string(text) == errPartLarge+"\r\n" {
 			// Redis has no such limit, so the script cannot be expected to handle it.
-			return service.NewError("too_large", strings.TrimPrefix(errPartLarge, "ERR ")+nothingDone)
+			return store.NewError("too_large", strings.TrimPrefix(errPartLarge, "ERR ")+nothingDone)
 		}
 		return err
 	}
@@ -308,7 +308,7 @@ func (c *clientConn) callFromScript(tx *service.TxnBuffer, args [][]byte, readOn
 }
 
 // evalInTxn runs a script that is part of a client's transaction.
-func (c *clientConn) evalInTxn(ctx context.Context, tx *service.TxnBuffer, args [][]byte) error {
+func (c *clientConn) evalInTxn(ctx context.Context, tx *store.TxnBuffer, args [][]byte) error {
 	e, s := c.parseEval(args), &c.server.scripts
 	if err := readAhead(tx, e.keys); err != nil {
 		return err

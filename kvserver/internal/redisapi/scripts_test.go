@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testleader"
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/script"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/lua"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server/servertest"
 )
@@ -57,9 +57,9 @@ const unlock = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call(
 
 func TestScriptCommands(t *testing.T) {
 	t.Parallel()
-	addresses, apis, servers := startRedis(t, 1, service.Options{})
+	addresses, apis, servers := startRedis(t, 1, store.Options{})
 	awaitUpgrade(servers)
-	sha, set := script.SHA([]byte(unlock)), `redis.call("set", "a", "1") `
+	sha, set := lua.SHA([]byte(unlock)), `redis.call("set", "a", "1") `
 	expectReplies(t, testkit.DialRedis(t, addresses[0]), []exchange{
 		{"EVALSHA " + sha + " 1 lock mine", "-NOSCRIPT No matching script. Please use EVAL."},
 		{array("SCRIPT", "LOAD", unlock), "$40 " + sha},
@@ -119,7 +119,7 @@ func TestScriptCommands(t *testing.T) {
 // Scripts in a pipeline keep their order among each other and with other commands, also if one must run alone.
 func TestScriptsInPipeline(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	add := eval("return redis.call('incr', KEYS[1])", "1", "n")
 	long := eval("for i = 1, 1e5 do end return redis.call('incr', KEYS[1])", "1", "n")
@@ -142,7 +142,7 @@ func TestScriptsInPipeline(t *testing.T) {
 // Clients at all replicas add to one key by reading and writing it. Each gets a different number, and no error.
 func TestScriptsOnOneKey(t *testing.T) {
 	t.Parallel()
-	addresses, apis, servers := startRedis(t, 3, service.Options{})
+	addresses, apis, servers := startRedis(t, 3, store.Options{})
 	awaitUpgrade(servers)
 	const clients = 64
 	rounds := testsize.Pick(10, 100)
@@ -190,7 +190,7 @@ func TestScriptsOnOneKey(t *testing.T) {
 // are served.
 func TestLongScriptsBlockNobody(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	long := &apis[0].scripts.long
 	for range cap(long.slots) {
 		long.slots <- struct{}{}
@@ -210,7 +210,7 @@ func TestLongScriptsBlockNobody(t *testing.T) {
 // Plain writes at the other replicas yield to a script that keeps losing against them.
 func TestPlainWritesDoNotStarveScripts(t *testing.T) {
 	t.Parallel()
-	addresses, _, servers := startRedis(t, 3, service.Options{})
+	addresses, _, servers := startRedis(t, 3, store.Options{})
 	awaitUpgrade(servers)
 	const writers, scripts = 16, 10
 	var stop atomic.Bool
@@ -246,7 +246,7 @@ func jobsOf(r *Server, sources ...string) (jobs []*job) {
 // However many clients send runaway scripts, equal or different ones, a round tries only two.
 func TestRoundSkipsRepeatedRunaways(t *testing.T) {
 	t.Parallel()
-	_, apis, _ := startRedis(t, 1, service.Options{})
+	_, apis, _ := startRedis(t, 1, store.Options{})
 	for round, variants := range []int{1, 10} {
 		var sources []string
 		for i := range 10 {
@@ -268,7 +268,7 @@ func TestRoundSkipsRepeatedRunaways(t *testing.T) {
 // A script whose deadline has passed because of other scripts does not report that a healthy cluster is down.
 func TestLateScriptReportsNoOutage(t *testing.T) {
 	t.Parallel()
-	_, apis, _ := startRedis(t, 1, service.Options{})
+	_, apis, _ := startRedis(t, 1, store.Options{})
 	jobs := jobsOf(apis[0], "return redis.call('incr', 'n')", "return redis.call('incr', 'undeclared')")
 	m := newCommitter(apis[0], &apis[0].scripts.brief)
 	m.round(jobs[:1])
@@ -282,7 +282,7 @@ func TestScriptCacheEvictsLeastRecentlyUsed(t *testing.T) {
 	var cache scriptCache
 	for _, sha := range []string{"a", "b", "a", "c", "d"} {
 		if cache.find(sha) == nil {
-			cache.add(&script.Program{SHA: sha, Bytes: cacheBytesMax / 3})
+			cache.add(&lua.Program{SHA: sha, Bytes: cacheBytesMax / 3})
 		}
 	}
 	for sha, want := range map[string]bool{"a": true, "b": false, "c": true, "d": true} {
@@ -294,7 +294,7 @@ func TestScriptCacheEvictsLeastRecentlyUsed(t *testing.T) {
 
 func TestManyKeys(t *testing.T) {
 	t.Parallel()
-	addresses, _, servers := startRedis(t, 1, service.Options{})
+	addresses, _, servers := startRedis(t, 1, store.Options{})
 	awaitUpgrade(servers)
 	const n = 10_000
 	var keys, pairs, pages []string
@@ -348,12 +348,12 @@ func TestScriptsAndManyKeysBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	servers := servertest.Start(t, kv.New(kv.DefaultLimits()), olderMachine{kv.New(kv.DefaultLimits())})
 	testleader.Hold(t, servers)
-	addresses, _ := serveRedis(t, servers[:1], service.Options{}, time.Minute)
+	addresses, _ := serveRedis(t, servers[:1], store.Options{}, time.Minute)
 	var numbers []string
 	for i := range 400 {
 		numbers = append(numbers, fmt.Sprint(i))
 	}
-	many, large, refused := strings.Join(numbers, " "), strings.Repeat("x", kv.ValueBytesMax), "-ERR "+service.ErrNotWide.Message
+	many, large, refused := strings.Join(numbers, " "), strings.Repeat("x", kv.ValueBytesMax), "-ERR "+store.ErrNotWide.Message
 	expectReplies(t, testkit.DialRedis(t, addresses[0]), []exchange{
 		{eval("return redis.call('incr', KEYS[1])", "1", "7"), ":1"},
 		{"MSET " + many, refused},
@@ -369,12 +369,12 @@ func TestScriptsAndManyKeysBeforeTheUpgrade(t *testing.T) {
 // A replica waits for a claim of another one, but not forever: that one may have crashed.
 func TestScriptsYieldToClaims(t *testing.T) {
 	t.Parallel()
-	addresses, apis, servers := startRedis(t, 1, service.Options{})
+	addresses, apis, servers := startRedis(t, 1, store.Options{})
 	awaitUpgrade(servers)
 	c, key := testkit.DialRedis(t, addresses[0]), []byte("n")
 	r, err := apis[0].service.Execute(t.Context(), &kv.Command{Op: kv.OpTxn, Claim: 2,
 		Conditions: []kv.Condition{{Kind: kv.ConditionExists, Key: key}}, Writes: []kv.TxnWrite{{Op: kv.OpPut, Key: key}}},
-		service.ExecOptions{})
+		store.ExecOptions{})
 	if err != nil || r.Status != kv.StatusConflict {
 		t.Fatal(r, err)
 	}
@@ -388,11 +388,11 @@ func TestScriptsYieldToClaims(t *testing.T) {
 // A script that writes back the time to live that it has read does not extend the key's life.
 func TestScriptKeepsDeadline(t *testing.T) {
 	t.Parallel()
-	addresses, apis, _ := startRedis(t, 1, service.Options{})
+	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	c := testkit.DialRedis(t, addresses[0])
 	deadline := func() uint64 {
 		r, err := apis[0].service.Execute(t.Context(), &kv.Command{Op: kv.OpGet, Key: []byte("k")},
-			service.ExecOptions{Share: new(apis[0].service.NewShare())})
+			store.ExecOptions{Share: new(apis[0].service.NewShare())})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // Limits shared by all Redis clients.
@@ -27,12 +27,12 @@ const (
 
 // Server serves the Redis clients of one replica.
 type Server struct {
-	service  *service.Service
+	service  *store.Service
 	metrics  collector
 	commands map[string]*command
 	started  time.Time
 	timeout  time.Duration // commandTimeout, except in tests
-	budget   service.Budget
+	budget   store.Budget
 	cursors  cursors
 	groups   groups
 	scripts  scripts
@@ -51,7 +51,7 @@ type Server struct {
 }
 
 // New returns a server. Close releases it.
-func New(s *service.Service) *Server {
+func New(s *store.Service) *Server {
 	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
@@ -157,8 +157,8 @@ func (r *Server) stopAccepting(interrupt func(*clientConn)) {
 // errorReply returns the Redis error for err. Some clients retry automatically after certain error codes, so those
 // codes must not be used if the command may have taken effect.
 func errorReply(err error) string {
-	e := service.ErrorOf(err)
-	switch status, _ := service.StatusOf(e); {
+	e := store.ErrorOf(err)
+	switch status, _ := store.StatusOf(e); {
 	case e.Applied == "unknown":
 		return "UNKNOWN " + e.Message
 	case errors.Is(err, errScriptsBusy):
@@ -169,7 +169,7 @@ func errorReply(err error) string {
 		return "OOM command not allowed: " + e.Message
 	case e.Code == "timeout":
 		return "CLUSTERDOWN no answer in time from the cluster, and nothing was done"
-	case status == service.Codes["no_leader"]:
+	case status == store.Codes["no_leader"]:
 		return "CLUSTERDOWN " + e.Message + ", and nothing was done"
 	}
 	return "ERR " + e.Message

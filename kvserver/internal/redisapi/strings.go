@@ -8,7 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // stringCommands read and write values.
@@ -288,7 +288,7 @@ func answerRange(out *resp.Reply, args [][]byte, r *kv.Reply) {
 	out.Bulk(value[first : last+1])
 }
 
-func setRange(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func setRange(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	at, ok := resp.ParseInt(args[2])
 	switch {
 	case !ok:
@@ -334,7 +334,7 @@ func parseFloat(b []byte) (*big.Float, bool) {
 	return f, err == nil && (f.IsInf() || f.MantExp(nil) <= floatExponentMax)
 }
 
-func incrementFloat(tx *service.TxnBuffer, args [][]byte, out *resp.Reply) error {
+func incrementFloat(tx *store.TxnBuffer, args [][]byte, out *resp.Reply) error {
 	old, exists, err := tx.Get(args[1])
 	if err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // Unmodified redis-cli and redis-benchmark work against every replica.
@@ -18,7 +18,7 @@ func TestRedisTools(t *testing.T) {
 			t.Skip(err)
 		}
 	}
-	addresses, _, _ := startRedis(t, 3, service.Options{})
+	addresses, _, _ := startRedis(t, 3, store.Options{})
 	for _, address := range addresses {
 		_, port, _ := net.SplitHostPort(address)
 		for _, c := range []struct{ tool, in, want string }{

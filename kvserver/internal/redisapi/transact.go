@@ -9,11 +9,11 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // applyTo executes a command on a transaction buffer.
-func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
+func (call *invocation) applyTo(tx *store.TxnBuffer, out *resp.Reply) error {
 	switch {
 	case call.refused != "":
 		out.Error(call.refused)
@@ -34,7 +34,7 @@ func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
 	}
 	r, err := tx.Apply(&m.Command)
 	if err == nil && valueBytes(r.Items) > unreadBytesMax && call.name == "mget" { // it may repeat one large key
-		err = service.NewError("too_large", "the reply would have more than 8 MiB")
+		err = store.NewError("too_large", "the reply would have more than 8 MiB")
 	}
 	if err == nil {
 		call.reply(out, r)
@@ -44,8 +44,8 @@ func (call *invocation) applyTo(tx *service.TxnBuffer, out *resp.Reply) error {
 
 // newTxn returns a transaction buffer for this client. Each read of the store gets its context from allowed, and is
 // counted in parts.
-func (c *clientConn) newTxn(allowed func() (context.Context, context.CancelFunc), parts *int) *service.TxnBuffer {
-	return service.NewWideTxnBuffer(&c.server.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
+func (c *clientConn) newTxn(allowed func() (context.Context, context.CancelFunc), parts *int) *store.TxnBuffer {
+	return store.NewWideTxnBuffer(&c.server.budget, func(keys [][]byte) ([]kv.Item, uint64, error) {
 		ctx, cancel := allowed()
 		defer cancel()
 		return c.fetch(ctx, keys, parts)
@@ -57,7 +57,7 @@ func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv
 	*parts++
 	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true, Wide: true}
 	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > kv.KeyBytesMax }) {
-		return nil, 0, service.NewError("too_large", "a key may have 1 KiB")
+		return nil, 0, store.NewError("too_large", "a key may have 1 KiB")
 	}
 	r, err := &kv.Reply{Status: kv.StatusReplyTooLarge}, error(nil)
 	if p.Check() == nil { // otherwise the keys alone are too large
@@ -72,12 +72,12 @@ func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv
 			return nil, 0, err
 		}
 		if valueBytes(a) > unreadBytesMax { // no caller can use that much
-			return nil, 0, service.NewError("too_large", "one command may read 4 MiB")
+			return nil, 0, store.NewError("too_large", "one command may read 4 MiB")
 		}
 		b, _, err := c.fetch(ctx, keys[half:], parts)
 		return append(a, b...), revision, err
 	}
-	if e := service.ReplyError(r); e != nil {
+	if e := store.ReplyError(r); e != nil {
 		return nil, 0, e
 	}
 	return r.Items, r.Version, nil
@@ -112,7 +112,7 @@ func (c *clientConn) transact(calls []invocation, watched watchSet, queued bool)
 			return
 		}
 		c.out.Bytes = c.out.Bytes[:begin]
-		if errors.Is(err, service.ErrReplyBudget) {
+		if errors.Is(err, store.ErrReplyBudget) {
 			c.out.Bytes = bytes.Clone(c.out.Bytes) // free the partial replies while waiting
 			if err = c.share.Wait(ctx, unreadBytesMax); err == nil {
 				continue
@@ -166,9 +166,9 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 		}
 		switch size := len(c.out.Bytes) - begin; {
 		case size > unreadBytesMax:
-			return false, service.NewError("too_large", "the replies to one transaction would have more than 8 MiB")
+			return false, store.NewError("too_large", "the replies to one transaction would have more than 8 MiB")
 		case !c.share.Fits(size):
-			return false, service.ErrReplyBudget
+			return false, store.ErrReplyBudget
 		}
 	}
 	p, err := tx.Commit()
@@ -180,7 +180,7 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 		return true, err
 	}
 	if r.Status != kv.StatusConflict {
-		return false, service.ReplyError(r)
+		return false, store.ReplyError(r)
 	}
 	if watched.has(p.Conditions[r.Failed].Key) {
 		return false, errWatched
@@ -190,7 +190,7 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 
 // readAhead reads keys in as few requests as possible. If they exceed a limit it reads none, and leaves it to each command
 // to read what it really needs.
-func readAhead(tx *service.TxnBuffer, keys [][]byte) error {
+func readAhead(tx *store.TxnBuffer, keys [][]byte) error {
 	if err := tx.Atomically(func() error { return tx.Prepare(keys) }); err != nil && !isAboutSize(err) {
 		return err
 	}
@@ -198,7 +198,7 @@ func readAhead(tx *service.TxnBuffer, keys [][]byte) error {
 }
 
 // applyInTxn executes any command that is part of a transaction.
-func (c *clientConn) applyInTxn(ctx context.Context, tx *service.TxnBuffer, call *invocation) error {
+func (c *clientConn) applyInTxn(ctx context.Context, tx *store.TxnBuffer, call *invocation) error {
 	switch {
 	case call.refused != "" || call.do == nil:
 		return call.applyTo(tx, &c.out)
@@ -220,7 +220,7 @@ func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 		}
 	}
 	m.Conditions = watched.conditions
-	if m.Wide = service.IsWide(&m.Command); service.Check(&m.Command) != nil {
+	if m.Wide = store.IsWide(&m.Command); store.Check(&m.Command) != nil {
 		return false
 	}
 	ctx, cancel := c.context()
@@ -232,7 +232,7 @@ func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 	case r.Status == kv.StatusConflict:
 		c.out.NullArray()
 	case r.Status == kv.StatusReplyTooLarge && c.share.Wait(ctx, unreadBytesMax) != nil:
-		c.out.Error(errorReply(service.ErrReplyBudget))
+		c.out.Error(errorReply(store.ErrReplyBudget))
 	case r.Status != kv.StatusOK:
 		return false // one command fails but the others must not, or the replies are large and memory is now reserved
 	default:

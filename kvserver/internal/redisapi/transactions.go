@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // transactionCommands implement two kinds of transaction. MULTI queues commands and EXEC runs them atomically, as in
@@ -158,7 +158,7 @@ func (c *clientConn) watch(args [][]byte) {
 	}
 	for i := range items {
 		if it := &items[i]; !w.has(it.Key) {
-			w.conditions = append(w.conditions, service.Unchanged(bytes.Clone(it.Key), it.Version, revision))
+			w.conditions = append(w.conditions, store.Unchanged(bytes.Clone(it.Key), it.Version, revision))
 		}
 	}
 	c.out.Status("OK")
@@ -205,7 +205,7 @@ func (c *clientConn) runInTxn(call *invocation) {
 		}
 		err := c.applyInTxn(ctx, c.txn, call)
 		if err == nil && !c.share.Fits(len(c.out.Bytes)-begin) {
-			err = service.ErrReplyBudget
+			err = store.ErrReplyBudget
 		}
 		return err
 	})
@@ -237,7 +237,7 @@ func (c *clientConn) commit() string {
 	case !watched.addTo(p):
 		return errConflict
 	default:
-		if p.Wide = service.IsWide(p); service.Check(p) != nil {
+		if p.Wide = store.IsWide(p); store.Check(p) != nil {
 			return errPartLarge
 		}
 	}
@@ -248,7 +248,7 @@ func (c *clientConn) commit() string {
 		if r, err = c.execute(ctx, p); err == nil && r.Status == kv.StatusConflict {
 			return errConflict
 		} else if err == nil && r.Status != kv.StatusOK {
-			err = service.ReplyError(r)
+			err = store.ReplyError(r)
 		}
 	}
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testsize"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -30,7 +30,7 @@ func (s *step) check(t *testing.T, clients []*testkit.RedisClient) {
 // MULTI and WATCH, with clients on different replicas.
 func TestRedisMulti(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 3, service.Options{})
+	addresses, _, _ := startRedis(t, 3, store.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])}
 	for _, s := range []step{
 		{0, "EXEC", "-ERR EXEC without MULTI"},
@@ -93,7 +93,7 @@ func TestRedisMulti(t *testing.T) {
 // An open transaction sees its own writes. Other clients see them only after the commit.
 func TestRedisOpenTransaction(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 3, service.Options{})
+	addresses, _, _ := startRedis(t, 3, store.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[1])}
 	for _, s := range []step{
 		{0, "COMMIT", "-ERR COMMIT without BEGIN"},
@@ -145,7 +145,7 @@ func TestRedisOpenTransaction(t *testing.T) {
 // value first.
 func TestRedisAtOnce(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 3, service.Options{})
+	addresses, _, _ := startRedis(t, 3, store.Options{})
 	times := testsize.Pick(10, 40)
 	ways := []string{
 		"INCR n\r\n",
@@ -186,7 +186,7 @@ func TestRedisAtOnce(t *testing.T) {
 
 func TestRedisTransactionsMissNothing(t *testing.T) {
 	t.Parallel()
-	addresses, _, _ := startRedis(t, 1, service.Options{})
+	addresses, _, _ := startRedis(t, 1, store.Options{})
 	clients := []*testkit.RedisClient{testkit.DialRedis(t, addresses[0]), testkit.DialRedis(t, addresses[0])}
 	large := strings.Repeat("x", 400_000)
 	many := ""
@@ -219,7 +219,7 @@ func TestRedisTransactionsMissNothing(t *testing.T) {
 }
 
 func TestPanicEndsOnlyItsConnection(t *testing.T) {
-	r := New(service.New(nil, service.Options{})) // without a replica, a command that needs one panics
+	r := New(store.New(nil, store.Options{})) // without a replica, a command that needs one panics
 	connect := func() *testkit.RedisClient {
 		ours, theirs := net.Pipe()
 		r.connect(ours)

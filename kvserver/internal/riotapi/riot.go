@@ -15,16 +15,16 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/service"
+	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-type api struct{ service *service.Service }
+type api struct{ service *store.Service }
 
 // Routes returns riot's routes.
-func Routes(s *service.Service) []web.Route {
+func Routes(s *store.Service) []web.Route {
 	h := api{s}
 	return []web.Route{
 		keyRoute("GET /riot", 0, h.get),
@@ -54,8 +54,8 @@ type errorBody struct {
 
 // errorBodyOf returns the HTTP status and the response for an error.
 func errorBodyOf(err error) (int, errorBody) {
-	e := service.ErrorOf(err)
-	switch status, _ := service.StatusOf(e); {
+	e := store.ErrorOf(err)
+	switch status, _ := store.StatusOf(e); {
 	case error(e) == errInvalidKey:
 		return http.StatusForbidden, errorBody{Code: 40003, Message: "invalid key"}
 	case e.Code == "not_found":
@@ -102,17 +102,17 @@ func (h api) run(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	default:
 		return nil, web.BadRequest("qs is 0 or 1")
 	}
-	if err := service.SetSession(q, c); err != nil {
+	if err := store.SetSession(q, c); err != nil {
 		return nil, err
 	}
 	if err := c.Check(); err != nil {
 		return nil, web.BadRequest(err.Error())
 	}
-	r, err := h.service.Execute(q.Context(), c, service.ExecOptions{Level: level, Share: &q.Share})
+	r, err := h.service.Execute(q.Context(), c, store.ExecOptions{Level: level, Share: &q.Share})
 	if err != nil {
 		return nil, err
 	}
-	if e := service.ReplyError(&r.Reply); e != nil {
+	if e := store.ReplyError(&r.Reply); e != nil {
 		return nil, e
 	}
 	return &r.Reply, nil
@@ -226,8 +226,8 @@ func (h api) bucketGet(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
 func (h api) bucketSet(q *web.Request, b kv.Bucket, value []byte) (any, error) {
 	c := b.Put(q.PathValue("key"), value)
 	_, err := h.run(q, &c)
-	if e := (*service.Error)(nil); errors.As(err, &e) && e.Code == "conflict" {
-		err = service.NewError("not_found", "there is no such bucket")
+	if e := (*store.Error)(nil); errors.As(err, &e) && e.Code == "conflict" {
+		err = store.NewError("not_found", "there is no such bucket")
 	}
 	return nil, err
 }
@@ -263,11 +263,11 @@ func adminRoute(pattern string, traits web.Traits, f func(q *web.Request) (resul
 			return err
 		},
 		Fail: func(q *web.Request, err error) {
-			e := service.ErrorOf(err)
+			e := store.ErrorOf(err)
 			_, riot := errorBodyOf(e)
 			answer := adminAnswer{Results: e.Message, Error: adminBadBody, Time: time.Since(q.Began).Seconds(),
 				Applied: riot.Applied}
-			switch status, _ := service.StatusOf(e); {
+			switch status, _ := store.StatusOf(e); {
 			case e.Code == "no_leader":
 				answer.Error = adminNoLeader
 			case e.Code == "not_found":
@@ -296,7 +296,7 @@ func (h api) query(q *web.Request) (any, error) {
 		return "Candidate", nil
 	case "leader":
 		if s.Leader == 0 {
-			return nil, service.NewError("no_leader", "no replica leads at the moment")
+			return nil, store.NewError("no_leader", "no replica leads at the moment")
 		}
 		address, _ := server.SplitAddress(s.Configuration.Member(s.Leader).Address)
 		return address, nil
@@ -305,12 +305,12 @@ func (h api) query(q *web.Request) (any, error) {
 		return clients, nil
 	case "peer":
 		all := []string{}
-		for _, m := range service.MembersOf(&s.Configuration) {
+		for _, m := range store.MembersOf(&s.Configuration) {
 			all = append(all, m.Address)
 		}
 		return all, nil
 	}
-	return nil, service.NewError("not_found", "there are status, peer, leader and lrpc")
+	return nil, store.NewError("not_found", "there are status, peer, leader and lrpc")
 }
 
 // member is a member as riot identifies it. To join, it also needs ID and Client, which riot does not have.
@@ -322,7 +322,7 @@ type member struct {
 }
 
 // findMember returns the member at the address in a request. Its ID is zero if there is none.
-func (h api) findMember(q *web.Request) (asked member, found service.Member, err error) {
+func (h api) findMember(q *web.Request) (asked member, found store.Member, err error) {
 	b, err := q.ReadBody(kv.CommandBytesMax)
 	if err != nil {
 		return asked, found, err
@@ -335,7 +335,7 @@ func (h api) findMember(q *web.Request) (asked member, found service.Member, err
 		return asked, found, err
 	}
 	s, err := h.service.Server.Status(q.Context())
-	for _, m := range service.MembersOf(&s.Configuration) {
+	for _, m := range store.MembersOf(&s.Configuration) {
 		if m.Address == net.JoinHostPort(asked.IP, asked.Port) {
 			found = m
 		}
@@ -355,15 +355,15 @@ func (h api) join(q *web.Request) (any, error) {
 		return nil, web.BadRequest(`a new member also needs "id":4, the one that it was started with, ` +
 			`and "client":"10.0.0.4:8000"; kvd start --join does all this by itself`)
 	}
-	m := service.Member{ID: asked.ID, Address: net.JoinHostPort(asked.IP, asked.Port), Client: asked.Client}
-	_, err = h.service.AddMember(q.Context(), service.Caller{Address: q.RemoteAddr}, m)
+	m := store.Member{ID: asked.ID, Address: net.JoinHostPort(asked.IP, asked.Port), Client: asked.Client}
+	_, err = h.service.AddMember(q.Context(), store.Caller{Address: q.RemoteAddr}, m)
 	return nil, err
 }
 
 func (h api) remove(q *web.Request) (any, error) {
 	_, found, err := h.findMember(q)
 	if err == nil && found.ID != 0 {
-		_, err = h.service.Remove(q.Context(), service.Caller{Address: q.RemoteAddr}, found.ID)
+		_, err = h.service.Remove(q.Context(), store.Caller{Address: q.RemoteAddr}, found.ID)
 	}
 	return nil, err
 }

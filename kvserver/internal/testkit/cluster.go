@@ -3,7 +3,7 @@ package testkit
 import (
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"

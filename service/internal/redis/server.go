@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 )
 

@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+)
+
+// backupWriteTimeout is how long a client may take to read one chunk of a backup.
+const backupWriteTimeout = time.Minute
+
+// snapshot takes a snapshot and compacts the log.
+func (h *Handler) snapshot(q *web.Request) error {
+	ctx, cancel := snapshotContext(q)
+	defer cancel()
+	saved, err := h.node.Snapshot(ctx)
+	return respond(q, saved, err)
+}
+
+// backup streams a backup, in the format that server.Restore reads.
+func (h *Handler) backup(q *web.Request) error {
+	ctx, cancel := snapshotContext(q)
+	defer cancel()
+	out := &backupWriter{ResponseWriter: q.W}
+	index, err := h.node.Server.Backup(ctx, out)
+	if err == nil {
+		h.node.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request))
+	} else if out.started {
+		panic(http.ErrAbortHandler) // so that the client sees that the backup is incomplete
+	}
+	return err
+}
+
+// snapshotContext returns a context with the long timeout of snapshots. It is not canceled when the client disconnects.
+func snapshotContext(q *web.Request) (context.Context, context.CancelFunc) {
+	_ = http.NewResponseController(q.W).SetWriteDeadline(time.Time{}) // not supported by test recorders
+	return context.WithTimeout(context.WithoutCancel(q.Context()), node.SnapshotTime)
+}
+
+// backupWriter records whether the response has started.
+type backupWriter struct {
+	http.ResponseWriter
+	started bool
+}
+
+// Write implements io.Writer.
+func (b *backupWriter) Write(p []byte) (int, error) {
+	if !b.started {
+		b.started = true
+		b.Header().Set("Content-Type", "application/octet-stream")
+	}
+	// A client that stops reading must not keep the snapshot open forever.
+	_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(backupWriteTimeout))
+	return b.ResponseWriter.Write(p)
+}

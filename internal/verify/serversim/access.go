@@ -1,0 +1,78 @@
+package serversim
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
+	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+)
+
+// The functions in this file connect clients, with TLS and the current token if the run has them.
+
+// RedisAddress returns the address at which Redis clients reach a slot.
+func RedisAddress(slot int) string { return strings.TrimSuffix(ClientAddress(slot), "8000") + "6379" }
+
+// ClientConfig returns the settings of a Go client, which convert to a client.Config.
+func (w *World) ClientConfig(dial func(ctx context.Context, network, address string) (net.Conn, error), addresses ...string) failover.Config {
+	return failover.Config{Addresses: addresses, Dial: dial, TLS: w.clientTLS(), Tokens: w.clientTokens}
+}
+
+// NewTransport returns a transport for plain requests to the cluster. URLs begin with http:// even if it uses TLS. Pass
+// each request to Authorize.
+func (c *Cluster) NewTransport() *bearer.Transport {
+	return &bearer.Transport{Transport: &http.Transport{DialContext: c.dialSecurely}, Tokens: c.world.clientTokens}
+}
+
+// DialRedis returns an authenticated connection to a slot's Redis server.
+func (c *Cluster) DialRedis(ctx context.Context, slot int) (net.Conn, error) {
+	conn, err := c.dialSecurely(ctx, "tcp", RedisAddress(slot))
+	tokens := c.world.clientTokens()
+	if err != nil || tokens == nil {
+		return conn, err
+	}
+	const ok = "+OK\r\n"
+	deadline, _ := ctx.Deadline()
+	_ = conn.SetDeadline(deadline)
+	reply := make([]byte, len(ok))
+	if _, err = fmt.Fprintf(conn, "AUTH %s\r\n", tokens[0]); err == nil {
+		_, err = io.ReadFull(conn, reply)
+	}
+	if string(reply) != ok {
+		_ = conn.Close()
+		return nil, fmt.Errorf("AUTH: reply %q, error %v", reply, err)
+	}
+	_ = conn.SetDeadline(time.Time{})
+	return conn, nil
+}
+
+func (c *Cluster) dialSecurely(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := c.Dial(ctx, network, address)
+	if config := c.world.clientTLS(); err == nil && config != nil {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // package http lets a dial outlive its request
+		defer cancel()
+		return secrets.Handshake(ctx, conn, address, config)
+	}
+	return conn, err
+}
+
+func (w *World) clientTLS() *tls.Config {
+	if w.credentials == nil {
+		return nil
+	}
+	return w.credentials.clientTLS.Clone()
+}
+
+func (w *World) clientTokens() []string {
+	if w.credentials == nil {
+		return nil
+	}
+	return []string{token(w.credentials.clientGeneration())}
+}

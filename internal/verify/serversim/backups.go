@@ -1,0 +1,368 @@
+package serversim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// backUp takes backups of a member that overlap and fail, in most variants while no client writes. Afterwards the
+// cluster must accept more writes than fit in the log's memory, and a backup must succeed.
+func (c *Cluster) backUp(n *node, s plan.Step) {
+	w := c.world
+	if s.Variant%6 != 5 {
+		defer w.beginIdle()()
+		n.awaitStillness()
+	}
+	for round := range 3 {
+		n.overlapBackups(round > 0, round == 2)
+	}
+	if _, local := w.admin.(direct); !local && s.Variant%4 == 3 {
+		n.silenceBackup()
+	}
+	n.starveBackup(diskTrouble(w.intN(int(diskTroubles))), s.For, w.intN(2) == 0)
+	// A follower that is harmed recovers with the leader's next snapshot, so the leader's turn comes last.
+	if w.await("convergence between backups", c.converged) {
+		c.target(plan.Leader).starveBackup(nearlyFull, s.For, false)
+	}
+	if w.intN(8) > 0 { // the replica's own retry finds nothing new
+		Sleep(w.context, 1500*time.Millisecond)
+	}
+	if w.intN(3) == 0 {
+		c.overfillLog()
+	}
+	if !c.fillLog() || !w.await("convergence after a failed backup", c.converged) {
+		return
+	}
+	var backup []byte
+	if c.atAnyMember("a backup after a failed one", func(ctx context.Context, p *Process) (err error) {
+		backup, err = p.backUp(ctx, new(backupFile))
+		return err
+	}) {
+		n.restoreDamaged(backup)
+	}
+}
+
+var errFileFailed = errors.New("the backup file has failed")
+
+// backupFile receives a backup.
+type backupFile struct {
+	content []byte
+	// beforeWrite, if set, is called with the number of earlier writes. Its error fails the write.
+	beforeWrite func(int) error
+	writes      int
+	failed      bool
+}
+
+func (f *backupFile) Write(b []byte) (int, error) {
+	if f.writes++; f.beforeWrite != nil {
+		if err := f.beforeWrite(f.writes - 1); err != nil {
+			f.failed = true
+			return 0, err
+		}
+	}
+	f.content = append(f.content, b...)
+	return len(b), nil
+}
+
+// backUp calls Server.Backup, and checks a backup that it reports as complete.
+func (p *Process) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
+	w := p.world
+	var committed core.Index
+	for _, member := range p.Cluster.Processes() {
+		if st, err := member.peek(); err == nil {
+			committed = max(committed, st.Commit)
+		}
+	}
+	index, err := p.Server.Backup(ctx, f)
+	w.Logf("operator: a backup of %v: index %d, error %v", p, index, err)
+	if err == nil && !p.Alive() {
+		err = fmt.Errorf("%v was killed", p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	_, snapshot, _ := bytes.Cut(f.content, []byte("\n"))
+	info, err := server.CheckBackup(bytes.NewReader(f.content))
+	switch {
+	case f.failed:
+		err = errFileFailed
+	case err != nil:
+	case info.Last.Index != index || info.Cluster != p.Cluster.id || info.Bytes != uint64(len(snapshot)):
+		err = fmt.Errorf("it has %d bytes of state, and is described as %+v", len(snapshot), info)
+	case index < committed:
+		err = fmt.Errorf("entry %d was committed before it began", committed)
+	default:
+		if store, ok := w.workload.(Store); ok {
+			err = store.CheckSnapshot(p.Cluster, index, bytes.NewReader(snapshot))
+		}
+	}
+	if err != nil {
+		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has reported a complete backup up to entry %d, but: %v", p, index, err))
+	}
+	return f.content, err
+}
+
+// peek returns the status of a process, unless that takes time, as it does if the process is frozen.
+func (p *Process) peek() (server.Status, error) {
+	ctx, cancel := context.WithTimeout(p.world.context, time.Microsecond)
+	defer cancel()
+	return p.Server.Status(ctx)
+}
+
+// calls is a group of concurrent calls without deadlines, all of which must return.
+type calls struct {
+	world   *World
+	running sync.WaitGroup
+}
+
+func (w *World) newCalls() *calls { return &calls{world: w} }
+
+func (c *calls) start(f func()) { c.running.Go(f) }
+
+// await reports a violation if a call still has not returned long after the last fault.
+func (c *calls) await(what string) {
+	done := make(chan struct{})
+	c.world.Go(func() {
+		c.running.Wait()
+		close(done)
+	})
+	c.world.await(what, func(ctx context.Context) error {
+		select {
+		case <-done:
+			return nil
+		case <-ctx.Done():
+			return errors.New("the call has not returned")
+		}
+	})
+}
+
+// writeOnce tries to append a small entry.
+func (p *Process) writeOnce() {
+	w := p.world
+	ctx, cancel := context.WithTimeout(w.context, attemptTimeout)
+	defer cancel()
+	if store, ok := w.workload.(Store); ok {
+		_ = store.Fill(ctx, p, 1)
+	} else {
+		_ = w.workload.Probe(ctx, p)
+	}
+}
+
+// overlapBackups starts a backup, and two more while its snapshot is being saved, perhaps after a write. If unruly is
+// set, some callers give up, or have a file that is slow or fails.
+func (n *node) overlapBackups(write, unruly bool) {
+	w, p := n.cluster.world, n.serving()
+	if p == nil {
+		return
+	}
+	all := w.newCalls()
+	soon := func() time.Duration { return time.Duration(w.intN(int(4*w.Plan.SyncTime+2*w.Plan.Latency) + 1)) }
+	start := func(after time.Duration) {
+		ctx, cancel := context.WithCancel(w.context)
+		f, how, nth := new(backupFile), w.intN(4), w.intN(2)
+		switch {
+		case !unruly:
+		case how == 0:
+			time.AfterFunc(after+soon(), cancel)
+		case how == 1:
+			f.beforeWrite = func(i int) error {
+				if i == nth {
+					return errFileFailed
+				}
+				return nil
+			}
+		case how == 2: // a newer snapshot replaces the one that is being copied
+			f.beforeWrite = func(i int) error {
+				if i == nth {
+					p.writeOnce()
+					w.attempt(n, takeSnapshot)
+				}
+				return nil
+			}
+		}
+		all.start(func() {
+			defer cancel()
+			Sleep(ctx, after)
+			_, _ = p.backUp(ctx, f)
+		})
+	}
+	p.writeOnce() // so that the first backup needs a snapshot
+	if start(0); write {
+		p.writeOnce()
+	}
+	start(0)
+	start(soon())
+	all.await(fmt.Sprint("one of several backups of ", n))
+}
+
+// A diskTrouble is a reason why a snapshot cannot be saved.
+type diskTrouble int
+
+const (
+	nearlyFull diskTrouble = iota
+	full
+	fullCopyOnWrite
+	noDescriptors
+	ioError
+	diskTroubles
+)
+
+// trouble begins a trouble of the node's disk, which lasts until end is called.
+func (n *node) trouble(t diskTrouble) (end func()) {
+	w, disk := n.cluster.world, n.currentDisk()
+	w.Logf("the disk of %v %s", n, [...]string{"has no room for snapshots", "is full", "is full, also for overwrites",
+		"cannot open files", "is about to fail"}[t])
+	ends := undo{w.impair(n.slot), func() { w.Logf("the disk of %v is healthy", n) }}
+	if t == ioError {
+		disk.FailAfter(1 + w.intN(4))
+		ends.add(func() { disk.FailAfter(0) })
+	} else {
+		ends.add(disk.Begin([...]hardware.Shortage{hardware.NearlyFull, hardware.Full, hardware.FullCopyOnWrite, hardware.NoDescriptors}[t]))
+	}
+	return ends.run
+}
+
+// starveBackup takes a backup while the disk cannot hold its snapshot. Often a snapshot precedes it, which for a
+// persistent state machine has no data. If late is set, the fault strikes in the middle of the backup's snapshot.
+func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool) {
+	w, p := n.cluster.world, n.serving()
+	if p == nil {
+		return
+	}
+	for range 2 { // a snapshot without data omits the last entry
+		p.writeOnce()
+	}
+	if w.intN(6) > 0 {
+		w.attempt(n, func(ctx context.Context, p *Process) error {
+			return errors.Join(p.Server.Barrier(ctx), takeSnapshot(ctx, p))
+		})
+	}
+	all := w.newCalls()
+	all.start(func() {
+		Sleep(w.context, time.Microsecond)
+		_, _ = p.backUp(w.context, new(backupFile))
+	})
+	if late {
+		Sleep(w.context, 2*w.Plan.Latency+time.Duration(w.intN(int(3*w.Plan.SyncTime)+1)))
+	}
+	end := n.trouble(trouble)
+	Sleep(w.context, 100*time.Millisecond+min(length, 4*time.Second)/8)
+	end()
+	all.await(fmt.Sprint("a backup of ", n, " whose snapshot has met a disk fault"))
+}
+
+// silenceBackup cuts a client off from the replica whose backup it waits for. The client must notice.
+func (n *node) silenceBackup() {
+	const bound = 12 * time.Second
+	w, p := n.cluster.world, n.serving()
+	if p == nil {
+		return
+	}
+	p.writeOnce()
+	var end undo
+	defer end.run()
+	end.add(w.impair(n.slot))
+	resume := n.currentDisk().Begin(hardware.Stalled)
+	ctx, cancel := context.WithTimeout(w.context, bound)
+	defer cancel()
+	all := w.newCalls()
+	all.start(func() {
+		if err := w.admin.Backup(ctx, p, new(backupFile)); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			w.Fail(plan.Deadlines, fmt.Sprintf("a client has waited %v for a backup from %v, which is silent: %v", bound, n, err))
+		}
+	})
+	Sleep(w.context, 100*time.Millisecond)
+	end.add(w.network.Cut(streams.Site(n.slot), clientSite))
+	resume()
+	all.running.Wait()
+}
+
+// fillEntries entries of fillBytes each exceed the log's memory, including a follower's reserve.
+const fillEntries, fillBytes = 11, logMemoryBytes / 8
+
+// overfillLog writes more than the log may hold in memory, all at once or while no member can save a snapshot. The
+// writes may be refused, but must return, and the log must stay within its bound.
+func (c *Cluster) overfillLog() {
+	w := c.world
+	store, ok := w.workload.(Store)
+	p := c.target(plan.Leader).serving()
+	if !ok || p == nil {
+		return
+	}
+	all := w.newCalls()
+	if w.intN(2) == 0 {
+		defer w.disturb(allSlots...)()
+		for range fillEntries {
+			all.start(func() { _ = store.Fill(w.context, p, fillBytes) })
+			Sleep(w.context, w.Plan.SyncTime/4)
+		}
+		all.await("a write to a full log")
+		return
+	}
+	for _, n := range c.members() {
+		defer n.trouble(nearlyFull)()
+	}
+	before, err := p.peek()
+	for i := 0; err == nil && i < fillEntries; i++ {
+		p.Bounded("a write to a full log", attemptTimeout, func(ctx context.Context) { err = store.Fill(ctx, p, fillBytes) })
+	}
+	w.Logf("operator: writes without snapshots end: %v", err)
+	if after, failed := p.peek(); err == nil && failed == nil && after.Role == core.RoleLeader && after.Term == before.Term &&
+		after.Snapshot.Index <= before.Last.Index {
+		w.Fail(plan.NoLeak, fmt.Sprintf("%v has accepted %d bytes without a snapshot, and its log may hold %d", p,
+			fillEntries*fillBytes, logMemoryBytes))
+	}
+}
+
+// fillLog writes more than the log may hold in memory, and reports whether the cluster has accepted all of it.
+func (c *Cluster) fillLog() bool {
+	store, ok := c.world.workload.(Store)
+	for i := 0; ok && i < fillEntries; i++ {
+		if !c.atAnyMember("a write after a failed snapshot", func(ctx context.Context, p *Process) error {
+			return store.Fill(ctx, p, fillBytes)
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+// restoreDamaged checks that a backup with a wrong or a missing byte is refused, as is an intact one for its own
+// cluster, and that the refusals leave the directory usable.
+func (n *node) restoreDamaged(backup []byte) {
+	c, w := n.cluster, n.cluster.world
+	flipped := bytes.Clone(backup)
+	flipped[w.intN([...]int{bytes.IndexByte(backup, '\n'), len(backup)}[w.intN(2)])] ^= 1
+	spare := &node{cluster: c, id: n.id, slot: n.slot, disk: w.newDisk()}
+	restore := func(cluster core.ClusterID, backup []byte) error {
+		_, err := spare.offline(func(p *Process) error {
+			_, err := server.Restore(p.Dir(), cluster, n.member(), bytes.NewReader(backup))
+			return err
+		})
+		return err
+	}
+	for _, damaged := range [][]byte{flipped, backup[:w.intN(len(backup))]} {
+		if _, err := server.CheckBackup(bytes.NewReader(damaged)); err == nil || restore(c.id+1, damaged) == nil {
+			w.Fail(plan.Refusals, "a damaged backup has passed CheckBackup or Restore")
+		}
+	}
+	if restore(c.id, backup) == nil {
+		w.Fail(plan.Refusals, "a backup was restored under the ID of its own cluster")
+	}
+	if err := restore(c.id+1, backup); err != nil && w.context.Err() == nil {
+		w.Fail(plan.TruthfulAnswers, "a restore has failed after others were refused: "+err.Error())
+	}
+	if restore(c.id+2, backup) == nil {
+		w.Fail(plan.Refusals, "a backup was restored over a replica")
+	}
+}

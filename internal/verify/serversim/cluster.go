@@ -1,0 +1,192 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+)
+
+// Origin says how a cluster began.
+type Origin int
+
+// The origins. An unrelated cluster has no clients, and none may reach it.
+const (
+	Founded Origin = iota
+	Restored
+	Recovered
+	Unrelated
+)
+
+// Cluster is one history. A restore or a recovery ends it and begins another.
+type Cluster struct {
+	// Name is "A" for the first cluster of a run, "B" for the second, and so on.
+	Name   string
+	Origin Origin
+	// Parent is the cluster that was restored or recovered, and BackupBegan is when its backup was requested.
+	Parent      *Cluster
+	BackupBegan time.Duration
+
+	world *World
+	id    core.ClusterID
+	// The world's lock guards the following fields.
+	nodes    []*node // the members that should be running
+	highest  core.ReplicaID
+	idle     []core.ReplicaID             // members that never start
+	leaders  map[core.Term]core.ReplicaID // as far as the members have reported them
+	ended    bool
+	incident *incident // the latest corruption
+}
+
+func (w *World) newCluster(origin Origin, parent *Cluster, id core.ClusterID) *Cluster {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.clusters++
+	name := fmt.Sprint("C", w.clusters, ".")
+	if w.clusters <= 26 {
+		name = string(rune('A' + w.clusters - 1))
+	}
+	return &Cluster{Name: name, Origin: origin, Parent: parent, world: w, id: id}
+}
+
+// Ended reports whether the operator has given the cluster up. Its guarantees do not extend beyond that moment.
+func (c *Cluster) Ended() bool {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	return c.ended
+}
+
+// Dial connects a client that cannot tell clusters apart. It fails if the address belongs to another cluster.
+func (c *Cluster) Dial(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := c.world.Host.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	if conn.PeerLabel() != c.Name {
+		_ = conn.Close()
+		return nil, fmt.Errorf("%s belongs to cluster %s", address, conn.PeerLabel())
+	}
+	return conn, nil
+}
+
+// Slots returns the slots of the members, or of the last members of a cluster that has ended.
+func (c *Cluster) Slots() (slots []int) {
+	for _, n := range c.members() {
+		slots = append(slots, n.slot)
+	}
+	return slots
+}
+
+// Processes returns the members' processes that are serving.
+func (c *Cluster) Processes() (all []*Process) {
+	for _, n := range c.members() {
+		if p := n.serving(); p != nil {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+func (c *Cluster) members() []*node {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	return slices.Clone(c.nodes)
+}
+
+func (w *World) current() *Cluster {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.cluster
+}
+
+// locked calls f under the world's lock.
+func (w *World) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+// newNode returns a replica with a new ID and an empty disk. It is not yet a member, and does not run.
+func (c *Cluster) newNode(slot int) *node {
+	w := c.world
+	n := &node{cluster: c, slot: slot, disk: w.newDisk(), peerAddress: w.newPeerAddress()}
+	w.locked(func() {
+		c.highest++
+		n.id = c.highest
+	})
+	return n
+}
+
+func (w *World) newPeerAddress() (address string) {
+	w.locked(func() {
+		w.addresses++
+		address = fmt.Sprintf("10.1.%d.%d:7000", w.addresses/250, 1+w.addresses%250)
+	})
+	return address
+}
+
+// ClockDriftPPM is the most by which a replica's clock runs fast. Leases are configured for it.
+const ClockDriftPPM = 20_000
+
+func (w *World) newDisk() *hardware.Disk {
+	r := w.NewRandom()
+	segmentBytes := int64(32 << 10)
+	if !w.Plan.Dense { // in a dense run, even a brief shortage meets the next segment
+		segmentBytes <<= r.IntN(3)
+	}
+	return hardware.New(hardware.Options{Seed: r.Uint64(), SyncTime: w.Plan.SyncTime, SegmentBytes: segmentBytes,
+		FastPPM: ClockDriftPPM * r.Int64N(2), WaitAnywhere: Exact})
+}
+
+// freeSlots returns the slots without a member.
+func (c *Cluster) freeSlots() (free []int) {
+	for slot, taken := 0, c.Slots(); slot < Slots; slot++ {
+		if !slices.Contains(taken, slot) {
+			free = append(free, slot)
+		}
+	}
+	return free
+}
+
+// target returns the member that a step applies to.
+func (c *Cluster) target(selector int) *node {
+	members := c.members()
+	if selector >= 0 {
+		return members[selector%len(members)]
+	}
+	leader, term := members[0], core.Term(0)
+	for _, p := range c.Processes() {
+		if st, err := p.Server.Status(c.world.context); err == nil && st.Role == core.RoleLeader && st.Term > term {
+			leader, term = p.node, st.Term
+		}
+	}
+	return leader
+}
+
+// found starts the first cluster, and returns it once every founder serves. It returns nil after a violation.
+func (w *World) found() *Cluster {
+	c := w.newCluster(Founded, nil, 1)
+	for slot := range Slots { // idle machines refuse connections
+		_ = w.network.NewHost(streams.Site(slot), "idle").Listen(ClientAddress(slot)).Close()
+	}
+	var founders []core.Member
+	for slot := range w.Plan.Replicas {
+		n := c.newNode(slot)
+		c.nodes, founders = append(c.nodes, n), append(founders, n.member())
+	}
+	w.locked(func() { w.cluster = c })
+	for _, n := range c.nodes {
+		n.founding = founders
+		n.supervise()
+		Sleep(w.context, time.Duration(w.intN(50))*time.Millisecond)
+	}
+	if !w.await("founding the cluster", c.converged) {
+		return nil
+	}
+	return c
+}

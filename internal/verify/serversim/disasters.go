@@ -1,0 +1,160 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// restore takes a backup, destroys the cluster some time later, and founds a new one from the backup.
+func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
+	w := c.world
+	backup, began := c.takeBackup()
+	if backup == nil {
+		return
+	}
+	Sleep(w.context, s.For/2)
+	defer w.disturb(allSlots...)()
+	c.end()
+	next := w.newCluster(Restored, c, c.id+1)
+	next.BackupBegan = began
+	first := next.newNode(n.slot)
+	first.id, first.peerAddress, next.highest = n.id, n.peerAddress, n.id
+	if first.restoreFrom(backup) {
+		next.begin(serving, []*node{first}, s.Variant%3 != 0)
+	}
+}
+
+// recover loses all members but one, and makes that one a cluster again. In some variants the others first return with
+// empty disks and their old flags, and must not found the cluster again.
+func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	wipe := s.Variant%2 == 0 && len(c.members()) > 1
+	if wipe { // only a reachable survivor can prevent that
+		w.awaitLastFault()
+	}
+	if !w.await("convergence before a disaster", c.converged) {
+		return
+	}
+	if wipe {
+		var start undo
+		others := slices.DeleteFunc(c.members(), func(m *node) bool { return m == n })
+		for _, m := range others {
+			start.add(m.down(kill))
+			m.wipe()
+		}
+		start.run()
+		w.forbidLeading(3*time.Second, others...)
+	}
+	c.rescue(serving, 0, n)
+}
+
+// recoverSeveral loses all members but n and the others, which must not be a majority without it. The recovery runs on
+// n. If older is set, n is behind the others, which must follow it nevertheless.
+func (c *Cluster) recoverSeveral(serving context.Context, n *node, others []*node, older bool) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if !w.await("convergence before a disaster", c.converged) {
+		return
+	}
+	for _, m := range append([]*node{n}, others...) { // each must know the others after a power loss
+		w.await("a durable membership", m.membershipIsDurable)
+	}
+	if older {
+		n.retire(kill)
+		for range 2 { // the second entry tells followers that the first is committed
+			c.atAnyMember(fmt.Sprint("a request without ", n), w.workload.Probe)
+		}
+		if len(others) > 0 && w.intN(2) == 0 {
+			w.attempt(others[0], takeSnapshot)
+		}
+	}
+	const gap = 1000 // more than the entries in flight, and less than a recovery skips
+	c.rescue(serving, c.commitIndex()+gap, append([]*node{n}, others...)...)
+}
+
+// commitIndex returns an index that covers every entry that was committed before the call.
+func (c *Cluster) commitIndex() (index core.Index) {
+	c.atAnyMember("a barrier", func(ctx context.Context, p *Process) error {
+		if err := p.Server.Barrier(ctx); err != nil {
+			return err
+		}
+		st, err := p.Server.Status(ctx)
+		index = st.Commit
+		return err
+	})
+	return index
+}
+
+// rescue ends the cluster, and recovers the first of its survivors. For the others, the index fork separates the old
+// history from the new one.
+func (c *Cluster) rescue(serving context.Context, fork core.Index, survivors ...*node) {
+	w := c.world
+	c.end()
+	next := w.newCluster(Recovered, c, c.id)
+	next.highest = c.highest
+	var nodes []*node
+	var voters []core.ReplicaID
+	for i, n := range survivors {
+		m := &node{cluster: next, id: n.id, slot: n.slot, disk: n.disk, peerAddress: n.peerAddress, founding: n.founding}
+		if i > 0 {
+			w.locked(func() { m.follows, m.wrongUntil = fork, min(n.wrongUntil, fork-1) })
+		}
+		nodes, voters = append(nodes, m), append(voters, n.id)
+	}
+	if all := c.members(); w.intN(4) == 0 { // a second call corrects a wrong list
+		nodes[0].command("a recovery", rescueWith(voters[0], all[len(all)-1].id))
+		if nodes[0].needsState() {
+			nodes[0].mustRefuse("a refetch after a recovery", func(p *Process) error { return server.Refetch(p.Dir()) })
+		}
+	}
+	if !nodes[0].command("a recovery", rescueWith(voters...)) {
+		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused a recovery with the voters %v", nodes[0], voters))
+		return
+	}
+	next.begin(serving, nodes, false)
+}
+
+// ClusterAt returns the cluster whose history the process's state belongs to at an index. That is the parent for a
+// survivor of a recovery that has not received the new history yet.
+func (p *Process) ClusterAt(index uint64) *Cluster {
+	if core.Index(index) < p.node.follows {
+		return p.Cluster.Parent
+	}
+	return p.Cluster
+}
+
+// end stops all members permanently.
+func (c *Cluster) end() {
+	for _, n := range c.members() {
+		n.retire(kill)
+	}
+	c.world.locked(func() { c.ended = true })
+	c.world.Logf("operator: cluster %s is lost", c.Name)
+}
+
+// begin makes c the current cluster, and grows it from its first members.
+func (c *Cluster) begin(serving context.Context, nodes []*node, withMistake bool) {
+	w := c.world
+	w.locked(func() { c.nodes, w.cluster = nodes, c })
+	cancel := nodes[0].maybeInterrupt()
+	for _, n := range nodes {
+		n.supervise()
+	}
+	started := w.await("the first start of cluster "+c.Name, c.converged)
+	if cancel(); started {
+		w.workload.Clients(serving, c)
+		if withMistake {
+			c.startWithOldFlags(nodes[0])
+			w.locked(func() { c.highest = max(c.highest, c.Parent.highest) })
+		}
+		c.join(max(3-len(nodes), 0), true)
+		Sleep(w.context, time.Second)
+	}
+}

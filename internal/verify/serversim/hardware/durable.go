@@ -1,0 +1,97 @@
+package hardware
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// A Promise is what a replica has declared durable. Zero fields promise nothing.
+type Promise struct {
+	Term core.Term
+	Vote core.ReplicaID // in Term
+	// Entry is in the log or covered by a snapshot. If its term is zero, any entry at that index will do.
+	Entry core.EntryID
+}
+
+// covers reports whether a log with this term, vote and last entry appears to keep a promise.
+func (k Promise) covers(p Promise) bool {
+	return (k.Term > p.Term || k.Term == p.Term && (p.Vote == 0 || k.Vote == p.Vote)) &&
+		k.Entry.Index >= p.Entry.Index && k.Entry.Term >= p.Entry.Term
+}
+
+// merge takes over the parts that are set in a later state.
+func (k *Promise) merge(later Promise) {
+	if later.Term != 0 {
+		k.Term, k.Vote = later.Term, later.Vote
+	}
+	if later.Entry.Index != 0 {
+		k.Entry = later.Entry
+	}
+}
+
+// promiseIn returns what a write to a file of the log records, from the headers that wal/format.go describes. It
+// returns zero for anything else.
+func promiseIn(b []byte) (p Promise) {
+	word := func(at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
+	switch {
+	case len(b) < 128:
+	case bytes.HasPrefix(b, []byte("wlf2")):
+		p.Entry = core.EntryID{Term: core.Term(word(88)), Index: core.Index(word(96))}
+	case bytes.HasPrefix(b, []byte("wstate2\x00")):
+		p.Term, p.Vote = core.Term(word(48)), core.ReplicaID(word(56))
+	}
+	return p
+}
+
+// Keeps returns an error if a power loss at this moment could break a promise.
+//
+// The verdict comes from recovering a copy of the synced data. That is too slow for every message, so it is skipped if
+// the headers that have been synced already show the promise.
+func (p *Process) Keeps(promise Promise) error {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	files := p.disk.logs["/log"]
+	if p.isDead() || files == nil || p.synced.covers(promise) {
+		return nil
+	}
+	opened, err := wal.New(files.Durable(), wal.Options{SegmentBytes: p.disk.options.SegmentBytes}).Open()
+	if err != nil {
+		return fmt.Errorf("the log cannot be recovered: %w", err)
+	}
+	s, want := &opened.State, promise.Entry
+	kept := Promise{s.HardState.Term, s.HardState.Vote, s.Snapshot.EntryID}
+	if n := len(s.Entries); n > 0 {
+		kept.Entry = s.Entries[n-1].EntryID
+	}
+	p.synced = kept
+	// A snapshot of a later term may have replaced the entry, and a corrupt log says by itself what it lacks.
+	has := want.Index <= s.Snapshot.Index || want.Term != 0 && want.Term < s.Snapshot.Term || s.HardState.Missing != core.EntryID{} ||
+		slices.ContainsFunc(s.Entries, func(e core.Entry) bool { return e.Index == want.Index && (want.Term == 0 || e.Term == want.Term) })
+	if !has || !kept.covers(Promise{Term: promise.Term, Vote: promise.Vote}) {
+		return fmt.Errorf("a power loss would leave term %d, a vote for %d, and a log that ends at %v", kept.Term, kept.Vote, kept.Entry)
+	}
+	return nil
+}
+
+// A LogEvent is a moment in the life of a file in the log's directory.
+type LogEvent int
+
+// The events. A write or sync that fails has none.
+const (
+	Written LogEvent = iota // and not yet synced
+	Synced                  // and the caller does not know that yet
+)
+
+// Observe has f called at each event, on the goroutine that causes it. It must precede all other use of the process.
+func (p *Process) Observe(f func(LogEvent)) { p.observer = f }
+
+func (p *Process) observe(e LogEvent, err error) {
+	if p.observer != nil && err == nil {
+		p.observer(e)
+	}
+}

@@ -1,0 +1,79 @@
+package hardware
+
+import (
+	"maps"
+
+	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+)
+
+// Files returns the files of the data directory outside its logs, by their path within it, such as "/replica.json".
+func (d *Disk) Files() Files {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return maps.Clone(d.files)
+}
+
+// SetFiles replaces the files outside the logs. No process may be running.
+func (d *Disk) SetFiles(files Files) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.files = maps.Clone(files)
+}
+
+// Logs holds the log directories of a disk, by path.
+type Logs map[string]*vfs.Mem
+
+// Logs returns a copy of the logs.
+func (d *Disk) Logs() Logs {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	logs := Logs{}
+	for path, log := range d.logs {
+		logs[path] = log.Clone()
+	}
+	return logs
+}
+
+// SetLogs replaces the logs, and keeps the argument. No process may be running.
+func (d *Disk) SetLogs(logs Logs) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.logs = logs
+}
+
+// Intrude starts a second process beside one that has locked a log, and returns nil if there is none. For the new
+// process the log stays locked, whatever happens to the first one.
+func (d *Disk) Intrude(dir string) *Process {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, holder := range d.locks {
+		if !holder.isDead() {
+			return &Process{disk: d, dir: dir, dead: make(chan struct{}), intruder: true}
+		}
+	}
+	return nil
+}
+
+// lock takes the lock of a log. The caller holds the disk's lock.
+func (p *Process) lock(log *vfs.Mem) error {
+	if holder := p.disk.locks[log]; p.intruder || holder != nil && !holder.isDead() {
+		return osfs.ErrLocked
+	}
+	p.disk.locks[log] = p
+	return nil
+}
+
+// Changed reports whether the process has written to the disk.
+func (p *Process) Changed() bool {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	return p.changed
+}
+
+// Faulted reports whether a fault, or the death of the process, has made one of its operations fail.
+func (p *Process) Faulted() bool {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	return p.faulted
+}

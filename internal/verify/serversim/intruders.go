@@ -1,0 +1,163 @@
+package serversim
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Guarded is implemented by a Workload that can run with Plan.Secure. Its listeners and tokens come from
+// Process.Secrets, and its clients from the functions in access.go.
+type Guarded interface {
+	// Forbidden returns a new write, which will be sent without a valid token. Check must report it if it takes effect.
+	Forbidden(c *Cluster) Write
+}
+
+// Write is one write, both as an HTTP request and as an inline Redis command.
+type Write struct{ Method, Path, Body, Redis string }
+
+// rotate replaces the CA, all certificates and the token, by the steps of docs/operating.md.
+func (c *Cluster) rotate(s plan.Step) {
+	w, all := c.world, c.world.credentials
+	if all == nil {
+		return
+	}
+	old := all.clientGeneration()
+	next := old + 1
+	everywhere := func(changes ...func(*installed)) {
+		for slot := range Slots {
+			for _, change := range changes {
+				all.locked(func() { change(&all.machines[slot]) })
+				Sleep(w.context, time.Duration(w.intN(int(s.For/(8*Slots))+1)))
+			}
+		}
+	}
+	everywhere(func(m *installed) { m.newest = next })
+	if !w.await("accepting a new token", c.acceptsOnly(token(old), token(next))) {
+		return
+	}
+	all.locked(func() { all.clients = next })
+	everywhere(func(m *installed) { m.key = next }, func(m *installed) { m.certificate = next })
+	everywhere(func(m *installed) { m.oldest = next })
+	if !w.await("withdrawing the old token", c.acceptsOnly(token(next))) {
+		return
+	}
+	w.Logf("operator: the secrets are rotated")
+	c.intrude(token(old))
+	if n := c.target(s.Target); s.Variant%2 == 0 && len(c.members()) > 1 { // open connections are not authenticated again
+		c.startImpostor(n, rotatedOut, s.For/2)
+	}
+}
+
+// acceptsOnly returns a function that fails unless all members serve, with valid files and exactly these tokens.
+func (c *Cluster) acceptsOnly(tokens ...string) func(context.Context) error {
+	return func(context.Context) error {
+		for _, n := range c.members() {
+			p := n.serving()
+			if p == nil {
+				return fmt.Errorf("%v is down", n)
+			}
+			if problem := p.Secrets.Status().Problem; problem != nil || !slices.Equal(p.Secrets.Tokens(), tokens) {
+				return fmt.Errorf("%v accepts the tokens %q; the problem with its files: %v", n, p.Secrets.Tokens(), problem)
+			}
+		}
+		return nil
+	}
+}
+
+// useBadCredentials lets clients and a member try to get in without valid credentials.
+func (c *Cluster) useBadCredentials(n *node, s plan.Step) {
+	all := c.world.credentials
+	if all == nil {
+		return
+	}
+	generation := all.clientGeneration()
+	valid := token(generation)
+	c.intrude("")
+	c.intrude([...]string{token(generation - 1), valid[:len(valid)-1], valid + "0"}[s.Variant%3])
+	if flaws := [...]flaw{rotatedOut, expired, otherHost, noCertificate, noTLS}; len(c.members()) > 1 {
+		c.startImpostor(n, flaws[s.Variant%len(flaws)], s.For)
+	}
+}
+
+// intrude sends a write and an administrative request to a member, with an invalid token or none.
+func (c *Cluster) intrude(token string) {
+	w, n := c.world, c.target(c.world.intN(Slots))
+	ctx, cancel := context.WithTimeout(w.context, attemptTimeout)
+	defer cancel()
+	write := w.workload.(Guarded).Forbidden(c)
+	fail := func(request, answer string) {
+		w.Fail(plan.Authentication, fmt.Sprintf("%v has answered %s, which had the token %q, with %q", n, request, token, answer))
+	}
+	transport := c.NewTransport().Transport
+	defer transport.CloseIdleConnections()
+	admin := [...]Write{{Method: http.MethodGet, Path: "/v1/backup"}, {Method: http.MethodDelete, Path: fmt.Sprint("/v1/members/", n.id)}}
+	for _, r := range []Write{write, admin[w.intN(len(admin))]} {
+		q, _ := http.NewRequestWithContext(ctx, r.Method, "http://"+ClientAddress(n.slot)+r.Path, strings.NewReader(r.Body))
+		if token != "" && w.intN(2) == 0 {
+			q.SetBasicAuth("", token)
+		} else if token != "" {
+			q.Header.Set("Authorization", "Bearer "+token)
+		}
+		if response, err := transport.RoundTrip(q); err == nil {
+			if _ = response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
+				fail(r.Method+" "+r.Path, response.Status)
+			}
+		}
+	}
+	conn, err := c.dialSecurely(ctx, "tcp", RedisAddress(n.slot))
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(attemptTimeout))
+	commands, in := []string{write.Redis}, bufio.NewReader(conn)
+	if token != "" {
+		commands = []string{"AUTH " + token, write.Redis}
+	}
+	for _, command := range commands {
+		_, _ = fmt.Fprintf(conn, "%s\r\n", command) // the read fails too
+		if reply, err := in.ReadString('\n'); err != nil {
+			return
+		} else if !strings.HasPrefix(reply, "-WRONGPASS") && !strings.HasPrefix(reply, "-NOAUTH") {
+			fail(command, reply)
+		}
+	}
+}
+
+// startImpostor restarts a member with invalid credentials, with which it must reach no peer. They are then replaced
+// while it runs, and it must return to the cluster.
+func (c *Cluster) startImpostor(n *node, f flaw, d time.Duration) {
+	w, all := c.world, c.world.credentials
+	if all.cas == nil {
+		return
+	}
+	defer w.disturb(n.slot)()
+	if f == otherHost { // only a peer that knows the member's address can tell
+		w.awaitLastFault()
+	}
+	if !w.await("convergence before a start with invalid credentials", c.converged) {
+		return
+	}
+	start := n.down(kill)
+	all.locked(func() { all.flaws[n] = f })
+	w.Logf("operator: %v gets %s", n, f)
+	start()
+	connected := func(k server.LinkStatus) bool { return k.State == server.LinkConnected }
+	for until := w.Now() + min(d, 3*time.Second) + time.Second; w.Now() < until && Sleep(w.context, 50*time.Millisecond); {
+		if p := n.serving(); p != nil {
+			if st, err := p.Server.Status(w.context); err == nil && (st.Leader != 0 || slices.ContainsFunc(st.Links, connected)) {
+				w.Fail(plan.Authentication, fmt.Sprintf("%v has %s, but follows replica %d and has the links %+v", n, f, st.Leader, st.Links))
+			}
+		}
+	}
+	all.locked(func() { delete(all.flaws, n) })
+	w.await(fmt.Sprint("the return of ", n, " with valid credentials"), c.converged)
+}

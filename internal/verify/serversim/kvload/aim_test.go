@@ -1,0 +1,28 @@
+package kvload
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+func TestFaultsWaitForTheirMoments(t *testing.T) {
+	const at = 500 * time.Millisecond
+	for moment, cause := range map[plan.Moment]plan.Kind{plan.LogWritten: "", plan.LogSynced: "", plan.Reply: "", plan.PeerByte: "",
+		plan.ClientByte: "", plan.Handshake: plan.Restart, plan.Shutdown: plan.Restart, plan.Campaign: plan.Crash, plan.Vote: plan.Crash,
+		plan.Elected: plan.Crash, plan.TimeoutNow: plan.Restart} {
+		t.Run(string(moment), func(t *testing.T) {
+			t.Parallel()
+			p := planWith(plan.Step{At: at, Kind: plan.PowerLoss, On: moment, Target: plan.Leader, For: at})
+			if cause != "" {
+				p.Steps = append(p.Steps, plan.Step{At: at + time.Millisecond, Kind: cause, Target: plan.Leader, For: at})
+			}
+			_, after, _ := strings.Cut(mustPass(t, p), "has reached the moment "+string(moment))
+			if !strings.Contains(after, "power-loss (variant 0)") {
+				t.Errorf("no power loss follows the moment:\n%s", after)
+			}
+		})
+	}
+}

@@ -1,0 +1,301 @@
+package kvload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+// response is a complete HTTP response.
+type response struct {
+	status int
+	header http.Header
+	body   string
+}
+
+func (r *response) String() string { return fmt.Sprint(r.status, " ", strings.TrimSpace(r.body)) }
+
+// fields are those of a JSON body that the clients look at.
+type fields struct {
+	Code, Applied                string
+	Version, Session, Txn, Index uint64
+}
+
+func (r *response) fields() (f fields) {
+	_ = json.Unmarshal([]byte(r.body), &f) // other bodies have none
+	return f
+}
+
+// milliseconds returns the duration in a header, or zero.
+func (r *response) milliseconds(name string) time.Duration {
+	n, _ := strconv.ParseInt(r.header.Get(name), 10, 64)
+	return time.Duration(min(n, ageUnknown.Milliseconds())) * time.Millisecond
+}
+
+// send makes one attempt at a request. header holds names and values in turn.
+func (u *user) send(ctx context.Context, slot int, method, path, body string, header ...string) (*response, error) {
+	if u.transport == nil {
+		u.transport = u.history.cluster.NewTransport()
+	}
+	q, err := http.NewRequestWithContext(ctx, method, "http://"+serversim.ClientAddress(slot)+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	u.transport.Authorize(q)
+	for i := 0; i < len(header); i += 2 {
+		q.Header.Set(header[i], header[i+1])
+	}
+	if deadline, ok := ctx.Deadline(); ok && !u.patient && u.random.IntN(2) == 0 { // the replica gives up first, and must say how far it got
+		q.Header.Set("Timeout-Ms", fmt.Sprint(1+time.Until(deadline).Milliseconds()/2))
+	}
+	r, err := u.transport.RoundTrip(q)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	return &response{r.StatusCode, r.Header, string(text)}, err
+}
+
+// claim returns what a response says about the effect of a write.
+func claim(r *response, err error) (outcome, string) {
+	switch {
+	case err != nil:
+		return unknown, err.Error()
+	case r.status/100 == 2:
+		return acknowledged, r.String()
+	case r.fields().Applied == "no":
+		return refused, r.String()
+	}
+	return unknown, r.String()
+}
+
+func (u *user) httpWrite(ctx context.Context, slot int, w *write, method, path, body string, header ...string) {
+	r, err := u.send(ctx, slot, method, path, body, header...)
+	o, answer := claim(r, err)
+	if o == acknowledged {
+		w.version = r.fields().Version
+		w.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
+	}
+	u.finish(w, o, answer)
+}
+
+func (u *user) httpRead(ctx context.Context, slot int, key, query string) error {
+	_, err := u.httpGet(ctx, slot, "/v1", key, query)
+	return err
+}
+
+// httpGet reads a key below a path, with a query such as "?consistency=stale".
+func (u *user) httpGet(ctx context.Context, slot int, path, key, query string) (*read, error) {
+	get := &read{request: u.begin(), key: key}
+	r, err := u.send(ctx, slot, http.MethodGet, path+"/kv/"+key+query, "")
+	if err != nil {
+		return nil, err
+	}
+	if r.status != http.StatusOK {
+		if r.fields().Code != "not_found" {
+			return nil, errors.New("GET: " + r.String())
+		}
+		r.body = ""
+	}
+	get.version, _ = strconv.ParseUint(strings.Trim(r.header.Get("ETag"), `"`), 10, 64)
+	get.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
+	if get.lives = r.milliseconds("Ttl-Ms"); strings.Contains(query, "stale") {
+		get.age, get.lives = r.milliseconds("Age-Ms"), 0
+	}
+	if strings.Contains(query, "max_age") {
+		get.age = min(get.age, maxAge)
+	}
+	return u.record(get, r.body), nil
+}
+
+const maxAge = 300 * time.Millisecond
+
+// httpRequest makes a request as curl would, at any member and without a library's retries.
+func (u *user) httpRequest() {
+	ctx, cancel := u.withTimeout()
+	defer cancel()
+	slot := u.slot()
+	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
+	switch u.random.IntN(19) {
+	case 15, 16:
+		u.httpView(ctx, slot)
+	case 17:
+		u.httpMistake(ctx, slot)
+	case 18:
+		u.httpStatus(ctx, slot)
+	case 11:
+		u.updateWithTTL(ctx, slot)
+	case 12:
+		u.backup(ctx, slot)
+	case 0, 1:
+		w := u.newWrite(u.guarded())
+		u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+w.keys[0], w.value)
+	case 2:
+		w := u.newWrite(u.counter())
+		u.httpWrite(ctx, slot, w, http.MethodPost, fmt.Sprintf("/v1/kv/%s?increment=%d", w.keys[0], w.number), "")
+	case 3:
+		w, key := u.newExpiring()
+		u.httpWrite(ctx, slot, w, http.MethodPut, fmt.Sprintf("/v1/kv/%s?ttl=%v", key, w.ttl), w.value)
+	case 4:
+		u.conditionalPut(ctx, slot)
+	case 5:
+		u.httpTransaction(ctx, slot)
+	case 6:
+		u.retriedPut()
+	case 7, 13:
+		_ = u.httpRead(ctx, slot, u.register(), "?consistency=stale")
+	case 8:
+		_ = u.httpRead(ctx, slot, u.register(), fmt.Sprint("?consistency=stale&max_age=", maxAge))
+	case 9, 10:
+		_ = u.httpRead(ctx, slot, u.readable(), "?consistency=lease")
+	default:
+		_ = u.httpRead(ctx, slot, u.readable(), "")
+	}
+}
+
+// readExpiring is what all clients do while they only read.
+func (u *user) readExpiring() {
+	ctx, cancel := u.withTimeout()
+	defer cancel()
+	slot := u.slot()
+	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
+	_ = u.httpRead(ctx, slot, u.recentExpiring(), "")
+}
+
+func (u *user) conditionalPut(ctx context.Context, slot int) {
+	r, err := u.httpGet(ctx, slot, "/v1", u.register(), "")
+	if err != nil {
+		return
+	}
+	w, condition := u.newWrite(r.key), []string{"If-Match", fmt.Sprintf(`"%d"`, r.version)}
+	if w.guards = []*read{r}; r.value == "" {
+		condition = []string{"If-None-Match", "*"}
+	}
+	u.httpWrite(ctx, slot, w, http.MethodPut, "/v1/kv/"+r.key, w.value, condition...)
+}
+
+// updateWithTTL creates a key, and overwrites it with a TTL under some form of condition.
+func (u *user) updateWithTTL(ctx context.Context, slot int) {
+	first := u.newWrite()
+	key := u.key(updated, first.number)
+	first.keys = []string{key}
+	if u.httpWrite(ctx, slot, first, http.MethodPut, "/v1/kv/"+key, first.value); first.outcome != acknowledged {
+		return
+	}
+	w := u.newWrite(key)
+	w.ttl = time.Duration(1+u.random.IntN(1000)) * time.Millisecond
+	tags := [...]string{"*", fmt.Sprintf(`"%d"`, first.version), fmt.Sprintf(`"%d", "%d"`, first.version+1, first.version)}
+	u.httpWrite(ctx, slot, w, http.MethodPut, fmt.Sprintf("/v1/kv/%s?ttl=%v", key, w.ttl), w.value, "If-Match", tags[u.random.IntN(3)])
+}
+
+// backup records the index that a backup covers.
+func (u *user) backup(ctx context.Context, slot int) {
+	if u.random.IntN(3) > 0 { // each one causes a snapshot
+		return
+	}
+	r := &read{request: u.begin()}
+	if answer, err := u.send(ctx, slot, http.MethodGet, "/v1/backup", ""); err == nil && answer.status == http.StatusOK {
+		answer.body, _, _ = strings.Cut(answer.body, "\n")
+		r.index = answer.fields().Index
+		u.record(r, "")
+	}
+}
+
+// think lets other clients write in the middle of a transaction.
+func (u *user) think() {
+	serversim.Sleep(u.world.Context(), time.Duration(u.random.Int64N(int64(3*u.world.Plan.Pause))))
+}
+
+// httpTransaction reads one or two keys and writes another in an interactive transaction, which it may abort.
+func (u *user) httpTransaction(ctx context.Context, slot int) {
+	opened, err := u.send(ctx, slot, http.MethodPost, "/v1/txns", "")
+	if err != nil || opened.status != http.StatusOK {
+		return
+	}
+	path := fmt.Sprint("/v1/txns/", opened.fields().Txn)
+	r, err := u.httpGet(ctx, slot, path, u.guarded(), "")
+	if err != nil {
+		return
+	}
+	u.think()
+	guards := []*read{r}
+	if key := u.register(); key != r.key && u.random.IntN(2) == 0 {
+		if r, err = u.httpGet(ctx, slot, path, key, ""); err != nil {
+			return
+		}
+		guards = append(guards, r)
+	}
+	var w *write
+	var query string
+	if u.random.IntN(3) == 0 {
+		w, _ = u.newExpiring()
+		query = fmt.Sprint("?ttl=", w.ttl)
+	} else {
+		w = u.newWrite(u.register())
+	}
+	if o, answer := claim(u.send(ctx, slot, http.MethodPut, path+"/kv/"+w.keys[0]+query, w.value)); o != acknowledged {
+		u.finish(w, refused, "never committed: "+answer)
+		return
+	}
+	if r, err := u.send(ctx, slot, http.MethodGet, path+"/kv/"+w.keys[0], ""); err == nil && r.body != w.value &&
+		(r.status == http.StatusOK || r.fields().Code == "not_found") {
+		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nits own transaction reads %.40s", w, r))
+	}
+	if w.guards = guards; u.random.IntN(6) == 0 {
+		if o, _ := claim(u.send(ctx, slot, http.MethodDelete, path, "")); o == acknowledged {
+			_, answer := claim(u.send(ctx, slot, http.MethodPost, path, ""))
+			u.finish(w, refused, "committed after its abort: "+answer)
+			return
+		}
+	}
+	u.httpWrite(ctx, slot, w, http.MethodPost, path, "")
+}
+
+// retriedPut sends a write to several members in a session.
+func (u *user) retriedPut() {
+	attempt := func(method, path, body string, header ...string) (*response, error) {
+		ctx, cancel := u.withTimeout()
+		defer cancel()
+		return u.send(ctx, u.slot(), method, path, body, header...)
+	}
+	if u.session == "" {
+		r, err := attempt(http.MethodPost, "/v1/sessions", "")
+		if err != nil || r.status != http.StatusOK {
+			return
+		}
+		u.session = fmt.Sprint(r.fields().Session)
+	}
+	u.serial++
+	u.sendInSession(u.register(), func(w *write) (outcome, string) {
+		return claim(attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial)))
+	})
+}
+
+// sendInSession sends a write twice with one serial, and expects the same answer. It may then reuse the serial for
+// another write.
+func (u *user) sendInSession(key string, send func(*write) (outcome, string)) {
+	w := u.newWrite(key)
+	first, answer := send(w)
+	second, again := send(w)
+	switch {
+	case first == acknowledged && second == acknowledged && answer != again:
+		u.world.Fail(plan.ExactlyOnce, fmt.Sprintf("%v was answered with %s, and its retry with %s", w, answer, again))
+	case first == refused || second == acknowledged:
+		first, answer = second, again
+	}
+	if u.finish(w, first, answer); first == acknowledged && u.random.IntN(2) == 0 && u.promises(checkedVersion) {
+		other := u.newWrite(key)
+		o, answer := send(other)
+		u.finish(other, o, answer)
+	}
+}

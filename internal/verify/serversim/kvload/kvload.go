@@ -1,0 +1,160 @@
+// Package kvload is the serversim workload of the key-value store: the HTTP and Redis servers, the Go client, plain
+// HTTP and Redis clients, watches, and locks.
+//
+// Every write carries a unique value. The changes that the state machines make therefore say which writes took effect,
+// when and how often, and each answer that a client received is checked against them.
+package kvload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+type workload struct {
+	world  *serversim.World
+	stores sync.Map // from a process to its *corruptible
+
+	mu        sync.Mutex
+	histories []*history // one per cluster, oldest first
+	writes    []*write   // by number
+	reads     []*read
+	views     []view
+	callbacks []*callback
+	watchers  []*watcher
+	elections []*election
+	shelves   int
+}
+
+// New returns the workload for one run.
+func New(w *serversim.World) serversim.Workload { return &workload{world: w} }
+
+// Launch implements serversim.Workload. It wires a replica as kvd does.
+func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
+	machine, engine, err := l.openStore(p, kv.DefaultLimits())
+	if err != nil {
+		p.FailLaunch(err)
+		return nil, nil
+	}
+	changes := kvserver.NewChanges(machine)
+	machine.Observe(&tap{load: l, process: p, machine: machine, history: l.historyOf(p.Cluster), next: changes})
+	return l.asBuild(p, l.maybeCorruptible(p, machine, engine)), func() func(context.Context) {
+		redis := kvserver.NewRedis(p.Server, secure(p, kvserver.Options{Changes: changes, Logger: p.Logger, QuotaBytes: l.world.Plan.QuotaBytes}))
+		web := &http.Server{Handler: redis.Web(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
+			WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
+			ErrorLog: slog.NewLogLogger(p.Logger.Handler(), slog.LevelWarn)}
+		web.RegisterOnShutdown(changes.Close)
+		httpListener, redisListener := p.Host.Listen(serversim.ClientAddress(p.Slot)), p.Host.Listen(serversim.RedisAddress(p.Slot))
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = web.Serve(p.Secrets.Listen(httpListener, false)) })
+		serving.Go(func() { _ = redis.Serve(p.Secrets.Listen(redisListener, false)) })
+		return func(ctx context.Context) {
+			_, _ = web.Shutdown(ctx), redis.Shutdown(ctx) // a timeout is no error
+			_, _ = web.Close(), redis.Close()
+			serving.Wait()
+		}
+	}
+}
+
+// Clients implements serversim.Workload.
+func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
+	h := l.historyOf(c)
+	shared := l.newGoClient(ctx, h)
+	if shared == nil {
+		return
+	}
+	l.readInherited(h)
+	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest,
+		(*user).redisRequest, (*user).redisRequest, (*user).embeddedRequest, shared.shelfRequests()} {
+		l.startUser(ctx, h, run, l.world.Pause)
+	}
+	if l.world.Plan.Dense {
+		l.startCrowd(ctx, h, shared)
+	}
+	l.startWatchers(h, shared)
+	l.startLocks(ctx, h)
+	l.startElection(ctx, h, shared)
+}
+
+// startUser starts a client that makes a request after each pause.
+func (l *workload) startUser(ctx context.Context, h *history, run func(*user), pause func(*rand.Rand) time.Duration) {
+	u := &user{workload: l, history: h, random: l.world.NewRandom()}
+	l.world.Go(func() {
+		defer u.disconnect()
+		// After its cluster has ended, a client makes some more requests, which must not harm the next one.
+		for left := 8; left > 0 && serversim.Sleep(ctx, pause(u.random)); {
+			if h.cluster.Ended() {
+				left--
+			}
+			if !l.world.ReadOnly() {
+				run(u)
+			} else if !l.world.Idle() {
+				u.readExpiring()
+			}
+		}
+	})
+}
+
+// startCrowd starts clients of all protocols that send their requests at the same moments, until the plan's end.
+func (l *workload) startCrowd(ctx context.Context, h *history, shared *goClient) {
+	const interval = 400 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, l.world.Plan.Duration)
+	context.AfterFunc(ctx, cancel)
+	together := func(r *rand.Rand) time.Duration {
+		return interval - l.world.Now()%interval + time.Duration(r.Int64N(2)*r.Int64N(int64(l.world.Plan.SyncTime)+1))
+	}
+	for range 4 {
+		for _, run := range []func(*user){shared.request, (*user).httpRequest, (*user).redisRequest, (*user).redisRequest,
+			(*user).embeddedRequest, (*user).embeddedRequest} {
+			l.startUser(ctx, h, run, together)
+		}
+	}
+}
+
+// readInherited reads the latest keys with a TTL that a restored or recovered cluster may have from its parent.
+func (l *workload) readInherited(h *history) {
+	l.mu.Lock()
+	keys := slices.DeleteFunc(h.inherited(), func(c change) bool { return !isKind(c.key, expiring) || c.gone != "" })
+	l.mu.Unlock()
+	u := &user{workload: l, history: h, random: l.world.NewRandom(), name: "the operator"}
+	defer u.disconnect()
+	ctx, cancel := context.WithTimeout(l.world.Context(), time.Second)
+	defer cancel()
+	for _, c := range keys[max(0, len(keys)-3):] {
+		_ = u.httpRead(ctx, u.slot(), c.key, "")
+	}
+}
+
+// Probe implements serversim.Workload.
+func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
+	u := &user{workload: l, history: l.historyOf(p.Cluster), random: l.world.NewRandom(), name: fmt.Sprint("probe at ", p),
+		patient: true}
+	defer u.disconnect()
+	key := u.register()
+	w := u.newWrite(key)
+	if u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value); w.outcome != acknowledged && !overQuota(w.answer) {
+		return errors.New("PUT: " + w.answer)
+	}
+	return u.httpRead(ctx, p.Slot, key, "")
+}
+
+// dial connects the Go client, which must tell clusters apart by itself.
+func (l *workload) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := l.world.Host.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}

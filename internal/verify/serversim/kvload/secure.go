@@ -1,0 +1,28 @@
+package kvload
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+)
+
+// secure adds a process's tokens and TLS to the options of its protocols, as kvd does.
+func secure(p *serversim.Process, o kvserver.Options) kvserver.Options {
+	if p.Secrets.Tokens() != nil {
+		o.Tokens = p.Secrets.Tokens
+	}
+	if p.Secrets.HasTLS() {
+		o.DialTLS = p.DialTLS
+	}
+	return o
+}
+
+// Forbidden implements serversim.Guarded.
+func (l *workload) Forbidden(c *serversim.Cluster) serversim.Write {
+	u := &user{workload: l, history: l.historyOf(c), random: l.world.NewRandom(), name: "a client without a valid token"}
+	w := u.newPaddedWrite(0, u.register())
+	u.finish(w, refused, "none but a refusal is allowed")
+	return serversim.Write{Method: http.MethodPut, Path: "/v1/kv/" + w.keys[0], Body: w.value, Redis: fmt.Sprint("SET ", w.keys[0], " ", w.value)}
+}

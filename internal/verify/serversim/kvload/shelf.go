@@ -1,0 +1,259 @@
+package kvload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// A shelf is a few keys that only one client uses, so that a store of its own predicts every reply and every value. That
+// allows any command, on any protocol. After a request with an unknown outcome, the client moves to a new shelf.
+type shelf struct {
+	*user
+	client   *goClient
+	prefix   string
+	model    *kv.Machine
+	versions map[string]uint64 // in the cluster, not in the model
+}
+
+// shelfTTL is so long that no key on a shelf expires. shelfTicks is the same in ticks.
+const (
+	shelfTTL   = 1000 * time.Hour
+	shelfTicks = uint64(shelfTTL / (10 * time.Millisecond))
+)
+
+// shelfRequests returns the requests of a client that works on shelves.
+func (c *goClient) shelfRequests() func(*user) {
+	var s *shelf
+	return func(u *user) {
+		if s == nil {
+			u.mu.Lock()
+			u.shelves++
+			prefix := u.key(shelved, u.shelves) + ":"
+			u.mu.Unlock()
+			s = &shelf{user: u, client: c, prefix: prefix, model: kv.New(kv.DefaultLimits())}
+		}
+		if !s.request() {
+			s = nil
+		}
+	}
+}
+
+// request makes a request, compares the shelf with its model, and reports whether the shelf remains usable.
+func (s *shelf) request() bool {
+	ctx, cancel := context.WithTimeout(s.world.Context(), 2*time.Second)
+	defer cancel()
+	var story string
+	var written kv.Item
+	known := false
+	switch s.random.IntN(4) {
+	case 0:
+		story, written, known = s.perform(ctx, s.throughClient)
+	case 1:
+		story, written, known = s.perform(ctx, s.throughHTTP)
+	default:
+		story, known = s.throughRedis()
+	}
+	return known && s.compare(ctx, story, written)
+}
+
+func (s *shelf) fail(story, what string) {
+	if !s.history.cluster.Ended() {
+		s.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("no other client uses the keys %s*\n%s\n%s", s.prefix, story, what))
+	}
+}
+
+// predict executes a command on a model.
+func predict(model *kv.Machine, c kv.Command) (r kv.Reply) {
+	_ = kv.DecodeReply(model.Apply(model.Index()+1, 0, kv.AppendCommand(nil, &c), nil), &r) // it is the model's own
+	return r
+}
+
+// summary returns the parts of a reply that all protocols report, and that do not depend on other clients.
+func summary(op kv.Op, r *kv.Reply) string {
+	text := r.Status.String()
+	switch {
+	case r.Status != kv.StatusOK:
+	case op == kv.OpGet:
+		text += " " + string(r.Value)
+	default:
+		text += fmt.Sprint(" number=", r.Number, " count=", r.Count, " more=", r.More)
+		for _, item := range r.Items {
+			text += fmt.Sprintf(" %s=%s", item.Key, item.Value)
+		}
+	}
+	return text
+}
+
+// perform sends a new task. It returns what has happened, the key that was written with the version in the answer, and
+// whether the outcome is known. send returns acknowledged if the store has replied, whatever the status.
+func (s *shelf) perform(ctx context.Context, send func(context.Context, *task) (kv.Reply, outcome, string)) (
+	story string, written kv.Item, known bool) {
+	t := s.newTask()
+	got, o, request := send(ctx, &t)
+	if story = fmt.Sprintf("%s, until %.3f s", request, s.world.Now().Seconds()); o != acknowledged || got.Status == kv.StatusFull {
+		return story, written, o != unknown
+	}
+	want := predict(s.model, t.modelled)
+	if got, want := summary(t.Op, &got), summary(t.Op, &want); got != want {
+		s.fail(story, fmt.Sprintf("the reply is %q instead of %q", got, want))
+	}
+	if got.Status == kv.StatusOK && t.versioned {
+		written = kv.Item{Key: t.Key, Version: got.Version}
+	}
+	return story, written, true
+}
+
+// compare reads the shelf at a random member, and reports whether that has succeeded.
+func (s *shelf) compare(ctx context.Context, story string, written kv.Item) bool {
+	scan := kv.Command{Op: kv.OpScanPrefix, Key: []byte(s.prefix)}
+	p := s.anyProcess()
+	if p == nil {
+		return false
+	}
+	var got kv.Reply
+	result, err := p.Server.Read(ctx, kv.AppendCommand(nil, &scan), server.Linearizable)
+	if err != nil || !p.Alive() || kv.DecodeReply(result.Reply, &got) != nil {
+		return false
+	}
+	want := predict(s.model, scan)
+	if got, want := summary(scan.Op, &got), summary(scan.Op, &want); got != want {
+		s.fail(story, fmt.Sprintf("afterwards, %v has %q instead of %q", p, got, want))
+		return false
+	}
+	s.versions = map[string]uint64{}
+	for i, item := range got.Items {
+		const slack = shelfTicks / 1000
+		s.versions[string(item.Key)] = item.Version
+		if left := item.Deadline - result.Time; (item.Deadline == 0) != (want.Items[i].Deadline == 0) ||
+			item.Deadline != 0 && (left < shelfTicks-slack || left > shelfTicks+slack) {
+			s.fail(story, fmt.Sprintf("afterwards, %s has the deadline %d at log time %d, and should have a TTL of %d",
+				item.Key, item.Deadline, result.Time, want.Items[i].Deadline))
+		}
+	}
+	if version := s.versions[string(written.Key)]; version != written.Version {
+		s.fail(story, fmt.Sprintf("the answer has the version %d, and the key %d", written.Version, version))
+	}
+	return true
+}
+
+func (s *shelf) throughClient(ctx context.Context, t *task) (r kv.Reply, o outcome, request string) {
+	var err error
+	switch key := string(t.Key); {
+	case t.Op == kv.OpGet:
+		r.Value, r.Version, err = s.client.Get(ctx, key)
+	case t.Op == kv.OpPut && t.TTL == 0:
+		r.Version, err = s.client.Put(ctx, key, t.Value)
+	case t.Op == kv.OpPut:
+		r.Version, err = s.client.PutFor(ctx, key, t.Value, shelfTTL)
+	case t.Op == kv.OpCompareAndSet:
+		r.Version, err = s.client.PutIf(ctx, key, t.Value, t.Version)
+	case t.Op == kv.OpDelete:
+		err = s.client.Delete(ctx, key)
+	case t.Op == kv.OpIncrement:
+		r.Number, err = s.client.Increment(ctx, key, t.Delta)
+	case t.Op == kv.OpExpire:
+		err = s.client.Expire(ctx, key, shelfTTL*time.Duration(min(t.TTL, 1)))
+	default:
+		var reply client.Reply
+		if reply, err = s.client.Do(ctx, &t.Command); err == nil {
+			r, err = reply.Reply, reply.Err()
+		}
+	}
+	request = fmt.Sprintf("the Go client sends the equivalent of %s %s %s: error %v", t.method, t.path, t.body, err)
+	switch failure, _ := errors.AsType[*client.StatusError](err); {
+	case errors.Is(err, client.ErrUnknown):
+		return r, unknown, request
+	case failure != nil:
+		return failure.Reply, acknowledged, request
+	case err != nil:
+		s.checkValid(request, err)
+		return r, refused, request
+	}
+	r.Status = kv.StatusOK
+	return r, acknowledged, request
+}
+
+// statuses are the error codes of HTTP that stand for a reply of the store.
+var statuses = map[string]kv.Status{"not_found": kv.StatusNotFound, "conflict": kv.StatusConflict,
+	"not_a_number": kv.StatusNotNumber, "bad_request": kv.StatusBadCommand, "too_large": kv.StatusTooLarge}
+
+func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o outcome, request string) {
+	answer, err := s.send(ctx, s.slot(), t.method, t.path, t.body, t.header...)
+	o, text := claim(answer, err)
+	request = fmt.Sprintf("%s %s %s %v: %s", t.method, t.path, t.body, t.header, text)
+	if o == refused {
+		if r.Status = statuses[answer.fields().Code]; r.Status != 0 {
+			o = acknowledged
+		}
+	} else if o == acknowledged {
+		var fields struct {
+			Number         int64
+			Count, Version uint64
+		}
+		_ = json.Unmarshal([]byte(answer.body), &fields) // a value has none
+		r = kv.Reply{Status: kv.StatusOK, Value: []byte(answer.body), Number: fields.Number, Count: fields.Count, Version: fields.Version}
+		if r.Items, r.More = answer.items(); t.method == http.MethodGet {
+			_, _ = fmt.Sscanf(answer.header.Get("ETag"), `"%d"`, &r.Version) // a scan has none
+		}
+	}
+	return r, o, request
+}
+
+// throughRedis sends a pipeline, which may be wrapped in a transaction.
+func (s *shelf) throughRedis() (story string, known bool) {
+	if s.redis == nil && !s.connectRedis() {
+		return "", true
+	}
+	length := 1 + s.random.IntN(6)
+	if s.world.Plan.Dense {
+		length *= 4
+	}
+	before := s.model.Clone()
+	var commands, want []string
+	for range length {
+		command, reply := s.newRedisCommand()
+		commands, want = append(commands, command), append(want, reply)
+	}
+	switch form := s.random.IntN(8); form {
+	case 0, 1:
+		all := fmt.Sprint("*", length, " ", strings.Join(want, " "))
+		commands, want = append([]string{"MULTI"}, commands...), []string{"+OK"}
+		for range length {
+			want = append(want, "+QUEUED")
+		}
+		if commands, want = append(commands, "EXEC"), append(want, all); form == 0 && length%2 == 0 {
+			commands[length+1], want[length+1], s.model = "DISCARD", "+OK", before
+		}
+	case 2, 3:
+		commands, want = append(append([]string{"BEGIN"}, commands...), "COMMIT"), append(append([]string{"+OK"}, want...), "+OK")
+		if form == 2 && length%2 == 0 {
+			commands[length+1], s.model = "ROLLBACK", before
+		}
+	}
+	got := s.pipeline(commands...)
+	story = fmt.Sprintf("%s sends %q, until %.3f s: %q", s.name, commands, s.world.Now().Seconds(), got)
+	for i := range got {
+		switch {
+		case got[i] == want[i]:
+			continue
+		case got[i] == lost, strings.HasPrefix(got[i], "-") && !strings.HasPrefix(got[i], "-ERR"), strings.Contains(got[i], " -OOM"):
+		default:
+			s.fail(story, fmt.Sprintf("the reply to %s is %q instead of %q", commands[i], got[i], want[i]))
+		}
+		s.closeRedis()
+		o, _ := redisClaim(got[i])
+		s.model = before
+		return story, len(commands) == 1 && o == refused
+	}
+	return story, true
+}

@@ -1,0 +1,141 @@
+package kvload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/kv"
+)
+
+// watcher follows the keys with a prefix. The workload's lock guards position.
+type watcher struct {
+	*user
+	prefix string
+	// position is the first change in the history that the watch has not passed.
+	position int
+}
+
+func (l *workload) startWatchers(h *history, c *goClient) {
+	for i, follow := range []func(*watcher, context.Context, uint64) error{c.watch, (*watcher).poll} {
+		w := &watcher{user: &user{workload: l, history: h, random: l.world.NewRandom(), name: [...]string{"Watch", "a long poll"}[i]}}
+		w.prefix = h.cluster.Name + [...]string{"/", registers, registers + "0"}[w.random.IntN(3)]
+		l.mu.Lock()
+		l.watchers = append(l.watchers, w)
+		l.mu.Unlock()
+		l.world.Go(func() {
+			defer w.disconnect()
+			for ctx := l.world.Context(); !h.cluster.Ended() && serversim.Sleep(ctx, 100*time.Millisecond); {
+				l.world.Logf("%s ends: %v", w.name, follow(w, ctx, w.restart()))
+			}
+		})
+	}
+}
+
+// restart skips to the end of the history, as a client does by reading the keys again. It returns the index to watch from.
+func (w *watcher) restart() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.history
+	if w.position = len(h.changes); w.position == 0 {
+		return h.base + 1
+	}
+	return h.changes[w.position-1].index + 1
+}
+
+// expected returns the next change that the watch must deliver, or nil. The caller holds the lock.
+func (w *watcher) expected() *change {
+	for all := w.history.changes; w.position < len(all); w.position++ {
+		if strings.HasPrefix(all[w.position].key, w.prefix) {
+			return &all[w.position]
+		}
+	}
+	return nil
+}
+
+func (w *watcher) deliver(c *kv.EntryChange) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if got, want := changeOf(c.Index, &c.Change), w.expected(); want == nil || got != *want {
+		w.world.Fail(plan.Watches, fmt.Sprintf("%s of %q has delivered %v, but the next change is %v", w.name, w.prefix, got, want))
+		return
+	}
+	w.position++
+}
+
+// watch follows the changes with the Go client, which resumes at other replicas by itself.
+func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
+	options := client.WatchOptions{Prefix: w.prefix, From: from}
+	if strings.HasSuffix(w.prefix, "0") {
+		options.Key, options.Prefix = w.prefix, ""
+	} else if w.random.IntN(2) == 0 {
+		options.Start, options.End, options.Prefix = w.prefix, string(kv.PrefixEnd([]byte(w.prefix))), ""
+	}
+	for change, err := range c.Watch(ctx, options) {
+		if err != nil {
+			return err
+		}
+		if w.deliver(&change); w.random.IntN(200) == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// poll follows the changes with long polls at random members.
+func (w *watcher) poll(ctx context.Context, from uint64) error {
+	for !w.history.cluster.Ended() && serversim.Sleep(ctx, time.Duration(w.random.Int64N(int64(4*w.world.Plan.Pause)))) {
+		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
+		r, err := w.send(attempt, w.slot(), http.MethodGet, fmt.Sprintf("/v1/watch?prefix=%s&from=%d&wait=1s", w.prefix, from), "")
+		cancel()
+		var answer struct {
+			Changes []kv.EntryChange
+			Next    uint64
+		}
+		switch {
+		case err == nil && r.status == http.StatusGone:
+			return errors.New(r.String())
+		case err == nil && r.status == http.StatusOK && json.Unmarshal([]byte(r.body), &answer) == nil:
+			for i := range answer.Changes {
+				w.deliver(&answer.Changes[i])
+			}
+			from = answer.Next
+		}
+	}
+	return ctx.Err()
+}
+
+// Settled implements serversim.Workload. All keys with a TTL have expired, the watches have caught up, and
+// all callbacks have been called.
+func (l *workload) Settled(c *serversim.Cluster) error {
+	h := l.historyOf(c)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	gone := map[string]bool{}
+	all := append(h.inherited(), h.changes...)
+	for i := len(all) - 1; i >= 0; i-- {
+		if c := all[i]; c.gone != "" || isOpaque(c.key) {
+			gone[c.key] = true
+		} else if n := c.number(); !gone[c.key] && !isKind(c.key, counters) && n >= 1 && n <= len(l.writes) && l.writes[n-1].ttl > 0 {
+			return fmt.Errorf("%v has not expired", c)
+		}
+	}
+	for _, w := range l.watchers {
+		if next := w.expected(); w.history == h && next != nil {
+			return fmt.Errorf("%s of %q has not delivered %v", w.name, w.prefix, next)
+		}
+	}
+	for _, e := range l.elections {
+		if err := e.settled(); e.history == h && err != nil {
+			return err
+		}
+	}
+	return l.checkCallbacks()
+}

@@ -1,0 +1,252 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+const (
+	// availabilityBound is how long a healthy majority may fail to serve, and recoveryBound how long anything else may
+	// take once no fault is in effect.
+	availabilityBound = 8 * time.Second
+	recoveryBound     = 20 * time.Second
+	attemptTimeout    = 2 * time.Second
+)
+
+// health records which machines are affected by a fault or a procedure.
+type health struct {
+	impaired [Slots]int
+	since    [Slots]time.Duration // the end of the latest impairment
+	faults   int                  // in effect, not counting procedures
+	calm     time.Duration        // the end of the latest fault
+	planned  int                  // faults that have not ended, or not begun
+}
+
+// impair marks a slot as affected by a fault, until restore is called.
+func (w *World) impair(slots ...int) (restore func()) {
+	undo, h := w.disturb(slots...), &w.health
+	w.locked(func() { h.faults++ })
+	return func() {
+		undo()
+		w.locked(func() { h.faults, h.calm = h.faults-1, w.Now() })
+	}
+}
+
+// awaitLastFault waits until no fault is in effect or still to come, and connections have had time to recover.
+func (w *World) awaitLastFault() {
+	for remain := true; remain && Sleep(w.context, restartDelay); {
+		w.locked(func() { remain = w.health.planned > 0 })
+	}
+	Sleep(w.context, time.Second)
+}
+
+var allSlots = []int{0, 1, 2, 3, 4, 5}
+
+func (w *World) impairAll() (restore func()) { return w.impair(allSlots...) }
+
+// disturb is like impair, for a procedure.
+func (w *World) disturb(slots ...int) (restore func()) {
+	add := func(n int) {
+		w.locked(func() {
+			for _, slot := range slots {
+				w.health.impaired[slot] += n
+				w.health.since[slot] = w.Now()
+			}
+		})
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
+// healthySince returns the members that nothing has affected since a time, if they are a majority.
+func (w *World) healthySince(t time.Duration) (healthy []*node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, n := range w.cluster.nodes {
+		if w.health.impaired[n.slot] == 0 && w.health.since[n.slot] < t {
+			healthy = append(healthy, n)
+		}
+	}
+	if len(healthy) <= len(w.cluster.nodes)/2 {
+		return nil
+	}
+	return healthy
+}
+
+// monitorAvailability probes members of a healthy majority.
+func (w *World) monitorAvailability(ctx context.Context) {
+	for Sleep(ctx, 500*time.Millisecond) {
+		began := w.Now()
+		healthy := w.healthySince(began)
+		if healthy == nil || w.ReadOnly() {
+			continue
+		}
+		n := healthy[w.intN(len(healthy))]
+		for err := w.probe(n); err != nil && slices.Contains(w.healthySince(began), n) &&
+			Sleep(w.context, restartDelay); err = w.probe(n) {
+			if w.Now()-began > availabilityBound {
+				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
+					"and its majority %v: %v", n, began.Seconds(), w.healthySince(began), err))
+			}
+		}
+	}
+}
+
+func (w *World) probe(n *node) error {
+	p := n.serving()
+	if p == nil {
+		return fmt.Errorf("%v is down", n)
+	}
+	ctx, cancel := context.WithTimeout(w.context, availabilityBound) // a request that hangs is a failure too
+	defer cancel()
+	return w.workload.Probe(ctx, p)
+}
+
+// await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
+func (w *World) await(what string, attempt func(context.Context) error) bool {
+	for began := w.Now(); w.context.Err() == nil; Sleep(w.context, restartDelay) {
+		ctx, cancel := context.WithTimeout(w.context, attemptTimeout)
+		err := attempt(ctx)
+		cancel()
+		if err == nil {
+			return true
+		}
+		var h health
+		w.locked(func() { h = w.health })
+		if h.faults == 0 && w.Now()-max(began, h.calm) > recoveryBound || w.Now()-began > 10*recoveryBound {
+			w.Fail(plan.Recovery, fmt.Sprintf("%s has not succeeded since %.3f s: %v", what, began.Seconds(), err))
+		}
+	}
+	return false
+}
+
+// converged returns nil if every member serves, and has the membership that the operator expects.
+func (c *Cluster) converged(ctx context.Context) error {
+	var want core.Configuration
+	members := c.members()
+	for _, n := range members {
+		want.Voters = append(want.Voters, n.id)
+	}
+	slices.Sort(want.Voters)
+	c.world.locked(func() { want.Learners = slices.Clone(c.idle) })
+	for _, n := range members {
+		p := n.serving()
+		if p == nil {
+			return fmt.Errorf("%v is down", n)
+		}
+		st, err := p.Server.Status(ctx)
+		if !p.Quarantined() {
+			err = errors.Join(err, p.checkedBarrier(ctx))
+		}
+		if err != nil {
+			return fmt.Errorf("%v: %w", n, err)
+		}
+		got := &st.Configuration
+		if !slices.Equal(got.Voters, want.Voters) || !slices.Equal(got.Learners, want.Learners) || len(got.Outgoing) > 0 ||
+			got.Index > st.Commit {
+			return fmt.Errorf("%v has the voters %v and the learners %v; want %v and %v, committed", n, got.Voters, got.Learners,
+				want.Voters, want.Learners)
+		}
+		for _, other := range members {
+			if m := other.member(); got.Member(m.ID).Address != m.Address {
+				return fmt.Errorf("%v has %v at %q instead of %q", n, other, got.Member(m.ID).Address, m.Address)
+			}
+		}
+		if v := p.Server.Version(); v.Cluster != c.version().Supported && len(want.Learners) == 0 {
+			return fmt.Errorf("%v is at cluster version %d of %d", n, v.Cluster, v.Supported)
+		}
+	}
+	return nil
+}
+
+// awaitRecovery checks the end state of a run.
+func (w *World) awaitRecovery() {
+	c := w.current()
+	ok := w.await("convergence", c.converged)
+	for _, n := range c.members() {
+		ok = ok && w.await(fmt.Sprint("a request at ", n), func(context.Context) error { return w.probe(n) })
+	}
+	ok = ok && w.await("settling", func(context.Context) error { return w.workload.Settled(c) })
+	ok = ok && w.await("the snapshots that the options call for", c.keepsSnapshots)
+	if ok {
+		c.knock()
+	}
+	w.network.ExpireHalfOpen()
+	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
+}
+
+// monitorStates compares the members' states during the run, because later writes can hide a difference.
+func (w *World) monitorStates(ctx context.Context) {
+	const interval = 300 * time.Millisecond
+	for Sleep(ctx, interval) {
+		attempt, cancel := context.WithTimeout(ctx, interval)
+		_ = w.current().compareStates(attempt) // members are often at different indexes
+		cancel()
+	}
+}
+
+// compareStates reports a violation if members differ at the same index. It returns an error while their indexes do.
+func (c *Cluster) compareStates(ctx context.Context) error {
+	var digests []uint64
+	var index core.Index
+	for i, p := range c.Processes() {
+		digest := make(chan uint64, 1)
+		before, err := p.Server.Status(ctx)
+		err = errors.Join(err, p.Server.State(ctx, func(m replica.StateMachine) {
+			if !p.wrong.Load() && stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
+				digest <- m.Digest()
+			}
+		}))
+		after, err2 := p.Server.Status(ctx)
+		if err := errors.Join(err, err2); err != nil {
+			return err
+		}
+		if len(digest) == 0 || before.Applied != after.Last.Index || i > 0 && index != before.Applied {
+			return fmt.Errorf("%v has applied %d of %d entries, and another member %d", p, before.Applied, after.Last.Index, index)
+		}
+		index, digests = before.Applied, append(digests, <-digest)
+	}
+	if len(slices.Compact(slices.Clone(digests))) > 1 {
+		c.world.Fail(plan.Agreement, fmt.Sprintf("at index %d, the members %v have the digests %x", index, c.Processes(), digests))
+	}
+	return nil
+}
+
+// idleEverywhere returns nil if no member holds memory for requests, or reports anything amiss.
+func (c *Cluster) idleEverywhere(ctx context.Context) error {
+	for _, p := range c.Processes() {
+		st, err := p.Server.Status(ctx)
+		switch held := audit.Held(p.Server); {
+		case err != nil:
+			return err
+		case p.trail.Unanswered(answerBound) != nil:
+			return fmt.Errorf("at %v, %w", p, p.trail.Unanswered(answerBound))
+		case len(held) > 0:
+			return fmt.Errorf("%v still holds memory for %s", p, strings.Join(held, ", "))
+		case st.RefusingWrites > 0 || st.UnappliedBytes > 0 || st.ReadsWaiting > 0:
+			return fmt.Errorf("%v still reports a backlog: %+v", p, st)
+		case p.isMoving():
+			return fmt.Errorf("%v still reports that it is moving", p)
+		case st.Disk.Full:
+			return fmt.Errorf("%v still reports a full disk", p)
+		case slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return st.Configuration.Retired(k.Peer) }):
+			return fmt.Errorf("%v still reports a removed member: %+v", p, st.Links)
+		}
+	}
+	return nil
+}
+
+func (p *Process) isMoving() bool {
+	_, moving := p.Server.Address()
+	return moving
+}

@@ -1,0 +1,213 @@
+package serversim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// wipe restarts a member on an empty disk with its old flags. It must do no harm, and is then replaced.
+func (c *Cluster) wipe(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if len(c.members()) < 3 {
+		c.join(2, true)
+	}
+	if len(n.founding) == 1 { // only reachable peers can keep a sole founder from founding again
+		w.awaitLastFault()
+	}
+	if len(c.members()) < 3 || !w.await("convergence before a wipe", c.converged) {
+		return
+	}
+	n.wipe()
+	w.forbidLeading(s.For, n)
+	n.retire(kill)
+	c.expel(n)
+	c.join(1, true)
+}
+
+func (n *node) wipe() {
+	w := n.cluster.world
+	defer n.down(kill)()
+	disk := w.newDisk()
+	w.locked(func() { n.disk, n.doomed = disk, true })
+	w.Logf("operator: the disk of %v is wiped", n)
+}
+
+// forbidLeading waits, and reports a violation if one of the nodes, which have started on empty disks, leads meanwhile.
+func (w *World) forbidLeading(d time.Duration, nodes ...*node) {
+	for until := w.Now() + d; w.Now() < until && Sleep(w.context, 20*time.Millisecond); {
+		for _, n := range nodes {
+			if p := n.serving(); p != nil {
+				if st, err := p.Server.Status(w.context); err == nil && st.Role == core.RoleLeader {
+					w.Fail(plan.Refusals, fmt.Sprintf("%v has started on an empty disk, and leads a second cluster", n))
+				}
+			}
+		}
+	}
+}
+
+// startWithOldFlags starts the other members of a restored cluster's parent on empty disks, with the new cluster's ID
+// but their old list of founders.
+func (c *Cluster) startWithOldFlags(first *node) {
+	w := c.world
+	w.awaitLastFault()
+	if !w.await("convergence before a wrong start", c.converged) {
+		return
+	}
+	var mistaken []*node
+	for _, old := range c.Parent.members() {
+		knows := slices.ContainsFunc(old.founding, func(m core.Member) bool { return m.Address == first.member().Address })
+		if old.slot != first.slot && knows {
+			n := &node{cluster: c, id: old.id, slot: old.slot, disk: w.newDisk(), peerAddress: old.peerAddress,
+				founding: old.founding, doomed: true}
+			n.supervise()
+			mistaken = append(mistaken, n)
+		}
+	}
+	w.forbidLeading(3*time.Second, mistaken...)
+	for _, n := range mistaken {
+		n.retire(kill)
+	}
+}
+
+// abandonRemoval leaves an uncommitted removal in the log of an old leader. That replica returns when the quorum needs
+// both it and the member that it believes removed.
+func (c *Cluster) abandonRemoval(s plan.Step) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	if w.awaitLastFault(); len(c.members()) < 3 || !w.await("convergence before a removal", c.converged) {
+		return
+	}
+	leader := c.target(plan.Leader)
+	others := slices.DeleteFunc(c.members(), func(n *node) bool { return n == leader })
+	victim := others[s.Variant%len(others)]
+	heal := w.isolate(leader)
+	w.attempt(leader, func(ctx context.Context, p *Process) error {
+		return w.admin.Change(ctx, p, core.Operation{Kind: confchange.Remove, ID: victim.id})
+	})
+	restart := leader.down(powerOff)
+	w.await("a request without the old leader", func(context.Context) error { return w.probe(victim) })
+	heal()
+	for _, n := range slices.DeleteFunc(others, func(n *node) bool { return n == victim })[:(len(c.members())-1)/2] {
+		defer n.down(kill)()
+	}
+	restart()
+	w.await("a request with the old leader", func(context.Context) error { return w.probe(victim) })
+}
+
+// startWithWrongFlags starts a member once with flags that contradict its data directory.
+func (c *Cluster) startWithWrongFlags(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if !w.await("convergence before a wrong start", c.converged) {
+		return
+	}
+	defer n.down(shutDown)()
+	var p *Process
+	w.locked(func() {
+		p = n.boot()
+		n.process = p
+	})
+	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
+	what := [...]string{"tick", "ID", "cluster ID"}[s.Variant%3]
+	err := p.run(func(config *server.Config) {
+		switch config.Founding = nil; what {
+		case "tick":
+			config.Tick = time.Millisecond
+		case "ID":
+			config.ID += 100
+		default:
+			config.Cluster += 100
+		}
+	})
+	w.Logf("operator: a start with another %s: %v", what, err)
+	if p.Server != nil && !errors.Is(err, server.ErrDirectory) {
+		w.Fail(plan.Refusals, fmt.Sprintf("%v has started on its data directory with another %s", n, what))
+	}
+}
+
+// hostSecondCluster stops a member, and runs a second cluster at its addresses for a while. That cluster has the same ID in
+// some variants, as it has if an operator reuses the name.
+func (c *Cluster) hostSecondCluster(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if len(c.members()) < 2 || w.Plan.Replicas < 2 && s.Variant%2 == 0 || !w.await("convergence before a second cluster", c.converged) {
+		return
+	}
+	defer n.down(kill)()
+	other := w.newCluster(Unrelated, nil, c.id+core.ClusterID(1000*(s.Variant%2)))
+	second := &node{cluster: other, id: n.id, slot: n.slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
+	second.founding = []core.Member{second.member()}
+	second.supervise()
+	Sleep(w.context, s.For+time.Second)
+	second.retire(kill)
+}
+
+// startWithWrongMembers restarts a member with founders that contradict its data directory. It must refuse them, or say
+// that it does not follow them, and must work again with the right ones.
+func (c *Cluster) startWithWrongMembers(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if !w.await("convergence before a wrong start", c.converged) || !w.await("a durable membership", n.membershipIsDurable) {
+		return
+	}
+	var flags []core.Member
+	for _, m := range c.members() {
+		flags = append(flags, m.member())
+	}
+	wrong := w.newPeerAddress()
+	if at := slices.IndexFunc(flags, func(m core.Member) bool { return m.ID != n.id }); at >= 0 && s.Variant%2 == 0 {
+		flags[at].Address = wrong + " " + w.newPeerAddress()
+	} else {
+		flags = append(flags, core.Member{ID: 100, Address: wrong})
+		wrong = "100"
+	}
+	w.Logf("operator: %v gets the members %v", n, flags)
+	said := &mentions{text: []byte(wrong)}
+	start := n.down(ending(s.Variant % 3))
+	n.reconfigure(func(config *server.Config) {
+		config.Founding = flags
+		config.Logger = slog.New(slog.NewMultiHandler(config.Logger.Handler(), slog.NewTextHandler(said,
+			&slog.HandlerOptions{ReplaceAttr: withoutTime})))
+	})
+	n.setTampered(true)
+	start()
+	w.await(fmt.Sprint("a refusal or a message about the members of ", n), func(ctx context.Context) error {
+		if errors.Is(n.refusal(), server.ErrDirectory) {
+			return nil
+		}
+		if err := n.isDurable(ctx); err != nil || said.seen.Load() {
+			return err
+		}
+		return fmt.Errorf("it serves, and its log does not mention %s", wrong)
+	})
+	start = n.down(kill)
+	n.reconfigure(nil)
+	n.setTampered(false)
+	start()
+	w.await("convergence after a wrong start", c.converged)
+}
+
+// mentions is a log that only records whether it has contained a text.
+type mentions struct {
+	text []byte
+	seen atomic.Bool
+}
+
+func (m *mentions) Write(line []byte) (int, error) {
+	if bytes.Contains(line, m.text) {
+		m.seen.Store(true)
+	}
+	return len(line), nil
+}

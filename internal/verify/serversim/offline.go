@@ -1,0 +1,232 @@
+package serversim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// offline runs an operator's command on the data directory of a node that is down. Crashes and power losses of the
+// node strike the command. faulted reports whether any fault has.
+func (n *node) offline(command func(*Process) error) (faulted bool, err error) {
+	var p *Process
+	n.cluster.world.locked(func() {
+		p = n.boot()
+		n.process = p
+	})
+	defer system.Mount(p.config.Dir, p.system)()
+	defer p.terminate()
+	defer p.kill(false)
+	defer p.exit()
+	defer context.AfterFunc(p.terminated, func() { p.kill(false) })()
+	err = command(p)
+	p.disk.TakeFailure() // it is no excuse for a later halt
+	return p.system.Faulted() || !p.Alive(), err
+}
+
+// command repeats an offline command until no fault interferes, and reports whether it was accepted. One that is refused
+// must leave the files as they are, except for the log, which counts the times that it is opened.
+func (n *node) command(what string, command func(*Process) error) (accepted bool) {
+	w, disk := n.cluster.world, n.currentDisk()
+	first := true
+	w.await(fmt.Sprint(what, " at ", n), func(context.Context) error {
+		if first {
+			first = false
+			defer n.maybeInterrupt()()
+		}
+		files := disk.Files()
+		faulted, err := n.offline(command)
+		w.Logf("operator: %s at %v: %v", what, n, err)
+		if accepted = err == nil; faulted && !accepted {
+			return err
+		}
+		if after := disk.Files(); !accepted && !maps.EqualFunc(files, after, bytes.Equal) {
+			w.Fail(plan.Refusals, fmt.Sprintf("%s at %v was refused (%v), but has changed the files from %s to %s", what, n, err, files, after))
+		}
+		return nil
+	})
+	return accepted
+}
+
+// maybeInterrupt sometimes makes one of the node's next few disk operations fail, or lose power, until cancel is called.
+// Offline commands and the first start of a new history are too brief for planned faults to strike them.
+func (n *node) maybeInterrupt() (cancel func()) {
+	w, disk := n.cluster.world, n.currentDisk()
+	switch w.intN(5) {
+	case 0:
+		disk.Trap(1+w.intN(8), func() {
+			w.Logf("%v loses power while it changes a directory", n)
+			n.latest().kill(true)
+		})
+		return func() { disk.Trap(0, nil) }
+	case 1:
+		disk.FailAfter(1 + w.intN(30))
+		return func() { disk.FailAfter(0) }
+	}
+	return func() {}
+}
+
+func rescueWith(voters ...core.ReplicaID) func(*Process) error {
+	return func(p *Process) error {
+		_, err := server.Rescue(p.Dir(), voters)
+		return err
+	}
+}
+
+func (n *node) mustRefuse(what string, command func(*Process) error) {
+	if n.command(what, command) {
+		n.cluster.world.Fail(plan.Refusals, fmt.Sprintf("%v has accepted %s", n, what))
+	}
+}
+
+// commandAtStopped stops a member, runs an offline command there, and starts it again.
+func (c *Cluster) commandAtStopped(n *node, s plan.Step) {
+	w := c.world
+	defer w.disturb(n.slot)()
+	if !w.await("convergence before an offline command", c.converged) {
+		return
+	}
+	if w.intN(2) == 0 {
+		w.attempt(n, takeSnapshot)
+	}
+	start := n.down(ending(w.intN(3)))
+	// A state machine's own files may be removed once a command has said that the log does not need them.
+	var spare bool
+	switch s.Variant % 6 {
+	case 0:
+		n.mustRefuse("a recovery without itself", rescueWith(n.id+1))
+		n.mustRefuse("a recovery with a stranger", rescueWith(n.id, n.id+100))
+		n.mustRefuse("an import", func(p *Process) error { return importInto(p.Dir(), n) })
+	case 1, 2:
+		if len(c.members()) != 2 { // the other of two voters could not be elected alone
+			spare = n.command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) })
+		}
+	case 3, 4:
+		spare = n.command("a detach", detach)
+	default:
+		spare = !n.needsState()
+	}
+	if spare {
+		n.currentDisk().SetState(nil)
+	}
+	start()
+	w.await(fmt.Sprint("the return of ", n), n.isDurable)
+}
+
+func (n *node) needsState() (needed bool) {
+	return !n.command("the question whether the log needs the state", func(p *Process) (err error) {
+		needed, err = server.NeedsState(p.Dir())
+		return err
+	}) || needed
+}
+
+func importInto(dir string, n *node) error {
+	return server.Import(dir, n.cluster.id+100, n.member(), core.EntryID{Term: 1, Index: 1}, 0, strings.NewReader("state"))
+}
+
+func detach(p *Process) error {
+	m, _ := p.world.workload.Launch(p)
+	if persistent, ok := m.(replica.Persistent); ok && p.launchErr == nil {
+		return server.Detach(p.Dir(), persistent)
+	}
+	return errors.Join(p.launchErr, errors.New("there is no state with its own disk"))
+}
+
+// refetch discards the state of a member that refuses to start with it.
+func (n *node) refetch() {
+	defer n.down(kill)()
+	if !n.command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) }) {
+		n.cluster.world.Fail(plan.Recovery, fmt.Sprintf("%v refuses both its state and a refetch", n))
+	}
+	n.currentDisk().SetState(nil)
+}
+
+// isDurable returns nil if the node is up to date, and has synced what it has applied.
+func (n *node) isDurable(ctx context.Context) error {
+	return n.whileServing(func(ctx context.Context, p *Process) error {
+		if err := p.checkedBarrier(ctx); err != nil {
+			return err
+		}
+		before, err := p.Server.Status(ctx)
+		for st := before; err == nil && st.Persisted < before.Applied && Sleep(ctx, p.world.Plan.SyncTime+1); {
+			st, err = p.Server.Status(ctx)
+		}
+		return errors.Join(err, ctx.Err())
+	})(ctx)
+}
+
+// commandsAtRunning runs every offline command, and a second start, on the data directory of a running replica. Each
+// must be refused before it writes anything.
+func (n *node) commandsAtRunning() {
+	w, running := n.cluster.world, n.serving()
+	if running == nil {
+		return
+	}
+	for _, c := range []struct {
+		what    string
+		command func(dir string) error
+	}{
+		{"a refetch", server.Refetch},
+		{"a detach", func(dir string) error { return server.Detach(dir, emptyMachine{}) }},
+		{"a recovery", func(dir string) error {
+			_, err := server.Rescue(dir, nil)
+			return err
+		}},
+		{"an import", func(dir string) error { return importInto(dir, n) }},
+		{"the question whether the log needs the state", func(dir string) error {
+			_, err := server.NeedsState(dir)
+			return err
+		}},
+		{"a second start", func(dir string) error {
+			config := running.config
+			config.Dir, config.Machine, config.Listener = dir, emptyMachine{}, w.Host.Listen(w.newPeerAddress())
+			defer config.Listener.Close()
+			s, err := server.Start(config)
+			if err == nil {
+				_ = s.Close() // the violation is that it has started
+			}
+			return err
+		}},
+	} {
+		var dir string
+		w.locked(func() {
+			w.starts++
+			dir = filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
+		})
+		intruder := running.disk.Intrude(dir)
+		if intruder == nil || !running.Alive() {
+			return
+		}
+		unmount, stop := system.Mount(dir, intruder), context.AfterFunc(w.context, func() { intruder.Kill(false) })
+		err := c.command(dir)
+		stop()
+		unmount()
+		if w.Logf("operator: %s at the running %v: %v", c.what, n, err); err == nil || intruder.Changed() {
+			w.Fail(plan.Refusals, fmt.Sprintf("%s at the running %v has returned %v; it has written to the directory: %t",
+				c.what, n, err, intruder.Changed()))
+		}
+	}
+}
+
+// emptyMachine is the state machine of a command that must be refused.
+type emptyMachine struct{}
+
+func (emptyMachine) Apply(_, _ uint64, _, reply []byte) []byte { return reply }
+func (emptyMachine) Query(_, reply []byte) []byte              { return reply }
+func (emptyMachine) Snapshot() io.WriterTo                     { return new(bytes.Buffer) }
+func (emptyMachine) Restore(io.Reader) error                   { return nil }
+func (emptyMachine) Digest() uint64                            { return 0 }
+func (emptyMachine) Applied() (_, _ uint64, _ bool)            { return 0, 0, true }
+func (emptyMachine) Commit(_, _ uint64) error                  { return nil }
+func (emptyMachine) Sync() error                               { return nil }

@@ -1,0 +1,104 @@
+package serversim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/recording"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// The server writes recordings and retained snapshots with package os, so those are real files, which meet no faults.
+
+// setOptions adds the plan's options to the configuration of a process.
+func (p *Process) setOptions() {
+	o, c := &p.world.Plan.Options, &p.config
+	c.SnapshotInterval, c.LogMemoryPercent, c.RetainSnapshots = o.SnapshotInterval, o.LogMemoryPercent, o.RetainSnapshots
+	if o.NoLeases {
+		c.LeaseDriftPPM = 0
+	}
+	if o.Record {
+		c.Record = filepath.Join(p.world.scratchDir(), "recordings-"+p.String())
+	}
+}
+
+// checkRecording replays the latest recording of a replica that has been closed.
+func (p *Process) checkRecording() {
+	if p.config.Record == "" || p.Server == nil {
+		return
+	}
+	files, err := os.ReadDir(p.config.Record)
+	if err == nil && (len(files) == 0 || len(files) > 3) {
+		err = fmt.Errorf("there are %d recordings", len(files))
+	}
+	var content []byte
+	if err == nil {
+		content, err = os.ReadFile(filepath.Join(p.config.Record, files[len(files)-1].Name()))
+	}
+	var result recording.Result
+	if err == nil {
+		result, err = recording.Replay(bytes.NewReader(content), nil)
+	}
+	if err != nil || result.Cut || result.Checks == 0 || result.Checked != result.Inputs {
+		p.world.Fail(plan.Determinism, fmt.Sprintf("the recording of %v cannot be replayed to its end: %v; %+v", p, err, result))
+	}
+}
+
+// keepsSnapshots returns nil if every member has taken and retained the snapshots that the plan's options call for.
+func (c *Cluster) keepsSnapshots(ctx context.Context) error {
+	o := &c.world.Plan.Options
+	for _, p := range c.Processes() {
+		st, err := p.Server.Status(ctx)
+		if err == nil && o.SnapshotInterval > 0 && o.SnapshotInterval < recoveryBound/2 && st.Snapshot.Index+1 < st.Applied {
+			err = fmt.Errorf("it has applied entry %d, and its snapshot ends at entry %d", st.Applied, st.Snapshot.Index)
+		}
+		if err == nil && o.RetainSnapshots > 0 {
+			err = p.retainsSnapshot(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("%v: %w", p, err)
+		}
+	}
+	return nil
+}
+
+// retainsSnapshot takes a snapshot, and returns nil once that is the last of the right number of intact backup files.
+func (p *Process) retainsSnapshot(ctx context.Context) error {
+	index, err := p.Server.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	Sleep(ctx, restartDelay)
+	dir := filepath.Join(p.config.Dir, "backups")
+	files, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var last core.Index
+	var total int64
+	for _, f := range files {
+		content, err := os.ReadFile(filepath.Join(dir, f.Name()))
+		if err != nil {
+			return err
+		}
+		info, err := server.CheckBackup(bytes.NewReader(content))
+		if last, total = info.Last.Index, total+int64(len(content)); err != nil || !strings.Contains(f.Name(), fmt.Sprint(last, ".")) {
+			return fmt.Errorf("%s holds a backup up to entry %d: %v", f.Name(), last, err)
+		}
+	}
+	if last < index || len(files) > p.config.RetainSnapshots {
+		return fmt.Errorf("it retains %d snapshots up to entry %d, and has taken one up to entry %d", len(files), last, index)
+	}
+	if usage, err := p.Server.DiskUsage(); err != nil || usage.UsedBytes != total || usage.FreeBytes == 0 {
+		return fmt.Errorf("its real files have %d bytes, and it reports %+v: %v", total, usage, err)
+	}
+	return nil
+}

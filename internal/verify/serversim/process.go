@@ -1,0 +1,346 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// node is a replica across restarts. A supervisor keeps it running, as an init system would.
+type node struct {
+	cluster *Cluster
+	id      core.ReplicaID
+	slot    int
+
+	// The world's lock guards the following fields.
+	disk        *hardware.Disk
+	peerAddress string
+	founding    []core.Member
+	process     *Process             // the latest
+	holds       int                  // reasons to stay down
+	retired     bool                 // the supervisor exits
+	doomed      bool                 // it may refuse to run, because it was wiped or removed
+	stuck       int                  // reasons for the state machine to wait
+	successes   int                  // starts that have succeeded
+	configure   func(*server.Config) // changes the configuration of each start, if set
+	tampered    bool                 // see setTampered
+	wrongUntil  core.Index           // the last entry at which its state may be wrong; see corrupt
+	follows     core.Index           // it has its parent cluster's history below this entry; see recoverSeveral
+}
+
+func (n *node) String() string { return fmt.Sprint(n.cluster.Name, n.id) }
+
+func (n *node) member() (m core.Member) {
+	n.cluster.world.locked(func() { m = core.Member{ID: n.id, Address: n.peerAddress + " " + ClientAddress(n.slot)} })
+	return m
+}
+
+func (n *node) latest() (p *Process) {
+	n.cluster.world.locked(func() { p = n.process })
+	return p
+}
+
+func (n *node) currentDisk() (d *hardware.Disk) {
+	n.cluster.world.locked(func() { d = n.disk })
+	return d
+}
+
+// serving returns the node's process if it has started, is alive and is not frozen, or nil.
+func (n *node) serving() *Process {
+	if p := n.latest(); p != nil && p.started.Load() && p.Alive() && !p.execution.frozen() {
+		return p
+	}
+	return nil
+}
+
+// restartDelay is how long a supervisor waits before it starts a process again.
+const restartDelay = 100 * time.Millisecond
+
+func (n *node) supervise() {
+	w := n.cluster.world
+	w.supervisors.Go(func() {
+		for retired := false; !retired && w.context.Err() == nil; Sleep(w.context, restartDelay) {
+			var p *Process
+			w.locked(func() {
+				if retired = n.retired; !retired && n.holds == 0 {
+					p = n.boot()
+					n.process = p
+				}
+			})
+			if p != nil {
+				p.judgeExit(p.run(func(*server.Config) {}))
+			}
+		}
+	})
+}
+
+// hold keeps the node from starting until release is called, and returns its latest process, or nil.
+func (n *node) hold() (p *Process, release func()) {
+	w := n.cluster.world
+	w.locked(func() { n.holds, p = n.holds+1, n.process })
+	return p, func() { w.locked(func() { n.holds-- }) }
+}
+
+// An ending is a way to stop a process.
+type ending int
+
+const (
+	kill ending = iota
+	powerOff
+	shutDown
+)
+
+// down stops the node, and keeps it down until release is called. The process has lost its disk and network on return.
+func (n *node) down(how ending) (release func()) {
+	p, release := n.hold()
+	switch {
+	case p == nil:
+	case how == shutDown && p.started.Load():
+		p.terminate()
+		select {
+		case <-p.dead.Done():
+			p.kill(false) // the goroutine that ends it may not have reached its disk yet
+		case <-p.world.context.Done():
+		}
+	default:
+		p.kill(how == powerOff)
+	}
+	return release
+}
+
+// retire stops the node permanently.
+func (n *node) retire(how ending) {
+	n.down(how)
+	n.cluster.world.locked(func() { n.retired = true })
+}
+
+// Process is one start of a replica.
+type Process struct {
+	// OnExit, if a Workload sets it in Launch, is called once the replica is closed or has failed to start.
+	OnExit func()
+
+	Cluster *Cluster
+	Slot    int
+	Host    *streams.Host
+	Logger  *slog.Logger
+	// Server and Secrets are set before the Workload's serve function is called.
+	Server  *server.Server
+	Secrets *secrets.Store
+
+	world            *World
+	node             *node
+	config           server.Config
+	peerAddress      string
+	disk             *hardware.Disk
+	system           *hardware.Process
+	stateDir         string
+	releaseState     func()
+	wrong            atomic.Bool // see NoteState
+	startedMarked    bool        // as diverged
+	resumed          bool        // its state machine had a state at the start
+	tampered         bool        // the world's lock guards this and refusal
+	refusal          error
+	launchErr        error
+	execution        execution
+	trail            *audit.Trail
+	started          atomic.Bool
+	dead, terminated context.Context
+	die, terminate   context.CancelFunc
+}
+
+func (p *Process) String() string { return p.node.String() }
+
+// boot prepares a process. The caller holds the world's lock. Each process sees its data directory at another path, so
+// that goroutines of a killed one cannot reach the disk through its successor.
+func (n *node) boot() *Process {
+	w := n.cluster.world
+	w.starts++
+	dir := filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
+	p := &Process{Cluster: n.cluster, Slot: n.slot, world: w, node: n, peerAddress: n.peerAddress, disk: n.disk,
+		Host: w.network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
+	p.dead, p.die = context.WithCancel(context.Background())
+	p.terminated, p.terminate = context.WithCancel(w.context)
+	p.Logger, p.Host.Sockets = p.logger(), w.Plan.Seed%4 != 0
+	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
+		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
+		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
+		CompareInterval: compareInterval}
+	if p.tampered = n.tampered; n.configure != nil {
+		n.configure(&p.config)
+	}
+	return p
+}
+
+// logMemoryBytes is the least that a server accepts.
+const logMemoryBytes = 1 << 20
+
+// compareInterval is short, so that each run has many checkpoints.
+const compareInterval = 100 * time.Millisecond
+
+func limits(tight bool) core.Limits {
+	l := core.DefaultLimits()
+	if l.TrailingBytes = 4 << 10; tight {
+		l.MessageBytes, l.InflightMessages, l.UnappliedBytes, l.ApplyBytes = 512, 4, 2<<10, 256
+		l.TrailingBytes, l.ChunkBytes, l.Reads = 0, 4<<10, 4
+	}
+	return l
+}
+
+func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := p.Host.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return conn, nil
+}
+
+// Alive reports whether the process has neither exited nor been killed. Whatever it does afterwards does not count.
+func (p *Process) Alive() bool { return p.dead.Err() == nil }
+
+func (p *Process) kill(powerLoss bool) {
+	p.execution.kill()
+	p.die()
+	p.system.Kill(powerLoss)
+	p.Host.Kill(powerLoss)
+}
+
+// AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.
+func (p *Process) AwaitApply() {
+	for stuck := true; stuck; stuck = stuck && Sleep(p.dead, 20*time.Millisecond) {
+		p.world.locked(func() { stuck = p.node.stuck > 0 })
+	}
+}
+
+// drainTime is the timeout of a graceful shutdown.
+const drainTime = time.Second
+
+// run runs the process to its end. It returns the error with which the replica refused to start or halted, or nil.
+func (p *Process) run(change func(*server.Config)) (err error) {
+	w, c := p.world, &p.config
+	defer p.enter()()
+	defer p.audit()()
+	defer system.Mount(c.Dir, p.system)()
+	defer p.terminate()
+	defer p.kill(false)
+	var serve func() func(context.Context)
+	c.Machine, serve = w.workload.Launch(p)
+	defer p.exit()
+	if p.launchErr != nil {
+		return p.unlessKilled(p.launchErr)
+	}
+	p.openSecrets()
+	c.Listener = p.Secrets.Listen(p.Host.Listen(p.peerAddress), true)
+	p.setOptions()
+	defer p.checkRecording()
+	change(c)
+	w.Logf("%v starts", p)
+	p.startedMarked, p.resumed = p.node.isMarked(), stateIndex(c.Machine) > 0
+	if p.Server, err = server.Start(*c); err != nil {
+		return p.unlessKilled(err)
+	}
+	w.locked(func() { p.node.successes++ })
+	events := p.Server.Events(p.dead)
+	w.Go(func() { p.watchAlarms(events) })
+	reported := p.Server.Events(p.dead)
+	w.Go(func() { p.checkReports(reported) })
+	stop := serve()
+	p.started.Store(true)
+	select {
+	case <-p.dead.Done():
+	case <-p.Server.Done():
+		err = p.unlessKilled(p.Server.Err())
+		Sleep(p.dead, time.Duration(w.intN(30))*time.Millisecond) // requests still arrive until the process exits
+	case <-p.terminated.Done():
+		p.shutDown(stop)
+		return nil
+	}
+	p.kill(false)
+	p.terminate()
+	stop(p.dead)
+	p.callWhileClosing()
+	_ = p.Server.Close() // it cannot sync
+	return err
+}
+
+// watchAlarms reports a violation if the replica finds that states differ, unless a step has corrupted one.
+func (p *Process) watchAlarms(events <-chan server.Event) {
+	for e := range events {
+		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
+		if alarm && !p.expectsAlarm(&e) {
+			p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
+				p, e.Replica, e.Kind, e.Index))
+		}
+	}
+}
+
+func (p *Process) unlessKilled(err error) error {
+	if !p.Alive() {
+		return nil
+	}
+	return err
+}
+
+// shutDown stops the process as kvd does on SIGTERM, and checks that it releases everything.
+func (p *Process) shutDown(stop func(context.Context)) {
+	w := p.world
+	p.reach(plan.Shutdown)
+	ctx, cancel := context.WithTimeout(p.dead, drainTime)
+	defer cancel()
+	late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
+		if !p.Froze() {
+			w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
+		}
+		p.kill(false)
+	})
+	if w.intN(4) == 0 { // the replica closes first, without resigning, and with requests in flight
+		_ = p.Server.Shutdown(p.terminated)
+	}
+	_ = p.Server.Resign(ctx) // Shutdown repeats it
+	stop(ctx)
+	err := p.Server.Shutdown(ctx)
+	if late.Stop(); err == nil {
+		p.checkClosed()
+	}
+	if err == nil && Sleep(p.dead, time.Millisecond) && !p.Froze() && p.system.Open()+p.Host.Open() > 0 {
+		w.Fail(plan.NoLeak, fmt.Sprintf("after its shutdown, %v has %d open files and %d open connections",
+			p, p.system.Open(), p.Host.Open()))
+	}
+	p.kill(false)
+	_ = p.Server.Close() // this waits for a Shutdown that has run out of time
+}
+
+// judgeExit reports a violation if the replica has stopped by itself without good reason.
+func (p *Process) judgeExit(err error) {
+	w, injected := p.world, p.disk.TakeFailure()
+	if err == nil {
+		return
+	}
+	w.Logf("%v exits: %v", p, err)
+	var doomed bool
+	faulted := injected || p.Server == nil && p.system.Faulted()
+	w.locked(func() {
+		if doomed = p.node.doomed || p.tampered; p.tampered && !faulted {
+			p.refusal = err
+		}
+	})
+	w.impair(p.Slot)()
+	// A start may fail during a shortage. The supervisor retries it.
+	if temporary := p.Server == nil && !errors.Is(err, server.ErrDirectory); !doomed && !temporary &&
+		(!injected || errors.Is(err, server.ErrDirectory)) {
+		w.Fail(plan.NoHalt, fmt.Sprintf("%v has stopped: %v", p, err))
+	}
+}

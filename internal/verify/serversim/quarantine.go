@@ -1,0 +1,135 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+func (n *node) monitorQuarantine(ctx context.Context, corrupter Corrupter) {
+	for Sleep(ctx, 2*compareInterval) {
+		n.checkQuarantine(ctx, corrupter)
+	}
+}
+
+// checkQuarantine reports a violation if the node serves from a state that it has found to be wrong.
+func (n *node) checkQuarantine(ctx context.Context, corrupter Corrupter) {
+	p := n.serving()
+	if p == nil || !p.wrong.Load() || !p.startedMarked && !p.Server.Divergence().Stopped {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	served := p.serves(ctx)
+	if served == "" {
+		served = corrupter.Serves(ctx, p)
+	}
+	if served != "" && p.wrong.Load() && p.Alive() {
+		p.world.Fail(plan.Agreement, fmt.Sprintf("%v has been quarantined and is still wrong, but has served %s", p, served))
+	}
+}
+
+// serves returns the name of a call that the process has answered from its state, or "".
+func (p *Process) serves(ctx context.Context) string {
+	for _, level := range []server.Level{server.Stale, server.Lease, server.Linearizable} {
+		if _, err := p.Server.Read(ctx, nil, level); err == nil {
+			return fmt.Sprint("a read at level ", level)
+		}
+	}
+	if p.Server.Barrier(ctx) == nil {
+		return "a barrier"
+	}
+	if _, err := p.Server.Backup(ctx, io.Discard); err == nil {
+		return "a backup"
+	}
+	return ""
+}
+
+// duringQuarantine carries out what the operator does before the repair of n. A damaged state halts its replica when it
+// is read, so only a diverged one meets the procedures that need all members.
+func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step, damaged bool) {
+	w, healthy := c.world, c.others(n)[0]
+	if w.intN(4) != 0 { // the error reaches the disk
+		w.attempt(n, takeSnapshot)
+	}
+	episodes := []func(){
+		func() { Sleep(w.context, min(s.For, time.Second)) },
+		func() { n.restartQuarantined(ending(w.intN(3))) },
+		func() {
+			w.Logf("operator: %v restarts without the comparison", n)
+			n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
+			n.restartQuarantined(ending(w.intN(3)))
+		},
+		func() { c.repairWithoutQuorum(n) },
+	}
+	if !damaged {
+		episodes = append(episodes, episodes[2],
+			func() { c.leadAsLastResort(n) },
+			func() { c.overwrite(w.workload.(Corrupter)) },
+			func() { c.join(1, true) },
+			func() {
+				if c.join(1, true); len(c.members()) > 3 {
+					c.remove(n, w.intN(2) == 0)
+				}
+			},
+			func() { c.restore(serving, healthy, s) },
+			func() { c.recoverSeveral(serving, healthy, []*node{n}[:w.intN(2)], false) },
+		)
+	}
+	episodes[w.intN(len(episodes))]()
+}
+
+// restartQuarantined restarts the node. In between, the operator tries to found a new history on its state.
+func (n *node) restartQuarantined(how ending) {
+	w := n.cluster.world
+	start := n.down(how)
+	if voters := []core.ReplicaID{n.id, n.cluster.others(n)[0].id}; n.isMarked() {
+		n.mustRefuse("a recovery from a diverged state", rescueWith(voters[:1+w.intN(2)]...))
+	}
+	start()
+	Sleep(w.context, time.Second)
+}
+
+// repairWithoutQuorum asks for repairs while the cluster needs the node for its quorum, and for two at once.
+func (c *Cluster) repairWithoutQuorum(n *node) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	others := c.others(n)
+	for _, other := range others[:len(others)/2] {
+		defer other.down(kill)()
+	}
+	Sleep(w.context, time.Second)
+	var both sync.WaitGroup
+	both.Go(func() { w.attempt(n, repair) })
+	w.attempt(n, repair)
+	both.Wait()
+}
+
+// leadAsLastResort leaves the node with peers that lack entries which it has compacted. Only the node can win an
+// election then, and it must not send them its state.
+func (c *Cluster) leadAsLastResort(n *node) {
+	w := c.world
+	defer w.disturb(allSlots...)()
+	others := c.others(n)
+	behind := others[:len(others)/2]
+	var back undo
+	for _, other := range behind {
+		back.add(other.down(kill))
+	}
+	Sleep(w.context, 2*time.Second)
+	w.attempt(n, takeSnapshot)
+	for _, other := range others {
+		if !slices.Contains(behind, other) {
+			defer other.down(kill)()
+		}
+	}
+	back.run()
+	Sleep(w.context, 3*time.Second)
+}

@@ -1,0 +1,169 @@
+package serversim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// reports checks that a process's status, events and measures are consistent with each other.
+type reports struct {
+	*Process
+	first, last server.Status
+	version     server.Version
+	events      []server.Event
+	// What the first status and the events since then say.
+	leader            core.ReplicaID
+	term              core.Term
+	snapshot, members core.Index
+	connected         map[core.ReplicaID]bool
+	// suspicion is what was wrong at the last look, if no event has arrived since. An event may trail the change that
+	// it reports, so only a contradiction that persists counts.
+	suspicion string
+}
+
+// checkReports runs until the process or its replica stops. events must be subscribed to until then.
+func (p *Process) checkReports(events <-chan server.Event) {
+	r := &reports{Process: p, connected: map[core.ReplicaID]bool{}}
+	var err error
+	if r.first, err = p.Server.Status(p.dead); err != nil {
+		return
+	}
+	r.last, r.leader, r.term, r.snapshot, r.members = r.first, r.first.Leader, r.first.Term, r.first.Snapshot.Index, r.first.Configuration.Index
+	for _, k := range r.first.Links {
+		r.connected[k.Peer] = k.State == server.LinkConnected
+	}
+	p.noteLeader(r.term, r.leader)
+	ticker := time.NewTicker(400 * time.Millisecond)
+	defer ticker.Stop()
+	for {
+		select {
+		case e, open := <-events:
+			if !open || e.Lost > 0 { // the watcher was frozen
+				return
+			}
+			r.note(e)
+		case <-ticker.C:
+			if wrong := r.look(events); wrong != "" && p.Alive() {
+				p.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v: %s\nits status: %+v", p, wrong, r.last))
+			}
+		}
+	}
+}
+
+func (r *reports) note(e server.Event) {
+	r.events, r.suspicion = append(r.events, e), ""
+	switch e.Kind {
+	case server.EventLeader:
+		r.leader, r.term = e.Replica, e.Term
+		r.noteLeader(e.Term, e.Replica)
+	case server.EventSnapshot:
+		r.snapshot = e.Index
+	case server.EventMembers:
+		r.members = e.Index
+	case server.EventConnected, server.EventDisconnected:
+		r.connected[e.Replica] = e.Kind == server.EventConnected
+	}
+}
+
+// look gets the status, and returns what is wrong with it.
+func (r *reports) look(events <-chan server.Event) string {
+	before, version, known := r.last, r.version, len(r.events)
+	st, err := r.Server.Status(r.dead)
+	if err != nil {
+		return ""
+	}
+	for len(events) > 0 {
+		r.note(<-events)
+	}
+	r.last, r.version = st, r.Server.Version()
+	leads := st.Role == core.RoleLeader
+	address, _ := r.Server.Address()
+	switch {
+	case st.ID != r.config.ID || r.Server.Cluster() != r.config.Cluster || address != r.config.Address:
+		return "it reports another identity than it was started with"
+	case st.Term < before.Term || r.version.Cluster < version.Cluster || r.version.Cluster > r.version.Supported:
+		return fmt.Sprintf("after term %d and the version %+v, it has the version %+v", before.Term, version, r.version)
+	case leads != (st.Leader == st.ID) || leads && st.Silence != 0 || !leads && len(st.Followers) > 0:
+		return "its role contradicts the rest"
+	case leads && !tracksAllFollowers(&st):
+		return "its followers are not the other members"
+	case known > 0 && (len(st.Events) == 0 || !slices.Contains(r.events[known-1:], st.Events[0])),
+		len(st.Events) < min(known, 16) || len(st.Events) > 16:
+		return fmt.Sprintf("its recent events differ from those of a subscriber, %+v", r.events)
+	}
+	wrong := r.contradiction(&st)
+	if wrong == r.suspicion {
+		return wrong
+	}
+	r.suspicion = wrong
+	return ""
+}
+
+func tracksAllFollowers(st *server.Status) bool {
+	ok := !slices.ContainsFunc(st.Followers, func(f server.Follower) bool { return f.Replica == st.ID || f.Match > st.Last.Index })
+	st.Configuration.Each(func(id core.ReplicaID) {
+		ok = ok && (id == st.ID || slices.ContainsFunc(st.Followers, func(f server.Follower) bool { return f.Replica == id }))
+	})
+	return ok
+}
+
+// contradiction compares a status with the events and the measures.
+func (r *reports) contradiction(st *server.Status) string {
+	m := r.Server.Measures()
+	switch {
+	case st.Leader != r.leader || st.Leader != 0 && st.Term != r.term:
+		return fmt.Sprintf("its last event says that replica %d leads in term %d", r.leader, r.term)
+	case st.Snapshot.Index > r.snapshot || r.snapshot > st.Last.Index && st.Missing == (core.EntryID{}):
+		return fmt.Sprint("its last event says that its snapshot ends at entry ", r.snapshot)
+	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.Froze(): // a backlog arrives all at once
+		return "it knows no leader, but reports no silence"
+	case st.Configuration.Index != r.members:
+		return fmt.Sprint("its last event says that its membership is entry ", r.members)
+	case st.Persisted > r.first.Last.Index && (m.Syncs.Read().Count == 0 || m.LogBytes.Load() == 0):
+		return "it has measured no write to its log"
+	case st.Applied > max(r.first.Applied, st.Snapshot.Index) && m.Applies.Read().Count == 0:
+		return "it has measured no command"
+	case st.Leader != 0 && m.Elections.Read().Count == 0:
+		return "it has measured no election"
+	case m.Busy() < 0 || m.Busy() > 2*r.world.Now():
+		return "it has been busy for an impossible time"
+	case m.Commits.Read().Count > uint64(st.Commit):
+		return "it has measured more commits than there are"
+	}
+	for _, k := range st.Links {
+		if up := k.State == server.LinkConnected; up != r.connected[k.Peer] || k.Peer == st.ID {
+			return fmt.Sprintf("its events say that its link to replica %d is connected: %t", k.Peer, r.connected[k.Peer])
+		}
+	}
+	return ""
+}
+
+// noteLeader records what a process knows of a term, and reports a violation if another one knows another leader.
+func (p *Process) noteLeader(term core.Term, leader core.ReplicaID) {
+	c, other := p.Cluster, leader
+	p.world.locked(func() {
+		if c.leaders == nil {
+			c.leaders = map[core.Term]core.ReplicaID{}
+		}
+		if c.leaders[term] == 0 {
+			c.leaders[term] = leader
+		} else if leader != 0 && !p.node.doomed {
+			other = c.leaders[term]
+		}
+	})
+	if other != leader && p.Alive() {
+		p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that replica %d leads in term %d, and so did replica %d", p, leader, term, other))
+	}
+}
+
+// Leaders returns the replicas that some member has known as the leader.
+func (c *Cluster) Leaders() (all []core.ReplicaID) {
+	c.world.locked(func() { all = slices.Sorted(maps.Values(c.leaders)) })
+	return slices.DeleteFunc(slices.Compact(all), func(id core.ReplicaID) bool { return id == 0 })
+}

@@ -1,0 +1,100 @@
+package serversim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+// resign makes a member resign, and then offers it leadership. It must not lead again before it restarts.
+func (c *Cluster) resign(n *node, s plan.Step) {
+	w, p := c.world, n.serving()
+	if p == nil {
+		return
+	}
+	var err error
+	p.Bounded("Resign", attemptTimeout, func(ctx context.Context) { err = p.Server.Resign(ctx) })
+	before, failed := p.peek()
+	if err != nil || failed != nil {
+		return
+	}
+	w.attempt(n, func(ctx context.Context, at *Process) error { return w.admin.Transfer(ctx, at, n.id) })
+	Sleep(w.context, s.For/4)
+	if st, err := p.peek(); err == nil && st.Role == core.RoleLeader && st.Term > before.Term {
+		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has resigned in term %d, and leads in term %d", n, before.Term, st.Term))
+	}
+}
+
+// transferToAnyone lets the leader choose its successor, and checks the answer.
+func (c *Cluster) transferToAnyone(at *node) {
+	w := c.world
+	w.attempt(at, func(ctx context.Context, p *Process) error {
+		id, err := p.Server.SubmitTransfer(ctx, 0)
+		if err == nil && Sleep(ctx, 1) && !slices.Contains(c.Leaders(), id) {
+			w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has transferred leadership to replica %d, but only %v have led", p, id, c.Leaders()))
+		}
+		return err
+	})
+}
+
+// demote makes a voter a learner for a while.
+func (c *Cluster) demote(n *node, s plan.Step) {
+	w := c.world
+	// A late copy of either request would undo the other. The administrative API has no condition that prevents that,
+	// so it is used only when no fault can delay a request.
+	conditional := s.Variant%3 != 0
+	if !conditional {
+		w.awaitLastFault()
+	}
+	if len(c.members()) < 2 || !w.await("convergence before a demotion", c.converged) {
+		return
+	}
+	defer w.disturb(allSlots...)()
+	for _, kind := range []confchange.OperationKind{confchange.Demote, confchange.Promote} {
+		op := core.Operation{Kind: kind, ID: n.id}
+		if conditional {
+			c.changeIf(op)
+		} else {
+			c.change(kind, core.Member{ID: n.id})
+		}
+		if kind == confchange.Demote && w.await("the demotion", func(ctx context.Context) error { return c.reflectsEverywhere(ctx, op) }) {
+			Sleep(w.context, s.For/4)
+		}
+	}
+	w.await("the promotion", c.converged)
+}
+
+// changeIf makes a change with requests that each name the configuration that they apply to.
+func (c *Cluster) changeIf(op core.Operation) {
+	c.atAnyMember(fmt.Sprintf("the change %v %d", op.Kind, op.ID), func(ctx context.Context, p *Process) error {
+		if err := p.Server.Barrier(ctx); err != nil {
+			return err
+		}
+		st, err := p.Server.Status(ctx)
+		if err != nil || reflects(&st.Configuration, op) && st.Configuration.Index <= st.Commit {
+			return err
+		}
+		return p.Server.Change(ctx, core.Change{Operations: []core.Operation{op}, IfSet: true, If: st.Configuration.EntryID})
+	})
+}
+
+// reflectsEverywhere returns nil once every member has committed and synced an operation's effect.
+func (c *Cluster) reflectsEverywhere(ctx context.Context, op core.Operation) error {
+	for _, n := range c.members() {
+		p := n.serving()
+		if p == nil {
+			return fmt.Errorf("%v is down", n)
+		}
+		st, err := p.Server.Status(ctx)
+		if err != nil || !reflects(&st.Configuration, op) || st.Configuration.Index > min(st.Commit, st.Persisted) {
+			return fmt.Errorf("%v: %w", n, cmp.Or(err, errors.New("the change is not complete")))
+		}
+	}
+	return nil
+}

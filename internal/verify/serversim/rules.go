@@ -1,0 +1,186 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"testing/synctest"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// The rules in this file look inside a replica. They fire at the mistake itself, whereas a client would notice it only
+// if a fault followed at once.
+
+// observer checks the claims of one process, and announces its moments. It implements audit.Observer.
+type observer struct {
+	p   *Process
+	led core.Term // the latest term in which the process has led
+}
+
+// acknowledger is a replica in one term.
+type acknowledger struct {
+	cluster string
+	id      core.ReplicaID
+	term    core.Term
+}
+
+// audit has the process audited, until end is called. By then its replica must be closed.
+func (p *Process) audit() (end func()) {
+	p.system.Observe(func(e hardware.LogEvent) {
+		p.reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced}[e])
+	})
+	o := &observer{p: p}
+	trail, forget := audit.Begin(p.config.Dir, o)
+	if p.trail = trail; p.world.Plan.Dense && p.world.Plan.Tight {
+		trail.Shrink = 13 // from megabytes to kilobytes
+	}
+	return func() {
+		forget()
+		if err := trail.Unanswered(0); err != nil && p.Server != nil {
+			o.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
+		}
+	}
+}
+
+// Broken also counts after a kill, because the replica then sees nothing worse than failing disks and connections.
+func (o *observer) Broken(rule audit.Rule, detail string) {
+	property := plan.Accounting
+	if rule == audit.OneAnswer {
+		property = plan.OneAnswer
+	}
+	o.p.world.Fail(property, fmt.Sprintf("at %v, %s", o.p, detail))
+}
+
+func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
+	promise := hardware.Promise{Term: m.Term}
+	if acknowledged.Term != core.TermUnknown {
+		promise.Entry = acknowledged
+	}
+	var moment plan.Moment
+	switch vote := &m.RequestVoteResponse; {
+	case m.Kind == core.KindRequestVote && !m.RequestVote.Pre:
+		promise.Vote, moment = m.From, plan.Campaign
+	case m.Kind == core.KindRequestVoteResponse && vote.Granted && !vote.Pre:
+		promise.Vote, moment = m.To, plan.Vote
+	case m.Kind == core.KindAppendEntries && m.Term > o.led:
+		o.led, moment = m.Term, plan.Elected
+	case m.Kind == core.KindTimeoutNow:
+		moment = plan.TimeoutNow
+	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindInstallSnapshotResponse:
+		moment = plan.Chunk
+	}
+	if err := o.p.system.Keeps(promise); err != nil {
+		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o.p, m, err))
+	}
+	o.acknowledge(m.Term, acknowledged.Index)
+	o.p.reach(moment)
+}
+
+func (o *observer) Persisted(term core.Term, last core.EntryID) {
+	if err := o.p.system.Keeps(hardware.Promise{Entry: last}); err != nil {
+		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v counts entry %v as durable, but %v", o.p, last, err))
+	}
+	o.acknowledge(term, last.Index)
+}
+
+// acknowledge records a claim that has been checked against the disk.
+func (o *observer) acknowledge(term core.Term, index core.Index) {
+	if w, who := o.p.world, (acknowledger{o.p.Cluster.Name, o.p.node.id, term}); index > 0 {
+		w.locked(func() { w.acknowledged[who] = max(w.acknowledged[who], index) })
+	}
+}
+
+func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
+	w, durable := o.p.world, 0
+	w.locked(func() {
+		for _, id := range voters {
+			if w.acknowledged[acknowledger{o.p.Cluster.Name, id, entry.Term}] >= entry.Index {
+				durable++
+			}
+		}
+	})
+	if durable <= len(voters)/2 {
+		w.Fail(plan.Durability, fmt.Sprintf("%v replies to entry %v, which only %d of the voters %v have synced", o.p, entry, durable, voters))
+	}
+	o.p.reach(plan.Reply)
+}
+
+func (o *observer) Malformed(from core.ReplicaID, err error) {
+	if w := o.p.world; from < strangerIDMin && !w.Plan.Has(plan.Garble) && o.p.Alive() {
+		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o.p, from, err))
+	}
+}
+
+// callWhileClosing makes requests of every kind race with the closing of a killed process's replica. None can have an
+// effect without a disk and a network, and each must still be answered.
+func (p *Process) callWhileClosing() {
+	w, s := p.world, p.Server
+	for _, call := range []func(context.Context){
+		func(ctx context.Context) { _, _ = s.Propose(ctx, []byte("late")) },
+		func(ctx context.Context) { _ = s.Barrier(ctx) },
+		func(ctx context.Context) { _ = s.State(ctx, func(replica.StateMachine) {}) },
+		func(ctx context.Context) { _, _ = s.Snapshot(ctx) },
+		func(ctx context.Context) { _ = s.Transfer(ctx, 0) },
+	} {
+		w.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), answerBound)
+			defer cancel()
+			call(ctx)
+			call(ctx)
+		})
+	}
+	for range w.intN(8) {
+		runtime.Gosched()
+	}
+}
+
+// answerBound is how long a request may be without an answer in a cluster that has recovered.
+const answerBound = 2 * time.Second
+
+// lookInterval is prime, so that looks do not keep step with any timer.
+const lookInterval = 13_000_027 * time.Nanosecond
+
+// lookWhileBlocked does, from time to time, what needs all other goroutines to be blocked. It looks for lost wakeups,
+// and runs the garbage collector, which then cannot affect the order of goroutines.
+func (w *World) lookWhileBlocked() {
+	collect := 2 * time.Second
+	if w.Plan.Large || w.Plan.Dense { // reusing memory is much cheaper than faulting in new pages
+		collect /= 4
+	}
+	for collected := w.Now(); Sleep(w.context, lookInterval); {
+		synctest.Wait()
+		if w.Now()-collected >= collect {
+			runtime.GC()
+			collected = w.Now()
+		}
+		if c, began := w.current(), w.Now(); c != nil {
+			for _, p := range c.Processes() {
+				if work := p.trail.Overlooked(); work != "" && p.Alive() && w.Now() == began { // a mutex may have taken time
+					w.Fail(plan.Accounting, fmt.Sprintf("at %v, all goroutines are blocked, but %s", p, work))
+				}
+			}
+		}
+	}
+}
+
+// monitorClocks reports a violation if a replica finds more drift than there is. Delays, freezes and jumps of the wall
+// clock are not drift. Pings have no checksum, so a damaged one may look like it.
+func (w *World) monitorClocks(ctx context.Context) {
+	for !w.Plan.Has(plan.Garble) && Sleep(ctx, time.Second) {
+		for _, p := range w.current().Processes() {
+			st, _ := p.Server.Status(ctx)
+			for _, k := range st.Links {
+				if k.ClockPPM > ClockDriftPPM && p.Alive() {
+					w.Fail(plan.TimeBounds, fmt.Sprintf("%v finds that the clock of replica %d drifts by %d ppm, but none drifts by more than %d",
+						p, k.Peer, k.ClockPPM, ClockDriftPPM))
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package runner
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestMarksMatchWhatTheServerLogs(t *testing.T) {
+	logged := regexp.MustCompile(`[lL]ogger(?:\(\))?\.(?:Warn|Error)\("([^"]*)"`)
+	source := "input/output error" // the text of EIO
+	for _, dir := range []string{"../../../../server", "../../../../replica"} {
+		must(t, filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+				return err
+			}
+			text, err := os.ReadFile(name)
+			source += string(text)
+			for _, message := range logged.FindAllStringSubmatch(string(text), -1) {
+				if !slices.ContainsFunc(Marks, func(m Mark) bool { return strings.Contains(message[1], m.Text) }) {
+					t.Errorf("%s logs %q; add a mark for it to marks.go", name, message[1])
+				}
+			}
+			return err
+		}))
+	}
+	for _, m := range Marks {
+		if !strings.Contains(source, m.Text) {
+			t.Errorf("nothing logs %q, the text of the mark %s", m.Text, m.Name)
+		}
+	}
+	run := Run{Timeline: []byte(`   1.250  A2     level=ERROR msg="cannot save a snapshot; the log grows"` + "\n")}
+	if got := run.reached(); !slices.Equal(got, []string{"save-failed"}) {
+		t.Errorf("a failed save reaches %v", got)
+	}
+}

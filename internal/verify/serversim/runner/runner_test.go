@@ -1,0 +1,82 @@
+package runner
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
+)
+
+// A planted bug is found, shrunk, saved and replayed with the same hash.
+func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
+	if !testsize.Full() {
+		t.Skip("it rebuilds the standard library; set SEAWORTHY_FULL=1")
+	}
+	bank, err := bugbank.Open("../../../..", "../../../../"+bugbank.ProcessesDir)
+	must(t, err)
+	bug, err := bank.Bug("R3")
+	must(t, err)
+	replace, err := bug.Replace(t.TempDir())
+	must(t, err)
+	r, err := Build(t.Context(), t.TempDir(), replace)
+	must(t, err)
+	if r.Inexact != nil {
+		t.Skip(r.Inexact)
+	}
+	failed := r.Run(plan.New(1))
+	for seed := uint64(2); failed.Property != plan.Linearizability; seed++ {
+		if failed = r.Run(plan.New(seed)); seed == 100 {
+			t.Fatal("100 seeds do not find stale reads")
+		}
+	}
+	small := r.Shrink(t.Context(), failed, 30)
+	if small.Property != failed.Property || len(small.Plan.Steps) >= len(failed.Plan.Steps) {
+		t.Fatalf("%d steps shrink to %d, which violate %q", len(failed.Plan.Steps), len(small.Plan.Steps), small.Property)
+	}
+	dir, err := small.Save(t.TempDir() + "/run")
+	must(t, err)
+	saved, err := Load(dir)
+	must(t, err)
+	again := r.Run(&saved.Plan)
+	if again.Result != small.Result || !bytes.Equal(again.Timeline, small.Timeline) {
+		t.Errorf("the replay has %+v, and the run had %+v", again.Result, small.Result)
+	}
+	again.Hash++
+	if r.Repeat(again); again.Property != plan.Determinism {
+		t.Errorf("a different hash is reported as %q", again.Property)
+	}
+}
+
+func TestSaveKeepsAnotherRun(t *testing.T) {
+	dir := t.TempDir() + "/run"
+	save := func(hash uint64) string {
+		name, err := (&Run{Plan: plan.New(1), Result: plan.Result{Hash: hash, Exact: true}}).Save(dir)
+		must(t, err)
+		return name
+	}
+	if first, same, other := save(1), save(1), save(2); first != dir || same != dir || other == dir {
+		t.Errorf("the runs are in %s, %s and %s", first, same, other)
+	}
+}
+
+func TestGoldenPlan1(t *testing.T) {
+	saved, err := Load("testdata/plan-1.json")
+	must(t, err)
+	want := plan.Plan{Format: 1, Seed: 42, Replicas: 3, Duration: 8 * time.Second, Pause: 160 * time.Millisecond,
+		Latency: time.Millisecond, SyncTime: 2 * time.Millisecond, SnapshotBytes: 16 << 10, Tight: true, Large: true,
+		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Variant: 1}}}
+	if !reflect.DeepEqual(saved.Plan, want) || saved.Property != plan.Agreement || saved.Hash != "0123456789abcdef" {
+		t.Errorf("%+v", saved)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,203 @@
+// Package serviceload is the serversim workload of package service: a service as its command start runs it, with the
+// typed client, plain HTTP and Redis clients, and the operator's routes.
+//
+// The state is a hash chain over all its changes, and every answer names a link of that chain. The replicas report each
+// link that they make, so the links form a tree, in which a restore or a recovery begins a branch. Each answer is checked
+// against that tree.
+package serviceload
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+type workload struct {
+	world *serversim.World
+	// The seed decides how the service is written.
+	ownSnapshots bool
+	codec        service.Codec // nil: JSON
+	lazy         bool          // Fire makes only one of the changes that are due
+	// ops are the clients' handles. The service lacks missing, and garbled has the wrong type of result.
+	ops     operations
+	missing service.Op[Order, Receipt]
+	garbled service.Op[Order, string]
+
+	mu        sync.Mutex
+	links     map[Position]*link
+	taps      map[*serversim.Process]*tap
+	histories []*history // one per cluster, oldest first
+	writes    []*request // by number, from 1
+	reads     []*request
+}
+
+// New returns the workload for one run.
+func New(w *serversim.World) serversim.Workload {
+	r := rand.New(rand.NewPCG(w.Plan.Seed, 18))
+	l := &workload{world: w, ownSnapshots: r.IntN(4) == 0, lazy: r.IntN(5) == 0, links: map[Position]*link{{}: {}},
+		taps: map[*serversim.Process]*tap{}}
+	if r.IntN(4) == 0 {
+		l.codec = taggedCodec{}
+	}
+	l.ops = define(&service.Service[Ledger]{Version: latestVersion, Codec: l.codec})
+	other := &service.Service[Ledger]{Codec: l.codec}
+	l.missing = service.Command(other, "missing", func(*Ledger, service.Entry, Order) (Receipt, error) { return Receipt{}, nil })
+	l.garbled = service.Command(other, l.ops.append.Name(), func(*Ledger, service.Entry, Order) (string, error) { return "", nil })
+	return l
+}
+
+// program returns the build that a process starts.
+func (l *workload) program(t *tap) program {
+	switch version := cmp.Or(t.process.OldVersion(), latestVersion); {
+	case l.world.Plan.Durable:
+		return complete(t, &service.Service[durableLedger]{Version: version, Open: func(string) (*durableLedger, error) { return openLedger(t) }})
+	case l.ownSnapshots:
+		return complete(t, &service.Service[ownLedger]{Version: version, New: func() *ownLedger { return &ownLedger{t.newLedger()} }})
+	case version == 1:
+		return complete(t, &service.Service[Ledger]{New: func() *Ledger { return new(t.newLedger()) }})
+	default:
+		return complete(t, &service.Service[stampedLedger]{Version: version, New: func() *stampedLedger { return &stampedLedger{Ledger: t.newLedger()} }})
+	}
+}
+
+func complete[S any, P state[S]](t *tap, s *service.Service[S]) program {
+	s.Name, s.Codec, s.Flags = "simulated-ledger", t.load.codec, flag.NewFlagSet("", flag.ContinueOnError)
+	slot := s.Flags.Int("slot", -1, "the replica's machine")
+	s.Setup = func(r *service.Replica) error {
+		if *slot != t.process.Slot || r.Server() != t.process.Server {
+			return fmt.Errorf("--slot is %d, or the replica has another server", *slot)
+		}
+		t.local = r.Client()
+		if t.setupFails {
+			return cmp.Or(checkMisuse(r), errSetup)
+		}
+		return t.load.setUp(r)
+	}
+	define[S, P](s)
+	return s.Run
+}
+
+// Launch implements serversim.Workload. The world configures and starts the replica, and the program does all else.
+func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
+	t := l.tapOf(p)
+	var setup *daemon.Setup
+	var app daemon.App
+	var output strings.Builder
+	clients, redis := serversim.ClientAddress(p.Slot), serversim.RedisAddress(p.Slot)
+	args := []string{"start", "--id=1", "--dir=" + p.Dir() + "-unused", "--listen-peers=10.1.0.0:7000", "--listen-clients=" + clients,
+		"--listen-redis=" + redis, "--insecure-open-to-everybody", "--max-clients=500", fmt.Sprint("--slot=", p.Slot)}
+	if l.world.Plan.Has(plan.WrongFlags) {
+		l.startMistakenly(p, l.program(t), args)
+	}
+	l.program(t)(daemon.Embed(context.Background(), func(s *daemon.Setup, a daemon.App) { setup, app = s, a }), args, &output, &output)
+	if app == nil {
+		l.world.Fail(plan.NoHalt, "the program has refused to start: "+output.String())
+		p.FailLaunch(errors.New(output.String()))
+		return nil, nil
+	}
+	setup.Logger = slog.New(withoutStacks{p.Logger.Handler()})
+	config := server.Config{Dir: p.Dir(), Logger: setup.Logger}
+	instance, err := app.Open(&config, 1)
+	if err != nil {
+		p.FailLaunch(err)
+		return nil, nil
+	}
+	p.OnExit = func() {
+		if err := instance.Close(); err != nil || !t.closed.Load() {
+			l.world.Fail(plan.NoLeak, fmt.Sprintf("%v has not closed its state: %v", p, err))
+		}
+	}
+	return config.Machine, func() func(context.Context) {
+		if setup.Secrets = p.Secrets; l.world.Plan.Has(plan.WrongFlags) {
+			t.failSetup(instance, setup)
+		}
+		process, err := daemon.Serve(p.Server, instance, setup, p.Host.Listen(clients), p.Host.Listen(redis))
+		if err != nil {
+			l.world.Fail(plan.NoHalt, fmt.Sprintf("%v cannot serve: %v", p, err))
+			return func(context.Context) {}
+		}
+		return func(ctx context.Context) { _, _ = process.Drain(ctx), process.Disconnect() } // a timeout is no error
+	}
+}
+
+// withoutStacks keeps the stacks of panics out of the timeline, because their addresses differ between runs.
+type withoutStacks struct{ slog.Handler }
+
+func (h withoutStacks) Handle(ctx context.Context, r slog.Record) error {
+	brief := slog.NewRecord(r.Time, r.Level, r.Message, 0)
+	for a := range r.Attrs {
+		if a.Key != "stack" {
+			brief.AddAttrs(a)
+		}
+	}
+	return h.Handler.Handle(ctx, brief)
+}
+
+// Clients implements serversim.Workload.
+func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
+	h := l.historyOf(c)
+	shared := l.newTypedClient(ctx)
+	if shared == nil {
+		return
+	}
+	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest, (*user).redisRequest} {
+		u := l.newUser(h)
+		l.world.Go(func() {
+			defer u.disconnect()
+			// After its cluster has ended, a client makes some more requests, which must not harm the next one.
+			for left := 8; left > 0 && serversim.Sleep(ctx, l.world.Pause(u.random)); {
+				if c.Ended() {
+					left--
+				}
+				if !l.world.ReadOnly() {
+					run(u)
+				} else if !l.world.Idle() {
+					u.readOnly()
+				}
+			}
+		})
+	}
+}
+
+// Probe implements serversim.Workload.
+func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
+	u := l.newUser(l.historyOf(p.Cluster))
+	defer u.disconnect()
+	u.name, u.patient = fmt.Sprint("a probe at ", p), true
+	if w := u.httpWrite(ctx, p.Slot, u.newWrite(), "/v1/call/append"); w.outcome != acknowledged {
+		return errors.New("append: " + w.text)
+	}
+	if r := u.httpRead(ctx, p.Slot, ""); r.outcome != acknowledged {
+		return errors.New("read: " + r.text)
+	}
+	return nil
+}
+
+// Settled implements serversim.Workload. Timers must fire although no client sends a command.
+func (l *workload) Settled(c *serversim.Cluster) error {
+	for _, p := range c.Processes() {
+		if open := l.tapOf(p).snapshots.Load(); open != 0 {
+			return fmt.Errorf("%v has not closed %d snapshots", p, open)
+		}
+	}
+	h := l.historyOf(c)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if h.tip.pending {
+		return fmt.Errorf("a timer that is due at %v has not fired; the last change is %v", h.tip.due, h.tip)
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package serviceload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// typedClient is a service.Client that several users share.
+type typedClient struct{ *service.Client }
+
+// newTypedClient returns a client that has reached its cluster, or nil if ctx is done first. From then on it must tell
+// clusters apart by itself.
+func (l *workload) newTypedClient(ctx context.Context) *typedClient {
+	var addresses []string
+	for slot := range serversim.Slots {
+		addresses = append(addresses, serversim.ClientAddress(slot))
+	}
+	c, err := service.NewClient(client.Config(l.world.ClientConfig(func(ctx context.Context, _, address string) (net.Conn, error) {
+		conn, err := l.world.Host.Dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return conn, nil
+	}, addresses...)))
+	if err != nil {
+		panic(err) // the addresses are constants
+	}
+	context.AfterFunc(l.world.Context(), c.Close)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if _, err := l.ops.fill.Call(ctx, c, ""); err != nil {
+		return nil
+	}
+	return &typedClient{c}
+}
+
+// codeLocal stands for the errors of Op.Call that no replica has sent.
+const codeLocal = "local"
+
+func (c *typedClient) request(u *user) {
+	u.name = "the typed client"
+	switch n := u.random.IntN(20); {
+	case n == 0:
+		c.burst(u)
+	case n == 1:
+		c.misbehave(u)
+	case n < 4:
+		c.write(u, u.ops.stamp, u.markNew(u.newVariedWrite()))
+	case n < 13:
+		c.write(u, u.ops.append, u.newVariedWrite())
+	default:
+		c.read(u, u.newRead(), pick(u.random, server.Linearizable, server.Linearizable, server.Lease, server.Stale))
+	}
+}
+
+func (c *typedClient) write(u *user, op service.Op[Order, Receipt], w *request) {
+	u.world.Bounded("a command of the typed client", u.timeout(), func(ctx context.Context) {
+		u.finish(w, u.answerOf(op.Call(ctx, c.Client, w.order)))
+	})
+}
+
+func (c *typedClient) read(u *user, r *request, level server.Level) {
+	if level == server.Stale {
+		r.age = anyAge
+	}
+	u.world.Bounded("a query of the typed client", u.timeout(), func(ctx context.Context) {
+		receipt, err := u.ops.read.Call(ctx, c.WithLevel(level), r.order.Quirk)
+		if u.finish(r, u.answerOf(receipt, err)); errors.Is(err, service.ErrUnknown) {
+			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\na query has no outcome that could be unknown", r))
+		}
+	})
+}
+
+// burst writes concurrently, so that the client needs several sessions.
+func (c *typedClient) burst(u *user) {
+	var all sync.WaitGroup
+	for range 8 {
+		writer := u.newUser(u.history)
+		writer.name = u.name
+		all.Go(func() { c.write(writer, u.ops.append, writer.newVariedWrite()) })
+	}
+	all.Wait()
+}
+
+// misbehave makes a call that cannot succeed. Its error must still be true.
+func (c *typedClient) misbehave(u *user) {
+	quirky := func(r *request, q quirk, code string) *request {
+		r.order.Quirk, r.want = q, code
+		return r
+	}
+	switch u.random.IntN(10) {
+	case 0:
+		c.write(u, u.ops.append, quirky(u.newWrite(), pick(u.random, hugeResult, invalidResult), "bad_result"))
+	case 1, 2:
+		c.read(u, quirky(u.newRead(), pick(u.random, hugeResult, invalidResult, panics, panics), "bad_result"), server.Linearizable)
+	case 3, 4:
+		r := quirky(u.newRead(), rejects, codeRejected)
+		if u.world.Plan.Large {
+			r.order.Quirk = hugeRejection
+		}
+		c.read(u, r, server.Linearizable)
+	case 5:
+		c.write(u, u.missing, u.newWrite().expect("not_found"))
+	case 6:
+		w := u.newWrite().expect("too_large")
+		w.order.Note = strings.Repeat("n", bytesMax)
+		c.write(u, u.ops.append, w)
+	case 7:
+		w := u.newWrite().expect(codeLocal)
+		w.order.Weight = math.NaN()
+		c.write(u, u.ops.append, w)
+	case 8:
+		c.write(u, u.ops.secret, u.newWrite().expect("http"))
+	default:
+		w := quirky(u.newWrite(), "", codeLocal)
+		u.world.Bounded("a command of the typed client", u.timeout(), func(ctx context.Context) {
+			_, err := u.garbled.Call(ctx, c.Client, w.order)
+			u.finish(w, u.answerOf(Receipt{}, err))
+		})
+	}
+}
+
+// answerOf interprets the results of Op.Call as its documentation says.
+func (u *user) answerOf(receipt Receipt, err error) answer {
+	if err == nil {
+		return answer{outcome: acknowledged, text: fmt.Sprintf("%+v", receipt), receipt: &receipt}
+	}
+	if r, ok := errors.AsType[*service.Rejection](err); ok {
+		if !errors.Is(err, errPicky) || errors.Is(err, service.ErrUnknown) || len(r.Message) > bytesMax {
+			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the rejection %.200q is too long, or matches the wrong errors", r.Message))
+		}
+		return rejection(r.Error())
+	}
+	a := answer{outcome: refused, text: err.Error()}
+	if errors.Is(err, service.ErrUnknown) {
+		a.outcome = unknown
+	}
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		a.code = finalCode(e.Status, e.Code)
+	} else if strings.Contains(a.text, " cannot be encoded") || strings.Contains(a.text, " cannot be decoded") {
+		a.code = codeLocal
+	}
+	return a
+}
+
+// finalCode returns an error's code, or "" if a fault or a procedure can cause it.
+func finalCode(status int, code string) string {
+	if status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || code == "other_cluster" || code == "unauthorized" {
+		return ""
+	}
+	return code
+}

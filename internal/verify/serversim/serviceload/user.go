@@ -1,0 +1,205 @@
+package serviceload
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+// An outcome is what an answer claims about a request's effect.
+type outcome int
+
+const (
+	unknown outcome = iota
+	acknowledged
+	refused
+)
+
+// answer is a response of any protocol.
+type answer struct {
+	outcome outcome
+	text    string
+	// code is that of an error which no retry would change, or "".
+	code string
+	// receipt is the result. Of a rejection it has only the position.
+	receipt *Receipt
+}
+
+const codeRejected = "rejected"
+
+// rejection returns the answer for an error that an operation has returned.
+func rejection(message string) answer {
+	r := new(Receipt)
+	if _, err := fmt.Sscanf(message, rejectionFormat, &r.Count, &r.Chain); err != nil {
+		r.Count = 1<<64 - 1 // no state has it
+	}
+	return answer{refused, message, codeRejected, r}
+}
+
+// request is a write, or a read if its order has no number.
+type request struct {
+	answer
+	history      *history
+	client       string
+	order        Order
+	called, done time.Duration
+	// age is how old the state may be that a read finds.
+	age time.Duration
+	// saw is the state that the answer names.
+	saw *link
+	// late is set if the cluster had ended by the time of the answer, which may then come from its successor.
+	late bool
+	// want is the error code that a deliberately wrong request must get, unless a fault interferes.
+	want string
+	// forbidden is set if the write must never take effect, whatever the answer.
+	forbidden bool
+	// mayBeTooNew is set if the operation may not exist yet.
+	mayBeTooNew bool
+}
+
+func (r *request) String() string {
+	what := "a read"
+	if r.order.Number > 0 {
+		what = fmt.Sprint("write w", r.order.Number)
+	}
+	return fmt.Sprintf("%s by %s, from %.3f to %.3f s, answer: %.300s", what, r.client, r.called.Seconds(), r.done.Seconds(), r.text)
+}
+
+// expect marks a request that must be refused with a code.
+func (r *request) expect(code string) *request {
+	r.want, r.forbidden = code, true
+	return r
+}
+
+// anyAge is the age of a stale read that does not report one.
+const anyAge = 24 * time.Hour
+
+// user is one client, which makes one request at a time.
+type user struct {
+	*workload
+	history *history
+	random  *rand.Rand
+	name    string
+
+	patient         bool // it never asks a replica to give up early
+	transport       *bearer.Transport
+	redis           *redisConn
+	session, serial uint64
+}
+
+func (l *workload) newUser(h *history) *user {
+	return &user{workload: l, history: h, random: l.world.NewRandom(), transport: h.cluster.NewTransport()}
+}
+
+func (u *user) disconnect() {
+	u.transport.CloseIdleConnections()
+	u.closeRedis()
+}
+
+func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
+
+// slot returns the slot of a random member.
+func (u *user) slot() int { return pick(u.random, u.history.cluster.Slots()...) }
+
+func (u *user) timeout() time.Duration {
+	return pick[time.Duration](u.random, 5, 100, 1000, 3000, 3000) * time.Millisecond
+}
+
+func (u *user) withTimeout() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(u.world.Context(), u.timeout())
+}
+
+func (u *user) newRead() *request {
+	r := &request{history: u.history, client: u.name, called: u.world.Now()}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.reads = append(u.reads, r)
+	return r
+}
+
+// newWrite records that a plain write is about to be sent.
+func (u *user) newWrite() *request {
+	w := &request{history: u.history, client: u.name, called: u.world.Now()}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.writes = append(u.writes, w)
+	w.order.Number = len(u.writes)
+	return w
+}
+
+// newVariedWrite is like newWrite, but the write may set a timer, be large, or be rejected.
+func (u *user) newVariedWrite() *request {
+	w := u.newWrite()
+	switch o := &w.order; u.random.IntN(6) {
+	case 0:
+		o.Alarm = time.Duration(1+u.random.IntN(4)) * pick(u.random, time.Microsecond, 100*time.Millisecond, time.Second)
+	case 1:
+		o.Picky = true
+	case 2:
+		size := 1 << u.random.IntN(12)
+		if u.world.Plan.Large {
+			size <<= 6
+		}
+		o.Note, o.Weight = strings.Repeat("n", size), float64(o.Number)/7
+	case 3:
+		o.Details = detailsOf(o.Number)
+	}
+	return w
+}
+
+// finish records the answer to a request, and checks all that does not depend on other requests.
+func (u *user) finish(r *request, a answer) *request {
+	done, late := u.world.Now(), u.history.cluster.Ended()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	r.answer, r.done, r.late = a, done, late
+	fail := func(what string) { u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\n%s", r, what)) }
+	if (a.code != "" || a.outcome == acknowledged) && a.code != r.want && !r.mayGet(a.code) {
+		fail(fmt.Sprintf("the answer has the error code %q instead of %q", a.code, r.want))
+	}
+	if a.receipt == nil {
+		return r
+	}
+	switch k := u.links[a.receipt.Position]; {
+	case k == nil || a.outcome == acknowledged && k.Receipt != *a.receipt:
+		fail("no replica has had that state")
+	case a.outcome == acknowledged && r.order.Number > 0 && (k.Number != r.order.Number || !k.isWrite()):
+		fail(fmt.Sprint("the answer is that of ", k))
+	case late:
+	case r.age > 0 && u.history.parent != nil && (k.history != u.history || !k.native): // a survivor may still have its old log
+	default:
+		r.saw = k
+		u.extend(u.history, k, r)
+	}
+	return r
+}
+
+// mayGet reports whether an error code is a correct answer, besides the one that the request wants.
+func (r *request) mayGet(code string) bool {
+	return code == codeRejected && r.order.Picky || code == "session_unknown" && r.late ||
+		slices.Contains([]string{"refused", "not_found"}, code) && r.mayBeTooNew
+}
+
+// markNew notes that a request calls an operation of version 2. It may be refused unless that version is in effect.
+func (u *user) markNew(r *request) *request {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	r.mayBeTooNew = !slices.ContainsFunc(u.writes, func(w *request) bool {
+		return w.history == u.history && w.saw != nil && w.saw.Entry.Version >= 2
+	})
+	return r
+}
+
+// readOnly makes a request while clients must not write.
+func (u *user) readOnly() {
+	ctx, cancel := u.withTimeout()
+	defer cancel()
+	u.name = "an HTTP client"
+	u.httpRead(ctx, u.slot(), pick(u.random, readQueries...))
+}

@@ -1,0 +1,114 @@
+package serversim
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// StateDir returns a real directory with the state machine's own files, as the replica's previous process left them.
+// A Workload calls it in Launch, and closes the files in OnExit. They must lie directly in the directory, and change
+// only within [Process.Commit]. Disk faults can make StateDir fail; see [Process.FailLaunch].
+func (p *Process) StateDir() (string, error) {
+	if p.stateDir != "" {
+		return p.stateDir, nil
+	}
+	dir := filepath.Join(p.world.scratchDir(), filepath.Base(p.config.Dir))
+	release, err := p.system.OpenState(dir)
+	if err != nil {
+		return "", err
+	}
+	p.stateDir, p.releaseState = dir, release
+	return dir, nil
+}
+
+// Commit calls write, which changes the files in StateDir and need not sync them. It takes the time of an fsync, and
+// a crash or a power loss keeps either all of write's changes or none. If the disk fails or the process has been killed,
+// Commit returns an error instead. On a full disk that matches syscall.ENOSPC, and the caller should try again.
+func (p *Process) Commit(write func() error) error {
+	return system.At(p.stateDir).Commit(filepath.Join(p.stateDir, "state"), write)
+}
+
+// FailLaunch makes the start fail. Launch calls it if it cannot open the state machine, and then returns nils. The
+// error matches server.ErrDirectory if a restart will not help.
+func (p *Process) FailLaunch(err error) { p.launchErr = err }
+
+// exit ends a process that Launch has prepared.
+func (p *Process) exit() {
+	if p.OnExit != nil {
+		p.OnExit()
+	}
+	if p.releaseState != nil {
+		p.releaseState()
+	}
+}
+
+// stateIndex returns the last entry that a state machine with its own disk has applied, and otherwise zero.
+func stateIndex(m replica.StateMachine) uint64 {
+	var options replica.Options
+	options.Resume(m)
+	return uint64(options.Applied.Index)
+}
+
+// scratchDir returns the run's real directory, and creates it on first use.
+func (w *World) scratchDir() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.scratch == "" {
+		var err error
+		if w.scratch, err = os.MkdirTemp(cmp.Or(os.Getenv(plan.ScratchVariable), plan.ScratchRoot()), "serversim"); err != nil {
+			panic(fmt.Sprint("the simulation needs a temporary directory: ", err))
+		}
+	}
+	return w.scratch
+}
+
+func (w *World) removeScratch() {
+	if w.scratch != "" {
+		_ = os.RemoveAll(w.scratch) // the result does not depend on it
+	}
+}
+
+// Dir returns the process's data directory, which is simulated.
+func (p *Process) Dir() string { return p.config.Dir }
+
+// Running returns a context that is done once the process is dead or is shutting down.
+func (p *Process) Running() context.Context { return p.terminated }
+
+// NoteDamage reports that Launch has found the state machine's files corrupt.
+func (p *Process) NoteDamage(err error) {
+	var tampered bool
+	if p.world.locked(func() { tampered = p.tampered }); p.Alive() && !tampered {
+		p.world.Fail(plan.NoHalt, fmt.Sprintf("%v has found its state corrupt: %v", p, err))
+	}
+}
+
+// performOnState carries out the procedures that concern a replica's state and its data directory.
+func (c *Cluster) performOnState(serving context.Context, n *node, s plan.Step) {
+	switch s.Kind {
+	case plan.Corrupt:
+		c.corrupt(serving, n, s)
+	case plan.WrongState, plan.DamagedState:
+		c.replaceState(n, s)
+	case plan.WrongDirectory:
+		c.replaceDirectory(n, s)
+	case plan.CommandAtStopped:
+		c.commandAtStopped(n, s)
+	case plan.WrongMembers:
+		c.startWithWrongMembers(n, s)
+	case plan.RestoreEach:
+		c.restoreEach()
+	case plan.RecoverSeveral:
+		if len(c.members()) < 3 {
+			c.join(2, true)
+		}
+		others := c.others(n)
+		c.recoverSeveral(serving, n, others[:min(1+s.Variant/4%2, len(c.members())/2)], s.Variant%4 != 0)
+	}
+}

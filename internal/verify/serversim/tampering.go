@@ -1,0 +1,203 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// setTampered says whether the node's files have been changed behind its back. It may then refuse to start, or halt.
+func (n *node) setTampered(tampered bool) {
+	n.cluster.world.locked(func() {
+		n.tampered = tampered
+		if p := n.process; p != nil && p.Alive() {
+			p.tampered = tampered
+		}
+	})
+}
+
+// refusal returns the error with which the node's latest process has rejected files that were tampered with, or nil.
+func (n *node) refusal() (err error) {
+	n.cluster.world.locked(func() {
+		if n.process != nil {
+			err = n.process.refusal
+		}
+	})
+	return err
+}
+
+// reconfigure changes the configuration of the node's later starts, and reports whether it had been changed before.
+func (n *node) reconfigure(change func(*server.Config)) (was bool) {
+	n.cluster.world.locked(func() { was, n.configure = n.configure != nil, change })
+	return was
+}
+
+// comparing reports whether the node's latest process takes part in the comparison of states.
+func (n *node) comparing() bool {
+	p := n.serving()
+	return p == nil || p.config.CompareInterval > 0
+}
+
+// checkedBarrier is Server.Barrier, which decides whether a replica is ready. It reports a violation if a ready replica's
+// state has applied entries that its cluster has not committed.
+func (p *Process) checkedBarrier(ctx context.Context) error {
+	index := make(chan core.Index, 1)
+	if err := p.Server.Barrier(ctx); err != nil {
+		return err
+	}
+	if err := p.Server.State(ctx, func(m replica.StateMachine) { index <- core.Index(stateIndex(m)) }); err != nil {
+		return err
+	}
+	st, err := p.Server.Status(ctx)
+	if applied := <-index; err == nil && applied > st.Commit {
+		p.world.Fail(plan.Forks, fmt.Sprintf("%v is ready, but holds another cluster's state: that has applied entry %d, "+
+			"and this cluster has committed %d entries", p, applied, st.Commit))
+	}
+	return err
+}
+
+// replaceState starts a member with other files of its state machine. It must refuse them or serve the right state, and
+// the operator then follows the manual.
+func (c *Cluster) replaceState(n *node, s plan.Step) {
+	w := c.world
+	if !w.Plan.Durable {
+		return
+	}
+	if len(c.members()) < 3 { // a refetch needs a leader
+		c.join(2, true)
+	}
+	if !w.await("convergence before a state is replaced", c.converged) {
+		return
+	}
+	defer w.disturb(n.slot)()
+	wrong, what := c.otherState(n, s)
+	if w.intN(3) != 0 {
+		w.attempt(n, takeSnapshot)
+	}
+	start, disk := n.down(ending(w.intN(3))), n.currentDisk()
+	own := disk.State()
+	corrupter, _ := w.workload.(Corrupter)
+	if s.Kind == plan.DamagedState && corrupter != nil {
+		wrong, what = corrupter.DamageFiles(own, w.NewRandom())
+	}
+	if len(own) == 0 || what == "" {
+		start()
+		return
+	}
+	w.Logf("operator: %v gets %s", n, what)
+	disk.SetState(wrong)
+	if n.setTampered(true); w.intN(4) == 0 { // it must not put a wrong state into the log
+		n.command("a detach", detach)
+	}
+	start, started := n.runTampered(start, min(s.For, time.Second)+time.Second)
+	if n.isMarked() {
+		n.mustRefuse("a recovery from another cluster's state", rescueWith(n.id))
+	}
+	if disk.SetState(own); w.intN(2) == 0 && !started {
+		n.refetch()
+	}
+	// A refused start has changed nothing. A replica that has run may have moved beyond its own files.
+	n.setTampered(started)
+	start()
+	w.await(fmt.Sprint("the return of ", n), func(ctx context.Context) error {
+		if n.refusal() != nil {
+			n.refetch()
+		}
+		return n.isDurable(ctx)
+	})
+	n.setTampered(false)
+}
+
+// runTampered lets the node start, watches it for a while, and stops it again. It reports whether any start has succeeded.
+func (n *node) runTampered(start func(), d time.Duration) (restart func(), started bool) {
+	w := n.cluster.world
+	var before, after int
+	w.locked(func() { before = n.successes })
+	start()
+	for until := w.Now() + d; w.Now() < until && Sleep(w.context, restartDelay/2); {
+		ctx, cancel := context.WithTimeout(w.context, until-w.Now())
+		_ = n.isDurable(ctx) // it need not become ready
+		if cancel(); n.refusal() != nil {
+			break
+		}
+	}
+	restart = n.down(kill)
+	w.locked(func() { after = n.successes })
+	return restart, after > before
+}
+
+// otherState returns files that an operator could mistake for those of n's state machine, and describes them.
+func (c *Cluster) otherState(n *node, s plan.Step) (hardware.Files, string) {
+	w := c.world
+	var other *node
+	switch v := s.Variant % 12; {
+	case s.Kind != plan.WrongState:
+		return nil, ""
+	case v == 0:
+		return nil, "no state"
+	case v <= 2:
+		earlier := n.savedState()
+		Sleep(w.context, time.Second)
+		return earlier, "its state from an earlier time"
+	case v <= 4:
+		other = c.others(n)[0]
+		defer w.disturb(other.slot)()
+	case v == 5 && c.Origin == Restored:
+		other = c.Parent.members()[0]
+		return other.currentDisk().State(), fmt.Sprint("the state of ", other)
+	default:
+		if other = c.hostRival(n, v); other == nil {
+			return nil, ""
+		}
+		defer other.retire(kill)
+	}
+	return other.savedState(), fmt.Sprint("the state of ", other)
+}
+
+// hostRival starts the only replica of another cluster, or returns nil. One that is restored from c is far ahead of it.
+// One that is founded gets about as many entries as n has, and in some variants it has c's name too.
+func (c *Cluster) hostRival(n *node, variant int) *node {
+	w, id := c.world, c.id+2000
+	if variant >= 9 && c.Origin == Founded {
+		id = c.id
+	}
+	others := c.hostUnrelated(id, 1, variant <= 6)
+	if len(others) == 0 {
+		return nil
+	}
+	other, margin := others[0], core.Index(w.intN(60))
+	other.supervise()
+	last := func(ctx context.Context, n *node) (index core.Index) {
+		_ = n.whileServing(func(ctx context.Context, p *Process) error {
+			st, err := p.Server.Status(ctx)
+			index = st.Last.Index
+			return err
+		})(ctx) // zero will do
+		return index
+	}
+	const entriesMax = 400 // more would take too long
+	w.await(fmt.Sprint("requests at ", other), func(ctx context.Context) error {
+		target := min(last(ctx, n), entriesMax) + margin
+		err := w.probe(other)
+		for i := 0; err == nil && i < entriesMax && last(w.context, other)+10 < target; i++ {
+			err = w.probe(other)
+		}
+		return err
+	})
+	return other
+}
+
+// savedState has the node save its state, and copies the files while it is down.
+func (n *node) savedState() hardware.Files {
+	w := n.cluster.world
+	w.attempt(n, takeSnapshot)
+	defer w.await(fmt.Sprint("the return of ", n), n.isDurable)
+	defer n.down(kill)()
+	return n.currentDisk().State()
+}

@@ -1,0 +1,262 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+)
+
+// World is a run in progress.
+type World struct {
+	Plan *plan.Plan
+	// Host is the clients' access to the network.
+	Host *streams.Host
+
+	workload    Workload
+	admin       Administrator
+	credentials *credentials // nil unless the run is secure
+	network     *streams.Network
+	root        string // of the data directories
+	began       time.Time
+	// context is canceled at the first violation, and at the end.
+	context context.Context
+	cancel  context.CancelFunc
+	// supervisors run processes, and others everything else.
+	supervisors, others sync.WaitGroup
+	readOnly            atomic.Int32
+	aiming              atomic.Int32 // at least len(aims)
+
+	mu        sync.Mutex // never held while waiting
+	random    *rand.Rand
+	timeline  io.Writer
+	result    plan.Result
+	cluster   *Cluster // the current one
+	clusters  int
+	starts    int
+	addresses int
+	scratch   string // see scratchDir
+	health    health
+
+	hellos       [Slots][]byte // the latest that each slot has sent in the clear
+	aims         []*aim
+	wallClocks   [Slots]time.Duration // how far ahead they are
+	acknowledged map[acknowledger]core.Index
+	idle         idleness
+	upgraded     [Slots]bool // see Process.OldVersion
+}
+
+// Slots is the number of machines for replicas. A slot keeps its client address, whichever replica runs there.
+const Slots = 6
+
+// clientSite is the machine of the clients and the operator.
+const clientSite streams.Site = Slots
+
+// ClientAddress returns the address at which clients reach a slot.
+func ClientAddress(slot int) string { return fmt.Sprintf("10.0.0.%d:8000", slot+1) }
+
+var runs atomic.Uint64
+
+// Run executes a valid plan, and writes each step, violation and log line of a replica to timeline.
+func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) (result plan.Result) {
+	audit.Enable()
+	seedRuntime(p.Seed)
+	defer func() {
+		// The bubble panics if goroutines remain, which has been reported with their stacks.
+		if result.Property != "" {
+			_ = recover()
+		}
+	}()
+	root := fmt.Sprintf("/serversim/%d", runs.Add(1))
+	synctest.Test(t, func(*testing.T) {
+		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // a restore needs a plausible date
+		network := streams.Options{Seed: p.Seed, Delay: p.Latency}
+		if Exact {
+			if network.BufferBytes = 64 << 10; p.Dense && p.Tight {
+				network.BufferBytes = 1 << 10
+			}
+		}
+		w := &World{Plan: p, acknowledged: map[acknowledger]core.Index{}, root: root, began: time.Now(), timeline: timeline,
+			random: rand.New(rand.NewPCG(p.Seed, 3))}
+		network.Tap = w.tap
+		w.network = streams.New(network)
+		w.context, w.cancel = context.WithCancel(context.Background())
+		w.Host = w.network.NewHost(clientSite, "client")
+		w.workload = newWorkload(w)
+		w.credentials = w.newCredentials()
+		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
+			w.admin = direct{}
+		}
+		defer w.removeScratch()
+		if p.Options.RetainSnapshots > 0 { // they are real files within the data directory
+			w.root = filepath.Join(w.scratchDir(), "data")
+		}
+		w.run()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		result = w.result
+	})
+	return result
+}
+
+func (w *World) run() {
+	if Exact {
+		w.Go(w.lookWhileBlocked)
+	}
+	if c := w.found(); c != nil {
+		w.execute(c)
+	}
+	simulated := w.Now()
+	w.cancel()
+	w.tearDown()
+	requests := w.workload.Check()
+	writes, hash := w.network.Traffic()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	r := &w.result
+	r.Requests, r.Simulated, r.Exact, r.Writes, r.Hash = requests, simulated, Exact, writes, digest.Finish(digest.Word(r.Hash, hash))
+}
+
+// execute runs the clients and the steps, and then checks that the cluster recovers.
+func (w *World) execute(first *Cluster) {
+	serving, stopClients := context.WithCancel(w.context)
+	defer stopClients()
+	w.workload.Clients(serving, first)
+	var monitor sync.WaitGroup
+	monitor.Go(func() { w.monitorAvailability(serving) })
+	monitor.Go(func() { w.monitorStates(serving) })
+	monitor.Go(func() { w.monitorClocks(serving) })
+	zero := time.Now()
+	var faults sync.WaitGroup
+	var procedures []plan.Step
+	for _, s := range w.Plan.Steps {
+		if slices.Contains(plan.Procedures, s.Kind) {
+			procedures = append(procedures, s)
+			continue
+		}
+		w.locked(func() { w.health.planned++ })
+		faults.Go(func() {
+			defer w.locked(func() { w.health.planned-- })
+			switch {
+			case !Sleep(w.context, s.At):
+			case s.On != "":
+				w.strike(s)
+			default:
+				w.inject(s, w.current().target(s.Target))
+			}
+		})
+	}
+	operator := make(chan struct{})
+	w.Go(func() {
+		defer close(operator)
+		for _, s := range procedures {
+			if Sleep(w.context, time.Until(zero.Add(s.At))) {
+				w.perform(serving, s)
+			}
+		}
+	})
+	faults.Wait()
+	Sleep(w.context, time.Until(zero.Add(w.Plan.Duration)))
+	select {
+	case <-operator: // each of its waits is bounded
+	case <-w.context.Done():
+	}
+	stopClients()
+	monitor.Wait()
+	if w.context.Err() == nil {
+		w.Logf("all steps have ended")
+		w.awaitRecovery()
+	}
+}
+
+// Go runs f on a goroutine that must have ended by the end of the run.
+func (w *World) Go(f func()) { w.others.Go(f) }
+
+// Context returns a context that is done after a violation, and at the end of the run.
+func (w *World) Context() context.Context { return w.context }
+
+// Now returns the simulated time since the run began.
+func (w *World) Now() time.Duration { return time.Since(w.began) }
+
+// NewRandom returns a seeded generator for one goroutine.
+func (w *World) NewRandom() *rand.Rand {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return rand.New(rand.NewPCG(w.random.Uint64(), 4))
+}
+
+// Pause draws the time between two requests of a client. Procedures and late faults can prolong a run well beyond its
+// duration, and clients then slow down, to keep it cheap.
+func (w *World) Pause(r *rand.Rand) time.Duration {
+	mean := w.Plan.Pause
+	if w.Now() > w.Plan.Duration+time.Second {
+		mean = max(mean, 500*time.Millisecond)
+	}
+	return time.Duration(r.Int64N(int64(2 * mean)))
+}
+
+func (w *World) intN(n int) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.random.IntN(n)
+}
+
+// Fail reports a violation, and ends the run. Only the first one counts.
+func (w *World) Fail(p plan.Property, detail string) {
+	w.mu.Lock()
+	first := w.result.Property == ""
+	if first {
+		w.result.Property, w.result.Detail = p, detail
+	}
+	w.mu.Unlock()
+	if first {
+		w.write("VIOLATION", string(p), false) // the detail may hold addresses, which the hash must not cover
+		w.cancel()
+	}
+}
+
+// Bounded calls f with a timeout, and reports a violation if f returns after it.
+func (w *World) Bounded(what string, timeout time.Duration, f func(context.Context)) {
+	w.bounded(what, timeout, f, func() bool { return false })
+}
+
+// Bounded is like [World.Bounded], for a call of the process's own methods. Those can be late if it freezes.
+func (p *Process) Bounded(what string, timeout time.Duration, f func(context.Context)) {
+	p.world.bounded(what, timeout, f, p.Froze)
+}
+
+func (w *World) bounded(what string, timeout time.Duration, f func(context.Context), excused func() bool) {
+	ctx, cancel := context.WithTimeout(w.context, timeout)
+	defer cancel()
+	late := time.AfterFunc(timeout+100*time.Millisecond, func() {
+		if !excused() {
+			w.Fail(plan.Deadlines, fmt.Sprintf("%s had a timeout of %v, and has not returned 100 ms after it", what, timeout))
+		}
+	})
+	defer late.Stop()
+	f(ctx)
+}
+
+// Sleep waits for d, and reports whether ctx is still not done.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,136 @@
+package calls
+
+import (
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// persistent has the methods that replica.Persistent adds to a state machine.
+type persistent interface {
+	Applied() (index, term uint64, ok bool)
+	Commit(index, term uint64) error
+	Sync() error
+}
+
+const (
+	methodApplied = "Applied"
+	methodCommit  = "Commit"
+	methodSync    = "Sync"
+	methodReopen  = "reopening the files after a crash"
+)
+
+// durability records what a persistent state machine has been asked to store, as positions in the log.
+type durability struct {
+	disk persistent // nil if the state machine has none
+	// commits lists where it may resume. The first is the position of its last Sync.
+	commits   []int
+	restoring bool // a restore is not synced yet, so it may also resume empty
+}
+
+// noteDisk finds out whether a state machine that has just been opened is persistent, and where it resumes.
+func (r *Run) noteDisk(c *replica) (index, term uint64) {
+	ok := false
+	if p, has := c.Machine.(persistent); has && r.call(c, methodApplied, nil, func() { index, term, ok = p.Applied() }) && ok {
+		c.disk = p
+	}
+	return index, term
+}
+
+// callDisk calls a method of a persistent state machine, and reports whether the run has not failed.
+func (r *Run) callDisk(c *replica, method string, f func() error) bool {
+	var err error
+	if c.disk != nil && r.call(c, method, nil, func() { err = f() }) && err != nil {
+		r.fail(c, &Failure{symptom: failed, method: method, text: err.Error()})
+	}
+	return r.failure == nil
+}
+
+// commit ends a batch. It names the last entry that the state machine is called for, so that a restored replica stores
+// the same one as the reference.
+func (r *Run) commit(c *replica) bool {
+	return r.callDisk(c, methodCommit, func() error {
+		at := r.calledAt(c)
+		if c.commits = append(c.commits, at); at == 0 {
+			return c.disk.Commit(0, 0)
+		}
+		return c.disk.Commit(uint64(r.log[at-1].Index), uint64(r.log[at-1].Term))
+	})
+}
+
+func (r *Run) calledAt(c *replica) int {
+	at := c.at
+	for _, batches := c.Machine.(entryApplier); !batches && at > 0 && r.log[at-1].Kind != core.EntryCommand; {
+		at--
+	}
+	return at
+}
+
+func (r *Run) sync(c *replica) bool {
+	return r.callDisk(c, methodSync, func() error {
+		c.commits, c.restoring = []int{r.calledAt(c)}, false
+		return c.disk.Sync()
+	})
+}
+
+// crash replaces a state machine by one that opens a copy of its files, as they are while it runs. The copy lacks
+// whatever the state machine holds only in memory.
+func (r *Run) crash(old *replica) {
+	if old.disk == nil || !r.subject.Files {
+		return
+	}
+	r.note(event{op: OpCrash, replica: old.id})
+	c := &replica{id: old.id, at: old.at}
+	var err error
+	if c.dir, err = os.MkdirTemp("", "simtest-machine-"); err == nil {
+		err = os.CopyFS(c.dir, os.DirFS(old.dir))
+	}
+	r.Retire(old.id)
+	if r.replicas[c.id] = c; err != nil {
+		r.fail(c, &Failure{symptom: misuse, text: "cannot copy the state machine's files: " + err.Error()})
+	}
+	if r.call(c, methodReopen, nil, func() { c.Instance, err = r.subject.Open(c.dir) }) && err != nil {
+		r.fail(c, &Failure{symptom: failed, method: methodReopen, text: err.Error()})
+	}
+	index, term := r.noteDisk(c)
+	n := slices.IndexFunc(old.commits, func(at int) bool {
+		return at == 0 && index == 0 || at > 0 && uint64(r.log[at-1].Index) == index && uint64(r.log[at-1].Term) == term
+	})
+	switch {
+	case n >= 0:
+		c.at, c.commits, c.restoring = old.commits[n], old.commits[:n+1], old.restoring
+	case old.restoring && index == 0:
+		c.at, c.commits = 0, []int{0}
+	default:
+		r.fail(c, &Failure{symptom: failed, method: methodReopen, text: fmt.Sprintf(
+			"Applied returns index %d and term %d, which is not a Commit since the last Sync", index, term)})
+	}
+	r.compare(c, methodReopen, nil)
+	r.checkInvariant(c, methodReopen)
+}
+
+// crashes takes a replica with files through the log, and crashes it after commands, syncs and a restore.
+func (t *trial) crashes() {
+	if c := t.replicas[reference]; c == nil || c.disk == nil || !t.subject.Files {
+		return
+	}
+	id, source, snapshot, n := t.Next(), t.Next(), t.Next(), len(t.log)
+	at := t.near(n)
+	t.do(OpSync, id, at, 0)
+	t.do(OpCrash, id, at, 0)
+	at += t.near(n - at)
+	t.do(OpCrash, id, at, 0)
+	at += t.near(n - at)
+	t.do(OpSnapshot, source, at, snapshot)
+	t.do(OpWrite, source, at, snapshot)
+	t.do(OpRestore, id, 0, snapshot)
+	if t.random.IntN(2) == 0 {
+		t.do(OpSync, id, 0, 0)
+	}
+	t.do(OpCrash, id, 0, 0)
+	t.walk(id, n)
+	t.Retire(source)
+	t.Retire(id)
+}

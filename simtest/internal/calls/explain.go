@@ -1,0 +1,419 @@
+package calls
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
+)
+
+// The kinds of bug. A panic and an error are named after their method.
+const (
+	kindNondeterministic = "nondeterministic Apply"
+	kindConstructor      = "nondeterministic constructor"
+	kindQueryVaries      = "nondeterministic query"
+	kindIncomplete       = "incomplete snapshot"
+	kindShared           = "snapshot shares memory with live state"
+	kindKeepsOld         = "Restore keeps old state"
+	kindQueryMutates     = "query mutates"
+	kindSnapshotMutates  = "snapshot mutates"
+	kindBatch            = "batches change the result"
+	kindRecovery         = "wrong state after a crash"
+	kindWrongReply       = "wrong reply"
+	kindInvariant        = "invariant violated"
+	kindModified         = "Apply modifies its command"
+)
+
+// differencesMax is how many fields an explanation shows.
+const differencesMax = 3
+
+// Explain describes the failure of a shrunk script: the kind of bug and the field, both values, the commands, the
+// steps, and what to look for. original is the run from which the script was shrunk, or of which it is a copy.
+func Explain(script Script, original *Run) string {
+	r := Play(original.subject, original.dog, script, 4*Tries)
+	if r == nil || r.failure.symptom == misuse {
+		return fmt.Sprintf("%s: %v\nIt did not happen again when the same calls were repeated, so it depends on something "+
+			"else: a clock, a random number, a goroutine or a global variable.", kindNondeterministic, original.failure)
+	}
+	x := explainer{Run: r, f: r.failure, script: script, original: original}
+	if x.f.gotState.node != nil && x.f.wantState.node != nil {
+		x.differences = deep.Diff(x.f.wantState.node, x.f.gotState.node, differencesMax)
+	}
+	x.kind = x.classify()
+	var b strings.Builder
+	b.WriteString(x.headline())
+	section := func(title string, lines []string) {
+		if len(lines) > 0 {
+			b.WriteString(title + "\n  " + strings.Join(lines, "\n  "))
+		}
+	}
+	section("", x.evidence())
+	section("\ncommands:", r.logLines())
+	if x.f.replica != reference {
+		section("\nsteps:", r.stepLines(x.kind == kindIncomplete || x.f.crashed()))
+	}
+	section("\ncause:", slices.Concat(wrap(x.advice()), wrap(x.effect()), wrap(x.healing())))
+	return b.String()
+}
+
+type explainer struct {
+	*Run
+	f           *Failure
+	script      Script
+	original    *Run
+	differences []deep.Difference
+	kind        string
+}
+
+// classify names the kind of bug. The script is minimal, so every event in it is necessary for the failure.
+func (x *explainer) classify() string {
+	f, names := x.f, x.subject.Names
+	happened := func(events []event, match func(event) bool) bool { return slices.ContainsFunc(events, match) }
+	count := func(op Op) (n int) {
+		for _, e := range x.events {
+			if e.op == op {
+				n++
+			}
+		}
+		return n
+	}
+	if count(OpCrash) > 0 && f.symptom != panicked {
+		return kindRecovery
+	}
+	if f.symptom == stateDiffers && f.method != names.Apply && f.method != names.Restore {
+		return map[string]string{methodNew: kindConstructor, names.Query: kindQueryMutates,
+			names.Snapshot: kindSnapshotMutates, names.Write: kindSnapshotMutates,
+			methodDiscard: kindSnapshotMutates}[f.method]
+	}
+	restored := false
+	for i, e := range x.events {
+		if e.op != OpRestore || f.replica == reference {
+			continue
+		}
+		restored = true
+		if happened(x.events[:i], func(before event) bool { return before.replica == e.replica }) || x.keepsInitial() {
+			return kindKeepsOld
+		}
+		taken := slices.IndexFunc(x.events, func(t event) bool { return t.op == OpSnapshot && t.snapshot == e.snapshot })
+		written := slices.IndexFunc(x.events, func(t event) bool { return t.op == OpWrite && t.snapshot == e.snapshot })
+		if happened(x.events[taken+1:written], func(t event) bool { return t.replica == e.snapshot.replica }) {
+			return kindShared
+		}
+	}
+	switch {
+	case f.symptom == panicked:
+		return "panic in " + f.method
+	case f.symptom == failed:
+		return f.method + " fails"
+	case f.symptom == modified:
+		return kindModified
+	case restored:
+		return kindIncomplete
+	case f.symptom == violated:
+		return kindInvariant
+	case f.symptom == rejected:
+		return kindWrongReply
+	case happened(x.events, func(e event) bool { return e.batch }):
+		return kindBatch
+	case count(OpSnapshot) > 0:
+		return kindSnapshotMutates
+	case f.symptom == answerDiffers && count(OpQuery) > 2:
+		return kindWrongReply
+	case f.symptom == answerDiffers:
+		return kindQueryVaries
+	case count(OpQuery) > 0:
+		return kindQueryMutates
+	}
+	return kindNondeterministic
+}
+
+// keepsInitial reports whether a restored replica has an entry that the constructor made and a command removed.
+func (x *explainer) keepsInitial() bool {
+	if len(x.differences) == 0 || x.differences[0].A != deep.Absent {
+		return false
+	}
+	return slices.Contains(deep.Diff(x.f.wantState.node, x.results[0].state.node, differencesMax), x.differences[0])
+}
+
+// headline returns the kind, and what is affected.
+func (x *explainer) headline() string {
+	f := x.f
+	switch {
+	case f.crashed() && (x.kind == kindKeepsOld || x.kind == kindShared):
+		return fmt.Sprintf("%s: %s fails: %s", x.kind, f.method, plain(f.text))
+	case f.crashed() || f.symptom == violated:
+		return x.kind + ": " + plain(f.text)
+	case f.symptom == modified:
+		return x.kind
+	case len(x.differences) > 0:
+		return x.kind + ": " + fieldText(x.differences[0].Field)
+	case f.symptom == stateDiffers:
+		return x.kind + ": the result of Digest"
+	case f.method == x.subject.Names.Query:
+		return x.kind + ": the reply to the query " + x.subject.Text(f.input)
+	}
+	return x.kind + ": the reply to " + x.subject.Text(f.input)
+}
+
+func fieldText(field string) string {
+	if field == "" {
+		return "the state"
+	}
+	return "field " + field
+}
+
+// evidence shows both values of whatever differs.
+func (x *explainer) evidence() (lines []string) {
+	f, names := x.f, x.subject.Names
+	here, there := "on replica "+x.name(f.replica), "on the reference, a replica that only applies the commands"
+	switch {
+	case x.kind == kindQueryMutates && f.method == names.Query:
+		here, there = "after the query "+x.subject.Text(f.input), "before it"
+	case x.kind == kindShared && x.fuzzy:
+		here += ", which has replayed the commands after the snapshot"
+	case x.kind == kindShared && f.method == names.Restore:
+		here, there = here+", after "+names.Restore, "when the snapshot was taken"
+	case f.symptom == answerDiffers:
+		there = "on replica " + x.name(f.other) + ", after the same commands"
+	case f.method != names.Apply && f.method != names.Query:
+		here += ", after " + f.method
+	}
+	both := func(what, got, want string) {
+		lines = append(lines, fmt.Sprintf("%s is %s %s,", what, got, here),
+			fmt.Sprintf("%*s %s %s.", len([]rune(what))+3, "but", want, there))
+	}
+	for _, d := range x.differences {
+		both(cmp.Or(d.Path, "the state"), d.B, d.A)
+	}
+	switch f.symptom {
+	case stateDiffers:
+		if len(x.differences) == 0 {
+			both("Digest()", fmt.Sprintf("%#x", f.gotState.digest), fmt.Sprintf("%#x", f.wantState.digest))
+			lines = append(lines, "All compared fields are equal, so check that Digest depends only on the state.")
+		}
+	case replyDiffers, answerDiffers:
+		got, want := Quote(f.got), Quote(f.want)
+		if max(len(f.got), len(f.want)) > quotedBytesMax {
+			got, want = plain(deep.Excerpt(string(f.got), string(f.want))), plain(deep.Excerpt(string(f.want), string(f.got)))
+		}
+		both("the reply", got, want)
+	case rejected:
+		lines = append(lines, x.rejection()...)
+	case violated:
+		lines = append(lines, "the state after "+f.method+": "+f.gotState.node.Text(stateBytes))
+	case modified:
+		lines = append(lines, fmt.Sprintf("the command was %s, and afterwards it is %s", Quote(f.input), Quote(f.got)))
+	case panicked:
+		lines = append(lines, f.stack...)
+	}
+	return lines
+}
+
+const stateBytes = 400
+
+// rejection describes a reply that the model rejects. A model does not say what it expects, so this offers it the other
+// replies that the run has seen.
+func (x *explainer) rejection() []string {
+	f := x.f
+	offers := [][]byte{{}}
+	for _, r := range x.original.results {
+		offers = append(offers, r.reply)
+	}
+	for _, a := range x.original.answers {
+		offers = append(offers, a.reply)
+	}
+	for _, r := range x.results {
+		offers = append(offers, r.reply)
+	}
+	expected, modelState := "which the model rejects.", ""
+	_ = protect(func() {
+		modelState = deep.Capture(f.before.model, deep.Options{}).Text(stateBytes)
+		if d, ok := x.model.(linearizability.Describer); ok {
+			modelState = plain(d.DescribeState(f.before.model))
+		}
+	})
+	for _, offer := range offers {
+		ok := false
+		if offer != nil {
+			_ = protect(func() { _, ok, _ = stepModel(x.model, f.before.model, f.time, f.input, offer) })
+		}
+		if ok {
+			expected = "but the model expects " + Quote(offer) + "."
+			break
+		}
+	}
+	return []string{
+		"the reply is " + Quote(f.got) + ", " + expected,
+		"the state before the call: " + f.before.state.node.Text(stateBytes),
+		"the model's state before the call: " + modelState,
+	}
+}
+
+// advice says what this kind of bug usually is.
+func (x *explainer) advice() string {
+	n := x.subject.Names
+	switch x.kind {
+	case kindNondeterministic:
+		return fmt.Sprintf("Two replicas applied the same commands and got different results, so %s depends on something "+
+			"besides the state and the command. %s", n.Apply, x.source())
+	case kindConstructor:
+		return "Two new state machines differ. If the field is local to a replica, list it in Spec.Ignore."
+	case kindQueryVaries:
+		return fmt.Sprintf("%s gives different replies from equal states. %s", n.Query, x.source())
+	case kindIncomplete:
+		return fmt.Sprintf("A new replica that restores a snapshot does not get the state of the replica that took it. "+
+			"Either the value is left out of the snapshot or written ambiguously (%s), or %s does not read it back or "+
+			"rebuild it.", methodList(n.Snapshot, n.Write), n.Restore)
+	case kindShared:
+		if x.fuzzy {
+			return "The snapshot already has the effect of a later command, and replaying that command changes the " +
+				"state again. Spec.FuzzySnapshots is right only if such a replay is harmless."
+		}
+		return fmt.Sprintf("The snapshot is right if it is written at once, but not if the replica continues between %s "+
+			"and %s, as it may. %[1]s must copy the maps, slices and pointed-to values that it hands over, at every depth.",
+			n.Snapshot, n.Write)
+	case kindKeepsOld:
+		return fmt.Sprintf("%s merges the snapshot into what the replica had before, or does not reset all of it. A "+
+			"follower that lags receives a snapshot while it has an older state, so %[1]s must discard that state first.",
+			n.Restore)
+	case kindQueryMutates:
+		return "A query runs on one replica only and is not in the log, so it must not change the state."
+	case kindSnapshotMutates:
+		return "Each replica takes snapshots at times of its own, so taking or writing one must not change the state."
+	case kindRecovery:
+		return "Commit must store the index and the term atomically with all of the state, and Sync must write whatever " +
+			"is still in memory. Opening the files must load all of it, and discard changes that came after that Commit."
+	case kindBatch:
+		return "The result is right if the commands are applied one at a time. Replicas divide the log into batches " +
+			"differently, so a command must see the effects of earlier commands in its batch."
+	case kindWrongReply:
+		if x.f.symptom == answerDiffers {
+			return "The reply depends on which queries the replica has answered before, through something that is not " +
+				"compared. Look for a cache that a command fails to invalidate."
+		}
+		return "No fault and no snapshot is needed. Either the state machine or the model gets the last call wrong, or " +
+			"an earlier command has left their states different."
+	case kindModified:
+		return "The log and the other replicas share the bytes of a command, so copy them before you change them."
+	}
+	return ""
+}
+
+func methodList(a, b string) string {
+	if a == b {
+		return a
+	}
+	return a + ", " + b
+}
+
+// source guesses where nondeterminism comes from, by how the wrong value varies from run to run.
+func (x *explainer) source() string {
+	if x.script.has(OpPause) {
+		return "The results differ only if real time passes, so it reads the clock. Use the time of the log entry, or put " +
+			"the time in the command."
+	}
+	values, failures := map[string]bool{}, 0
+	for range Tries {
+		if r := Play(x.subject, x.dog, x.script, 1); r != nil {
+			failures++
+			values[fmt.Sprint(r.failure.gotState.sum, r.failure.gotState.digest, r.failure.got)] = true
+		}
+	}
+	if failures == Tries && len(values) > Tries*3/4 {
+		return "The value is new in every run, which is typical of time.Now, a random number or a global counter."
+	}
+	return fmt.Sprintf("The replicas disagreed in %d of %d runs, with %d different values. A few recurring values are "+
+		"typical of the iteration order of a map, or of a random choice.", failures, Tries, len(values))
+}
+
+// effect looks for an input that lets a client see a difference in state. If there is none, the field may be harmless.
+func (x *explainer) effect() string {
+	if x.f.symptom != stateDiffers || len(x.differences) == 0 || x.script.has(OpPause) {
+		return ""
+	}
+	for _, extended := range x.extensions() {
+		r := NewRun(x.subject, x.dog)
+		r.blind = true
+		if f := r.play(extended).failure; f != nil && (f.symptom == replyDiffers || f.symptom == answerDiffers) {
+			got, want := f.got, f.want
+			if f.symptom == answerDiffers {
+				got, want = want, got
+			}
+			return fmt.Sprintf("Clients can see it: replica %s then answers %s with %s instead of %s.", x.name(x.f.replica),
+				x.subject.Text(f.input), Quote(got), Quote(want))
+		}
+	}
+	if field := x.differences[0].Field; field != "" && !x.subject.ByDigest && x.kind != kindShared {
+		return fmt.Sprintf("If %s is not replicated state but a cache or a statistic, list it in Spec.Ignore.", field)
+	}
+	return ""
+}
+
+// healing says so if a snapshot that is too new does no harm once the later commands have been replayed.
+func (x *explainer) healing() string {
+	if x.kind != kindShared || x.fuzzy || x.subject.ByDigest {
+		return ""
+	}
+	r := NewRun(x.subject, x.dog)
+	if r.fuzzy = true; r.play(x.script).failure != nil {
+		return ""
+	}
+	return "In this example, replaying the later commands repairs the state. If your snapshots rely on that by design, " +
+		"set Spec.FuzzySnapshots to test that it always does."
+}
+
+// extensions returns the script with one more query or command, for some of those that the original run had.
+func (x *explainer) extensions() (scripts []Script) {
+	const inputsMax = 60
+	seen := map[string]bool{}
+	fresh := 1 + slices.MaxFunc(x.script.Steps, byReplica).Replica
+	at := (&trial{Run: x.Run}).index(x.f.at)
+	var queries [][]byte
+	for _, a := range x.original.answers {
+		queries = append(queries, []byte(a.query))
+	}
+	for random := rand.New(rand.NewPCG(5, 6)); x.subject.Query != nil && len(queries) < inputsMax; {
+		queries = append(queries, slices.Clone(x.subject.Query(random)))
+	}
+	for _, query := range queries {
+		if !seen[string(query)] && len(seen) < inputsMax {
+			seen[string(query)] = true
+			c := x.script.clone()
+			c.Steps = append(c.Steps, Step{Op: OpQuery, Replica: x.f.replica, Index: at, Query: query},
+				Step{Op: OpQuery, Replica: fresh, Index: at, Query: query})
+			scripts = append(scripts, c)
+		}
+	}
+	clear(seen)
+	for _, e := range slices.Concat(x.script.Log, x.original.log) {
+		if e.Kind == core.EntryCommand && !seen[string(e.Data)] && len(seen) < inputsMax && len(x.script.Log) > 0 {
+			seen[string(e.Data)] = true
+			c, last := x.script.clone(), x.script.Log[len(x.script.Log)-1]
+			e.Index, e.Term, e.Time = last.Index+1, last.Term, last.Time
+			c.Log, c.Steps = append(c.Log, e), append(c.Steps, Step{Op: OpApply, Replica: x.f.replica, Index: e.Index})
+			scripts = append(scripts, c)
+		}
+	}
+	return scripts
+}
+
+// wrap breaks a paragraph into lines.
+func wrap(text string) (lines []string) {
+	const width = 100
+	for len(text) > width {
+		cut := strings.LastIndexByte(text[:width], ' ')
+		if cut <= 0 {
+			break
+		}
+		lines, text = append(lines, text[:cut]), text[cut+1:]
+	}
+	if text != "" {
+		lines = append(lines, text)
+	}
+	return lines
+}

@@ -1,0 +1,554 @@
+package calls
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
+)
+
+// reference is the ID of the replica that only applies the log.
+const reference = 0
+
+// A Run executes steps, and stops at the first failure. It must be used by one goroutine, and closed.
+type Run struct {
+	subject *Subject
+	dog     *watchdog.Dog
+	model   linearizability.Model
+	detail  bool // keep states and events, to explain a failure
+	blind   bool // compare replies only
+	fuzzy   bool // see Subject.Fuzzy
+
+	log       []core.Entry
+	results   []result // results[n] is the reference after n entries
+	finished  time.Time
+	replicas  map[int]*replica
+	snapshots map[int]*snapshot
+	answers   []answer
+	answered  map[question]int // positions in answers
+	due       map[string]bool  // the commands that a Timed machine has asked for
+	highest   int              // the highest number of a replica or snapshot
+	reached   int              // the highest position of any replica but the reference
+	goroutine string
+
+	steps   []Step // without those that only catch up
+	events  []event
+	work    int // roughly, the number of calls
+	failure *Failure
+}
+
+// A replica is an instance with its position in the log.
+type replica struct {
+	Instance
+	id      int
+	dir     string
+	at      int // the number of entries that its state covers
+	pending []*snapshot
+	broken  bool // it has panicked, and may hold its locks
+	durability
+}
+
+// A result is what the reference did with an entry.
+type result struct {
+	reply []byte
+	state state
+	model any    // the state of the model
+	time  uint64 // the log time of the model
+}
+
+type state struct {
+	sum, digest uint64     // by reflection, and by the machine's own Digest
+	node        *deep.Node // nil unless the run keeps details
+}
+
+type question struct {
+	at    int
+	query string
+}
+
+type answer struct {
+	question
+	reply   []byte
+	replica int
+}
+
+// NewRun returns a run with an empty log. dog may be nil.
+func NewRun(s *Subject, dog *watchdog.Dog) *Run {
+	return &Run{subject: s, dog: dog, fuzzy: s.Fuzzy, replicas: map[int]*replica{}, snapshots: map[int]*snapshot{},
+		answered: map[question]int{}, due: map[string]bool{}}
+}
+
+// play executes steps on log, and closes the run.
+func (r *Run) play(s Script) *Run {
+	defer r.Close()
+	r.log = s.Log
+	for _, step := range s.Steps {
+		r.Do(step)
+	}
+	return r
+}
+
+// Append adds e to the log, unless the log already reaches its index.
+func (r *Run) Append(e core.Entry) {
+	if n := len(r.log); n == 0 || e.Index > r.log[n-1].Index {
+		r.log = append(r.log, e)
+	}
+}
+
+// Next returns an unused number for a replica or a snapshot.
+func (r *Run) Next() int {
+	r.highest++
+	return r.highest
+}
+
+// Failure returns the failure that stopped the run, or nil.
+func (r *Run) Failure() *Failure { return r.failure }
+
+// Script returns a script that repeats the run up to its failure.
+func (r *Run) Script() Script { return Script{r.log, r.steps}.clone() }
+
+// Reply returns the reference's reply to the entry at index, or nil if it has none.
+func (r *Run) Reply(index core.Index) []byte {
+	if n := position(r.log, index); n < len(r.results) {
+		return r.results[n].reply
+	}
+	return nil
+}
+
+// Do executes a step, and returns the reply to its query. After a failure it does nothing.
+func (r *Run) Do(step Step) (reply []byte) {
+	if r.failure != nil {
+		return nil
+	}
+	r.highest = max(r.highest, step.Replica, step.Snapshot)
+	if step.Op == OpPause {
+		r.pause()
+	} else if c := r.replica(step.Replica); r.catchUp(c, position(r.log, step.Index), step.Op == OpBatch) {
+		switch step.Op {
+		case OpQuery:
+			reply = r.query(c, step.Query)
+		case OpSnapshot:
+			r.snapshot(c, step.Snapshot)
+		case OpWrite, OpDiscard:
+			r.release(c, step.Snapshot, step.Op == OpWrite)
+		case OpRestore:
+			r.restore(c, step.Snapshot)
+		case OpSync:
+			r.note(event{op: OpSync, replica: c.id})
+			r.sync(c)
+		case OpCrash:
+			r.crash(c)
+		}
+	}
+	if step.Op != OpApply || r.failure != nil {
+		r.steps = append(r.steps, step)
+	}
+	return reply
+}
+
+// Due returns what the replica's Due method returns, if it has one.
+func (r *Run) Due(id int) (time uint64, command []byte) {
+	if c := r.replicas[id]; c != nil {
+		if m, ok := c.Machine.(timed); ok {
+			r.call(c, methodDue, nil, func() { time, command = m.Due() })
+		}
+	}
+	return time, command
+}
+
+// Repeated reports whether the last command that the replica applied was a duplicate.
+func (r *Run) Repeated(id int) (repeated bool) {
+	if c := r.replicas[id]; c != nil && c.Repeated != nil {
+		r.call(c, methodRepeated, nil, func() { repeated = c.Repeated() })
+	}
+	return repeated
+}
+
+// Retire releases the snapshots of a replica, closes it, and removes its directory.
+func (r *Run) Retire(id int) {
+	c := r.replicas[id]
+	if c == nil {
+		return
+	}
+	delete(r.replicas, id)
+	if !c.broken {
+		r.dog.Enter(watchdog.Call{Replica: id, Method: "Close"})
+		_ = protect(func() { // A process may as well have crashed, so what happens here is not judged.
+			for _, s := range c.pending {
+				s.finish(false)
+			}
+			if c.Close != nil {
+				c.Close()
+			}
+		})
+		r.dog.Leave()
+	}
+	if c.dir != "" {
+		_ = os.RemoveAll(c.dir)
+	}
+}
+
+// Close retires all replicas. It is idempotent.
+func (r *Run) Close() {
+	for _, id := range slices.Sorted(maps.Keys(r.replicas)) {
+		r.Retire(id)
+	}
+}
+
+// replica returns the replica with that ID, which it opens if necessary.
+func (r *Run) replica(id int) *replica {
+	if c := r.replicas[id]; c != nil {
+		return c
+	}
+	c := &replica{id: id, durability: durability{commits: []int{0}}}
+	r.replicas[id] = c
+	r.work += 4
+	var err error
+	if r.subject.Files {
+		if c.dir, err = os.MkdirTemp("", "simtest-machine-"); err != nil {
+			r.fail(c, &Failure{symptom: misuse, text: err.Error()})
+		}
+	}
+	if r.call(c, methodNew, nil, func() { c.Instance, err = r.subject.Open(c.dir) }) && err != nil {
+		r.fail(c, &Failure{symptom: misuse, text: "cannot create the state machine: " + err.Error()})
+	}
+	if r.noteDisk(c); id != reference {
+		r.compare(c, methodNew, nil)
+	}
+	return c
+}
+
+// The calls that are not methods of Machine.
+const (
+	methodNew       = "the constructor"
+	methodState     = "Digest or Spec.State"
+	methodModel     = "the model"
+	methodInvariant = "the invariant"
+	methodDue       = "Due"
+	methodRepeated  = "Repeated"
+)
+
+// IsCheck reports whether a call that a watchdog has seen only observes a state machine.
+func IsCheck(method string) bool {
+	return slices.Contains([]string{methodState, methodModel, methodInvariant, methodDue, methodRepeated}, method)
+}
+
+// call calls f, which is the user's code, and reports whether the run has not failed.
+func (r *Run) call(c *replica, method string, input []byte, f func()) bool {
+	if r.failure != nil {
+		return false
+	}
+	r.work++
+	r.dog.Enter(watchdog.Call{Replica: c.id, Method: method, Input: input})
+	defer r.dog.Leave()
+	if len(c.pending) > 0 {
+		defer r.writeIfBlocked(c)()
+	}
+	var err error
+	p := protect(func() {
+		f()
+		if m, ok := c.Machine.(fallible); ok {
+			err = m.Err()
+		}
+	})
+	if p != nil {
+		c.broken = true
+		r.fail(c, &Failure{symptom: panicked, method: method, input: input, text: p.value, stack: p.stack})
+	} else if err != nil {
+		r.fail(c, &Failure{symptom: failed, method: method, input: input, text: err.Error()})
+	}
+	return r.failure == nil
+}
+
+type recovered struct {
+	value string
+	stack []string
+}
+
+func protect(f func()) (p *recovered) {
+	defer func() {
+		if value := recover(); value != nil {
+			g := watchdog.Parse(string(debug.Stack()))
+			p = &recovered{fmt.Sprint(value), g.Lines()}
+		}
+	}()
+	f()
+	return nil
+}
+
+// fail records f, which happened at c, unless the run has already failed.
+func (r *Run) fail(c *replica, f *Failure) {
+	if r.failure == nil {
+		f.replica, f.at = c.id, c.at
+		r.failure = f
+	}
+}
+
+// advance has the reference apply the first n entries, and reports whether the run has not failed.
+func (r *Run) advance(n int) bool {
+	if r.failure != nil || n < len(r.results) {
+		return r.failure == nil
+	}
+	c := r.replica(reference)
+	if len(r.results) == 0 {
+		first := result{state: r.observe(c)}
+		if r.subject.NewModel != nil {
+			r.call(c, methodModel, nil, func() {
+				r.model = r.subject.NewModel()
+				first.model = r.model.Init()
+			})
+		}
+		r.results = append(r.results, first)
+	}
+	for c.at < n && r.failure == nil {
+		e, next := &r.log[c.at], r.results[c.at]
+		next.reply = nil
+		if replies := r.apply(c, c.at+1); replies != nil {
+			next.reply, next.state = replies[0], r.observe(c)
+			if next.state.sum != r.results[0].state.sum || next.state.digest != r.results[0].state.digest {
+				r.subject.changed.Store(true)
+			}
+		}
+		r.results = append(r.results, next)
+		if e.Kind == core.EntryCommand && r.failure == nil {
+			r.checkCommand(c, e)
+			r.checkInvariant(c, r.subject.Names.Apply)
+		}
+	}
+	return r.failure == nil
+}
+
+// apply has c apply the entries up to position end in one call. It returns nil if the machine was not called, or
+// failed.
+func (r *Run) apply(c *replica, end int) (replies [][]byte) {
+	entries := r.log[c.at:end]
+	m, batches := c.Machine.(entryApplier)
+	r.note(event{op: OpApply, replica: c.id, from: c.at, to: end})
+	if c.at = end; c.id != reference {
+		r.reached = max(r.reached, end)
+	}
+	last := &entries[len(entries)-1]
+	if !batches && last.Kind != core.EntryCommand {
+		return nil
+	}
+	own := slices.Clone(entries) // One replica's mistake must not reach the others.
+	for i := range own {
+		own[i].Data = slices.Clip(bytes.Clone(own[i].Data))
+	}
+	const given = "given"
+	method, input := r.subject.Names.Apply, commandOf(last)
+	ok := r.call(c, method, input, func() {
+		if batches {
+			replies = m.ApplyEntries(own)
+		} else {
+			replies = [][]byte{c.Machine.Apply(uint64(last.Index), last.Time, own[0].Data, []byte(given))}
+		}
+	})
+	if !ok || !r.commit(c) {
+		return nil
+	}
+	if len(replies) != len(entries) {
+		r.fail(c, &Failure{symptom: failed, method: method, input: input,
+			text: fmt.Sprintf("it returned %d replies for %d entries", len(replies), len(entries))})
+		return nil
+	}
+	kept := make([][]byte, len(entries))
+	for i, reply := range replies {
+		if !batches {
+			if reply, ok = bytes.CutPrefix(reply, []byte(given)); !ok {
+				r.fail(c, &Failure{symptom: failed, method: method, input: input,
+					text: "it must append its reply to its last argument, and return the result"})
+			}
+		}
+		if entries[i].Kind == core.EntryCommand {
+			kept[i] = append([]byte{}, reply...)
+		}
+		if !bytes.Equal(own[i].Data, entries[i].Data) {
+			r.fail(c, &Failure{symptom: modified, method: method, input: entries[i].Data, got: own[i].Data})
+		}
+	}
+	return kept
+}
+
+func commandOf(e *core.Entry) []byte {
+	if e.Kind != core.EntryCommand {
+		return nil
+	}
+	return e.Data
+}
+
+// catchUp has c apply the entries up to position end, and reports whether the run has not failed.
+func (r *Run) catchUp(c *replica, end int, batch bool) bool {
+	_, batches := c.Machine.(entryApplier)
+	for c.at < end {
+		from, to := c.at, c.at+1
+		if batch && batches {
+			to = end
+		}
+		if !r.advance(to) {
+			break
+		}
+		replies := r.apply(c, to)
+		for i, reply := range replies {
+			if want := r.results[from+i+1].reply; r.failure == nil && !bytes.Equal(reply, want) {
+				f := &Failure{symptom: replyDiffers, method: r.subject.Names.Apply, input: r.log[from+i].Data,
+					got: reply, want: want, gotState: r.explained(c), wantState: r.results[to].state}
+				r.fail(c, f)
+			}
+		}
+		if replies != nil {
+			r.compare(c, r.subject.Names.Apply, commandOf(&r.log[to-1]))
+		}
+	}
+	return r.failure == nil
+}
+
+// query has c answer a query. The answer must be the same on every replica that has applied the same entries.
+func (r *Run) query(c *replica, query []byte) (reply []byte) {
+	method := r.subject.Names.Query
+	ok := r.call(c, method, query, func() {
+		if own := bytes.Clone(query); c.Read != nil {
+			reply = append([]byte{}, c.Read(own)...)
+		} else {
+			reply = append([]byte{}, c.Machine.Query(own, nil)...)
+		}
+	})
+	r.note(event{op: OpQuery, replica: c.id, input: query, output: reply, failed: !ok})
+	if r.compare(c, method, query); r.failure != nil {
+		return nil
+	}
+	q := question{c.at, string(query)}
+	if i, ok := r.answered[q]; !ok {
+		r.answered[q] = len(r.answers)
+		r.answers = append(r.answers, answer{q, reply, c.id})
+		r.checkReply(c, method, &r.results[c.at], r.results[c.at].time, query, reply)
+	} else if was := &r.answers[i]; !bytes.Equal(reply, was.reply) {
+		r.fail(c, &Failure{symptom: answerDiffers, method: method, input: query, got: reply, want: was.reply,
+			other: was.replica})
+	}
+	return reply
+}
+
+// pause makes sure that the clock shows another second for the later steps than it did for the reference.
+func (r *Run) pause() {
+	r.finishReference()
+	time.Sleep(time.Until(r.finished.Truncate(time.Second).Add(time.Second)))
+	r.note(event{op: OpPause})
+}
+
+func (r *Run) finishReference() {
+	if r.finished.IsZero() {
+		r.advance(len(r.log))
+		r.finished = time.Now()
+	}
+}
+
+// observe returns the state of c.
+func (r *Run) observe(c *replica) (s state) {
+	var handle *deep.Handle
+	r.call(c, methodState, nil, func() {
+		if m, ok := c.Machine.(digester); ok {
+			s.digest = m.Digest()
+		}
+		if !r.subject.ByDigest {
+			s.sum, handle = deep.Digest(c.State(), r.options(c))
+		}
+	})
+	if handle != nil {
+		r.fail(c, &Failure{symptom: misuse, text: fmt.Sprintf("the state machine has a %s in %s, and reflection cannot "+
+			"see what that holds. Set Spec.State to a function that reads the state or, if no replicated state is "+
+			"in there, list the field in Spec.Ignore", handle.Type, cmp.Or(handle.Field, "its state"))})
+	}
+	if r.detail {
+		s.node = r.capture(c)
+	}
+	return s
+}
+
+func (r *Run) options(c *replica) deep.Options {
+	return deep.Options{Ignore: r.subject.Ignore, Dir: c.dir}
+}
+
+func (r *Run) capture(c *replica) (n *deep.Node) {
+	r.call(c, methodState, nil, func() { n = deep.Capture(c.State(), r.options(c)) })
+	return n
+}
+
+// explained returns the state of c if the run keeps details.
+func (r *Run) explained(c *replica) state {
+	if !r.detail {
+		return state{}
+	}
+	return r.observe(c)
+}
+
+// compare checks that c, on which method has just been called, has the state that the reference had at that position.
+func (r *Run) compare(c *replica, method string, input []byte) {
+	if !r.advance(c.at) || r.blind {
+		return
+	}
+	if got, want := r.observe(c), r.results[c.at].state; got.sum != want.sum || got.digest != want.digest {
+		r.fail(c, &Failure{symptom: stateDiffers, method: method, input: input, gotState: got, wantState: want})
+	}
+}
+
+func (r *Run) checkInvariant(c *replica, after string) {
+	var err error
+	if c.Check != nil && r.call(c, methodInvariant, nil, func() { err = c.Check() }) && err != nil {
+		r.fail(c, &Failure{symptom: violated, method: after, text: err.Error(), gotState: r.explained(c)})
+	}
+}
+
+// checkCommand steps the model with the command that the reference has just applied.
+func (r *Run) checkCommand(c *replica, e *core.Entry) {
+	if r.model == nil {
+		return
+	}
+	next := &r.results[c.at]
+	if m, ok := r.model.(linearizability.Timed); ok {
+		r.call(c, methodModel, e.Data, func() {
+			if m.Passes(e.Data) {
+				next.time = e.Time
+			}
+		})
+	}
+	if !r.due[string(e.Data)] && !r.Repeated(c.id) { // A model sees only what clients ask for, and only once.
+		next.model = r.checkReply(c, r.subject.Names.Apply, &r.results[c.at-1], next.time, e.Data, next.reply)
+	}
+	if _, command := r.Due(c.id); command != nil {
+		r.due[string(command)] = true
+	}
+}
+
+// checkReply asks the model, if there is one, whether reply is right, and returns its next state.
+func (r *Run) checkReply(c *replica, method string, before *result, time uint64, input, reply []byte) (next any) {
+	if r.model == nil {
+		return nil
+	}
+	var ok bool
+	var err error
+	switch {
+	case !r.call(c, methodModel, input, func() { next, ok, err = stepModel(r.model, before.model, time, input, reply) }):
+	case err != nil:
+		r.fail(c, &Failure{symptom: misuse, text: fmt.Sprintf("the model cannot check %s: %v", r.subject.Text(input), err)})
+	case !ok:
+		r.fail(c, &Failure{symptom: rejected, method: method, input: input, got: reply, before: *before, time: time})
+	}
+	return next
+}
+
+func stepModel(m linearizability.Model, state any, time uint64, input, output []byte) (any, bool, error) {
+	if m, ok := m.(linearizability.Timed); ok {
+		return m.StepAt(state, time, input, output)
+	}
+	return m.Step(state, input, output)
+}

@@ -1,0 +1,175 @@
+package calls
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	seaworthy "github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
+)
+
+// A snapshot goes through three stages: taken, finished (written or discarded), and released by its step. It is
+// finished before its step only if it holds a lock.
+type snapshot struct {
+	source   io.WriterTo // nil once it is finished
+	replica  int
+	at       int
+	written  int // the replica's position when it released the snapshot
+	bytes    []byte
+	err      error
+	panicked *recovered
+	usable   bool // its step has written it, or the state machine has declined to
+}
+
+// finish writes the snapshot if write is set, and closes it.
+func (s *snapshot) finish(write bool) {
+	source := s.source
+	if source == nil {
+		return
+	}
+	s.source = nil
+	s.panicked = protect(func() {
+		if write {
+			var b bytes.Buffer
+			_, s.err = source.WriteTo(&b)
+			s.bytes = b.Bytes()
+		}
+		if c, ok := source.(io.Closer); ok {
+			s.err = errors.Join(s.err, c.Close())
+		}
+	})
+}
+
+func (s *snapshot) declined() bool { return errors.Is(s.err, seaworthy.ErrSnapshotDeclined) }
+
+func (r *Run) snapshot(c *replica, id int) {
+	if len(c.pending) > 0 || !r.sync(c) { // A replica takes one snapshot at a time.
+		return
+	}
+	s := &snapshot{replica: c.id, at: c.at}
+	method := r.subject.Names.Snapshot
+	r.note(event{op: OpSnapshot, replica: c.id, snapshot: s})
+	ok := r.call(c, method, nil, func() {
+		if s.source = c.Machine.Snapshot(); s.source == nil {
+			s.err = errors.New(method + " returned nil")
+		} else if r.subject.blocked.Load() >= blockedMax {
+			s.finish(true)
+		}
+	})
+	if ok {
+		r.snapshots[id], c.pending = s, append(c.pending, s)
+		r.compare(c, method, nil)
+	}
+}
+
+const methodDiscard = "releasing a snapshot"
+
+func (r *Run) release(c *replica, id int, write bool) {
+	s := r.snapshots[id]
+	if !slices.Contains(c.pending, s) {
+		return
+	}
+	c.pending = nil
+	method, op := r.subject.Names.Write, OpWrite
+	if !write {
+		method, op = methodDiscard, OpDiscard
+	}
+	r.note(event{op: op, replica: c.id, snapshot: s})
+	r.call(c, method, nil, func() { s.finish(write) })
+	switch {
+	case s.panicked != nil:
+		c.broken = true
+		r.fail(c, &Failure{symptom: panicked, method: method, text: s.panicked.value, stack: s.panicked.stack})
+	case s.declined():
+		r.subject.declined.Store(true)
+	case s.err != nil:
+		r.fail(c, &Failure{symptom: failed, method: method, text: s.err.Error()})
+	case write:
+		r.subject.written.Store(true)
+	}
+	s.usable, s.written = write, c.at
+	r.compare(c, method, nil)
+}
+
+func (r *Run) restore(c *replica, id int) {
+	s := r.snapshots[id]
+	switch {
+	case s == nil || !s.usable || s.at < c.at:
+		return
+	case s.declined(): // A real cluster would have kept its log.
+		r.catchUp(c, s.at, false)
+		return
+	}
+	method := r.subject.Names.Restore
+	r.note(event{op: OpRestore, replica: c.id, snapshot: s})
+	c.at = s.at
+	var err error
+	if r.call(c, method, nil, func() { err = c.Machine.Restore(&chunks{s.bytes}) }) && err != nil {
+		r.fail(c, &Failure{symptom: failed, method: method, text: err.Error()})
+	}
+	c.restoring = true
+	r.commit(c)
+	for r.fuzzy && c.at < s.written && r.failure == nil { // Until then, its states and replies may be anything.
+		r.apply(c, c.at+1)
+	}
+	r.compare(c, method, nil)
+	r.checkInvariant(c, method)
+}
+
+// chunks is a reader and nothing else, like the stream that a host gives to Restore. It has short reads.
+type chunks struct{ rest []byte }
+
+const chunkBytes = 4 << 10
+
+// Read implements io.Reader.
+func (c *chunks) Read(p []byte) (int, error) {
+	if len(c.rest) == 0 {
+		return 0, io.EOF
+	}
+	n := copy(p[:min(len(p), chunkBytes)], c.rest)
+	c.rest = c.rest[n:]
+	return n, nil
+}
+
+// A snapshot may hold a lock until it has been written. That is correct, because a host writes it in another goroutine,
+// but a Run would wait forever. So a call that blocks while a snapshot is pending gets that goroutine. After blockedMax
+// such calls, snapshots are written as soon as they are taken, which saves the wait.
+const (
+	blockedMax  = 3
+	blockedPoll = 20 * time.Millisecond
+)
+
+// writeIfBlocked writes the pending snapshot of c if the calling goroutine blocks before it calls stop.
+func (r *Run) writeIfBlocked(c *replica) (stop func()) {
+	if r.goroutine == "" {
+		r.goroutine = watchdog.Self()
+	}
+	s, returned, done := c.pending[0], make(chan struct{}), make(chan struct{})
+	if s.source == nil {
+		return func() {}
+	}
+	timer := time.AfterFunc(blockedPoll, func() {
+		defer close(done)
+		for inRow := 0; inRow < 2; inRow++ { // A lock that is only contended will be free by the second look.
+			if g := watchdog.Find(r.goroutine); !g.Blocked() {
+				inRow = -1
+			}
+			select {
+			case <-returned:
+				return
+			case <-time.After(blockedPoll):
+			}
+		}
+		r.subject.blocked.Add(1)
+		s.finish(true)
+	})
+	return func() {
+		if !timer.Stop() {
+			close(returned)
+			<-done
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package calls
+
+import (
+	"io"
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
+)
+
+// A Machine is a replica.StateMachine that need not have a digest. The methods of replica.EntryApplier, replica.Timed
+// and replica.Fallible are used if it has them.
+type Machine interface {
+	Apply(index, time uint64, command, reply []byte) []byte
+	Query(query, reply []byte) []byte
+	Snapshot() io.WriterTo
+	Restore(r io.Reader) error
+}
+
+type (
+	entryApplier interface{ ApplyEntries([]core.Entry) [][]byte }
+	timed        interface{ Due() (uint64, []byte) }
+	fallible     interface{ Err() error }
+	digester     interface{ Digest() uint64 }
+)
+
+// An Instance is one copy of the state machine under test. The functions other than State may be nil.
+type Instance struct {
+	Machine Machine
+	State   func() any                // returns what reflection should look at
+	Read    func(query []byte) []byte // replaces Machine.Query
+	Check   func() error              // the invariant
+	// Repeated reports whether the last command was a duplicate, which the model must not see.
+	Repeated func() bool
+	Close    func()
+}
+
+// Names holds the names by which the user knows the methods of Machine. Write is the method that writes a snapshot.
+type Names struct{ Apply, Query, Snapshot, Write, Restore string }
+
+// A Subject is the state machine under test. Several runs may use it at once.
+type Subject struct {
+	// Open returns a new instance. dir is an empty directory if Files is set.
+	Open  func(dir string) (Instance, error)
+	Files bool
+	Names Names
+	// SnapshotHeader is the number of bytes that an adapter writes before the user's snapshot.
+	SnapshotHeader int
+	// ByDigest makes Machine's Digest method the only judge of whether states are equal. Reflection then only explains.
+	ByDigest bool
+	// Fuzzy allows a snapshot to include the effects of entries that were applied before it was written.
+	Fuzzy    bool
+	Ignore   []string                     // see deep.Options
+	NewModel func() linearizability.Model // may be nil
+	Describe func(input []byte) string    // may be nil
+	// Command and Query, if not nil, generate inputs that are valid anywhere in a log.
+	Command, Query func(*rand.Rand) []byte
+
+	changed, declined, written atomic.Bool
+	blocked                    atomic.Int32 // counts the calls that waited for a snapshot to be written
+}
+
+// IgnoreLocal adds to Ignore the fields that differ between two new instances, such as a node ID or a start time, and
+// returns them. Call it before any run.
+func (s *Subject) IgnoreLocal(dog *watchdog.Dog) (fields []string, failure *Failure) {
+	const fieldsMax = 32
+	r := NewRun(s, dog)
+	defer r.Close()
+	r.blind = true
+	a, b := r.replica(reference), r.replica(1)
+	if r.observe(a); r.failure != nil {
+		return nil, r.failure
+	}
+	one, other := r.capture(a), r.capture(b)
+	if r.failure != nil {
+		return nil, r.failure
+	}
+	for _, d := range deep.Diff(one, other, fieldsMax) {
+		if d.Field != "" && d.Field == d.Path { // A whole map must not be ignored because of one entry.
+			fields, s.Ignore = append(fields, d.Field), append(s.Ignore, "."+d.Field)
+		}
+	}
+	return fields, nil
+}
+
+// Vacuous returns the reason why the runs so far have tested nothing, or "".
+func (s *Subject) Vacuous() string {
+	switch {
+	case !s.changed.Load():
+		return "no command changed any state that the test can see, so nothing was compared. Check that the commands " +
+			"are valid. If the state is in files or in another process, set Spec.State to a function that reads it"
+	case s.declined.Load() && !s.written.Load():
+		return s.Names.Snapshot + " returned an error every time, so no snapshot was tested"
+	}
+	return ""
+}
