@@ -47,7 +47,7 @@ func TestSeeds(t *testing.T) {
 }
 
 func TestDurableServiceIsRestoredAndRecovered(t *testing.T) {
-	p := planWith(plan.Blackout, plan.Backups, plan.Restore, plan.Recover)
+	p := planWith(plan.WrongFlags, plan.Blackout, plan.Backups, plan.Restore, plan.Recover)
 	p.Durable = true
 	mustPass(t, p)
 }
