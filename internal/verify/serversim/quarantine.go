@@ -62,15 +62,10 @@ func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step
 	episodes := []func(){
 		func() { Sleep(w.context, min(s.For, time.Second)) },
 		func() { n.restartQuarantined(ending(w.intN(3))) },
-		func() {
-			w.Logf("operator: %v restarts without the comparison", n)
-			n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
-			n.restartQuarantined(ending(w.intN(3)))
-		},
 		func() { c.repairWithoutQuorum(n) },
 	}
 	if !damaged {
-		episodes = append(episodes, episodes[2],
+		episodes = append(episodes,
 			func() { c.leadAsLastResort(n) },
 			func() { c.overwrite(w.workload.(Corrupter)) },
 			func() { c.join(1, true) },
@@ -84,6 +79,11 @@ func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step
 		)
 	}
 	episodes[w.intN(len(episodes))]()
+	if w.intN(2) == 0 && !c.Ended() && slices.Contains(c.members(), n) {
+		w.Logf("operator: %v restarts without the comparison", n)
+		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
+		n.restartQuarantined(ending(w.intN(3)))
+	}
 }
 
 // restartQuarantined restarts the node. In between, the operator tries to found a new history on its state.
