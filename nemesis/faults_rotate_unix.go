@@ -133,9 +133,11 @@ func (o *rotation) accepts(i int, token string, want bool) error {
 	if refusal, ok := errors.AsType[*client.Error](err); want && err != nil || !want && (!ok || refusal.Code != "unauthorized") {
 		return fmt.Errorf("HTTP answers with the error %v", err)
 	}
-	redis := redisClient{addresses: o.RedisAddresses()[i : i+1], credentials: o.credentials}
-	defer redis.disconnect()
-	if err = redis.connectWith(o.ctx, token); want && err != nil || !want && !strings.Contains(fmt.Sprint(err), "WRONGPASS") {
+	conn, err := o.credentials.dialRedis(o.ctx, o.RedisAddresses()[i], token)
+	if err == nil {
+		defer conn.Close()
+	}
+	if want && err != nil || !want && !strings.Contains(fmt.Sprint(err), "WRONGPASS") {
 		return fmt.Errorf("AUTH answers with the error %v", err)
 	}
 	return nil

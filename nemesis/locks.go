@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 )
 
 // LockTally counts how often locks were held.
@@ -28,16 +29,7 @@ func (r *run) newContest(ctx context.Context, work *Workload) *lockload.Contest 
 		NewClient: func(dial lockload.DialFunc) (*client.Client, error) {
 			return credentials.client(client.Config{Addresses: addresses, Dial: dial})
 		},
-		NewRedis: func() (func(...string) (string, error), func()) {
-			c := &redisClient{addresses: redis, credentials: credentials}
-			return func(words ...string) (string, error) {
-				if err := c.connect(ctx); err != nil {
-					return "", err
-				}
-				reply, _, err := c.do(words...)
-				return reply, err
-			}, c.disconnect
-		},
+		NewRedis: func() *respclient.Conn { return credentials.redis(ctx, redis) },
 		Pause: func(ctx context.Context) bool {
 			time.Sleep(rand.N(100 * time.Millisecond))
 			return ctx.Err() == nil

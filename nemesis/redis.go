@@ -1,10 +1,8 @@
 package nemesis
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -13,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 )
 
@@ -47,8 +47,8 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 	var all sync.WaitGroup
 	for i := range redisClients {
 		all.Go(func() {
-			c := redisClient{addresses: addresses, credentials: w.credentials}
-			defer c.disconnect()
+			c := w.credentials.redis(ctx, addresses)
+			defer c.Close()
 			for k := 0; ; k++ {
 				select {
 				case <-stop:
@@ -57,8 +57,8 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 					return
 				case <-time.After(rand.N(2 * w.pause)):
 				}
-				if c.connect(ctx) == nil {
-					w.one(&c, i, fmt.Sprintf("%d-of-%d", k, i))
+				if c.Connected() || c.Connect() == nil {
+					w.one(c, i, fmt.Sprintf("%d-of-%d", k, i))
 				}
 			}
 		})
@@ -67,7 +67,7 @@ func (w *redisWork) run(ctx context.Context, addresses []string, stop <-chan str
 }
 
 // one reads a key, or sets it to a unique value.
-func (w *redisWork) one(c *redisClient, client int, value string) {
+func (w *redisWork) one(c *respclient.Conn, client int, value string) {
 	key := w.key()
 	call := linearizability.RegisterCall{Op: linearizability.RegisterRead}
 	command := []string{"GET", key.name}
@@ -76,15 +76,20 @@ func (w *redisWork) one(c *redisClient, client int, value string) {
 		command = []string{"SET", key.name, value}
 	}
 	id := key.history.Call(client, uint64(time.Since(w.start)), call.Input())
-	reply, exists, err := c.do(command...)
+	reply := c.Call(command...)
 	now := uint64(time.Since(w.start))
-	switch {
-	case err != nil:
-		key.history.GiveUp(id, now)
-	case call.Op == linearizability.RegisterRead:
-		key.history.Return(id, now, linearizability.Found(reply, exists))
-	default:
+	found, isValue := strings.CutPrefix(reply, "$")
+	switch outcome, _ := caller.OfRedis(reply); {
+	case isValue && call.Op == linearizability.RegisterRead:
+		key.history.Return(id, now, linearizability.Found(found, reply != respclient.Nil))
+	case outcome == caller.Acknowledged:
 		key.history.Return(id, now, linearizability.Done(true))
+	case outcome == caller.Refused:
+		key.history.Refuse(id, now)
+		c.Close() // its token may have been withdrawn
+	default:
+		key.history.GiveUp(id, now)
+		c.Close()
 	}
 }
 
@@ -117,86 +122,28 @@ func (w *redisWork) check() (redisKey, error) {
 	return redisKey{}, nil
 }
 
-// redisClient is one client, connected to a random replica.
-type redisClient struct {
-	addresses   []string
-	credentials *credentials // nil without TLS
-	conn        net.Conn     // nil while disconnected
-	in          *bufio.Reader
-}
-
 // redisTimeout is how long a client waits for a reply before it disconnects.
 const redisTimeout = 5 * time.Second
 
-func (c *redisClient) connect(ctx context.Context) error {
-	if c.conn != nil {
-		return nil
-	}
-	var token string
-	if c.credentials != nil {
-		token, _ = c.credentials.current()
-	}
-	return c.connectWith(ctx, token)
-}
-
-// connectWith connects and, if the cluster uses TLS, authenticates.
-func (c *redisClient) connectWith(ctx context.Context, token string) (err error) {
-	if c.conn, err = lossyDial(ctx, "tcp", c.addresses[rand.IntN(len(c.addresses))]); err != nil {
-		return err
-	}
-	if c.credentials != nil {
-		c.conn = tls.Client(c.conn, c.credentials.clientTLS())
-	}
-	if c.in = bufio.NewReader(c.conn); c.credentials != nil {
-		_, _, err = c.do("AUTH", token)
-	}
-	return err
-}
-
-func (c *redisClient) disconnect() {
-	if c.conn != nil {
-		_ = c.conn.Close()
-	}
-	c.conn = nil
-}
-
-// do sends a command, and returns its reply; exists is false for a null reply. A status or an integer keeps its type
-// byte. After an error the command may have taken effect.
-func (c *redisClient) do(words ...string) (reply string, exists bool, err error) {
-	defer func() {
-		if err != nil {
-			c.disconnect()
+// redis returns a client that connects to a random replica, with the current token.
+func (k *credentials) redis(ctx context.Context, addresses []string) *respclient.Conn {
+	return &respclient.Conn{Timeout: func() time.Duration { return redisTimeout }, Dial: func() (net.Conn, error) {
+		address := addresses[rand.IntN(len(addresses))]
+		if k == nil {
+			return lossyDial(ctx, "tcp", address)
 		}
-	}()
-	if err := c.conn.SetDeadline(time.Now().Add(redisTimeout)); err != nil {
-		return "", false, err
-	}
-	command := fmt.Appendf(nil, "*%d\r\n", len(words))
-	for _, word := range words {
-		command = fmt.Appendf(command, "$%d\r\n%s\r\n", len(word), word)
-	}
-	if _, err := c.conn.Write(command); err != nil {
-		return "", false, err
-	}
-	line, err := c.in.ReadString('\n')
+		return k.dialRedis(ctx, address, k.tokens()[0])
+	}}
+}
+
+// dialRedis connects with TLS, and authenticates.
+func (k *credentials) dialRedis(ctx context.Context, address, token string) (net.Conn, error) {
+	conn, err := lossyDial(ctx, "tcp", address)
 	if err != nil {
-		return "", false, err
+		return nil, err
 	}
-	line = strings.TrimSpace(line)
-	switch n := 0; {
-	case line == "$-1":
-		return "", false, nil
-	case strings.HasPrefix(line, "+"), strings.HasPrefix(line, ":"):
-		return line, true, nil
-	case strings.HasPrefix(line, "$"):
-		if _, err := fmt.Sscan(line[1:], &n); err != nil {
-			return "", false, err
-		}
-		value := make([]byte, n+2)
-		_, err := io.ReadFull(c.in, value)
-		return string(value[:n]), true, err
-	}
-	return "", false, errors.New(line)
+	conn = tls.Client(conn, k.clientTLS())
+	return conn, respclient.Auth(conn, token, time.Now().Add(redisTimeout))
 }
 
 // One read in lostEvery loses the connection.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -78,8 +79,7 @@ func (v *veterans) write(ctx context.Context, c *client.Client) error {
 	r, err := c.Do(ctx, &kv.Command{Op: kv.OpIncrement, Key: []byte(veteranKey(v.ended())), Delta: 1})
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.writes = append(v.writes, veteranWrite{version: r.Version,
-		refused: err != nil && !errors.Is(err, client.ErrUnknown)})
+	v.writes = append(v.writes, veteranWrite{version: r.Version, refused: caller.OfError(err) == caller.Refused})
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 )
 
 // KeyPrefix begins every key of this workload.
@@ -24,8 +25,7 @@ type Contest struct {
 	// NewClient returns a client that connects with dial, which wraps Dial.
 	NewClient func(dial DialFunc) (*client.Client, error)
 	Dial      DialFunc
-	// NewRedis returns a Redis client. do sends a command, and returns the first line of the reply.
-	NewRedis func() (do func(words ...string) (string, error), disconnect func())
+	NewRedis  func() *respclient.Conn
 	// Now is the clock of the holds.
 	Now func() time.Duration
 	// Pause waits between two attempts of a client, and reports whether the client continues.
@@ -150,8 +150,8 @@ const (
 // contendThroughRedis locks as Redis libraries do, with scripts or with SET NX and DELEX. It does not renew, so a long
 // hold ends with the release of a lock that is no longer the client's.
 func (c *Contest) contendThroughRedis(ctx context.Context, name string, scripts bool) {
-	do, disconnect := c.NewRedis()
-	defer disconnect()
+	redis := c.NewRedis()
+	defer redis.Close()
 	key, millis := KeyPrefix+c.Name+":redis", fmt.Sprint(c.TTL.Milliseconds())
 	for c.Pause(ctx) {
 		owner := fmt.Sprintf("%016x", rand.Uint64())
@@ -161,12 +161,12 @@ func (c *Contest) contendThroughRedis(ctx context.Context, name string, scripts 
 			release = []string{"EVAL", releaseScript, "1", key, owner}
 		}
 		sent := c.Now()
-		reply, err := do(acquire...)
+		reply := redis.Call(acquire...)
 		h, valid := Hold{Client: name, From: c.Now()}, c.valid()
 		if token, ok := strings.CutPrefix(reply, ":"); ok {
 			_, _ = fmt.Sscan(token, &h.Token) // zero means that the lock is taken
 		}
-		if err != nil || h.Token == 0 && reply != "+OK" {
+		if h.Token == 0 && reply != "+OK" {
 			continue
 		}
 		select {
@@ -176,6 +176,6 @@ func (c *Contest) contendThroughRedis(ctx context.Context, name string, scripts 
 		if h.Until = min(c.Now(), sent+c.TTL-c.TTL/20); valid { // the margin is for clock drift and failovers
 			c.Redis.Add(h)
 		}
-		_, _ = do(release...) // otherwise the lock expires
+		redis.Call(release...) // otherwise the lock expires
 	}
 }

@@ -3,8 +3,6 @@ package serversim
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -13,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 )
 
 // The functions in this file connect clients, with TLS and the current token if the run has them.
@@ -38,19 +37,8 @@ func (c *Cluster) DialRedis(ctx context.Context, slot int) (net.Conn, error) {
 	if err != nil || tokens == nil {
 		return conn, err
 	}
-	const ok = "+OK\r\n"
 	deadline, _ := ctx.Deadline()
-	_ = conn.SetDeadline(deadline)
-	reply := make([]byte, len(ok))
-	if _, err = fmt.Fprintf(conn, "AUTH %s\r\n", tokens[0]); err == nil {
-		_, err = io.ReadFull(conn, reply)
-	}
-	if string(reply) != ok {
-		_ = conn.Close()
-		return nil, fmt.Errorf("AUTH: reply %q, error %v", reply, err)
-	}
-	_ = conn.SetDeadline(time.Time{})
-	return conn, nil
+	return conn, respclient.Auth(conn, tokens[0], deadline)
 }
 
 func (c *Cluster) dialSecurely(ctx context.Context, network, address string) (net.Conn, error) {

@@ -2,11 +2,12 @@ package testkit
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 )
 
 // RedisClient is a Redis connection that returns raw replies.
@@ -56,33 +57,6 @@ func (c *RedisClient) Do(command string) string {
 
 // ReadReply reads one raw reply.
 func ReadReply(in *bufio.Reader) (string, error) {
-	line, err := in.ReadString('\n')
-	if err != nil {
-		return line, err
-	}
-	n := 0
-	switch line[0] {
-	case '$':
-		if _, err := fmt.Sscanf(line, "$%d", &n); err != nil || n < 0 {
-			return line, err
-		}
-		rest := make([]byte, n+2)
-		_, err = io.ReadFull(in, rest)
-		return line + string(rest), err
-	case '*', '%':
-		if _, err := fmt.Sscanf(line[1:], "%d", &n); err != nil {
-			return line, err
-		}
-		if line[0] == '%' {
-			n *= 2
-		}
-		for range n {
-			part, err := ReadReply(in)
-			line += part
-			if err != nil {
-				return line, err
-			}
-		}
-	}
-	return line, nil
+	r, err := respclient.Read(in)
+	return r.Raw, err
 }

@@ -146,10 +146,10 @@ func (c *corruptible) flipBit() error {
 
 // Serves implements serversim.Corrupter.
 func (l *workload) Serves(ctx context.Context, p *serversim.Process) string {
-	u := &user{workload: l, history: l.historyOf(p.Cluster), random: l.world.NewRandom()}
-	defer u.disconnect()
+	u := l.newUser(l.historyOf(p.Cluster), "")
+	defer u.Disconnect()
 	for _, path := range []string{"/readyz", "/v1/kv/" + canary, "/v1/kv/" + canary + "?consistency=stale"} {
-		if r, err := u.send(ctx, p.Slot, http.MethodGet, path, ""); err == nil && r.status == http.StatusOK && r.body != canaryValue {
+		if r, err := u.Send(ctx, p.Slot, http.MethodGet, path, ""); err == nil && r.Status == http.StatusOK && r.Body != canaryValue {
 			return fmt.Sprint("GET ", path, ": ", r)
 		}
 	}

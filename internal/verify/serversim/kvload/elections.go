@@ -130,7 +130,7 @@ func (e *election) settled() error {
 func (c *goClient) tryLock(u *user) {
 	ctx, cancel := context.WithTimeout(u.world.Context(), 3*time.Second)
 	defer cancel()
-	key, options := fmt.Sprint(lockload.KeyPrefix, u.history.cluster.Name, ":", u.random.Uint32()), client.LockOptions{TTL: time.Second}
+	key, options := fmt.Sprint(lockload.KeyPrefix, u.history.cluster.Name, ":", u.Random.Uint32()), client.LockOptions{TTL: time.Second}
 	l, err := c.TryLock(ctx, key, options)
 	expect := func(ok bool, what string, err error) {
 		if !ok && !u.history.cluster.Ended() {
@@ -145,7 +145,7 @@ func (c *goClient) tryLock(u *user) {
 		r, err := c.Do(ctx, &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{l.Condition()}})
 		return err == nil, r.Status == kv.StatusOK
 	}
-	switch variant := u.random.IntN(4); variant {
+	switch variant := u.Random.IntN(4); variant {
 	case 0, 1:
 		again, err := c.TryLock(ctx, key, options)
 		if expect(err != nil || l.Context().Err() != nil, "it was taken twice", err); err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -28,7 +29,7 @@ func (u *user) anyProcess() *serversim.Process {
 	if len(all) == 0 {
 		return nil
 	}
-	return all[u.random.IntN(len(all))]
+	return all[u.Random.IntN(len(all))]
 }
 
 func (u *user) embeddedRequest() {
@@ -36,9 +37,9 @@ func (u *user) embeddedRequest() {
 	if p == nil {
 		return
 	}
-	u.name = fmt.Sprint("a caller within ", p)
+	u.Name = fmt.Sprint("a caller within ", p)
 	e := embedded{u, p}
-	switch level := server.Level(u.random.IntN(3)); u.random.IntN(10) {
+	switch level := server.Level(u.Random.IntN(3)); u.Random.IntN(10) {
 	case 0, 1:
 		e.write(false)
 	case 2, 3:
@@ -59,22 +60,22 @@ func (u *user) embeddedRequest() {
 // newCommand returns a write to a register or the counter, with its encoding.
 func (e embedded) newCommand() (*write, []byte) {
 	c := &kv.Command{Op: kv.OpPut, Key: []byte(e.register()), Quota: e.world.Plan.QuotaBytes}
-	if e.random.IntN(3) == 0 {
+	if e.Random.IntN(3) == 0 {
 		c.Op, c.Key = kv.OpIncrement, []byte(e.counter())
 	}
-	w := e.newPaddedWrite([...]int{0, 0, 0, 600}[e.random.IntN(4)], string(c.Key)) // the server copies long commands another way
+	w := e.newPaddedWrite([...]int{0, 0, 0, 600}[e.Random.IntN(4)], string(c.Key)) // the server copies long commands another way
 	c.Value, c.Delta = []byte(w.value), int64(w.number)
 	return w, kv.AppendCommand(nil, c)
 }
 
 // write calls Propose or Submit. Some callers have given up before the call, or do so in the middle of it.
 func (e embedded) write(submit bool) {
-	call, timeout := e.process.Server.Propose, e.timeout()
+	call, timeout := e.process.Server.Propose, e.Timeout()
 	if submit {
 		call = e.process.Server.Submit
 	}
-	if e.random.IntN(5) == 0 {
-		timeout = time.Duration(e.random.Int64N(3)) * (e.world.Plan.Latency + e.world.Plan.SyncTime) / 2
+	if e.Random.IntN(5) == 0 {
+		timeout = time.Duration(e.Random.Int64N(3)) * (e.world.Plan.Latency + e.world.Plan.SyncTime) / 2
 	}
 	w, command := e.newCommand()
 	e.process.Bounded("a proposal", timeout, func(ctx context.Context) {
@@ -157,8 +158,8 @@ func (l *workload) checkCallbacks() error {
 // proposeAsync proposes a command, whose callback may in turn start a read.
 func (e embedded) proposeAsync() {
 	w, command := e.newCommand()
-	c, chained := e.newCallback(w), e.random.IntN(2) == 0
-	later := embedded{&user{workload: e.workload, history: e.history, name: e.name}, e.process} // e moves on
+	c, chained := e.newCallback(w), e.Random.IntN(2) == 0
+	later := embedded{&user{workload: e.workload, history: e.history, Client: &simclient.Client{Name: e.Name}}, e.process} // e moves on
 	err := e.process.Server.ProposeAsync(command, func(result server.Result, err error) {
 		if c.calls.Add(1) > 1 {
 			return
@@ -176,7 +177,7 @@ func (e embedded) proposeAsync() {
 }
 
 func (e embedded) proposeBatch() {
-	size := e.random.IntN(5)
+	size := e.Random.IntN(5)
 	if e.world.Plan.Dense {
 		size *= 5
 	}
@@ -210,7 +211,7 @@ func getQuery(key string) []byte {
 }
 
 func (e embedded) read(level server.Level, r *read) {
-	e.process.Bounded("a read", e.timeout(), func(ctx context.Context) {
+	e.process.Bounded("a read", e.Timeout(), func(ctx context.Context) {
 		query := getQuery(r.key)
 		result, err := e.process.Server.Read(ctx, query, level)
 		clear(query)
@@ -220,7 +221,7 @@ func (e embedded) read(level server.Level, r *read) {
 
 // readAsync starts more reads than tight limits allow.
 func (e embedded) readAsync(level server.Level) {
-	for range 1 + e.random.IntN(6) {
+	for range 1 + e.Random.IntN(6) {
 		e.startRead(level, &read{request: e.begin(), key: e.register()})
 	}
 }
@@ -260,7 +261,7 @@ func (e embedded) finishRead(r *read, asked server.Level, result server.Result, 
 // readState reads a key from the state machine itself, after a barrier.
 func (e embedded) readState() {
 	r := &read{request: e.begin(), key: e.register()}
-	e.process.Bounded("a barrier", e.timeout(), func(ctx context.Context) {
+	e.process.Bounded("a barrier", e.Timeout(), func(ctx context.Context) {
 		replies := make(chan []byte, 1)
 		var result server.Result
 		err := e.process.Server.Barrier(ctx)

@@ -10,30 +10,19 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // goClient is a client.Client that several users share.
 type goClient struct{ *client.Client }
 
-func clientAddresses() (all []string) {
-	for slot := range serversim.Slots {
-		all = append(all, serversim.ClientAddress(slot))
-	}
-	return all
-}
-
-// newClient creates every Go client of the workload.
-func (l *workload) newClient(addresses []string, dial lockload.DialFunc) (*client.Client, error) {
-	return client.New(client.Config(l.world.ClientConfig(dial, addresses...)))
-}
-
 // newGoClient returns a client that has reached its cluster, or nil if ctx is done first.
 func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
-	c, err := l.newClient(clientAddresses(), l.dial)
+	c, err := client.New(simclient.Config(l.world))
 	if err != nil {
 		panic(err) // the addresses are constants
 	}
@@ -47,16 +36,16 @@ func (l *workload) newGoClient(ctx context.Context, h *history) *goClient {
 }
 
 func (c *goClient) request(u *user) {
-	u.name = "the Go client"
+	u.Name = "the Go client"
 	put := func(key string, w *write) kv.TxnWrite {
 		return kv.TxnWrite{Op: kv.OpPut, Key: []byte(key), Value: []byte(w.value)}
 	}
 	rare := [...]func(*user){c.burst, c.burst, c.tryLock, c.tryLock, c.ownSession, c.refuseLocally, c.refuseRemotely, c.leader, c.snapshot}
-	if n := u.random.IntN(50); n < len(rare) {
+	if n := u.Random.IntN(50); n < len(rare) {
 		rare[n](u)
 		return
 	}
-	switch u.random.IntN(12) {
+	switch u.Random.IntN(12) {
 	case 10:
 		c.view(u)
 	case 11:
@@ -88,7 +77,7 @@ func (c *goClient) request(u *user) {
 }
 
 func (c *goClient) write(u *user, w *write, command *kv.Command) {
-	u.world.Bounded("a write of the Go client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a write of the Go client", u.Timeout(), func(ctx context.Context) {
 		r, err := c.DoFor(ctx, command, w.ttl)
 		if err == nil {
 			err = r.Err()
@@ -104,23 +93,23 @@ func (c *goClient) write(u *user, w *write, command *kv.Command) {
 
 // burst writes concurrently, so that batches form and queues fill.
 func (c *goClient) burst(u *user) {
-	padding := 1 << (6 + u.random.IntN(6))
-	if u.world.Plan.Large && u.random.IntN(3) == 0 {
+	padding := 1 << (6 + u.Random.IntN(6))
+	if u.world.Plan.Large && u.Random.IntN(3) == 0 {
 		padding = 128 << 10 // together they exceed the log's memory
 	}
 	var all sync.WaitGroup
 	for range 12 {
-		writer := &user{workload: u.workload, history: u.history, random: u.world.NewRandom(), name: u.name}
+		writer := u.newUser(u.history, u.Name)
 		w := writer.newPaddedWrite(padding, u.register())
 		all.Go(func() { c.write(writer, w, &kv.Command{Op: kv.OpPut, Key: []byte(w.keys[0]), Value: []byte(w.value)}) })
-		serversim.Sleep(u.world.Context(), time.Duration(u.random.Int64N(int64(u.world.Plan.SyncTime)/2+1)))
+		serversim.Sleep(u.world.Context(), time.Duration(u.Random.Int64N(int64(u.world.Plan.SyncTime)/2+1)))
 	}
 	all.Wait()
 }
 
 // call increments a counter without a session.
 func (c *goClient) call(u *user, w *write) {
-	u.world.Bounded("a call of the Go client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a call of the Go client", u.Timeout(), func(ctx context.Context) {
 		body, err := c.Call(ctx, http.MethodPost, fmt.Sprintf("/v1/kv/%s?increment=%d", w.keys[0], w.number), nil)
 		u.finishWith(w, string(body), err)
 	})
@@ -129,15 +118,9 @@ func (c *goClient) call(u *user, w *write) {
 func (u *user) finishWith(w *write, answer string, err error) {
 	if err != nil {
 		u.checkValid(w.String(), err)
+		answer = err.Error()
 	}
-	switch {
-	case err == nil:
-		u.finish(w, acknowledged, answer)
-	case errors.Is(err, client.ErrUnknown):
-		u.finish(w, unknown, err.Error())
-	default:
-		u.finish(w, refused, err.Error())
-	}
+	u.finish(w, caller.OfError(err), answer)
 }
 
 // checkValid reports a violation if the Go client's error blames a request that is valid.
@@ -153,10 +136,10 @@ func (u *user) checkValid(request string, err error) {
 
 // read returns nil if the read has failed.
 func (c *goClient) read(u *user, key string) (done *read) {
-	options := client.ReadOptions{Consistency: [...]string{"", "lease"}[u.random.IntN(2)],
-		Hedge: time.Duration(u.random.IntN(2)) * 3 * time.Millisecond}
+	options := client.ReadOptions{Consistency: [...]string{"", "lease"}[u.Random.IntN(2)],
+		Hedge: time.Duration(u.Random.IntN(2)) * 3 * time.Millisecond}
 	r := &read{request: u.begin(), key: key}
-	u.world.Bounded("a read of the Go client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a read of the Go client", u.Timeout(), func(ctx context.Context) {
 		reply, err := c.Read(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}, options)
 		if err == nil && (reply.Status == kv.StatusOK || reply.Status == kv.StatusNotFound) {
 			r.version, r.index, r.lives = reply.Version, reply.Index, reply.Lives

@@ -5,24 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
-
-// response is a complete HTTP response.
-type response struct {
-	status int
-	header http.Header
-	body   string
-}
-
-func (r *response) String() string { return fmt.Sprint(r.status, " ", strings.TrimSpace(r.body)) }
 
 // fields are those of a JSON body that the clients look at.
 type fields struct {
@@ -30,61 +21,17 @@ type fields struct {
 	Version, Session, Txn, Index uint64
 }
 
-func (r *response) fields() (f fields) {
-	_ = json.Unmarshal([]byte(r.body), &f) // other bodies have none
+func fieldsOf(r *caller.Response) (f fields) {
+	_ = json.Unmarshal([]byte(r.Body), &f) // other bodies have none
 	return f
 }
 
-// milliseconds returns the duration in a header, or zero.
-func (r *response) milliseconds(name string) time.Duration {
-	n, _ := strconv.ParseInt(r.header.Get(name), 10, 64)
-	return time.Duration(min(n, ageUnknown.Milliseconds())) * time.Millisecond
-}
-
-// send makes one attempt at a request. header holds names and values in turn.
-func (u *user) send(ctx context.Context, slot int, method, path, body string, header ...string) (*response, error) {
-	if u.transport == nil {
-		u.transport = u.history.cluster.NewTransport()
-	}
-	q, err := http.NewRequestWithContext(ctx, method, "http://"+serversim.ClientAddress(slot)+path, strings.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	u.transport.Authorize(q)
-	for i := 0; i < len(header); i += 2 {
-		q.Header.Set(header[i], header[i+1])
-	}
-	if deadline, ok := ctx.Deadline(); ok && !u.patient && u.random.IntN(2) == 0 { // the replica gives up first, and must say how far it got
-		q.Header.Set("Timeout-Ms", fmt.Sprint(1+time.Until(deadline).Milliseconds()/2))
-	}
-	r, err := u.transport.RoundTrip(q)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Body.Close()
-	text, err := io.ReadAll(r.Body)
-	return &response{r.StatusCode, r.Header, string(text)}, err
-}
-
-// claim returns what a response says about the effect of a write.
-func claim(r *response, err error) (outcome, string) {
-	switch {
-	case err != nil:
-		return unknown, err.Error()
-	case r.status/100 == 2:
-		return acknowledged, r.String()
-	case r.fields().Applied == "no":
-		return refused, r.String()
-	}
-	return unknown, r.String()
-}
-
 func (u *user) httpWrite(ctx context.Context, slot int, w *write, method, path, body string, header ...string) {
-	r, err := u.send(ctx, slot, method, path, body, header...)
-	o, answer := claim(r, err)
+	r, err := u.Send(ctx, slot, method, path, body, header...)
+	o, answer := caller.OfHTTP(r, err)
 	if o == acknowledged {
-		w.version = r.fields().Version
-		w.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
+		w.version = fieldsOf(r).Version
+		w.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64)
 	}
 	u.finish(w, o, answer)
 }
@@ -97,36 +44,36 @@ func (u *user) httpRead(ctx context.Context, slot int, key, query string) error 
 // httpGet reads a key below a path, with a query such as "?consistency=stale".
 func (u *user) httpGet(ctx context.Context, slot int, path, key, query string) (*read, error) {
 	get := &read{request: u.begin(), key: key}
-	r, err := u.send(ctx, slot, http.MethodGet, path+"/kv/"+key+query, "")
+	r, err := u.Send(ctx, slot, http.MethodGet, path+"/kv/"+key+query, "")
 	if err != nil {
 		return nil, err
 	}
-	if r.status != http.StatusOK {
-		if r.fields().Code != "not_found" {
+	if r.Status != http.StatusOK {
+		if fieldsOf(r).Code != "not_found" {
 			return nil, errors.New("GET: " + r.String())
 		}
-		r.body = ""
+		r.Body = ""
 	}
-	get.version, _ = strconv.ParseUint(strings.Trim(r.header.Get("ETag"), `"`), 10, 64)
-	get.index, _ = strconv.ParseUint(r.header.Get("Index"), 10, 64)
-	if get.lives = r.milliseconds("Ttl-Ms"); strings.Contains(query, "stale") {
-		get.age, get.lives = r.milliseconds("Age-Ms"), 0
+	get.version, _ = strconv.ParseUint(strings.Trim(r.Header.Get("ETag"), `"`), 10, 64)
+	get.index, _ = strconv.ParseUint(r.Header.Get("Index"), 10, 64)
+	if get.lives = r.Milliseconds("Ttl-Ms", ageUnknown); strings.Contains(query, "stale") {
+		get.age, get.lives = r.Milliseconds("Age-Ms", ageUnknown), 0
 	}
 	if strings.Contains(query, "max_age") {
 		get.age = min(get.age, maxAge)
 	}
-	return u.record(get, r.body), nil
+	return u.record(get, r.Body), nil
 }
 
 const maxAge = 300 * time.Millisecond
 
 // httpRequest makes a request as curl would, at any member and without a library's retries.
 func (u *user) httpRequest() {
-	ctx, cancel := u.withTimeout()
+	ctx, cancel := u.WithTimeout()
 	defer cancel()
-	slot := u.slot()
-	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
-	switch u.random.IntN(19) {
+	slot := u.Slot()
+	u.Name = "an HTTP client of " + serversim.ClientAddress(slot)
+	switch u.Random.IntN(19) {
 	case 15, 16:
 		u.httpView(ctx, slot)
 	case 17:
@@ -165,10 +112,10 @@ func (u *user) httpRequest() {
 
 // readExpiring is what all clients do while they only read.
 func (u *user) readExpiring() {
-	ctx, cancel := u.withTimeout()
+	ctx, cancel := u.WithTimeout()
 	defer cancel()
-	slot := u.slot()
-	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
+	slot := u.Slot()
+	u.Name = "an HTTP client of " + serversim.ClientAddress(slot)
 	_ = u.httpRead(ctx, slot, u.recentExpiring(), "")
 }
 
@@ -193,43 +140,43 @@ func (u *user) updateWithTTL(ctx context.Context, slot int) {
 		return
 	}
 	w := u.newWrite(key)
-	w.ttl = time.Duration(1+u.random.IntN(1000)) * time.Millisecond
+	w.ttl = time.Duration(1+u.Random.IntN(1000)) * time.Millisecond
 	tags := [...]string{"*", fmt.Sprintf(`"%d"`, first.version), fmt.Sprintf(`"%d", "%d"`, first.version+1, first.version)}
-	u.httpWrite(ctx, slot, w, http.MethodPut, fmt.Sprintf("/v1/kv/%s?ttl=%v", key, w.ttl), w.value, "If-Match", tags[u.random.IntN(3)])
+	u.httpWrite(ctx, slot, w, http.MethodPut, fmt.Sprintf("/v1/kv/%s?ttl=%v", key, w.ttl), w.value, "If-Match", tags[u.Random.IntN(3)])
 }
 
 // backup records the index that a backup covers.
 func (u *user) backup(ctx context.Context, slot int) {
-	if u.random.IntN(3) > 0 { // each one causes a snapshot
+	if u.Random.IntN(3) > 0 { // each one causes a snapshot
 		return
 	}
 	r := &read{request: u.begin()}
-	if answer, err := u.send(ctx, slot, http.MethodGet, "/v1/backup", ""); err == nil && answer.status == http.StatusOK {
-		answer.body, _, _ = strings.Cut(answer.body, "\n")
-		r.index = answer.fields().Index
+	if answer, err := u.Send(ctx, slot, http.MethodGet, "/v1/backup", ""); err == nil && answer.Status == http.StatusOK {
+		answer.Body, _, _ = strings.Cut(answer.Body, "\n")
+		r.index = fieldsOf(answer).Index
 		u.record(r, "")
 	}
 }
 
 // think lets other clients write in the middle of a transaction.
 func (u *user) think() {
-	serversim.Sleep(u.world.Context(), time.Duration(u.random.Int64N(int64(3*u.world.Plan.Pause))))
+	serversim.Sleep(u.world.Context(), time.Duration(u.Random.Int64N(int64(3*u.world.Plan.Pause))))
 }
 
 // httpTransaction reads one or two keys and writes another in an interactive transaction, which it may abort.
 func (u *user) httpTransaction(ctx context.Context, slot int) {
-	opened, err := u.send(ctx, slot, http.MethodPost, "/v1/txns", "")
-	if err != nil || opened.status != http.StatusOK {
+	opened, err := u.Send(ctx, slot, http.MethodPost, "/v1/txns", "")
+	if err != nil || opened.Status != http.StatusOK {
 		return
 	}
-	path := fmt.Sprint("/v1/txns/", opened.fields().Txn)
+	path := fmt.Sprint("/v1/txns/", fieldsOf(opened).Txn)
 	r, err := u.httpGet(ctx, slot, path, u.guarded(), "")
 	if err != nil {
 		return
 	}
 	u.think()
 	guards := []*read{r}
-	if key := u.register(); key != r.key && u.random.IntN(2) == 0 {
+	if key := u.register(); key != r.key && u.Random.IntN(2) == 0 {
 		if r, err = u.httpGet(ctx, slot, path, key, ""); err != nil {
 			return
 		}
@@ -237,23 +184,23 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 	}
 	var w *write
 	var query string
-	if u.random.IntN(3) == 0 {
+	if u.Random.IntN(3) == 0 {
 		w, _ = u.newExpiring()
 		query = fmt.Sprint("?ttl=", w.ttl)
 	} else {
 		w = u.newWrite(u.register())
 	}
-	if o, answer := claim(u.send(ctx, slot, http.MethodPut, path+"/kv/"+w.keys[0]+query, w.value)); o != acknowledged {
+	if o, answer := caller.OfHTTP(u.Send(ctx, slot, http.MethodPut, path+"/kv/"+w.keys[0]+query, w.value)); o != acknowledged {
 		u.finish(w, refused, "never committed: "+answer)
 		return
 	}
-	if r, err := u.send(ctx, slot, http.MethodGet, path+"/kv/"+w.keys[0], ""); err == nil && r.body != w.value &&
-		(r.status == http.StatusOK || r.fields().Code == "not_found") {
+	if r, err := u.Send(ctx, slot, http.MethodGet, path+"/kv/"+w.keys[0], ""); err == nil && r.Body != w.value &&
+		(r.Status == http.StatusOK || fieldsOf(r).Code == "not_found") {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\nits own transaction reads %.40s", w, r))
 	}
-	if w.guards = guards; u.random.IntN(6) == 0 {
-		if o, _ := claim(u.send(ctx, slot, http.MethodDelete, path, "")); o == acknowledged {
-			_, answer := claim(u.send(ctx, slot, http.MethodPost, path, ""))
+	if w.guards = guards; u.Random.IntN(6) == 0 {
+		if o, _ := caller.OfHTTP(u.Send(ctx, slot, http.MethodDelete, path, "")); o == acknowledged {
+			_, answer := caller.OfHTTP(u.Send(ctx, slot, http.MethodPost, path, ""))
 			u.finish(w, refused, "committed after its abort: "+answer)
 			return
 		}
@@ -263,27 +210,27 @@ func (u *user) httpTransaction(ctx context.Context, slot int) {
 
 // retriedPut sends a write to several members in a session.
 func (u *user) retriedPut() {
-	attempt := func(method, path, body string, header ...string) (*response, error) {
-		ctx, cancel := u.withTimeout()
+	attempt := func(method, path, body string, header ...string) (*caller.Response, error) {
+		ctx, cancel := u.WithTimeout()
 		defer cancel()
-		return u.send(ctx, u.slot(), method, path, body, header...)
+		return u.Send(ctx, u.Slot(), method, path, body, header...)
 	}
 	if u.session == "" {
 		r, err := attempt(http.MethodPost, "/v1/sessions", "")
-		if err != nil || r.status != http.StatusOK {
+		if err != nil || r.Status != http.StatusOK {
 			return
 		}
-		u.session = fmt.Sprint(r.fields().Session)
+		u.session = fmt.Sprint(fieldsOf(r).Session)
 	}
 	u.serial++
-	u.sendInSession(u.register(), func(w *write) (outcome, string) {
-		return claim(attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial)))
+	u.sendInSession(u.register(), func(w *write) (caller.Outcome, string) {
+		return caller.OfHTTP(attempt(http.MethodPut, "/v1/kv/"+w.keys[0], w.value, "Session", u.session, "Serial", fmt.Sprint(u.serial)))
 	})
 }
 
 // sendInSession sends a write twice with one serial, and expects the same answer. It may then reuse the serial for
 // another write.
-func (u *user) sendInSession(key string, send func(*write) (outcome, string)) {
+func (u *user) sendInSession(key string, send func(*write) (caller.Outcome, string)) {
 	w := u.newWrite(key)
 	first, answer := send(w)
 	second, again := send(w)
@@ -293,7 +240,7 @@ func (u *user) sendInSession(key string, send func(*write) (outcome, string)) {
 	case first == refused || second == acknowledged:
 		first, answer = second, again
 	}
-	if u.finish(w, first, answer); first == acknowledged && u.random.IntN(2) == 0 && u.promises(checkedVersion) {
+	if u.finish(w, first, answer); first == acknowledged && u.Random.IntN(2) == 0 && u.promises(checkedVersion) {
 		other := u.newWrite(key)
 		o, answer := send(other)
 		u.finish(other, o, answer)

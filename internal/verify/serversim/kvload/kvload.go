@@ -11,19 +11,20 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 type workload struct {
+	simclient.Operator
 	world  *serversim.World
 	stores sync.Map // from a process to its *corruptible
 
@@ -39,7 +40,9 @@ type workload struct {
 }
 
 // New returns the workload for one run.
-func New(w *serversim.World) serversim.Workload { return &workload{world: w} }
+func New(w *serversim.World) serversim.Workload {
+	return &workload{Operator: simclient.Operator{World: w}, world: w}
+}
 
 // Launch implements serversim.Workload. It wires a replica as kvd does.
 func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() func(context.Context)) {
@@ -90,21 +93,8 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 
 // startUser starts a client that makes a request after each pause.
 func (l *workload) startUser(ctx context.Context, h *history, run func(*user), pause func(*rand.Rand) time.Duration) {
-	u := &user{workload: l, history: h, random: l.world.NewRandom()}
-	l.world.Go(func() {
-		defer u.disconnect()
-		// After its cluster has ended, a client makes some more requests, which must not harm the next one.
-		for left := 8; left > 0 && serversim.Sleep(ctx, pause(u.random)); {
-			if h.cluster.Ended() {
-				left--
-			}
-			if !l.world.ReadOnly() {
-				run(u)
-			} else if !l.world.Idle() {
-				u.readExpiring()
-			}
-		}
-	})
+	u := l.newUser(h, "")
+	u.Go(ctx, pause, func() { run(u) }, u.readExpiring)
 }
 
 // startCrowd starts clients of all protocols that send their requests at the same moments, until the plan's end.
@@ -128,33 +118,24 @@ func (l *workload) readInherited(h *history) {
 	l.mu.Lock()
 	keys := slices.DeleteFunc(h.inherited(), func(c change) bool { return !isKind(c.key, expiring) || c.gone != "" })
 	l.mu.Unlock()
-	u := &user{workload: l, history: h, random: l.world.NewRandom(), name: "the operator"}
-	defer u.disconnect()
+	u := l.newUser(h, "the operator")
+	defer u.Disconnect()
 	ctx, cancel := context.WithTimeout(l.world.Context(), time.Second)
 	defer cancel()
 	for _, c := range keys[max(0, len(keys)-3):] {
-		_ = u.httpRead(ctx, u.slot(), c.key, "")
+		_ = u.httpRead(ctx, u.Slot(), c.key, "")
 	}
 }
 
 // Probe implements serversim.Workload.
 func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
-	u := &user{workload: l, history: l.historyOf(p.Cluster), random: l.world.NewRandom(), name: fmt.Sprint("probe at ", p),
-		patient: true}
-	defer u.disconnect()
+	u := l.newUser(l.historyOf(p.Cluster), fmt.Sprint("probe at ", p))
+	u.Patient = true
+	defer u.Disconnect()
 	key := u.register()
 	w := u.newWrite(key)
 	if u.httpWrite(ctx, p.Slot, w, http.MethodPut, "/v1/kv/"+key, w.value); w.outcome != acknowledged && !overQuota(w.answer) {
 		return errors.New("PUT: " + w.answer)
 	}
 	return u.httpRead(ctx, p.Slot, key, "")
-}
-
-// dial connects the Go client, which must tell clusters apart by itself.
-func (l *workload) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	conn, err := l.world.Host.Dial(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	return conn, nil
 }

@@ -8,8 +8,10 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 )
 
 func isLock(key string) bool { return strings.HasPrefix(key, lockload.KeyPrefix) }
@@ -24,12 +26,9 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		Name: h.cluster.Name, TTL: time.Duration(500+random.IntN(1500)) * time.Millisecond,
 		Now: l.world.Now, Valid: func() bool { return !h.cluster.Ended() }, Dial: h.cluster.Dial,
 		NewClient: func(dial lockload.DialFunc) (*client.Client, error) {
-			return l.newClient(clientAddresses(), dial)
+			return client.New(client.Config(l.world.ClientConfig(dial, simclient.Addresses()...)))
 		},
-		NewRedis: func() (func(...string) (string, error), func()) {
-			u := &user{workload: l, history: h, random: l.world.NewRandom()}
-			return u.redisCall, u.disconnect
-		},
+		NewRedis: func() *respclient.Conn { return &l.newUser(h, "").Redis },
 		Pause: func(ctx context.Context) bool {
 			for serversim.Sleep(ctx, 2*l.world.Pause(l.world.NewRandom())) && !h.cluster.Ended() {
 				if !l.world.ReadOnly() {

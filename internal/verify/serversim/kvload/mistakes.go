@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
@@ -17,7 +18,7 @@ import (
 
 // refuseLocally makes the calls that the Go client refuses by itself.
 func (c *goClient) refuseLocally(u *user) {
-	ctx, cancel := u.withTimeout()
+	ctx, cancel := u.WithTimeout()
 	defer cancel()
 	w := u.newPaddedWrite(0, u.register())
 	key, value := w.keys[0], []byte(w.value)
@@ -49,9 +50,9 @@ func (c *goClient) refuseLocally(u *user) {
 
 // refuseRemotely makes a call that a replica refuses permanently. The client must not retry it until its deadline.
 func (c *goClient) refuseRemotely(u *user) {
-	u.world.Bounded("an invalid call of the Go client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("an invalid call of the Go client", u.Timeout(), func(ctx context.Context) {
 		var err error
-		switch key := u.register(); u.random.IntN(3) {
+		switch key := u.register(); u.Random.IntN(3) {
 		case 0:
 			_, err = c.Read(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(key)}, client.ReadOptions{Consistency: "eventual"})
 		case 1:
@@ -96,13 +97,13 @@ func (u *user) httpMistake(ctx context.Context, slot int) {
 	method, path, body := http.MethodPut, "/v1/kv/"+w.keys[0], w.value
 	put := fmt.Sprintf(`{"key":%q,"put":%q}`, w.keys[0], w.value)
 	var header []string
-	switch u.random.IntN(9) {
+	switch u.Random.IntN(9) {
 	case 0:
-		path += "?ttl=" + [...]string{"soon", "-1s", "0s"}[u.random.IntN(3)]
+		path += "?ttl=" + [...]string{"soon", "-1s", "0s"}[u.Random.IntN(3)]
 	case 1:
 		path += "?tll=1s"
 	case 2:
-		header = []string{"If-Match", [...]string{"latest", `W/"1"`}[u.random.IntN(2)]}
+		header = []string{"If-Match", [...]string{"latest", `W/"1"`}[u.Random.IntN(2)]}
 	case 3:
 		header = []string{"If-Match", "*", "If-None-Match", "*"}
 	case 4:
@@ -119,8 +120,8 @@ func (u *user) httpMistake(ctx context.Context, slot int) {
 			method, body = http.MethodPut, body+strings.Repeat(".", kv.ValueBytesMax)
 		}
 	}
-	r, err := u.send(ctx, slot, method, path, body, header...)
-	o, answer := claim(r, err)
+	r, err := u.Send(ctx, slot, method, path, body, header...)
+	o, answer := caller.OfHTTP(r, err)
 	if u.finish(w, refused, answer); o == acknowledged {
 		u.world.Fail(plan.Refusals, fmt.Sprintf("%v\nthe request was invalid: %s %s %v", w, method, path, header))
 	}

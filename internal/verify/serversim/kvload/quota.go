@@ -19,10 +19,10 @@ func overQuota(answer string) bool { return strings.Contains(answer, "quota") }
 
 // Grow implements serversim.Limited.
 func (l *workload) Grow(ctx context.Context, p *serversim.Process, bytes int) (fits bool, err error) {
-	u := &user{workload: l, history: l.historyOf(p.Cluster), random: l.world.NewRandom(), name: "the operator"}
+	u := l.newUser(l.historyOf(p.Cluster), "the operator")
 	w := u.newPaddedWrite(bytes)
 	w.keys = []string{u.key(ballast, w.number)}
-	err = l.withClient(p, func(c *client.Client) (err error) {
+	err = l.WithClient(p, func(c *client.Client) (err error) {
 		w.version, err = c.Put(ctx, w.keys[0], []byte(w.value))
 		return err
 	})
@@ -35,7 +35,7 @@ func (l *workload) Grow(ctx context.Context, p *serversim.Process, bytes int) (f
 
 // Shrink implements serversim.Limited.
 func (l *workload) Shrink(ctx context.Context, p *serversim.Process) error {
-	return l.withClient(p, func(c *client.Client) error {
+	return l.WithClient(p, func(c *client.Client) error {
 		prefix := []byte(p.Cluster.Name + ballast)
 		r, err := c.Do(ctx, &kv.Command{Op: kv.OpDeleteRange, Key: prefix, End: kv.PrefixEnd(prefix)})
 		if err != nil {

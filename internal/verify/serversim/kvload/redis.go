@@ -1,131 +1,17 @@
 package kvload
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-type redisConn struct {
-	net.Conn
-	in *bufio.Reader
-}
-
-// connectRedis connects to a random member, and reports whether it has succeeded.
-func (u *user) connectRedis() bool {
-	u.closeRedis()
-	ctx, cancel := u.withTimeout()
-	defer cancel()
-	slot := u.slot()
-	conn, err := u.history.cluster.DialRedis(ctx, slot)
-	if err == nil {
-		u.redis, u.name = &redisConn{conn, bufio.NewReader(conn)}, "a Redis client of "+serversim.RedisAddress(slot)
-	}
-	return err == nil
-}
-
-// redisCall sends one command, whose words may contain spaces. A lost reply is returned as such.
-func (u *user) redisCall(words ...string) (string, error) {
-	if u.redis == nil && !u.connectRedis() {
-		return "", errors.New("no connection")
-	}
-	return u.exchange(appendRedisCommand(nil, words), 1)[0], nil
-}
-
-func (u *user) closeRedis() {
-	if u.redis != nil {
-		_ = u.redis.Close()
-	}
-	u.redis = nil
-}
-
-// Replies are kept as text: with their type byte, and with the elements of an array separated by spaces.
-const (
-	lost     = "(no reply)"
-	nilReply = "$"
-)
-
-// pipeline sends commands at once, and returns one reply for each. It closes the connection after a lost reply.
-func (u *user) pipeline(commands ...string) []string {
-	var out []byte
-	for _, c := range commands {
-		out = appendRedisCommand(out, strings.Fields(c))
-	}
-	return u.exchange(out, len(commands))
-}
-
-func appendRedisCommand(out []byte, words []string) []byte {
-	out = fmt.Appendf(out, "*%d\r\n", len(words))
-	for _, word := range words {
-		out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(word), word)
-	}
-	return out
-}
-
-// exchange writes n encoded commands, and reads their replies.
-func (u *user) exchange(out []byte, n int) []string {
-	replies, err := make([]string, n), net.ErrClosed
-	if u.redis != nil {
-		_ = u.redis.SetDeadline(time.Now().Add(u.timeout()))
-		_, err = u.redis.Write(out)
-	}
-	for i := range replies {
-		if err == nil {
-			replies[i], err = readReply(u.redis.in)
-		}
-		if err != nil {
-			replies[i] = lost
-			u.closeRedis()
-		}
-	}
-	return replies
-}
-
-func readReply(in *bufio.Reader) (string, error) {
-	line, err := in.ReadString('\n')
-	if err != nil {
-		return "", err
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	n, _ := strconv.Atoi(line[min(1, len(line)):])
-	switch {
-	case line == "$-1":
-		return nilReply, nil
-	case strings.HasPrefix(line, "$"):
-		value := make([]byte, max(n, 0)+2)
-		_, err := io.ReadFull(in, value)
-		return "$" + string(value[:len(value)-2]), err
-	case strings.HasPrefix(line, "*"):
-		for ; n > 0 && err == nil; n-- {
-			var element string
-			element, err = readReply(in)
-			line += " " + element
-		}
-	}
-	return line, err
-}
-
-// redisClaim returns what a reply says about the effect of a write.
-func redisClaim(reply string) (outcome, string) {
-	switch {
-	case reply == lost, strings.HasPrefix(reply, "-UNKNOWN"):
-		return unknown, reply
-	case reply == "*-1", reply == nilReply, strings.HasPrefix(reply, "-"):
-		return refused, reply
-	}
-	return acknowledged, reply
-}
-
 func (u *user) redisFinish(w *write, reply string) {
-	o, answer := redisClaim(reply)
+	o, answer := caller.OfRedis(reply)
 	if sum, ok := strings.CutPrefix(reply, ":"); ok && w.value == "" {
 		w.sum, _ = strconv.ParseInt(sum, 10, 64)
 	}
@@ -148,10 +34,10 @@ func (w *write) redisCommand() string {
 }
 
 func (u *user) redisRequest() {
-	if (u.redis == nil || u.random.IntN(20) == 0) && !u.connectRedis() {
+	if (!u.Redis.Connected() || u.Random.IntN(20) == 0) && u.Redis.Connect() != nil {
 		return
 	}
-	switch u.random.IntN(15) {
+	switch u.Random.IntN(15) {
 	case 11, 12:
 		u.redisSwap()
 	case 13:
@@ -174,7 +60,7 @@ func (u *user) redisRequest() {
 		u.redisReadModifyWrite()
 	default:
 		r := &read{request: u.begin(), key: u.readable()}
-		if replies := u.pipeline("GET "+r.key, "PTTL "+r.key); strings.HasPrefix(replies[1], ":") {
+		if replies := u.Redis.Pipeline("GET "+r.key, "PTTL "+r.key); strings.HasPrefix(replies[1], ":") {
 			left, _ := strconv.Atoi(replies[1][1:])
 			r.lives = time.Duration(max(left, 0)) * time.Millisecond
 			u.redisRecord(r, replies[0])
@@ -188,7 +74,7 @@ func (u *user) redisPipeline() {
 	var writes []*write
 	var commands []string
 	keys := append(u.twoRegisters(), u.counter(), u.key(flickers, 0))
-	for i, k := range u.random.Perm(len(keys))[:1+u.random.IntN(len(keys))] {
+	for i, k := range u.Random.Perm(len(keys))[:1+u.Random.IntN(len(keys))] {
 		w := u.newWrite(keys[k])
 		if i > 0 {
 			w.after = writes[i-1]
@@ -196,7 +82,7 @@ func (u *user) redisPipeline() {
 		writes, commands = append(writes, w), append(commands, w.redisCommand())
 	}
 	r := &read{request: u.begin(), key: writes[len(writes)-1].keys[0]}
-	replies := u.pipeline(append(commands, "GET "+r.key)...)
+	replies := u.Redis.Pipeline(append(commands, "GET "+r.key)...)
 	for i, w := range writes {
 		u.redisFinish(w, replies[i])
 	}
@@ -209,10 +95,10 @@ func (u *user) redisPipeline() {
 func (u *user) redisExpiring() {
 	w, _ := u.newExpiring()
 	option := fmt.Sprint(" PX ", w.ttl.Milliseconds())
-	if w.absolute = u.promises(boundedVersion) && u.random.IntN(2) == 0; w.absolute {
+	if w.absolute = u.promises(boundedVersion) && u.Random.IntN(2) == 0; w.absolute {
 		option = fmt.Sprint(" PXAT ", time.Now().Add(w.ttl).UnixMilli()+1)
 	}
-	u.redisFinish(w, u.pipeline(w.redisCommand() + option)[0])
+	u.redisFinish(w, u.Redis.Pipeline(w.redisCommand() + option)[0])
 	if w.absolute && w.outcome == acknowledged && (u.skewed(w) || w.done >= w.called+slowest(w.ttl)) { // an expired key need not be stored
 		w.outcome = unknown
 	}
@@ -221,11 +107,11 @@ func (u *user) redisExpiring() {
 // redisMulti writes two keys atomically, perhaps under WATCH. Some transactions contain a mistake, and must be aborted.
 func (u *user) redisMulti() {
 	var guards []*read
-	if u.random.IntN(3) > 0 {
+	if u.Random.IntN(3) > 0 {
 		r := &read{request: u.begin(), key: u.guarded()}
-		replies := u.pipeline("WATCH "+r.key, "GET "+r.key)
+		replies := u.Redis.Pipeline("WATCH "+r.key, "GET "+r.key)
 		if guards = append(guards, r); u.redisRecord(r, replies[1]) == nil || replies[0] != "+OK" {
-			u.closeRedis()
+			u.Redis.Close()
 			return
 		}
 		u.think()
@@ -233,44 +119,44 @@ func (u *user) redisMulti() {
 	w := u.newWrite(u.twoRegisters()...)
 	w.guards = guards
 	commands := []string{"MULTI", "SET " + w.keys[0] + " " + w.value, "SET " + w.keys[1] + " " + w.value}
-	if u.random.IntN(6) == 0 {
+	if u.Random.IntN(6) == 0 {
 		commands = append(commands, "SET incomplete")
 	}
-	replies := u.pipeline(append(commands, "EXEC")...)
+	replies := u.Redis.Pipeline(append(commands, "EXEC")...)
 	u.redisFinish(w, replies[len(commands)])
 }
 
 // redisBegin reads one or two keys and writes another in an interactive transaction, which it may abandon.
 func (u *user) redisBegin() {
 	r := &read{request: u.begin(), key: u.guarded()}
-	if replies := u.pipeline("BEGIN", "GET "+r.key); replies[0] != "+OK" || u.redisRecord(r, replies[1]) == nil {
-		u.closeRedis()
+	if replies := u.Redis.Pipeline("BEGIN", "GET "+r.key); replies[0] != "+OK" || u.redisRecord(r, replies[1]) == nil {
+		u.Redis.Close()
 		return
 	}
 	u.think()
 	guards := []*read{r}
-	if second := (&read{request: u.begin(), key: u.register()}); second.key != r.key && u.random.IntN(2) == 0 {
-		if guards = append(guards, second); u.redisRecord(second, u.pipeline("GET " + second.key)[0]) == nil {
-			u.closeRedis()
+	if second := (&read{request: u.begin(), key: u.register()}); second.key != r.key && u.Random.IntN(2) == 0 {
+		if guards = append(guards, second); u.redisRecord(second, u.Redis.Pipeline("GET " + second.key)[0]) == nil {
+			u.Redis.Close()
 			return
 		}
 	}
 	w := u.newWrite(u.register())
-	if reply := u.pipeline(w.redisCommand())[0]; reply != "+OK" || u.random.IntN(6) == 0 {
-		u.closeRedis()
+	if reply := u.Redis.Pipeline(w.redisCommand())[0]; reply != "+OK" || u.Random.IntN(6) == 0 {
+		u.Redis.Close()
 		u.finish(w, refused, "never committed: "+reply)
 		return
 	}
 	w.guards = guards
-	reply := u.pipeline("COMMIT")[0]
+	reply := u.Redis.Pipeline("COMMIT")[0]
 	if u.redisFinish(w, reply); reply != "+OK" {
-		u.closeRedis()
+		u.Redis.Close()
 	}
 }
 
 // redisAtLimit fills a transaction almost to its limit in bytes, so that a command with two writes fails halfway.
 func (u *user) redisAtLimit() {
-	if !u.world.Plan.Large || u.random.IntN(4) > 0 {
+	if !u.world.Plan.Large || u.Random.IntN(4) > 0 {
 		return
 	}
 	const size = kv.CommandBytesMax * 2 / 7
@@ -279,36 +165,36 @@ func (u *user) redisAtLimit() {
 	mset := func(w *write) string {
 		return fmt.Sprint("MSET ", w.keys[0], " ", w.value, " ", w.keys[1], " ", w.value)
 	}
-	replies := u.pipeline("BEGIN", mset(fill), mset(w), "COMMIT")
+	replies := u.Redis.Pipeline("BEGIN", mset(fill), mset(w), "COMMIT")
 	for i, w := range []*write{fill, w} {
 		if u.redisFinish(w, replies[3]); strings.HasPrefix(replies[1+i], "-") {
 			u.redisFinish(w, replies[1+i])
 		}
 	}
 	if replies[3] != "+OK" {
-		u.closeRedis()
+		u.Redis.Close()
 	}
 }
 
 // redisOnce sends an increment in a session.
 func (u *user) redisOnce() {
 	if u.session == "" {
-		id, ok := strings.CutPrefix(u.pipeline("SESSION NEW")[0], ":")
+		id, ok := strings.CutPrefix(u.Redis.Pipeline("SESSION NEW")[0], ":")
 		if !ok {
 			return
 		}
 		u.session = id
 	}
 	u.serial++
-	u.sendInSession(u.counter(), func(w *write) (outcome, string) {
-		return redisClaim(u.pipeline(fmt.Sprint("ONCE ", u.session, " ", u.serial, " ", w.redisCommand()))[0])
+	u.sendInSession(u.counter(), func(w *write) (caller.Outcome, string) {
+		return caller.OfRedis(u.Redis.Pipeline(fmt.Sprint("ONCE ", u.session, " ", u.serial, " ", w.redisCommand()))[0])
 	})
 }
 
 // redisReadModifyWrite uses a command that the replica executes as a read and a conditional write.
 func (u *user) redisReadModifyWrite() {
 	w := u.newWrite(u.register())
-	reply := u.pipeline("GETSET " + w.keys[0] + " " + w.value)[0]
+	reply := u.Redis.Pipeline("GETSET " + w.keys[0] + " " + w.value)[0]
 	old, ok := strings.CutPrefix(reply, "$")
 	if !ok {
 		u.redisFinish(w, reply)

@@ -21,7 +21,7 @@ func secure(p *serversim.Process, o kvserver.Options) kvserver.Options {
 
 // Forbidden implements serversim.Guarded.
 func (l *workload) Forbidden(c *serversim.Cluster) serversim.Write {
-	u := &user{workload: l, history: l.historyOf(c), random: l.world.NewRandom(), name: "a client without a valid token"}
+	u := l.newUser(l.historyOf(c), "a client without a valid token")
 	w := u.newPaddedWrite(0, u.register())
 	u.finish(w, refused, "none but a refusal is allowed")
 	return serversim.Write{Method: http.MethodPut, Path: "/v1/kv/" + w.keys[0], Body: w.value, Redis: fmt.Sprint("SET ", w.keys[0], " ", w.value)}

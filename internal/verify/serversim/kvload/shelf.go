@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -55,7 +57,7 @@ func (s *shelf) request() bool {
 	var story string
 	var written kv.Item
 	known := false
-	switch s.random.IntN(4) {
+	switch s.Random.IntN(4) {
 	case 0:
 		story, written, known = s.perform(ctx, s.throughClient)
 	case 1:
@@ -96,7 +98,7 @@ func summary(op kv.Op, r *kv.Reply) string {
 
 // perform sends a new task. It returns what has happened, the key that was written with the version in the answer, and
 // whether the outcome is known. send returns acknowledged if the store has replied, whatever the status.
-func (s *shelf) perform(ctx context.Context, send func(context.Context, *task) (kv.Reply, outcome, string)) (
+func (s *shelf) perform(ctx context.Context, send func(context.Context, *task) (kv.Reply, caller.Outcome, string)) (
 	story string, written kv.Item, known bool) {
 	t := s.newTask()
 	got, o, request := send(ctx, &t)
@@ -146,7 +148,7 @@ func (s *shelf) compare(ctx context.Context, story string, written kv.Item) bool
 	return true
 }
 
-func (s *shelf) throughClient(ctx context.Context, t *task) (r kv.Reply, o outcome, request string) {
+func (s *shelf) throughClient(ctx context.Context, t *task) (r kv.Reply, o caller.Outcome, request string) {
 	var err error
 	switch key := string(t.Key); {
 	case t.Op == kv.OpGet:
@@ -187,12 +189,12 @@ func (s *shelf) throughClient(ctx context.Context, t *task) (r kv.Reply, o outco
 var statuses = map[string]kv.Status{"not_found": kv.StatusNotFound, "conflict": kv.StatusConflict,
 	"not_a_number": kv.StatusNotNumber, "bad_request": kv.StatusBadCommand, "too_large": kv.StatusTooLarge}
 
-func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o outcome, request string) {
-	answer, err := s.send(ctx, s.slot(), t.method, t.path, t.body, t.header...)
-	o, text := claim(answer, err)
+func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o caller.Outcome, request string) {
+	answer, err := s.Send(ctx, s.Slot(), t.method, t.path, t.body, t.header...)
+	o, text := caller.OfHTTP(answer, err)
 	request = fmt.Sprintf("%s %s %s %v: %s", t.method, t.path, t.body, t.header, text)
 	if o == refused {
-		if r.Status = statuses[answer.fields().Code]; r.Status != 0 {
+		if r.Status = statuses[fieldsOf(answer).Code]; r.Status != 0 {
 			o = acknowledged
 		}
 	} else if o == acknowledged {
@@ -200,10 +202,10 @@ func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o outcome
 			Number         int64
 			Count, Version uint64
 		}
-		_ = json.Unmarshal([]byte(answer.body), &fields) // a value has none
-		r = kv.Reply{Status: kv.StatusOK, Value: []byte(answer.body), Number: fields.Number, Count: fields.Count, Version: fields.Version}
-		if r.Items, r.More = answer.items(); t.method == http.MethodGet {
-			_, _ = fmt.Sscanf(answer.header.Get("ETag"), `"%d"`, &r.Version) // a scan has none
+		_ = json.Unmarshal([]byte(answer.Body), &fields) // a value has none
+		r = kv.Reply{Status: kv.StatusOK, Value: []byte(answer.Body), Number: fields.Number, Count: fields.Count, Version: fields.Version}
+		if r.Items, r.More = itemsOf(answer); t.method == http.MethodGet {
+			_, _ = fmt.Sscanf(answer.Header.Get("ETag"), `"%d"`, &r.Version) // a scan has none
 		}
 	}
 	return r, o, request
@@ -211,10 +213,10 @@ func (s *shelf) throughHTTP(ctx context.Context, t *task) (r kv.Reply, o outcome
 
 // throughRedis sends a pipeline, which may be wrapped in a transaction.
 func (s *shelf) throughRedis() (story string, known bool) {
-	if s.redis == nil && !s.connectRedis() {
+	if !s.Redis.Connected() && s.Redis.Connect() != nil {
 		return "", true
 	}
-	length := 1 + s.random.IntN(6)
+	length := 1 + s.Random.IntN(6)
 	if s.world.Plan.Dense {
 		length *= 4
 	}
@@ -224,7 +226,7 @@ func (s *shelf) throughRedis() (story string, known bool) {
 		command, reply := s.newRedisCommand()
 		commands, want = append(commands, command), append(want, reply)
 	}
-	switch form := s.random.IntN(8); form {
+	switch form := s.Random.IntN(8); form {
 	case 0, 1:
 		all := fmt.Sprint("*", length, " ", strings.Join(want, " "))
 		commands, want = append([]string{"MULTI"}, commands...), []string{"+OK"}
@@ -240,18 +242,18 @@ func (s *shelf) throughRedis() (story string, known bool) {
 			commands[length+1], s.model = "ROLLBACK", before
 		}
 	}
-	got := s.pipeline(commands...)
-	story = fmt.Sprintf("%s sends %q, until %.3f s: %q", s.name, commands, s.world.Now().Seconds(), got)
+	got := s.Redis.Pipeline(commands...)
+	story = fmt.Sprintf("%s sends %q, until %.3f s: %q", s.Name, commands, s.world.Now().Seconds(), got)
 	for i := range got {
 		switch {
 		case got[i] == want[i]:
 			continue
-		case got[i] == lost, strings.HasPrefix(got[i], "-") && !strings.HasPrefix(got[i], "-ERR"), strings.Contains(got[i], " -OOM"):
+		case got[i] == respclient.Lost, strings.HasPrefix(got[i], "-") && !strings.HasPrefix(got[i], "-ERR"), strings.Contains(got[i], " -OOM"):
 		default:
 			s.fail(story, fmt.Sprintf("the reply to %s is %q instead of %q", commands[i], got[i], want[i]))
 		}
-		s.closeRedis()
-		o, _ := redisClaim(got[i])
+		s.Redis.Close()
+		o, _ := caller.OfRedis(got[i])
 		s.model = before
 		return story, len(commands) == 1 && o == refused
 	}

@@ -15,12 +15,12 @@ import (
 
 // httpStatus checks what a replica says about itself.
 func (u *user) httpStatus(ctx context.Context, slot int) {
-	r, err := u.send(ctx, slot, http.MethodGet, "/v1/status", "")
-	if err != nil || r.status != http.StatusOK {
+	r, err := u.Send(ctx, slot, http.MethodGet, "/v1/status", "")
+	if err != nil || r.Status != http.StatusOK {
 		return
 	}
 	var st kvserver.Status
-	if err := json.Unmarshal([]byte(r.body), &st); err != nil || st.Client != serversim.ClientAddress(slot) ||
+	if err := json.Unmarshal([]byte(r.Body), &st); err != nil || st.Client != serversim.ClientAddress(slot) ||
 		st.Applied > st.Commit || st.Commit > st.Last || st.Snapshot > st.Commit || st.QuotaBytes != u.world.Plan.QuotaBytes ||
 		st.Role == "leader" && st.Leader != st.Replica || st.ClusterVersion > st.SupportedVersion {
 		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s reports the status %s", serversim.ClientAddress(slot), r))
@@ -29,7 +29,7 @@ func (u *user) httpStatus(ctx context.Context, slot int) {
 
 // leader checks that Client.Leader names a replica that has led.
 func (c *goClient) leader(u *user) {
-	u.world.Bounded("Client.Leader", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("Client.Leader", u.Timeout(), func(ctx context.Context) {
 		id, err := c.Leader(ctx)
 		if cluster := u.history.cluster; err == nil && serversim.Sleep(ctx, 1) && !cluster.Ended() &&
 			!slices.Contains(cluster.Leaders(), core.ReplicaID(id)) {
@@ -41,7 +41,7 @@ func (c *goClient) leader(u *user) {
 // snapshot records the index that a snapshot covers. The replica was ready, so it had every earlier write.
 func (c *goClient) snapshot(u *user) {
 	r := &read{request: u.begin()}
-	u.world.Bounded("Client.Snapshot", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("Client.Snapshot", u.Timeout(), func(ctx context.Context) {
 		if index, err := c.Snapshot(ctx); err == nil {
 			if r.index = max(index, 1); u.world.Plan.Durable { // a marker leaves out the last entry
 				r.index++

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -20,11 +21,11 @@ type task struct {
 	header             []string
 }
 
-func (s *shelf) anyKey() string { return s.prefix + string(rune('a'+s.random.IntN(3))) }
+func (s *shelf) anyKey() string { return s.prefix + string(rune('a'+s.Random.IntN(3))) }
 
 // anyValue returns a number, or a word that cannot be incremented.
 func (s *shelf) anyValue() string {
-	return fmt.Sprint([...]string{"", "", "x"}[s.random.IntN(3)], 1+s.random.IntN(9))
+	return fmt.Sprint([...]string{"", "", "x"}[s.Random.IntN(3)], 1+s.Random.IntN(9))
 }
 
 // held returns a key's value and version in the model. The version is zero if the key is absent.
@@ -35,7 +36,7 @@ func (s *shelf) held(key string) kv.Reply {
 // anyVersion returns a key's version or a wrong one, in the cluster and in the model.
 func (s *shelf) anyVersion(key string) (actual, modelled uint64) {
 	const wrong = 1 << 50
-	if s.random.IntN(3) == 0 {
+	if s.Random.IntN(3) == 0 {
 		return wrong, wrong
 	}
 	return s.versions[key], s.held(key).Version
@@ -48,11 +49,11 @@ func (s *shelf) newTask() (t task) {
 	set := func(op kv.Op, method string) {
 		t.Op, t.Value, t.versioned, t.method, t.body = op, []byte(value), true, method, value
 	}
-	switch s.random.IntN(13) {
+	switch s.Random.IntN(13) {
 	case 0:
 		t.Op, t.method, t.versioned = kv.OpGet, http.MethodGet, true
 	case 1, 2:
-		if set(kv.OpPut, http.MethodPut); s.random.IntN(2) == 0 {
+		if set(kv.OpPut, http.MethodPut); s.Random.IntN(2) == 0 {
 			t.TTL, t.path = shelfTicks, fmt.Sprint(t.path, "?ttl=", shelfTTL)
 		}
 	case 3:
@@ -69,12 +70,12 @@ func (s *shelf) newTask() (t task) {
 		set(kv.OpAppend, http.MethodPost)
 		t.path += "?append"
 	case 6:
-		t.Op, t.Delta = kv.OpIncrement, int64(s.random.IntN(9)-3)
+		t.Op, t.Delta = kv.OpIncrement, int64(s.Random.IntN(9)-3)
 		t.path += fmt.Sprint("?increment=", t.Delta)
 	case 7:
 		t.Op, t.method = kv.OpDelete, http.MethodDelete
 	case 8:
-		if t.Op = kv.OpExpire; s.random.IntN(2) == 0 {
+		if t.Op = kv.OpExpire; s.Random.IntN(2) == 0 {
 			t.TTL, t.path = shelfTicks, fmt.Sprint(t.path, "?ttl=", shelfTTL)
 		} else {
 			t.path += "?ttl=never"
@@ -83,9 +84,9 @@ func (s *shelf) newTask() (t task) {
 		t.Op, t.End, t.method = kv.OpDeleteRange, []byte(s.prefix+"c"), http.MethodDelete
 		t.path = fmt.Sprintf("/v1/scan?start=%s&end=%s", t.Key, t.End)
 	case 10:
-		t.Op, t.End, t.Limit, t.method = kv.OpScan, []byte(s.prefix+"z"), uint32(1+s.random.IntN(3)), http.MethodGet
+		t.Op, t.End, t.Limit, t.method = kv.OpScan, []byte(s.prefix+"z"), uint32(1+s.Random.IntN(3)), http.MethodGet
 		t.path = fmt.Sprintf("/v1/scan?start=%s&end=%s&limit=%d", t.Key, t.End, t.Limit)
-		if t.Reverse = s.random.IntN(2) == 0; t.Reverse {
+		if t.Reverse = s.Random.IntN(2) == 0; t.Reverse {
 			t.path += "&reverse"
 		}
 	default:
@@ -101,9 +102,9 @@ func (s *shelf) newTransaction() task {
 	t := task{Command: kv.Command{Op: kv.OpTxn}, method: http.MethodPost, path: "/v1/txn"}
 	var modelled []kv.Condition
 	var conditions, reads, writes []string
-	for range s.random.IntN(3) {
+	for range s.Random.IntN(3) {
 		key := s.anyKey()
-		c, version := kv.Condition{Kind: kv.ConditionVersion + kv.ConditionKind(s.random.IntN(4)), Key: []byte(key)}, uint64(0)
+		c, version := kv.Condition{Kind: kv.ConditionVersion + kv.ConditionKind(s.Random.IntN(4)), Key: []byte(key)}, uint64(0)
 		text := fmt.Sprint(`"exists":`, c.Kind == kv.ConditionExists)
 		switch c.Kind {
 		case kv.ConditionVersion:
@@ -117,11 +118,11 @@ func (s *shelf) newTransaction() task {
 		c.Version = version
 		modelled = append(modelled, c)
 	}
-	for range s.random.IntN(3) {
+	for range s.Random.IntN(3) {
 		key := s.anyKey()
 		t.Reads, reads = append(t.Reads, []byte(key)), append(reads, fmt.Sprintf("%q", key))
 	}
-	for range s.random.IntN(4) {
+	for range s.Random.IntN(4) {
 		value := s.anyValue()
 		forms := [...]struct {
 			kv.TxnWrite
@@ -135,7 +136,7 @@ func (s *shelf) newTransaction() task {
 			{kv.TxnWrite{Op: kv.OpExpire, TTL: shelfTicks}, fmt.Sprintf(`"ttl":"%v"`, shelfTTL)},
 			{kv.TxnWrite{Op: kv.OpExpire}, `"ttl":"never"`},
 		}
-		w := forms[s.random.IntN(len(forms))]
+		w := forms[s.Random.IntN(len(forms))]
 		w.Key = []byte(s.anyKey())
 		t.Writes, writes = append(t.Writes, w.TxnWrite), append(writes, fmt.Sprintf(`{"key":%q,%s}`, w.Key, w.text))
 	}
@@ -173,7 +174,7 @@ func (s *shelf) newRedisCommand() (command, reply string) {
 		return fmt.Sprint(":", n)
 	}
 	words := func(all ...string) string { return strings.Join(all, " ") }
-	switch s.random.IntN(24) {
+	switch s.Random.IntN(24) {
 	case 0:
 		return words("GET", key), oldReply
 	case 1:
@@ -187,13 +188,13 @@ func (s *shelf) newRedisCommand() (command, reply string) {
 	case 5:
 		return words("SETEX", key, seconds, value), when(true, kv.OpPut, value, shelfTicks, "+OK", "")
 	case 6:
-		return words("SET", key, value, "XX KEEPTTL"), when(exists, kv.OpPut, value, kv.KeepTTL, "+OK", nilReply)
+		return words("SET", key, value, "XX KEEPTTL"), when(exists, kv.OpPut, value, kv.KeepTTL, "+OK", respclient.Nil)
 	case 7:
 		return words("SET", key, value, "NX GET EX", seconds), when(!exists, kv.OpPut, value, shelfTicks, oldReply, oldReply)
 	case 8:
 		return words("SETNX", key, value), when(!exists, kv.OpPut, value, 0, ":1", ":0")
 	case 9:
-		return words("SET", key, "7 IFNE", value), when(string(old.Value) != value, kv.OpPut, "7", 0, "+OK", nilReply)
+		return words("SET", key, "7 IFNE", value), when(string(old.Value) != value, kv.OpPut, "7", 0, "+OK", respclient.Nil)
 	case 10:
 		return words("GETSET", key, value), when(true, kv.OpPut, value, 0, oldReply, "")
 	case 11:
@@ -201,7 +202,7 @@ func (s *shelf) newRedisCommand() (command, reply string) {
 	case 12:
 		return words("DEL", key, other), count(do(kv.OpDelete, key, "", 0).Status == kv.StatusOK, do(kv.OpDelete, other, "", 0).Status == kv.StatusOK)
 	case 13:
-		if s.random.IntN(2) == 0 && exists {
+		if s.Random.IntN(2) == 0 && exists {
 			value = string(old.Value)
 		}
 		return words("DELIFEQ", key, value), when(string(old.Value) == value, kv.OpDelete, "", 0, ":1", ":0")

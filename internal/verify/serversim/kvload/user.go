@@ -2,24 +2,20 @@ package kvload
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 )
 
-// An outcome is what an answer claims about a write.
-type outcome int
-
 const (
-	unknown outcome = iota
-	acknowledged
-	refused
+	unknown      = caller.Unknown
+	acknowledged = caller.Acknowledged
+	refused      = caller.Refused
 )
 
 // request is the common part of reads and writes.
@@ -42,7 +38,7 @@ type write struct {
 	number  int
 	keys    []string
 	value   string // empty for an increment by number
-	outcome outcome
+	outcome caller.Outcome
 	// index, version and sum are from the answer, or zero.
 	index   uint64
 	version uint64
@@ -76,22 +72,14 @@ func (r *read) String() string { return r.describe("read of " + cmp.Or(r.key, "a
 // user is one client, which makes one request at a time.
 type user struct {
 	*workload
+	*simclient.Client
 	history *history
-	random  *rand.Rand
-	name    string
-
-	patient   bool // it never asks a replica to give up early
-	transport *bearer.Transport
-	redis     *redisConn
-	session   string
-	serial    int
+	session string
+	serial  int
 }
 
-func (u *user) disconnect() {
-	if u.transport != nil {
-		u.transport.CloseIdleConnections()
-	}
-	u.closeRedis()
+func (l *workload) newUser(h *history, name string) *user {
+	return &user{workload: l, Client: simclient.New(l.world, h.cluster, name), history: h}
 }
 
 // Keys begin with their cluster's name and a letter for their kind.
@@ -114,19 +102,19 @@ const ageUnknown = 1 << 40 * time.Millisecond
 func isOpaque(key string) bool { return isLock(key) || isKind(key, shelved) || key == canary }
 
 func (u *user) key(kind string, n int) string { return fmt.Sprint(u.history.cluster.Name, kind, n) }
-func (u *user) register() string              { return u.key(registers, u.random.IntN(registerCount)) }
+func (u *user) register() string              { return u.key(registers, u.Random.IntN(registerCount)) }
 func (u *user) counter() string               { return u.key(counters, 0) }
 
 func isKind(key, kind string) bool { return strings.Contains(key, kind) }
 
 // twoRegisters returns distinct keys, in order.
 func (u *user) twoRegisters() []string {
-	return []string{u.key(registers, u.random.IntN(2)), u.key(registers, 2+u.random.IntN(2))}
+	return []string{u.key(registers, u.Random.IntN(2)), u.key(registers, 2+u.Random.IntN(2))}
 }
 
 // guarded returns a key for a conditional write.
 func (u *user) guarded() string {
-	if u.random.IntN(2) == 0 && u.promises(checkedVersion) {
+	if u.Random.IntN(2) == 0 && u.promises(checkedVersion) {
 		return u.key(flickers, 0)
 	}
 	return u.register()
@@ -134,7 +122,7 @@ func (u *user) guarded() string {
 
 // readable returns a key to read.
 func (u *user) readable() string {
-	switch n := u.random.IntN(4); {
+	switch n := u.Random.IntN(4); {
 	case n == 0:
 		return u.recentExpiring()
 	case n == 1:
@@ -151,25 +139,11 @@ func (u *user) recentExpiring() string {
 	if len(all) == 0 {
 		return u.register()
 	}
-	return all[len(all)-1-u.random.IntN(min(len(all), 4))].keys[0]
-}
-
-// slot returns the slot of a random member.
-func (u *user) slot() int {
-	slots := u.history.cluster.Slots()
-	return slots[u.random.IntN(len(slots))]
-}
-
-func (u *user) timeout() time.Duration {
-	return [...]time.Duration{5, 100, 1000, 3000, 3000}[u.random.IntN(5)] * time.Millisecond
-}
-
-func (u *user) withTimeout() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(u.world.Context(), u.timeout())
+	return all[len(all)-1-u.Random.IntN(min(len(all), 4))].keys[0]
 }
 
 func (u *user) begin() request {
-	return request{history: u.history, client: u.name, called: u.world.Now()}
+	return request{history: u.history, client: u.Name, called: u.world.Now()}
 }
 
 func (r *request) end(w *serversim.World, answer string) {
@@ -179,8 +153,8 @@ func (r *request) end(w *serversim.World, answer string) {
 // newWrite records that a write is about to be sent.
 func (u *user) newWrite(keys ...string) *write {
 	padding := 0
-	if u.world.Plan.Large && u.random.IntN(8) == 0 {
-		padding = 1 << (10 + u.random.IntN(7)) * 5 / 4
+	if u.world.Plan.Large && u.Random.IntN(8) == 0 {
+		padding = 1 << (10 + u.Random.IntN(7)) * 5 / 4
 	}
 	return u.newPaddedWrite(padding, keys...)
 }
@@ -199,12 +173,12 @@ func (u *user) newPaddedWrite(padding int, keys ...string) *write {
 // newExpiring is newWrite for a new key with a TTL.
 func (u *user) newExpiring() (w *write, key string) {
 	w = u.newWrite()
-	key, w.ttl = u.key(expiring, w.number), time.Duration(1+u.random.IntN(4000))*time.Millisecond
+	key, w.ttl = u.key(expiring, w.number), time.Duration(1+u.Random.IntN(4000))*time.Millisecond
 	w.keys, w.value = []string{key}, newValue(w.number, 0)
 	return w, key
 }
 
-func (u *user) finish(w *write, o outcome, answer string) {
+func (u *user) finish(w *write, o caller.Outcome, answer string) {
 	w.outcome = o
 	if w.end(u.world, answer); o == acknowledged && isKind(w.keys[0], expiring) {
 		u.mu.Lock()

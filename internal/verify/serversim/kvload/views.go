@@ -1,7 +1,6 @@
 package kvload
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
@@ -87,15 +87,15 @@ func (j *judge) checkViews() {
 func (c *goClient) view(u *user) {
 	v, prefix := u.newView(), []byte(u.history.cluster.Name+registers)
 	command := [...]kv.Command{{Op: kv.OpTxn}, {Op: kv.OpScanPrefix, Key: prefix},
-		{Op: kv.OpScan, Key: prefix, End: kv.PrefixEnd(prefix), Reverse: true}}[u.random.IntN(3)]
+		{Op: kv.OpScan, Key: prefix, End: kv.PrefixEnd(prefix), Reverse: true}}[u.Random.IntN(3)]
 	for _, key := range v.keys() {
 		command.Reads = append(command.Reads, []byte(key))
 	}
-	options, age := client.ReadOptions{Consistency: [...]string{"linearizable", "lease", "stale"}[u.random.IntN(3)]}, time.Duration(0)
+	options, age := client.ReadOptions{Consistency: [...]string{"linearizable", "lease", "stale"}[u.Random.IntN(3)]}, time.Duration(0)
 	if options.Consistency == "stale" {
 		age = ageUnknown
 	}
-	u.world.Bounded("a scan of the Go client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a scan of the Go client", u.Timeout(), func(ctx context.Context) {
 		if r, err := c.Read(ctx, &command, options); err == nil && r.Status == kv.StatusOK && !r.More {
 			if command.Reverse {
 				slices.Reverse(r.Items)
@@ -109,7 +109,7 @@ func (c *goClient) view(u *user) {
 func (c *goClient) swap(u *user) {
 	keys := u.twoRegisters()
 	w := u.newWrite(keys[0])
-	u.world.Bounded("a transaction of the Go client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a transaction of the Go client", u.Timeout(), func(ctx context.Context) {
 		r, err := c.Do(ctx, &kv.Command{Op: kv.OpTxn, Reads: [][]byte{[]byte(keys[0]), []byte(keys[1])},
 			Writes: []kv.TxnWrite{{Op: kv.OpPut, Key: []byte(keys[0]), Value: []byte(w.value)}}})
 		if err == nil {
@@ -136,9 +136,9 @@ type items struct {
 	More bool
 }
 
-func (r *response) items() (all []kv.Item, more bool) {
+func itemsOf(r *caller.Response) (all []kv.Item, more bool) {
 	var page items
-	_ = json.Unmarshal([]byte(r.body), &page) // missing items count as absent keys
+	_ = json.Unmarshal([]byte(r.Body), &page) // missing items count as absent keys
 	for _, i := range page.Items {
 		all = append(all, kv.Item{Key: i.Key, Value: i.Value, Version: i.Version})
 	}
@@ -147,21 +147,21 @@ func (r *response) items() (all []kv.Item, more bool) {
 
 // httpView reads all registers with a transaction or a scan.
 func (u *user) httpView(ctx context.Context, slot int) {
-	v, level := u.newView(), [...]string{"linearizable", "lease", "stale"}[u.random.IntN(3)]
+	v, level := u.newView(), [...]string{"linearizable", "lease", "stale"}[u.Random.IntN(3)]
 	method, path, body := http.MethodGet, "/v1/scan?prefix="+u.history.cluster.Name+registers+"&", ""
-	if u.random.IntN(2) == 0 {
+	if u.Random.IntN(2) == 0 {
 		method, path, body = http.MethodPost, "/v1/txn?", `{"read":["`+strings.Join(v.keys(), `","`)+`"]}`
 	}
-	r, err := u.send(ctx, slot, method, path+"consistency="+level, body)
-	if err != nil || r.status != http.StatusOK {
+	r, err := u.Send(ctx, slot, method, path+"consistency="+level, body)
+	if err != nil || r.Status != http.StatusOK {
 		return
 	}
-	index, _ := strconv.ParseUint(r.header.Get("Index"), 10, 64)
+	index, _ := strconv.ParseUint(r.Header.Get("Index"), 10, 64)
 	var age time.Duration
 	if level == "stale" {
-		age = r.milliseconds("Age-Ms")
+		age = r.Milliseconds("Age-Ms", ageUnknown)
 	}
-	if items, more := r.items(); !more {
+	if items, more := itemsOf(r); !more {
 		u.recordView(v, items, index, age)
 	}
 }
@@ -187,17 +187,17 @@ func redisValues(reply string, n int) (values []string) {
 func (u *user) redisView() {
 	v := u.newView()
 	var reply string
-	switch keys := v.keys(); u.random.IntN(3) {
+	switch keys := v.keys(); u.Random.IntN(3) {
 	case 0:
-		reply, _ = u.redisCall(append([]string{"MGET"}, keys...)...)
+		reply = u.Redis.Call(append([]string{"MGET"}, keys...)...)
 	case 1:
-		reply, _ = u.redisCall(append([]string{"EVAL", viewScript, fmt.Sprint(len(keys))}, keys...)...)
+		reply = u.Redis.Call(append([]string{"EVAL", viewScript, fmt.Sprint(len(keys))}, keys...)...)
 	default:
 		commands := []string{"MULTI"}
 		for _, key := range keys {
 			commands = append(commands, "GET "+key)
 		}
-		reply = u.pipeline(append(commands, "EXEC")...)[len(commands)]
+		reply = u.Redis.Pipeline(append(commands, "EXEC")...)[len(commands)]
 	}
 	var items []kv.Item
 	for i, value := range redisValues(reply, len(v)) {
@@ -214,13 +214,13 @@ func (u *user) redisSwap() {
 	keys := u.twoRegisters()
 	w := u.newWrite(keys[0])
 	var reply string
-	if u.random.IntN(3) > 0 {
+	if u.Random.IntN(3) > 0 {
 		w.keys = []string{u.key(updated, w.number)}
-		reply, _ = u.redisCall("EVAL", copyScript, "3", keys[0], keys[1], w.keys[0], w.value)
+		reply = u.Redis.Call("EVAL", copyScript, "3", keys[0], keys[1], w.keys[0], w.value)
 	} else {
-		reply = u.pipeline("MULTI", "GETSET "+keys[0]+" "+w.value, "GET "+keys[1], "EXEC")[3]
+		reply = u.Redis.Pipeline("MULTI", "GETSET "+keys[0]+" "+w.value, "GET "+keys[1], "EXEC")[3]
 	}
-	u.redisFinish(w, cmp.Or(reply, lost))
+	u.redisFinish(w, reply)
 	for i, value := range redisValues(reply, 2) {
 		w.dependOn(keys[i], value)
 	}
@@ -230,12 +230,12 @@ func (u *user) redisSwap() {
 func (u *user) redisReadOnlyTransaction() {
 	keys := u.twoRegisters()
 	v := view{{request: u.begin(), key: keys[0]}, {request: u.begin(), key: keys[1]}}
-	if replies := u.pipeline("BEGIN", "GET "+keys[0]); replies[0] == "+OK" && u.redisRecord(v[0], replies[1]) != nil {
+	if replies := u.Redis.Pipeline("BEGIN", "GET "+keys[0]); replies[0] == "+OK" && u.redisRecord(v[0], replies[1]) != nil {
 		u.think()
-		if replies = u.pipeline("GET "+keys[1], "COMMIT"); u.redisRecord(v[1], replies[0]) != nil && replies[1] == "+OK" {
+		if replies = u.Redis.Pipeline("GET "+keys[1], "COMMIT"); u.redisRecord(v[1], replies[0]) != nil && replies[1] == "+OK" {
 			u.addView(v)
 			return
 		}
 	}
-	u.closeRedis()
+	u.Redis.Close()
 }

@@ -25,15 +25,15 @@ type watcher struct {
 
 func (l *workload) startWatchers(h *history, c *goClient) {
 	for i, follow := range []func(*watcher, context.Context, uint64) error{c.watch, (*watcher).poll} {
-		w := &watcher{user: &user{workload: l, history: h, random: l.world.NewRandom(), name: [...]string{"Watch", "a long poll"}[i]}}
-		w.prefix = h.cluster.Name + [...]string{"/", registers, registers + "0"}[w.random.IntN(3)]
+		w := &watcher{user: l.newUser(h, [...]string{"Watch", "a long poll"}[i])}
+		w.prefix = h.cluster.Name + [...]string{"/", registers, registers + "0"}[w.Random.IntN(3)]
 		l.mu.Lock()
 		l.watchers = append(l.watchers, w)
 		l.mu.Unlock()
 		l.world.Go(func() {
-			defer w.disconnect()
+			defer w.Disconnect()
 			for ctx := l.world.Context(); !h.cluster.Ended() && serversim.Sleep(ctx, 100*time.Millisecond); {
-				l.world.Logf("%s ends: %v", w.name, follow(w, ctx, w.restart()))
+				l.world.Logf("%s ends: %v", w.Name, follow(w, ctx, w.restart()))
 			}
 		})
 	}
@@ -64,7 +64,7 @@ func (w *watcher) deliver(c *kv.EntryChange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if got, want := changeOf(c.Index, &c.Change), w.expected(); want == nil || got != *want {
-		w.world.Fail(plan.Watches, fmt.Sprintf("%s of %q has delivered %v, but the next change is %v", w.name, w.prefix, got, want))
+		w.world.Fail(plan.Watches, fmt.Sprintf("%s of %q has delivered %v, but the next change is %v", w.Name, w.prefix, got, want))
 		return
 	}
 	w.position++
@@ -75,14 +75,14 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 	options := client.WatchOptions{Prefix: w.prefix, From: from}
 	if strings.HasSuffix(w.prefix, "0") {
 		options.Key, options.Prefix = w.prefix, ""
-	} else if w.random.IntN(2) == 0 {
+	} else if w.Random.IntN(2) == 0 {
 		options.Start, options.End, options.Prefix = w.prefix, string(kv.PrefixEnd([]byte(w.prefix))), ""
 	}
 	for change, err := range c.Watch(ctx, options) {
 		if err != nil {
 			return err
 		}
-		if w.deliver(&change); w.random.IntN(200) == 0 {
+		if w.deliver(&change); w.Random.IntN(200) == 0 {
 			break
 		}
 	}
@@ -91,18 +91,18 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 
 // poll follows the changes with long polls at random members.
 func (w *watcher) poll(ctx context.Context, from uint64) error {
-	for !w.history.cluster.Ended() && serversim.Sleep(ctx, time.Duration(w.random.Int64N(int64(4*w.world.Plan.Pause)))) {
+	for !w.history.cluster.Ended() && serversim.Sleep(ctx, time.Duration(w.Random.Int64N(int64(4*w.world.Plan.Pause)))) {
 		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
-		r, err := w.send(attempt, w.slot(), http.MethodGet, fmt.Sprintf("/v1/watch?prefix=%s&from=%d&wait=1s", w.prefix, from), "")
+		r, err := w.Send(attempt, w.Slot(), http.MethodGet, fmt.Sprintf("/v1/watch?prefix=%s&from=%d&wait=1s", w.prefix, from), "")
 		cancel()
 		var answer struct {
 			Changes []kv.EntryChange
 			Next    uint64
 		}
 		switch {
-		case err == nil && r.status == http.StatusGone:
+		case err == nil && r.Status == http.StatusGone:
 			return errors.New(r.String())
-		case err == nil && r.status == http.StatusOK && json.Unmarshal([]byte(r.body), &answer) == nil:
+		case err == nil && r.Status == http.StatusOK && json.Unmarshal([]byte(r.Body), &answer) == nil:
 			for i := range answer.Changes {
 				w.deliver(&answer.Changes[i])
 			}
@@ -129,7 +129,7 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 	}
 	for _, w := range l.watchers {
 		if next := w.expected(); w.history == h && next != nil {
-			return fmt.Errorf("%s of %q has not delivered %v", w.name, w.prefix, next)
+			return fmt.Errorf("%s of %q has not delivered %v", w.Name, w.prefix, next)
 		}
 	}
 	for _, e := range l.elections {

@@ -97,10 +97,10 @@ func (l *workload) DamageFiles(files hardware.Files, r *rand.Rand) (hardware.Fil
 
 // Serves implements serversim.Corrupter.
 func (l *workload) Serves(ctx context.Context, p *serversim.Process) string {
-	u := l.newUser(l.historyOf(p.Cluster))
-	defer u.disconnect()
+	u := l.newUser(l.historyOf(p.Cluster), "the operator")
+	defer u.Disconnect()
 	for _, path := range []string{"/readyz", "/v1/call/read", "/v1/call/read?consistency=stale"} {
-		if a := u.send(ctx, p.Slot, http.MethodGet, path, "").claim(); a.outcome == acknowledged {
+		if a := claim(u.Send(ctx, p.Slot, http.MethodGet, path, "")); a.outcome == acknowledged {
 			return fmt.Sprint("GET ", path, ": ", a.text)
 		}
 	}

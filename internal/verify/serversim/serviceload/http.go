@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -13,79 +12,43 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-// response is a complete HTTP response, or the reason why there is none.
-type response struct {
-	status int
-	header http.Header
-	body   []byte
-	err    error
-}
-
-// send makes one attempt at a request. header holds names and values in turn.
-func (u *user) send(ctx context.Context, slot int, method, path, body string, header ...string) response {
-	q, err := http.NewRequestWithContext(ctx, method, "http://"+serversim.ClientAddress(slot)+path, strings.NewReader(body))
-	if err != nil {
-		return response{err: err}
-	}
-	u.transport.Authorize(q)
-	for i := 0; i < len(header); i += 2 {
-		q.Header.Set(header[i], header[i+1])
-	}
-	if deadline, ok := ctx.Deadline(); ok && !u.patient && u.random.IntN(2) == 0 { // the replica gives up first
-		q.Header.Set("Timeout-Ms", fmt.Sprint(1+time.Until(deadline).Milliseconds()/2))
-	}
-	r, err := u.transport.RoundTrip(q)
-	if err != nil {
-		return response{err: err}
-	}
-	defer r.Body.Close()
-	text, err := io.ReadAll(r.Body)
-	return response{r.StatusCode, r.Header, text, err}
-}
-
 // claim returns what a response says about the effect of its request.
-func (r response) claim() answer {
-	if r.err != nil {
-		return answer{text: r.err.Error()}
-	}
-	a := answer{text: fmt.Sprintf("%d %.300s", r.status, r.body)}
+func claim(r *caller.Response, err error) (a answer) {
 	var e client.Error
-	switch {
-	case r.status == http.StatusOK:
-		a.outcome = acknowledged
-	case json.Unmarshal(r.body, &e) != nil: // from the middleware
-		a.code = finalCode(r.status, "http")
+	switch a.outcome, a.text = caller.OfHTTP(r, err); {
+	case err != nil, a.outcome == acknowledged:
+	case json.Unmarshal([]byte(r.Body), &e) != nil: // from the middleware
+		a.code = finalCode(r.Status, "http")
 	case e.Code == codeRejected:
 		return rejection(e.Message)
 	default:
-		if a.code = finalCode(r.status, e.Code); e.Applied == "no" {
-			a.outcome = refused
-		}
+		a.code = finalCode(r.Status, e.Code)
 	}
 	return a
 }
 
 // result is like claim, for a response with a receipt.
-func (u *user) result(r response) answer {
-	a := r.claim()
+func (u *user) result(r *caller.Response, err error) answer {
+	a := claim(r, err)
 	if a.outcome != acknowledged {
 		return a
 	}
 	a.receipt = new(Receipt)
-	index, err := strconv.ParseUint(cmp.Or(r.header.Get("Index"), "0"), 10, 64)
-	if cmp.Or(err, u.decode(r.body, a.receipt)) != nil || index != 0 && index < a.receipt.Entry.Index ||
-		!slices.Equal(r.header[middlewareHeader], []string{"outer", "inner"}) {
-		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has received a wrong body, index or order of middleware: %s %v", u.name, a.text, r.header))
+	index, err := strconv.ParseUint(cmp.Or(r.Header.Get("Index"), "0"), 10, 64)
+	if cmp.Or(err, u.decode([]byte(r.Body), a.receipt)) != nil || r.Status != http.StatusOK || index != 0 && index < a.receipt.Entry.Index ||
+		!slices.Equal(r.Header[middlewareHeader], []string{"outer", "inner"}) {
+		u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s has received a wrong body, index or order of middleware: %s %v", u.Name, a.text, r.Header))
 	}
 	return a
 }
 
 func (u *user) httpWrite(ctx context.Context, slot int, w *request, path string, header ...string) *request {
-	return u.finish(w, u.result(u.send(ctx, slot, http.MethodPost, path, string(u.encode(w.order)), header...)))
+	return u.finish(w, u.result(u.Send(ctx, slot, http.MethodPost, path, string(u.encode(w.order)), header...)))
 }
 
 const maxAge = 300 * time.Millisecond
@@ -94,15 +57,14 @@ var readQueries = []string{"", "?consistency=lease", "?consistency=stale", "?con
 
 func (u *user) httpRead(ctx context.Context, slot int, query string) *request {
 	read := u.newRead()
-	r := u.send(ctx, slot, pick(u.random, http.MethodGet, http.MethodPost), "/v1/call/read"+query, "")
-	if strings.Contains(query, "stale") {
-		ms, _ := strconv.ParseInt(r.header.Get("Age-Ms"), 10, 64) // a linearizable read has none
-		read.age = time.Duration(min(ms, anyAge.Milliseconds())) * time.Millisecond
+	r, err := u.Send(ctx, slot, pick(u.Random, http.MethodGet, http.MethodPost), "/v1/call/read"+query, "")
+	if err == nil && strings.Contains(query, "stale") {
+		read.age = r.Milliseconds("Age-Ms", anyAge) // a linearizable read has none
 	}
 	if strings.Contains(query, "max_age") {
 		read.age = min(read.age, maxAge)
 	}
-	return u.finish(read, u.result(r))
+	return u.finish(read, u.result(r, err))
 }
 
 // ownTimeout is how long the service's own route waits for the local client.
@@ -110,15 +72,15 @@ const ownTimeout = 700 * time.Millisecond
 
 // httpRequest makes a request as curl would, at any member and without a library's retries.
 func (u *user) httpRequest() {
-	ctx, cancel := u.withTimeout()
+	ctx, cancel := u.WithTimeout()
 	defer cancel()
-	slot := u.slot()
-	u.name = "an HTTP client of " + serversim.ClientAddress(slot)
+	slot := u.Slot()
+	u.Name = "an HTTP client of " + serversim.ClientAddress(slot)
 	own := func(r *request, name string) {
 		r.order.Note = r.order.Note[:min(len(r.order.Note), 1<<10)]
-		u.finish(r, u.result(u.send(ctx, slot, http.MethodPost, "/own/"+name, "", "Argument", string(u.encode(r.order)))))
+		u.finish(r, u.result(u.Send(ctx, slot, http.MethodPost, "/own/"+name, "", "Argument", string(u.encode(r.order)))))
 	}
-	switch u.random.IntN(12) {
+	switch u.Random.IntN(12) {
 	case 0, 1:
 		u.httpWrite(ctx, slot, u.newVariedWrite(), "/v1/call/append")
 	case 2:
@@ -128,23 +90,23 @@ func (u *user) httpRequest() {
 	case 5:
 		own(u.newVariedWrite(), "append")
 	case 6:
-		switch r := u.newRead(); u.random.IntN(4) {
+		switch r := u.newRead(); u.Random.IntN(4) {
 		case 0:
 			r.order.Quirk, r.want = panics, "bad_result"
 			own(r, "linearizable")
 		case 1:
 			own(u.markNew(u.newWrite()), "stamp")
 		default:
-			own(r, pick(u.random, "linearizable", "lease"))
+			own(r, pick(u.Random, "linearizable", "lease"))
 		}
 	case 7:
-		if u.random.IntN(6) == 0 {
+		if u.Random.IntN(6) == 0 {
 			u.submitMalformed(ctx)
 		} else {
 			u.askWrongly(ctx, slot)
 		}
 	default:
-		u.httpRead(ctx, slot, pick(u.random, readQueries...))
+		u.httpRead(ctx, slot, pick(u.Random, readQueries...))
 	}
 }
 
@@ -152,7 +114,8 @@ func (u *user) httpRequest() {
 func (u *user) useSession(ctx context.Context, slot int) {
 	if u.session == 0 {
 		var opened struct{ Session uint64 }
-		if r := u.send(ctx, slot, http.MethodPost, "/v1/sessions", ""); r.claim().outcome != acknowledged || json.Unmarshal(r.body, &opened) != nil {
+		r, err := u.Send(ctx, slot, http.MethodPost, "/v1/sessions", "")
+		if claim(r, err).outcome != acknowledged || json.Unmarshal([]byte(r.Body), &opened) != nil {
 			return
 		}
 		u.session = opened.Session
@@ -163,9 +126,9 @@ func (u *user) useSession(ctx context.Context, slot int) {
 	}
 	w := u.newVariedWrite()
 	attempt := func(slot int) answer {
-		return u.result(u.send(ctx, slot, http.MethodPost, "/v1/call/append", string(u.encode(w.order)), header(u.session, u.serial)...))
+		return u.result(u.Send(ctx, slot, http.MethodPost, "/v1/call/append", string(u.encode(w.order)), header(u.session, u.serial)...))
 	}
-	first, second := attempt(slot), attempt(u.slot())
+	first, second := attempt(slot), attempt(u.Slot())
 	switch {
 	case first.receipt != nil && second.receipt != nil && *first.receipt != *second.receipt:
 		u.world.Fail(plan.ExactlyOnce, fmt.Sprintf("%v\nits retry has another answer: %s, and then %s", w, first.text, second.text))
@@ -175,7 +138,7 @@ func (u *user) useSession(ctx context.Context, slot int) {
 	if u.finish(w, first).receipt == nil {
 		return
 	}
-	switch u.random.IntN(6) {
+	switch u.Random.IntN(6) {
 	case 0:
 		u.httpWrite(ctx, slot, u.newWrite().expect("serial_reused"), "/v1/call/append", header(u.session, u.serial)...)
 	case 1:
@@ -190,11 +153,11 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 	const call = "/v1/call/append"
 	w := u.newWrite()
 	method, path, body, code, header := http.MethodPost, call, string(u.encode(w.order)), "bad_request", []string(nil)
-	switch u.random.IntN(12) {
+	switch u.Random.IntN(12) {
 	case 0:
 		method, body, code = http.MethodGet, "", "wrong_method"
 	case 1:
-		path += pick(u.random, "?consistency=stale", "?consistency=eventual", "?max_age=1s")
+		path += pick(u.Random, "?consistency=stale", "?consistency=eventual", "?max_age=1s")
 	case 2:
 		path, code = "/v1/call/absent", "not_found"
 	case 3:
@@ -204,7 +167,7 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 	case 5:
 		header = []string{"Session", "1"}
 	case 6:
-		path, code = pick(u.random, "/v1/call/secret", "/own/secret"), "http"
+		path, code = pick(u.Random, "/v1/call/secret", "/own/secret"), "http"
 		header = []string{"Argument", body}
 	case 7:
 		path, code = "/redis/append", "not_found" // that route exists only for the middleware
@@ -215,7 +178,7 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 	case 9:
 		path, header = "/own/append", []string{"Argument", body[1:]} // the route's own error
 	case 10:
-		body = `{"Details":` + pick(u.random, ambiguousDetails...) + "," + strings.TrimLeft(body, codecTag+"{")
+		body = `{"Details":` + pick(u.Random, ambiguousDetails...) + "," + strings.TrimLeft(body, codecTag+"{")
 	default:
 		if body = ""; u.world.Plan.Large {
 			body, code = string(u.encode(Order{Number: w.order.Number, Note: strings.Repeat("n", bytesMax)})), "too_large"
@@ -223,5 +186,5 @@ func (u *user) askWrongly(ctx context.Context, slot int) {
 			path = "/v1/call/read?consistency=stale&max_age=soon"
 		}
 	}
-	u.finish(w.expect(code), u.send(ctx, slot, method, path, body, header...).claim())
+	u.finish(w.expect(code), claim(u.Send(ctx, slot, method, path, body, header...)))
 }

@@ -118,11 +118,11 @@ func (u *user) submitMalformed(ctx context.Context) {
 	if len(all) == 0 {
 		return
 	}
-	s := pick(u.random, all...).Server
-	input := []byte(pick(u.random, "?", "c\xff", "c\x00\x00\x7fappend", "c\x01\x00\x06append", "c\x00\x00\x06append{", "c\x00\x00\x04read{"))
+	s := pick(u.Random, all...).Server
+	input := []byte(pick(u.Random, "?", "c\xff", "c\x00\x00\x7fappend", "c\x01\x00\x06append", "c\x00\x00\x06append{", "c\x00\x00\x04read{"))
 	var result server.Result
 	var err error
-	if bytes.Contains(input, []byte("read")) || u.random.IntN(2) == 0 {
+	if bytes.Contains(input, []byte("read")) || u.Random.IntN(2) == 0 {
 		result, err = s.Read(ctx, input, server.Stale)
 	} else {
 		result, err = s.Submit(ctx, input)

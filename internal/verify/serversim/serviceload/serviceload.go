@@ -20,12 +20,14 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
 type workload struct {
+	simclient.Operator
 	world *serversim.World
 	// The seed decides how the service is written.
 	ownSnapshots bool
@@ -47,8 +49,8 @@ type workload struct {
 // New returns the workload for one run.
 func New(w *serversim.World) serversim.Workload {
 	r := rand.New(rand.NewPCG(w.Plan.Seed, 18))
-	l := &workload{world: w, ownSnapshots: r.IntN(4) == 0, lazy: r.IntN(5) == 0, links: map[Position]*link{{}: {}},
-		taps: map[*serversim.Process]*tap{}}
+	l := &workload{Operator: simclient.Operator{World: w}, world: w, ownSnapshots: r.IntN(4) == 0, lazy: r.IntN(5) == 0,
+		links: map[Position]*link{{}: {}}, taps: map[*serversim.Process]*tap{}}
 	if r.IntN(4) == 0 {
 		l.codec = taggedCodec{}
 	}
@@ -154,29 +156,16 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 		return
 	}
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest, (*user).redisRequest} {
-		u := l.newUser(h)
-		l.world.Go(func() {
-			defer u.disconnect()
-			// After its cluster has ended, a client makes some more requests, which must not harm the next one.
-			for left := 8; left > 0 && serversim.Sleep(ctx, l.world.Pause(u.random)); {
-				if c.Ended() {
-					left--
-				}
-				if !l.world.ReadOnly() {
-					run(u)
-				} else if !l.world.Idle() {
-					u.readOnly()
-				}
-			}
-		})
+		u := l.newUser(h, "")
+		u.Go(ctx, l.world.Pause, func() { run(u) }, u.readOnly)
 	}
 }
 
 // Probe implements serversim.Workload.
 func (l *workload) Probe(ctx context.Context, p *serversim.Process) error {
-	u := l.newUser(l.historyOf(p.Cluster))
-	defer u.disconnect()
-	u.name, u.patient = fmt.Sprint("a probe at ", p), true
+	u := l.newUser(l.historyOf(p.Cluster), fmt.Sprint("a probe at ", p))
+	defer u.Disconnect()
+	u.Patient = true
 	if w := u.httpWrite(ctx, p.Slot, u.newWrite(), "/v1/call/append"); w.outcome != acknowledged {
 		return errors.New("append: " + w.text)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -13,7 +14,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
-var _ serversim.Store = (*workload)(nil)
+var (
+	_ serversim.Store   = (*workload)(nil)
+	_ serversim.Guarded = (*workload)(nil)
+)
 
 // Fill implements serversim.Store.
 func (l *workload) Fill(ctx context.Context, p *serversim.Process, bytes int) error {
@@ -50,4 +54,11 @@ func (l *workload) CheckSnapshot(c *serversim.Cluster, index core.Index, snapsho
 		return fmt.Errorf("it has the state %+v, and not that after %v", restored.Receipt, want)
 	}
 	return nil
+}
+
+// Forbidden implements serversim.Guarded.
+func (l *workload) Forbidden(c *serversim.Cluster) serversim.Write {
+	u := l.newUser(l.historyOf(c), "a client without a valid token")
+	argument := string(l.encode(u.newWrite().expect("unauthorized").order))
+	return serversim.Write{Method: http.MethodPost, Path: "/v1/call/append", Body: argument, Redis: "CALL append '" + argument + "'"}
 }

@@ -5,15 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
@@ -24,17 +24,7 @@ type typedClient struct{ *service.Client }
 // newTypedClient returns a client that has reached its cluster, or nil if ctx is done first. From then on it must tell
 // clusters apart by itself.
 func (l *workload) newTypedClient(ctx context.Context) *typedClient {
-	var addresses []string
-	for slot := range serversim.Slots {
-		addresses = append(addresses, serversim.ClientAddress(slot))
-	}
-	c, err := service.NewClient(client.Config(l.world.ClientConfig(func(ctx context.Context, _, address string) (net.Conn, error) {
-		conn, err := l.world.Host.Dial(ctx, address)
-		if err != nil {
-			return nil, err
-		}
-		return conn, nil
-	}, addresses...)))
+	c, err := service.NewClient(simclient.Config(l.world))
 	if err != nil {
 		panic(err) // the addresses are constants
 	}
@@ -51,8 +41,8 @@ func (l *workload) newTypedClient(ctx context.Context) *typedClient {
 const codeLocal = "local"
 
 func (c *typedClient) request(u *user) {
-	u.name = "the typed client"
-	switch n := u.random.IntN(20); {
+	u.Name = "the typed client"
+	switch n := u.Random.IntN(20); {
 	case n == 0:
 		c.burst(u)
 	case n == 1:
@@ -62,12 +52,12 @@ func (c *typedClient) request(u *user) {
 	case n < 13:
 		c.write(u, u.ops.append, u.newVariedWrite())
 	default:
-		c.read(u, u.newRead(), pick(u.random, server.Linearizable, server.Linearizable, server.Lease, server.Stale))
+		c.read(u, u.newRead(), pick(u.Random, server.Linearizable, server.Linearizable, server.Lease, server.Stale))
 	}
 }
 
 func (c *typedClient) write(u *user, op service.Op[Order, Receipt], w *request) {
-	u.world.Bounded("a command of the typed client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a command of the typed client", u.Timeout(), func(ctx context.Context) {
 		u.finish(w, u.answerOf(op.Call(ctx, c.Client, w.order)))
 	})
 }
@@ -76,7 +66,7 @@ func (c *typedClient) read(u *user, r *request, level server.Level) {
 	if level == server.Stale {
 		r.age = anyAge
 	}
-	u.world.Bounded("a query of the typed client", u.timeout(), func(ctx context.Context) {
+	u.world.Bounded("a query of the typed client", u.Timeout(), func(ctx context.Context) {
 		receipt, err := u.ops.read.Call(ctx, c.WithLevel(level), r.order.Quirk)
 		if u.finish(r, u.answerOf(receipt, err)); errors.Is(err, service.ErrUnknown) {
 			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v\na query has no outcome that could be unknown", r))
@@ -88,8 +78,7 @@ func (c *typedClient) read(u *user, r *request, level server.Level) {
 func (c *typedClient) burst(u *user) {
 	var all sync.WaitGroup
 	for range 8 {
-		writer := u.newUser(u.history)
-		writer.name = u.name
+		writer := u.newUser(u.history, u.Name)
 		all.Go(func() { c.write(writer, u.ops.append, writer.newVariedWrite()) })
 	}
 	all.Wait()
@@ -101,11 +90,11 @@ func (c *typedClient) misbehave(u *user) {
 		r.order.Quirk, r.want = q, code
 		return r
 	}
-	switch u.random.IntN(10) {
+	switch u.Random.IntN(10) {
 	case 0:
-		c.write(u, u.ops.append, quirky(u.newWrite(), pick(u.random, hugeResult, invalidResult), "bad_result"))
+		c.write(u, u.ops.append, quirky(u.newWrite(), pick(u.Random, hugeResult, invalidResult), "bad_result"))
 	case 1, 2:
-		c.read(u, quirky(u.newRead(), pick(u.random, hugeResult, invalidResult, panics, panics), "bad_result"), server.Linearizable)
+		c.read(u, quirky(u.newRead(), pick(u.Random, hugeResult, invalidResult, panics, panics), "bad_result"), server.Linearizable)
 	case 3, 4:
 		r := quirky(u.newRead(), rejects, codeRejected)
 		if u.world.Plan.Large {
@@ -126,7 +115,7 @@ func (c *typedClient) misbehave(u *user) {
 		c.write(u, u.ops.secret, u.newWrite().expect("http"))
 	default:
 		w := quirky(u.newWrite(), "", codeLocal)
-		u.world.Bounded("a command of the typed client", u.timeout(), func(ctx context.Context) {
+		u.world.Bounded("a command of the typed client", u.Timeout(), func(ctx context.Context) {
 			_, err := u.garbled.Call(ctx, c.Client, w.order)
 			u.finish(w, u.answerOf(Receipt{}, err))
 		})
@@ -144,10 +133,7 @@ func (u *user) answerOf(receipt Receipt, err error) answer {
 		}
 		return rejection(r.Error())
 	}
-	a := answer{outcome: refused, text: err.Error()}
-	if errors.Is(err, service.ErrUnknown) {
-		a.outcome = unknown
-	}
+	a := answer{outcome: caller.OfError(err), text: err.Error()}
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		a.code = finalCode(e.Status, e.Code)
 	} else if strings.Contains(a.text, " cannot be encoded") || strings.Contains(a.text, " cannot be decoded") {

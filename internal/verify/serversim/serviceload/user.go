@@ -1,29 +1,26 @@
 package serviceload
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
 )
 
-// An outcome is what an answer claims about a request's effect.
-type outcome int
-
 const (
-	unknown outcome = iota
-	acknowledged
-	refused
+	unknown      = caller.Unknown
+	acknowledged = caller.Acknowledged
+	refused      = caller.Refused
 )
 
 // answer is a response of any protocol.
 type answer struct {
-	outcome outcome
+	outcome caller.Outcome
 	text    string
 	// code is that of an error which no retry would change, or "".
 	code string
@@ -83,40 +80,19 @@ const anyAge = 24 * time.Hour
 // user is one client, which makes one request at a time.
 type user struct {
 	*workload
-	history *history
-	random  *rand.Rand
-	name    string
-
-	patient         bool // it never asks a replica to give up early
-	transport       *bearer.Transport
-	redis           *redisConn
+	*simclient.Client
+	history         *history
 	session, serial uint64
 }
 
-func (l *workload) newUser(h *history) *user {
-	return &user{workload: l, history: h, random: l.world.NewRandom(), transport: h.cluster.NewTransport()}
-}
-
-func (u *user) disconnect() {
-	u.transport.CloseIdleConnections()
-	u.closeRedis()
+func (l *workload) newUser(h *history, name string) *user {
+	return &user{workload: l, Client: simclient.New(l.world, h.cluster, name), history: h}
 }
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
-// slot returns the slot of a random member.
-func (u *user) slot() int { return pick(u.random, u.history.cluster.Slots()...) }
-
-func (u *user) timeout() time.Duration {
-	return pick[time.Duration](u.random, 5, 100, 1000, 3000, 3000) * time.Millisecond
-}
-
-func (u *user) withTimeout() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(u.world.Context(), u.timeout())
-}
-
 func (u *user) newRead() *request {
-	r := &request{history: u.history, client: u.name, called: u.world.Now()}
+	r := &request{history: u.history, client: u.Name, called: u.world.Now()}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.reads = append(u.reads, r)
@@ -125,7 +101,7 @@ func (u *user) newRead() *request {
 
 // newWrite records that a plain write is about to be sent.
 func (u *user) newWrite() *request {
-	w := &request{history: u.history, client: u.name, called: u.world.Now()}
+	w := &request{history: u.history, client: u.Name, called: u.world.Now()}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.writes = append(u.writes, w)
@@ -136,13 +112,13 @@ func (u *user) newWrite() *request {
 // newVariedWrite is like newWrite, but the write may set a timer, be large, or be rejected.
 func (u *user) newVariedWrite() *request {
 	w := u.newWrite()
-	switch o := &w.order; u.random.IntN(6) {
+	switch o := &w.order; u.Random.IntN(6) {
 	case 0:
-		o.Alarm = time.Duration(1+u.random.IntN(4)) * pick(u.random, time.Microsecond, 100*time.Millisecond, time.Second)
+		o.Alarm = time.Duration(1+u.Random.IntN(4)) * pick(u.Random, time.Microsecond, 100*time.Millisecond, time.Second)
 	case 1:
 		o.Picky = true
 	case 2:
-		size := 1 << u.random.IntN(12)
+		size := 1 << u.Random.IntN(12)
 		if u.world.Plan.Large {
 			size <<= 6
 		}
@@ -198,8 +174,8 @@ func (u *user) markNew(r *request) *request {
 
 // readOnly makes a request while clients must not write.
 func (u *user) readOnly() {
-	ctx, cancel := u.withTimeout()
+	ctx, cancel := u.WithTimeout()
 	defer cancel()
-	u.name = "an HTTP client"
-	u.httpRead(ctx, u.slot(), pick(u.random, readQueries...))
+	u.Name = "an HTTP client"
+	u.httpRead(ctx, u.Slot(), pick(u.Random, readQueries...))
 }

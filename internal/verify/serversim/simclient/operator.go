@@ -1,0 +1,69 @@
+package simclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Operator implements serversim.Administrator with the requests that kvctl sends.
+type Operator struct{ World *serversim.World }
+
+// WithClient calls f with a Go client of one process.
+func (o Operator) WithClient(p *serversim.Process, f func(*client.Client) error) error {
+	c, err := client.New(client.Config(o.World.ClientConfig(p.Cluster.Dial, serversim.ClientAddress(p.Slot))))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return f(c)
+}
+
+// Change implements serversim.Administrator.
+func (o Operator) Change(ctx context.Context, p *serversim.Process, op core.Operation) error {
+	method, path, body := http.MethodDelete, fmt.Sprint("/v1/members/", op.ID), ""
+	switch op.Kind {
+	case confchange.Remove:
+	case confchange.Promote:
+		method, path = http.MethodPost, path+"?promote"
+	case confchange.Demote:
+		method, path = http.MethodPost, path+"?demote"
+	default:
+		peers, clients := server.SplitAddress(op.Address)
+		method, path, body = http.MethodPost, "/v1/members", fmt.Sprintf(`{"id":%d,"address":%q,"client":%q}`, op.ID, peers, clients)
+	}
+	c := New(o.World, p.Cluster, "the operator")
+	defer c.Disconnect()
+	switch outcome, answer := caller.OfHTTP(c.Send(ctx, p.Slot, method, path, body)); outcome {
+	case caller.Refused:
+		return errors.New(answer)
+	case caller.Unknown:
+		return fmt.Errorf("%w: %s", server.ErrUnknown, answer)
+	}
+	return nil
+}
+
+// Transfer implements serversim.Administrator.
+func (o Operator) Transfer(ctx context.Context, p *serversim.Process, to core.ReplicaID) error {
+	return o.WithClient(p, func(c *client.Client) error {
+		_, err := c.Call(ctx, http.MethodPost, fmt.Sprint("/v1/leader?to=", to), nil)
+		return err
+	})
+}
+
+// Backup implements serversim.Administrator.
+func (o Operator) Backup(ctx context.Context, p *serversim.Process, w io.Writer) error {
+	return o.WithClient(p, func(c *client.Client) error {
+		_, err := c.Backup(ctx, w)
+		return err
+	})
+}

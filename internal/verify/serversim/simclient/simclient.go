@@ -1,0 +1,129 @@
+// Package simclient has the clients and the operator that the workloads of the store and of package service share.
+package simclient
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+)
+
+// Client is a plain HTTP and Redis client of one cluster, without a library's retries. It makes one request at a time.
+type Client struct {
+	Name   string // for reports
+	Random *rand.Rand
+	// Patient keeps the client from asking a replica to give up early.
+	Patient bool
+	// Redis connects to a random member, and names the client after it.
+	Redis respclient.Conn
+
+	world     *serversim.World
+	cluster   *serversim.Cluster
+	transport *bearer.Transport
+}
+
+// New returns a client that has no connections yet.
+func New(w *serversim.World, cluster *serversim.Cluster, name string) *Client {
+	c := &Client{Name: name, Random: w.NewRandom(), world: w, cluster: cluster, transport: cluster.NewTransport()}
+	c.Redis = respclient.Conn{Timeout: c.Timeout, Dial: func() (net.Conn, error) {
+		ctx, cancel := c.WithTimeout()
+		defer cancel()
+		slot := c.Slot()
+		c.Name = "a Redis client of " + serversim.RedisAddress(slot)
+		return cluster.DialRedis(ctx, slot)
+	}}
+	return c
+}
+
+// Go makes a request after each pause until ctx is done. It calls read instead while the world allows no writes.
+func (c *Client) Go(ctx context.Context, pause func(*rand.Rand) time.Duration, request, read func()) {
+	c.world.Go(func() {
+		defer c.Disconnect()
+		// After its cluster has ended, a client makes some more requests, which must not harm the next one.
+		for left := 8; left > 0 && serversim.Sleep(ctx, pause(c.Random)); {
+			if c.cluster.Ended() {
+				left--
+			}
+			if !c.world.ReadOnly() {
+				request()
+			} else if !c.world.Idle() {
+				read()
+			}
+		}
+	})
+}
+
+// Slot returns the slot of a random member.
+func (c *Client) Slot() int {
+	slots := c.cluster.Slots()
+	return slots[c.Random.IntN(len(slots))]
+}
+
+// Timeout draws the timeout of a request.
+func (c *Client) Timeout() time.Duration {
+	return [...]time.Duration{5, 100, 1000, 3000, 3000}[c.Random.IntN(5)] * time.Millisecond
+}
+
+// WithTimeout returns the context of a request.
+func (c *Client) WithTimeout() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.world.Context(), c.Timeout())
+}
+
+// Send makes one attempt at an HTTP request. header holds names and values in turn.
+func (c *Client) Send(ctx context.Context, slot int, method, path, body string, header ...string) (*caller.Response, error) {
+	q, err := http.NewRequestWithContext(ctx, method, "http://"+serversim.ClientAddress(slot)+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	c.transport.Authorize(q)
+	for i := 0; i < len(header); i += 2 {
+		q.Header.Set(header[i], header[i+1])
+	}
+	if deadline, ok := ctx.Deadline(); ok && !c.Patient && c.Random.IntN(2) == 0 {
+		// The replica gives up first, and must say how far it got.
+		q.Header.Set("Timeout-Ms", fmt.Sprint(1+time.Until(deadline).Milliseconds()/2))
+	}
+	r, err := c.transport.RoundTrip(q)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	return &caller.Response{Status: r.StatusCode, Header: r.Header, Body: string(text)}, err
+}
+
+// Disconnect closes the client's connections.
+func (c *Client) Disconnect() {
+	c.transport.CloseIdleConnections()
+	c.Redis.Close()
+}
+
+// Addresses returns the client addresses of all slots.
+func Addresses() (all []string) {
+	for slot := range serversim.Slots {
+		all = append(all, serversim.ClientAddress(slot))
+	}
+	return all
+}
+
+// Config returns the settings of a Go client that connects to whichever cluster is at the addresses, and so must tell
+// clusters apart by itself.
+func Config(w *serversim.World) client.Config {
+	return client.Config(w.ClientConfig(func(ctx context.Context, _, address string) (net.Conn, error) {
+		conn, err := w.Host.Dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return conn, nil
+	}, Addresses()...))
+}
