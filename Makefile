@@ -44,6 +44,7 @@ modules:
 	@set -e; for file in $$(find bench deploy -name go.mod -not -path '*/node_modules/*' | sort); do \
 		echo "$${file%/*}"; (cd "$${file%/*}" && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...); \
 	done
+	cd bench/etcd && $(GO) vet -modfile=v37.mod -tags=v37 .
 
 # The simulator is single-threaded, so the race detector matters only for campaign and the code around it.
 race:
@@ -173,7 +174,7 @@ profile:
 speed:
 	@mkdir -p .cache
 	$(GO) test -c -pgo cmd/simrun/default.pgo -o .cache/sim.test ./sim
-	cd bench/etcd36 && $(GO) build -o ../../.cache/bare ./bare
+	cd bench/etcd && $(GO) build -o ../../.cache/bare ./bare
 	@export GOGC=400 GOMAXPROCS=1; for round in 1 2 3 4 5 6 7 8 9; do \
 		{ .cache/sim.test -test.run '^$$' -test.bench 'Simulation$$' -test.benchtime 12x; .cache/bare -rounds 9; } | grep -o '[0-9.]* sim-s/cpu-s' | paste -s -; \
 	done | awk '{ printf "%.2f  %4.0f sim-s/cpu-s, the bare loop %4.0f\n", $$1 / $$3, $$1, $$3 }' | sort -n

@@ -13,14 +13,18 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/bench/measure"
 )
 
-// programs lists the directories of the measured programs, this project's first.
-var programs = []string{"seaworthy", "etcd36", "etcd37"}
+// programs names the measured programs, this project's first, and sources has the arguments of go build for each.
+var (
+	programs = []string{"seaworthy", "etcd36", "etcd37"}
+	sources  = []string{"-C seaworthy", "-C etcd", "-C etcd -modfile=v37.mod -tags=v37"}
+)
 
 var loads = []measure.Load{{Batch: 1}, {Batch: 16}, {Batch: 256}, {Batch: 1, Codec: true}, {Batch: 16, Codec: true}, {Batch: 256, Codec: true}}
 
@@ -40,8 +44,8 @@ func run(rounds int, length time.Duration) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	for _, p := range programs {
-		build := exec.Command("go", "build", "-C", p, "-o", filepath.Join(dir, p), ".")
+	for i, p := range programs {
+		build := exec.Command("go", append(strings.Fields("build "+sources[i]), "-o", filepath.Join(dir, p), ".")...)
 		build.Stderr = os.Stderr
 		if err := build.Run(); err != nil {
 			return fmt.Errorf("build %s (run this in the directory bench): %w", p, err)
