@@ -64,7 +64,7 @@ core/digest < simtest/internal/deep
 replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/calls < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
-internal/verify/loopback < internal/cmd/apicheck
+internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
 wal, vfs/osfs < cmd/waldump
 server < cmd/kvctl
 core, wire < recording
@@ -119,6 +119,9 @@ internal/host/node, internal/resp < service/internal/redis < service
 internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue
 service, simtest, server/servertest < service/servicetest
 internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
+internal/verify/respclient < internal/verify/serversim, internal/verify/lockload, kvserver/internal/testkit, internal/cmd/apicheck
+client, internal/verify/respclient < internal/verify/caller < internal/verify/serversim/simclient, nemesis
+internal/verify/serversim < internal/verify/serversim/simclient < internal/verify/serversim/kvload, internal/verify/serversim/serviceload
 client < internal/verify/lockload < nemesis, internal/verify/serversim/kvload
 client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 `
@@ -128,6 +131,7 @@ client, linearizability, kvserver, campaign/bugbank < nemesis < cmd/nemesis
 var foreign = map[string][]string{
 	"github.com/zeebo/xxh3":                 {"kvserver/internal/redisapi"},
 	"github.com/yuin/gopher-lua":            {"kvserver/internal/lua"},
+	"github.com/bluekeyes/go-gitdiff":       {"campaign/bugbank"},
 	"github.com/google/btree":               {"kv", "internal/session", "kv/bolt"},
 	"github.com/anishathalye/porcupine":     {"linearizability"},
 	"github.com/spf13/cobra":                {"cmd/simrun", "cmd/bugbank", "cmd/waldump", "cmd/kvd", "cmd/kvctl", "cmd/nemesis", "internal/host/daemon"},

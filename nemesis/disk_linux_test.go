@@ -95,7 +95,7 @@ const memoryMiB = 512
 // memoryKiB returns the current (VmRSS:) or peak (VmHWM:) memory of replica i.
 func (c *Cluster) memoryKiB(t *testing.T, i int, what string) (n int) {
 	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.replicas[i].running.Process.Pid))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.pid(i)))
 	if err != nil {
 		t.Fatal(err)
 	}

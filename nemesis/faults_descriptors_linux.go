@@ -17,9 +17,10 @@ func exhaustDescriptors(r *run, i int) (activeFault, error) {
 	if r.primitive() && slices.Contains(r.old(), i) {
 		return activeFault{what: "the other build keeps its descriptors", majority: true}, nil
 	}
-	r.cluster.mu.Lock()
-	pid := r.cluster.replicas[i].running.Process.Pid
-	r.cluster.mu.Unlock()
+	pid := r.cluster.pid(i)
+	if pid == 0 { // Prlimit would take that for this process
+		return activeFault{what: "the replica is down"}, nil
+	}
 	var usual unix.Rlimit
 	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &usual); err != nil {
 		return activeFault{}, err

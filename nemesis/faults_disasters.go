@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 )
 
@@ -150,13 +151,9 @@ func (c *Cluster) wipe(ctx context.Context, who []int) error {
 		return err
 	}
 	return each(who, func(i int) error {
-		c.mu.Lock()
-		cmd := c.replicas[i].running
-		c.replicas[i].running = nil
-		c.mu.Unlock()
-		defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })()
-		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitRefused {
-			return fmt.Errorf("replica %d does not refuse to run without its data: %v", c.ID(i), err)
+		p := c.replicas[i]
+		if p.child.Wait(ctx); p.child.State.ExitCode() != exitRefused {
+			return fmt.Errorf("replica %d does not refuse to run without its data: %v", p.id, p.child.State)
 		}
 		return nil
 	})
@@ -176,8 +173,5 @@ func (c *Cluster) restore(ctx context.Context, i int, backup string) error {
 
 // kvd runs a command of kvd to its end.
 func (c *Cluster) kvd(ctx context.Context, args ...string) error {
-	if out, err := exec.CommandContext(ctx, c.program, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("kvd %s: %w: %s", args[0], err, out)
-	}
-	return nil
+	return procs.Run(exec.CommandContext(ctx, c.program, args...))
 }

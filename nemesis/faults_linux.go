@@ -222,14 +222,12 @@ func withoutStrace(*run) string {
 
 // inject attaches strace to the replica at place i, and applies the injection what to each fsync until stop is called.
 func (c *Cluster) inject(i int, what string) (stop func() error, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := c.replicas[i]
-	if p.running == nil {
+	pid := c.pid(i)
+	if pid == 0 {
 		return func() error { return nil }, nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", fmt.Sprint(p.running.Process.Pid),
+	cmd := exec.CommandContext(ctx, "strace", "-f", "-o", "/dev/null", "-p", fmt.Sprint(pid),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+what)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // strace detaches
 	cmd.WaitDelay = time.Second                                           // it sometimes hangs if the replica has exited

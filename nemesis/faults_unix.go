@@ -3,10 +3,10 @@
 package nemesis
 
 import (
-	"fmt"
-	"os"
 	"syscall"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // systemFaults are the additional faults of Unix.
@@ -40,19 +40,10 @@ func (c *Cluster) shutDown(i int) error { return c.Stop(i) }
 
 // Stop stops the replica at place i gracefully, with SIGTERM, and waits for it to exit.
 func (c *Cluster) Stop(i int) error {
-	return c.end(i, func(p *os.Process) error { return p.Signal(syscall.SIGTERM) })
+	return c.with(i, func(p *procs.Process) error { return p.Stop(syscall.SIGTERM) })
 }
 
 // signal sends a signal to the replica at place i, if it runs.
 func (c *Cluster) signal(i int, s syscall.Signal) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := c.replicas[i]
-	if p.running == nil {
-		return nil
-	}
-	if err := p.running.Process.Signal(s); err != nil {
-		return fmt.Errorf("replica %d has exited unexpectedly: %w", p.id, err)
-	}
-	return nil
+	return c.with(i, func(p *procs.Process) error { return p.Signal(s) })
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // Cluster is a cluster of kvd processes, with their data under one directory. Methods identify a replica by its place,
@@ -47,7 +47,7 @@ type process struct {
 	clients string   // HTTP address
 	redis   string   // Redis address
 	program string   // another build than the cluster's, or ""
-	running *exec.Cmd
+	child   procs.Process
 }
 
 // NewCluster prepares a cluster of n replicas without starting them. Each runs the kvd binary program with the given
@@ -130,51 +130,36 @@ func (c *Cluster) Start(i int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.replicas[i]
-	if p.running != nil {
-		return nil
-	}
 	dir, data := outputDir(c.dir, p.id), p.data(c.dir, i)
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.MkdirAll(filepath.Dir(data), 0o700)); err != nil {
 		return err
 	}
-	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	args := append([]string{"start", fmt.Sprintf("--id=%d", p.id), "--dir=" + data, p.listen, "--listen-redis=" + p.redis}, p.members...)
+	args := append([]string{cmp.Or(p.program, c.program), "start", fmt.Sprintf("--id=%d", p.id), "--dir=" + data, p.listen,
+		"--listen-redis=" + p.redis}, p.members...)
 	args = append(args, c.credentials.flags(i)...)
 	for _, f := range c.flags {
 		args = append(args, strings.ReplaceAll(f, "DIR", dir))
 	}
-	cmd := exec.Command(cmp.Or(p.program, c.program), args...)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	p.running = cmd
-	return nil
+	p.child.Args, p.child.Log = args, filepath.Join(dir, "log")
+	return p.child.Start()
 }
 
 // Kill kills the replica at place i with SIGKILL, if it was started. It returns an error if the process turns out to
 // have exited already.
-func (c *Cluster) Kill(i int) error { return c.end(i, (*os.Process).Kill) }
+func (c *Cluster) Kill(i int) error { return c.with(i, (*procs.Process).Kill) }
 
-// end stops a process with the function how, and waits for it.
-func (c *Cluster) end(i int, how func(*os.Process) error) error {
+// with calls f with the process at place i, under the lock.
+func (c *Cluster) with(i int, f func(*procs.Process) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.replicas[i]
-	cmd := p.running
-	if cmd == nil {
-		return nil
-	}
-	p.running = nil
-	ended := how(cmd.Process)
-	if err := cmd.Wait(); ended != nil {
-		return fmt.Errorf("replica %d has exited unexpectedly: %w; see %s", p.id, errors.Join(ended, err), filepath.Join(outputDir(c.dir, p.id), "log"))
-	}
-	return nil
+	return f(&c.replicas[i].child)
+}
+
+// pid returns the process ID of the replica at place i, or zero unless it runs.
+func (c *Cluster) pid(i int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.replicas[i].child.PID()
 }
 
 // Replace removes the replica at place i from the cluster, starts a new one in its place, and waits until that is a

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // benchmarkTests are the redis-benchmark tests whose commands the store supports.
@@ -50,7 +52,7 @@ func benchmark(ctx context.Context, c *cluster, test string, leads int) (string,
 	killed := make(chan error, 1)
 	go func() {
 		time.Sleep(benchmarkTime / 2)
-		killed <- c.kill(ctx, leads)
+		killed <- c.kill(leads)
 	}()
 	_, longest, err := runBenchmark(ctx, at, int(speed*benchmarkTime.Seconds()), "-t", test)
 	if e := <-killed; e != nil {
@@ -64,8 +66,8 @@ func benchmark(ctx context.Context, c *cluster, test string, leads int) (string,
 
 // runBenchmark returns the throughput in requests per second and the highest latency. If redis-benchmark fails, its
 // output is in the exec.ExitError.
-func runBenchmark(ctx context.Context, at replica, requests int, args ...string) (perSecond float64, longest time.Duration, err error) {
-	host, port, _ := strings.Cut(at.redis, ":")
+func runBenchmark(ctx context.Context, at *procs.Replica, requests int, args ...string) (perSecond float64, longest time.Duration, err error) {
+	host, port, _ := strings.Cut(at.Redis, ":")
 	p := exec.CommandContext(ctx, "redis-benchmark", append([]string{"-h", host, "-p", port, "-n", strconv.Itoa(requests), "--csv"}, args...)...)
 	out, err := p.Output()
 	if ended := (*exec.ExitError)(nil); errors.As(err, &ended) {

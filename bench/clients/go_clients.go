@@ -8,30 +8,31 @@ import (
 	"github.com/gomodule/redigo/redis"
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
-	"github.com/valkey-io/valkey-go"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // goClients are written in Go.
 func goClients() []client {
 	return []client{
-		{"go-redis", module("github.com/redis/go-redis/v9"), one(func(at replica) (increment, func(), error) {
-			c := goredis.NewClient(&goredis.Options{Addr: at.redis}) // it speaks RESP3
+		{"go-redis", module("github.com/redis/go-redis/v9"), one(func(at *procs.Replica) (increment, func(), error) {
+			c := goredis.NewClient(&goredis.Options{Addr: at.Redis}) // it speaks RESP3
 			return func(ctx context.Context, key string) (int64, error) { return c.Incr(ctx, key).Result() }, func() { _ = c.Close() }, nil
 		})},
-		{"rueidis", module("github.com/redis/rueidis"), one(func(at replica) (increment, func(), error) {
-			c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.redis}, DisableCache: true})
+		{"rueidis", module("github.com/redis/rueidis"), one(func(at *procs.Replica) (increment, func(), error) {
+			c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Redis}, DisableCache: true})
 			return func(ctx context.Context, key string) (int64, error) {
 				return c.Do(ctx, c.B().Incr().Key(key).Build()).AsInt64()
 			}, func() { c.Close() }, err
 		})},
-		{"valkey-go", module("github.com/valkey-io/valkey-go"), one(func(at replica) (increment, func(), error) {
-			c, err := valkey.NewClient(valkey.ClientOption{InitAddress: []string{at.redis}, DisableCache: true})
+		{"valkey-go", module("github.com/valkey-io/valkey-go"), one(func(at *procs.Replica) (increment, func(), error) {
+			c, err := valkey.NewClient(valkey.ClientOption{InitAddress: []string{at.Redis}, DisableCache: true})
 			return func(ctx context.Context, key string) (int64, error) {
 				return c.Do(ctx, c.B().Incr().Key(key).Build()).AsInt64()
 			}, func() { c.Close() }, err
 		})},
-		{"redigo", module("github.com/gomodule/redigo"), one(func(at replica) (increment, func(), error) {
-			pool := &redis.Pool{MaxIdle: 1, DialContext: func(ctx context.Context) (redis.Conn, error) { return redis.DialContext(ctx, "tcp", at.redis) }}
+		{"redigo", module("github.com/gomodule/redigo"), one(func(at *procs.Replica) (increment, func(), error) {
+			pool := &redis.Pool{MaxIdle: 1, DialContext: func(ctx context.Context) (redis.Conn, error) { return redis.DialContext(ctx, "tcp", at.Redis) }}
 			return func(_ context.Context, key string) (int64, error) {
 				c := pool.Get()
 				defer c.Close()
@@ -47,8 +48,8 @@ type increment func(ctx context.Context, key string) (int64, error)
 const errorPause = 20 * time.Millisecond
 
 // one increments sequentially until it is stopped.
-func one(open func(at replica) (increment, func(), error)) func(context.Context, replica, string, <-chan struct{}, func(outcome)) error {
-	return func(ctx context.Context, at replica, key string, stop <-chan struct{}, tell func(outcome)) error {
+func one(open func(at *procs.Replica) (increment, func(), error)) func(context.Context, replica, string, <-chan struct{}, func(outcome)) error {
+	return func(ctx context.Context, at *procs.Replica, key string, stop <-chan struct{}, tell func(outcome)) error {
 		increment, closeIt, err := open(at)
 		if err != nil {
 			return err

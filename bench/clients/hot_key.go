@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 const (
@@ -39,11 +41,11 @@ func compareHotKey(ctx context.Context, c *cluster) (string, error) {
 	fmt.Fprint(&table, "| clients connect to | `INCR` per second | scripts per second | ratio |\n|---|---|---|---|\n")
 	for _, place := range []struct {
 		name     string
-		replicas []replica
-	}{{"the leader", c.replicas[:1]}, {"a follower", c.replicas[1:2]}, {"all three replicas", c.replicas[:]}} {
+		replicas procs.Cluster
+	}{{"the leader", c.replicas[:1]}, {"a follower", c.replicas[1:2]}, {"all three replicas", c.replicas}} {
 		var clients []*redis.Client
 		for _, r := range place.replicas {
-			client := redis.NewClient(&redis.Options{Addr: r.redis, PoolSize: hotClients, MaxRetries: -1})
+			client := redis.NewClient(&redis.Options{Addr: r.Redis, PoolSize: hotClients, MaxRetries: -1})
 			defer client.Close()
 			clients = append(clients, client)
 		}

@@ -5,13 +5,16 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"net"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 //go:embed lock.py
@@ -32,11 +35,13 @@ var unsupported = map[string]string{"redis-semaphore Semaphore": "it needs sorte
 
 // compareLibraries checks each library against a real redis-server, and against the leader and a follower of c.
 func compareLibraries(ctx context.Context, c *cluster, only string) (string, error) {
-	real, version, stop, err := startRedis(ctx, c.dir)
+	reference, err := startRedis(ctx, c.dir)
+	defer reference.Kill()
 	if err != nil {
 		return "", err
 	}
-	defer stop()
+	banner, _ := exec.CommandContext(ctx, "redis-server", "--version").Output() // it has been started before
+	real, version := reference[0].Redis, regexp.MustCompile(`\d+(\.\d+)+`).Find(banner)
 	npm, err := installOthers(ctx)
 	if err != nil {
 		return "", err
@@ -56,7 +61,7 @@ func compareLibraries(ctx context.Context, c *cluster, only string) (string, err
 			continue
 		}
 		line := fmt.Sprintf("| %s %s | %s |", l.name, l.version, l.purpose)
-		for _, address := range []string{real, c.replicas[0].redis, c.replicas[1].redis} {
+		for _, address := range []string{real, c.replicas[0].Redis, c.replicas[1].Redis} {
 			switch failure := l.checkOnEmptyStore(ctx, address); {
 			case failure == nil:
 				line += " works |"
@@ -84,32 +89,18 @@ func (l *library) checkOnEmptyStore(ctx context.Context, address string) error {
 	return l.check(ctx, address)
 }
 
-// startRedis starts a redis-server without persistence on a free loopback port.
-func startRedis(ctx context.Context, dir string) (address, version string, stop func(), err error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+// startRedis starts a redis-server without persistence. The caller kills it, also after an error.
+func startRedis(ctx context.Context, dir string) (procs.Cluster, error) {
+	c, err := procs.NewCluster(dir, 1, loopback.Free)
 	if err != nil {
-		return "", "", nil, err
+		return nil, err
 	}
-	address = l.Addr().String()
-	_ = l.Close()
-	_, port, _ := net.SplitHostPort(address)
-	p := exec.Command("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", dir)
-	if err := p.Start(); err != nil {
-		return "", "", nil, err
+	c[0].Log = filepath.Join(dir, "redis.log")
+	c[0].AsRedisServer()
+	if err := c.Start(); err != nil {
+		return nil, err
 	}
-	stop = func() {
-		_ = p.Process.Kill()
-		_ = p.Wait() // The error only reports the kill.
-	}
-	for begin := time.Now(); time.Since(begin) < settleTime; time.Sleep(20 * time.Millisecond) {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			_ = conn.Close()
-			banner, _ := exec.CommandContext(ctx, "redis-server", "--version").Output()
-			return address, string(regexp.MustCompile(`\d+(\.\d+)+`).Find(banner)), stop, nil
-		}
-	}
-	stop()
-	return "", "", nil, errors.New("redis-server does not accept connections")
+	return c, c.Await(ctx, "redis-server", c[0].AcceptsRedis)
 }
 
 func pythonLibrary(ctx context.Context) (library, error) {
@@ -117,18 +108,11 @@ func pythonLibrary(ctx context.Context) (library, error) {
 		version, err := exec.CommandContext(ctx, python, "-c", "import redis; print(redis.__version__)").Output()
 		if err == nil {
 			return library{"redis-py Lock", "lock", strings.TrimSpace(string(version)), func(ctx context.Context, address string) error {
-				return runProgram(exec.CommandContext(ctx, python, "-c", pythonLock, address))
+				return procs.Run(exec.CommandContext(ctx, python, "-c", pythonLock, address))
 			}}, nil
 		}
 	}
 	return library{}, errors.New("redis-py is missing: install python3-redis")
-}
-
-func runProgram(p *exec.Cmd) error {
-	if out, err := p.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w: %s", err, out)
-	}
-	return nil
 }
 
 func (n npmClients) libraries() (all []library) {
@@ -139,7 +123,7 @@ func (n npmClients) libraries() (all []library) {
 		all = append(all, library{l[0], l[1], n.version(module)(), func(ctx context.Context, address string) error {
 			p := exec.CommandContext(ctx, "node", "libraries.mjs", l[0], address)
 			p.Dir = n.dir
-			return runProgram(p)
+			return procs.Run(p)
 		}})
 	}
 	return all

@@ -23,6 +23,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 func main() {
@@ -51,7 +53,7 @@ func main() {
 type client struct {
 	name    string
 	version func() string
-	count   func(ctx context.Context, at replica, key string, stop <-chan struct{}, tell func(outcome)) error
+	count   func(ctx context.Context, at *procs.Replica, key string, stop <-chan struct{}, tell func(outcome)) error
 }
 
 // outcome is what the caller received for one increment: the new value or an error.
@@ -72,11 +74,16 @@ var victims = []struct {
 
 // run starts a cluster, measures it, and writes the table into page unless that is "".
 func run(ctx context.Context, measure func(*cluster) (string, error), what, page string) (err error) {
-	c, err := startCluster(ctx)
+	dir, err := os.MkdirTemp("", "clients")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.close()) }()
+	defer os.RemoveAll(dir)
+	c, err := newCluster(ctx, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.replicas.Kill()) }()
 	table, err := measure(c)
 	if err != nil || page == "" {
 		return err

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // The npm clients run in clients.mjs, which writes one JSON line per increment until its stdin closes.
@@ -79,8 +81,8 @@ func (n npmClients) version(name string) func() string {
 }
 
 func (n npmClients) count(name string) func(context.Context, replica, string, <-chan struct{}, func(outcome)) error {
-	return func(ctx context.Context, at replica, key string, stop <-chan struct{}, tell func(outcome)) error {
-		p := exec.CommandContext(ctx, "node", "clients.mjs", name, at.redis, key, fmt.Sprint(errorPause.Milliseconds()))
+	return func(ctx context.Context, at *procs.Replica, key string, stop <-chan struct{}, tell func(outcome)) error {
+		p := exec.CommandContext(ctx, "node", "clients.mjs", name, at.Redis, key, fmt.Sprint(errorPause.Milliseconds()))
 		p.Dir, p.Stderr = n.dir, os.Stderr
 		input, err1 := p.StdinPipe()
 		output, err2 := p.StdoutPipe()

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // toolClients returns the command-line clients that are installed.
@@ -40,8 +42,8 @@ func toolVersion(name string) func() string {
 }
 
 // redisCLI uses one redis-cli process for all increments. It reads them from stdin and answers each with a line.
-func redisCLI(at replica) (increment, func(), error) {
-	host, port, _ := strings.Cut(at.redis, ":")
+func redisCLI(at *procs.Replica) (increment, func(), error) {
+	host, port, _ := strings.Cut(at.Redis, ":")
 	p := exec.Command("redis-cli", "-h", host, "-p", port)
 	input, err := p.StdinPipe()
 	if err != nil {
@@ -78,9 +80,9 @@ func redisCLI(at replica) (increment, func(), error) {
 }
 
 // curl starts one curl process per increment, over HTTP.
-func curl(at replica) (increment, func(), error) {
+func curl(at *procs.Replica) (increment, func(), error) {
 	return func(ctx context.Context, key string) (int64, error) {
-		text, err := exec.CommandContext(ctx, "curl", "--silent", "--show-error", "-X", "POST", "http://"+at.http+"/v1/kv/"+key+"?increment=1").CombinedOutput()
+		text, err := exec.CommandContext(ctx, "curl", "--silent", "--show-error", "-X", "POST", "http://"+at.HTTP+"/v1/kv/"+key+"?increment=1").CombinedOutput()
 		if err != nil {
 			return 0, fmt.Errorf("%s", text)
 		}

@@ -51,7 +51,7 @@ func trial(ctx context.Context, c *cluster, one client, leads, kills int) (*resu
 	}
 	for range kills {
 		time.Sleep(200*time.Millisecond + rand.N(100*time.Millisecond))
-		if err := c.kill(ctx, leads); err != nil {
+		if err := c.kill(leads); err != nil {
 			return nil, err
 		}
 		if err := c.lead(ctx, leads); err != nil {

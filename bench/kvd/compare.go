@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -14,6 +13,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // The comparisons use that many connections and keys. A key has 16 bytes and a value 3, as in redis-benchmark.
@@ -27,7 +28,7 @@ type cell struct {
 	name    string
 	cluster *cluster
 	role    int // 0 is the leader
-	load    func(ctx context.Context, at *server) (perSecond float64, err error)
+	load    func(ctx context.Context, at *procs.Replica) (perSecond float64, err error)
 	seen    []float64
 }
 
@@ -58,11 +59,11 @@ func (c *cell) measure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	perSecond, err := c.load(ctx, &servers[c.role])
+	perSecond, err := c.load(ctx, servers[c.role])
 	if err != nil {
 		return err
 	}
-	if !c.cluster.leads(ctx, &servers[0]) {
+	if !c.cluster.leads(servers[0], ctx) {
 		return errors.New("the leader has changed")
 	}
 	progress("%s: %s/s", c.name, thousands(perSecond))
@@ -107,10 +108,10 @@ func (l *lab) compareRedis(ctx context.Context) (string, error) {
 
 // redisBenchmark returns a load that runs redis-benchmark for about l.duration. Its first call begins with a short run,
 // because the program takes a number of requests instead of a time.
-func (l *lab) redisBenchmark(test string, pipeline int) func(context.Context, *server) (float64, error) {
+func (l *lab) redisBenchmark(test string, pipeline int) func(context.Context, *procs.Replica) (float64, error) {
 	least, estimate := 16*connections*pipeline, 0.0
-	run := func(ctx context.Context, at *server, requests int) (float64, error) {
-		host, port, _ := net.SplitHostPort(at.redis)
+	run := func(ctx context.Context, at *procs.Replica, requests int) (float64, error) {
+		host, port, _ := net.SplitHostPort(at.Redis)
 		text, err := exec.CommandContext(ctx, "redis-benchmark", "-h", host, "-p", port, "-t", test, "--csv",
 			"-c", strconv.Itoa(connections), "-P", strconv.Itoa(pipeline), "-r", strconv.Itoa(comparedKeys),
 			"-n", strconv.Itoa(requests)).CombinedOutput()
@@ -122,7 +123,7 @@ func (l *lab) redisBenchmark(test string, pipeline int) func(context.Context, *s
 		}
 		return perSecond, nil
 	}
-	return func(ctx context.Context, at *server) (_ float64, err error) {
+	return func(ctx context.Context, at *procs.Replica) (_ float64, err error) {
 		if estimate == 0 {
 			if estimate, err = run(ctx, at, least); err != nil {
 				return 0, err
@@ -173,15 +174,15 @@ func appendEtcdPut(dst []byte, host string, key []byte) []byte {
 
 // overHTTP returns a load of persistent connections that each send a write as soon as the last one is answered. The
 // clients do as little work as redis-benchmark does, because they share the processors with the servers.
-func (l *lab) overHTTP(appendPut func(dst []byte, host string, key []byte) []byte) func(context.Context, *server) (float64, error) {
-	return func(ctx context.Context, at *server) (float64, error) {
+func (l *lab) overHTTP(appendPut func(dst []byte, host string, key []byte) []byte) func(context.Context, *procs.Replica) (float64, error) {
+	return func(ctx context.Context, at *procs.Replica) (float64, error) {
 		var written atomic.Int64
 		var stop atomic.Bool
-		wait := startClients(ctx, at.http, connections, func(conn net.Conn, in *bufio.Reader) error {
+		wait := startClients(ctx, at.HTTP, connections, func(conn net.Conn, in *bufio.Reader) error {
 			var request, key []byte
 			for !stop.Load() {
 				key = fmt.Appendf(key[:0], "key:%012d", rand.IntN(comparedKeys))
-				request = appendPut(request[:0], at.http, key)
+				request = appendPut(request[:0], at.HTTP, key)
 				if _, err := conn.Write(request); err != nil {
 					return err
 				}
@@ -193,7 +194,7 @@ func (l *lab) overHTTP(appendPut func(dst []byte, host string, key []byte) []byt
 			return nil
 		})
 		// Connecting is not measured.
-		for begin := time.Now(); written.Load() < 2*connections && ctx.Err() == nil && time.Since(begin) < settleTime; {
+		for begin := time.Now(); written.Load() < 2*connections && ctx.Err() == nil && time.Since(begin) < procs.SettleTime; {
 			sleep(ctx, 10*time.Millisecond)
 		}
 		before, begin := written.Load(), time.Now()

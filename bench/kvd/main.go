@@ -21,6 +21,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // lab holds the settings of a run.
@@ -85,8 +87,8 @@ func (l *lab) run(ctx context.Context, chosen []part, out string) (err error) {
 	if l.kvd == "" {
 		l.kvd = filepath.Join(l.dir, "kvd")
 		build := exec.CommandContext(ctx, "go", "build", "-C", "..", "-o", l.kvd, "./cmd/kvd")
-		if text, err := build.CombinedOutput(); err != nil {
-			return fmt.Errorf("cannot build kvd; run this command in the directory bench, or set -kvd: %w\n%s", err, text)
+		if err := procs.Run(build); err != nil {
+			return fmt.Errorf("cannot build kvd; run this command in the directory bench, or set -kvd: %w", err)
 		}
 	}
 	fmt.Printf("Medians of %d rounds. All servers and clients share %d cores and one disk.\n", l.rounds, runtime.NumCPU())

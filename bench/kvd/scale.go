@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // A store is filled through the leader's Redis port with distinct keys of 18 bytes, in scattered order. The values have
@@ -91,7 +93,7 @@ func (l *lab) fillStages(ctx context.Context, stages []stage) error {
 			return err
 		}
 		begin := time.Now()
-		if err := fill(ctx, servers[0].redis, keys, s.keys, &slowest); err != nil {
+		if err := fill(ctx, servers[0].Redis, keys, s.keys, &slowest); err != nil {
 			return err
 		}
 		keys, elapsed = s.keys, elapsed+time.Since(begin)
@@ -138,8 +140,8 @@ func (c *cluster) awaitIdle(ctx context.Context) {
 
 // catchUp returns when every replica has applied all writes.
 func (c *cluster) catchUp(ctx context.Context) error {
-	for _, s := range c.servers {
-		if _, err := call(ctx, http.MethodGet, s.http, "/v1/scan?limit=1", ""); err != nil {
+	for _, s := range c.Cluster {
+		if _, err := s.Call(ctx, http.MethodGet, "/v1/scan?limit=1", ""); err != nil {
 			return err
 		}
 	}
@@ -172,12 +174,12 @@ func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, 
 		return 0, err
 	}
 	// A replica that has applied nothing since its latest snapshot would not take another.
-	if err := errors.Join(fill(ctx, servers[0].redis, 0, 1, new(longest)), c.catchUp(ctx)); err != nil {
+	if err := errors.Join(fill(ctx, servers[0].Redis, 0, 1, new(longest)), c.catchUp(ctx)); err != nil {
 		return 0, err
 	}
 	var slowest longest
 	var stop atomic.Bool
-	wait := startClients(ctx, servers[0].redis, 1, func(conn net.Conn, in *bufio.Reader) (err error) {
+	wait := startClients(ctx, servers[0].Redis, 1, func(conn net.Conn, in *bufio.Reader) (err error) {
 		for w := (writer{conn: conn, in: in, slowest: &slowest}); err == nil && !stop.Load(); {
 			key := rand.IntN(keys)
 			err = w.set(key, key+1)
@@ -188,7 +190,7 @@ func (c *cluster) writeDuringSnapshots(ctx context.Context, keys int) (float64, 
 	failures := make([]error, len(servers))
 	begin := time.Now()
 	for i, s := range servers {
-		all.Go(func() { _, failures[i] = call(ctx, http.MethodPost, s.http, "/v1/snapshot", "") })
+		all.Go(func() { _, failures[i] = s.Call(ctx, http.MethodPost, "/v1/snapshot", "") })
 	}
 	all.Wait()
 	took := time.Since(begin)
@@ -222,7 +224,7 @@ func (w *writer) set(first, end int) error {
 		case refusal == "":
 			w.slowest.note(time.Since(begin))
 			return nil
-		case time.Since(begin) > settleTime:
+		case time.Since(begin) > procs.SettleTime:
 			return fmt.Errorf("SET is answered with %q", refusal)
 		}
 	}

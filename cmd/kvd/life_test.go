@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // programs holds the binaries of kvd and kvctl, and their working directory.
@@ -51,27 +53,19 @@ func (p *programs) want(line, input string, code int, text string) {
 // start starts a replica. log returns its output so far, and end kills it.
 func (p *programs) start(line string) (signal func(syscall.Signal), log func() string, end func()) {
 	p.t.Helper()
-	var output logBuffer
-	cmd := exec.Command(filepath.Join(p.bin, "kvd"), strings.Fields(line)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &output, &output
-	if err := cmd.Start(); err != nil {
+	kvd := &procs.Process{Args: append([]string{filepath.Join(p.bin, "kvd")}, strings.Fields(line)...), Dir: p.dir,
+		Log: filepath.Join(p.t.TempDir(), "log")}
+	if err := kvd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
-	ended := false
 	signal = func(s syscall.Signal) {
-		if err := cmd.Process.Signal(s); err != nil {
+		if err := kvd.Signal(s); err != nil {
 			p.t.Error(err)
 		}
 	}
-	end = func() {
-		if !ended {
-			ended = true
-			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
-		}
-	}
+	end = func() { _ = kvd.Kill() }
 	p.t.Cleanup(end)
-	return signal, output.String, end
+	return signal, kvd.Output, end
 }
 
 // watch runs kvctl watch from index 1, compares its first line with a pattern, and interrupts it.

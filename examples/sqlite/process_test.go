@@ -5,11 +5,9 @@ import (
 	"crypto/rand"
 	"flag"
 	"fmt"
-	"io"
 	mathrand "math/rand/v2"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -21,6 +19,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -45,62 +44,44 @@ func TestMain(m *testing.M) {
 
 // process is a replica in a process of its own.
 type process struct {
-	args         []string
-	dir, address string
-	client       *service.Client // of this replica alone
-	cmd          *exec.Cmd
+	*procs.Replica
+	client *service.Client // of this replica alone
 }
 
 // newCluster returns three replicas that are not started yet, and a client of all of them.
 func newCluster(t *testing.T, flags ...string) (all []*process, c *service.Client) {
-	var members, addresses []string
-	for id := 1; id <= 3; id++ {
-		p := &process{dir: filepath.Join(t.TempDir(), "data"), address: must(loopback.Free())}
-		p.args = append([]string{"start", fmt.Sprint("--id=", id), "--dir=" + p.dir}, flags...)
-		p.client = must(service.NewClient(client.Config{Addresses: []string{p.address}}))
-		members = append(members, fmt.Sprintf("--member=%d=%s,%s", id, must(loopback.Free()), p.address))
-		all, addresses = append(all, p), append(addresses, p.address)
-		t.Cleanup(func() {
-			p.kill()
-			if log, _ := os.ReadFile(p.dir + ".log"); t.Failed() {
-				t.Logf("replica %d:\n%s", id, log[max(0, len(log)-4000):])
-			}
-		})
-	}
-	for _, p := range all {
-		p.args = append(p.args, members...)
+	cluster := must(procs.NewCluster(t.TempDir(), 3, loopback.Free))
+	cluster.Found(must(os.Executable()), flags...)
+	t.Cleanup(func() {
+		if _ = cluster.Kill(); t.Failed() {
+			t.Log(cluster.Output())
+		}
+	})
+	var addresses []string
+	for _, r := range cluster {
+		all = append(all, &process{r, must(service.NewClient(client.Config{Addresses: []string{r.HTTP}}))})
+		addresses = append(addresses, r.HTTP)
 	}
 	return all, must(service.NewClient(client.Config{Addresses: addresses}))
 }
 
 func (p *process) start() {
-	log := must(os.OpenFile(p.dir+".log", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
-	defer log.Close()
-	p.cmd = exec.Command(must(os.Executable()), p.args...)
-	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), replicaVariable+"=1"), log
-	must(p.cmd.StdinPipe())
-	must(0, p.cmd.Start())
+	p.Env = []string{replicaVariable + "=1"}
+	must(0, p.Start())
 }
 
-// kill ends the process at once, and returns the CPU time that it has used.
+// kill ends the process at once, and returns the CPU time of its latest run.
 func (p *process) kill() (cpu time.Duration) {
-	if p.cmd != nil {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-		cpu, p.cmd = p.cmd.ProcessState.UserTime()+p.cmd.ProcessState.SystemTime(), nil
+	if _ = p.Kill(); p.State != nil {
+		cpu = p.State.UserTime() + p.State.SystemTime()
 	}
 	return cpu
 }
 
 // get returns the body of a page, or nil unless its status is 200.
 func (p *process) get(path string) []byte {
-	r, err := http.Get("http://" + p.address + path)
-	if err != nil {
-		return nil
-	}
-	defer r.Body.Close()
-	if body, err := io.ReadAll(r.Body); err == nil && r.StatusCode == http.StatusOK {
-		return body
+	if body, err := p.Call(context.Background(), http.MethodGet, path, ""); err == nil {
+		return []byte(body)
 	}
 	return nil
 }
@@ -268,7 +249,7 @@ func TestLargeLedger(t *testing.T) {
 		b.check(t, all[:2])
 	}
 	for _, p := range all[:2] {
-		files := must(filepath.Glob(filepath.Join(p.dir, "log", "snapshot-*")))
+		files := must(filepath.Glob(filepath.Join(p.Data, "log", "snapshot-*")))
 		if len(files) == 0 || slices.ContainsFunc(files, func(name string) bool {
 			info, err := os.Stat(name) // a marker may just be replaced
 			return err == nil && info.Size() > 64<<10
@@ -281,5 +262,5 @@ func TestLargeLedger(t *testing.T) {
 	for i, p := range all {
 		checkHeap(fmt.Sprintf("replica %d after the snapshot", i+1), p)
 	}
-	t.Logf("the database has %d MiB", must(os.Stat(filepath.Join(all[2].dir, "state", "ledger.db"))).Size()>>20)
+	t.Logf("the database has %d MiB", must(os.Stat(filepath.Join(all[2].Data, "state", "ledger.db"))).Size()>>20)
 }

@@ -11,9 +11,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
 
 // Each archive in testdata was written by a release (see record.sh there). It has the data directory of a sole voter,
@@ -33,29 +35,28 @@ func TestDataOfEarlierReleases(t *testing.T) {
 }
 
 func checkRelease(t *testing.T, archive fs.FS, source string) {
-	p := &process{dir: filepath.Join(t.TempDir(), "data"), address: must(loopback.Free())}
-	peers := must(loopback.Free())
-	p.args = []string{"start", "--id=1", "--dir=" + p.dir, "--listen-peers=" + peers, "--listen-clients=" + p.address}
+	p := &process{Replica: must(procs.NewCluster(t.TempDir(), 1, loopback.Free))[0]}
+	p.Args = []string{must(os.Executable()), "start", "--id=1", "--dir=" + p.Data, "--listen-peers=" + p.Peers, "--listen-clients=" + p.HTTP}
 	if source == "backup" {
 		file := filepath.Join(t.TempDir(), "backup")
 		must(0, os.WriteFile(file, must(fs.ReadFile(archive, source)), 0o600))
-		if code := ledger.Run(t.Context(), []string{"restore", file, "--dir=" + p.dir, "--cluster=restored",
-			"--member=1=" + peers + "," + p.address}, io.Discard, t.Output()); code != 0 {
+		if code := ledger.Run(t.Context(), []string{"restore", file, "--dir=" + p.Data, "--cluster=restored",
+			p.Member()}, io.Discard, t.Output()); code != 0 {
 			t.Fatalf("restore has exited with %d", code)
 		}
-		p.args = append(p.args, "--cluster=restored")
+		p.Args = append(p.Args, "--cluster=restored")
 	} else {
-		must(0, os.CopyFS(p.dir, must(fs.Sub(archive, source))))
+		must(0, os.CopyFS(p.Data, must(fs.Sub(archive, source))))
 	}
 	t.Cleanup(func() {
 		if p.kill(); t.Failed() {
-			t.Logf("%s", must(os.ReadFile(p.dir+".log")))
+			t.Log(p.Output())
 		}
 	})
 	for range 2 { // The second start opens whatever the first has migrated.
 		p.start()
 		eventually(t, "the start", func() bool {
-			if log := must(os.ReadFile(p.dir + ".log")); bytes.Contains(append([]byte("\n"), log...), []byte("\nledger: ")) {
+			if strings.Contains("\n"+p.Output(), "\nledger: ") {
 				t.Fatal("the replica has exited")
 			}
 			return p.get("/readyz") != nil
@@ -78,7 +79,7 @@ func (p *process) expect(t *testing.T, name string, argument []byte, header http
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	url := fmt.Sprintf("http://%s/v1/call/%s", p.address, name)
+	url := fmt.Sprintf("http://%s/v1/call/%s", p.HTTP, name)
 	request := must(http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(argument)))
 	request.Header, request.Close = header, true
 	if header == nil {

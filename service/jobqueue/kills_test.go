@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
@@ -59,38 +59,17 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// process is a replica in a process of its own.
-type process struct {
-	args    []string
-	clients string
-	log     string
-	cmd     *exec.Cmd
-}
-
-func (p *process) start(t *testing.T) {
-	log := must(os.OpenFile(p.log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))
-	defer log.Close()
-	p.cmd = exec.Command(must(os.Executable()), p.args...)
-	p.cmd.Env, p.cmd.Stderr = append(os.Environ(), replicaVariable+"=1"), log
-	must(p.cmd.StdinPipe())
-	if err := p.cmd.Start(); err != nil {
+func start(t *testing.T, replicas ...*procs.Replica) {
+	if err := procs.Cluster(replicas).Start(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (p *process) kill() {
-	if p.cmd != nil {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-		p.cmd = nil
-	}
-}
-
 // newCluster prepares three founders and a fourth replica that joins, all with TLS and a token.
-func newCluster(t *testing.T) (all []*process, config client.Config) {
+func newCluster(t *testing.T) (all procs.Cluster, config client.Config) {
 	dir, ca := t.TempDir(), testca.New()
 	own := ca.Issue(x509.Certificate{})
-	common := []string{"start", "--snapshot-bytes=16KiB", "--trailing-log-bytes=1KiB", "--compare-interval=100ms"}
+	common := []string{"--snapshot-bytes=16KiB", "--trailing-log-bytes=1KiB", "--compare-interval=100ms"}
 	for flag, text := range map[string][]byte{"tls-ca": ca.CertPEM, "tls-cert": own.CertPEM, "tls-key": own.KeyPEM, "token-file": []byte("sesame")} {
 		name := filepath.Join(dir, flag)
 		if err := os.WriteFile(name, text, 0o600); err != nil {
@@ -99,23 +78,17 @@ func newCluster(t *testing.T) (all []*process, config client.Config) {
 		common = append(common, "--"+flag+"="+name)
 	}
 	config = client.Config{Token: "sesame", TLS: &tls.Config{RootCAs: testca.Pool(ca)}}
-	var members []string
-	for id := 1; id <= 4; id++ {
-		p := &process{clients: must(loopback.Free()), log: filepath.Join(dir, fmt.Sprint(id, ".log"))}
-		p.args = append(append(p.args, common...), fmt.Sprint("--id=", id), "--dir="+filepath.Join(dir, fmt.Sprint(id)))
-		members = append(members, fmt.Sprintf("--member=%d=%s,%s", id, must(loopback.Free()), p.clients))
-		all, config.Addresses = append(all, p), append(config.Addresses, p.clients)
-		t.Cleanup(func() {
-			p.kill()
-			if log, _ := os.ReadFile(p.log); t.Failed() {
-				t.Logf("replica %d:\n%s", id, log[max(0, len(log)-4000):])
-			}
-		})
+	all = must(procs.NewCluster(dir, 4, loopback.Free))
+	for _, r := range all {
+		r.Env, config.Addresses = []string{replicaVariable + "=1"}, append(config.Addresses, r.HTTP)
 	}
-	for _, p := range all[:3] {
-		p.args = append(p.args, members[:3]...)
-	}
-	all[3].args = append(all[3].args, members[3], "--join="+strings.Join(config.Addresses[:3], ","))
+	t.Cleanup(func() {
+		if _ = all.Kill(); t.Failed() {
+			t.Log(all.Output())
+		}
+	})
+	all[:3].Found(must(os.Executable()), common...)
+	all[3:].Found(must(os.Executable()), append(common, "--join="+strings.Join(config.Addresses[:3], ","))...)
 	return all, config
 }
 
@@ -164,9 +137,7 @@ func TestCountsSurviveKills(t *testing.T) {
 	kills := testsize.Pick(4, 50)
 	all, config := newCluster(t)
 	running := all[:3]
-	for _, p := range running {
-		p.start(t)
-	}
+	start(t, running...)
 	c := must(service.NewClient(config))
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -188,17 +159,17 @@ func TestCountsSurviveKills(t *testing.T) {
 	for kill := range kills {
 		if progress(); kill == kills/2 {
 			running = all
-			all[3].start(t)
+			start(t, all[3])
 		}
 		victim := rand.IntN(len(running))
 		if leader, err := get[kvapi.Member](ctx, config, "/v1/leader"); err == nil && kill%2 == 0 {
 			victim = int(leader.ID - 1)
 		}
-		running[victim].kill()
+		_ = running[victim].Kill()
 		if rand.IntN(2) == 0 && kill < kills/2 { // Otherwise it returns at once, perhaps before an election.
 			progress()
 		}
-		running[victim].start(t)
+		start(t, running[victim])
 	}
 	eventually(t, "the promotion of the fourth member", func() bool {
 		m, err := get[kvapi.Members](ctx, config, "/v1/members")
@@ -211,7 +182,7 @@ func TestCountsSurviveKills(t *testing.T) {
 
 	want := Counts{Pushed: w.pushed.Load(), Done: w.pushed.Load()}
 	for i, p := range all {
-		config.Addresses = []string{p.clients}
+		config.Addresses = []string{p.HTTP}
 		one := must(service.NewClient(config))
 		if got, err := Count.Call(ctx, one, struct{}{}); got != want || err != nil {
 			t.Errorf("replica %d has %+v (%v), want %+v", i+1, got, err, want)

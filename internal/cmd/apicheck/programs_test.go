@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 )
 
 // variantVariable makes the test binary act as a cobra program, with the change that its value names.
@@ -99,11 +101,11 @@ func TestServerChanges(t *testing.T) {
 				return httpAPI(dir)
 			}},
 			{"redis.txt", func([]fact) (surface, error) {
-				commands, err := readReply(bufio.NewReader(strings.NewReader(parts[1])))
+				commands, err := respclient.Read(bufio.NewReader(strings.NewReader(parts[1])))
 				if err != nil {
 					return surface{}, err
 				}
-				return redisSurface(commands.elements)
+				return redisSurface(commands.Elements)
 			}},
 			{"metrics.txt", func([]fact) (s surface, _ error) {
 				addMetrics(&s, parts[2])
