@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
@@ -68,7 +69,7 @@ func (o *Options) metrics(v *store.Service) *metrics.Metrics {
 	return m
 }
 
-func (o *Options) secrets() store.SecretsFunc {
+func (o *Options) secrets() node.SecretsFunc {
 	secrets := o.Secrets
 	if secrets == nil {
 		return nil
@@ -153,12 +154,12 @@ func (c *Changes) Restored(index uint64) { c.feed.Restored(index) }
 // The JSON objects of the HTTP API. openapi.yaml describes their fields.
 type (
 	// Error is the body of every error response: its Code, a Message, and in Applied either "no" or "unknown".
-	Error = store.Error
+	Error = node.Error
 	// Status is the response to GET /v1/status.
-	Status = store.Status
+	Status = node.Status
 	// Member is a replica of the cluster: its ID, Kind, peer Address and Client address.
-	Member = store.Member
+	Member = node.Member
 )
 
 // ClusterText formats a cluster ID as it appears in JSON and in the header Seaworthy-Cluster.
-func ClusterText(id core.ClusterID) string { return store.ClusterText(id) }
+func ClusterText(id core.ClusterID) string { return node.ClusterText(id) }

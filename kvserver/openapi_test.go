@@ -12,9 +12,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/httpapi"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 )
 
@@ -121,7 +121,7 @@ func TestDescription(t *testing.T) {
 		t.Errorf("there is no %s", name)
 	}
 	listed := slices.Sorted(slices.Values(d.Components.Schemas["Error"].Properties["code"].Enum))
-	if codes := slices.Sorted(maps.Keys(store.Codes)); !slices.Equal(listed, codes) {
+	if codes := slices.Sorted(maps.Keys(node.Codes)); !slices.Equal(listed, codes) {
 		t.Errorf("the codes are %q", codes)
 	}
 }

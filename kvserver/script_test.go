@@ -14,8 +14,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -58,7 +58,7 @@ func TestOtherPeoplesSessions(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			for i, m := range store.MembersOf(&st.Configuration) {
+			for i, m := range node.MembersOf(&st.Configuration) {
 				_, port, _ := strings.Cut(m.Address, ":")
 				e.Setenv(fmt.Sprint("AT", i+1), urls[i])
 				e.Setenv(fmt.Sprint("PEER", i+1), m.Address)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -27,7 +28,7 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 	for {
 		id, err := o.open()
 		if err != nil {
-			if store.ErrorOf(err).Code != "busy" {
+			if node.ErrorOf(err).Code != "busy" {
 				t.Error(err)
 			}
 			break

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // tags is the value of If-Match or If-None-Match (RFC 9110, section 13.1). An entity tag is a key's version.
@@ -63,7 +63,7 @@ func (h *Handler) writeIf(q *web.Request, c *kv.Command, match tags) error {
 	}
 	switch n := len(match.versions); {
 	case n == 0:
-		return store.NewError("conflict", "If-Match has no tag that a key can have: use the ETag, without W/")
+		return node.NewError("conflict", "If-Match has no tag that a key can have: use the ETag, without W/")
 	case n > tagsMax:
 		return web.BadRequest("If-Match takes at most " + strconv.Itoa(tagsMax) + " versions")
 	case n > 1 && q.Header.Get("Session") != "":
@@ -76,7 +76,7 @@ func (h *Handler) writeIf(q *web.Request, c *kv.Command, match tags) error {
 			attempt = &kv.Command{Op: kv.OpCompareAndSet, Key: c.Key, Value: c.Value, TTL: c.TTL, Version: version}
 		}
 		err := h.write(q, attempt)
-		e, _ := errors.AsType[*store.Error](err)
+		e, _ := errors.AsType[*node.Error](err)
 		if e == nil || e.Code != "conflict" || left == 1 || !match.match(e.Version) {
 			return err
 		}

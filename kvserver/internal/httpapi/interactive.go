@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -29,7 +30,7 @@ const (
 type openTxns struct {
 	mu     sync.Mutex
 	all    map[uint64]*openTxn
-	budget store.Budget
+	budget node.Budget
 }
 
 type openTxn struct {
@@ -47,7 +48,7 @@ func (o *openTxns) open() (uint64, error) {
 		}
 	}
 	if len(o.all) >= txnsMax {
-		return 0, store.Busy("there are " + strconv.Itoa(txnsMax) + " open transactions already")
+		return 0, node.Busy("there are " + strconv.Itoa(txnsMax) + " open transactions already")
 	}
 	if o.all == nil {
 		o.all, o.budget.Max = map[uint64]*openTxn{}, txnBytesMax
@@ -78,7 +79,7 @@ func (o *openTxns) with(id uint64, f func(*store.TxnBuffer) error) error {
 	t := o.all[id]
 	if t == nil || time.Since(t.used) > txnIdle {
 		o.drop(id)
-		e := store.NewError("no_txn",
+		e := node.NewError("no_txn",
 			"there is no such transaction here: it has finished, was idle for a minute, or is open on another replica")
 		e.Applied = "unknown" // it may have been committed
 		return e
@@ -120,7 +121,7 @@ func (h *Handler) txnGet(q *web.Request) error {
 	if !known {
 		c := &kv.Command{Op: kv.OpTxn, Reads: [][]byte{name}, Revision: true}
 		if c.Check() != nil {
-			return store.NewError("too_large", "a key may have 1 KiB")
+			return node.NewError("too_large", "a key may have 1 KiB")
 		}
 		r, err := h.service.Execute(q.Context(), c, store.ExecOptions{Share: &q.Share})
 		if err != nil {
@@ -131,7 +132,7 @@ func (h *Handler) txnGet(q *web.Request) error {
 		}
 	}
 	if !exists {
-		return store.NewError("not_found", "there is no such key")
+		return node.NewError("not_found", "there is no such key")
 	}
 	web.WriteBytes(q.W, value)
 	return nil

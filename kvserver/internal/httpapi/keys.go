@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // get responds with the raw value.
@@ -25,7 +25,7 @@ func (h *Handler) get(q *web.Request) error {
 	setVersion(q, r.Version)
 	switch {
 	case match.present && !match.match(r.Version):
-		e := store.NewError("conflict", "the key has another version")
+		e := node.NewError("conflict", "the key has another version")
 		e.Version = r.Version
 		return e
 	case none.match(r.Version):

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -39,10 +40,10 @@ func reserve(t *testing.T, s *store.Service, bytes int64) {
 // While the budget is exhausted, no route reads more than the beginning of a large body, and small requests still work.
 func TestUploadsAreBounded(t *testing.T) {
 	h := newHandler(t, nil)
-	for range store.UploadsBytesMax / kv.CommandBytesMax {
+	for range node.UploadsBytesMax / kv.CommandBytesMax {
 		reserve(t, h.service, kv.CommandBytesMax)
 	}
-	reserve(t, h.service, store.LongUploadsBytesMax)
+	reserve(t, h.service, node.LongUploadsBytesMax)
 	for _, route := range h.Routes() {
 		for _, length := range []int64{kv.ValueBytesMax, -1} {
 			method, path, _ := strings.Cut(route.Pattern, " ")
@@ -70,7 +71,7 @@ func TestStalledUploadGivesWay(t *testing.T) {
 	h := newHandler(t, nil)
 	server := httptest.NewServer(h)
 	defer server.Close()
-	for range store.UploadsBytesMax/kv.CommandBytesMax - 1 {
+	for range node.UploadsBytesMax/kv.CommandBytesMax - 1 {
 		reserve(t, h.service, kv.CommandBytesMax)
 	}
 	stalled, err := net.Dial("tcp", server.Listener.Addr().String())

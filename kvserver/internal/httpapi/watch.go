@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -68,7 +69,7 @@ func (h *Handler) watch(q *web.Request) error {
 		}
 	}
 	if h.service.Changes == nil {
-		return store.NewError("not_found", "watches are not enabled on this replica")
+		return node.NewError("not_found", "watches are not enabled on this replica")
 	}
 	if h.service.Changes.Ended(h.service.Server.Done()) {
 		return server.ErrClosed
@@ -78,7 +79,7 @@ func (h *Handler) watch(q *web.Request) error {
 	}
 	defer h.watches.open.Add(-1)
 	if h.watches.open.Add(1) > watchesMax {
-		return store.Busy("there are " + strconv.Itoa(watchesMax) + " watches at this replica already")
+		return node.Busy("there are " + strconv.Itoa(watchesMax) + " watches at this replica already")
 	}
 	from, err := h.watchedFrom(q, params)
 	if err != nil {
@@ -150,7 +151,7 @@ func (h *Handler) watchedFrom(q *web.Request, params url.Values) (uint64, error)
 			return 0, err
 		}
 		if n > uint64(st.Last.Index)+aheadMax {
-			e := store.NewError("compacted",
+			e := node.NewError("compacted",
 				"that index belongs to another history; read the keys, and watch from the Index of that answer")
 			e.Oldest = h.service.Changes.Next()
 			return 0, e

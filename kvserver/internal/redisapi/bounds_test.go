@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -363,18 +364,18 @@ func TestRoomForTransactions(t *testing.T) {
 	value := strings.Repeat("x", 300<<10)
 	c.Do(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$5\r\ncargo\r\n$%d\r\n%s", len(value), value))
 	budget := apis[0].service.Replies
-	if !budget.TryAcquire(store.RepliesBytesMax) {
+	if !budget.TryAcquire(node.RepliesBytesMax) {
 		t.Fatal("something is taken already")
 	}
 	c.Do("MULTI")
 	for range 4 {
 		c.Do("GET cargo")
 	}
-	time.AfterFunc(10*time.Millisecond, func() { budget.Release(store.RepliesBytesMax) })
+	time.AfterFunc(10*time.Millisecond, func() { budget.Release(node.RepliesBytesMax) })
 	if got := c.Do("EXEC"); strings.Count(got, value) != 4 {
 		t.Errorf("%d bytes: %.80s", len(got), got)
 	}
-	if err := budget.Acquire(t.Context(), store.RepliesBytesMax); err != nil {
+	if err := budget.Acquire(t.Context(), node.RepliesBytesMax); err != nil {
 		t.Error("part of the budget is not released")
 	}
 }

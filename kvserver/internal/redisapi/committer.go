@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
@@ -141,7 +142,7 @@ func (m *committer) isShared() bool { return m.pool == &m.store.server.scripts.b
 
 // isAboutSize reports whether err is a refusal for which one script among several may be to blame.
 func isAboutSize(err error) bool {
-	code := store.ErrorOf(err).Code
+	code := node.ErrorOf(err).Code
 	return code == "too_large" || code == "quota_exceeded"
 }
 
@@ -213,7 +214,7 @@ func (m *committer) runJob(ctx context.Context, tx *store.TxnBuffer, j *job) err
 		}
 	}
 	if !j.share.Fits(len(j.out.Bytes)) {
-		return store.ErrReplyBudget
+		return node.ErrReplyBudget
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -42,7 +43,7 @@ type clientConn struct {
 	conn   net.Conn
 	in     *resp.Reader
 	out    resp.Reply
-	share  store.Share // for out
+	share  node.Share // for out
 	id     int64
 
 	authenticated bool

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -115,7 +116,7 @@ func (c *clientConn) listKeys(args [][]byte) {
 		}
 	}
 	if !c.share.Fits(size) {
-		c.out.Error(errorReply(store.ErrReplyBudget))
+		c.out.Error(errorReply(node.ErrReplyBudget))
 		return
 	}
 	c.out.Array(len(found))

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // Optimistic transactions on one key would keep aborting each other. Two things prevent that for scripts:
@@ -46,7 +46,7 @@ type job struct {
 	scripts  []evaluation
 	deadline time.Time
 	done     chan struct{}
-	share    *store.Share // the client's, for out
+	share    *node.Share // the client's, for out
 
 	// contested, unless nil, is the undeclared key that decides the job's lane. conflict is the one to move to.
 	contested, conflict []byte
@@ -197,9 +197,9 @@ func (c *clientConn) deliver(j *job) (starts []int) {
 	switch {
 	case errors.Is(j.err, errScriptStarved):
 		text = "BUSY other clients keep changing the same keys" + nothingDone
-	case store.ErrorOf(j.err).Applied == "unknown":
+	case node.ErrorOf(j.err).Applied == "unknown":
 		text = "UNKNOWN it is not known whether the script will take effect; read its keys to find out"
-	case store.ErrorOf(j.err).Applied == "no" && !strings.Contains(text, nothingDone):
+	case node.ErrorOf(j.err).Applied == "no" && !strings.Contains(text, nothingDone):
 		text += nothingDone
 	}
 	for i := range j.scripts {

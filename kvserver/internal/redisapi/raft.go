@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
@@ -44,10 +45,10 @@ func (c *clientConn) noCluster(_ [][]byte) {
 }
 
 // administer replies with the outcome of a call of the service.
-func administer[T any](c *clientConn, limit time.Duration, call func(context.Context, store.Caller) (T, error)) {
+func administer[T any](c *clientConn, limit time.Duration, call func(context.Context, node.Caller) (T, error)) {
 	ctx, cancel := context.WithTimeout(c.server.context, limit)
 	defer cancel()
-	answer, err := call(ctx, store.Caller{Address: c.conn.RemoteAddr().String()})
+	answer, err := call(ctx, node.Caller{Address: c.conn.RemoteAddr().String()})
 	if err != nil {
 		c.out.Error(errorReply(err))
 		return
@@ -66,19 +67,19 @@ func administer[T any](c *clientConn, limit time.Duration, call func(context.Con
 // report returns a command that reports this replica's view.
 func report[T any](view func(*store.Service, context.Context) (T, error)) func(*clientConn, [][]byte) {
 	return func(c *clientConn, _ [][]byte) {
-		administer(c, store.RequestTime, func(ctx context.Context, _ store.Caller) (T, error) { return view(c.server.service, ctx) })
+		administer(c, node.RequestTime, func(ctx context.Context, _ node.Caller) (T, error) { return view(c.server.service, ctx) })
 	}
 }
 
-type memberChange func(*store.Service, context.Context, store.Caller, core.ReplicaID) (store.Members, error)
+type memberChange func(*store.Service, context.Context, node.Caller, core.ReplicaID) (node.Members, error)
 
 // changeMember returns a command that changes the member named by its argument.
 func changeMember(change memberChange) func(*clientConn, [][]byte) {
 	return func(c *clientConn, args [][]byte) {
-		administer(c, store.RequestTime, func(ctx context.Context, by store.Caller) (store.Members, error) {
-			id, err := store.ParseMemberID(string(args[2]))
+		administer(c, node.RequestTime, func(ctx context.Context, by node.Caller) (node.Members, error) {
+			id, err := node.ParseMemberID(string(args[2]))
 			if err != nil {
-				return store.Members{}, err
+				return node.Members{}, err
 			}
 			return change(c.server.service, ctx, by, id)
 		})
@@ -86,9 +87,9 @@ func changeMember(change memberChange) func(*clientConn, [][]byte) {
 }
 
 func (c *clientConn) addReplica(args [][]byte) {
-	id, _ := store.ParseMemberID(string(args[2])) // the error for id 0 shows the whole form
-	administer(c, store.RequestTime, func(ctx context.Context, by store.Caller) (store.Members, error) {
-		return c.server.service.AddMember(ctx, by, store.Member{ID: id, Address: string(args[3]),
+	id, _ := node.ParseMemberID(string(args[2])) // the error for id 0 shows the whole form
+	administer(c, node.RequestTime, func(ctx context.Context, by node.Caller) (node.Members, error) {
+		return c.server.service.AddMember(ctx, by, node.Member{ID: id, Address: string(args[3]),
 			Client: string(args[4])})
 	})
 }
@@ -98,11 +99,11 @@ func (c *clientConn) transferLeader(args [][]byte) {
 		c.out.Error(wrongNumber("raft|transfer"))
 		return
 	}
-	administer(c, store.RequestTime, func(ctx context.Context, by store.Caller) (_ store.Member, err error) {
+	administer(c, node.RequestTime, func(ctx context.Context, by node.Caller) (_ node.Member, err error) {
 		var to core.ReplicaID
 		if len(args) == 3 {
-			if to, err = store.ParseTarget(string(args[2])); err != nil {
-				return store.Member{}, err
+			if to, err = node.ParseTarget(string(args[2])); err != nil {
+				return node.Member{}, err
 			}
 		}
 		return c.server.service.Transfer(ctx, by, to)
@@ -110,7 +111,7 @@ func (c *clientConn) transferLeader(args [][]byte) {
 }
 
 func (c *clientConn) snapshot(_ [][]byte) {
-	administer(c, store.SnapshotTime, func(ctx context.Context, _ store.Caller) (store.Saved, error) {
+	administer(c, node.SnapshotTime, func(ctx context.Context, _ node.Caller) (node.Saved, error) {
 		return c.server.service.Snapshot(ctx)
 	})
 }
@@ -154,6 +155,6 @@ func replyJSON(out *resp.Reply, in *json.Decoder) error {
 	return nil
 }
 
-func briefStatus(s *store.Service, ctx context.Context) (*store.Status, error) {
-	return s.Status(ctx, store.Brief)
+func briefStatus(s *store.Service, ctx context.Context) (*node.Status, error) {
+	return s.Status(ctx, node.Brief)
 }

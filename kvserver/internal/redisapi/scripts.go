@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/lua"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -57,12 +58,12 @@ const (
 const nothingDone = ", and nothing was done"
 
 var (
-	errScriptTime = store.NewError("too_large",
+	errScriptTime = node.NewError("too_large",
 		"the script has exceeded its time limit of 25 million steps or 1 s (keys that are not in KEYS are slow to read)"+nothingDone)
-	errScriptMemory = store.NewError("too_large",
+	errScriptMemory = node.NewError("too_large",
 		"the script has exceeded its memory limit of 64 MiB of allocations"+nothingDone)
-	errScriptReply = store.NewError("too_large", "the script's reply would have more than 8 MiB"+nothingDone)
-	errScriptsBusy = store.Busy("too many scripts are running")
+	errScriptReply = node.NewError("too_large", "the script's reply would have more than 8 MiB"+nothingDone)
+	errScriptsBusy = node.Busy("too many scripts are running")
 )
 
 // scripts is a server's state for scripts.
@@ -300,7 +301,7 @@ func (c *clientConn) callFromScript(tx *store.TxnBuffer, args [][]byte, readOnly
 		err := call.applyTo(tx, &c.out)
 		if text, ok := bytes.CutPrefix(c.out.Bytes, []byte("-")); ok && string(text) == errPartLarge+"\r\n" {
 			// Redis has no such limit, so the script cannot be expected to handle it.
-			return store.NewError("too_large", strings.TrimPrefix(errPartLarge, "ERR ")+nothingDone)
+			return node.NewError("too_large", strings.TrimPrefix(errPartLarge, "ERR ")+nothingDone)
 		}
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
@@ -32,7 +33,7 @@ type Server struct {
 	commands map[string]*command
 	started  time.Time
 	timeout  time.Duration // commandTimeout, except in tests
-	budget   store.Budget
+	budget   node.Budget
 	cursors  cursors
 	groups   groups
 	scripts  scripts
@@ -157,8 +158,8 @@ func (r *Server) stopAccepting(interrupt func(*clientConn)) {
 // errorReply returns the Redis error for err. Some clients retry automatically after certain error codes, so those
 // codes must not be used if the command may have taken effect.
 func errorReply(err error) string {
-	e := store.ErrorOf(err)
-	switch status, _ := store.StatusOf(e); {
+	e := node.ErrorOf(err)
+	switch status, _ := node.StatusOf(e); {
 	case e.Applied == "unknown":
 		return "UNKNOWN " + e.Message
 	case errors.Is(err, errScriptsBusy):
@@ -169,7 +170,7 @@ func errorReply(err error) string {
 		return "OOM command not allowed: " + e.Message
 	case e.Code == "timeout":
 		return "CLUSTERDOWN no answer in time from the cluster, and nothing was done"
-	case status == store.Codes["no_leader"]:
+	case status == node.Codes["no_leader"]:
 		return "CLUSTERDOWN " + e.Message + ", and nothing was done"
 	}
 	return "ERR " + e.Message

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/resp"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -34,7 +35,7 @@ func (call *invocation) applyTo(tx *store.TxnBuffer, out *resp.Reply) error {
 	}
 	r, err := tx.Apply(&m.Command)
 	if err == nil && valueBytes(r.Items) > unreadBytesMax && call.name == "mget" { // it may repeat one large key
-		err = store.NewError("too_large", "the reply would have more than 8 MiB")
+		err = node.NewError("too_large", "the reply would have more than 8 MiB")
 	}
 	if err == nil {
 		call.reply(out, r)
@@ -57,7 +58,7 @@ func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv
 	*parts++
 	p := &kv.Command{Op: kv.OpTxn, Reads: keys, Revision: true, Wide: true}
 	if slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > kv.KeyBytesMax }) {
-		return nil, 0, store.NewError("too_large", "a key may have 1 KiB")
+		return nil, 0, node.NewError("too_large", "a key may have 1 KiB")
 	}
 	r, err := &kv.Reply{Status: kv.StatusReplyTooLarge}, error(nil)
 	if p.Check() == nil { // otherwise the keys alone are too large
@@ -72,7 +73,7 @@ func (c *clientConn) fetch(ctx context.Context, keys [][]byte, parts *int) ([]kv
 			return nil, 0, err
 		}
 		if valueBytes(a) > unreadBytesMax { // no caller can use that much
-			return nil, 0, store.NewError("too_large", "one command may read 4 MiB")
+			return nil, 0, node.NewError("too_large", "one command may read 4 MiB")
 		}
 		b, _, err := c.fetch(ctx, keys[half:], parts)
 		return append(a, b...), revision, err
@@ -112,7 +113,7 @@ func (c *clientConn) transact(calls []invocation, watched watchSet, queued bool)
 			return
 		}
 		c.out.Bytes = c.out.Bytes[:begin]
-		if errors.Is(err, store.ErrReplyBudget) {
+		if errors.Is(err, node.ErrReplyBudget) {
 			c.out.Bytes = bytes.Clone(c.out.Bytes) // free the partial replies while waiting
 			if err = c.share.Wait(ctx, unreadBytesMax); err == nil {
 				continue
@@ -166,9 +167,9 @@ func (c *clientConn) attempt(ctx context.Context, calls []invocation, watched wa
 		}
 		switch size := len(c.out.Bytes) - begin; {
 		case size > unreadBytesMax:
-			return false, store.NewError("too_large", "the replies to one transaction would have more than 8 MiB")
+			return false, node.NewError("too_large", "the replies to one transaction would have more than 8 MiB")
 		case !c.share.Fits(size):
-			return false, store.ErrReplyBudget
+			return false, node.ErrReplyBudget
 		}
 	}
 	p, err := tx.Commit()
@@ -232,7 +233,7 @@ func (c *clientConn) execBlind(calls []invocation, watched watchSet) bool {
 	case r.Status == kv.StatusConflict:
 		c.out.NullArray()
 	case r.Status == kv.StatusReplyTooLarge && c.share.Wait(ctx, unreadBytesMax) != nil:
-		c.out.Error(errorReply(store.ErrReplyBudget))
+		c.out.Error(errorReply(node.ErrReplyBudget))
 	case r.Status != kv.StatusOK:
 		return false // one command fails but the others must not, or the replies are large and memory is now reserved
 	default:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
@@ -205,7 +206,7 @@ func (c *clientConn) runInTxn(call *invocation) {
 		}
 		err := c.applyInTxn(ctx, c.txn, call)
 		if err == nil && !c.share.Fits(len(c.out.Bytes)-begin) {
-			err = store.ErrReplyBudget
+			err = node.ErrReplyBudget
 		}
 		return err
 	})

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -54,8 +55,8 @@ type errorBody struct {
 
 // errorBodyOf returns the HTTP status and the response for an error.
 func errorBodyOf(err error) (int, errorBody) {
-	e := store.ErrorOf(err)
-	switch status, _ := store.StatusOf(e); {
+	e := node.ErrorOf(err)
+	switch status, _ := node.StatusOf(e); {
 	case error(e) == errInvalidKey:
 		return http.StatusForbidden, errorBody{Code: 40003, Message: "invalid key"}
 	case e.Code == "not_found":
@@ -226,8 +227,8 @@ func (h api) bucketGet(q *web.Request, b kv.Bucket, _ []byte) (any, error) {
 func (h api) bucketSet(q *web.Request, b kv.Bucket, value []byte) (any, error) {
 	c := b.Put(q.PathValue("key"), value)
 	_, err := h.run(q, &c)
-	if e := (*store.Error)(nil); errors.As(err, &e) && e.Code == "conflict" {
-		err = store.NewError("not_found", "there is no such bucket")
+	if e := (*node.Error)(nil); errors.As(err, &e) && e.Code == "conflict" {
+		err = node.NewError("not_found", "there is no such bucket")
 	}
 	return nil, err
 }
@@ -263,11 +264,11 @@ func adminRoute(pattern string, traits web.Traits, f func(q *web.Request) (resul
 			return err
 		},
 		Fail: func(q *web.Request, err error) {
-			e := store.ErrorOf(err)
+			e := node.ErrorOf(err)
 			_, riot := errorBodyOf(e)
 			answer := adminAnswer{Results: e.Message, Error: adminBadBody, Time: time.Since(q.Began).Seconds(),
 				Applied: riot.Applied}
-			switch status, _ := store.StatusOf(e); {
+			switch status, _ := node.StatusOf(e); {
 			case e.Code == "no_leader":
 				answer.Error = adminNoLeader
 			case e.Code == "not_found":
@@ -296,7 +297,7 @@ func (h api) query(q *web.Request) (any, error) {
 		return "Candidate", nil
 	case "leader":
 		if s.Leader == 0 {
-			return nil, store.NewError("no_leader", "no replica leads at the moment")
+			return nil, node.NewError("no_leader", "no replica leads at the moment")
 		}
 		address, _ := server.SplitAddress(s.Configuration.Member(s.Leader).Address)
 		return address, nil
@@ -305,12 +306,12 @@ func (h api) query(q *web.Request) (any, error) {
 		return clients, nil
 	case "peer":
 		all := []string{}
-		for _, m := range store.MembersOf(&s.Configuration) {
+		for _, m := range node.MembersOf(&s.Configuration) {
 			all = append(all, m.Address)
 		}
 		return all, nil
 	}
-	return nil, store.NewError("not_found", "there are status, peer, leader and lrpc")
+	return nil, node.NewError("not_found", "there are status, peer, leader and lrpc")
 }
 
 // member is a member as riot identifies it. To join, it also needs ID and Client, which riot does not have.
@@ -322,7 +323,7 @@ type member struct {
 }
 
 // findMember returns the member at the address in a request. Its ID is zero if there is none.
-func (h api) findMember(q *web.Request) (asked member, found store.Member, err error) {
+func (h api) findMember(q *web.Request) (asked member, found node.Member, err error) {
 	b, err := q.ReadBody(kv.CommandBytesMax)
 	if err != nil {
 		return asked, found, err
@@ -335,7 +336,7 @@ func (h api) findMember(q *web.Request) (asked member, found store.Member, err e
 		return asked, found, err
 	}
 	s, err := h.service.Server.Status(q.Context())
-	for _, m := range store.MembersOf(&s.Configuration) {
+	for _, m := range node.MembersOf(&s.Configuration) {
 		if m.Address == net.JoinHostPort(asked.IP, asked.Port) {
 			found = m
 		}
@@ -355,15 +356,15 @@ func (h api) join(q *web.Request) (any, error) {
 		return nil, web.BadRequest(`a new member also needs "id":4, the one that it was started with, ` +
 			`and "client":"10.0.0.4:8000"; kvd start --join does all this by itself`)
 	}
-	m := store.Member{ID: asked.ID, Address: net.JoinHostPort(asked.IP, asked.Port), Client: asked.Client}
-	_, err = h.service.AddMember(q.Context(), store.Caller{Address: q.RemoteAddr}, m)
+	m := node.Member{ID: asked.ID, Address: net.JoinHostPort(asked.IP, asked.Port), Client: asked.Client}
+	_, err = h.service.AddMember(q.Context(), node.Caller{Address: q.RemoteAddr}, m)
 	return nil, err
 }
 
 func (h api) remove(q *web.Request) (any, error) {
 	_, found, err := h.findMember(q)
 	if err == nil && found.ID != 0 {
-		_, err = h.service.Remove(q.Context(), store.Caller{Address: q.RemoteAddr}, found.ID)
+		_, err = h.service.Remove(q.Context(), node.Caller{Address: q.RemoteAddr}, found.ID)
 	}
 	return nil, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -116,7 +117,7 @@ func (r *Reader) scan(limit int) (found kv.EntryChange, more bool, err error) {
 	defer r.changes.mu.Unlock()
 	found, more, err = r.changes.kept.Next(&r.ChangeReader, limit)
 	if compacted := (*kv.CompactedError)(nil); errors.As(err, &compacted) {
-		e := NewError("compacted",
+		e := node.NewError("compacted",
 			"this replica no longer has the changes at that index; read the keys, and watch from the Index of that answer")
 		e.Oldest, err = compacted.Oldest, e
 	}

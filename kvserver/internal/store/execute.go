@@ -28,7 +28,7 @@ type ExecOptions struct {
 	// MaxAge, unless nil, makes a stale read linearizable if the state may be older than that.
 	MaxAge *time.Duration
 	// Share receives the memory that a large reply takes. A read needs one.
-	Share *Share
+	Share *node.Share
 	// LeaderOnly refuses a write with the code not_leader instead of forwarding it.
 	LeaderOnly bool
 }
@@ -82,7 +82,7 @@ var clockBehind = kv.AppendReply(nil, &kv.Reply{Status: kv.StatusClockBehind})
 
 // readNow answers a query as of this replica's wall clock, unless the read is stale. A key's expiry goes through the
 // log before any client sees it, so that a replica with a slower clock cannot return the key afterwards.
-func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level, share *Share) (server.Result, error) {
+func (s *Service) readNow(ctx context.Context, c *kv.Command, level server.Level, share *node.Share) (server.Result, error) {
 	if c.Clock = 0; level != server.Stale {
 		c.Clock = s.clock()
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -17,11 +18,11 @@ const slackTicks = 2
 // TicksOf returns the TTL, in ticks, of a key that must live for at least d.
 func TicksOf(d, tick time.Duration) (uint64, error) {
 	if d <= 0 {
-		return 0, NewError("bad_request", "ttl must be positive")
+		return 0, node.NewError("bad_request", "ttl must be positive")
 	}
 	ticks := uint64((d-1)/tick) + 1 + slackTicks
 	if ticks > kv.TTLTicksMax {
-		return 0, NewError("bad_request", "ttl is too long")
+		return 0, node.NewError("bad_request", "ttl is too long")
 	}
 	return ticks, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -17,7 +18,7 @@ const txnBytesMax = 4 << 20
 type TxnBuffer struct {
 	// fetch reads up to keysMax keys from the store. It may be nil if the caller loads all keys itself.
 	fetch   Fetch
-	budget  *Budget // nil when replaying a command that was within the limits
+	budget  *node.Budget // nil when replaying a command that was within the limits
 	keysMax int
 
 	keys    map[string]*bufferedKey
@@ -40,12 +41,12 @@ type undoKey struct {
 type Fetch func(keys [][]byte) (items []kv.Item, revision uint64, err error)
 
 // NewTxnBuffer returns an empty transaction whose memory counts against budget. The zero TxnBuffer has no limits.
-func NewTxnBuffer(budget *Budget, fetch Fetch) *TxnBuffer {
+func NewTxnBuffer(budget *node.Budget, fetch Fetch) *TxnBuffer {
 	return &TxnBuffer{budget: budget, fetch: fetch, keysMax: kv.TxnConditionsMax}
 }
 
 // NewWideTxnBuffer is NewTxnBuffer for a transaction of up to kv.WideTxnPartsMax keys.
-func NewWideTxnBuffer(budget *Budget, fetch Fetch) *TxnBuffer {
+func NewWideTxnBuffer(budget *node.Budget, fetch Fetch) *TxnBuffer {
 	return &TxnBuffer{budget: budget, fetch: fetch, keysMax: kv.WideTxnPartsMax}
 }
 
@@ -78,17 +79,17 @@ type bufferedKey struct {
 // errParts means that a transaction has more keys than one command can hold.
 func (tx *TxnBuffer) errParts() error {
 	if tx.isWide() {
-		return NewError("too_large", "a transaction may read and write 16,384 keys, and write 1 MiB")
+		return node.NewError("too_large", "a transaction may read and write 16,384 keys, and write 1 MiB")
 	}
-	return NewError("too_large", "a transaction may read and write 128 keys")
+	return node.NewError("too_large", "a transaction may read and write 128 keys")
 }
 
 func (tx *TxnBuffer) isWide() bool { return tx.keysMax == kv.WideTxnPartsMax }
 
 // ErrTooLarge means that a command exceeds a bound of package kv.
-var ErrTooLarge = NewError("too_large", "a key may have 1 KiB, a value 512 KiB, a transaction 128 parts and 1 MiB")
+var ErrTooLarge = node.NewError("too_large", "a key may have 1 KiB, a value 512 KiB, a transaction 128 parts and 1 MiB")
 
-var errTxnBytes = NewError("too_large",
+var errTxnBytes = node.NewError("too_large",
 	"a transaction may write 1 MiB and read 4 MiB, and all open transactions share a memory limit")
 
 // lookup returns the buffered state of a key, or nil. It adds the key to the read set, unless it was written.
@@ -230,7 +231,7 @@ func (tx *TxnBuffer) Delete(keys [][]byte) (existed int, err error) {
 		unknown := slices.DeleteFunc(slices.Clone(part), func(key []byte) bool { return tx.keys[string(key)] != nil })
 		if len(unknown) > 0 {
 			items, revision, err := tx.fetch(unknown)
-			if err != nil && ErrorOf(err).Code == "too_large" && len(part) > 1 {
+			if err != nil && node.ErrorOf(err).Code == "too_large" && len(part) > 1 {
 				chunk = len(part) / 2
 				continue
 			}

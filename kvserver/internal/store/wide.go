@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -10,7 +11,7 @@ import (
 const wideVersion = 4
 
 // ErrNotWide means that the cluster version does not allow a wide transaction yet.
-var ErrNotWide = NewError("too_large", "a write may have 128 keys until every replica is upgraded to cluster version 4")
+var ErrNotWide = node.NewError("too_large", "a write may have 128 keys until every replica is upgraded to cluster version 4")
 
 // IsWide reports whether a transaction has so many parts that it needs kv.Command.Wide.
 func IsWide(c *kv.Command) bool {
