@@ -173,7 +173,9 @@ func (r *Raft) handleInstallSnapshotResponse(m *Message, out *Ready) {
 		return
 	}
 	a := &m.InstallSnapshotResponse
-	r.continueStream(p, a, out)
+	if m.Boot >= p.MissingBoot { // otherwise the peer has since lost entries that m may acknowledge
+		r.continueStream(p, a, out)
+	}
 	// This may send heartbeats, which start a snapshot transfer to any peer that needs one and has none in progress.
 	r.noteAnswer(p, a.Round, a.Sent, out)
 }
