@@ -209,6 +209,10 @@ func (r *reflexes) strike(do plan.Reaction, h *host) {
 		if kind := FaultDiskSector + FaultKind(w.source.Choose(r.details, 3)); has(kind) {
 			r.rare.damage(h.index, kind)
 		}
+	case do == plan.ReactRelapse && h.replica != nil:
+		if r.strike(plan.ReactDamage, h); h.replica == nil {
+			w.queue.push(w.now+r.upTo(1), eventStart, uint8(h.index), h.incarnation)
+		}
 	case do == plan.ReactTimeOut && has(FaultClockJump):
 		n.jump(h.index, 2*electionNanos(w.scenario))
 	case do == plan.ReactSnapshot && w.scenario.SnapshotBytes != 0 && l >= 0:

@@ -129,7 +129,7 @@ type inbox [core.KindTimeoutNow]struct {
 
 // sawDelivery implements messageObserver.
 func (r *reflexes) sawDelivery(h *host, m *core.Message, p *packet) {
-	if r.strays != nil && (m.Kind == core.KindInstallSnapshot || m.Kind == core.KindInstallSnapshotResponse) {
+	if r.strays != nil {
 		r.strays[h.index].keep(m, p)
 	}
 	if r.inboxes == nil || r.stopped {
@@ -187,21 +187,26 @@ func (r *reflexes) repeat(h *host, kept []packet, eighths uint64) {
 	}
 }
 
-// strays keeps messages of the snapshot transfers that a host has taken part in. Those at the start and the end of a
-// transfer have the most effect, and an inbox seldom has them.
+// strays keeps messages of the snapshot transfers and the repairs that a host has taken part in. They are so few among
+// the others that an inbox seldom has them.
 type strays struct {
-	kept         [8]packet // the latest four of those, and four others of growing age
-	ends, others uint
+	// kept holds the latest four from the start or the end of a transfer, which have the most effect, four of growing
+	// age from its middle, and the latest two about lost entries.
+	kept                   [10]packet
+	ends, middles, repairs uint
 }
 
 func (s *strays) keep(m *core.Message, p *packet) {
-	a := &m.InstallSnapshotResponse
-	if m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Offset > 0 || a.Received > 0 && a.Match == 0 {
-		s.others++
-		s.kept[4+min(bits.TrailingZeros(s.others)/2, 3)].copyMessage(p)
-	} else {
+	switch a := &m.InstallSnapshotResponse; {
+	case m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Offset > 0 || a.Received > 0 && a.Match == 0:
+		s.middles++
+		s.kept[4+min(bits.TrailingZeros(s.middles)/2, 3)].copyMessage(p)
+	case m.Kind == core.KindInstallSnapshot || m.Kind == core.KindInstallSnapshotResponse:
 		s.ends++
 		s.kept[s.ends%4].copyMessage(p)
+	case m.AppendEntries.Found != 0 || m.AppendEntriesResponse.Missing:
+		s.repairs++
+		s.kept[8+s.repairs%2].copyMessage(p)
 	}
 }
 

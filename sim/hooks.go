@@ -128,6 +128,7 @@ const (
 	triggerStream       // a leader sends a chunk of a snapshot other than the first
 	triggerAhead        // a replica is given entries to apply that are not durable on its own disk
 	triggerPending      // a replica's term or leader has changed while it has unanswered requests
+	triggerFound        // a replica has recovered the entries that its disk had lost
 	triggerCount
 )
 

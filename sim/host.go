@@ -604,6 +604,7 @@ func (h *host) Event(e core.Event) {
 		h.stalled = 1 + h.replica.Core().Status().Persisted
 	case core.EventEntriesFound:
 		w.mark(check.MarkEntriesFound)
+		w.faults.saw(triggerFound, h)
 	case core.EventTransfer:
 		if h.diskStalled() {
 			w.mark(check.MarkDiskStallTransfer)

@@ -23,6 +23,15 @@ func (mon *replicaMonitor) checkHardState(hard *core.HardState) {
 	}
 }
 
+// checkLossBelieved is called when a leader has learnt from m that a peer has lost entries. Whatever it was sending to
+// that peer, no earlier acknowledgement may count any longer.
+func (mon *replicaMonitor) checkLossBelieved(m *core.Message) {
+	if p := mon.peer(m.From); p.Match > m.AppendEntriesResponse.Match {
+		mon.fail(PropertyTrueDurability, "it has got %v from replica %d, and still takes its log to be durable up to %d",
+			m, m.From, p.Match)
+	}
+}
+
 // checkDurable is called at the end of each turn.
 func (mon *replicaMonitor) checkDurable() {
 	if mon.diskIdle() || mon.replica.Halted() != nil {

@@ -47,7 +47,7 @@ type observed struct {
 	senders   senders
 	incoming  incoming
 	written   core.Persisted // what is durable once the core's last write is
-	found     bool           // a leader has told it that it holds whatever it was missing
+	found     bool           // a leader has told this process that it holds whatever it was missing
 }
 
 func (mon *replicaMonitor) fail(p check.Property, format string, args ...any) {
@@ -120,7 +120,7 @@ func (mon *replicaMonitor) passMessage(m *core.Message) {
 	if m.Kind == core.KindRequestVote {
 		mon.elections.unanswered |= bitOf(m.From)
 	}
-	mon.found = mon.found || m.AppendEntries.Found != 0
+	mon.found = mon.found || m.AppendEntries.Found == mon.disk.boot
 	peer := mon.streamAnswered(m, &before)
 	if m.Kind == core.KindInstallSnapshot && m.Term >= before.Term {
 		mon.passChunk(m, &before)
@@ -267,8 +267,8 @@ func (mon *replicaMonitor) Send(m *core.Message) {
 	if mon.elections.noteSent(m); m.Kind == core.KindTimeoutNow {
 		mon.tenure.asked = m.To
 	}
-	if m.Kind == core.KindInstallSnapshotResponse {
-		mon.incoming.noteSent(m)
+	if m.Kind == core.KindInstallSnapshotResponse && mon.strict {
+		mon.checkChunkResponse(m)
 	} else if m.Kind == core.KindInstallSnapshot && mon.strict && mon.w.failure == nil {
 		mon.checkChunkSent(m)
 	}
@@ -360,6 +360,8 @@ func (mon *replicaMonitor) Event(e core.Event) {
 		mon.fail(check.PropertyTrueEvents,
 			"replica %d reports that replica %d is missing entries, but its disk has lost nothing",
 			mon.id, e.Replica)
+	case e.Kind == core.EventEntriesMissing && mon.strict && e.Replica != mon.id:
+		mon.checkLossBelieved(&mon.w.message)
 	}
 }
 

@@ -90,7 +90,7 @@ func (mon *replicaMonitor) streamAnswered(m *core.Message, s *core.SoftState) (p
 // checkStreamResponse checks that a leader acts on a response at once. before is the result of streamAnswered.
 func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress.Progress) {
 	p, a := mon.peer(m.From), &m.InstallSnapshotResponse
-	if p.ID == 0 || p.Lost {
+	if p.ID == 0 || p.Lost || m.Boot < p.MissingBoot {
 		return
 	}
 	forChunk := m.Kind == core.KindInstallSnapshotResponse

@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/sim/internal/spec"
 )
 
@@ -40,9 +41,13 @@ func (in *incoming) noteWrite(wr *replica.Write, term core.Term) {
 	}
 }
 
-// noteSent records an InstallSnapshotResponse.
-func (in *incoming) noteSent(m *core.Message) {
-	a := &m.InstallSnapshotResponse
+// checkChunkResponse checks and records an InstallSnapshotResponse. A chunk compares no entries with the leader's, so
+// only the committed ones are known to match.
+func (mon *replicaMonitor) checkChunkResponse(m *core.Message) {
+	in, a := &mon.incoming, &m.InstallSnapshotResponse
+	if commit := mon.replica.Core().SoftState().Commit; a.Match > commit {
+		mon.fail(check.PropertyTrueMessages, "it sends %v, but has committed only up to %d", m, commit)
+	}
 	i := slices.IndexFunc(in.owed, func(o owedResponse) bool {
 		return o.to == m.To && o.term == m.Term && o.Snapshot == a.Snapshot && o.Checksum == a.Checksum &&
 			o.Round == a.Round && o.Sent == a.Sent && a.Match >= o.Match && (o.Match > 0 || a.Received == o.Received)

@@ -44,6 +44,7 @@ type shadowedStorage struct {
 	memory         *replica.Memory
 	losses         choice.Stream    // decides what a power loss discards
 	cut            bool             // the process has ended, and which writes survived is not known yet
+	boot           core.Boot        // of the current process
 	closed         bool             // the storage was closed cleanly, and has not been opened since
 	lowSpace       bool             // the disk was nearly full while the current snapshot was being received
 	corrupt        bool             // the disk is corrupt, so opening it must fail
@@ -114,7 +115,7 @@ func (t *shadowedStorage) Open() (replica.Opened, error) {
 	for ; t.tries > 0 && want.Boot < found.Boot; t.tries-- { // a failed start may have used a boot number
 		want, err = t.memory.Open()
 	}
-	t.tries = 0
+	t.tries, t.boot = 0, found.Boot
 	switch {
 	case err != nil:
 		return found, t.fail("no replica can open what was written to the storage: %v", err)

@@ -58,11 +58,20 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 			s.from, s.matches, s.stream = k, a.Prev, core.InstallSnapshotResponse{}
 		}
 	case core.KindInstallSnapshotResponse:
+		if c.precedesLoss(i, m) {
+			return
+		}
 		s.from, s.matches, s.stream = k, 0, m.InstallSnapshotResponse
 		if s.streams>>k&1 != 0 && holdsPart(&s.stream, to.snapshot) {
 			to.held = max(to.held, s.stream.Received)
 		}
 	}
+}
+
+// precedesLoss reports whether leader i knows that the sender of m has lost entries since it sent m.
+func (c *Checker) precedesLoss(i int, m *core.Message) (yes bool) {
+	c.replicas[i].core.Peers(func(p *progress.Progress) { yes = yes || p.ID == m.From && m.Boot < p.MissingBoot })
+	return yes
 }
 
 func holdsPart(a *core.InstallSnapshotResponse, s keptSnapshot) bool {

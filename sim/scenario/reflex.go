@@ -26,6 +26,7 @@ import (
 //	stream                            as the leader, it sends a chunk of a snapshot other than the first
 //	ahead                             it is to apply entries that are not durable on its own disk
 //	pending                           its role, term or leader changes while it has unanswered requests
+//	found                             it has recovered the entries that its disk had lost
 //
 // Do names the reaction. It has no effect unless the scenario enables the fault or the request in parentheses:
 //
@@ -39,7 +40,7 @@ import (
 //	reconnect    the current partition ends
 //	filter       messages of some kinds, from or to the replica, are lost or delayed for a while (loss, reorder)
 //	echo         messages that the replica received earlier arrive again (straggle)
-//	stray        so do chunks of this and earlier snapshots, and at the leader the responses to them (straggle)
+//	stray        so do snapshot chunks and messages about lost entries, at it and at the leader (straggle)
 //	pause        its process is suspended (pause)
 //	hold-sync    its disk stalls until it replaces the end of its log or enters another term (disk-stall)
 //	stall-apply  its state machine stalls (apply-stall)
@@ -47,6 +48,7 @@ import (
 //	power-loss   it loses power (power-one)
 //	tear         it loses power a little later, between operations on two files (power-one)
 //	damage       it stops, and its disk is corrupted (disk-sector, disk-sectors, disk-tail)
+//	relapse      likewise, but it restarts at once
 //	time-out     its clock jumps ahead by a maximum election timeout (clock-jump)
 //	snapshot     the leader is asked for a snapshot, unless the scenario has none
 //	snapshot-all every replica is asked for one

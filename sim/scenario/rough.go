@@ -64,17 +64,20 @@ var themes = [...]theme{
 // An aim is a theme that needs a run almost to itself, because the faults of other themes would end what it builds up.
 // Its percent is the share of the rough scenarios that have it, and no scenario has two.
 var aims = [...]theme{
-	{"streams", 0, 28, draw.roughStreams,
+	{"streams", 0, 26, draw.roughStreams,
 		[]string{"stream", "stream", "stream", "chunk", "chunk", "chunk", "install", "install", "restore"},
 		[]string{"snapshot", "snapshot-all", "reboot", "reboot", "crash", "tear", "hand-back", "churn", "flap", "strand",
 			"cut-off", "outrun", "request", "filter", "filter", "echo", "pause", "pause", "hold-sync", "lag", "stall-apply",
 			"fill", "damage", "time-out", "end"}},
-	{"lag", 0, 12, draw.roughLag,
+	{"lag", 0, 10, draw.roughLag,
 		[]string{"ahead", "ahead", "entries", "truncate", "vote", "install", "restore", "publish", "members", "leader", "start"},
 		[]string{"lag", "lag", "lag", "reboot", "tear", "strand", "outrun"}},
-	{"churn", 0, 10, draw.roughChurn,
+	{"churn", 0, 8, draw.roughChurn,
 		[]string{"pending", "pending", "proposal", "members", "joint", "transfer", "timeout-now", "step-down"},
 		[]string{"churn", "churn", "churn", "hand-back", "flap", "echo"}},
+	{"repairs", 0, 8, draw.roughRepairs,
+		[]string{"found", "start", "start", "chunk", "install", "entries"},
+		[]string{"relapse", "relapse", "stray", "echo", "filter", "hold-sync", "snapshot-all", "hand-back"}},
 }
 
 // reactionFaults lists the faults that each reaction needs.
@@ -87,6 +90,7 @@ var reactionFaults = [plan.ReactionCount][]FaultKind{
 	plan.ReactOutrun: {FaultIsolate}, plan.ReactReboot: {FaultPowerOne}, plan.ReactFill: {FaultDiskFull},
 	plan.ReactLag: {FaultDiskStall, FaultPowerOne}, plan.ReactChurn: {FaultIsolate},
 	plan.ReactStray: {FaultStraggle}, plan.ReactPause: {FaultPause},
+	plan.ReactRelapse: {FaultDiskSectors, FaultDiskTail},
 }
 
 // frequentMoments occur many times in each election timeout.
@@ -300,6 +304,20 @@ func (d draw) roughLag(s *Scenario) {
 		s.addReflex("proposal", "strand", 5)
 		s.addReflex("truncate", "lag", 70)
 	}
+}
+
+// roughRepairs corrupts the same disks again and again: during a repair, just after it, and during a snapshot
+// transfer. The leader stays, and messages from before each loss arrive after it.
+func (d draw) roughRepairs(s *Scenario) {
+	if d.Chance("rough/repairs/streams", 1, 2) {
+		d.roughStreams(s)
+		s.addReflex("chunk", "relapse", 10)
+	}
+	s.Nemesis.EveryNanos *= 4
+	s.addReflex("entries", "relapse", 3)
+	s.addReflex("found", "relapse", 50)
+	s.addReflex("start", "stray", 70)
+	s.addReflex("entries", "stray", 20)
 }
 
 // roughChurn makes clients wait long enough for their requests to see several leaders.

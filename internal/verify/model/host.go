@@ -140,6 +140,9 @@ func (h *Host) step(n *Node, in *core.Input) {
 		in.Jitter, in.JitterSet = n.Config.Jitter, true
 	}
 	s := step{Node: n, in: in, out: &h.out, before: n.Raft.Status(), configuration: n.Raft.Configuration(), old: n.log}
+	if in.Message != nil {
+		s.match = s.peer(in.Message.From).Match
+	}
 	if in.Message != nil && Stale(in.Message, s.before.Term) {
 		s.hash = n.Raft.CanonicalHash(sameID)
 	}

@@ -21,7 +21,7 @@ var (
 	snapshotRule = &Property{"Snapshot Rule",
 		"A follower writes the chunks of one snapshot in order, and gives it up only for a later one or a later leader's (§5.1)."}
 	missingRule = &Property{"Missing Entries Rule",
-		"A replica reports lost entries as missing until its disk has made up for them, or a leader confirms its log."}
+		"A replica reports lost entries until its disk or a leader makes up for them, and its earlier acknowledgements are void."}
 	staleRule = &Property{"Stale Message Rule",
 		"A message of an older term has no effect, and a request is answered with the newer term alone (§3.3)."}
 	quorumRule = &Property{"CheckQuorum Rule",
@@ -45,6 +45,7 @@ type step struct {
 	before, after core.Status
 	configuration core.Configuration // before the step
 	old           Log                // before the step
+	match         core.Index         // before the step: a leader's match index for the sender of the message
 	hash          uint64             // the core's canonical hash before the step, if the input is a stale message
 }
 
@@ -191,6 +192,9 @@ func (s *step) checkChunk(m *core.Message) {
 		s.receiving.bytes += uint64(len(c.Data))
 	}
 	r := s.response(snapshotRule, m, core.KindInstallSnapshotResponse).InstallSnapshotResponse
+	if r.Match > s.after.Commit {
+		violate(snapshotRule, "replica %d receives %v and acknowledges index %d, which it has not committed", s.ID(), m, r.Match)
+	}
 	if p == s.receiving.Position && r.Received != s.receiving.bytes {
 		violate(snapshotRule, "replica %d has %d bytes of the snapshot at %v, and answers %v with %d",
 			s.ID(), s.receiving.bytes, p.EntryID, m, r.Received)
@@ -201,6 +205,11 @@ func (s *step) checkChunk(m *core.Message) {
 }
 
 func (s *step) checkMissing() {
+	if m := s.in.Message; m != nil {
+		if p := s.peer(m.From); m.Boot < p.MissingBoot && p.Match > s.match {
+			violate(missingRule, "replica %d counts %v, although replica %d has lost entries since", s.ID(), m, m.From)
+		}
+	}
 	lost, d := s.before.Missing, &s.Disk
 	confirmed := s.in.Message != nil && s.in.Message.AppendEntries.Found == s.Config.Boot
 	if s.after.Missing != lost && !confirmed && !upToDate(d.Log.Last().EntryID, lost) && !upToDate(d.Latest().EntryID, lost) {

@@ -4,7 +4,7 @@ package plan
 var MomentNames = [...]string{
 	"", "proposal", "entries", "vote", "candidate", "leader", "truncate", "chunk", "install", "publish", "unsynced",
 	"members", "joint", "committed", "transfer", "timeout-now", "pre-candidate", "step-down", "start", "restore",
-	"stream", "ahead", "pending",
+	"stream", "ahead", "pending", "found",
 }
 
 // A Reaction is what a scenario.Reflex does.
@@ -40,6 +40,7 @@ const (
 	ReactChurn
 	ReactStray
 	ReactPause
+	ReactRelapse
 	ReactionCount
 )
 
@@ -47,5 +48,5 @@ const (
 var ReactionNames = [ReactionCount]string{
 	"fault", "cut-off", "cut-half", "rival", "flap", "hand-back", "strand", "reconnect", "filter", "echo", "hold-sync",
 	"stall-apply", "crash", "power-loss", "tear", "damage", "time-out", "snapshot", "request", "burst", "end",
-	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause",
+	"snapshot-all", "outrun", "reboot", "lag", "fill", "churn", "stray", "pause", "relapse",
 }
