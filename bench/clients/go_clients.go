@@ -8,6 +8,7 @@ import (
 	"github.com/gomodule/redigo/redis"
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+	"github.com/valkey-io/valkey-go"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
 )
@@ -48,7 +49,7 @@ type increment func(ctx context.Context, key string) (int64, error)
 const errorPause = 20 * time.Millisecond
 
 // one increments sequentially until it is stopped.
-func one(open func(at *procs.Replica) (increment, func(), error)) func(context.Context, replica, string, <-chan struct{}, func(outcome)) error {
+func one(open func(at *procs.Replica) (increment, func(), error)) func(context.Context, *procs.Replica, string, <-chan struct{}, func(outcome)) error {
 	return func(ctx context.Context, at *procs.Replica, key string, stop <-chan struct{}, tell func(outcome)) error {
 		increment, closeIt, err := open(at)
 		if err != nil {

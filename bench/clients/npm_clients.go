@@ -80,7 +80,7 @@ func (n npmClients) version(name string) func() string {
 	}
 }
 
-func (n npmClients) count(name string) func(context.Context, replica, string, <-chan struct{}, func(outcome)) error {
+func (n npmClients) count(name string) func(context.Context, *procs.Replica, string, <-chan struct{}, func(outcome)) error {
 	return func(ctx context.Context, at *procs.Replica, key string, stop <-chan struct{}, tell func(outcome)) error {
 		p := exec.CommandContext(ctx, "node", "clients.mjs", name, at.Redis, key, fmt.Sprint(errorPause.Milliseconds()))
 		p.Dir, p.Stderr = n.dir, os.Stderr
