@@ -78,6 +78,12 @@ internal/cli < cmd/waldump, cmd/kvd, cmd/kvctl
 internal/resources < internal/host/connlimit < cmd/kvd
 internal/resources, vfs/osfs < internal/system
 replica, wal, internal/system < server/internal/datadir < server
+replica, wal, internal/audit, internal/system < server/internal/transport < server
+core < server/internal/verdict < server
+recording, internal/system < server/internal/recorder < server
+vfs, internal/resources < server/internal/shortage < server
+core, vfs/osfs < server/internal/backupfile < server
+core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
 internal/verify/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun

@@ -1,16 +1,12 @@
 package server
 
 import (
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
 // auditor shows a simulation what the replica claims, and checks the replica's own bookkeeping. It is nil outside a
@@ -95,14 +91,6 @@ func (a *auditor) answer(c *core.Raft, r *request, answer *replica.Answer) {
 	}
 }
 
-// disconnect is called with the error that has ended the reading of a connection.
-func (a *auditor) disconnect(peer core.ReplicaID, err error) {
-	if a != nil && slices.ContainsFunc([]error{wire.ErrFrame, wire.ErrTruncated, wire.ErrChecksum, wire.ErrMalformed, errForwardFrame,
-		errControlFrame}, func(malformed error) bool { return errors.Is(err, malformed) }) {
-		a.Malformed(peer, err)
-	}
-}
-
 func sumOf(requests []*request, size func(*request) uint64) (sum uint64) {
 	for _, r := range requests {
 		sum += size(r)
@@ -127,7 +115,7 @@ func (a *auditor) iteration(l *loop) {
 	require(unused == len(l.free), "every tag is either free or has a request")
 	require(len(l.saves) <= savesMax, "the requests for a snapshot are within their bound")
 	require(l.retention.heldBytes == sumOf(l.retention.held, (*request).bytes), "the size of the held proposals is right")
-	require(l.fitness.restores >= 0 && s.driftingPeers.Load() >= 0, "the numbers of restores and drifting peers are not negative")
+	require(l.fitness.restores >= 0 && s.peers.Drifting() >= 0, "the numbers of restores and drifting peers are not negative")
 	require(int64(s.machine.readBytes.Load()) >= 0, "the size of the stale reads is not negative")
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -148,27 +136,17 @@ func (a *auditor) iteration(l *loop) {
 // only a delay.
 func (a *auditor) overlooked() (work string) {
 	s := a.s
-	s.mu.Lock()
-	conns, links := slices.Collect(maps.Keys(s.conns)), slices.Collect(maps.Values(s.links))
-	s.mu.Unlock()
-	if isClosed(s.closed) || slices.ContainsFunc(conns, func(c *conn) bool { return isClosed(c.closed) }) {
-		return "" // a goroutine may be blocked in closing a connection
+	if isClosed(s.closed) {
+		return ""
+	}
+	work, closing := s.peers.Audit(a.Trail)
+	if closing {
+		return ""
 	}
 	note := func(overlooked bool, what string) {
 		if overlooked {
 			work = what
 		}
-	}
-	for _, c := range conns {
-		a.checkForwarding(c)
-		c.out.mu.Lock()
-		note(len(c.sending) == 0 && (len(c.out.batches) > 0 || len(c.unsent) > 0), "frames wait for an idle connection")
-		c.out.mu.Unlock()
-	}
-	for _, k := range links {
-		k.mu.Lock()
-		note(k.up && !k.draining && len(k.queue) > 0, "messages wait in the queue of an idle link")
-		k.mu.Unlock()
 	}
 	s.inbox.mu.Lock()
 	defer s.inbox.mu.Unlock()
@@ -181,16 +159,13 @@ func (a *auditor) overlooked() (work string) {
 	return work
 }
 
-func (a *auditor) checkForwarding(c *conn) {
-	c.calls.mu.Lock()
-	defer c.calls.mu.Unlock()
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
-	inFlight := uint64(0)
-	for _, call := range c.calls.waiting {
-		inFlight += call.bytes
-	}
-	a.Require(audit.Accounting, inFlight == c.calls.inFlight.Load(), "the size of the forwarded requests is right")
-	a.Require(audit.Accounting, c.out.bytes == 0 || c.out.bytes > 0 && len(c.sending)+len(c.out.batches) > 0,
-		"the size of a connection's outbox is right")
+// registerBudgets lets a simulation check that an idle replica holds no memory for requests. Close undoes it.
+func (s *Server) registerBudgets() {
+	audit.Register(s, "stale reads", func() bool { return s.machine.readBytes.Load() != 0 })
+	audit.Register(s, "the inbox", func() bool {
+		s.inbox.mu.Lock()
+		defer s.inbox.mu.Unlock()
+		return s.inbox.requestBytes != 0 || s.inbox.proposalBytes != 0
+	})
+	audit.Register(s, "forwarded requests", s.peers.Forwarding)
 }

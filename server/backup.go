@@ -2,77 +2,17 @@ package server
 
 import (
 	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"time"
+	"path/filepath"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/backupfile"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
-
-// A backup is one line of JSON (backupHead), followed by the state machine's snapshot.
-
-// Format 2 adds the tick.
-const backupFormat = 2
-
-type backupHead struct {
-	Backup   int            `json:"seaworthy_backup"` // the format version
-	Cluster  core.ClusterID `json:"cluster"`
-	Term     core.Term      `json:"term"`
-	Index    core.Index     `json:"index"`
-	Digest   uint64         `json:"digest"`
-	Time     uint64         `json:"time"` // log time, in ticks
-	Tick     time.Duration  `json:"tick_ns,omitempty"`
-	Size     uint64         `json:"size"`
-	Checksum uint64         `json:"checksum"`
-	Check    uint64         `json:"check"` // checksum of the other fields
-}
-
-// line encodes the header with its checksum.
-func (h backupHead) line() ([]byte, error) {
-	h.Check = 0
-	text, err := json.Marshal(h)
-	if err == nil {
-		h.Check = digest.Finish(digest.Bytes(uint64(h.Backup), text))
-		text, err = json.Marshal(h)
-	}
-	return append(text, '\n'), err
-}
-
-// check verifies the size and the checksum of the snapshot that follows the header.
-func (h backupHead) check(size, checksum uint64) error {
-	if size != h.Size || checksum != h.Checksum {
-		return errors.New("server: the backup is damaged, or not complete")
-	}
-	return nil
-}
-
-// readBackupHead reads and verifies the header.
-func readBackupHead(in *bufio.Reader) (head backupHead, err error) {
-	line, err := in.ReadSlice('\n')
-	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
-		return head, err
-	}
-	if err != nil || json.Unmarshal(line, &head) != nil || head.Backup == 0 || head.Index == 0 {
-		return head, errors.New("server: not a backup file: missing header")
-	}
-	right, err := head.line()
-	switch {
-	case err != nil:
-		return head, err
-	case head.Backup > backupFormat:
-		return head, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
-	case !bytes.Equal(line, right):
-		return head, errors.New("server: the backup is damaged: header checksum mismatch")
-	}
-	return head, nil
-}
 
 // Backup writes a snapshot of the state to w, in the format that [Restore] reads, and returns the index of its last
 // entry. The backup includes every write that was acknowledged before the call. Any replica can make one. Once the
@@ -99,15 +39,7 @@ func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
 		return err
 	}
 	defer from.Close()
-	head, err := backupHead{Backup: backupFormat, Cluster: s.config.Cluster, Term: at.Term, Index: at.Index, Digest: at.Digest,
-		Time: at.Time, Tick: s.config.Tick, Size: at.Size, Checksum: at.Checksum}.line()
-	if err != nil {
-		return err
-	}
-	if _, err = w.Write(head); err == nil {
-		_, err = io.Copy(w, from)
-	}
-	return err
+	return backupfile.Write(w, s.config.Cluster, s.config.Tick, at, from)
 }
 
 // Restore creates a data directory from a backup, for the first replica of a new cluster. That replica is the only
@@ -121,7 +53,7 @@ func (s *Server) writeBackup(w io.Writer, at *core.Snapshot) error {
 // first Start is refused if Config.Founding has a lower ID than the replica's.
 func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Reader) (core.Index, error) {
 	in := bufio.NewReaderSize(backup, 1<<16)
-	head, err := readBackupHead(in)
+	head, err := backupfile.ReadHead(in)
 	switch {
 	case err != nil:
 		return 0, err
@@ -130,7 +62,7 @@ func Restore(dir string, cluster core.ClusterID, first core.Member, backup io.Re
 			"give the new one another name, so that replicas of the two never mix")
 	}
 	err = datadir.Restore(dir, cluster, first, &datadir.Source{Last: core.EntryID{Term: head.Term, Index: head.Index},
-		Digest: head.Digest, Time: head.Time, Tick: head.Tick, Data: in, Check: head.check})
+		Digest: head.Digest, Time: head.Time, Tick: head.Tick, Data: in, Check: head.Verify})
 	if err != nil {
 		return 0, err
 	}
@@ -150,3 +82,62 @@ func Import(dir string, cluster core.ClusterID, first core.Member, last core.Ent
 
 // importedMax keeps the index, the term and the log time from overflowing later.
 const importedMax = 1 << 55
+
+// BackupInfo describes a backup.
+type BackupInfo struct {
+	// Cluster is the cluster that made the backup.
+	Cluster core.ClusterID
+	// Last is the last entry that the backup includes.
+	Last core.EntryID
+	// Bytes is the size of the state machine's snapshot.
+	Bytes uint64
+}
+
+// CheckBackup reads a whole backup, and returns an error if [Restore] would refuse it as damaged, incomplete or too
+// new. It writes nothing, and does not interpret the state machine's snapshot.
+func CheckBackup(backup io.Reader) (BackupInfo, error) {
+	in := bufio.NewReaderSize(backup, 1<<16)
+	head, err := backupfile.ReadHead(in)
+	if err != nil {
+		return BackupInfo{}, err
+	}
+	var sum replica.Checksum
+	if _, err := io.Copy(&sum, in); err != nil {
+		return BackupInfo{}, err
+	}
+	if err := head.Verify(sum.Size(), sum.Sum64()); err != nil {
+		return BackupInfo{}, err
+	}
+	return BackupInfo{Cluster: head.Cluster, Last: core.EntryID{Term: head.Term, Index: head.Index}, Bytes: head.Size}, nil
+}
+
+// backupsName is the directory of the snapshots that Config.RetainSnapshots keeps, within the data directory.
+const backupsName = "backups"
+
+// offerSnapshot has a new snapshot retained. It replaces an older one that is still waiting.
+func (s *Server) offerSnapshot(at core.Snapshot) {
+	if at.IsMarker() { // from a start without Config.RetainSnapshots
+		return
+	}
+	select {
+	case <-s.retained:
+	default:
+	}
+	s.retained <- at // only the loop sends
+}
+
+// retainSnapshots copies new snapshots to backup files until the server is closed.
+func (s *Server) retainSnapshots() {
+	for {
+		select {
+		case <-s.context.Done():
+			return
+		case at := <-s.retained:
+			err := backupfile.Retain(filepath.Join(s.config.Dir, backupsName), at.Index, s.config.RetainSnapshots,
+				func(w io.Writer) error { return s.writeBackup(w, &at) })
+			if err != nil && !errors.Is(err, replica.ErrNoSnapshot) && !isClosed(s.closed) {
+				s.logger.Error("cannot retain a snapshot as a backup file", "index", at.Index, "error", err)
+			}
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/verdict"
 )
 
 const twoCheckpoints = 2 * DefaultCompareInterval
@@ -198,10 +199,7 @@ func TestRequestsInFlightGetNoAnswerFromADivergedState(t *testing.T) {
 		go func() { _, err := s.Propose(l.t.Context(), nil); write <- err }()
 		go func() { read <- s.Barrier(l.t.Context()) }()
 		time.Sleep(time.Millisecond)
-		s.onLoop(func() {
-			own := s.comparison.standings.of(1)
-			own.samples, own.verdict, own.index, s.comparison.changed = nil, verdictDiverged, 100, true
-		})
+		s.onLoop(func() { s.comparison.judge = verdict.NewJudge(1, s.comparison.interval, 100) })
 		time.Sleep(time.Millisecond)
 		release()
 		if w, r := <-write, <-read; !errors.Is(w, ErrUnknown) || !errors.Is(r, ErrDiverged) {
@@ -436,13 +434,4 @@ func TestSlowDigestSkipsCheckpoints(t *testing.T) {
 			t.Errorf("%d digests of 18 ms in 16 s", n)
 		}
 	})
-}
-
-// These bytes are what protocol 4 adds.
-func TestGoldenProtocol4(t *testing.T) {
-	got := fmt.Sprintf("%x\n%x\n%x\n", appendControlFrame(nil, digestByte, 300, 1<<63),
-		appendControlFrame(nil, repairByte, 7), appendControlFrame(nil, repairRefusalByte, 7))
-	if want, err := os.ReadFile("testdata/protocol-4.txt"); err != nil || got != string(want) {
-		t.Errorf("the frames are now (%v)\n%s", err, got)
-	}
 }

@@ -123,7 +123,9 @@ func (c *Config) Check() error {
 
 func (c *Config) setDefaults() {
 	if c.Dial == nil {
-		c.Dial = dialTCP
+		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
 	}
 	if c.Tick == 0 {
 		c.Tick = 10 * time.Millisecond

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -28,7 +29,7 @@ type disk struct {
 	history         atomic.Uint64 // see loop.noteHistory
 	historyRecorded uint64
 
-	gate    receiveGate
+	gate    shortage.Gate
 	starved bool // a chunk of the snapshot that is being received did not fit
 }
 
@@ -40,7 +41,7 @@ type DiskStatus struct {
 	SnapshotBytes int64
 }
 
-func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.any(), d.snapshotBytes.Load()} }
+func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.snapshotBytes.Load()} }
 
 // run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
@@ -58,12 +59,12 @@ func (d *disk) run() {
 				d.s.inbox.complete(0, err)
 				return
 			}
-			d.s.shortages.set(shortLog, true)
-			if !d.queue.pause(fullRetry) {
+			d.s.shortages.Set(shortage.Log, true)
+			if !d.queue.pause(shortage.Retry) {
 				return
 			}
 		}
-		d.s.shortages.set(shortLog, false)
+		d.s.shortages.Set(shortage.Log, false)
 	}
 }
 
@@ -139,24 +140,24 @@ func (d *disk) append(w *replica.Write) error {
 	s := d.s
 	if !w.ChunkSet {
 		if len(w.Entries) > 0 { // this replica no longer needs a snapshot
-			s.shortages.set(shortReceive, false)
+			s.shortages.Set(shortage.Receive, false)
 		}
 		if w.PublishSet {
 			d.written = s.storage.Written()
 		}
 		return s.storage.Append(w)
 	}
-	before := s.files.snapshotsFull.Load()
+	before := s.files.SnapshotsFull.Load()
 	err := s.storage.Append(w)
-	if d.starved = d.starved && w.Chunk.Offset > 0; !d.starved && s.files.snapshotsFull.Load() != before {
+	if d.starved = d.starved && w.Chunk.Offset > 0; !d.starved && s.files.SnapshotsFull.Load() != before {
 		d.starved = true
-		d.gate.starve(w.Chunk.Offset + uint64(len(w.Chunk.Data)))
+		d.gate.Starve(w.Chunk.Offset + uint64(len(w.Chunk.Data)))
 	}
 	if d.starved && w.SnapshotFailed {
-		d.gate.close()
+		d.gate.Close()
 	}
 	if installed := w.Chunk.Last && !w.SnapshotFailed; d.starved || installed {
-		s.shortages.set(shortReceive, !installed)
+		s.shortages.Set(shortage.Receive, !installed)
 	}
 	return err
 }

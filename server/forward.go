@@ -12,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // Additional errors of Submit, SubmitChange and SubmitTransfer. In both cases the request had no effect.
@@ -105,18 +106,15 @@ func (s *Server) attempt(ctx context.Context, lead *leadership, r request) (Resu
 	case s.config.ID:
 		return s.execute(ctx, r)
 	}
-	var c *conn
-	if k := s.link(lead.leader); k != nil {
-		c = k.serving.Load()
-	}
+	c := s.peers.Link(lead.leader).Conn()
 	switch {
-	case c == nil || isClosed(c.closed):
+	case c == nil || isClosed(c.Done()):
 		return Result{}, s.refusal(core.RefusedNotLeader, lead.leader)
-	case c.protocol < protocolIntroduced:
+	case c.Protocol < transport.ProtocolIntroduced:
 		return Result{}, fmt.Errorf("%w: %w", ErrCannotForward, s.refusal(core.RefusedNotLeader, lead.leader))
 	case len(r.data) > core.LimitBytesMax:
 		return Result{}, &RefusedError{Reason: core.RefusedTooLarge}
-	case len(r.change.Operations) > operationsMax:
+	case len(r.change.Operations) > transport.OperationsMax:
 		return Result{}, &RefusedError{Reason: core.RefusedTooManyMembers}
 	}
 	forwarded := r // only this copy escapes to the heap
@@ -129,21 +127,22 @@ func (s *Server) refusal(reason core.RefusalReason, leader core.ReplicaID) *Refu
 }
 
 // forward sends a request to the leader, which accepts it only in r.term, and waits for the outcome.
-func (s *Server) forward(ctx context.Context, c *conn, lead *leadership, r *request) (Result, error) {
+func (s *Server) forward(ctx context.Context, c *transport.Conn, lead *leadership, r *request) (Result, error) {
 	committed := core.Index(s.committed.Load()) // the request's entry, if any, comes later
-	call, err := c.calls.send(r, s.config.Limits.UnappliedBytes)
-	if err != nil {
-		return Result{}, err
+	call := c.Forward(&transport.Request{Term: r.term, Kind: transport.RequestKind(r.kind), Data: r.data, Change: r.change,
+		Target: r.target}, s.config.Limits.UnappliedBytes)
+	if call == nil {
+		return Result{}, &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
-	defer c.calls.forget(call)
-	answers := call.answer
+	defer c.Forget(call)
+	answers := call.Answer
 	select {
 	case a := <-answers:
-		if a.outcome != replica.AnswerUnknown {
+		if a.Outcome != replica.AnswerUnknown {
 			return s.outcomeOf(&a, lead)
 		}
 		answers = nil
-	case <-c.closed:
+	case <-c.Done():
 	case <-lead.ended:
 	case <-ctx.Done():
 		return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
@@ -157,7 +156,7 @@ func (s *Server) forward(ctx context.Context, c *conn, lead *leadership, r *requ
 	for begin, known := time.Now(), unresolved; time.Since(begin) < limit; {
 		select {
 		case a := <-answers:
-			if a.outcome != replica.AnswerUnknown {
+			if a.Outcome != replica.AnswerUnknown {
 				return s.outcomeOf(&a, lead)
 			}
 			answers = nil
@@ -183,18 +182,51 @@ func (s *Server) forward(ctx context.Context, c *conn, lead *leadership, r *requ
 	return Result{}, ErrUnknown
 }
 
-func (s *Server) outcomeOf(a *forwardAnswer, lead *leadership) (Result, error) {
-	if a.outcome == replica.AnswerRefused {
-		if a.reason == core.RefusedHalted { // the leader has stopped, not this replica
+func (s *Server) outcomeOf(a *transport.Answer, lead *leadership) (Result, error) {
+	if a.Outcome == replica.AnswerRefused {
+		if a.Reason == core.RefusedHalted { // the leader has stopped, not this replica
 			return Result{}, &RefusedError{Reason: core.RefusedNoLeader}
 		}
-		if a.reason == refusedAddress {
-			return Result{Reply: a.reply}, ErrAddress
+		if a.Reason == refusedAddress {
+			return Result{Reply: a.Reply}, ErrAddress
 		}
-		return Result{Reply: a.reply}, s.refusal(a.reason, a.leader)
+		return Result{Reply: a.Reply}, s.refusal(a.Reason, a.Leader)
 	}
-	return Result{Reply: a.reply, Index: a.index, Time: a.time, Leader: a.leader,
+	return Result{Reply: a.Reply, Index: a.Index, Time: a.Time, Leader: a.Leader,
 		Forwarded: s.membership.Load().address(lead.leader)}, nil
+}
+
+// refusedAddress stands for ErrAddress in the answer to a forwarded change. The core does not use this value.
+const refusedAddress core.RefusalReason = 0x80
+
+// handleRequest gives a follower's request to the loop.
+func (s *Server) handleRequest(c *transport.Conn, frame []byte) error {
+	id, f, err := transport.DecodeRequest(frame)
+	if err != nil {
+		return err
+	}
+	r := &request{term: f.Term, kind: requestKind(f.Kind), data: f.Data, change: f.Change, target: f.Target}
+	r.done = func(result Result, err error) { c.Answer(answerOf(id, &result, err)) }
+	if err := s.inbox.addFromPeer(r); err != nil {
+		r.done(Result{}, err)
+	}
+	return nil
+}
+
+// answerOf is the inverse of outcomeOf.
+func answerOf(id uint64, result *Result, err error) transport.Answer {
+	a := transport.Answer{ID: id, Outcome: replica.AnswerApplied, Leader: result.Leader, Index: result.Index, Time: result.Time,
+		Reply: result.Reply}
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
+		a.Outcome, a.Reason, a.Leader = replica.AnswerRefused, refused.Reason, refused.Leader
+	} else if errors.Is(err, ErrAddress) {
+		a.Outcome, a.Reason = replica.AnswerRefused, refusedAddress
+	} else if errors.Is(err, ErrClosed) {
+		a.Outcome, a.Reason = replica.AnswerRefused, core.RefusedHalted
+	} else if err != nil {
+		a.Outcome = replica.AnswerUnknown
+	}
+	return a
 }
 
 const (

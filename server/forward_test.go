@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,9 +14,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
-	"github.com/seaworthy-raft/seaworthy/kv"
-	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
 // isolate makes a replica fall silent without closing any connection.
@@ -173,25 +168,10 @@ func TestForwardedRequestsAreBounded(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if c := follower.link(leader.config.ID).serving.Load(); busy.Load() != 10 || c.calls.inFlight.Load() != 0 {
-			t.Errorf("%d of 20 requests are refused, and %d bytes stay in flight", busy.Load(), c.calls.inFlight.Load())
+		if held := follower.peers.Forwarding(); busy.Load() != 10 || held {
+			t.Errorf("%d of 20 requests are refused, and some stay in flight: %t", busy.Load(), held)
 		}
 	})
-}
-
-func TestForwardedAnswersAreBounded(t *testing.T) {
-	c := newConn(nil, nil, &hello{}, &introduction{}) // it writes nothing
-	reply := Result{Reply: make([]byte, 1<<20)}
-	for id := range uint64(100) {
-		c.answer(id, &reply, nil)
-	}
-	if c.out.bytes > answerBytesMax+2<<20 || c.overflowed.Load() {
-		t.Errorf("%d bytes are queued", c.out.bytes)
-	}
-	c.out.bytes += answerBytesMax
-	if c.answer(100, &Result{}, nil); !c.overflowed.Load() {
-		t.Error("answers without replies are queued without bound")
-	}
 }
 
 func TestBuffersMayBeReused(t *testing.T) {
@@ -228,52 +208,6 @@ func TestLargeEntries(t *testing.T) {
 		l.must(err)
 		if got := l.commandsAt(follower); got != "[xxxxx]" {
 			t.Errorf("applied %s", got)
-		}
-	})
-}
-
-func payloadOf(t testing.TB, frame []byte) []byte {
-	b, err := wire.NewFrameReader(bytes.NewReader(frame), wire.MessageBytesMax).Next()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
-
-// These bytes are protocol 2.
-func TestGoldenProtocol2(t *testing.T) {
-	change := core.Change{IfSet: true, If: core.EntryID{Term: 2, Index: 3},
-		Operations: []core.Operation{{Kind: confchange.AddVoter, Priority: 1, ID: 4, Address: "a:1"}}}
-	intro := introduction{Build: "v1", Supported: 2, Required: 1, Empty: true, Lives: map[core.ReplicaID]string{1: "ab"}, Recovery: datadir.Recovery{After: 5, Index: 6}}
-	got := fmt.Sprintf("%x\n%x\n%x\n%x\n%q\n",
-		appendForwardRequest(nil, 7, &request{term: 2, data: []byte("put")}),
-		appendForwardRequest(nil, 8, &request{term: 2, kind: requestChange, change: change}),
-		appendForwardRequest(nil, 9, &request{term: 2, kind: requestTransfer, target: 3}),
-		appendForwardAnswer(nil, &forwardAnswer{7, 1, 0, 0, 300, 9, []byte("ok")}), intro.encode())
-	if want, err := os.ReadFile("testdata/protocol-2.txt"); err != nil || got != string(want) {
-		t.Errorf("the frames are now (%v)\n%s", err, got)
-	}
-}
-
-func FuzzForwardFrames(f *testing.F) {
-	f.Add(kv.AppendCommand([]byte{1, 1, 0}, &incrementN))
-	f.Add([]byte{1, 1, 1, 1, 2, 3, 1, 2, 1, 4, 1, 'a'})
-	f.Add([]byte{1, 1, 2, 3})
-	f.Fuzz(func(t *testing.T, body []byte) {
-		frame := payloadOf(t, sealFrame(append(append(wire.BeginFrame(nil), requestByte), body...), 0, 8))
-		if id, r, err := decodeForwardRequest(frame); err == nil && len(body) < confchange.AddressBytesMax {
-			again, same, err := decodeForwardRequest(payloadOf(t, appendForwardRequest(nil, id, r)))
-			if err != nil || again != id || !reflect.DeepEqual(r, same) {
-				t.Fatalf("%+v becomes %+v: %v", r, same, err)
-			}
-		}
-		_, _ = decodeForwardAnswer(frame)
-		frame[len(frame)/2] ^= 1
-		if _, _, err := decodeForwardRequest(frame); err == nil {
-			t.Fatal("a corrupt request is accepted")
-		}
-		if _, err := decodeForwardAnswer(frame); err == nil {
-			t.Fatal("a corrupt answer is accepted")
 		}
 	})
 }

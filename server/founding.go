@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // An empty data directory means either a first start or lost data, and the replica itself cannot tell which. Its peers
@@ -18,7 +19,7 @@ const (
 	// foundingGrace is how long a founder keeps trying founders that do not answer.
 	foundingGrace = 2 * time.Second
 	// soleFounderWait is how long the only founder waits for members of an earlier cluster to dial it.
-	soleFounderWait = redialUnreachableMax + 150*time.Millisecond
+	soleFounderWait = transport.RedialUnreachableMax + 150*time.Millisecond
 )
 
 // founding tracks whether a founder with an empty directory has tried its peers. The zero value has nothing to try.
@@ -72,36 +73,36 @@ func (l *loop) awaitEarlierCluster() {
 
 // checkOwnLife stops this replica if a handshake shows that it has lost its data, or would found a cluster beside a
 // running one of the same name. expected says that the dialer has found the replica that it was looking for.
-func (s *Server) checkOwnLife(theirs *hello, intro *introduction, c net.Conn, expected bool) {
+func (s *Server) checkOwnLife(theirs *transport.Hello, intro *introduction, c net.Conn, expected bool) {
 	// Unrelated clusters may share a name. One that reaches this replica by mistake must not stop it once it has data.
 	unrelated := !s.empty.Load() && (!expected || s.otherFounders(theirs))
 	if unrelated || !s.credible(theirs, c) {
 		return
 	}
-	refused := refusal(0)
-	if theirs.kind == helloRefusal {
-		refused = theirs.reason
+	refused := transport.Refusal(0)
+	if theirs.Kind == transport.Refuse {
+		refused = theirs.Reason
 	}
 	life, _ := s.storage.Identity()
 	known := intro.Lives[s.config.ID]
 	switch empty := s.empty.Load(); {
-	case refused == refusedLife || known != "" && known != datadir.LifeText(life):
+	case refused == transport.RefusedLife || known != "" && known != datadir.LifeText(life):
 		s.supersede(fmt.Sprintf("replica %d knows replica %d with another data directory, so this one has lost its data "+
-			"and votes. %s", theirs.from, s.config.ID, datadir.ReplaceAdvice))
-	case empty && refused == refusedRemoved:
+			"and votes. %s", theirs.From, s.config.ID, datadir.ReplaceAdvice))
+	case empty && refused == transport.RefusedRemoved:
 		s.supersede(fmt.Sprintf("replica %d reports that id %d was used before or removed. Join the cluster under a new id",
-			theirs.from, s.config.ID))
+			theirs.From, s.config.ID))
 	case empty && !intro.Empty && s.otherFounders(theirs):
 		s.supersede(fmt.Sprintf("replica %d belongs to a running cluster of this name with other founding members, as after "+
-			"a restore. Start this replica on an empty directory and join that cluster instead of founding one", theirs.from))
+			"a restore. Start this replica on an empty directory and join that cluster instead of founding one", theirs.From))
 	}
 }
 
 // credible reports whether a peer's claim may stop this replica. A peer that this replica refuses as removed or wiped
 // is not credible: a stale process must not bring down a healthy cluster.
-func (s *Server) credible(theirs *hello, c net.Conn) bool {
-	return theirs.cluster == s.config.Cluster && theirs.from != s.config.ID && s.certified(c, theirs.from) &&
-		!s.dir.Contradicts(theirs.from, theirs.life) && (s.empty.Load() || !s.removed(theirs.from))
+func (s *Server) credible(theirs *transport.Hello, c net.Conn) bool {
+	return theirs.Cluster == s.config.Cluster && theirs.From != s.config.ID && s.certified(c, theirs.From) &&
+		!s.dir.Contradicts(theirs.From, theirs.Life) && (s.empty.Load() || !s.removed(theirs.From))
 }
 
 // supersede stops the replica.

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 )
 
 func (l *lab) change(s *Server, kind confchange.OperationKind, id core.ReplicaID) {
@@ -216,7 +217,7 @@ func TestForeignFilesSurvive(t *testing.T) {
 			if _, err := Restore(l.dirOf(1), 2, founders(1)[0], &backup); err == nil {
 				t.Errorf("%s: restored into a directory that is not empty", name)
 			}
-			for range recordingsMax + 1 {
+			for range recorder.FilesMax + 1 {
 				if s, err := Start(l.config(1, foundedBy(1), func(c *Config) { c.Record = filepath.Join(c.Dir, "recordings") })); err == nil {
 					l.must(s.Close())
 				}

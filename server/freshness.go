@@ -54,10 +54,7 @@ func (l *loop) maybeRefresh() {
 }
 
 // A follower's log time continues from the last entry that it has received, so after a restart or a delayed entry it
-// lags. Keys expire by the leader's clock, which therefore accompanies heartbeats (protocol 3):
-//
-//	clock   0xf5 term ticks u32(crc32c)
-const clockByte = 0xf5
+// lags. Keys expire by the leader's clock, which therefore accompanies heartbeats (transport.FrameClock).
 
 // leaderClock is a reading of a leader's log time.
 type leaderClock struct {
@@ -67,26 +64,10 @@ type leaderClock struct {
 	received time.Time
 }
 
-// addClock sends the leader's log time ahead of a heartbeat, at most once per tick and connection.
-func (k *link) addClock(term core.Term, ticks uint64) {
-	c := k.serving.Load()
-	if c == nil || c.protocol < protocolClock || c.clockTerm == term && c.clockTicks == ticks {
-		return
+func (s *Server) handleClock(from core.ReplicaID, term core.Term, ticks uint64) {
+	if term >= s.leadership.Load().term {
+		s.leaderClock.Store(&leaderClock{from, term, ticks, time.Now()})
 	}
-	c.clockTerm, c.clockTicks = term, ticks
-	k.next = appendControlFrame(k.next, clockByte, uint64(term), ticks)
-}
-
-func (c *conn) handleClock(frame []byte) error {
-	d := newFrameDecoder(frame)
-	reading := &leaderClock{c.link.id, core.Term(d.number()), d.numberUpTo(1 << 62), time.Now()}
-	if d.failed {
-		return errControlFrame
-	}
-	if lead := c.link.s.leadership.Load(); reading.term >= lead.term {
-		c.link.s.leaderClock.Store(reading)
-	}
-	return nil
 }
 
 // readTime returns the log time for a read: at least what the leader's clock showed when a linearizable read began.

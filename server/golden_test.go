@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -9,14 +10,23 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
-// These bytes are what protocol 3 adds.
-func TestGoldenProtocol3(t *testing.T) {
-	intro := introduction{Build: "v1", Supported: 2, Required: 1, Tick: 10 * time.Millisecond, Moves: map[core.ReplicaID]string{2: "b:1"}}
-	got := fmt.Sprintf("%x\n%q\n", appendControlFrame(nil, clockByte, 2, 300), intro.encode())
-	if want, err := os.ReadFile("testdata/protocol-3.txt"); err != nil || got != string(want) {
-		t.Errorf("the frames are now (%v)\n%s", err, got)
+// The last line of each file is an introduction. Package transport checks the frames before it.
+func TestGoldenIntroductions(t *testing.T) {
+	for protocol, intro := range map[int]introduction{
+		2: {Build: "v1", Supported: 2, Required: 1, Empty: true, Lives: map[core.ReplicaID]string{1: "ab"},
+			Recovery: datadir.Recovery{After: 5, Index: 6}},
+		3: {Build: "v1", Supported: 2, Required: 1, Tick: 10 * time.Millisecond, Moves: map[core.ReplicaID]string{2: "b:1"}},
+	} {
+		text, _ := json.Marshal(intro)
+		got := fmt.Sprintf("\n%q\n", transport.EncodeIntroduction(text))
+		want, err := os.ReadFile(fmt.Sprintf("testdata/protocol-%d.txt", protocol))
+		if err != nil || !strings.HasSuffix(string(want), got) {
+			t.Errorf("the introduction of protocol %d is now (%v)%s", protocol, err, got)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // loop is the event loop. It owns the replica, and implements replica.Host. Only the goroutine that holds the turn may
@@ -65,7 +66,7 @@ type loop struct {
 	// The replica's outputs in this iteration.
 	writes []*replica.Write
 	work   []work
-	links  []*link
+	links  []*transport.Sender
 }
 
 // begin prepares the first iteration.
@@ -193,7 +194,7 @@ func (l *loop) step(b *batch) {
 // receive passes a message to the replica, unless the replica cannot act on it now.
 func (l *loop) receive(m *core.Message) {
 	switch {
-	case l.declines(m), m.Kind == core.KindInstallSnapshot && !l.s.disk.gate.isOpen():
+	case l.declines(m), m.Kind == core.KindInstallSnapshot && !l.s.disk.gate.IsOpen():
 		return
 	case m.Kind == core.KindAppendEntries:
 		if !l.limitEntries(m) {
@@ -201,7 +202,7 @@ func (l *loop) receive(m *core.Message) {
 		}
 	case m.Kind == core.KindInstallSnapshotResponse:
 		if k := l.link(m.From); k != nil {
-			k.noteChunkAnswered(&m.InstallSnapshotResponse)
+			k.NoteChunkAnswered(&m.InstallSnapshotResponse)
 		}
 	}
 	if err := l.replica.Receive(m); err != nil {
@@ -243,7 +244,7 @@ func (l *loop) request(r *request) {
 			r.age, r.queued = l.freshness.age(l.now), time.Now()
 			l.freshness.wanted = true
 			l.queueRead(r)
-		} else if r.level == Lease && l.s.config.LeaseDriftPPM > 0 && l.s.driftingPeers.Load() == 0 {
+		} else if r.level == Lease && l.s.config.LeaseDriftPPM > 0 && l.s.peers.Drifting() == 0 {
 			l.clock.wake()
 			l.deliverTicks()
 			l.replica.ReadLease(l.wait(r), r.data, l.s.config.LeaseDriftPPM)
@@ -345,12 +346,12 @@ func (l *loop) flush() {
 		a.iteration(l)
 	}
 	if r := l.s.recorder; r != nil {
-		r.flush(l.replica.Core().Hash, false)
+		r.Flush(l.replica.Core().Hash, false)
 	}
 	l.sendPostponed()
-	l.links = slices.DeleteFunc(l.links, func(k *link) bool {
-		k.flush()
-		return k.obsolete.Load()
+	l.links = slices.DeleteFunc(l.links, func(k *transport.Sender) bool {
+		k.Flush()
+		return k.Obsolete()
 	})
 	l.s.disk.queue.add(l.writes)
 	l.writes = l.writes[:0]
@@ -370,7 +371,7 @@ func (l *loop) shutdown() {
 		r.done(Result{}, ErrClosed)
 	}
 	if r := l.s.recorder; r != nil {
-		r.flush(l.replica.Core().Hash, true)
+		r.Flush(l.replica.Core().Hash, true)
 	}
 	if halted := l.replica.Halted(); halted != nil {
 		l.halt = halted
@@ -386,38 +387,17 @@ func (l *loop) abandon(r *request) {
 	}
 }
 
-// link is Server.link without the lock, for links that the loop has used before.
-func (l *loop) link(id core.ReplicaID) *link {
-	for _, k := range l.links {
-		if k.id == id {
-			return k
-		}
-	}
-	k := l.s.link(id)
-	if k != nil {
-		l.links = append(l.links, k)
-	}
-	return k
-}
-
 // Send implements replica.Host.
 func (l *loop) Send(m *core.Message) {
 	if a := l.s.inbox.auditor; a != nil {
 		a.send(l.replica.Core(), m)
 	}
 	k := l.link(m.To)
-	if k == nil || l.withholds(m) || k.repeatsChunk(m, l.now) {
+	if k == nil || l.withholds(m) {
 		return
 	}
 	l.reportFitness(m)
-	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
-		k.addClock(m.Term, l.replica.Core().Status().Clock)
-	}
-	if l.postpones(k, m) { // after the clock, which a follower's reads need
-		return
-	}
-	k.next = appendMessageFrame(k.next, m)
-	l.expedite(k, m)
+	k.Send(m, l.replica.Core(), l.now)
 }
 
 // Submit implements replica.Host.
@@ -428,7 +408,7 @@ func (l *loop) Submit(w *replica.Write) {
 		// Spare segments are kept for reuse, unless the state has shrunk, space is short, or an operator wants it back.
 		d := &l.s.disk
 		shrunk := l.retention.shrunk != 0 || int64(w.Publish.Size) < d.snapshotBytes.Load()/2
-		if shrunk || l.s.shortages.any() || len(l.saves) > 0 {
+		if shrunk || l.s.shortages.Any() || len(l.saves) > 0 {
 			d.trim.Store(true)
 		}
 		if w.Publish.Index >= l.retention.shrunk {

@@ -211,11 +211,9 @@ func TestRemovedMembersLeaveTheStatus(t *testing.T) {
 		l.must(l.reconfigure(leader, op(confchange.Remove, 4, ""), op(confchange.Remove, 5, "")))
 		for _, s := range []*Server{leader, follower} {
 			st := l.status(s)
-			s.mu.Lock()
-			if len(st.Links) != 2 || len(s.links) != 2 || len(st.Followers) > 2 {
-				t.Errorf("replica %d keeps %d links, and shows %+v and %+v", st.ID, len(s.links), st.Links, st.Followers)
+			if len(st.Links) != 2 || len(s.peers.Status()) != 2 || len(st.Followers) > 2 {
+				t.Errorf("replica %d keeps %d links, and shows %+v and %+v", st.ID, len(s.peers.Status()), st.Links, st.Followers)
 			}
-			s.mu.Unlock()
 		}
 	})
 }

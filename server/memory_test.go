@@ -171,16 +171,16 @@ func leads(t *testing.T, servers []*Server) *Server {
 	return nil
 }
 
-// A silently dead connection is replaced within (silentPingsMax+1) × pingInterval.
+// A silently dead connection is replaced within five ping intervals.
 func TestDeadConnection(t *testing.T) {
 	t.Parallel()
 	inMemory(t, func(t *testing.T, n *pipes, servers []*Server) {
 		l := leads(t, servers)
 		time.Sleep(time.Second)
 		peer := servers[int(l.config.ID)%3]
-		before := l.link(peer.config.ID)
+		before := l.peers.Link(peer.config.ID)
 		n.cut(l.config.Founding[l.config.ID-1].Address, l.config.Founding[peer.config.ID-1].Address)
-		time.Sleep((silentPingsMax + 1) * pingInterval)
+		time.Sleep(2500 * time.Millisecond)
 		// What is written now arrives at the peer over the new connection.
 		if _, err := l.Propose(t.Context(), kv.AppendCommand(nil, &kv.Command{Op: kv.OpPut, Key: []byte("ship")})); err != nil {
 			t.Fatal(err)
@@ -194,7 +194,7 @@ func TestDeadConnection(t *testing.T) {
 		if err != nil || reply.Status != kv.StatusOK {
 			t.Errorf("%v, %v", reply.Status, err)
 		}
-		if s := before.status(); s.State != LinkConnected {
+		if s := before.Status(); s.State != LinkConnected {
 			t.Errorf("the link is %s", s.State)
 		}
 	})

@@ -8,6 +8,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
+	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 )
 
 // open creates the replica from the content of the data directory.
@@ -18,7 +21,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	}
 	isNew, identity := s.dir.IsNew(), s.dir.Identity()
 	s.versions.require(identity.Version)
-	s.files = &patientDir{Dir: s.dir.Files(), shortages: &s.shortages, closed: s.closed}
+	s.files = &shortage.Dir{Dir: s.dir.Files(), Shortages: &s.shortages, Closed: s.closed, ErrClosed: ErrClosed}
 	storage := &datadir.StorageOptions{Files: s.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
 		Logger: s.logger}
 	options, err := s.resume(isNew) // no snapshot interval: disk requests the snapshots
@@ -47,7 +50,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	config := core.Config{ID: c.ID, Cluster: c.Cluster, ElectionTicks: c.ElectionTicks, HeartbeatTicks: c.HeartbeatTicks,
 		Jitter: rand.Uint32(), Limits: c.Limits}
 	if c.Record != "" {
-		s.recorder = newRecorder(c.Record, s.logger)
+		s.recorder = recorder.New(c.Record, s.logger)
 		options.Recorder = s.recorder
 	}
 	options.CheckpointTicks = s.comparison.init(c, s.dir.Diverged())
@@ -71,7 +74,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	}
 	s.moving.Store(moved)
 	members := r.Core().Configuration()
-	reportOverridden(s.logger, c, &members, moved)
+	membercheck.ReportOverridden(s.logger, core.Member{ID: c.ID, Address: c.Address}, c.Founding, &members, moved)
 	return r, nil
 }
 
@@ -88,7 +91,7 @@ func (s *Server) refuse(err error, at core.EntryID) error {
 func (s *Server) claim() datadir.Claim {
 	c := &s.config
 	claim := datadir.Claim{Cluster: c.Cluster, ID: c.ID, Tick: c.Tick, Supported: s.versions.supported,
-		Founders: c.founding().Voters, IfNew: s.checkFounders(c.Founding)}
+		Founders: c.founding().Voters, IfNew: membercheck.Founders(c.Founding, s.dialsTCP)}
 	if c.ForbidFounding && len(c.Founding) > 0 {
 		claim.IfNew = fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a "+
 			"new cluster, allow it once. If replica %d has run before, it has lost its data. %s",

@@ -2,8 +2,6 @@ package server
 
 import (
 	"bytes"
-	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,33 +49,4 @@ func TestCorrectedAddressOfAFounderIsReported(t *testing.T) {
 			t.Error("the log does not name the two addresses")
 		}
 	})
-}
-
-func TestReportOverridden(t *testing.T) {
-	members := core.Configuration{Voters: []core.ReplicaID{1, 2, 4}, Members: founders(1, 2, 4), Highest: 3}
-	for _, c := range []struct {
-		name     string
-		founding []core.Member
-		address  string
-		moving   bool
-		level    string
-		says     string
-	}{
-		{"the same", founders(1, 2, 4), "1", false, "", ""},
-		{"joined", nil, "1", false, "", ""},
-		{"no address", nil, "", false, "", ""},
-		{"replaced", founders(1, 2, 3), "1", false, "INFO", "removed=[3] added=[4]"},
-		{"moving", founders(1, 2, 4), "new", true, "INFO", "given=new stored=1"},
-		{"updated by an operator", nil, "old", false, "WARN", "given=old stored=1"},
-		{"never added", founders(1, 2, 4, 5), "1", false, "WARN", "founders=[5]"},
-		{"priority", append(founders(1, 2), core.Member{ID: 4, Address: "4", Priority: 2}), "1", false, "WARN", "given=2 stored=0"},
-	} {
-		var log strings.Builder
-		reportOverridden(slog.New(slog.NewTextHandler(&log, nil)), &Config{ID: 1, Founding: c.founding, Address: c.address},
-			&members, c.moving)
-		got := log.String()
-		if strings.Count(got, "\n") != min(len(c.says), 1) || !strings.Contains(got, c.level) || !strings.Contains(got, c.says) {
-			t.Errorf("%s: the log has %q, want %s %q", c.name, got, c.level, c.says)
-		}
-	}
 }

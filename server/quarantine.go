@@ -53,35 +53,12 @@ func (l *loop) withholds(m *core.Message) bool {
 	return m.Kind == core.KindInstallSnapshot || m.Kind == core.KindRequestVote && m.RequestVote.Pre && !lastResort
 }
 
-// maybeResume ends the quarantine once the state agrees with a quorum and the latest snapshot can be trusted too.
-func (l *loop) maybeResume() {
-	c := &l.s.comparison
-	if !c.stopped() || c.scrub.damage != nil {
-		return
-	}
-	own := c.standings.of(l.s.config.ID)
-	// A sole voter is its own quorum, so its agreement proves nothing.
-	if own.verdict != verdictAgrees || l.s.membership.Load().committed.Joint().Alone(l.s.config.ID) {
-		return
-	}
-	if c.matchedAt == 0 {
-		c.matchedAt = own.index
-	}
-	if latest := l.replica.Core().Snapshot(); c.restored || latest.IsMarker() || latest.Index >= c.matchedAt {
-		l.resume(own.index)
-	} else { // a marker could not reach the last entry of an idle cluster
-		l.replica.RequestSnapshot(replica.SnapshotRequest{Index: c.matchedAt, Data: true})
-	}
-}
-
-func (l *loop) resume(index core.Index) {
-	c, self := &l.s.comparison, l.s.config.ID
-	c.stoppedAt, c.matchedAt = 0, 0
-	c.standings.of(self).verdict = verdictAgrees
-	c.publish(self)
+// announceResumed records and reports the end of the quarantine.
+func (l *loop) announceResumed(index core.Index) {
+	l.s.comparison.publish()
 	l.s.markDiverged()
 	l.s.logger.Info("this replica's state agrees again, and it resumes serving", "index", index)
-	l.s.observers.emit(Event{Kind: EventAgreed, Replica: self, Term: l.seen.Term, Index: index})
+	l.s.observers.emit(Event{Kind: EventAgreed, Replica: l.s.config.ID, Term: l.seen.Term, Index: index})
 }
 
 // markRetry is the interval between attempts to update the mark, which a full disk may prevent for a while.
@@ -91,7 +68,7 @@ const markRetry = time.Second
 // does not matter.
 func (s *Server) markDiverged() {
 	c := &s.comparison
-	c.mark.Store(uint64(c.stoppedAt))
+	c.mark.Store(uint64(c.judge.StoppedAt()))
 	s.running.Go(func() {
 		c.marking <- struct{}{}
 		defer func() { <-c.marking }()

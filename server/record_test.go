@@ -99,7 +99,7 @@ func TestLongRecording(t *testing.T) {
 		all.Wait()
 	}
 	inputs := func() uint64 {
-		n, err := inspect(t.Context(), s, func(*replica.Replica) uint64 { return s.recorder.inputs })
+		n, err := inspect(t.Context(), s, func(*replica.Replica) uint64 { return s.recorder.Inputs() })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,18 +10,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/core/quorum"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // A follower that is being repaired drops all entries and asks the leader for a snapshot, once per heartbeat interval;
 // see replica.Replica.Resync. To Raft that is only message loss, so the follower keeps its ID, its vote and every entry
-// that it has acknowledged. The frames are part of protocol 4:
-//
-//	request   0xf7 attempt u32(crc32c)
-//	refusal   0xf8 attempt u32(crc32c)    the other voters cannot commit without the follower
-const (
-	repairByte        = 0xf7
-	repairRefusalByte = 0xf8
-)
+// that it has acknowledged.
 
 // ErrRepair means that [Server.Repair] was refused or has failed. The wrapping error gives the cause and the remedy.
 var ErrRepair = errors.New("server: cannot repair this replica")
@@ -116,11 +110,11 @@ func (l *loop) askForSnapshot(r *repair) error {
 	case leader == l.s.config.ID || leader == 0:
 		r.frozen = false
 	case l.now-r.asked >= l.heartbeatInterval():
-		if c := l.connTo(leader); c != nil && c.protocol < protocolCompare {
+		if c := l.connTo(leader); c != nil && c.Protocol < transport.ProtocolCompare {
 			return fmt.Errorf("%w: the build of the leader, replica %d, is too old; upgrade it or transfer leadership",
 				ErrRepair, leader)
 		}
-		r.asked, r.frozen = l.now, l.sendControl(leader, repairByte, r.attempt)
+		r.asked, r.frozen = l.now, l.sendControl(leader, transport.FrameRepair, r.attempt)
 	}
 	return nil
 }
@@ -132,36 +126,28 @@ func (l *loop) verifyRepair(r *repair) (done bool, err error) {
 		return false, nil
 	}
 	leader := l.connTo(l.replica.Leader())
-	if c.interval == 0 || leader != nil && leader.supported != l.s.versions.supported { // nothing to compare with
+	if c.interval == 0 || leader != nil && leader.Build.Supported != l.s.versions.supported { // nothing to compare with
 		if c.stopped() {
-			l.resume(r.restored)
+			c.judge.Resume()
+			l.announceResumed(r.restored)
 		}
 		return true, nil
 	}
-	if own := c.standings.of(l.s.config.ID); own.index >= r.restored && own.verdict == verdictDiverged {
-		return true, errDivergedAgain
-	} else if c.stopped() {
-		return false, nil
-	} else if own.index >= r.restored || leader == nil {
-		return own.index >= r.restored, nil
+	var reference core.ReplicaID
+	if leader != nil {
+		reference = leader.Peer()
 	}
-	theirs := c.standings.of(leader.link.id)
-	if theirs.index >= r.restored && theirs.verdict == verdictDisputed {
+	done, differs := c.judge.Repaired(r.restored, reference)
+	if differs {
 		return true, errDivergedAgain
 	}
-	return theirs.index >= r.restored, nil
+	return done, nil
 }
 
 var errDivergedAgain = fmt.Errorf("%w: its state differs again after the leader's snapshot; Apply is not deterministic, "+
 	"or Digest depends on something that snapshots omit", ErrRepair)
 
-func (c *conn) handleRepair(frame []byte) error {
-	d := newFrameDecoder(frame)
-	attempt, refusal := d.number(), frame[0] == repairRefusalByte
-	if d.failed {
-		return errControlFrame
-	}
-	s, id := c.link.s, c.link.id
+func (s *Server) handleRepair(id core.ReplicaID, attempt uint64, refusal bool) {
 	s.onLoop(func() {
 		state := &s.comparison
 		if r := state.repair; refusal && r != nil && r.attempt == attempt {
@@ -177,7 +163,6 @@ func (c *conn) handleRepair(frame []byte) error {
 			state.repairing = append(state.repairing, request)
 		}
 	})
-	return nil
 }
 
 // serveRepairs acts on the followers' latest requests, oldest repair first.
@@ -193,7 +178,7 @@ func (l *loop) serveRepairs() {
 		case r.served:
 			accepted = append(accepted, r)
 		case !l.commitsWithout(r.id, accepted):
-			l.sendControl(r.id, repairRefusalByte, r.attempt)
+			l.sendControl(r.id, transport.FrameRepairRefusal, r.attempt)
 		default:
 			r.served = true
 			accepted = append(accepted, r)

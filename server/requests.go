@@ -115,7 +115,7 @@ func ParseLevel(name string) (Level, error) {
 type requestKind uint8
 
 const (
-	// The values of the first three are part of protocol 2.
+	// The first three have the values of transport.RequestKind.
 	requestPropose requestKind = iota
 	requestChange
 	requestTransfer

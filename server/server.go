@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -16,24 +15,27 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // Server is a running replica, created by [Start]. Its methods are safe for concurrent use.
 type Server struct {
-	config        Config
-	logger        *slog.Logger
-	dir           *datadir.Dir
-	files         *patientDir // wraps the files of the log
-	dialsTCP      bool        // Config.Dial is the default
-	storage       datadir.Storage
-	resumed       replica.Options // with which the replica has started
-	markers       bool            // most snapshots have no data; see replica.Persistent
-	process       uint64          // random
-	founders      uint32          // see hello
-	clock         clock           // the loop has its own
-	driftingPeers atomic.Int32    // peers whose clocks drift too much for lease reads
+	config   Config
+	logger   *slog.Logger
+	dir      *datadir.Dir
+	files    *shortage.Dir // wraps the files of the log
+	dialsTCP bool          // Config.Dial is the default
+	storage  datadir.Storage
+	resumed  replica.Options // with which the replica has started
+	markers  bool            // most snapshots have no data; see replica.Persistent
+	process  uint64          // random
+	founders uint32          // see transport.Hello
+	clock    clock           // the loop has its own
 
-	recorder   *recorder // or nil
+	peers      *transport.Transport
+	recorder   *recorder.Recorder // or nil
 	observers  observers
 	measures   Measures
 	calls      sync.Pool // of *call
@@ -44,7 +46,7 @@ type Server struct {
 	comparison comparison
 	founding   founding
 	addresses  addressBook
-	shortages  shortages
+	shortages  shortage.Tracker
 	retained   chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
 
 	moving      atomic.Bool // Config.Address is not in the membership yet
@@ -59,21 +61,14 @@ type Server struct {
 	superseded atomic.Pointer[error] // why the replica must stop; see founding.go
 	marked     chan struct{}         // closed once the data directory records that
 
-	mu    sync.Mutex
-	links map[core.ReplicaID]*link
-	conns map[*conn]bool
-
 	stop    context.CancelFunc // cancels context
 	context context.Context
-	running sync.WaitGroup // all goroutines but the loop's
+	running sync.WaitGroup // all goroutines but the loop's and the transport's
 	closed  chan struct{}  // no more requests
 	closing sync.Once
 	done    chan struct{} // closed when the loop has exited
 	err     error         // why it exited; valid once done is closed
 }
-
-// linksMax bounds the number of peers that a replica tracks.
-const linksMax = 1024
 
 // ErrDirectory means that the data directory cannot be used, for example because it belongs to another replica or its
 // log is corrupt. Restarting will not help. The wrapping error gives the cause and the remedy.
@@ -93,14 +88,15 @@ func Start(c Config) (_ *Server, err error) {
 	s := &Server{
 		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1),
 		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(system.At(c.Dir)),
-		links: map[core.ReplicaID]*link{}, conns: map[*conn]bool{},
 		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
 	}
 	s.context, s.stop = context.WithCancel(context.Background())
-	s.shortages.logger = s.logger
+	s.shortages.Logger = s.logger
 	s.addresses.init(c.Founding)
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.inbox.auditor = newAuditor(s)
+	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime,
+		DriftPPM: c.LeaseDriftPPM, QueueBytes: s.inbox.auditor.bound(queueBytes), Logger: s.logger}, peerHandler{s})
 	s.disk.queue.init()
 	s.machine.queue.init()
 	s.versions.init(c.Machine)
@@ -125,15 +121,15 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s.noteMembers(l.replica.Core())
 	s.disk.s, s.machine.s, s.machine.applied = s, s, max(st.Applied, l.replica.Ahead())
-	s.disk.gate.diskFree = func() int64 { return system.At(c.Dir).DiskFree(c.Dir) }
-	s.files.started.Store(true)
+	s.disk.gate.DiskFree = func() int64 { return system.At(c.Dir).DiskFree(c.Dir) }
+	s.files.Started.Store(true)
 	l.clock = startClock(system.At(c.Dir))
 	s.registerBudgets()
-	for _, run := range []func(){s.disk.run, s.machine.run, s.accept, s.monitorConns} {
-		s.running.Go(run)
-	}
+	s.running.Go(s.disk.run)
+	s.running.Go(s.machine.run)
+	s.peers.Start()
 	if s.recorder != nil {
-		s.running.Go(s.recorder.run)
+		s.running.Go(s.recorder.Run)
 	}
 	if s.moving.Load() {
 		s.running.Go(s.move)
@@ -143,30 +139,6 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	go l.run()
 	return s, nil
-}
-
-// hello returns this replica's side of a handshake.
-func (s *Server) hello(kind helloKind, to core.ReplicaID) hello {
-	life, boot := s.storage.Identity()
-	return hello{version: helloVersion, kind: kind, cluster: s.config.Cluster, from: s.config.ID, to: to,
-		boot: boot, process: s.process, life: life, founders: s.founders, protocol: protocolLatest}
-}
-
-// link returns the link to a peer, creating it if needed. It returns nil if there are too many links.
-func (s *Server) link(id core.ReplicaID) *link {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k := s.links[id]
-	if k == nil {
-		if len(s.links) >= linksMax && !s.membership.Load().has(id) {
-			return nil
-		}
-		k = &link{s: s, id: id, wake: make(chan struct{}, 1), state: LinkIdle}
-		ctx, stop := context.WithCancel(s.context)
-		s.links[id], k.stop = k, stop
-		s.running.Go(func() { k.run(ctx) })
-	}
-	return k
 }
 
 // Cluster returns Config.Cluster.
@@ -180,50 +152,6 @@ func (s *Server) uptime() time.Duration {
 	c := s.clock
 	c.wake()
 	return c.now()
-}
-
-// track registers a connection for health checks. It returns false if the server is closed.
-func (s *Server) track(c *conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.context.Err() != nil {
-		return false
-	}
-	s.conns[c] = true
-	return true
-}
-
-func (s *Server) untrack(c *conn) {
-	s.mu.Lock()
-	delete(s.conns, c)
-	s.mu.Unlock()
-}
-
-// monitorConns checks all connections periodically, and closes them when the server is closed.
-func (s *Server) monitorConns() {
-	ticker := time.NewTicker(pingInterval)
-	defer ticker.Stop()
-	for {
-		ended := false
-		select {
-		case <-ticker.C:
-		case <-s.context.Done():
-			ended = true
-		}
-		s.mu.Lock()
-		for c := range s.conns {
-			if ended {
-				_ = c.Close()
-			} else {
-				c.checkHealth()
-			}
-		}
-		maps.DeleteFunc(s.links, func(_ core.ReplicaID, k *link) bool { return k.closeIfObsolete() })
-		s.mu.Unlock()
-		if ended {
-			return
-		}
-	}
 }
 
 func (s *Server) noteBadMessage(from core.ReplicaID, err error) {
@@ -298,6 +226,16 @@ func (s *Server) Shutdown(ctx context.Context) error {
 // closeGrace is how long Shutdown waits for the final fsync after its context is done.
 const closeGrace = time.Second
 
+// isClosed reports whether c is closed. c must be a channel that is never sent on.
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
 // sleep returns after d, or when ctx is done.
 func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
@@ -320,8 +258,9 @@ func (s *Server) Close() (err error) {
 		s.disk.queue.close()
 		s.machine.queue.close()
 		if s.recorder != nil {
-			s.recorder.close()
+			s.recorder.Close()
 		}
+		s.peers.Wait()
 		s.running.Wait()
 		s.observers.close()
 		audit.Forget(s)

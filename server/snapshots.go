@@ -8,6 +8,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
 
@@ -51,7 +52,7 @@ func (l *loop) compact() {
 
 // reportSnapshots answers the requests that the latest snapshot meets, and publishes whether saves lack space.
 func (l *loop) reportSnapshots() {
-	l.s.shortages.set(shortSave, errors.Is(l.replica.SnapshotErr(false), vfs.ErrFull) ||
+	l.s.shortages.Set(shortage.Save, errors.Is(l.replica.SnapshotErr(false), vfs.ErrFull) ||
 		errors.Is(l.replica.SnapshotErr(true), vfs.ErrFull))
 	if len(l.saves) == 0 {
 		return

@@ -1,9 +1,7 @@
 package server
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -67,13 +65,10 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	st.RefusingWrites = time.Duration(s.measures.refusing.Load())
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	members := s.membership.Load()
-	s.mu.Lock()
-	for _, k := range s.links {
-		if link := k.status(); members.has(k.id) || link.State == LinkConnected && !members.retired(k.id) {
+	for _, link := range s.peers.Status() {
+		if members.has(link.Peer) || link.State == LinkConnected && !members.retired(link.Peer) {
 			st.Links = append(st.Links, link)
 		}
 	}
-	s.mu.Unlock()
-	slices.SortFunc(st.Links, func(a, b LinkStatus) int { return cmp.Compare(a.Peer, b.Peer) })
 	return st, nil
 }

@@ -115,8 +115,13 @@ func (l *loop) maybeUpgrade() {
 	}
 	target := s.versions.supported
 	s.membership.Load().latest.Each(func(id core.ReplicaID) {
-		if id != s.config.ID {
-			target = min(target, s.link(id).supported())
+		if id == s.config.ID {
+			return
+		}
+		if c := s.peers.Link(id).Conn(); c != nil {
+			target = min(target, c.Build.Supported)
+		} else {
+			target = 0
 		}
 	})
 	replaying := s.versions.required.Load() >= target && st.Applied < u.opened // the log may hold the upgrade already

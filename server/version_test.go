@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // oldBuild hides the state machine's versions, so that it supports only the first.
@@ -79,19 +80,19 @@ func TestHelloOfProtocol1(t *testing.T) {
 			c, err := l.net.dial("4")(l.t.Context(), "1")
 			l.must(err)
 			defer c.Close()
-			_, err = c.Write((&hello{version: 1, kind: helloAsk, cluster: 1, from: 4, to: 1, boot: 1}).encode())
+			_, err = c.Write((&transport.Hello{Version: 1, Kind: transport.Ask, Cluster: 1, From: 4, To: 1, Boot: 1}).Encode())
 			l.must(err)
-			answer, err := readHello(c)
+			answer, err := transport.ReadHello(c)
 			l.must(err)
 			if upgraded {
-				if answer.kind != helloRefusal || answer.reason != refusedVersion {
+				if answer.Kind != transport.Refuse || answer.Reason != transport.RefusedVersion {
 					t.Errorf("after the upgrade the answer is %+v", answer)
 				}
 				return
 			}
 			var next [9]byte // the head of a frame, and its first byte
 			_, err = io.ReadFull(c, next[:])
-			if answer.kind != helloWelcome || answer.version != 1 || err != nil || next[8] != pingByte {
+			if answer.Kind != transport.Welcome || answer.Version != 1 || err != nil || next[8] != 0xf0 { // a ping
 				t.Errorf("the answer is %+v, followed by %x (%v)", answer, next, err)
 			}
 		})

@@ -21,7 +21,7 @@ import (
 
 // A stranger is a program at a replica's peer port that is no member: a port scanner, a misdirected client, or a broken
 // build. It must be turned away, and have no effect. It writes the peer protocol by itself, from the description in
-// server/hello.go, introduction.go and forward_wire.go.
+// server/internal/transport and server/admission.go.
 type stranger struct {
 	*rand.Rand
 	id, to  core.ReplicaID

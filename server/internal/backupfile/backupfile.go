@@ -1,0 +1,121 @@
+// Package backupfile reads and writes backups. A backup is one line of JSON, its [Head], followed by the state machine's
+// snapshot.
+package backupfile
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
+)
+
+// Format 2 adds the tick.
+const format = 2
+
+// Head describes the snapshot that follows it.
+type Head struct {
+	Backup   int            `json:"seaworthy_backup"` // the format version
+	Cluster  core.ClusterID `json:"cluster"`
+	Term     core.Term      `json:"term"`
+	Index    core.Index     `json:"index"`
+	Digest   uint64         `json:"digest"`
+	Time     uint64         `json:"time"` // log time, in ticks
+	Tick     time.Duration  `json:"tick_ns,omitempty"`
+	Size     uint64         `json:"size"`
+	Checksum uint64         `json:"checksum"`
+	Check    uint64         `json:"check"` // checksum of the other fields
+}
+
+// line encodes the header with its checksum.
+func (h Head) line() ([]byte, error) {
+	h.Check = 0
+	text, err := json.Marshal(h)
+	if err == nil {
+		h.Check = digest.Finish(digest.Bytes(uint64(h.Backup), text))
+		text, err = json.Marshal(h)
+	}
+	return append(text, '\n'), err
+}
+
+// Verify checks the size and the checksum of the snapshot that follows the header.
+func (h Head) Verify(size, checksum uint64) error {
+	if size != h.Size || checksum != h.Checksum {
+		return errors.New("server: the backup is damaged, or not complete")
+	}
+	return nil
+}
+
+// ReadHead reads and verifies the header.
+func ReadHead(in *bufio.Reader) (head Head, err error) {
+	line, err := in.ReadSlice('\n')
+	if err != nil && err != io.EOF && err != bufio.ErrBufferFull {
+		return head, err
+	}
+	if err != nil || json.Unmarshal(line, &head) != nil || head.Backup == 0 || head.Index == 0 {
+		return head, errors.New("server: not a backup file: missing header")
+	}
+	right, err := head.line()
+	switch {
+	case err != nil:
+		return head, err
+	case head.Backup > format:
+		return head, fmt.Errorf("server: the backup was written by a newer version (format %d): restore it with that version", head.Backup)
+	case !bytes.Equal(line, right):
+		return head, errors.New("server: the backup is damaged: header checksum mismatch")
+	}
+	return head, nil
+}
+
+// Write writes a backup of the snapshot at, whose bytes from yields.
+func Write(w io.Writer, cluster core.ClusterID, tick time.Duration, at *core.Snapshot, from io.Reader) error {
+	head, err := Head{Backup: format, Cluster: cluster, Term: at.Term, Index: at.Index, Digest: at.Digest,
+		Time: at.Time, Tick: tick, Size: at.Size, Checksum: at.Checksum}.line()
+	if err != nil {
+		return err
+	}
+	if _, err = w.Write(head); err == nil {
+		_, err = io.Copy(w, from)
+	}
+	return err
+}
+
+// retainedName matches the names of the files that Retain writes, which sort by index.
+var retainedName = regexp.MustCompile(`^snapshot-[0-9]{20}\.backup$`)
+
+// Retain has write fill the file for the snapshot at index in dir, unless that exists, and keeps only the latest files.
+func Retain(dir string, index core.Index, filesMax int, write func(io.Writer) error) error {
+	name, part := filepath.Join(dir, fmt.Sprintf("snapshot-%020d.backup", index)), filepath.Join(dir, "snapshot.part")
+	if _, err := os.Lstat(name); err == nil { // from before a restart
+		return nil
+	}
+	if err := osfs.MakeDir(dir); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(write(f), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(part))
+	}
+	if err := errors.Join(os.Rename(part, name), osfs.SyncDir(dir)); err != nil {
+		return err
+	}
+	files, err := os.ReadDir(dir) // sorted
+	files = slices.DeleteFunc(files, func(f os.DirEntry) bool { return !retainedName.MatchString(f.Name()) })
+	for ; err == nil && len(files) > filesMax; files = files[1:] {
+		err = os.Remove(filepath.Join(dir, files[0].Name()))
+	}
+	return err
+}

@@ -1,0 +1,234 @@
+// Package shortage lets a replica that runs out of disk space or file descriptors wait, and continue once they are
+// available.
+package shortage
+
+import (
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+// Kind is something that the replica cannot do for lack of a resource.
+type Kind uint8
+
+const (
+	Log Kind = iota
+	overwrite
+	descriptors
+	Save
+	Receive
+	kinds
+)
+
+var texts = [kinds]struct{ begins, ends string }{
+	Log:       {"the disk is full; writes wait until space is freed", "the disk has free space again"},
+	overwrite: {"the disk is full; writes wait until space is freed", "the disk has free space again"},
+	descriptors: {"too many open files; the log waits for a file descriptor. Raise the limit, or allow fewer connections",
+		"file descriptors are available again"},
+	Save: {"the disk is too full to save a snapshot; free some space, or delete data", "snapshots are being saved again"},
+	Receive: {"the disk is too full for the leader's snapshot; this replica catches up once space is freed",
+		"the leader's snapshot is no longer waiting for space"},
+}
+
+// Tracker tracks the current shortages, and logs when each begins and ends.
+type Tracker struct {
+	Logger *slog.Logger
+	active [kinds]atomic.Bool
+}
+
+// Set records whether a shortage lasts.
+func (s *Tracker) Set(kind Kind, active bool) {
+	switch {
+	case s.active[kind].Load() == active || s.active[kind].Swap(active) == active:
+	case active:
+		s.Logger.Error(texts[kind].begins)
+	default:
+		s.Logger.Info(texts[kind].ends)
+	}
+}
+
+// Any reports whether there is a shortage.
+func (s *Tracker) Any() bool {
+	for i := range s.active {
+		if s.active[i].Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// Retry is the interval between attempts during a shortage.
+const Retry = 100 * time.Millisecond
+
+// Dir is the log's directory. It retries the calls whose failure the log could not survive: opening a file
+// without a free descriptor, and overwriting allocated space, which can fail on a copy-on-write file system.
+type Dir struct {
+	vfs.Dir
+	Shortages *Tracker
+	Started   atomic.Bool     // during startup, errors are returned
+	Closed    <-chan struct{} // ends all waiting, and all use of snapshots
+	ErrClosed error           // what snapshot files return then
+	// SnapshotsFull counts the operations on snapshot files that have failed for lack of space.
+	SnapshotsFull atomic.Uint64
+}
+
+// retry repeats op while it fails for lack of a descriptor or, if space is set, of disk space.
+func (d *Dir) retry(space bool, op func() error) error {
+	for {
+		err, kind := op(), overwrite
+		if resources.OutOfDescriptors(err) {
+			kind = descriptors
+		} else if !space || !errors.Is(err, vfs.ErrFull) {
+			return err
+		}
+		if !d.Started.Load() {
+			return err
+		}
+		if !d.Shortages.active[kind].Load() {
+			d.Shortages.Set(kind, true)
+			defer d.Shortages.Set(kind, false)
+		}
+		select {
+		case <-d.Closed:
+			return err
+		case <-time.After(Retry):
+		}
+	}
+}
+
+func (d *Dir) open(name string, open func(string) (vfs.File, error)) (f vfs.File, err error) {
+	err = d.retry(false, func() (err error) {
+		f, err = open(name)
+		return err
+	})
+	switch snapshot := strings.HasPrefix(name, "snapshot-"); {
+	case err != nil && snapshot:
+		return nil, d.countFull(err)
+	case err != nil:
+		return nil, err
+	case snapshot:
+		return &snapshotFile{f, d}, nil
+	}
+	return &patientFile{f, d}, nil
+}
+
+func (d *Dir) Create(name string) (vfs.File, error) { return d.open(name, d.Dir.Create) }
+func (d *Dir) Open(name string) (vfs.File, error)   { return d.open(name, d.Dir.Open) }
+
+func (d *Dir) Rename(from, to string) error {
+	return d.retry(true, func() error { return d.Dir.Rename(from, to) })
+}
+
+func (d *Dir) Remove(name string) error {
+	return d.retry(true, func() error { return d.Dir.Remove(name) })
+}
+
+func (d *Dir) Names() (names []string, err error) {
+	err = d.retry(false, func() (err error) {
+		names, err = d.Dir.Names()
+		return err
+	})
+	return names, err
+}
+
+func (d *Dir) isClosed() bool {
+	select {
+	case <-d.Closed:
+		return true
+	default:
+		return false
+	}
+}
+
+func (d *Dir) countFull(err error) error {
+	if errors.Is(err, vfs.ErrFull) {
+		d.SnapshotsFull.Add(1)
+	}
+	return err
+}
+
+// patientFile is a segment or a state file. A failed fsync is never retried; see vfs.File.
+type patientFile struct {
+	vfs.File
+	dir *Dir
+}
+
+func (f *patientFile) WriteAt(p []byte, off int64) (n int, err error) {
+	err = f.dir.retry(true, func() (err error) {
+		n, err = f.File.WriteAt(p, off)
+		return err
+	})
+	return n, err
+}
+
+// snapshotFile fails once the server is closed, which interrupts a long save or restore.
+type snapshotFile struct {
+	vfs.File
+	dir *Dir
+}
+
+func (f *snapshotFile) ReadAt(p []byte, off int64) (int, error) {
+	if f.dir.isClosed() {
+		return 0, f.dir.ErrClosed
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func (f *snapshotFile) WriteAt(p []byte, off int64) (int, error) {
+	if f.dir.isClosed() {
+		return 0, f.dir.ErrClosed
+	}
+	n, err := f.File.WriteAt(p, off)
+	return n, f.dir.countFull(err)
+}
+
+func (f *snapshotFile) Sync() error { return f.dir.countFull(f.File.Sync()) }
+
+// After a snapshot from the leader has not fit, the next attempt begins when more space is free. In case free space is
+// misreported, it also begins after a pause that doubles from receivePauseMin to receivePauseMax.
+const (
+	receivePauseMin = 30 * time.Second
+	receivePauseMax = 8 * time.Minute
+)
+
+// Gate keeps the leader from sending a snapshot again and again to a disk that it does not fit on.
+type Gate struct {
+	DiskFree func() int64
+
+	mu    sync.Mutex
+	until time.Time // zero: open
+	pause time.Duration
+	free  int64 // space that is known not to be enough
+}
+
+// Starve notes that a chunk has not fit after received bytes. The transfer fails only at its last chunk, and space that
+// is freed until then must count as new. The space of the discarded chunks must not.
+func (g *Gate) Starve(received uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.free = g.DiskFree() + int64(received)
+}
+
+// Close begins a pause, after a transfer has failed.
+func (g *Gate) Close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pause = min(max(2*g.pause, receivePauseMin), receivePauseMax)
+	g.until, g.free = time.Now().Add(g.pause), min(g.free, g.DiskFree())
+}
+
+// IsOpen reports whether a snapshot may be received.
+func (g *Gate) IsOpen() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.until.IsZero() && (time.Now().After(g.until) || g.DiskFree() > g.free+max(1<<20, g.free/16)) {
+		g.until = time.Time{}
+	}
+	return g.until.IsZero()
+}

@@ -1,0 +1,34 @@
+package transport
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// A clock that runs too fast or too slow is detected within a minute. A correct clock is never suspected, however the
+// pings are delayed.
+func TestRates(t *testing.T) {
+	const bound = 200 // parts per million
+	for _, c := range []struct {
+		name  string
+		ppm   float64
+		found bool
+	}{{"right", 0, false}, {"a little fast", 150, false}, {"fast", 300, true}, {"slow", -300, true}, {"twice as fast", 1e6, true}} {
+		t.Run(c.name, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(1, 1))
+			var clocks driftEstimator
+			found := time.Duration(0)
+			for now := time.Duration(0); now < 10*time.Minute; now += pingInterval {
+				there, back := time.Duration(r.ExpFloat64()*float64(2*time.Millisecond)), time.Duration(r.ExpFloat64()*float64(2*time.Millisecond))
+				theirs := time.Duration(float64(now+there)*(1+c.ppm/1e6)) + time.Hour // started at another time
+				if clocks.observe(clockSample{now, now + there + back, theirs}) > bound && found == 0 {
+					found = now
+				}
+			}
+			if (found > 0) != c.found || found > time.Minute {
+				t.Errorf("found after %v", found)
+			}
+		})
+	}
+}

@@ -1,0 +1,162 @@
+package transport
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// A forwarded request and its answer travel over the same connection, apart from the link's queue, which may drop
+// messages. So an answer is lost only if the connection breaks, which the follower notices.
+
+const (
+	// outboxBatchBytes is the size from which an outbox starts another write, so that Raft messages can pass in
+	// between.
+	outboxBatchBytes = 256 << 10
+	// answerBytesMax bounds the answers queued for one follower. Beyond it replies are dropped, and their outcome is
+	// reported as unknown; beyond twice as much the connection is closed.
+	answerBytesMax = 64 << 20
+)
+
+// outbox batches the frames of forwarded requests and answers for one connection.
+type outbox struct {
+	mu      sync.Mutex
+	batches [][]byte
+	bytes   int    // of batches, including those being written
+	spare   []byte // a written batch, for reuse
+	wake    chan struct{}
+}
+
+// post queues the frame that encode appends. encode receives the number of bytes already queued.
+func (o *outbox) post(encode func(dst []byte, queued int) []byte) {
+	o.mu.Lock()
+	n := len(o.batches)
+	if n == 0 || len(o.batches[n-1]) >= outboxBatchBytes {
+		o.batches, o.spare = append(o.batches, o.spare), nil
+		n++
+	}
+	last := &o.batches[n-1]
+	before := len(*last)
+	*last = encode(*last, o.bytes)
+	o.bytes += len(*last) - before
+	o.mu.Unlock()
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run writes what is posted until the connection is closed.
+func (o *outbox) run(c *Conn) {
+	var batches [][]byte
+	for {
+		select {
+		case <-o.wake:
+		case <-c.closed:
+			return
+		}
+		runtime.Gosched() // runnable callers join this write instead of costing one each
+		o.mu.Lock()
+		batches, o.batches = o.batches, batches[:0]
+		o.mu.Unlock()
+		for i, b := range batches {
+			if c.send(b) != nil {
+				_ = c.Close()
+				return
+			}
+			o.mu.Lock()
+			o.bytes, o.spare, batches[i] = o.bytes-len(b), keepSmall(b), nil
+			o.mu.Unlock()
+		}
+	}
+}
+
+// forwardCalls are the requests that a follower has sent over one connection.
+type forwardCalls struct {
+	mu       sync.Mutex
+	last     uint64
+	waiting  map[uint64]*Call
+	inFlight atomic.Uint64 // bytes of waiting; written under mu
+}
+
+// Call is a request that waits for its answer.
+type Call struct {
+	id     uint64
+	bytes  uint64
+	Answer chan Answer // buffered
+}
+
+// Forward queues a request. It returns nil if that would exceed bytesMax in flight; one request always fits. The caller
+// must pass the call to Forget.
+func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
+	f := &c.calls
+	call := &Call{bytes: (&core.Entry{Data: r.Data}).Bytes(), Answer: make(chan Answer, 1)}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	fits := false
+	c.out.post(func(dst []byte, queued int) []byte {
+		used := max(f.inFlight.Load(), uint64(queued)) // abandoned requests stay queued
+		if fits = used == 0 || used+call.bytes <= bytesMax; !fits {
+			return dst
+		}
+		f.last++
+		return appendForwardRequest(dst, f.last, r)
+	})
+	if !fits {
+		return nil
+	}
+	call.id = f.last
+	f.waiting[call.id] = call
+	f.inFlight.Add(call.bytes)
+	return call
+}
+
+// take removes a call, and returns it unless it was removed before.
+func (f *forwardCalls) take(id uint64) *Call {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	call := f.waiting[id]
+	if call != nil {
+		delete(f.waiting, id)
+		f.inFlight.Add(-call.bytes)
+	}
+	return call
+}
+
+func (f *forwardCalls) idle() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.waiting) == 0
+}
+
+// Forget ends a call, whether or not it was answered.
+func (c *Conn) Forget(call *Call) { c.calls.take(call.id) }
+
+// handleAnswer passes the leader's answer to its caller, if that still waits.
+func (c *Conn) handleAnswer(frame []byte) error {
+	a, err := decodeForwardAnswer(frame)
+	if err != nil {
+		return err
+	}
+	if call := c.calls.take(a.ID); call != nil {
+		call.Answer <- a
+	}
+	return nil
+}
+
+// Answer queues the outcome of a follower's request. It does not block.
+func (c *Conn) Answer(a Answer) {
+	c.out.post(func(dst []byte, queued int) []byte {
+		switch {
+		case queued > 2*answerBytesMax || isClosed(c.closed):
+			c.overflowed.Store(true) // closing may block, so checkHealth does it
+			return dst
+		case len(a.Reply) > 0 && queued > answerBytesMax, len(a.Reply) > core.LimitBytesMax:
+			a = Answer{ID: a.ID, Outcome: replica.AnswerUnknown}
+		}
+		return appendForwardAnswer(dst, &a)
+	})
+}

@@ -1,0 +1,110 @@
+package transport
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/wal"
+	"github.com/seaworthy-raft/seaworthy/wire"
+)
+
+// Arbitrary bytes either fail to decode, or decode to a hello that encodes to the same fields.
+func FuzzHello(f *testing.F) {
+	h := Hello{Version: helloVersion, Kind: Ask, Cluster: 1, From: 2, To: 3, Boot: 4, Process: 5, Life: wal.Life{6}}
+	f.Add(h.Encode())
+	f.Add([]byte(helloMagic))
+	f.Add([]byte("GET / HTTP/1.1\r\n\r\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		h, err := decodeHello(b)
+		if err != nil {
+			return
+		}
+		if again, err := decodeHello(h.Encode()); err != nil || again != h {
+			t.Fatalf("%+v becomes %+v: %v", h, again, err)
+		}
+		for _, other := range []Hello{h, {}} {
+			if h.Reason.explain(&h, &other) == "" {
+				t.Fatalf("nothing to say about %+v", h)
+			}
+		}
+		if kept := h.Encode(); !bytes.Equal(kept[:72], b[:72]) && bytes.Equal(b[12:16], make([]byte, 4)) {
+			t.Fatalf("%x is encoded as %x", b, kept)
+		}
+	})
+}
+
+func TestForwardedAnswersAreBounded(t *testing.T) {
+	c := newConn(nil, nil, &Hello{}, Build{}) // it writes nothing
+	reply := make([]byte, 1<<20)
+	for id := range uint64(100) {
+		c.Answer(Answer{ID: id, Reply: reply})
+	}
+	if c.out.bytes > answerBytesMax+2<<20 || c.overflowed.Load() {
+		t.Errorf("%d bytes are queued", c.out.bytes)
+	}
+	c.out.bytes += answerBytesMax
+	if c.Answer(Answer{ID: 100}); !c.overflowed.Load() {
+		t.Error("answers without replies are queued without bound")
+	}
+}
+
+func payloadOf(t testing.TB, frame []byte) []byte {
+	b, err := wire.NewFrameReader(bytes.NewReader(frame), wire.MessageBytesMax).Next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// These bytes are protocols 2 to 4. Package server checks the introductions in the same files.
+func TestGoldenFrames(t *testing.T) {
+	change := core.Change{IfSet: true, If: core.EntryID{Term: 2, Index: 3},
+		Operations: []core.Operation{{Kind: confchange.AddVoter, Priority: 1, ID: 4, Address: "a:1"}}}
+	for protocol, frames := range map[int][][]byte{
+		2: {appendForwardRequest(nil, 7, &Request{Term: 2, Data: []byte("put")}),
+			appendForwardRequest(nil, 8, &Request{Term: 2, Kind: Change, Change: change}),
+			appendForwardRequest(nil, 9, &Request{Term: 2, Kind: Transfer, Target: 3}),
+			appendForwardAnswer(nil, &Answer{7, 1, 0, 0, 300, 9, []byte("ok")})},
+		3: {appendControlFrame(nil, FrameClock, 2, 300)},
+		4: {appendControlFrame(nil, FrameDigest, 300, 1<<63), appendControlFrame(nil, FrameRepair, 7),
+			appendControlFrame(nil, FrameRepairRefusal, 7)},
+	} {
+		got := ""
+		for _, frame := range frames {
+			got += fmt.Sprintf("%x\n", frame)
+		}
+		golden, err := os.ReadFile(fmt.Sprintf("../../testdata/protocol-%d.txt", protocol))
+		if want, _, _ := strings.Cut(string(golden), `"`); err != nil || got != want {
+			t.Errorf("the frames of protocol %d are now (%v)\n%s", protocol, err, got)
+		}
+	}
+}
+
+func FuzzForwardFrames(f *testing.F) {
+	f.Add([]byte{1, 1, 0, 'p', 'u', 't'})
+	f.Add([]byte{1, 1, 1, 1, 2, 3, 1, 2, 1, 4, 1, 'a'})
+	f.Add([]byte{1, 1, 2, 3})
+	f.Fuzz(func(t *testing.T, body []byte) {
+		frame := payloadOf(t, sealFrame(append(append(wire.BeginFrame(nil), byte(FrameRequest)), body...), 0, 8))
+		if id, r, err := DecodeRequest(frame); err == nil && len(body) < confchange.AddressBytesMax {
+			again, same, err := DecodeRequest(payloadOf(t, appendForwardRequest(nil, id, &r)))
+			if err != nil || again != id || !reflect.DeepEqual(r, same) {
+				t.Fatalf("%+v becomes %+v: %v", r, same, err)
+			}
+		}
+		_, _ = decodeForwardAnswer(frame)
+		frame[len(frame)/2] ^= 1
+		if _, _, err := DecodeRequest(frame); err == nil {
+			t.Fatal("a corrupt request is accepted")
+		}
+		if _, err := decodeForwardAnswer(frame); err == nil {
+			t.Fatal("a corrupt answer is accepted")
+		}
+	})
+}

@@ -1,0 +1,348 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// A connection is closed after silentPingsMax ping intervals in which nothing arrives.
+const (
+	pingInterval   = 500 * time.Millisecond
+	silentPingsMax = 4
+	redialMin      = 20 * time.Millisecond
+	redialMax      = 2 * time.Second
+	// RedialUnreachableMax applies while no replica answers at the address. It is short, so that a peer that returns
+	// with an empty directory is found before it serves.
+	RedialUnreachableMax = 250 * time.Millisecond
+)
+
+// Link sends messages to one peer. It normally dials its own connection. While the peer's address is unknown or
+// unreachable, it uses a connection that the peer has dialed.
+type Link struct {
+	t  *Transport
+	id core.ReplicaID
+
+	stop     context.CancelFunc // ends run
+	obsolete atomic.Bool        // the peer was removed, and run has been ended
+
+	// worked is the address of the last connection, made while the membership had workedFor. Owned by run.
+	worked, workedFor string
+
+	mu       sync.Mutex
+	queue    []byte
+	up       bool   // serve is draining the queue
+	draining bool   // serve has taken messages from the queue, and may not have sent them yet
+	address  string // empty if unknown, or if the peer is no longer a member
+	accepted *Conn
+	state    LinkState
+	refused  string // the last connection error that was logged
+	boot     core.Boot
+	process  uint64
+	build    Build // from the latest handshake
+
+	serving atomic.Pointer[Conn] // the connection that serve uses, or nil
+	// leading is the connection of the peer's latest AppendEntries, or nil if the peer has stopped sending those.
+	leading atomic.Pointer[Conn]
+
+	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
+	roundTrip atomic.Int64   // nanoseconds
+	drift     driftEstimator // since the peer's latest start
+	driftPPM  float64        // the latest estimate of drift
+	lost      atomic.Uint64  // batches of messages that were dropped
+	sent      atomic.Uint64  // bytes
+}
+
+// LinkState is the state of the connection to a peer.
+type LinkState string
+
+// The states of a link.
+const (
+	LinkIdle      LinkState = "idle"      // the peer's address is unknown
+	LinkDialing   LinkState = "dialing"   // a connection attempt is in progress
+	LinkConnected LinkState = "connected" // messages are being sent
+	LinkBackoff   LinkState = "backoff"   // the last attempt failed; waiting to retry
+	LinkClosed    LinkState = "closed"    // the server is closed
+)
+
+// Peer returns the ID of the other side.
+func (k *Link) Peer() core.ReplicaID { return k.id }
+
+// Conn returns the connection on which messages are being sent, or nil. k may be nil.
+func (k *Link) Conn() *Conn {
+	if k == nil {
+		return nil
+	}
+	return k.serving.Load()
+}
+
+// keepSmall returns b[:0] for reuse, or nil if b is too large to keep.
+func keepSmall(b []byte) []byte {
+	if cap(b) > 1<<20 {
+		return nil
+	}
+	return b[:0]
+}
+
+func (k *Link) notify() {
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run keeps the link up until the transport is closed.
+func (k *Link) run(ctx context.Context) {
+	defer k.set(LinkClosed)
+	wait := redialMin
+	for ctx.Err() == nil {
+		c, err := k.connect(ctx)
+		if c == nil {
+			if errors.As(err, new(unreachableError)) {
+				wait = min(wait, RedialUnreachableMax)
+			}
+			k.pause(ctx, wait)
+			wait = min(2*wait, redialMax)
+			continue
+		}
+		wait = redialMin
+		k.serve(ctx, c)
+	}
+}
+
+// pause waits before the next dial, or until the peer connects first.
+func (k *Link) pause(ctx context.Context, wait time.Duration) {
+	timer := time.NewTimer(wait/2 + rand.N(wait/2))
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-k.wake:
+	}
+}
+
+func (k *Link) set(state LinkState) {
+	k.mu.Lock()
+	k.state = state
+	k.mu.Unlock()
+}
+
+// connect returns a connection on which to send, or nil and why dialing failed.
+func (k *Link) connect(ctx context.Context) (*Conn, error) {
+	k.mu.Lock()
+	address, accepted := k.address, k.accepted
+	k.mu.Unlock()
+	if address == "" {
+		k.set(LinkIdle)
+		if accepted != nil && !isClosed(accepted.closed) {
+			return accepted, nil
+		}
+		return nil, nil
+	}
+	k.set(LinkDialing)
+	c, err := k.dial(ctx, address)
+	if err == nil {
+		return c, nil
+	}
+	if accepted != nil && !isClosed(accepted.closed) && ctx.Err() == nil {
+		return accepted, nil // the peer may have moved; this replica can learn its new address only if it can answer
+	}
+	k.set(LinkBackoff)
+	if k.noteFailure(err) && ctx.Err() == nil {
+		k.t.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", err)
+	}
+	return nil, err
+}
+
+// dial tries each address at which the peer may be. If none works, it returns the error of the configured one.
+func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure error) {
+	defer k.t.handler.Report(Event{Kind: Tried, Peer: k.id})
+	all := k.t.handler.Addresses(k.id, configured)
+	if i := slices.Index(all, k.worked); i > 0 && configured == k.workedFor {
+		all[0], all[i] = all[i], all[0]
+	}
+	for _, address := range all {
+		c, err := k.t.dial(ctx, k, address)
+		if err == nil {
+			k.worked, k.workedFor = address, configured
+			return c, nil
+		}
+		if address == configured {
+			failure = err
+		}
+	}
+	k.worked = ""
+	return nil, failure
+}
+
+func (k *Link) removed() bool {
+	_, removed := k.t.handler.Standing(k.id, 0)
+	return removed
+}
+
+// closeIfObsolete ends the link of a removed member once its connections are gone.
+func (k *Link) closeIfObsolete() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.removed() || k.up || k.accepted != nil && !isClosed(k.accepted.closed) {
+		return false
+	}
+	k.obsolete.Store(true)
+	k.stop()
+	return true
+}
+
+// noteFailure records a connection error, and reports whether it differs from the previous one.
+func (k *Link) noteFailure(err error) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	before := k.refused
+	k.refused = err.Error()
+	return before != k.refused
+}
+
+// serve drains the send queue until the connection breaks or the peer's address changes.
+func (k *Link) serve(ctx context.Context, c *Conn) {
+	k.mu.Lock()
+	k.up, k.state, k.refused = true, LinkConnected, ""
+	address := k.address
+	k.mu.Unlock()
+	k.serving.Store(c)
+	k.t.handler.Report(Event{Kind: Connected, Peer: k.id})
+	defer func() {
+		k.serving.Store(nil)
+		k.mu.Lock()
+		k.up, k.draining, k.queue = false, false, nil
+		k.mu.Unlock()
+		k.t.handler.Report(Event{Kind: Disconnected, Peer: k.id})
+	}()
+	var sending []byte
+	for {
+		select {
+		case <-ctx.Done():
+			_ = c.Close()
+			return
+		case <-c.closed:
+			return
+		case <-k.wake:
+		}
+		k.mu.Lock()
+		sending, k.queue = k.queue, keepSmall(sending)
+		k.draining = true
+		moved := k.address != address
+		k.mu.Unlock()
+		if c.outdated() || c.send(sending) != nil {
+			_ = c.Close()
+			return
+		}
+		k.mu.Lock()
+		k.draining = false
+		k.mu.Unlock()
+		if moved {
+			c.retired.Store(!c.accepted)
+			return
+		}
+	}
+}
+
+// noteAccepted records a connection that the peer has dialed.
+func (k *Link) noteAccepted(c *Conn) {
+	k.mu.Lock()
+	k.accepted = c
+	k.mu.Unlock()
+	k.notify()
+}
+
+// setAddress changes the peer's address.
+func (k *Link) setAddress(address string) {
+	k.mu.Lock()
+	moved := k.address != address
+	k.address = address
+	if address == "" { // its clock no longer matters
+		if k.driftExceeded() {
+			k.t.drifting.Add(-1)
+		}
+		k.driftPPM, k.drift = 0, driftEstimator{}
+	}
+	k.mu.Unlock()
+	if moved {
+		k.notify()
+	}
+}
+
+// noteProcess records the peer's boot number and process. It reports whether they conflict with the known ones, which
+// suggests a process that runs on a copy of the data directory.
+func (k *Link) noteProcess(boot core.Boot, process uint64) (copied bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if boot < k.boot || boot == k.boot && process != k.process {
+		return true
+	}
+	if k.boot != boot {
+		k.drift = driftEstimator{}
+	}
+	k.boot, k.process = boot, process
+	return false
+}
+
+// driftExceeded reports whether lease reads are enabled and the peer's clock drifts too much for them.
+func (k *Link) driftExceeded() bool {
+	bound := k.t.config.DriftPPM
+	return bound > 0 && k.driftPPM > float64(bound)
+}
+
+// handleEcho updates the round-trip time and the drift estimate.
+func (k *Link) handleEcho(m clockSample) {
+	k.roundTrip.Store(int64(m.received - m.sent))
+	k.mu.Lock()
+	before := k.driftExceeded()
+	k.driftPPM = k.drift.observe(m)
+	now, ppm := k.driftExceeded(), int(k.driftPPM)
+	k.mu.Unlock()
+	switch {
+	case now && !before:
+		k.t.drifting.Add(1)
+		k.t.logger.Error("clock drift exceeds LeaseDriftPPM; lease reads fall back to the slower ReadIndex. "+
+			"Fix the clock, or raise LeaseDriftPPM",
+			"peer", k.id, "ppm", ppm, "allowed", k.t.config.DriftPPM)
+	case before && !now:
+		k.t.drifting.Add(-1)
+		k.t.logger.Info("clock drift is within LeaseDriftPPM again", "peer", k.id)
+	}
+}
+
+// LinkStatus describes the connection to a peer.
+type LinkStatus struct {
+	Peer      core.ReplicaID `json:"peer"`
+	Address   string         `json:"address"`
+	State     LinkState      `json:"state"`
+	RoundTrip time.Duration  `json:"round_trip_ns"`
+	// Lost counts the batches of messages that were dropped because there was no connection or the send queue was full.
+	Lost uint64 `json:"lost"`
+	// Sent counts the bytes of the messages that were not dropped.
+	Sent uint64 `json:"sent_bytes"`
+	// Refused is the error of the last failed connection attempt. It is empty while the link is connected.
+	Refused string `json:"refused,omitempty"`
+	// ClockPPM is a lower bound on the drift between the peer's clock and this replica's over the last one to two
+	// minutes, in parts per million.
+	ClockPPM int `json:"clock_ppm,omitempty"`
+	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the
+	// latest handshake. Build is empty if the peer speaks only version 1 of the peer protocol.
+	Build            string `json:"build,omitempty"`
+	SupportedVersion uint32 `json:"supported_version,omitempty"`
+}
+
+// Status describes the link.
+func (k *Link) Status() LinkStatus {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return LinkStatus{Peer: k.id, Address: k.address, State: k.state, RoundTrip: time.Duration(k.roundTrip.Load()),
+		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.driftPPM), Build: k.build.Name,
+		SupportedVersion: k.build.Supported}
+}

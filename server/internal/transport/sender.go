@@ -1,0 +1,146 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// Sender collects what one Raft group sends over a link in one iteration of its loop, which owns it.
+type Sender struct {
+	*Link
+	next      []byte // the frames of the current iteration
+	clock     sentClock
+	chunk     sentChunk
+	heartbeat sentHeartbeat
+}
+
+// Send adds a message of r, unless it is redundant. now is the time by the loop's clock.
+func (k *Sender) Send(m *core.Message, r *core.Raft, now time.Duration) {
+	if k.repeatsChunk(m, now) {
+		return
+	}
+	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
+		k.addClock(m.Term, r.Status().Clock)
+	}
+	if k.postpones(m, r, now) { // after the clock, which a follower's reads need
+		return
+	}
+	k.next = appendMessageFrame(k.next, m)
+	k.expedite(m, r)
+}
+
+// SendControl adds a frame of protocol 4. It reports whether the peer is connected and speaks that protocol.
+func (k *Sender) SendControl(kind FrameKind, numbers ...uint64) bool {
+	if c := k.serving.Load(); c == nil || c.Protocol < ProtocolCompare {
+		return false
+	}
+	k.next = appendControlFrame(k.next, kind, numbers...)
+	return true
+}
+
+// sentClock is the last reading of the leader's clock that was sent.
+type sentClock struct {
+	over  *Conn
+	term  core.Term
+	ticks uint64
+}
+
+// addClock sends the leader's log time ahead of a heartbeat, at most once per tick and connection.
+func (k *Sender) addClock(term core.Term, ticks uint64) {
+	if c := k.serving.Load(); c != nil && c.Protocol >= protocolClock && k.clock != (sentClock{c, term, ticks}) {
+		k.clock = sentClock{c, term, ticks}
+		k.next = appendControlFrame(k.next, FrameClock, uint64(term), ticks)
+	}
+}
+
+// Obsolete reports whether the link has ended, because its peer was removed.
+func (k *Sender) Obsolete() bool { return k.obsolete.Load() }
+
+// directBytesMax bounds what the loop writes to a socket itself. More takes longer than waking the link's goroutine.
+const directBytesMax = 64 << 10
+
+// Flush sends the messages of this iteration, or moves them to the send queue.
+func (k *Sender) Flush() {
+	if len(k.next) == 0 || k.sendNow() {
+		return
+	}
+	k.mu.Lock()
+	up, size := k.up, uint64(len(k.next))
+	switch {
+	case !up || len(k.queue) >= k.t.config.QueueBytes:
+		k.lost.Add(1)
+		size = 0
+	case len(k.queue) == 0:
+		k.queue, k.next = k.next, k.queue
+	default:
+		k.queue = append(k.queue, k.next...)
+	}
+	k.mu.Unlock()
+	k.sent.Add(size)
+	k.next = keepSmall(k.next)
+	if up {
+		k.notify()
+	}
+}
+
+// sendNow tries to send the messages of this iteration without the link's goroutine, and reports whether it has.
+func (k *Sender) sendNow() bool {
+	c := k.serving.Load()
+	if c == nil || len(k.next) > directBytesMax || c.outdated() {
+		return false
+	}
+	k.mu.Lock()
+	first := len(k.queue) == 0 && !k.draining
+	k.mu.Unlock()
+	if !first {
+		return false
+	}
+	// A response on the request's own connection carries TCP's acknowledgement, which would otherwise be another packet.
+	if back := k.leading.Load(); back != nil && !isClosed(back.closed) && !back.outdated() {
+		c = back
+	}
+	taken, complete := c.sendNow(k.next)
+	if !taken {
+		return false
+	}
+	if !complete {
+		c.out.post(func(dst []byte, _ int) []byte { return dst }) // the outbox sends the rest
+	}
+	k.sent.Add(uint64(len(k.next)))
+	k.next = keepSmall(k.next)
+	return true
+}
+
+// chunkRepeatMin is how long a snapshot chunk may be in flight before it is sent again on the same connection.
+const chunkRepeatMin = 5 * time.Second
+
+// sentChunk is the last snapshot chunk that a link has sent, and that has not been answered.
+type sentChunk struct {
+	over     *Conn
+	term     core.Term
+	snapshot core.EntryID
+	offset   uint64
+	at       time.Duration
+}
+
+// repeatsChunk reports whether m is a chunk that is probably still in flight. The core repeats a chunk after two
+// heartbeats, which on a slow link would spend most of the bandwidth on duplicates.
+func (k *Sender) repeatsChunk(m *core.Message, now time.Duration) bool {
+	if m.Kind != core.KindInstallSnapshot || m.InstallSnapshot.Length == 0 {
+		return false
+	}
+	chunk := sentChunk{k.serving.Load(), m.Term, m.InstallSnapshot.Snapshot.EntryID, m.InstallSnapshot.Offset, k.chunk.at}
+	if chunk == k.chunk && now-chunk.at < chunkRepeatMin {
+		return true
+	}
+	k.chunk, k.chunk.at = chunk, now
+	return false
+}
+
+// NoteChunkAnswered allows the last chunk to be sent again, if the follower has asked for it.
+func (k *Sender) NoteChunkAnswered(a *core.InstallSnapshotResponse) {
+	if a.Snapshot == k.chunk.snapshot && a.Received == 0 {
+		k.chunk = sentChunk{}
+	}
+}

@@ -1,0 +1,110 @@
+package transport
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// peer is a handler that belongs to no cluster. It admits everybody, and keeps the messages that arrive.
+type peer struct {
+	*Transport
+	id       core.ReplicaID
+	inbound  chan net.Conn
+	received chan core.Message
+}
+
+func (p *peer) Greet(core.ReplicaID) (Hello, []byte) {
+	return Hello{From: p.id, Boot: 1}, []byte("text")
+}
+func (p *peer) Check(*Hello, net.Conn) Refusal                { return 0 }
+func (p *peer) Admit(h *Handshake) (Build, error)             { return Build{Name: string(h.Introduction)}, nil }
+func (p *peer) Addresses(_ core.ReplicaID, a string) []string { return []string{a} }
+func (p *peer) Standing(core.ReplicaID, uint32) (bool, bool)  { return false, false }
+func (p *peer) Report(Event)                                  {}
+func (p *peer) Flush()                                        {}
+
+func (p *peer) Receive(c *Conn, _ FrameKind, frame []byte) error {
+	var m core.Message
+	err := c.DecodeMessage(frame, &m)
+	p.received <- m
+	return err
+}
+
+func (p *peer) Addr() net.Addr { return nil }
+func (p *peer) Close() error   { return nil }
+
+func (p *peer) Accept() (net.Conn, error) {
+	select {
+	case c := <-p.inbound:
+		return c, nil
+	case <-p.context.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// startPair starts two transports in a synctest bubble. Only the first has the other's address.
+func startPair(t *testing.T) (first, second *peer) {
+	first, second = &peer{id: 1}, &peer{id: 2}
+	for p, other := range map[*peer]*peer{first: second, second: first} {
+		p.inbound, p.received = make(chan net.Conn, 1), make(chan core.Message, 16)
+		start := time.Now()
+		p.Transport = New(t.Context(), Config{Listener: p, QueueBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+			Uptime: func() time.Duration { return time.Since(start) },
+			Dial: func(context.Context, string) (net.Conn, error) {
+				here, there := net.Pipe()
+				other.inbound <- there
+				return here, nil
+			}}, p)
+		p.Start()
+		t.Cleanup(p.Wait)
+	}
+	first.SetAddresses([]core.Member{{ID: 2, Address: "2"}})
+	synctest.Wait()
+	return first, second
+}
+
+// delivers sends a message that is no AppendEntries, and reports whether it has arrived.
+func delivers(k *Sender, m core.Message, to *peer) bool {
+	m.Cluster, m.From, m.To, m.Boot, m.Term = 1, 3-to.id, to.id, 1, 1
+	k.Send(&m, nil, time.Second)
+	k.Flush()
+	synctest.Wait()
+	select {
+	case got := <-to.received:
+		return got.Kind == m.Kind
+	default:
+		return false
+	}
+}
+
+func TestPeerWithoutAnAddressIsReachedOverItsOwnConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second := startPair(t)
+		m := core.Message{Kind: core.KindTimeoutNow}
+		if !delivers(&Sender{Link: first.Link(2)}, m, second) || !delivers(&Sender{Link: second.Link(1)}, m, first) {
+			t.Error("a message is lost")
+		}
+		if all := second.Status(); len(all) != 1 || all[0].State != LinkConnected || all[0].Build != "text" {
+			t.Errorf("the links are %+v", all)
+		}
+	})
+}
+
+func TestLinksAreBoundedExceptForGivenAddresses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := startPair(t)
+		for id := range core.ReplicaID(LinksMax) {
+			p.Link(id + 1)
+		}
+		p.SetAddresses([]core.Member{{ID: LinksMax + 1}})
+		if p.Link(1) == nil || p.Link(LinksMax+1) == nil || p.Link(LinksMax+2) != nil {
+			t.Errorf("there are %d links", len(p.Status()))
+		}
+	})
+}

@@ -1,8 +1,0 @@
-//go:build !windows
-
-package server
-
-import "syscall"
-
-// errConnReset is the error of a connection that the other side has reset.
-const errConnReset = syscall.ECONNRESET
