@@ -176,10 +176,13 @@ func (t *Transport) readFrames(c *Conn) error {
 	// Limits differ between replicas and can change, so only the wire format bounds a frame. The buffer grows as bytes
 	// arrive.
 	frames := wire.NewFrameReader(c, wire.MessageBytesMax)
-	for {
+	for first := true; ; first = false {
 		b, err := frames.Next()
 		if err != nil {
 			return err
+		}
+		if first { // the peer may have finished its side of the handshake much later
+			c.link.renewals.Add(1)
 		}
 		if len(b) == pingBytes && b[0] == pingByte {
 			echo := append(append(make([]byte, 0, echoBytes), echoByte), b[1:]...)
@@ -238,6 +241,7 @@ func (t *Transport) serveConn(c *Conn) {
 		return
 	}
 	defer t.untrack(c)
+	c.link.renewals.Add(1)
 	if c.accepted {
 		c.link.noteAccepted(c)
 	}

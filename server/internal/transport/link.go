@@ -50,6 +50,8 @@ type Link struct {
 	serving atomic.Pointer[Conn] // the connection that serve uses, or nil
 	// leading is the connection of the peer's latest AppendEntries, or nil if the peer has stopped sending those.
 	leading atomic.Pointer[Conn]
+	// renewals grows with each new connection to or from the peer, which may have dropped messages until then.
+	renewals atomic.Uint64
 
 	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
 	roundTrip atomic.Int64   // nanoseconds

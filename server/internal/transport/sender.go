@@ -118,6 +118,7 @@ const chunkRepeatMin = 5 * time.Second
 // sentChunk is the last snapshot chunk that a link has sent, and that has not been answered.
 type sentChunk struct {
 	over     *Conn
+	renewals uint64
 	term     core.Term
 	snapshot core.EntryID
 	offset   uint64
@@ -125,12 +126,14 @@ type sentChunk struct {
 }
 
 // repeatsChunk reports whether m is a chunk that is probably still in flight. The core repeats a chunk after two
-// heartbeats, which on a slow link would spend most of the bandwidth on duplicates.
+// heartbeats, which on a slow link would spend most of the bandwidth on duplicates. After a new connection in either
+// direction it is sent again, because its response may have been lost.
 func (k *Sender) repeatsChunk(m *core.Message, now time.Duration) bool {
 	if m.Kind != core.KindInstallSnapshot || m.InstallSnapshot.Length == 0 {
 		return false
 	}
-	chunk := sentChunk{k.serving.Load(), m.Term, m.InstallSnapshot.Snapshot.EntryID, m.InstallSnapshot.Offset, k.chunk.at}
+	chunk := sentChunk{k.serving.Load(), k.renewals.Load(), m.Term, m.InstallSnapshot.Snapshot.EntryID,
+		m.InstallSnapshot.Offset, k.chunk.at}
 	if chunk == k.chunk && now-chunk.at < chunkRepeatMin {
 		return true
 	}

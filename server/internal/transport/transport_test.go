@@ -108,3 +108,27 @@ func TestLinksAreBoundedExceptForGivenAddresses(t *testing.T) {
 		}
 	})
 }
+
+// A joiner drops its responses while it replaces the leader's connection by its own.
+func TestChunkIsRepeatedOnceThePeerHasANewConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, joiner := startPair(t)
+		k := &Sender{Link: leader.Link(2)}
+		chunk := &core.Message{Kind: core.KindInstallSnapshot, InstallSnapshot: &core.InstallSnapshot{Length: 1}}
+		wantOneCopy := func(when string) {
+			t.Helper()
+			if first, second := !k.repeatsChunk(chunk, 0), !k.repeatsChunk(chunk, 0); !first || second {
+				t.Errorf("%s: the chunk is sent: %t, and its repetition: %t", when, first, second)
+			}
+		}
+		wantOneCopy("at first")
+		before := k.Conn()
+		joiner.SetAddresses([]core.Member{{ID: 1, Address: "1"}})
+		synctest.Wait()
+		wantOneCopy("after the joiner has dialed")
+		if !delivers(&Sender{Link: joiner.Link(1)}, core.Message{Kind: core.KindTimeoutNow}, leader) || k.Conn() != before {
+			t.Fatal("the joiner's connection does not work, or the leader's has changed")
+		}
+		wantOneCopy("after the joiner has begun to send")
+	})
+}
