@@ -29,7 +29,7 @@ type Handler interface {
 	// Addresses returns where to dial a peer, the most likely address first. configured is from SetAddresses.
 	Addresses(peer core.ReplicaID, configured string) []string
 	// Standing reports whether nothing may be sent to a peer with this Build.Supported any more, and whether the peer
-	// has left for good. It is called for each write and under locks, so it must be fast and not call the transport.
+	// has left permanently. It is called for each write and under locks, so it must be fast and not call the transport.
 	Standing(peer core.ReplicaID, supported uint32) (outdated, removed bool)
 	// Report announces what has happened on a link.
 	Report(e Event)
