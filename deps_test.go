@@ -65,7 +65,7 @@ replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < sim
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
-wal, vfs/osfs < cmd/waldump
+wal, internal/system < cmd/waldump
 server < cmd/kvctl
 core, wire < recording
 replica, wal, vfs/osfs, recording < server
@@ -109,7 +109,7 @@ internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/serversim/toolchain, internal/cmdline, linearizability < server/servertest
 internal/verify/serversim, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
-internal/verify/serversim/plan, internal/verify/serversim/toolchain, campaign < internal/verify/serversim/runner < cmd/simrun, cmd/bugbank
+internal/verify/serversim/plan, internal/verify/serversim/toolchain, internal/strictjson, campaign < internal/verify/serversim/runner < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
 server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/host/node < internal/host/node/web, internal/host/node/metrics, kvserver/internal/store

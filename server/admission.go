@@ -27,6 +27,8 @@ type introduction struct {
 	// its peers must support. See replica.Versioned.
 	Supported uint32 `json:"supported"`
 	Required  uint32 `json:"required"`
+	// VersionMax is Config.ClusterVersionMax. A leader that ignores it still stops at the version of its own build.
+	VersionMax uint32 `json:"version_max,omitempty"`
 	// Empty is set while the sender has neither a term nor an entry.
 	Empty bool `json:"empty,omitempty"`
 	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.
@@ -49,7 +51,7 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 	maps.DeleteFunc(lives, func(id core.ReplicaID, _ string) bool { return id != to && !members.has(id) })
 	leader := s.leadership.Load().leader
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
-		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick,
+		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick, VersionMax: s.Tuning().ClusterVersionMax,
 		Moves: s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
 }
 
@@ -159,7 +161,7 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 	}
 	s.addresses.learn(peer, s.config.ID, intro.Moves, s.membership.Load())
 	s.addresses.learnLeader(intro.Leader, intro.LeaderAt, s.membership.Load())
-	return transport.Build{Name: intro.Build, Supported: intro.Supported}, nil
+	return transport.Build{Name: intro.Build, Supported: intro.Supported, VersionMax: intro.VersionMax}, nil
 }
 
 func (s *Server) otherFounders(h *transport.Hello) bool {

@@ -111,12 +111,12 @@ func CheckBackup(backup io.Reader) (BackupInfo, error) {
 	return BackupInfo{Cluster: head.Cluster, Last: core.EntryID{Term: head.Term, Index: head.Index}, Bytes: head.Size}, nil
 }
 
-// backupsName is the directory of the snapshots that Config.RetainSnapshots keeps, within the data directory.
+// backupsName is the directory of the snapshots that Config.RetainSnapshots keeps.
 const backupsName = "backups"
 
 // offerSnapshot has a new snapshot retained. It replaces an older one that is still waiting.
 func (s *Server) offerSnapshot(at core.Snapshot) {
-	if at.IsMarker() { // from a start without Config.RetainSnapshots
+	if s.tuning.Load().RetainSnapshots == 0 || at.IsMarker() && !s.markers { // a marker from an earlier start
 		return
 	}
 	select {
@@ -133,8 +133,13 @@ func (s *Server) retainSnapshots() {
 		case <-s.context.Done():
 			return
 		case at := <-s.retained:
-			err := backupfile.Retain(filepath.Join(s.config.Dir, backupsName), at.Index, s.config.RetainSnapshots,
-				func(w io.Writer) error { return s.writeBackup(w, &at) })
+			var err error
+			if at.IsMarker() { // Tune has turned retention on; the snapshot with data is offered in its turn
+				_, err = s.awaitSnapshot(s.context, true)
+			} else if keep := s.Tuning().RetainSnapshots; keep > 0 { // otherwise the existing files stay
+				err = backupfile.Retain(filepath.Join(s.config.snapshotDir(), backupsName), at.Index, keep,
+					func(w io.Writer) error { return s.writeBackup(w, &at) })
+			}
 			if err != nil && !errors.Is(err, replica.ErrNoSnapshot) && !isClosed(s.closed) {
 				s.logger.Error("cannot retain a snapshot as a backup file", "index", at.Index, "error", err)
 			}

@@ -24,6 +24,11 @@ type Config struct {
 	Cluster core.ClusterID
 	// Dir is the data directory. It is created if it does not exist.
 	Dir string
+	// SnapshotDir, if set, keeps this replica's snapshots apart from its log, for example on a larger disk. It must be empty
+	// or not exist when it is first set. Dir records it: Start then refuses a directory that lacks this replica's snapshots,
+	// and the operations on a stopped replica find them by themselves. To change or unset it, first move all its files to
+	// the new directory, or to the subdirectory log of Dir.
+	SnapshotDir string
 	// Founding lists the initial voters that bootstrap the cluster, including this replica. It must be the same on all
 	// of them. Leave it empty to join an existing cluster: the replica then waits until it is added with Server.Change.
 	// After the first start, it only supplies further addresses at which to look for those members.
@@ -85,8 +90,13 @@ type Config struct {
 	// state machine's Digest depends on nothing but the replicated state.
 	CompareInterval time.Duration
 	// RetainSnapshots is the number of recent snapshots that are also kept as backup files, in the subdirectory backups
-	// of Dir; see Restore. The default is none. If it is set, every snapshot of a persistent state machine has data.
+	// of SnapshotDir or Dir; see Restore. The default is none. If it is set, a persistent state machine is saved with data
+	// at every snapshot.
 	RetainSnapshots int
+	// ClusterVersionMax, if not zero, keeps the cluster version from rising above it while this replica is a member,
+	// whichever replica leads. Set it to the current version before an upgrade, so that the old build can still return. It
+	// never lowers the version.
+	ClusterVersionMax uint32
 	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
 	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.
 	Record string
@@ -108,17 +118,15 @@ func (c *Config) Check() error {
 	add(c.Machine == nil, "no Machine")
 	add(c.Listener == nil, "no Listener")
 	add(c.Tick < 0, "Tick is negative")
-	add(c.SnapshotInterval < 0, "SnapshotInterval is negative")
 	add(c.CompareInterval < 0, "CompareInterval is negative")
 	add(c.SegmentBytes != 0 && (c.SegmentBytes < 64<<10 || c.SegmentBytes > 4<<30), "SegmentBytes is not between 64 KiB and 4 GiB")
 	add(c.SegmentBytes != 0 && c.Storage != nil, "SegmentBytes has no effect with Storage")
-	add(c.RetainSnapshots < 0, "RetainSnapshots is negative")
-	add(c.LogMemoryBytes != 0 && c.LogMemoryBytes < 1<<20, "LogMemoryBytes is less than 1 MiB")
+	add(c.SnapshotDir != "" && c.Storage != nil, "SnapshotDir has no effect with Storage")
 	add(len(c.Address) > confchange.AddressBytesMax, "Address is longer than 255 bytes")
 	founder := func(m core.Member) bool { return m.ID == c.ID }
 	add(len(c.Founding) > 0 && !slices.ContainsFunc(c.Founding, founder),
 		"this replica is not among the Founding members")
-	return errors.Join(errs...)
+	return errors.Join(append(errs, c.Tuning().check())...)
 }
 
 func (c *Config) setDefaults() {
@@ -140,12 +148,6 @@ func (c *Config) setDefaults() {
 		c.Limits = core.DefaultLimits()
 		c.Limits.TrailingBytes = 1 << 20 // the log on disk may take a hundred times as much
 	}
-	if c.SnapshotBytes == 0 {
-		c.SnapshotBytes = 64 << 20
-	}
-	if c.LogMemoryBytes == 0 {
-		c.LogMemoryBytes = max(logMemoryDefault, min(c.SnapshotBytes, 1<<60)/2*5)
-	}
 	if c.Address == "" {
 		founders := c.founding()
 		c.Address = founders.Member(c.ID).Address
@@ -154,6 +156,9 @@ func (c *Config) setDefaults() {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 }
+
+// snapshotDir returns the directory whose disk holds the snapshots.
+func (c *Config) snapshotDir() string { return cmp.Or(c.SnapshotDir, c.Dir) }
 
 // founding returns the founding members as a configuration.
 func (c *Config) founding() (f core.Configuration) {

@@ -4,23 +4,36 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
-// DiskUsage describes the space of a data directory.
+// DiskUsage describes the space of a data directory, together with Config.SnapshotDir.
 type DiskUsage struct {
 	// UsedBytes is the size of all files in the directory, including any that the state machine keeps there.
 	UsedBytes int64
-	// FreeBytes is the space available on its file system. It is zero if that is unknown.
+	// FreeBytes is the space available on its file system, or on the fuller of the two. It is zero if that is unknown.
 	FreeBytes int64
 }
 
 // DiskUsage measures the data directory. Unlike [Server.Status], it waits for the disk. It omits subdirectories that it
 // may not read, such as lost+found.
 func (s *Server) DiskUsage() (DiskUsage, error) {
-	usage := DiskUsage{FreeBytes: system.At(s.config.Dir).DiskFree(s.config.Dir)}
-	err := fs.WalkDir(os.DirFS(s.config.Dir), ".", func(_ string, entry fs.DirEntry, err error) error {
+	usage, err := measure(s.config.Dir)
+	if apart := s.dir.Identity().Snapshots; apart != nil && err == nil {
+		var more DiskUsage
+		if more, err = measure(s.config.SnapshotDir); filepath.IsAbs(apart.Path) { // otherwise it has been counted
+			usage.UsedBytes += more.UsedBytes
+		}
+		usage.FreeBytes = min(usage.FreeBytes, more.FreeBytes)
+	}
+	return usage, err
+}
+
+func measure(dir string) (DiskUsage, error) {
+	usage := DiskUsage{FreeBytes: system.At(dir).DiskFree(dir)}
+	err := fs.WalkDir(os.DirFS(dir), ".", func(_ string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {
 			var info fs.FileInfo
 			if info, err = entry.Info(); err == nil {

@@ -21,7 +21,7 @@ type idleLog struct {
 // logIsIdle reports whether writes have paused, with enough log in memory to be worth a snapshot.
 func (l *loop) logIsIdle() bool {
 	r := &l.retention
-	if l.s.config.LogMemoryPercent == 0 || l.now-r.idle.at < idleLogTime {
+	if l.s.tuning.Load().LogMemoryPercent == 0 || l.now-r.idle.at < idleLogTime {
 		return false
 	}
 	before := r.idle.bytes

@@ -91,7 +91,7 @@ func (s *Server) refuse(err error, at core.EntryID) error {
 func (s *Server) claim() datadir.Claim {
 	c := &s.config
 	claim := datadir.Claim{Cluster: c.Cluster, ID: c.ID, Tick: c.Tick, Supported: s.versions.supported,
-		Founders: c.founding().Voters, IfNew: membercheck.Founders(c.Founding, s.dialsTCP)}
+		SnapshotDir: c.SnapshotDir, Founders: c.founding().Voters, IfNew: membercheck.Founders(c.Founding, s.dialsTCP)}
 	if c.ForbidFounding && len(c.Founding) > 0 {
 		claim.IfNew = fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a "+
 			"new cluster, allow it once. If replica %d has run before, it has lost its data. %s",

@@ -58,7 +58,8 @@ const dataKeptFor = 5 * time.Second
 // would verify it.
 func (l *loop) dataIsSpent() bool {
 	c := l.replica.Core()
-	if !l.s.markers || l.now-l.retention.snapshotAt < dataKeptFor || l.seen.Applied <= l.seen.Snapshot.Index+1 {
+	if !l.s.markers || l.now-l.retention.snapshotAt < dataKeptFor || l.seen.Applied <= l.seen.Snapshot.Index+1 ||
+		l.s.tuning.Load().RetainSnapshots > 0 {
 		return false
 	}
 	latest := c.Snapshot()

@@ -56,9 +56,10 @@ func (r *retention) reserve() uint64 { return r.bytesMax / 8 }
 // maybeSnapshot requests a snapshot if the log in memory, Config.SnapshotInterval or a smaller state calls for one. The
 // disk goroutine watches the log on disk.
 func (l *loop) maybeSnapshot() {
-	r, interval := &l.retention, l.s.config.SnapshotInterval
+	t := l.s.tuning.Load()
+	r, interval := &l.retention, t.SnapshotInterval
 	size := l.s.machine.stateBytes.Load()
-	r.bytesMax = max(l.s.config.LogMemoryBytes, size/100*uint64(l.s.config.LogMemoryPercent))
+	r.bytesMax = max(t.LogMemoryBytes, size/100*uint64(t.LogMemoryPercent))
 	r.peakBytes = max(r.peakBytes, size)
 	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) {
 		r.peakBytes, r.shrunk = size, l.replica.RequestSnapshot(replica.SnapshotRequest{}).Index

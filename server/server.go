@@ -49,7 +49,8 @@ type Server struct {
 	shortages  shortage.Tracker
 	retained   chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
 
-	moving      atomic.Bool // Config.Address is not in the membership yet
+	tuning      atomic.Pointer[Tuning] // replaces those fields of config
+	moving      atomic.Bool            // Config.Address is not in the membership yet
 	leaderClock atomic.Pointer[leaderClock]
 
 	// Published by the loop.
@@ -91,6 +92,7 @@ func Start(c Config) (_ *Server, err error) {
 		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
 	}
 	s.context, s.stop = context.WithCancel(context.Background())
+	_ = s.Tune(c.Tuning()) // Check has accepted it
 	s.shortages.Logger = s.logger
 	s.addresses.init(c.Founding)
 	s.inbox.init(c.Limits.UnappliedBytes)
@@ -102,7 +104,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.versions.init(c.Machine)
 	s.leadership.Store(&leadership{ended: make(chan struct{})})
 
-	l := &loop{s: s, tick: c.Tick, retention: retention{bytesMax: c.LogMemoryBytes}}
+	l := &loop{s: s, tick: c.Tick, retention: retention{bytesMax: s.Tuning().LogMemoryBytes}}
 	if l.replica, err = s.open(l); err != nil {
 		_ = c.Listener.Close()
 		if s.storage != nil {
@@ -121,7 +123,7 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	s.noteMembers(l.replica.Core())
 	s.disk.s, s.machine.s, s.machine.applied = s, s, max(st.Applied, l.replica.Ahead())
-	s.disk.gate.DiskFree = func() int64 { return system.At(c.Dir).DiskFree(c.Dir) }
+	s.disk.gate.DiskFree = func() int64 { return system.At(c.snapshotDir()).DiskFree(c.snapshotDir()) }
 	s.files.Started.Store(true)
 	l.clock = startClock(system.At(c.Dir))
 	s.registerBudgets()
@@ -134,9 +136,7 @@ func Start(c Config) (_ *Server, err error) {
 	if s.moving.Load() {
 		s.running.Go(s.move)
 	}
-	if c.RetainSnapshots > 0 {
-		s.running.Go(s.retainSnapshots)
-	}
+	s.running.Go(s.retainSnapshots)
 	go l.run()
 	return s, nil
 }

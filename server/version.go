@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
@@ -95,6 +96,9 @@ func (v *versions) checkState() error {
 	return nil
 }
 
+// allowedVersion applies Config.ClusterVersionMax to the highest version of a build.
+func allowedVersion(supported, limit uint32) uint32 { return min(supported, cmp.Or(limit, supported)) }
+
 // upgrade is a leader's progress in raising the cluster version.
 type upgrade struct {
 	term     core.Term
@@ -102,24 +106,24 @@ type upgrade struct {
 	proposed uint32     // the highest version proposed in term
 }
 
-// maybeUpgrade proposes the highest version that all members support, unless it is in effect.
+// maybeUpgrade proposes the highest version that all members support and allow, unless it is in effect.
 func (l *loop) maybeUpgrade() {
 	s := l.s
 	current := s.versions.applied.Load().Cluster
-	if current == s.versions.supported || l.replica.Leader() != s.config.ID {
+	target := allowedVersion(s.versions.supported, s.tuning.Load().ClusterVersionMax)
+	if current >= target || l.replica.Leader() != s.config.ID {
 		return
 	}
 	st, u := l.replica.Core().Status(), &l.upgrade
 	if u.term != st.Term {
 		*u = upgrade{term: st.Term, opened: st.Last.Index}
 	}
-	target := s.versions.supported
 	s.membership.Load().latest.Each(func(id core.ReplicaID) {
 		if id == s.config.ID {
 			return
 		}
 		if c := s.peers.Link(id).Conn(); c != nil {
-			target = min(target, c.Build.Supported)
+			target = min(target, allowedVersion(c.Build.Supported, c.Build.VersionMax))
 		} else {
 			target = 0
 		}

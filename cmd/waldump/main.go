@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -52,9 +54,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 
 // program holds the state that the subcommands share.
 type program struct {
-	out  *bufio.Writer
-	json bool
-	code int // exit code, unless the command returns an error
+	out         *bufio.Writer
+	json        bool
+	snapshotDir string
+	code        int // exit code, unless the command returns an error
 }
 
 func (p *program) root() *cobra.Command {
@@ -80,6 +83,7 @@ startup would handle that damage.`,
 		RunE:          func(_ *cobra.Command, args []string) error { return p.verify(args[0]) },
 	}
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
+	root.PersistentFlags().StringVar(&p.snapshotDir, "snapshot-dir", "", "`directory` of the snapshots (default: the one that DIR records)")
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usage(err) })
 	root.AddCommand(&cobra.Command{
@@ -164,7 +168,32 @@ func (p *program) read(path string, look func(vfs.Dir) error) error {
 	case err != nil:
 		return err
 	}
-	return errors.Join(look(dir), dir.Close())
+	all, err := p.addSnapshots(filepath.Join(path, ".."), dir)
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	return errors.Join(look(all), all.Close())
+}
+
+// addSnapshots adds a separate snapshot directory to the log, if the data directory has one.
+func (p *program) addSnapshots(data string, log system.LogDir) (system.LogDir, error) {
+	var identity struct{ Snapshots *system.SnapshotDir }
+	text, _ := os.ReadFile(filepath.Join(data, "replica.json")) // a log need not be in a data directory
+	path := p.snapshotDir
+	if json.Unmarshal(text, &identity) == nil && identity.Snapshots != nil {
+		path = cmp.Or(path, identity.Snapshots.In(data))
+		if owner, _, err := system.ReadOwner(path); err != nil || owner != identity.Snapshots.Owner {
+			return nil, cmp.Or(err, fmt.Errorf("the snapshots of %s are not in %s; mount them, or give --snapshot-dir", data, path))
+		}
+	}
+	if path == "" {
+		return log, nil
+	}
+	snapshots, err := osfs.OpenReadOnly(path)
+	if err != nil {
+		return nil, err
+	}
+	return system.JoinSnapshots(log, snapshots), nil
 }
 
 // line writes one line of --json.

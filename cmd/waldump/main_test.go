@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -245,4 +246,28 @@ func TestVersion(t *testing.T) {
 	if code := run([]string{"--version"}, &out, &out); code != 0 || out.String() != "waldump version devel\n" {
 		t.Errorf("exit code %d, output %q", code, &out)
 	}
+}
+
+func TestSnapshotsApartFromTheLog(t *testing.T) {
+	data, apart := t.TempDir(), t.TempDir()
+	log, owner := filepath.Join(data, "log"), filepath.Join(apart, "snapshots.owner")
+	identity := fmt.Sprintf(`{"format": 4, "snapshots": {"path": %q, "owner": "one"}}`, apart)
+	if err := errors.Join(os.Rename(newDisk(t, true), log), os.Rename(filepath.Join(log, "snapshot-1"), filepath.Join(apart, "snapshot-1")),
+		os.WriteFile(filepath.Join(data, "replica.json"), []byte(identity), 0o600), os.WriteFile(owner, []byte("one\n\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	want := func(code int, says string, args ...string) {
+		t.Helper()
+		var out strings.Builder
+		if got := run(args, &out, &out); got != code || !strings.Contains(out.String(), says) {
+			t.Errorf("%v: exit code %d, want %d and %q:\n%s", args, got, code, says, &out)
+		}
+	}
+	want(0, "snapshot-1", "snapshots", data)
+	want(0, "", log)
+	if err := os.Rename(apart, apart+"-moved"); err != nil {
+		t.Fatal(err)
+	}
+	want(exitUsage, "give --snapshot-dir", data)
+	want(0, "", data, "--snapshot-dir", apart+"-moved")
 }

@@ -2,7 +2,7 @@
 // and the operations on a stopped replica. It reaches all files through package system.
 //
 //	replica.json   the Identity
-//	log/           the write-ahead log, and the lock of the whole directory
+//	log/           the write-ahead log, its snapshots unless Identity.Snapshots is set, and the lock of the whole directory
 //	superseded     a mark: a peer knows this replica with another directory
 //	diverged       a mark: the state has differed from the majority's, and the log's snapshot may too; or the
 //	               state machine's files belong to another history
@@ -77,6 +77,8 @@ type Claim struct {
 	Tick    time.Duration
 	// Supported is the highest cluster version of this build.
 	Supported uint32
+	// SnapshotDir is Config.SnapshotDir.
+	SnapshotDir string
 	// Founders are the IDs in Config.Founding.
 	Founders []core.ReplicaID
 	// IfNew, if not nil, is the error for a directory that holds no replica.
@@ -117,6 +119,9 @@ func open(path string, u use, c *Claim) (*Dir, error) {
 		return nil, errors.Join(err, files.Close())
 	}
 	d.files = files
+	if err := d.joinSnapshots(c); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
 	return d, nil
 }
 
@@ -128,7 +133,11 @@ func examine(path string, u use, c *Claim) (*Dir, error) {
 	if d.isNew && c != nil {
 		d.identity = Identity{Cluster: c.Cluster, ID: c.ID}
 	}
-	return d, d.admit(u, c)
+	if err := d.admit(u, c); err != nil {
+		return nil, err
+	}
+	_, err := d.place(c)
+	return d, err
 }
 
 // read reads the identity and all marks. A mark that cannot be read is an error, never an absent mark.

@@ -36,14 +36,17 @@ type Identity struct {
 	Markers bool `json:"markers,omitempty"`
 	// Storage is set if the log is in a Config.Storage.
 	Storage *StorageRecord `json:"storage,omitempty"`
+	// Snapshots is set if the snapshots are in a Config.SnapshotDir.
+	Snapshots *system.SnapshotDir `json:"snapshots,omitempty"`
 }
 
 // The file has a later format only while it holds something that earlier builds must not ignore, so that a replica can
 // be rolled back until it uses a new feature.
 const (
-	identityFormat        = 1
-	identityFormatVersion = 2
-	identityFormatStorage = 3
+	identityFormat          = 1
+	identityFormatVersion   = 2
+	identityFormatStorage   = 3
+	identityFormatSnapshots = 4
 )
 
 // ReadIdentity reads the identity file of the directory at path. Without the lock, the result may be outdated at once.
@@ -55,7 +58,7 @@ func ReadIdentity(path string) (i Identity, err error) {
 	if err := json.Unmarshal(text, &i); err != nil {
 		return i, refusef("%s in %s cannot be read: %w", identityName, path, err)
 	}
-	if i.Format < identityFormat || i.Format > identityFormatStorage {
+	if i.Format < identityFormat || i.Format > identityFormatSnapshots {
 		return i, refusef("%s was written by a newer version (format %d): run that version", path, i.Format)
 	}
 	return i, nil
@@ -69,6 +72,9 @@ func (i *Identity) save(path string) error {
 	}
 	if i.Markers || i.Storage != nil {
 		i.Format = identityFormatStorage
+	}
+	if i.Snapshots != nil {
+		i.Format = identityFormatSnapshots
 	}
 	text, err := json.MarshalIndent(i, "", "  ")
 	if err != nil {

@@ -24,7 +24,7 @@ func ReportOverridden(logger *slog.Logger, self core.Member, founding []core.Mem
 			removed = append(removed, m.ID)
 		case !members.Has(m.ID):
 			strangers = append(strangers, m.ID)
-		case m.ID == self.ID && moving:
+		case m.ID == self.ID && moving && m.Address != stored.Address:
 			logger.Info("this replica has a new address, and will update the membership", "given", m.Address,
 				"stored", stored.Address)
 		case m.Address != "" && m.Address != stored.Address:

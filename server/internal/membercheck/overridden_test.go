@@ -31,6 +31,7 @@ func TestReportOverridden(t *testing.T) {
 		{"no address", nil, "", false, "", ""},
 		{"replaced", founders(1, 2, 3), "1", false, "INFO", "removed=[3] added=[4]"},
 		{"moving", founders(1, 2, 4), "new", true, "INFO", "given=new stored=1"},
+		{"moved, and not yet recorded", founders(1, 2, 4), "1", true, "", ""},
 		{"updated by an operator", nil, "old", false, "WARN", "given=old stored=1"},
 		{"never added", founders(1, 2, 4, 5), "1", false, "WARN", "founders=[5]"},
 		{"priority", append(founders(1, 2), core.Member{ID: 4, Address: "4", Priority: 2}), "1", false, "WARN", "given=2 stored=0"},

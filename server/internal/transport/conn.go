@@ -46,6 +46,7 @@ type Conn struct {
 	Build        Build
 	Protocol     uint8
 	ours, theirs Hello
+	generation   uint32 // see Transport.Reconnect
 
 	decoder wire.Decoder // owned by the reader
 
@@ -155,7 +156,7 @@ func (c *Conn) sendControl(b []byte) {
 // checkHealth is called every pingInterval. It pings the peer, and closes the connection if nothing has arrived for a
 // while, even if the socket looks healthy.
 func (c *Conn) checkHealth() {
-	if c.outdated() || c.overflowed.Load() || c.retired.Load() && c.calls.idle() {
+	if c.outdated() || c.generation != c.link.t.generation.Load() || c.overflowed.Load() || c.retired.Load() && c.calls.idle() {
 		_ = c.Close()
 		return
 	}

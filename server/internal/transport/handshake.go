@@ -31,6 +31,7 @@ type Handshake struct {
 	Hello *Hello
 	// Introduction is nil if the peer has sent none.
 	Introduction []byte
+	generation   uint32 // the transport's, before this side's introduction
 	// Expected says that the dialer has found the peer that it was looking for.
 	Expected bool
 }
@@ -92,7 +93,7 @@ func (t *Transport) admit(c net.Conn) (*Conn, error) {
 		ours.Version = protocolLatest // the older build prints it
 	}
 	_, err = c.Write(ours.Encode())
-	h := &Handshake{Conn: c, Hello: &theirs, Expected: theirs.To == ours.From}
+	h := &Handshake{Conn: c, Hello: &theirs, Expected: theirs.To == ours.From, generation: t.generation.Load()}
 	if err == nil && introduced(&ours, &theirs) {
 		if h.Introduction, err = readIntroduction(c); err == nil {
 			err = t.introduce(c, theirs.From)
@@ -150,7 +151,7 @@ func (t *Transport) greet(c net.Conn, k *Link) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Handshake{Conn: c, Hello: &theirs, Expected: theirs.From == k.id}
+	h := &Handshake{Conn: c, Hello: &theirs, Expected: theirs.From == k.id, generation: t.generation.Load()}
 	if introduced(&ours, &theirs) {
 		if err := t.introduce(c, theirs.From); err != nil {
 			return nil, err
@@ -197,7 +198,7 @@ func (t *Transport) establish(k *Link, ours *Hello, h *Handshake) (*Conn, error)
 	k.build = build
 	k.mu.Unlock()
 	c := newConn(h.Conn, k, h.Hello, build)
-	c.ours = *ours
+	c.ours, c.generation = *ours, h.generation
 	return c, c.SetDeadline(time.Time{})
 }
 

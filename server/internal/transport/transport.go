@@ -42,8 +42,8 @@ type Handler interface {
 
 // Build is what the handler has learned about a peer's program. The transport only keeps it.
 type Build struct {
-	Name      string
-	Supported uint32
+	Name                  string
+	Supported, VersionMax uint32
 }
 
 // Event is something that has happened on the link to Peer.
@@ -85,12 +85,13 @@ const LinksMax = 1024
 
 // Transport holds the links and connections of one listener. Its methods are safe for concurrent use.
 type Transport struct {
-	config   Config
-	handler  Handler
-	logger   *slog.Logger
-	context  context.Context
-	running  sync.WaitGroup
-	drifting atomic.Int32
+	config     Config
+	handler    Handler
+	logger     *slog.Logger
+	context    context.Context
+	running    sync.WaitGroup
+	drifting   atomic.Int32
+	generation atomic.Uint32 // counts the calls of Reconnect
 
 	mu    sync.Mutex
 	links map[core.ReplicaID]*Link
@@ -157,6 +158,10 @@ func (t *Transport) Status() (all []LinkStatus) {
 	}
 	return all
 }
+
+// Reconnect has the next health check close all connections whose introduction may predate the call, so that the peers
+// get a new one.
+func (t *Transport) Reconnect() { t.generation.Add(1) }
 
 // Drifting returns the number of peers whose clocks drift by more than Config.DriftPPM.
 func (t *Transport) Drifting() int32 { return t.drifting.Load() }

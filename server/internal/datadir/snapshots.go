@@ -1,0 +1,125 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// The log would take a missing snapshot for corruption, and would remove another replica's as orphans. A separate
+// snapshot directory is therefore opened only if its owner file matches the identity. The snapshots are wherever that file
+// is: an operator may move it with them to another directory, or back into the log.
+
+// placement says where a use of the data directory finds its snapshots.
+type placement struct {
+	path   string
+	record system.SnapshotDir // for the identity
+	data   string             // for the owner file
+	moved  bool               // one of the two directories has changed its path since the last start
+}
+
+// place checks the snapshot directory, and changes nothing. It returns nil if the snapshots are simply in the log.
+func (d *Dir) place(c *Claim) (*placement, error) {
+	kept, p := d.identity.Snapshots, &placement{path: d.name(logName)}
+	switch {
+	case c != nil && c.SnapshotDir != "":
+		p.path = c.SnapshotDir
+	case kept == nil:
+		return nil, nil
+	case c == nil:
+		p.path = kept.In(d.path)
+	}
+	var pathErr, dataErr error
+	p.record.Path, pathErr = filepath.Abs(p.path)
+	p.data, dataErr = filepath.Abs(d.path)
+	if within, err := filepath.Rel(p.data, p.record.Path); err == nil && filepath.IsLocal(within) {
+		p.record.Path, p.data = within, ""
+	}
+	owner, data, err := system.ReadOwner(p.path)
+	switch err = errors.Join(pathErr, dataErr, err); {
+	case err != nil || kept == nil && p.record.Path == logName:
+		return nil, err
+	case kept != nil && owner != kept.Owner:
+		return nil, refusef("%s keeps its snapshots in %s, and they are not in %s. Mount that directory, and give it as the "+
+			"snapshot directory; to change it, move all its files first. If they are lost, remove replica %d from the "+
+			"cluster and add a new one under a new id", d.path, kept.In(d.path), p.path, d.identity.ID)
+	case kept != nil:
+		p.record.Owner, p.moved = owner, p.record.Path != kept.Path || p.data != data
+		return p, nil
+	}
+	// An interrupted start of this replica may have left an owner file, but no snapshot.
+	own := fmt.Sprintf("cluster %016x, replica %d, ", uint64(c.Cluster), c.ID)
+	p.record.Owner = fmt.Sprintf("%s%016x", own, rand.Uint64())
+	files, err := system.At(p.path).ReadDir(p.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if owner != "" && (!strings.HasPrefix(owner, own) || data != p.data) || slices.ContainsFunc(files, func(f system.Entry) bool {
+		return f.Name != "LOCK" && f.Name != "lost+found" && !strings.Contains(f.Name, system.OwnerName)
+	}) {
+		return nil, refusef("the snapshot directory %s holds other files, or belongs to another data directory; give each "+
+			"replica an empty one of its own", p.path)
+	}
+	return p, nil
+}
+
+// joinSnapshots locks the snapshot directory, and adds it to the log's files. A start records where it is.
+func (d *Dir) joinSnapshots(c *Claim) error {
+	p, err := d.place(c)
+	if err != nil || p == nil {
+		return err
+	}
+	if p.record.Path != logName {
+		files, err := system.At(p.path).OpenLog(p.path)
+		if err != nil {
+			return err
+		}
+		d.files = system.JoinSnapshots(d.files, files)
+		if p, err = d.place(c); err != nil { // only what was read under the lock counts
+			return err
+		}
+	}
+	if p.moved {
+		if err := d.checkMoved(p); err != nil {
+			return err
+		}
+	}
+	sys, ownerFile := system.At(p.path), filepath.Join(p.path, system.OwnerName)
+	switch {
+	case c == nil || d.identity.Snapshots != nil && !p.moved:
+		return nil
+	case p.record.Path == logName:
+		if err := d.Update(func(i *Identity) { i.Snapshots = nil }); err != nil {
+			return err
+		}
+		return sys.RemoveAll(ownerFile)
+	}
+	if err := sys.ReplaceFile(ownerFile, []byte(p.record.Owner+"\n"+p.data+"\n")); err != nil || d.isNew {
+		d.identity.Snapshots = &p.record // the first Update saves it
+		return err
+	}
+	return d.Update(func(i *Identity) { i.Snapshots = &p.record })
+}
+
+// checkMoved refuses an incomplete move, and an outdated copy of either directory.
+func (d *Dir) checkMoved(p *placement) error {
+	v, err := wal.Verify(d.files)
+	if err != nil {
+		return err
+	}
+	names, err := d.files.Names()
+	isSnapshot := func(name string) bool { return strings.HasPrefix(name, "snapshot-") }
+	missing := func(f wal.Damage) bool { return isSnapshot(f.File) && !slices.Contains(names, f.File) }
+	if err == nil && (slices.ContainsFunc(v.Damage, missing) || v.Snapshot == nil && slices.ContainsFunc(names, isSnapshot)) {
+		return refusef("the snapshots in %s do not match the log in %s. One of the two is an incomplete or outdated copy; "+
+			"start the replica on the originals, at their previous paths", p.path, d.path)
+	}
+	return err
+}
