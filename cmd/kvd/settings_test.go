@@ -34,11 +34,18 @@ func TestSettingsAsPeopleWriteThem(t *testing.T) {
 		{`record = "C:\temp\new"`, "", false, "control character"},
 		{`log_level = "warn"`, "", false, "write log-level"},
 		{`log-level = warn`, "", false, "kvd.toml: line 3: "},
-		{`log-level = "loud"`, "", false, "--log-level loud"},
+		{`log-level = "loud"`, "", false, "kvd.toml: line 3: --log-level loud"},
 		{`election-ticks = 1e2`, "", true, "election-ticks = 100\n"},
 		{`election-ticks = "0100"`, "", true, "election-ticks = 100\n"},
 		{`election-ticks = 30.5`, "", false, "want a whole number"},
 		{`election-ticks = 10`, "", false, "at least 3 heartbeat intervals"},
+		{`batch-bytes = 0`, "", false, "line 3: --batch-bytes 0: want 1 byte"},
+		{"a = " + strings.Repeat("[", 100_000), "", false, "line 3: lists, tables or dotted keys are nested more than 8 deep"},
+		{"a = " + strings.Repeat("{b = ", 9), "", false, "nested more than 8 deep"},
+		{"a = \"\"\"x\"\"\"\"\n" + strings.Repeat("a.", 9), "", false, "line 4: lists, tables or dotted keys"},
+		{`cluster = "[[[[[[[[[\".........{{{{{{{{{" # [[[[[[[[[ it's`, "", true, "cluster = \"[[["},
+		{"#" + strings.Repeat("x", 256<<10), "", false, "larger than the limit of 256 KiB"},
+		{`config = "other.toml"`, "", false, `line 3: there is no setting "config"`},
 		{`tick = 10`, "", false, "want a duration with a unit"},
 		{`profile = "yes"`, "", false, "want true or false"},
 		{`listen-redis = 6379`, "", false, "want HOST:PORT"},
@@ -72,5 +79,31 @@ func TestSettingsAsPeopleWriteThem(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestMembersFromAFile(t *testing.T) {
+	const one, two = "1=127.0.0.1:1,127.0.0.1:2", "2=127.0.0.1:3,127.0.0.1:4"
+	const found = "--listen-clients and --listen-redis are both 127.0.0.1:4" // replica 2 has got its addresses
+	for _, c := range []struct{ text, flag, says string }{
+		{one + "\n" + two, "", found},
+		{"\ufeff# founders\r\n\r\n" + one + " # first\r\n\t2 = 127.0.0.1:3 ,\u00a0127.0.0.1:4\r\n", "", found},
+		{one + "\r" + two, "--join=127.0.0.1:2", found},
+		{one, "--member=" + two, found},
+		{one + "\n" + two, "--member=" + two, "2 is given twice"},
+		{one + "\n\n2=127.0.0.1:3", "", "members: line 3: --member 2=127.0.0.1:3: want ID="},
+		{one + "\n2=127.0.0.1:1,127.0.0.1:4", "", "members: line 2: --member 2: "},
+		{one + " " + two, "", "members: line 1: "},
+		{"# none\n", "", "lists no member"},
+		{strings.Repeat("\n", 256<<10+1), "", "larger than the limit of 256 KiB"},
+	} {
+		dir := t.TempDir()
+		write(t, filepath.Join(dir, "members"), c.text)
+		var out strings.Builder
+		code := run(t.Context(), append([]string{"start", "--id=2", "--dir", dir, "--member-file", filepath.Join(dir, "members"),
+			"--listen-redis=127.0.0.1:4", "--print-config"}, strings.Fields(c.flag)...), &out, &out)
+		if code != 2 || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%.80q %s: exit code %d, want %q:\n%s", c.text, c.flag, code, c.says, &out)
+		}
 	}
 }

@@ -48,6 +48,7 @@ func (s *storeFlags) Open(c *server.Config, replicas int) (daemon.Instance, erro
 type store struct {
 	io.Closer // the engine
 	options   kvserver.Options
+	limits    storeOptions
 }
 
 func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
@@ -56,7 +57,7 @@ func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &store{engine, kvserver.Options{Changes: kvserver.NewChanges(machine)}}
+	s := &store{engine, kvserver.Options{Changes: kvserver.NewChanges(machine)}, o}
 	o.limit(c, &s.options)
 	c.Machine = machine
 	return s, nil
@@ -70,5 +71,6 @@ func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Front
 	running, stop := context.WithCancel(context.Background())
 	waitWhenFull(running, s.Closer, setup.Logger)
 	redis := kvserver.NewRedis(replica, o)
-	return daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: o.Changes.Close, Stop: stop}, nil
+	return daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: o.Changes.Close, Stop: stop,
+		Limit: func(c *server.Config) { s.limits.limit(c, new(kvserver.Options)) }}, nil
 }

@@ -1,11 +1,28 @@
-// Package textfile undoes the encodings in which editors and shells save text.
+// Package textfile reads the files that people type. It undoes the encodings in which editors and shells save text.
 package textfile
 
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
 	"unicode/utf16"
 )
+
+// Read returns the decoded content of a file. It refuses one of more than kibMax KiB without reading the rest.
+func Read(name string, kibMax int) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, int64(kibMax)<<10+1))
+	if len(text) > kibMax<<10 {
+		return nil, fmt.Errorf("%s is larger than the limit of %d KiB; is it the right file?", name, kibMax)
+	}
+	return Decode(text), err
+}
 
 // Decode returns text in UTF-8, without a byte order mark. It converts UTF-16 that begins with one, which is what
 // Windows PowerShell writes for ">". Anything else is returned unchanged.

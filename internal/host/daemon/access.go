@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/internal/host/connlimit"
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
@@ -24,14 +25,12 @@ type Setup struct {
 	Logger         *slog.Logger
 }
 
-func (o *startOptions) secretFiles() secrets.Files {
-	return secrets.Files{Cert: o.cert, Key: o.key, CA: o.ca, Token: o.token}
-}
-
 // setup reads the secrets. It requires that config has succeeded.
 func (o *startOptions) setup(logger *slog.Logger) (a *Setup, err error) {
-	a = &Setup{Peers: o.peers, Clients: o.clients, Redis: o.redis, Profile: o.profile, ClientsMax: o.tuning.clientsMax(),
-		Logger: logger}
+	a = &Setup{Peers: o.peers, Clients: o.clients, Redis: o.redis, Profile: o.profile, ClientsMax: connlimit.Max(), Logger: logger}
+	if o.maxClients != 0 {
+		a.ClientsMax = int(min(uint64(o.maxClients), uint64(a.ClientsMax)))
+	}
 	var own []string
 	for _, at := range []string{o.self.Address, o.self.Client} {
 		if host, _, err := net.SplitHostPort(at); err == nil && !address.IsWildcard(at) {
@@ -42,7 +41,7 @@ func (o *startOptions) setup(logger *slog.Logger) (a *Setup, err error) {
 	if !address.IsLoopback(o.clients) { // a sidecar proxy delivers the requests of other machines over loopback
 		a.Hosts = []string{"*"}
 	}
-	a.Secrets, err = secrets.Open(o.secretFiles(), own, logger)
+	a.Secrets, err = secrets.Open(o.files, own, logger)
 	return a, err
 }
 

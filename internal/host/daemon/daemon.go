@@ -71,6 +71,8 @@ type Frontend struct {
 	Drain func()
 	// Stop, if not nil, is called before the replica is closed.
 	Stop func()
+	// Limit, if not nil, adjusts a reloaded configuration as App.Open has adjusted the first.
+	Limit func(*server.Config)
 }
 
 // RedisServer has the methods of kvserver.Redis.

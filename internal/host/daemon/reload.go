@@ -7,11 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-)
 
-// reloadable lists the settings that take effect without a restart.
-var reloadable = map[string]bool{"log-level": true, "election-ticks": true, "heartbeat-ticks": true,
-	"token-file": true, "tls-cert": true, "tls-key": true, "tls-ca": true}
+	"github.com/seaworthy-raft/seaworthy/server"
+)
 
 // reload reads the environment, the configuration file and the secrets again, and applies the reloadable settings.
 // Secrets and settings fail independently: a mistake in one must not keep a withdrawn token valid.
@@ -20,11 +18,11 @@ func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *Proces
 	if err != nil {
 		return errors.Join(err, p.setup.Secrets.Reload(p.setup.Secrets.Files()))
 	}
-	secretsErr := p.setup.Secrets.Reload(next.secretFiles())
-	_, err = next.config()
+	secretsErr := p.setup.Secrets.Reload(next.files)
+	c, err := next.config()
 	level, levelErr := next.level()
-	if err = errors.Join(err, levelErr); err == nil {
-		err = o.changeTicks(ctx, p, next.electionTicks, next.heartbeatTicks)
+	if err = errors.Join(next.locate(err), next.locate(levelErr)); err == nil {
+		err = o.apply(ctx, p, &c)
 	}
 	if err != nil {
 		return errors.Join(err, secretsErr)
@@ -32,13 +30,13 @@ func (o *startOptions) reload(ctx context.Context, cmd *cobra.Command, p *Proces
 	o.logLevel.Set(level)
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		now := fresh.Flags().Lookup(f.Name) // fresh has no --help
-		if now != nil && !reloadable[f.Name] && now.Value.String() != f.Value.String() {
+		if now != nil && !has(f, reloads) && now.Value.String() != f.Value.String() {
 			logger.Warn("this setting has changed, and takes effect after a restart", "setting", f.Name)
 		}
 	})
 	if secretsErr == nil {
-		logger.Info("settings read again", "log-level", level, "election-ticks", next.electionTicks,
-			"heartbeat-ticks", next.heartbeatTicks)
+		logger.Info("settings read again", "log-level", level, "election-ticks", c.ElectionTicks,
+			"heartbeat-ticks", c.HeartbeatTicks)
 	}
 	return secretsErr
 }
@@ -57,21 +55,26 @@ func (p *Program) reread(cmd *cobra.Command) (*startOptions, *cobra.Command, err
 			failed = append(failed, fresh.Flags().Set(f.Name, v))
 		}
 	})
-	return next, fresh, errors.Join(append(failed, p.loadSettings(fresh))...)
+	return next, fresh, errors.Join(append(failed, next.loadSettings(fresh.Flags()))...)
 }
 
-// changeTicks gives the replica new timeouts. It cannot know that its peers have them too, so it keeps honoring those
-// of its start, which all replicas share. The core holds only one change at a time (core.Settings), so an earlier one
-// is withdrawn first.
-func (o *startOptions) changeTicks(ctx context.Context, p *Process, election, heartbeat uint32) error {
+// apply gives the replica the reloadable part of c. It cannot know that its peers have the new timeouts too, so it keeps
+// honoring those of its start, which all replicas share. The core holds only one change of them at a time
+// (core.Settings), so an earlier one is withdrawn first.
+func (o *startOptions) apply(ctx context.Context, p *Process, c *server.Config) error {
+	if p.frontend.Limit != nil {
+		p.frontend.Limit(c)
+	}
 	s, err := p.Replica.Settings(ctx)
-	if err != nil || s.ElectionTicks == election && s.HeartbeatTicks == heartbeat {
+	if err == nil && (s.ElectionTicks != c.ElectionTicks || s.HeartbeatTicks != c.HeartbeatTicks) {
+		s.ElectionTicks, s.HeartbeatTicks = o.base.ElectionTicks, o.base.HeartbeatTicks
+		err = p.Replica.Configure(ctx, s)
+	}
+	if s.ElectionTicks, s.HeartbeatTicks, s.Limits = c.ElectionTicks, c.HeartbeatTicks, c.Limits; err == nil {
+		err = p.Replica.Configure(ctx, s)
+	}
+	if err != nil {
 		return err
 	}
-	s.ElectionTicks, s.HeartbeatTicks = o.electionTicks, o.heartbeatTicks
-	if err := p.Replica.Configure(ctx, s); err != nil {
-		return err
-	}
-	s.ElectionTicks, s.HeartbeatTicks = election, heartbeat
-	return p.Replica.Configure(ctx, s)
+	return p.Replica.Tune(c.Tuning())
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -19,7 +20,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// A reload applies new ticks, a new token and a new log level to the running replica. Invalid settings change
+// A reload applies new ticks, limits, snapshot settings, a token and a log level to the running replica. Invalid settings change
 // nothing, but do not hold back a token.
 func TestReloadTakesEffect(t *testing.T) {
 	t.Parallel()
@@ -30,7 +31,7 @@ func TestReloadTakesEffect(t *testing.T) {
 	o := &startOptions{program: &Program{Name: "test", Flags: func(*pflag.FlagSet) App { return plainStore{} }}}
 	cmd := o.command()
 	flags := []string{"--id=1", "--dir", filepath.Join(dir, "data"), "--member=1=" + addresses(t), "--config", config, "--token-file", tokenFile}
-	if err := errors.Join(cmd.ParseFlags(flags), o.program.loadSettings(cmd)); err != nil {
+	if err := errors.Join(cmd.ParseFlags(flags), o.loadSettings(cmd.Flags())); err != nil {
 		t.Fatal(err)
 	}
 	c, setup, err := o.prepare(t.Output())
@@ -77,6 +78,17 @@ func TestReloadTakesEffect(t *testing.T) {
 	}
 	check("after a reload", 60, 10, "second", true)
 
+	write(t, config, "snapshot-bytes = '1GiB'\nsnapshot-interval = '1h'\nretain-snapshots = 2\nmax-cluster-version = 3\n"+
+		"trailing-log-bytes = 7\nsnapshot-chunk-bytes = 4096\n")
+	if err := o.reload(t.Context(), cmd, p, logger); err != nil {
+		t.Fatal(err)
+	}
+	want := server.Tuning{SnapshotBytes: 1 << 30, SnapshotInterval: time.Hour, LogMemoryBytes: 5 << 29, LogMemoryPercent: 9,
+		RetainSnapshots: 2, ClusterVersionMax: 3}
+	if s, err := p.Replica.Settings(t.Context()); err != nil || s.Limits.TrailingBytes != 7 || s.Limits.ChunkBytes != 4096 || p.Replica.Tuning() != want {
+		t.Errorf("after a reload of snapshot and log settings: %+v and %+v (%v)", s.Limits, p.Replica.Tuning(), err)
+	}
+
 	for _, ticks := range []uint32{90, 20, 30, 60} {
 		write(t, config, fmt.Sprintf("election-ticks = %d\n", ticks))
 		if err := o.reload(t.Context(), cmd, p, logger); err != nil {
@@ -120,7 +132,7 @@ func (s plainStore) Open(c *server.Config, _ int) (Instance, error) {
 
 func (plainStore) Serve(s *server.Server, setup *Setup) (Frontend, error) {
 	redis := kvserver.NewRedis(s, kvserver.Options{Tokens: setup.Options().Tokens})
-	return Frontend{HTTP: redis.Web(), Redis: redis}, nil
+	return Frontend{HTTP: redis.Web(), Redis: redis, Limit: func(c *server.Config) { c.LogMemoryPercent = 9 }}, nil
 }
 
 func write(t *testing.T, name, text string) {

@@ -20,33 +20,40 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
-// These two flags cannot be set in the configuration file.
+// Limits of the configuration file and of the file of members. No setting needs more than one list.
 const (
-	configFlag = "config"
-	printFlag  = "print-config"
+	fileKiBMax = 256
+	depthMax   = 8
 )
 
 // loadSettings fills the flags that were not given from the environment, and the remaining ones from the configuration
 // file.
-func (p *Program) loadSettings(cmd *cobra.Command) error {
-	flags := cmd.Flags()
+func (o *startOptions) loadSettings(flags *pflag.FlagSet) error {
 	given := map[string]bool{}
 	flags.Visit(func(f *pflag.Flag) { given[f.Name] = true })
-	if err := p.loadEnvironment(flags, given); err != nil {
+	if err := o.program.loadEnvironment(flags, given); err != nil || o.configFile == "" {
 		return err
 	}
-	name, err := flags.GetString(configFlag)
-	if err != nil || name == "" {
-		return err
-	}
-	text, err := os.ReadFile(name)
+	text, err := textfile.Read(o.configFile, fileKiBMax)
 	if err != nil {
 		return err
 	}
-	if err := p.loadFile(string(textfile.Decode(text)), flags, given); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+	if err := o.loadFile(string(text), flags, given); err != nil {
+		return fmt.Errorf("%s: %w", o.configFile, err)
 	}
 	return nil
+}
+
+// locate adds the line of the configuration file to an error that begins with the flag of a setting from there.
+func (o *startOptions) locate(err error) error {
+	if err == nil {
+		return nil
+	}
+	name, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "--"), " ")
+	if line := o.lines[strings.TrimRight(name, ":,")]; line != 0 {
+		return fmt.Errorf("%s: line %d: %w", o.configFile, line, err)
+	}
+	return err
 }
 
 // serviceLink matches the variables that Kubernetes sets in every pod for a Service whose name begins with the
@@ -84,7 +91,11 @@ func (p *Program) loadEnvironment(flags *pflag.FlagSet, given map[string]bool) e
 func flagName(spelling string) string { return strings.ReplaceAll(strings.ToLower(spelling), "_", "-") }
 
 // loadFile sets the flags that are not in given from TOML.
-func (p *Program) loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
+func (o *startOptions) loadFile(text string, flags *pflag.FlagSet, given map[string]bool) error {
+	if err := checkDepth(text); err != nil {
+		return err
+	}
+	o.lines = map[string]int{}
 	var file map[string]any
 	if _, err := toml.Decode(text, &file); err != nil {
 		if wrong, ok := errors.AsType[toml.ParseError](err); ok {
@@ -94,24 +105,53 @@ func (p *Program) loadFile(text string, flags *pflag.FlagSet, given map[string]b
 	}
 	for _, key := range slices.Sorted(maps.Keys(file)) {
 		var err error
+		line := 0 // the library does not export the positions of keys
+		if at := regexp.MustCompile(`(?m)^[ \t\["']*` + regexp.QuoteMeta(key) + `[ \t"']*[=.\]]`).FindStringIndex(text); at != nil {
+			line = 1 + strings.Count(text[:at[0]], "\n")
+		}
 		switch f := flags.Lookup(flagName(key)); {
-		case f == nil || f.Name == configFlag || f.Name == printFlag || f.Name == "help":
-			err = fmt.Errorf("there is no setting %q; %s start --help lists them", key, p.Name)
+		case f == nil || !inFile(f):
+			err = fmt.Errorf("there is no setting %q; %s start --help lists them", key, o.program.Name)
 		case f.Name != key:
 			err = fmt.Errorf("there is no setting %q; write %s", key, f.Name)
 		case !given[key]:
+			o.lines[key] = line
 			if err = setFromTOML(f, file[key]); err != nil {
 				err = fmt.Errorf("%s: %w", key, err)
 			}
 		}
-		if err == nil {
-			continue
+		if err != nil && line != 0 {
+			return fmt.Errorf("line %d: %w", line, err)
+		} else if err != nil {
+			return err
 		}
-		// The library does not export the positions of keys.
-		if at := regexp.MustCompile(`(?m)^[ \t\["']*` + regexp.QuoteMeta(key) + `[ \t"']*[=.\]]`).FindStringIndex(text); at != nil {
-			err = fmt.Errorf("line %d: %w", 1+strings.Count(text[:at[0]], "\n"), err)
+	}
+	return nil
+}
+
+func inFile(f *pflag.Flag) bool { return !has(f, notInFile) && f.Name != "help" }
+
+// tomlToken matches TOML's strings, even unfinished ones, its comments, and the characters that decide about nesting.
+var tomlToken = regexp.MustCompile(`(?s)"""(?:\\.|.)*?(?:"{3,5}|$)|'''.*?(?:'{3,5}|$)|"(?:\\.|[^"\n])*"?|'[^'\n]*'?|#[^\n]*|[\[\]{}.,=\n]`)
+
+// checkDepth refuses deep brackets and dotted keys, on which the TOML library would spend unbounded stack or time.
+func checkDepth(text string) error {
+	brackets, dots := 0, 0
+	for _, at := range tomlToken.FindAllStringIndex(text, -1) {
+		switch text[at[0]] {
+		case '[', '{':
+			brackets++
+		case ']', '}':
+			brackets--
+		case '.':
+			dots++
+		case ',', '=', '\n':
+			dots = 0
 		}
-		return err
+		if max(brackets, dots) > depthMax {
+			return fmt.Errorf("line %d: lists, tables or dotted keys are nested more than %d deep; a value with dots needs quotes",
+				1+strings.Count(text[:at[0]], "\n"), depthMax)
+		}
 	}
 	return nil
 }
@@ -123,7 +163,7 @@ func setFromTOML(f *pflag.Flag, value any) error {
 		values = []any{value}
 	}
 	if len(values) != 1 && !takesList(f) {
-		if f.Name == "tls-ca" || f.Name == "token-file" {
+		if has(f, oneFile) {
 			return errors.New("want one file, not a list; that file may hold several certificates or tokens")
 		}
 		return errors.New("want one value, not a list")
@@ -150,12 +190,12 @@ func setFromTOML(f *pflag.Flag, value any) error {
 // takesList reports whether a flag has several values.
 func takesList(f *pflag.Flag) bool {
 	_, repeatable := f.Value.(pflag.SliceValue)
-	return repeatable || f.Name == "join"
+	return repeatable || has(f, commaList)
 }
 
 // setFlag sets a flag to one word or, if it takes a list, to several.
 func setFlag(f *pflag.Flag, words []string) error {
-	if f.Name == "join" {
+	if has(f, commaList) {
 		words = []string{strings.Join(splitList(strings.Join(words, ",")), ",")}
 	}
 	for _, word := range words {
@@ -210,7 +250,7 @@ func printSettings(cmd *cobra.Command, out io.Writer) error {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		text := f.Value.String()
 		switch v, isList := f.Value.(pflag.SliceValue); {
-		case f.Name == configFlag || f.Name == printFlag || f.Name == "help" || text == "":
+		case !inFile(f) || text == "":
 		case isList:
 			settings[f.Name] = v.GetSlice()
 		case f.Value.Type() == "bool":

@@ -9,11 +9,11 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,38 +24,34 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// startOptions holds the flags of the command start.
+// startOptions holds the settings of the command start; see define.
 type startOptions struct {
 	program *Program
 	app     App
 
-	id              uint64
-	self            node.Member // this replica's advertised addresses
-	dir, cluster    string
-	members         []string
-	peers, clients  string
-	redis           string
-	cert, key, ca   string
-	token           string
-	allowedHosts    []string
-	record          string
-	join            string
-	forbidFounding  bool
-	openToEverybody bool
-	profile         bool
+	base                  server.Config // the settings that need no conversion
+	id, chunkBytes        uint64
+	retainSnapshots       uint16
+	maxClients            uint32
+	cluster, join         string
+	members               []string
+	memberFile            string
+	peers, clients, redis string
+	files                 secrets.Files
+	allowedHosts          []string
+	openToEverybody       bool
+	profile, print        bool
+	levelName, logFormat  string
+	configFile            string
 
-	tick                          time.Duration
-	electionTicks, heartbeatTicks uint32
-	leaseDriftPPM                 uint32
-	compareInterval               time.Duration
-
-	tuning tuning
-
-	levelName, logFormat string
-	logLevel             slog.LevelVar
+	lines    map[string]int // of the settings that configFile has supplied
+	self     node.Member    // this replica's advertised addresses
+	logLevel slog.LevelVar
 }
 
 // command returns the command start.
@@ -81,9 +77,9 @@ are unreachable, so set --forbid-founding once the cluster exists.
 
 Every flag can also be set in the environment ($ENV_LISTEN_PEERS for --listen-peers;
 separate members with spaces) or in a TOML file (--config). Flags override the
-environment, which overrides the file. SIGHUP reloads log-level, election-ticks,
-heartbeat-ticks and the TLS and token files; other settings need a restart. Those files
-are also reloaded whenever they change.`),
+environment, which overrides the file. SIGHUP applies the settings marked [reloads];
+the others need a restart. The TLS and token files are also reloaded whenever they
+change.`),
 		Example: o.program.expand(`  $name start --id 1 --dir /var/lib/$name \
     --member 1=10.0.0.1:7000,10.0.0.1:8000 \
     --member 2=10.0.0.2:7000,10.0.0.2:8000 \
@@ -93,10 +89,10 @@ are also reloaded whenever they change.`),
     --join 10.0.0.1:8000,10.0.0.2:8000`),
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := o.program.loadSettings(cmd); err != nil {
+			if err := o.loadSettings(cmd.Flags()); err != nil {
 				return cli.Usage(err)
 			}
-			if print, _ := cmd.Flags().GetBool(printFlag); print {
+			if o.print {
 				return o.printConfig(cmd)
 			}
 			c, setup, err := o.prepare(cmd.ErrOrStderr())
@@ -133,42 +129,7 @@ are also reloaded whenever they change.`),
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.Uint64Var(&o.id, "id", 0, "this replica's id: a `number` from 1 up, never reused for another replica")
-	f.StringVar(&o.dir, "dir", "", "data `directory`")
-	o.app = o.program.Flags(f)
-	f.StringVar(&o.cluster, "cluster", o.program.Name, "`name` of the cluster: the same on all its replicas, and unique among clusters")
-	f.StringArrayVar(&o.members, "member", nil,
-		"a founding member with its peer and client address, as `ID=PEERS,CLIENTS`; repeatable")
-	f.StringVar(&o.peers, "listen-peers", "", "`address` to listen on for peers (default: from --member)")
-	f.StringVar(&o.clients, "listen-clients", "", "`address` to listen on for HTTP clients (default: from --member)")
-	f.StringVar(&o.redis, "listen-redis", "", "`address` to listen on for Redis clients (default: none)")
-	f.StringVar(&o.cert, "tls-cert", "", "`file` with this replica's TLS certificate, for peers and clients; reloaded when it changes")
-	f.StringVar(&o.key, "tls-key", "", "`file` with the certificate's private key")
-	f.StringVar(&o.ca, "tls-ca", "", "`file` with the certificates of the CAs that sign those of the replicas")
-	f.StringVar(&o.token, "token-file", "", "`file` with the bearer tokens that clients may present, one on each line")
-	f.StringArrayVar(&o.allowedHosts, "allow-host", nil,
-		"also serve this host `name` on loopback without a token, as behind a proxy; repeatable")
-	f.StringVar(&o.record, "record", "",
-		"record all Raft inputs in this `directory`, for simrun replay; uses up to 3 GiB")
-	f.StringVar(&o.join, "join", "", "join the running cluster at these client `addresses`, separated by commas")
-	f.BoolVar(&o.forbidFounding, "forbid-founding", false,
-		"refuse to found a cluster in an empty --dir; set it after the first start")
-	f.DurationVar(&o.tick, "tick", 10*time.Millisecond, "`duration` of a tick; the same on all replicas, and permanent")
-	f.Uint32Var(&o.electionTicks, "election-ticks", 30,
-		"election timeout in `ticks`; randomized up to twice this value")
-	f.Uint32Var(&o.heartbeatTicks, "heartbeat-ticks", 5, "heartbeat interval in `ticks`")
-	f.Uint32Var(&o.leaseDriftPPM, "lease-drift-ppm", 0,
-		"enable lease reads, assuming that clock rates differ by at most this many `ppm`")
-	f.DurationVar(&o.compareInterval, "compare-interval", server.DefaultCompareInterval,
-		"compare the replicas' states after each `duration`; the same on all replicas, and 0 turns it off")
-	o.tuning.addFlags(f)
-	f.StringVar(&o.levelName, "log-level", "info", "debug (logs every request), info, warn or error")
-	f.StringVar(&o.logFormat, "log-format", "text", "text or json")
-	f.BoolVar(&o.profile, "profile", false, "serve pprof profiles under /debug/pprof/")
-	f.BoolVar(&o.openToEverybody, "insecure-open-to-everybody", false,
-		"allow listening on non-loopback addresses without TLS or a token")
-	f.String(configFlag, "", "TOML `file` with settings named like these flags")
-	f.Bool(printFlag, false, "print the effective settings, check them and their files, and exit")
+	o.define(f)
 	readDecimal(f)
 	return cmd
 }
@@ -177,7 +138,7 @@ are also reloaded whenever they change.`),
 func (o *startOptions) prepare(log io.Writer) (c server.Config, setup *Setup, err error) {
 	c, err = o.config()
 	logger, loggerErr := o.logger(log)
-	if err = errors.Join(err, loggerErr); err == nil {
+	if err = errors.Join(o.locate(err), o.locate(loggerErr)); err == nil {
 		setup, err = o.setup(logger)
 	}
 	return c, setup, err
@@ -245,9 +206,8 @@ func (o *startOptions) logger(to io.Writer) (*slog.Logger, error) {
 }
 
 func (o *startOptions) config() (c server.Config, err error) {
-	c = server.Config{ID: core.ReplicaID(o.id), Dir: o.dir, Record: o.record, Tick: o.tick, ForbidFounding: o.forbidFounding,
-		ElectionTicks: o.electionTicks, HeartbeatTicks: o.heartbeatTicks, LeaseDriftPPM: o.leaseDriftPPM,
-		CompareInterval: o.compareInterval}
+	c = o.base
+	c.ID, c.RetainSnapshots, c.Limits.ChunkBytes = core.ReplicaID(o.id), int(o.retainSnapshots), uint32(o.chunkBytes)
 	if c.ID == 0 {
 		return c, errors.New("--id is missing: give each replica its own number, from 1 up")
 	}
@@ -257,31 +217,14 @@ func (o *startOptions) config() (c server.Config, err error) {
 	if err := o.app.Check(); err != nil {
 		return c, err
 	}
-	if o.compareInterval < 0 {
-		return c, errors.New("--compare-interval must not be negative")
-	}
 	c.Cluster = clusterID(o.cluster)
-	if o.electionTicks/3 < o.heartbeatTicks || o.electionTicks > 1<<20 || o.heartbeatTicks == 0 || o.tick <= 0 {
-		return c, errors.New("--tick, --election-ticks, --heartbeat-ticks: all must be positive, " +
-			"and the election timeout must be at least 3 heartbeat intervals and at most 1048576 ticks")
-	}
-	if err := o.tuning.apply(&c); err != nil {
+	if err := o.checkRanges(); err != nil {
 		return c, err
 	}
-	for _, text := range o.members {
-		m, err := parseMember(text)
-		// Addresses that an older build has accepted must not prevent a restart. A lone replica may listen on any port.
-		anyPort := len(o.members) == 1 && o.join == "" && strings.HasPrefix(m.Address, "127.0.0.1:0 ")
-		if err == nil && !hasReplica(o.dir) && !anyPort {
-			err = checkMember(m, c.Founding)
-		}
-		if err != nil {
-			return c, err
-		}
-		if slices.ContainsFunc(c.Founding, func(o core.Member) bool { return o.ID == m.ID }) {
-			return c, fmt.Errorf("--member: %d is given twice", m.ID)
-		}
-		c.Founding = append(c.Founding, m)
+	if c.Founding, err = o.readMembers(); err != nil {
+		return c, err
+	}
+	for _, m := range c.Founding {
 		if peers, clients := server.SplitAddress(m.Address); m.ID == c.ID {
 			c.Address = m.Address
 			o.peers, o.clients = cmp.Or(o.peers, peers), cmp.Or(o.clients, clients)
@@ -320,7 +263,7 @@ func (o *startOptions) config() (c server.Config, err error) {
 				return c, fmt.Errorf("%s and %s are both %s: give each its own port", earlier.flag, l.flag, l.address)
 			}
 		}
-		if !address.IsLoopback(l.address) && (o.cert == "" || o.token == "") && !o.openToEverybody {
+		if !address.IsLoopback(l.address) && (o.files.Cert == "" || o.files.Token == "") && !o.openToEverybody {
 			return c, fmt.Errorf("%s: others can reach %s, and could read and change everything; "+
 				"give --tls-cert, --tls-key, --tls-ca and --token-file or, on a network that you trust, "+
 				"--insecure-open-to-everybody", l.flag, l.address)
@@ -328,6 +271,90 @@ func (o *startOptions) config() (c server.Config, err error) {
 	}
 	return c, nil
 }
+
+// checkRanges validates the numbers and durations.
+func (o *startOptions) checkRanges() error {
+	c, l := &o.base, &o.base.Limits
+	for _, s := range []struct {
+		flag string
+		size uint64
+	}{{"batch-bytes", l.MessageBytes}, {"inflight-bytes", l.InflightBytes}, {"apply-batch-bytes", l.ApplyBytes},
+		{"snapshot-chunk-bytes", o.chunkBytes}} {
+		if s.size == 0 || s.size > core.LimitBytesMax {
+			return fmt.Errorf("--%s %s: want 1 byte to 255MiB", s.flag, (*cli.Size)(&s.size))
+		}
+	}
+	switch {
+	case c.CompareInterval < 0:
+		return errors.New("--compare-interval must not be negative")
+	case c.Tick <= 0:
+		return errors.New("--tick must be positive")
+	case c.HeartbeatTicks == 0:
+		return errors.New("--heartbeat-ticks must be positive")
+	case c.ElectionTicks/3 < c.HeartbeatTicks || c.ElectionTicks > 1<<20:
+		return errors.New("--election-ticks, --heartbeat-ticks: the election timeout must be at least 3 heartbeat intervals " +
+			"and at most 1048576 ticks")
+	case l.InflightMessages == 0 || l.InflightMessages > 4096:
+		return errors.New("--inflight-messages: want 1 to 4096")
+	case c.SnapshotBytes == 0:
+		return errors.New("--snapshot-bytes must be positive")
+	case c.SnapshotInterval < 0:
+		return errors.New("--snapshot-interval must not be negative")
+	case c.LogMemoryBytes != 0 && c.LogMemoryBytes < 1<<20:
+		return errors.New("--log-memory-bytes must be at least 1MiB")
+	}
+	return nil
+}
+
+// readMembers returns the members of --member and --member-file. A replica that joins takes only itself from the file, so
+// that all replicas can have the same one.
+func (o *startOptions) readMembers() (members []core.Member, err error) {
+	// Addresses that an older build has accepted must not prevent a restart. A lone replica may listen on any port.
+	lone, restart := len(o.members) == 1 && o.join == "" && o.memberFile == "", hasReplica(o.base.Dir)
+	add := func(text string) error {
+		m, err := parseMember(text)
+		if err == nil && !restart && !(lone && strings.HasPrefix(m.Address, "127.0.0.1:0 ")) {
+			err = checkMember(m, members)
+		}
+		if err == nil && slices.ContainsFunc(members, func(o core.Member) bool { return o.ID == m.ID }) {
+			err = fmt.Errorf("--member: %d is given twice", m.ID)
+		}
+		members = append(members, m)
+		return err
+	}
+	if o.memberFile != "" {
+		text, err := textfile.Read(o.memberFile, fileKiBMax)
+		if err != nil {
+			return nil, fmt.Errorf("--member-file: %w", err)
+		}
+		for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n") {
+			if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) == "" {
+				continue
+			}
+			if err = add(aroundSeparator.ReplaceAllString(strings.TrimSpace(line), "$1")); len(members) > membersMax {
+				err = fmt.Errorf("there are more than %d members", membersMax)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("%s: line %d: %w", o.memberFile, i+1, err)
+			}
+		}
+		if len(members) == 0 {
+			return nil, fmt.Errorf("--member-file: %s lists no member; want lines such as 1=10.0.0.1:7000,10.0.0.1:8000", o.memberFile)
+		}
+		members = slices.DeleteFunc(members, func(m core.Member) bool { return o.join != "" && uint64(m.ID) != o.id })
+	}
+	for _, text := range o.members {
+		if err := add(text); err != nil {
+			return nil, err
+		}
+	}
+	return members, nil
+}
+
+// membersMax bounds the file of members, each of which is compared with all earlier ones.
+const membersMax = 256
+
+var aroundSeparator = regexp.MustCompile(`[\s\pZ]*([=,])[\s\pZ]*`)
 
 // clusterID derives the cluster ID from its name.
 func clusterID(name string) core.ClusterID {
