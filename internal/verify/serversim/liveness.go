@@ -162,7 +162,7 @@ func (c *Cluster) converged(ctx context.Context) error {
 				return fmt.Errorf("%v has %v at %q instead of %q", n, other, got.Member(m.ID).Address, m.Address)
 			}
 		}
-		if v := p.Server.Version(); v.Cluster != c.version().Supported && len(want.Learners) == 0 {
+		if v := p.Server.Version(); v.Cluster != c.allowedVersion() && len(want.Learners) == 0 {
 			return fmt.Errorf("%v is at cluster version %d of %d", n, v.Cluster, v.Supported)
 		}
 	}

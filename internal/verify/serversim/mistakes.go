@@ -121,10 +121,15 @@ func (c *Cluster) startWithWrongFlags(n *node, s plan.Step) {
 	})
 	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
 	what := [...]string{"tick", "ID", "cluster ID"}[s.Variant%3]
+	if w.Plan.Options.SnapshotDir && s.Variant%2 == 0 {
+		what = "snapshot directory"
+	}
 	err := p.run(func(config *server.Config) {
 		switch config.Founding = nil; what {
 		case "tick":
 			config.Tick = time.Millisecond
+		case "snapshot directory":
+			config.SnapshotDir = [...]string{"", config.SnapshotDir + "-other"}[s.Variant/2%2]
 		case "ID":
 			config.ID += 100
 		default:

@@ -2,15 +2,19 @@ package serversim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/recording"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -22,6 +26,9 @@ import (
 func (p *Process) setOptions() {
 	o, c := &p.world.Plan.Options, &p.config
 	c.SnapshotInterval, c.LogMemoryPercent, c.RetainSnapshots = o.SnapshotInterval, o.LogMemoryPercent, o.RetainSnapshots
+	if o.SnapshotDir {
+		c.SnapshotDir = filepath.Join(c.Dir, hardware.SnapshotsName)
+	}
 	if o.NoLeases {
 		c.LeaseDriftPPM = 0
 	}
@@ -60,6 +67,9 @@ func (c *Cluster) keepsSnapshots(ctx context.Context) error {
 		if err == nil && o.SnapshotInterval > 0 && o.SnapshotInterval < recoveryBound/2 && st.Snapshot.Index+1 < st.Applied {
 			err = fmt.Errorf("it has applied entry %d, and its snapshot ends at entry %d", st.Applied, st.Snapshot.Index)
 		}
+		if err == nil && o.SnapshotDir {
+			err = p.keepsSnapshotsApart(ctx)
+		}
 		if err == nil && o.RetainSnapshots > 0 {
 			err = p.retainsSnapshot(ctx)
 		}
@@ -70,6 +80,42 @@ func (c *Cluster) keepsSnapshots(ctx context.Context) error {
 	return nil
 }
 
+// keepsSnapshotsApart takes a snapshot, and returns nil once the log's directory has none.
+func (p *Process) keepsSnapshotsApart(ctx context.Context) error {
+	_, err := p.Server.Snapshot(ctx)
+	names, _ := p.disk.Logs()["/log"].Names()
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "snapshot-") }) {
+		return fmt.Errorf("its log has the files %v (%v)", names, err)
+	}
+	return err
+}
+
+// tuneSnapshots changes a running replica's snapshot settings for a while. A snapshot must follow without any request.
+func (n *node) tuneSnapshots() {
+	w, p := n.cluster.world, n.serving()
+	if p == nil {
+		return
+	}
+	usual := p.Server.Tuning()
+	eager := usual
+	eager.SnapshotInterval, eager.SnapshotBytes = 300*time.Millisecond, 16<<10
+	if err := p.Server.Tune(eager); err != nil {
+		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", p, eager, err))
+	}
+	defer p.Server.Tune(usual) // it has been in effect, so it is valid
+	var applied core.Index
+	w.await(fmt.Sprint("a snapshot after a reload at ", p), func(ctx context.Context) error {
+		if !p.Alive() {
+			return nil
+		}
+		st, err := p.Server.Status(ctx)
+		if applied = cmp.Or(applied, st.Applied); err == nil && st.Snapshot.Index+1 < applied {
+			err = fmt.Errorf("it had applied entry %d, and its snapshot ends at entry %d", applied, st.Snapshot.Index)
+		}
+		return err
+	})
+}
+
 // retainsSnapshot takes a snapshot, and returns nil once that is the last of the right number of intact backup files.
 func (p *Process) retainsSnapshot(ctx context.Context) error {
 	index, err := p.Server.Snapshot(ctx)
@@ -77,7 +123,7 @@ func (p *Process) retainsSnapshot(ctx context.Context) error {
 		return err
 	}
 	Sleep(ctx, restartDelay)
-	dir := filepath.Join(p.config.Dir, "backups")
+	dir := filepath.Join(cmp.Or(p.config.SnapshotDir, p.config.Dir), "backups")
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

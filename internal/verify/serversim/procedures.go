@@ -54,6 +54,9 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 				settings.Limits, settings.HeartbeatTicks = limits(s.Variant%2 == 0), 3+uint32(s.Variant%4)
 			})
 		})
+		if s.Variant%3 != 0 {
+			n.tuneSnapshots()
+		}
 	case plan.Join:
 		c.join(1+s.Variant%2, s.Variant%4 < 2)
 	case plan.Remove:

@@ -39,6 +39,7 @@ type node struct {
 	configure   func(*server.Config) // changes the configuration of each start, if set
 	tampered    bool                 // see setTampered
 	wrongUntil  core.Index           // the last entry at which its state may be wrong; see corrupt
+	versionMax  uint32               // its ClusterVersionMax
 	follows     core.Index           // it has its parent cluster's history below this entry; see recoverSeveral
 }
 
@@ -178,7 +179,7 @@ func (n *node) boot() *Process {
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
-		CompareInterval: compareInterval}
+		CompareInterval: compareInterval, ClusterVersionMax: n.versionMax}
 	if p.tampered = n.tampered; n.configure != nil {
 		n.configure(&p.config)
 	}

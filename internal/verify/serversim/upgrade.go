@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func (n *node) install(current bool, how ending) {
 }
 
 // upgrade installs the current build on one member after the other. The cluster version must rise after the last one,
-// and not before. From then on, the old build must be refused.
+// and not before, unless a member defers it. From then on, the old build must be refused.
 func (c *Cluster) upgrade(s plan.Step) {
 	w, old := c.world, c.world.Plan.OldVersion
 	if !w.await("convergence before an upgrade", c.converged) || c.version().Supported != old {
@@ -46,6 +47,10 @@ func (c *Cluster) upgrade(s plan.Step) {
 			w.await("convergence during a trial of the current build", c.converged)
 		}
 	}
+	holder := members[s.Variant/4%len(members)]
+	if s.Variant%4 < 2 {
+		w.locked(func() { holder.versionMax = old })
+	}
 	for i := range members {
 		if v := c.version(); v.Cluster > old {
 			w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although only %d of %d members support it",
@@ -56,6 +61,9 @@ func (c *Cluster) upgrade(s plan.Step) {
 			return
 		}
 		Sleep(w.context, min(s.For/8, 500*time.Millisecond))
+	}
+	if s.Variant%4 < 2 {
+		c.endDeferral(holder, members[w.intN(len(members))])
 	}
 	if c.version().Cluster > old { // an idle learner prevents that
 		if s.Variant%2 == 0 {
@@ -69,6 +77,35 @@ func (c *Cluster) upgrade(s plan.Step) {
 			w.upgraded[slot] = true
 		}
 	})
+}
+
+// endDeferral checks that one member's ClusterVersionMax holds the version back although all have the current build, so
+// that another can be rolled back, and that the version rises when a reload lifts the limit.
+func (c *Cluster) endDeferral(holder, other *node) {
+	w, old := c.world, c.world.Plan.OldVersion
+	Sleep(w.context, time.Second)
+	if v := c.version(); v.Cluster > old {
+		w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although %v allows only %d", v.Cluster, holder, old))
+	}
+	for _, current := range []bool{false, true} {
+		other.install(current, shutDown)
+		w.await("convergence during a deferred upgrade", c.converged)
+	}
+	w.locked(func() { holder.versionMax = 0 })
+	w.await("the end of a deferral", holder.whileServing(func(ctx context.Context, p *Process) error {
+		t := p.Server.Tuning()
+		t.ClusterVersionMax = 0
+		return errors.Join(p.Server.Tune(t), c.converged(ctx))
+	}))
+}
+
+// allowedVersion returns the highest cluster version that all running members support and allow.
+func (c *Cluster) allowedVersion() uint32 {
+	version := c.version().Supported
+	for _, n := range c.members() {
+		c.world.locked(func() { version = min(version, cmp.Or(n.versionMax, version)) })
+	}
+	return version
 }
 
 // version returns the highest cluster version and the lowest supported one among the members that are running.

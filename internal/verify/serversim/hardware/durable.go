@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
 
@@ -48,6 +50,13 @@ func promiseIn(b []byte) (p Promise) {
 	return p
 }
 
+// SnapshotsName is where a data directory may keep its snapshots apart from the log.
+const SnapshotsName = "snapshots"
+
+type unlocked struct{ vfs.Dir }
+
+func (unlocked) Close() error { return nil }
+
 // Keeps returns an error if a power loss at this moment could break a promise.
 //
 // The verdict comes from recovering a copy of the synced data. That is too slow for every message, so it is skipped if
@@ -59,7 +68,11 @@ func (p *Process) Keeps(promise Promise) error {
 	if p.isDead() || files == nil || p.synced.covers(promise) {
 		return nil
 	}
-	opened, err := wal.New(files.Durable(), wal.Options{SegmentBytes: p.disk.options.SegmentBytes}).Open()
+	var durable vfs.Dir = files.Durable()
+	if apart := p.disk.logs["/"+SnapshotsName]; apart != nil {
+		durable = system.JoinSnapshots(unlocked{durable}, unlocked{apart.Durable()})
+	}
+	opened, err := wal.New(durable, wal.Options{SegmentBytes: p.disk.options.SegmentBytes}).Open()
 	if err != nil {
 		return fmt.Errorf("the log cannot be recovered: %w", err)
 	}

@@ -12,6 +12,8 @@ type Options struct {
 	SnapshotInterval time.Duration `json:"snapshot_interval,omitempty"`
 	LogMemoryPercent uint32        `json:"log_memory_percent,omitempty"`
 	RetainSnapshots  int           `json:"retain_snapshots,omitempty"`
+	// SnapshotDir keeps the snapshots apart from the log.
+	SnapshotDir bool `json:"snapshot_dir,omitempty"`
 	// Record makes each process record its inputs, which are replayed when it exits.
 	Record   bool `json:"record,omitempty"`
 	NoLeases bool `json:"no_leases,omitempty"`
@@ -41,6 +43,7 @@ func drawCalls(p *Plan) {
 	}
 	p.Options = Options{SnapshotInterval: pick(r, 0, 0, 0, 0, 0, 0, 0, 900*time.Millisecond), LogMemoryPercent: pick[uint32](r, 0, 0, 100),
 		RetainSnapshots: pick(r, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2), Record: r.IntN(12) == 0, NoLeases: r.IntN(16) == 0}
+	p.Options.SnapshotDir = p.Seed%7 < 2
 	maybe(InvalidRequests, 5, 0)
 	if p.Dense {
 		drop(Backups)

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/output"
+	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
@@ -18,6 +19,9 @@ const (
 	planName     = "plan.json"
 	TimelineName = "timeline.txt"
 )
+
+// planKiBMax leaves room for thousands of steps.
+const planKiBMax = 1024
 
 // Saved is the content of plan.json.
 type Saved struct {
@@ -50,14 +54,12 @@ func Load(name string) (*Saved, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		name = filepath.Join(name, planName)
 	}
-	text, err := os.ReadFile(name)
+	text, err := textfile.Read(name, planKiBMax)
 	if err != nil {
 		return nil, err
 	}
 	var s Saved
-	d := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
-	d.DisallowUnknownFields()
-	if err = d.Decode(&s); err == nil {
+	if err = strictjson.Unmarshal(text, &s); err == nil {
 		err = s.Check()
 	}
 	if err != nil {

@@ -2,7 +2,9 @@ package runner
 
 import (
 	"bytes"
+	"os"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,6 +73,24 @@ func TestGoldenPlan1(t *testing.T) {
 		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Variant: 1}}}
 	if !reflect.DeepEqual(saved.Plan, want) || saved.Property != plan.Agreement || saved.Hash != "0123456789abcdef" {
 		t.Errorf("%+v", saved)
+	}
+}
+
+func TestPlansAsPeopleWriteThem(t *testing.T) {
+	for text, says := range map[string]string{
+		"{\n\"format\": 1,\n}":                      "line 2: remove the comma",
+		"{\n\"pause\": \"1s\"}":                     `line 2: the field "pause" has a string`,
+		"{\"seed\": 1,\n\"seed\": 2}":               `line 2: the field "seed" appears twice`,
+		"{\"steps\": [\n{\"knd\": 1}]}":             `line 2: unknown field "knd"`,
+		"\xff\xfe{\x00}\x00":                        "the plan has format 0",
+		"{\"steps\":" + strings.Repeat("[", 20_000): "nested more than",
+		strings.Repeat(" ", 1<<20+1):                "larger than the limit of 1024 KiB",
+	} {
+		name := t.TempDir() + "/plan.json"
+		must(t, os.WriteFile(name, []byte(text), 0o600))
+		if _, err := Load(name); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%.40q: %v, want %q", text, err, says)
+		}
 	}
 }
 
