@@ -63,6 +63,7 @@ campaign, campaign/fate < internal/verify/fateline < cmd/simrun, simtest
 core/digest < simtest/internal/deep
 replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/calls < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
+internal/verify/gocmd < campaign/bugbank, internal/cmd/apicheck
 campaign/mutation/mutant < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
 wal, internal/system < cmd/waldump

@@ -27,6 +27,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -274,11 +275,8 @@ func BuildUnmutated(ctx context.Context, root, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", cmdline.TemporaryFlag, "-o", name, "./cmd/simrun")
-	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		text := strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", "\n\t")
-		return "", fmt.Errorf("without a bug: go build: %w\n\t%s", err, text)
+	if _, err := gocmd.Run(ctx, root, nil, "build", "-ldflags", cmdline.TemporaryFlag, "-o", name, "./cmd/simrun"); err != nil {
+		return "", fmt.Errorf("without a bug: %w", err)
 	}
 	return name, nil
 }

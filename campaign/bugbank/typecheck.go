@@ -1,36 +1,26 @@
 package bugbank
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"go/ast"
-	"go/importer"
 	goparser "go/parser"
 	"go/token"
 	"go/types"
-	"io"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 // typeChecker type-checks patched packages, which takes a twentieth of the time needed to compile them.
 type typeChecker struct {
 	fset     *token.FileSet
 	importer types.Importer
-	packages map[string]listedPackage // by absolute directory
+	packages map[string]gocmd.Package // by absolute directory
 	parsed   map[string]*ast.File     // unpatched files, by absolute name
-}
-
-// listedPackage is part of the output of go list.
-type listedPackage struct {
-	Dir, ImportPath, Export string
-	GoFiles                 []string
 }
 
 // newTypeChecker builds the unpatched packages that bugs change, and their dependencies. The bugs must share a root.
@@ -40,26 +30,17 @@ func newTypeChecker(ctx context.Context, bugs []*Bug) (*typeChecker, error) {
 		dirs = append(dirs, b.dirs()...)
 	}
 	slices.Sort(dirs)
-	args := []string{"list", "-e", "-pgo=off", "-export", "-deps", "-json=Dir,ImportPath,Export,GoFiles"}
-	cmd := exec.CommandContext(ctx, "go", append(args, slices.Compact(dirs)...)...)
-	var stderr bytes.Buffer
-	cmd.Dir, cmd.Stderr = bugs[0].root, &stderr
-	out, err := cmd.Output()
+	listed, err := gocmd.List(ctx, bugs[0].root, nil, append([]string{"-e"}, slices.Compact(dirs)...)...)
 	if err != nil {
-		return nil, fmt.Errorf("go list: %w\n\t%s", err, bytes.TrimSpace(stderr.Bytes()))
+		return nil, err
 	}
-	c := &typeChecker{fset: token.NewFileSet(), packages: map[string]listedPackage{}, parsed: map[string]*ast.File{}}
-	exports := map[string]string{}
-	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
-		var p listedPackage
-		if err := d.Decode(&p); err != nil {
-			return nil, fmt.Errorf("go list: %w", err)
-		}
+	c := &typeChecker{fset: token.NewFileSet(), packages: map[string]gocmd.Package{}, parsed: map[string]*ast.File{}}
+	for _, p := range listed {
 		if dir, err := filepath.EvalSymlinks(p.Dir); err == nil {
-			c.packages[dir], exports[p.ImportPath] = p, p.Export
+			c.packages[dir] = p
 		}
 	}
-	c.importer = importer.ForCompiler(c.fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	c.importer = gocmd.Importer(c.fset, listed)
 	return c, nil
 }
 

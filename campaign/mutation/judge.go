@@ -18,6 +18,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/campaign/mutation/mutant"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 // Judgement is the result of testing one mutant.
@@ -78,7 +79,7 @@ func (s *Source) NewJudge(ctx context.Context, seeds uint64) (*Judge, error) {
 		if len(r.TestGoFiles)+len(r.XTestGoFiles) == 0 {
 			continue
 		}
-		if _, err := s.goCommand(ctx, "test", "-c", "-vet=off", "-overlay", s.overlay, "-o", s.tests(r), r.ImportPath); err != nil {
+		if _, err := gocmd.Run(ctx, s.root, nil, "test", "-c", "-vet=off", "-overlay", s.overlay, "-o", s.tests(r), r.ImportPath); err != nil {
 			return nil, err
 		}
 		r.limit = testsLimit

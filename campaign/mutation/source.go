@@ -1,26 +1,20 @@
 package mutation
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 // Source is the mutated code: an overlay for the go command. The source tree never changes.
@@ -32,14 +26,11 @@ type Source struct {
 	packages []goPackage
 }
 
-// goPackage is a package that is mutated or that tests mutants. The exported fields come from go list.
+// goPackage is a package that is mutated or that tests mutants.
 type goPackage struct {
-	ImportPath, Dir, Export string
-	GoFiles, TestGoFiles    []string
-	XTestGoFiles            []string
-	DepOnly                 bool
-	of                      string        // for a suite, the package that it tests; otherwise ""
-	limit                   time.Duration // for its tests
+	gocmd.Package
+	of    string        // for a suite, the package that it tests; otherwise ""
+	limit time.Duration // for its tests
 }
 
 // Mutate finds all places in Packages of the module at root, and writes the overlay into dir.
@@ -49,13 +40,13 @@ func Mutate(ctx context.Context, root, dir string) (*Source, error) {
 		return nil, err
 	}
 	s := &Source{root: root, dir: dir}
-	packages, exports, err := s.list(ctx, Packages)
+	packages, listed, err := s.list(ctx, Packages)
 	if err != nil {
 		return nil, err
 	}
 	s.packages = packages
 	fset := token.NewFileSet()
-	known := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	known := gocmd.Importer(fset, listed)
 	replace := map[string]string{}
 	for i := range s.packages {
 		if err := s.mutate(&s.packages[i], fset, known, replace); err != nil {
@@ -79,29 +70,19 @@ func Mutate(ctx context.Context, root, dir string) (*Source, error) {
 	return s, bugbank.WriteOverlay(s.overlay, replace)
 }
 
-// list runs go list. It returns the matching packages, and the export data files of all their dependencies.
-func (s *Source) list(ctx context.Context, packages []string) (found []goPackage, exports map[string]string, err error) {
-	args := []string{"list", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles,TestGoFiles,XTestGoFiles,DepOnly"}
+// list returns the matching packages, and a listing that includes all their dependencies.
+func (s *Source) list(ctx context.Context, packages []string) (found []goPackage, listed []gocmd.Package, err error) {
+	var args []string
 	for _, p := range packages {
 		args = append(args, "./"+p)
 	}
-	out, err := s.goCommand(ctx, args...)
-	if err != nil {
-		return nil, nil, err
-	}
-	exports = map[string]string{}
-	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var r goPackage
-		if err := d.Decode(&r); errors.Is(err, io.EOF) {
-			return found, exports, nil
-		} else if err != nil {
-			return nil, nil, err
-		}
-		exports[r.ImportPath] = r.Export
-		if !r.DepOnly && !strings.HasSuffix(r.ImportPath, "/coretest") { // coretest is only test support.
-			found = append(found, r)
+	listed, err = gocmd.List(ctx, s.root, nil, args...)
+	for _, p := range listed {
+		if !p.DepOnly && !strings.HasSuffix(p.ImportPath, "/coretest") { // coretest is only test support.
+			found = append(found, goPackage{Package: p})
 		}
 	}
+	return found, listed, err
 }
 
 func (s *Source) mutate(r *goPackage, fset *token.FileSet, known types.Importer, replace map[string]string) error {
@@ -147,18 +128,6 @@ func (s *Source) mutate(r *goPackage, fset *token.FileSet, known types.Importer,
 // Build builds a command of the module, such as ./cmd/simrun, with all mutants in it, and returns the name of the program.
 func (s *Source) Build(ctx context.Context, command string) (string, error) {
 	program := filepath.Join(s.dir, filepath.Base(command))
-	_, err := s.goCommand(ctx, "build", "-overlay", s.overlay, "-o", program, command)
+	_, err := gocmd.Run(ctx, s.root, nil, "build", "-overlay", s.overlay, "-o", program, command)
 	return program, err
-}
-
-// goCommand runs the go command at the root of the module and returns what it prints.
-func (s *Source) goCommand(ctx context.Context, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir = s.root
-	var out, complaints bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaints
-	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("go %s: %w\n%s", args[0], err, bytes.TrimSpace(complaints.Bytes()))
-	}
-	return out.Bytes(), nil
 }

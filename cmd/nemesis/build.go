@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 // buildMissing builds, in dir, the programs that the flags do not name as binaries. Their wall clocks jump.
@@ -65,15 +66,12 @@ func build(ctx context.Context, source, name string, replace map[string]string) 
 	if err := bugbank.WriteOverlay(overlay, replace); err != nil {
 		return failure{err}
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", name, "-overlay", overlay, "github.com/seaworthy-raft/seaworthy/cmd/kvd")
-	cmd.Dir = source
+	args := []string{"build", "-o", name, "-overlay", overlay, "github.com/seaworthy-raft/seaworthy/cmd/kvd"}
 	if source != "." { // It may lie within a repository whose commit is not its own.
-		cmd.Args = slices.Insert(cmd.Args, 2, "-buildvcs=false")
+		args = slices.Insert(args, 1, "-buildvcs=false")
 	}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
-	}
-	return nil
+	_, err := gocmd.Run(ctx, source, nil, args...)
+	return err
 }
 
 // checkOut copies the files of a commit to a new directory.

@@ -1,22 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"go/ast"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
 
 // A module holds the type-checked packages of a Go module, without their tests.
@@ -53,20 +48,16 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 // it. It loads dependencies from the compiler's export data. The platform is fixed, so that the result does not depend
 // on the machine.
 func loadModule(ctx context.Context, root string, nested ...string) (*module, error) {
-	var listing []byte
+	var listing []gocmd.Package
 	for _, dir := range append([]string{"."}, nested...) {
-		out, err := goCommand(ctx, filepath.Join(root, dir), []string{"GOOS=linux", "GOARCH=amd64"},
-			"list", "-pgo=off", "-buildvcs=false", "-export", "-deps", "-json=ImportPath,Dir,GoFiles,Export,Module", "./...")
+		listed, err := gocmd.List(ctx, filepath.Join(root, dir), []string{"GOOS=linux", "GOARCH=amd64"}, "-buildvcs=false", "./...")
 		if err != nil {
 			return nil, err
 		}
-		listing = append(listing, out...)
+		listing = append(listing, listed...)
 	}
 	fset := token.NewFileSet()
-	exportFiles := map[string]string{}
-	compiled := importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(exportFiles[path])
-	})
+	compiled := gocmd.Importer(fset, listing)
 	checked := map[string]*types.Package{}
 	config := types.Config{
 		Sizes: types.SizesFor("gc", "amd64"),
@@ -78,19 +69,7 @@ func loadModule(ctx context.Context, root string, nested ...string) (*module, er
 		}),
 	}
 	m := &module{}
-	for dec := json.NewDecoder(bytes.NewReader(listing)); dec.More(); { // Dependencies come first.
-		var listed struct {
-			ImportPath, Dir, Export string
-			GoFiles                 []string
-			Module                  struct {
-				Path string
-				Main bool
-			}
-		}
-		if err := dec.Decode(&listed); err != nil {
-			return nil, fmt.Errorf("go list: %w", err)
-		}
-		exportFiles[listed.ImportPath] = listed.Export
+	for _, listed := range listing { // Dependencies come first.
 		if !listed.Module.Main || len(listed.GoFiles) == 0 {
 			continue
 		}
@@ -117,22 +96,9 @@ func loadModule(ctx context.Context, root string, nested ...string) (*module, er
 // buildPrograms builds the programs below root/cmd into the empty directory bin, and returns their paths. It includes
 // jobqueue, which has the commands and flags of every program of package service.
 func buildPrograms(ctx context.Context, root, bin string) ([]string, error) {
-	_, err := goCommand(ctx, root, nil, "build", "-pgo=off", "-buildvcs=false", "-o", bin, "./cmd/...", "./service/jobqueue")
+	_, err := gocmd.Run(ctx, root, nil, "build", "-pgo=off", "-buildvcs=false", "-o", bin, "./cmd/...", "./service/jobqueue")
 	if err != nil {
 		return nil, err
 	}
 	return filepath.Glob(filepath.Join(bin, "*"))
-}
-
-func goCommand(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), env...)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("go %s: %w\n%s", args[0], err, &stderr)
-	}
-	return out, nil
 }
