@@ -1,15 +1,16 @@
 package main
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/fateline"
 )
 
@@ -96,20 +97,7 @@ func writePage(s *campaign.Single, out *campaign.SingleOutcome, name string) err
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
-	// Write to a temporary file, so that an incomplete page never replaces an older one.
-	part, err := os.OpenFile(name+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
-	if err != nil {
-		return err
-	}
-	err = s.Explain(part, out)
-	if closeErr := part.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = os.Rename(part.Name(), name)
-	}
-	if err != nil {
-		_ = os.Remove(part.Name())
+	if err := output.Replace(name, func(w io.Writer) error { return s.Explain(w, out) }); err != nil {
 		return internal(fmt.Errorf("%s was not written: %w", name, err))
 	}
 	return nil

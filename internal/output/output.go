@@ -3,6 +3,7 @@
 package output
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 )
 
@@ -36,6 +38,32 @@ func CheckFile(name, kind string, isOwn func(content []byte) bool) error {
 		return fmt.Errorf("refusing to overwrite %s, which is not %s; remove it or choose another name", name, kind)
 	}
 	return nil
+}
+
+// Replace writes a file atomically, and creates its directory. The file stays complete after an error, a crash or a
+// power loss, and also if another process writes it at the same time.
+func Replace(name string, write func(io.Writer) error) error {
+	if err := os.MkdirAll(filepath.Dir(name), 0o777); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(name+".part-"+rand.Text()[:8], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(write(f), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), name)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	if runtime.GOOS == "windows" { // Windows cannot fsync a directory.
+		return nil
+	}
+	d, err := os.Open(filepath.Dir(name))
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
 }
 
 // runFiles are the files that writing a simulated run replaces or removes. scenario.json is not listed: users keep

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -93,23 +94,7 @@ func (c *Checkpoint) Add(r *Result) error {
 }
 
 func (c *Checkpoint) save() error {
-	data, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(c.file), 0o777); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(c.file), ".shard-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(append(data, '\n'))
-	if err := errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), c.file)
+	return output.Replace(c.file, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) })
 }
 
 func decodeCheckpoint(data []byte) (*Checkpoint, error) {
