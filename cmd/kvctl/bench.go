@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -47,7 +48,7 @@ then measured from when a request was due, which avoids coordinated omission.`,
 						start := time.Now()
 						if rate > 0 {
 							start = begin.Add(time.Duration(float64(k) / float64(rate) * 1e9))
-							if !sleepUntil(ctx, start) {
+							if failover.Pause(ctx, time.Until(start)); ctx.Err() != nil {
 								return
 							}
 						}
@@ -92,18 +93,6 @@ type result struct {
 	P99       float64 `json:"p99_ms"`
 	P999      float64 `json:"p999_ms"`
 	Longest   float64 `json:"longest_ms"`
-}
-
-// sleepUntil sleeps until t. It returns false if ctx is done first.
-func sleepUntil(ctx context.Context, t time.Time) bool {
-	timer := time.NewTimer(time.Until(t))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }
 
 // progress shows the elapsed time on a terminal, until stop is called.

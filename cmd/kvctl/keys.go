@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +9,21 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
+
+// do sends one command. A reply with a status other than success is an error.
+func (p *program) do(cmd *cobra.Command, c *kv.Command, ttl time.Duration) (client.Reply, error) {
+	ctx, cancel := p.withTimeout(cmd)
+	defer cancel()
+	r, err := p.client.DoFor(ctx, c, ttl)
+	if err != nil {
+		return r, err
+	}
+	return r, r.Err()
+}
 
 func (p *program) get() *cobra.Command {
 	return &cobra.Command{
@@ -20,12 +31,7 @@ func (p *program) get() *cobra.Command {
 		Short: "Print the value of a key, without a trailing newline",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := p.withTimeout(cmd)
-			defer cancel()
-			r, err := p.client.Do(ctx, &kv.Command{Op: kv.OpGet, Key: []byte(args[0])})
-			if err == nil {
-				err = r.Err()
-			}
+			r, err := p.do(cmd, &kv.Command{Op: kv.OpGet, Key: []byte(args[0])}, 0)
 			if err != nil {
 				return err
 			}
@@ -94,12 +100,7 @@ func (p *program) put() *cobra.Command {
 			if cmd.Flags().Changed("if-version") {
 				c.Op, c.Version = kv.OpCompareAndSet, version
 			}
-			ctx, cancel := p.withTimeout(cmd)
-			defer cancel()
-			r, err := p.client.DoFor(ctx, &c, ttl)
-			if err == nil {
-				err = r.Err()
-			}
+			r, err := p.do(cmd, &c, ttl)
 			if err != nil {
 				return err
 			}
@@ -132,7 +133,7 @@ and prints their number, which may be 0.`,
 			case all && !everything:
 				return cli.Usage(errors.New(`--all only confirms the empty prefix: kvctl del --prefix --all ""`))
 			case prefix:
-				return p.deletePrefix(ctx, []byte(args[0]))
+				return p.deletePrefix(cmd, []byte(args[0]))
 			}
 			if err := p.client.Delete(ctx, args[0]); err != nil {
 				return err
@@ -145,11 +146,8 @@ and prints their number, which may be 0.`,
 	return cmd
 }
 
-func (p *program) deletePrefix(ctx context.Context, prefix []byte) error {
-	r, err := p.client.Do(ctx, &kv.Command{Op: kv.OpDeleteRange, Key: prefix, End: kv.PrefixEnd(prefix)})
-	if err == nil {
-		err = r.Err()
-	}
+func (p *program) deletePrefix(cmd *cobra.Command, prefix []byte) error {
+	r, err := p.do(cmd, &kv.Command{Op: kv.OpDeleteRange, Key: prefix, End: kv.PrefixEnd(prefix)}, 0)
 	if err != nil {
 		return err
 	}
@@ -207,12 +205,7 @@ of put, append, increment and delete. Reads return the values from before the wr
 			if err != nil {
 				return cli.Usage(err)
 			}
-			ctx, cancel := p.withTimeout(cmd)
-			defer cancel()
-			r, err := p.client.Do(ctx, c)
-			if err == nil {
-				err = r.Err()
-			}
+			r, err := p.do(cmd, c, 0)
 			if err != nil {
 				return err
 			}
@@ -242,13 +235,8 @@ func (p *program) scan() *cobra.Command {
 				c.Key, c.End = []byte(args[0]), kv.PrefixEnd([]byte(args[0]))
 			}
 			for {
-				ctx, cancel := p.withTimeout(cmd)
-				r, err := p.client.Do(ctx, &c)
-				cancel()
+				r, err := p.do(cmd, &c, 0)
 				if err != nil {
-					return err
-				}
-				if err := r.Err(); err != nil {
 					return err
 				}
 				for _, i := range r.Items {
