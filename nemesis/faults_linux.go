@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // linuxFaults are available only on Linux.
@@ -26,7 +28,7 @@ var linuxFaults = []fault{
 		impossible: (*run).ownDisks, begin: func(r *run, i int) (activeFault, error) {
 			ballast := filepath.Join(disk(r.Dir, i), "ballast")
 			return activeFault{what: "the disk of " + r.names([]int{i}), majority: r.sparesOne(), end: func() error {
-				return errors.Join(os.Remove(ballast), syncDir(filepath.Dir(ballast)))
+				return errors.Join(os.Remove(ballast), osfs.SyncDir(filepath.Dir(ballast)))
 			}}, fill(ballast)
 		}},
 	{name: "descriptors", exclusive: true, description: "a replica runs out of file descriptors", longest: 3 * time.Second,
@@ -201,15 +203,6 @@ func fill(name string) error {
 		err = nil
 	}
 	return nil
-}
-
-// syncDir makes the entries of a directory durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // withoutStrace returns why faults cannot be injected into system calls, or "".
