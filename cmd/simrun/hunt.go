@@ -51,14 +51,8 @@ removes a feature and changes nothing else: --focus=-clock. The features are:
   simrun hunt --seeds 1000000 --shard 1/1               a single shard: a resumable hunt`,
 		Args: noArguments("--seeds"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// The options read 0 as "use the default", so an explicit 0 has to be rejected here.
-			switch {
-			case cmd.Flags().Changed("for") && o.For == 0:
-				return errors.New("--for 0s: no seed would be run")
-			case cmd.Flags().Changed("failures") && o.FailuresMax == 0:
-				return errors.New("--failures 0: must be at least 1")
-			case cmd.Flags().Changed("shard") && shard == "":
-				return errors.New("--shard is empty: want I/N, or none")
+			if err := checkHuntFlags(cmd, &o, shard); err != nil {
+				return err
 			}
 			var err error
 			if o.Scenario, err = readScenario(scenario); err != nil {
@@ -79,20 +73,38 @@ removes a feature and changes nothing else: --focus=-clock. The features are:
 			return p.campaign(o)
 		},
 	}
+	huntFlags(cmd, &o, &shard)
+	cmd.Flags().StringVar(&o.Focus, "focus", "", "`features` that every scenario must have, such as partition,power or PU")
+	cmd.Flags().StringVar(&scenario, "scenario", "", "run the scenario in this `file` with every seed")
+	p.shrinkFlag(cmd)
+	p.marksFlag(cmd)
+	return cmd
+}
+
+// huntFlags adds the flags that hunt and server hunt share.
+func huntFlags(cmd *cobra.Command, o *campaign.Options, shard *string) {
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.Uint64Var(&o.Seeds, "seeds", 0, "`number` of seeds to run; 0 means no limit")
 	f.Uint64Var(&o.Base, "base", 1, "the first `seed`")
 	f.DurationVar(&o.For, "for", 0, "start new seeds for this `duration`, such as 90s or 10m")
 	f.IntVar(&o.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
-	f.StringVar(&o.Focus, "focus", "", "`features` that every scenario must have, such as partition,power or PU")
-	f.StringVar(&scenario, "scenario", "", "run the scenario in this `file` with every seed")
 	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
 	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
-	shardFlag(cmd, &shard)
-	p.shrinkFlag(cmd)
-	p.marksFlag(cmd)
-	return cmd
+	shardFlag(cmd, shard)
+}
+
+// checkHuntFlags rejects an explicit zero value, which the options would read as "use the default".
+func checkHuntFlags(cmd *cobra.Command, o *campaign.Options, shard string) error {
+	switch {
+	case cmd.Flags().Changed("for") && o.For == 0:
+		return errors.New("--for 0s: no seed would be run")
+	case cmd.Flags().Changed("failures") && o.FailuresMax == 0:
+		return errors.New("--failures 0: must be at least 1")
+	case cmd.Flags().Changed("shard") && shard == "":
+		return errors.New("--shard is empty: want I/N, or none")
+	}
+	return nil
 }
 
 // features lists the features that --focus may name, one per line.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -53,13 +52,8 @@ and the same Go release.`,
 			"  simrun server hunt --seeds 100000 --shard 3/8",
 		Args: noArguments("--seeds"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, name := range []string{"for", "failures"} {
-				if f := cmd.Flags().Lookup(name); f.Changed && strings.TrimSuffix(f.Value.String(), "s") == "0" {
-					return fmt.Errorf("--%s: must be more than zero", name)
-				}
-			}
-			if cmd.Flags().Changed("shard") && shard == "" {
-				return errors.New("--shard is empty: want I/N, or none")
+			if err := checkHuntFlags(cmd, o, shard); err != nil {
+				return err
 			}
 			var err error
 			if o.Shard, err = p.shardOf(shard); err != nil {
@@ -71,17 +65,10 @@ and the same Go release.`,
 			return p.withRunner(h.run)
 		},
 	}
+	huntFlags(cmd, o, &shard)
 	f := cmd.Flags()
-	f.SortFlags = false
-	f.Uint64Var(&o.Seeds, "seeds", 0, "`number` of seeds to run; 0 means no limit")
-	f.Uint64Var(&o.Base, "base", 1, "the first `seed`")
-	f.DurationVar(&o.For, "for", 0, "start new seeds for this `duration`, such as 90s or 10m")
-	f.IntVar(&o.Jobs, "jobs", 0, "`number` of workers (default: one per core)")
 	f.BoolVar(&h.twice, "twice", false, "run every seed twice")
-	f.StringVar(&o.Dir, "out", outDir, "`directory` for the output of failing seeds")
-	f.IntVar(&o.FailuresMax, "failures", campaign.FailuresMax, "stop after this `number` of failing seeds")
 	f.IntVar(&h.runs, "shrink", serverShrinkRuns, "`number` of runs to spend on shrinking each kind of failure")
-	shardFlag(cmd, &shard)
 	f.BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
 	return cmd
 }
