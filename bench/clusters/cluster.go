@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // startTime is how long a cluster may take to elect a leader.
@@ -63,11 +66,9 @@ func startCluster(ctx context.Context, dir string, s shape, start func(place) (m
 	}()
 	addresses := make([]string, 3)
 	for i := range addresses {
-		var release func()
-		if addresses[i], release, err = reserveAddress(); err != nil {
+		if addresses[i], err = loopback.Free(); err != nil {
 			return nil, err
 		}
-		defer release()
 	}
 	for id := 1; id <= len(addresses); id++ {
 		m, err := start(place{filepath.Join(dir, strconv.Itoa(id)), id, addresses, s})
@@ -105,7 +106,7 @@ func (c *cluster) answers(ctx context.Context) bool {
 
 // cpuTime is what the replicas and their clients have used so far, on all processors.
 func (c *cluster) cpuTime() time.Duration {
-	sum := cpuTime()
+	sum := cputime.Process()
 	for _, m := range c.members {
 		if p, ok := m.(*process); ok {
 			sum += p.cpuTime()

@@ -1,25 +1,11 @@
 package main
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 )
-
-func TestAReplicaCanListenAtAReservedAddress(t *testing.T) {
-	address, release, err := reserveAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer release()
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = l.Close()
-}
 
 func TestTheSummaryComparesWithTheBestPeerOfEachColumn(t *testing.T) {
 	s := setup{Shape: smallCommands, Loads: []load{{Clients: 256}}}

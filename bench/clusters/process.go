@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 )
 
 // The first arguments of this program's child processes. The second one is JSON.
@@ -119,7 +121,7 @@ func serve(a replicaArguments) error {
 	}()
 	fmt.Println(l.Addr())
 	for questions := bufio.NewScanner(os.Stdin); questions.Scan(); {
-		fmt.Println(r.leads(), int64(cpuTime()))
+		fmt.Println(r.leads(), int64(cputime.Process()))
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 )
 
 // rows is a table whose first row is its header.
@@ -81,13 +83,7 @@ func percent(part float64) string {
 	return fmt.Sprintf("%.0f %%", 100*part)
 }
 
-func thousands(n int) string {
-	s := fmt.Sprint(n)
-	for at := len(s) - 3; at > 0; at -= 3 {
-		s = s[:at] + "," + s[at:]
-	}
-	return s
-}
+func thousands(n int) string { return humanize.Comma(uint64(n)) }
 
 // text formats the results for a terminal.
 func (r *run) text() string {

@@ -6,6 +6,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/seaworthy-raft/seaworthy/bench/logs/trial"
+	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 )
 
 type table struct {
@@ -24,13 +25,7 @@ func (t *table) row(cells ...any) {
 	t.rows = append(t.rows, list)
 }
 
-func thousands(n int) string {
-	s := fmt.Sprint(n)
-	for at := len(s) - 3; at > 0; at -= 3 {
-		s = s[:at] + "," + s[at:]
-	}
-	return s
-}
+func thousands(n int) string { return humanize.Comma(uint64(n)) }
 
 func (t *table) text(markdown bool) string {
 	var b strings.Builder
