@@ -134,3 +134,16 @@ func TestStateWithAnotherHistoryIDIsRefused(t *testing.T) {
 		l.wantCount(l.start(1, foundedBy(1), withHistory(0xa1)), 3)
 	})
 }
+
+// Without a marker, Detach has nothing to write, but its caller would go on to remove another cluster's files.
+func TestDetachOfAForeignStateWithoutAMarker(t *testing.T) {
+	inLab(t, func(l *lab) {
+		var d tallyDisk
+		l.count(l.start(1, foundedBy(1), d.open), 1)
+		l.stop(1)
+		foreign := anchoredTally{&tallyMachine{tally: d.committed, disk: &d}, &replica.Anchor{Cluster: 2, Digest: 1}}
+		if err := Detach(l.dirOf(1), foreign); !errors.Is(err, replica.ErrForeignState) {
+			t.Errorf("Detach returns %v", err)
+		}
+	})
+}

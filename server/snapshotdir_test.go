@@ -78,6 +78,9 @@ func TestWrongSnapshotDirIsRefused(t *testing.T) {
 			wantContains(t, stopsWith(t, config), c.says)
 		}
 		l.must(os.Rename(at("own"), at("away")))
+		l.must(os.Rename(at("old-snapshots"), at("own")))
+		wantContains(t, stopsWith(t, l.config(1, foundedBy(1), snapshotsIn(at("own")))), "outdated copy")
+		l.must(os.Rename(at("own"), at("old-snapshots")))
 		_, rescued := Rescue(l.dirOf(1), nil)
 		_, inspected := NeedsState(l.dirOf(1))
 		for _, err := range []error{rescued, inspected, Refetch(l.dirOf(1)), Detach(l.dirOf(1), &tallyMachine{disk: new(tallyDisk)})} {

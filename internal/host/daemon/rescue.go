@@ -17,7 +17,8 @@ import (
 )
 
 func (p *Program) restore() *cobra.Command {
-	var dir, cluster, member string
+	var dir, cluster string
+	var members []string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Create a new cluster from a backup",
@@ -32,13 +33,16 @@ have issued. Sessions expire, and watches fail with "compacted".`,
   $name start --id 1 --dir /var/lib/$name --cluster $name-2 --listen-peers 10.0.0.1:7000 --listen-clients 10.0.0.1:8000 ...
   $name start --id 2 --dir /var/lib/$name --cluster $name-2 --join 10.0.0.1:8000 --member 2=10.0.0.2:7000,10.0.0.2:8000 ...`),
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 || dir == "" || cluster == "" || member == "" {
+			if len(args) != 1 || dir == "" || cluster == "" || len(members) == 0 {
 				return cli.Usage(errors.New("restore needs a backup, --dir, --cluster and --member"))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			first, err := parseMember(member)
+			if len(members) > 1 {
+				return cli.Usage(errors.New("restore takes one --member, the replica of this machine; the others join it later"))
+			}
+			first, err := parseMember(members[0])
 			if err == nil {
 				err = checkMember(first, nil)
 			}
@@ -61,7 +65,7 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "new data `directory`")
 	cmd.Flags().StringVar(&cluster, "cluster", "", "`name` of the new cluster")
-	cmd.Flags().StringVar(&member, "member", "", "its first member, as `ID=PEERS,CLIENTS`")
+	cmd.Flags().StringArrayVar(&members, "member", nil, "its first member, as `ID=PEERS,CLIENTS`")
 	return cmd
 }
 

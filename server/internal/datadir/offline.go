@@ -39,6 +39,14 @@ func Detach(path string, machine replica.Persistent) error {
 		if err := d.checkVersion(max(supported, 1)); err != nil {
 			return err
 		}
+		// Also without a marker, because the caller goes on to remove the files.
+		if err := d.withLog(func(_ *wal.Log, opened *replica.Opened) error {
+			var options replica.Options
+			options.Resume(machine)
+			return cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, &opened.State))
+		}); err != nil {
+			return err
+		}
 		return d.removeMarker(func(log *wal.Log, opened *replica.Opened) error { return d.replaceMarker(log, opened, machine) })
 	})
 }
@@ -124,9 +132,6 @@ func (d *Dir) replaceMarker(log *wal.Log, opened *replica.Opened, machine replic
 	var options replica.Options
 	options.Resume(machine)
 	st := &opened.State
-	if err := cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, st)); err != nil {
-		return err
-	}
 	if st.Applied = options.Applied; st.Applied.Index <= st.Snapshot.Index {
 		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", replica.ErrStateLost, st.Applied.Index, st.Snapshot.Index+1)
 	}

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -47,9 +48,10 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 	case err != nil || kept == nil && p.record.Path == logName:
 		return nil, err
 	case kept != nil && owner != kept.Owner:
-		return nil, refusef("%s keeps its snapshots in %s, and they are not in %s. Mount that directory, and give it as the "+
-			"snapshot directory; to change it, move all its files first. If they are lost, remove replica %d from the "+
-			"cluster and add a new one under a new id", d.path, kept.In(d.path), p.path, d.identity.ID)
+		return nil, refusef("%s has kept its snapshots in %s, and they are not in %s, which is missing, empty or another "+
+			"replica's. Mount the right directory, and give it as the snapshot directory; to change it, move all its files "+
+			"first. If they are lost, replace replica %d by one with a new id, or restore a backup",
+			d.path, kept.In(d.path), p.path, d.identity.ID)
 	case kept != nil:
 		p.record.Owner, p.moved = owner, p.record.Path != kept.Path || p.data != data
 		return p, nil
@@ -86,8 +88,8 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 			return err
 		}
 	}
-	if p.moved {
-		if err := d.checkMoved(p); err != nil {
+	if d.identity.Snapshots != nil {
+		if err := d.checkCurrent(p); err != nil {
 			return err
 		}
 	}
@@ -108,16 +110,22 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 	return d.Update(func(i *Identity) { i.Snapshots = &p.record })
 }
 
-// checkMoved refuses an incomplete move, and an outdated copy of either directory.
-func (d *Dir) checkMoved(p *placement) error {
+// checkCurrent refuses an incomplete move, and an outdated copy of either directory. If neither has moved, a snapshot that
+// is newer than the log's means that the log is damaged, which a leader can repair.
+func (d *Dir) checkCurrent(p *placement) error {
 	v, err := wal.Verify(d.files)
 	if err != nil {
 		return err
 	}
 	names, err := d.files.Names()
 	isSnapshot := func(name string) bool { return strings.HasPrefix(name, "snapshot-") }
-	missing := func(f wal.Damage) bool { return isSnapshot(f.File) && !slices.Contains(names, f.File) }
-	if err == nil && (slices.ContainsFunc(v.Damage, missing) || v.Snapshot == nil && slices.ContainsFunc(names, isSnapshot)) {
+	missing := func(f wal.Damage) bool {
+		return isSnapshot(f.File) && !slices.ContainsFunc(names, func(name string) bool {
+			newer := cmp.Or(len(name)-len(f.File), strings.Compare(name, f.File)) > 0 // the names end in decimal numbers
+			return name == f.File || !p.moved && isSnapshot(name) && newer
+		})
+	}
+	if err == nil && (slices.ContainsFunc(v.Damage, missing) || p.moved && v.Snapshot == nil && slices.ContainsFunc(names, isSnapshot)) {
 		return refusef("the snapshots in %s do not match the log in %s. One of the two is an incomplete or outdated copy; "+
 			"start the replica on the originals, at their previous paths", p.path, d.path)
 	}
