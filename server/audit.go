@@ -1,12 +1,14 @@
 package server
 
 import (
+	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
 )
 
 // auditor shows a simulation what the replica claims, and checks the replica's own bookkeeping. It is nil outside a
@@ -17,6 +19,7 @@ type auditor struct {
 	// What the loop has last reported as durable.
 	term      core.Term
 	persisted core.Index
+	applied   audit.Ticket // of the latest proposal that has succeeded
 }
 
 func newAuditor(s *Server) *auditor {
@@ -25,7 +28,7 @@ func newAuditor(s *Server) *auditor {
 		return nil
 	}
 	a := &auditor{Trail: t, s: s}
-	t.Overlooked = a.overlooked
+	t.Overlooked, t.Unsaved = a.overlooked, a.unsaved
 	return a
 }
 
@@ -44,6 +47,10 @@ func (a *auditor) accept(r *request) {
 	ticket := a.Accept(fmt.Sprintf("a request of kind %d (forwarded: %t)", r.kind, forwarded))
 	r.unanswered = true
 	r.done = func(result Result, err error) {
+		if r.kind == requestPropose && err == nil {
+			a.Require(audit.Accounting, ticket > a.applied, "proposals are applied in the order in which they were queued")
+			a.applied = ticket
+		}
 		if a.Answer(ticket); !forwarded { // it may be reused; see deliver
 			r.done = done
 		}
@@ -106,6 +113,8 @@ func (a *auditor) iteration(l *loop) {
 		a.Persisted(st.Term, entryAt(c, st.Persisted))
 	}
 	require := func(ok bool, want string) { a.Require(audit.Accounting, ok, want) }
+	lead := s.leadership.Load()
+	require(lead.leader == l.seen.Leader && lead.term == l.seen.Term, "requests are forwarded to the known leader, in its term")
 	unused := 0
 	for _, r := range l.waiting {
 		if r == nil {
@@ -157,6 +166,17 @@ func (a *auditor) overlooked() (work string) {
 		note(l.clock.now() > l.postponedDeadline(l.deadline())+max(5*l.tick, 50*time.Millisecond), "the loop sleeps past its deadline")
 	}
 	return work
+}
+
+// unsaved implements audit.Trail.Unsaved.
+func (a *auditor) unsaved() bool {
+	text := func(i datadir.Identity) string {
+		b, _ := json.Marshal(i) // it has no invalid values
+		return string(b)
+	}
+	before := text(a.s.dir.Identity())
+	file, err := datadir.ReadIdentity(a.s.config.Dir)
+	return err == nil && text(file) != before && text(a.s.dir.Identity()) == before
 }
 
 // registerBudgets lets a simulation check that an idle replica holds no memory for requests. Close undoes it.

@@ -362,6 +362,9 @@ func (l *loop) flush() {
 
 // shutdown fails all pending requests.
 func (l *loop) shutdown() {
+	if a := l.s.inbox.auditor; a != nil {
+		a.Stopping()
+	}
 	for _, r := range append(l.waiting, l.saves...) {
 		if r != nil {
 			l.abandon(r)

@@ -20,6 +20,7 @@ var (
 	enabled atomic.Bool
 	mu      sync.Mutex
 	budgets = map[Owner][]budget{}
+	tight   sync.Map // from an Owner to the size of its budgets
 )
 
 // Enable makes Register keep its arguments, until Forget.
@@ -47,9 +48,21 @@ func Held(o Owner) (names []string) {
 	return names
 }
 
+// Tighten makes Bound return at most the given size for a replica.
+func Tighten(o Owner, bytes int64) { tight.Store(o, bytes) }
+
+// Bound returns the size of a budget, which a simulation may have lowered.
+func Bound(o Owner, bytes int64) int64 {
+	if lower, ok := tight.Load(o); ok {
+		return min(bytes, lower.(int64))
+	}
+	return bytes
+}
+
 // Forget drops a replica's budgets.
 func Forget(o Owner) {
 	mu.Lock()
 	defer mu.Unlock()
 	delete(budgets, o)
+	tight.Delete(o)
 }

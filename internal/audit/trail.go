@@ -20,6 +20,8 @@ type Observer interface {
 	Persisted(term core.Term, last core.EntryID)
 	// Replying announces the reply to a command, which a majority of these voters must have made durable.
 	Replying(entry core.EntryID, voters []core.ReplicaID)
+	// Stopping announces that the loop has run for the last time. It may take a while, in which inputs still arrive.
+	Stopping()
 	// Malformed reports a frame from a peer that cannot be decoded. It is called on the connection's goroutine.
 	Malformed(from core.ReplicaID, err error)
 	// Broken reports a violation. Any goroutine may call it.
@@ -43,6 +45,8 @@ type Trail struct {
 	// Overlooked returns the work that no goroutine is going to do, or "". It may be called only while all goroutines
 	// are blocked. The replica sets it when it starts.
 	Overlooked func() string
+	// Unsaved reports whether the replica relies on an identity that its identity file lacks. It is set like Overlooked.
+	Unsaved func() bool
 	// Shrink is the number of times that the replica halves the fixed bounds of its queues, so that a small load reaches
 	// them. Set it before the replica starts.
 	Shrink uint

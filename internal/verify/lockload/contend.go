@@ -80,7 +80,7 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 		return err
 	}
 	defer cl.Close()
-	for c.Pause(ctx) {
+	for ; c.Pause(ctx); link.heal() {
 		waiting, cancel := context.WithTimeout(ctx, rand.N(4*c.TTL))
 		l, err := cl.Lock(waiting, KeyPrefix+c.Name+":native", client.LockOptions{TTL: c.TTL})
 		if cancel(); err != nil {
@@ -88,7 +88,12 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 		}
 		h := Hold{Client: name, Token: l.Token(), From: c.Now(), Until: -1}
 		valid := c.valid()
-		link.cut.Store(rand.IntN(2) == 0) // a long hold then loses the lock, while the others wait for it
+		switch rand.IntN(3) { // a long hold then loses the lock, while the others wait for it
+		case 0:
+			link.cut.Store(true)
+		case 1:
+			link.lag.Store(int64(c.TTL * 2 / 5))
+		}
 		for end := h.From + c.holdTime(); ; time.Sleep(min(c.TTL/50, end-h.Until)) {
 			now := c.Now() // before the check, in case the process is paused between them
 			if l.Context().Err() != nil {
@@ -102,7 +107,7 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 		if valid {
 			c.Native.Add(h)
 		}
-		link.cut.Store(false)
+		link.heal()
 		releasing, cancel := context.WithTimeout(ctx, c.TTL)
 		_ = l.Unlock(releasing) // otherwise the lock expires
 		cancel()
@@ -114,6 +119,12 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 type link struct {
 	dial DialFunc
 	cut  atomic.Bool
+	lag  atomic.Int64 // if set, the next answer is that late, and the last before a cut
+}
+
+func (l *link) heal() {
+	l.lag.Store(0)
+	l.cut.Store(false)
 }
 
 var errCut = errors.New("lockload: this client is partitioned")
@@ -132,6 +143,15 @@ func (l *link) Dial(ctx context.Context, network, address string) (net.Conn, err
 type linkConn struct {
 	net.Conn
 	link *link
+}
+
+func (c linkConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if lag := c.link.lag.Swap(0); lag > 0 {
+		c.link.cut.Store(true)
+		time.Sleep(time.Duration(lag))
+	}
+	return n, err
 }
 
 func (c linkConn) Write(b []byte) (int, error) {

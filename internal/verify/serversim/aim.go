@@ -120,6 +120,9 @@ func (w *World) tap(c *streams.Conn, b []byte) (n int, then func()) {
 	if len(b) == helloBytes && from != clientSite && bytes.HasPrefix(b, []byte(helloMagic)) && b[helloKindAt] == helloAsk {
 		w.locked(func() { w.hellos[from] = bytes.Clone(b) })
 	}
+	if w.tearing.Load() > 0 && to == clientSite && len(b) > 0 && w.intN(2) == 0 {
+		return len(b) - 1 - w.intN(2)*w.intN(len(b)), c.Break // often at the end, after any header
+	}
 	if w.aiming.Load() == 0 || len(b) == 0 {
 		return 0, nil
 	}

@@ -261,6 +261,30 @@ func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool
 	all.await(fmt.Sprint("a backup of ", n, " whose snapshot has met a disk fault"))
 }
 
+// delaySnapshot keeps the snapshot of a backup from being saved, while the state changes. In most variants the log's
+// memory runs out meanwhile, so that proposals wait. In even ones the replica is then closed.
+func (n *node) delaySnapshot(s plan.Step) {
+	w, p := n.cluster.world, n.serving()
+	if p == nil {
+		return
+	}
+	defer w.disturb(allSlots...)()
+	end, all := n.currentDisk().Begin(hardware.SlowSnapshots), w.newCalls()
+	all.start(func() { _, _ = p.backUp(w.context, new(backupFile)) })
+	if store, ok := w.workload.(Store); ok && s.Variant%3 != 0 {
+		all.start(func() {
+			for i := 0; i < fillEntries && store.Fill(w.context, p, fillBytes) == nil; i++ {
+			}
+		})
+	}
+	if Sleep(w.context, 300*time.Millisecond+s.For/2); s.Variant%2 == 0 {
+		p.interrupt()
+		Sleep(w.context, 500*time.Millisecond)
+	}
+	end()
+	all.await(fmt.Sprint("a call during a slow snapshot of ", n))
+}
+
 // silenceBackup cuts a client off from the replica whose backup it waits for. The client must notice.
 func (n *node) silenceBackup() {
 	const bound = 12 * time.Second

@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -29,6 +30,7 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 	site, disk := streams.Site(n.slot), n.currentDisk()
 	w.Logf("%s (variant %d) at %v for %v", s.Kind, s.Variant, n, s.For)
 	var end undo
+	defer n.checkIdentity()
 	defer end.run()
 	if s.Kind == plan.Idle {
 		defer w.beginIdle()()
@@ -111,7 +113,11 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 		return
 	case plan.LoseAnswers:
 		end.add(w.impairAll())
-		end.add(w.network.Mute(site))
+		if s.Variant%2 == 0 {
+			end.add(w.network.Mute(site))
+		}
+		w.tearing.Add(1)
+		end.add(func() { w.tearing.Add(-1) })
 	case plan.BlackHole:
 		end.add(w.impairAll())
 		w.network.BlackHole(site)
@@ -142,12 +148,24 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 	case plan.DiskFull:
 		end.add(n.checkReportsFullDisk)
 		end.add(disk.Begin(hardware.Full + hardware.Shortage(s.Variant%2)))
+		if s.Variant%4 == 0 && s.On == "" {
+			n.outgrowSegments()
+		}
 	case plan.Descriptors:
 		end.add(disk.Begin(hardware.NoDescriptors))
 		if s.Variant%2 == 0 {
 			end.add(w.network.Exhaust(site))
 		}
 	case plan.DiskError:
+		if p := n.serving(); p != nil && w.Plan.Durable && s.On == "" && s.Variant%2 == 0 {
+			for range 2 { // a snapshot without data omits the last entry
+				p.writeOnce()
+			}
+			p.syncFails.Store(true)
+			w.attempt(n, takeSnapshot)
+			n.down(kill)() // the next start shows whether the log has relied on the Sync
+			return
+		}
 		within := 30
 		if s.On != "" {
 			within = 2
@@ -175,6 +193,30 @@ func (w *World) isolate(n *node) (heal func()) {
 
 // ReadOnly reports whether clients should only read.
 func (w *World) ReadOnly() bool { return w.readOnly.Load() > 0 }
+
+// outgrowSegments stalls the node's disk until more writes wait than its log has allocated, so that the space ends
+// within one batch.
+func (n *node) outgrowSegments() {
+	w, p := n.cluster.world, n.serving()
+	store, ok := w.workload.(Store)
+	if !ok || p == nil || w.ReadOnly() {
+		return
+	}
+	defer p.disk.Begin(hardware.Stalled)()
+	if leader := n.cluster.target(plan.Leader).serving(); leader != nil {
+		leader.Bounded("a write", 300*time.Millisecond, func(ctx context.Context) {
+			for i := 0; i < 5 && store.Fill(ctx, leader, int(p.system.SegmentBytes()*2/3)) == nil; i++ {
+			}
+		})
+	}
+}
+
+// checkIdentity reports a violation if a fault has left the identity file behind the replica.
+func (n *node) checkIdentity() {
+	if p := n.serving(); p != nil && p.trail.Unsaved() && p.Alive() {
+		p.world.Fail(plan.Durability, fmt.Sprintf("%v relies on facts that its identity file lacks", p))
+	}
+}
 
 // checkReportsFullDisk reports a violation if the log or a snapshot has lacked space for a while, and the replica's
 // status does not say so.

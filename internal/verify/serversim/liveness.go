@@ -224,6 +224,7 @@ func (c *Cluster) compareStates(ctx context.Context) error {
 
 // idleEverywhere returns nil if no member holds memory for requests, or reports anything amiss.
 func (c *Cluster) idleEverywhere(ctx context.Context) error {
+	Sleep(ctx, lookInterval) // otherwise the attempts keep step with the replicas' own periodic reads
 	for _, p := range c.Processes() {
 		st, err := p.Server.Status(ctx)
 		switch held := audit.Held(p.Server); {

@@ -31,10 +31,21 @@ func (p *Process) setOptions() {
 	}
 	if o.NoLeases {
 		c.LeaseDriftPPM = 0
+	} else if p.world.Plan.Seed%8 == 1 { // replicas find too much drift; in whole ticks, a lease is as short as before
+		c.LeaseDriftPPM = ClockDriftPPM / 2
 	}
 	if o.Record {
 		c.Record = filepath.Join(p.world.scratchDir(), "recordings-"+p.String())
 	}
+}
+
+// Drifts reports whether the replica knows of a clock that drifts too much for leases.
+func (p *Process) Drifts() bool {
+	if p.config.LeaseDriftPPM != ClockDriftPPM/2 {
+		return false
+	}
+	st, _ := p.peek()
+	return slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return k.ClockPPM > ClockDriftPPM/2 })
 }
 
 // checkRecording replays the latest recording of a replica that has been closed.

@@ -48,6 +48,8 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		}
 	case plan.Backups:
 		c.backUp(n, s)
+	case plan.SlowSnapshot:
+		n.delaySnapshot(s)
 	case plan.Reload:
 		w.attempt(n, func(ctx context.Context, p *Process) error {
 			return p.configure(ctx, func(settings *core.Settings) {
@@ -149,7 +151,7 @@ func reflects(c *core.Configuration, op core.Operation) bool {
 func (c *Cluster) change(kind confchange.OperationKind, m core.Member) bool {
 	op := core.Operation{Kind: kind, ID: m.ID, Address: m.Address}
 	what := fmt.Sprintf("the change %v %d", kind, m.ID)
-	var possible bool // some attempt may have taken effect
+	possible := c.world.intN(4) == 0 && c.interruptChange(op) // some attempt may have taken effect
 	ok := c.atAnyMember(what, func(ctx context.Context, p *Process) error {
 		err := c.world.anyAdmin().Change(ctx, p, op)
 		if possible = possible || err == nil || errors.Is(err, server.ErrUnknown); !possible {
@@ -159,6 +161,31 @@ func (c *Cluster) change(kind confchange.OperationKind, m core.Member) bool {
 	})
 	c.world.Logf("operator: %s is acknowledged", what)
 	return ok
+}
+
+// interruptChange closes the leader while it makes a change, and reports whether that may have taken effect.
+func (c *Cluster) interruptChange(op core.Operation) (possible bool) {
+	w, p := c.world, c.target(plan.Leader).serving()
+	if p == nil {
+		return false
+	}
+	if st, err := p.peek(); err != nil || reflects(&st.Configuration, op) {
+		return false
+	}
+	defer w.impair(p.Slot)()
+	all := w.newCalls()
+	all.start(func() {
+		Sleep(w.context, time.Duration(w.intN(int(2*w.Plan.Latency+w.Plan.SyncTime)+1)))
+		p.interrupt()
+	})
+	p.Bounded("a change", attemptTimeout, func(ctx context.Context) {
+		err := p.Server.Change(ctx, core.Change{Operations: []core.Operation{op}})
+		if possible = err == nil || errors.Is(err, server.ErrUnknown); !possible && Sleep(w.context, 2*w.Plan.Latency) {
+			c.checkNoEffect(op, fmt.Sprintf("%v has refused a change while it closed (%v)", p, err))
+		}
+	})
+	all.running.Wait()
+	return possible
 }
 
 // checkNoEffect reports a violation if a member's log has a change that was refused.

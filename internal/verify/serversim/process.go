@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -151,6 +152,8 @@ type Process struct {
 	stateDir         string
 	releaseState     func()
 	wrong            atomic.Bool // see NoteState
+	abrupt           atomic.Bool // see interrupt
+	syncFails        atomic.Bool // see SyncError
 	startedMarked    bool        // as diverged
 	resumed          bool        // its state machine had a state at the start
 	tampered         bool        // the world's lock guards this and refusal
@@ -221,9 +224,13 @@ func (p *Process) kill(powerLoss bool) {
 
 // AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.
 func (p *Process) AwaitApply() {
-	for stuck := true; stuck; stuck = stuck && Sleep(p.dead, 20*time.Millisecond) {
-		p.world.locked(func() { stuck = p.node.stuck > 0 })
+	for p.node.isStuck() && Sleep(p.dead, 20*time.Millisecond) {
 	}
+}
+
+func (n *node) isStuck() (stuck bool) {
+	n.cluster.world.locked(func() { stuck = n.stuck > 0 })
+	return stuck
 }
 
 // drainTime is the timeout of a graceful shutdown.
@@ -251,6 +258,9 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	w.Logf("%v starts", p)
 	p.startedMarked, p.resumed = p.node.isMarked(), stateIndex(c.Machine) > 0
 	if p.Server, err = server.Start(*c); err != nil {
+		if open := p.system.Open(); open > 0 && p.Alive() {
+			w.Fail(plan.NoLeak, fmt.Sprintf("after a failed start, %v has %d open files or locks: %v", p, open, err))
+		}
 		return p.unlessKilled(err)
 	}
 	w.locked(func() { p.node.successes++ })
@@ -258,6 +268,9 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	w.Go(func() { p.watchAlarms(events) })
 	reported := p.Server.Events(p.dead)
 	w.Go(func() { p.checkReports(reported) })
+	if p.trail.Shrink > 0 {
+		audit.Tighten(p.Server, 4<<10)
+	}
 	stop := serve()
 	p.started.Store(true)
 	select {
@@ -299,6 +312,7 @@ func (p *Process) unlessKilled(err error) error {
 func (p *Process) shutDown(stop func(context.Context)) {
 	w := p.world
 	p.reach(plan.Shutdown)
+	p.closeDuringShortage()
 	ctx, cancel := context.WithTimeout(p.dead, drainTime)
 	defer cancel()
 	late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
@@ -307,7 +321,8 @@ func (p *Process) shutDown(stop func(context.Context)) {
 		}
 		p.kill(false)
 	})
-	if w.intN(4) == 0 { // the replica closes first, without resigning, and with requests in flight
+	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
+	if (p.abrupt.Load() || w.intN(4) == 0) && Exact {
 		_ = p.Server.Shutdown(p.terminated)
 	}
 	_ = p.Server.Resign(ctx) // Shutdown repeats it
@@ -322,6 +337,36 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	}
 	p.kill(false)
 	_ = p.Server.Close() // this waits for a Shutdown that has run out of time
+}
+
+// interrupt ends the process gracefully, but closes its replica first: without resigning, and with requests in flight.
+func (p *Process) interrupt() {
+	p.abrupt.Store(true)
+	p.terminate()
+}
+
+// closeDuringShortage sometimes closes the replica if its disk lacks space or descriptors, and makes that last. Unlike a
+// stalled disk or state machine, a shortage must not delay it.
+func (p *Process) closeDuringShortage() {
+	w := p.world
+	shortages := []hardware.Shortage{hardware.FullCopyOnWrite, hardware.NoDescriptors, hardware.Full}
+	at := slices.IndexFunc(shortages, p.disk.Has)
+	if at < 0 || !Exact || w.Plan.Secure || w.intN(4) == 0 { // closing a TLS connection can wait for the network
+		return
+	}
+	defer p.disk.Begin(shortages[at])()
+	closing, closed := context.WithCancel(p.dead)
+	w.Go(func() {
+		defer closed()
+		_ = p.Server.Close() // Shutdown returns the error too
+	})
+	for range 20 {
+		if !Sleep(closing, 50*time.Millisecond) || p.Froze() || p.node.isStuck() ||
+			p.disk.Has(hardware.Stalled) || p.disk.Has(hardware.SlowSnapshots) {
+			return
+		}
+	}
+	w.Fail(plan.Deadlines, fmt.Sprintf("%v waits for disk space or a descriptor a second after it was closed", p))
 }
 
 // judgeExit reports a violation if the replica has stopped by itself without good reason.

@@ -92,6 +92,7 @@ func (c *Cluster) invalidChanges(now *core.Configuration) []invalidChange {
 	for i := range core.ReplicaID([...]int{80, 300}[c.world.intN(2)]) {
 		crowd = append(crowd, add(stranger+i, ""))
 	}
+	moved := core.EntryID{Index: 1 << 60, Term: 1}
 	return []invalidChange{
 		{"an empty change", core.RefusedNoChange, change()},
 		{"a second member with one ID", core.RefusedUsedID, change(add(voter, free))},
@@ -100,7 +101,9 @@ func (c *Cluster) invalidChanges(now *core.Configuration) []invalidChange {
 		{"the removal of all members", core.RefusedNoVoters, change(everyone...)},
 		{"too many members", core.RefusedTooManyMembers, change(crowd...)},
 		{"a change of another configuration", core.RefusedConfigurationMoved,
-			core.Change{Operations: []core.Operation{add(stranger, free)}, IfSet: true, If: core.EntryID{Index: 1 << 60, Term: 1}}},
+			core.Change{Operations: []core.Operation{add(stranger, free)}, IfSet: true, If: moved}},
+		{"a replacement at one address, in another configuration", core.RefusedConfigurationMoved, core.Change{IfSet: true, If: moved,
+			Operations: []core.Operation{{Kind: confchange.Remove, ID: voter}, add(stranger, now.Member(voter).Address)}}},
 		{"a second member at one address", core.RefusedNone, change(add(stranger, now.Member(voter).Address))},
 		{"two new members at one address", core.RefusedNone, change(add(stranger, free), add(stranger+1, free))},
 		{"a wildcard address", core.RefusedNone, change(add(stranger, "0.0.0.0:7000"))},

@@ -111,6 +111,12 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 	o.p.reach(plan.Reply)
 }
 
+func (o *observer) Stopping() {
+	if w := o.p.world; w.Plan.Dense && Exact {
+		Sleep(o.p.dead, time.Duration(w.intN(2)*w.intN(400))*time.Millisecond)
+	}
+}
+
 func (o *observer) Malformed(from core.ReplicaID, err error) {
 	if w := o.p.world; from < strangerIDMin && !w.Plan.Has(plan.Garble) && o.p.Alive() {
 		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o.p, from, err))

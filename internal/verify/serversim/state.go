@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -33,6 +34,15 @@ func (p *Process) StateDir() (string, error) {
 // Commit returns an error instead. On a full disk that matches syscall.ENOSPC, and the caller should try again.
 func (p *Process) Commit(write func() error) error {
 	return system.At(p.stateDir).Commit(filepath.Join(p.stateDir, "state"), write)
+}
+
+// SyncError returns an I/O error if the plan has the state machine's next Sync fail.
+func (p *Process) SyncError() error {
+	if !p.syncFails.Swap(false) {
+		return nil
+	}
+	p.disk.NoteFailure()
+	return syscall.EIO
 }
 
 // FailLaunch makes the start fail. Launch calls it if it cannot open the state machine, and then returns nils. The

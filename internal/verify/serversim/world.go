@@ -38,6 +38,7 @@ type World struct {
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	readOnly            atomic.Int32
+	tearing             atomic.Int32 // reasons for answers to break off
 	aiming              atomic.Int32 // at least len(aims)
 
 	mu        sync.Mutex // never held while waiting

@@ -56,7 +56,7 @@ func New(s *store.Service) *Server {
 	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
-	r.budget.Max, r.timeout = budgetBytes, commandTimeout
+	r.budget.Max, r.timeout = audit.Bound(s.Server, budgetBytes), commandTimeout
 	r.scripts.init()
 	audit.Register(s.Server, "Redis clients", func() bool { return r.budget.Used() != 0 })
 	r.context, r.stop = context.WithCancel(context.Background())

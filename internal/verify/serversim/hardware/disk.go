@@ -40,6 +40,8 @@ const (
 	Stalled
 	// NearlyFull means that snapshots do not fit, while everything else does.
 	NearlyFull
+	// SlowSnapshots means that writing a snapshot blocks, while everything else works.
+	SlowSnapshots
 	shortages
 )
 
@@ -85,11 +87,25 @@ func (d *Disk) Begin(s Shortage) (end func()) {
 	}
 }
 
+// Has reports whether a shortage is in effect.
+func (d *Disk) Has(s Shortage) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.short[s] > 0
+}
+
 // FailAfter makes the nth operation from now fail with an I/O error. Zero cancels that.
 func (d *Disk) FailAfter(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failures = n
+}
+
+// NoteFailure records an I/O error that was injected elsewhere.
+func (d *Disk) NoteFailure() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failed = true
 }
 
 // TakeFailure reports whether an I/O error has been injected since the previous call.

@@ -104,7 +104,7 @@ func (p *Process) do(name string, e effect, op func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e&syncsLog != 0 || d.options.WaitAnywhere && e != 0 {
-		p.wait(e)
+		p.wait(e, d.options.WaitAnywhere && e&allocates != 0 && strings.HasPrefix(name, "snapshot-"))
 	}
 	if trap := d.trap; e&renames != 0 && trap != nil {
 		if d.trapIn--; d.trapIn <= 0 {
@@ -141,7 +141,7 @@ func (p *Process) do(name string, e effect, op func() error) error {
 }
 
 // wait releases the lock for the duration of an operation.
-func (p *Process) wait(e effect) {
+func (p *Process) wait(e effect, snapshot bool) {
 	d := p.disk
 	if e&(syncs|syncsLog) != 0 {
 		timer := time.NewTimer(d.options.SyncTime/2 + time.Duration(d.random.Int64N(int64(d.options.SyncTime)+1)))
@@ -153,7 +153,7 @@ func (p *Process) wait(e effect) {
 		}
 		d.mu.Lock()
 	}
-	for d.short[Stalled] > 0 && !p.isDead() {
+	for (d.short[Stalled] > 0 || snapshot && d.short[SlowSnapshots] > 0) && !p.isDead() {
 		resumed := d.resumed
 		d.mu.Unlock()
 		select {

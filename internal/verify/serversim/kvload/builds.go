@@ -20,8 +20,8 @@ func (l *workload) promises(version uint32) bool {
 	return l.world.Plan.OldVersion == 0 || l.world.Plan.OldVersion >= version
 }
 
-// build is the store in a run with upgrades. It may support only an older cluster version, and checks that the log
-// holds nothing that such a build would misread.
+// build is the store in a run with upgrades or disk errors. It may support only an older cluster version, and checks
+// that the log holds nothing that such a build would misread.
 type build struct {
 	*kv.Machine
 	load      *workload
@@ -32,7 +32,7 @@ type build struct {
 // asBuild returns the state machine of the build that a process runs. A corruptible store is always current.
 func (l *workload) asBuild(p *serversim.Process, store replica.StateMachine) replica.StateMachine {
 	m, plain := store.(*kv.Machine)
-	if l.world.Plan.OldVersion == 0 || !plain {
+	if l.world.Plan.OldVersion == 0 && !l.world.Plan.Has(plan.DiskError) || !plain {
 		return store
 	}
 	_, supported := m.Versions()
@@ -45,6 +45,14 @@ func (l *workload) asBuild(p *serversim.Process, store replica.StateMachine) rep
 func (b *build) Versions() (current, supported uint32) {
 	current, _ = b.Machine.Versions()
 	return current, b.supported
+}
+
+// Sync can fail without a trace in Err, as that of a state machine that is not a replica.Fallible does.
+func (b *build) Sync() error {
+	if err := b.process.SyncError(); err != nil {
+		return err
+	}
+	return b.Machine.Sync()
 }
 
 func (b *build) Apply(index, time uint64, command, reply []byte) []byte {

@@ -23,8 +23,9 @@ type election struct {
 	key     string
 	ttl     time.Duration
 	terms   lockload.Ledger
-	// The workload's lock guards observed, the number of the key's changes that the observer has passed.
+	// The workload's lock guards observed, the number of the key's changes that the observer has passed, and sees.
 	observed int
+	sees     string
 }
 
 // startElection holds an election in a third of the runs, which have no other locks.
@@ -108,9 +109,10 @@ func (e *election) observe() {
 			}
 			e.mu.Lock()
 			ahead := e.holders()[e.observed+step:]
+			e.sees = value
 			if at := slices.Index(ahead, value); at >= 0 {
 				e.observed, step = e.observed+step+at, 1
-			} else {
+			} else if value != "" { // a read finds that the key has expired before an entry removes it
 				e.world.Fail(plan.Watches, fmt.Sprintf("Observe has yielded %q, and the holders still to come are %q", value, ahead))
 			}
 			e.mu.Unlock()
@@ -120,8 +122,8 @@ func (e *election) observe() {
 
 // settled returns nil once the observer knows the last holder. The caller holds the lock.
 func (e *election) settled() error {
-	if all := e.holders(); all[e.observed] != all[len(all)-1] {
-		return fmt.Errorf("the observer of an election still sees %q instead of %q", all[e.observed], all[len(all)-1])
+	if all := e.holders(); e.sees != all[len(all)-1] {
+		return fmt.Errorf("the observer of an election still sees %q instead of %q", e.sees, all[len(all)-1])
 	}
 	return nil
 }

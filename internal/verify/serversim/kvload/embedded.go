@@ -63,8 +63,16 @@ func (e embedded) newCommand() (*write, []byte) {
 	if e.Random.IntN(3) == 0 {
 		c.Op, c.Key = kv.OpIncrement, []byte(e.counter())
 	}
-	w := e.newPaddedWrite([...]int{0, 0, 0, 600}[e.Random.IntN(4)], string(c.Key)) // the server copies long commands another way
+	w := e.newPaddedWrite(0, string(c.Key))
 	c.Value, c.Delta = []byte(w.value), int64(w.number)
+	if c.Op == kv.OpPut && e.Random.IntN(3) == 0 { // limits are powers of two
+		size := 128<<e.Random.IntN(4) + e.Random.IntN(3) - 1
+		for padding, tries := 0, 0; tries < 4; tries++ { // the lengths of the lengths change too
+			padding += size - len(kv.AppendCommand(nil, c))
+			w.value = newValue(w.number, max(padding, 0))
+			c.Value = []byte(w.value)
+		}
+	}
 	return w, kv.AppendCommand(nil, c)
 }
 
@@ -212,9 +220,11 @@ func getQuery(key string) []byte {
 
 func (e embedded) read(level server.Level, r *read) {
 	e.process.Bounded("a read", e.Timeout(), func(ctx context.Context) {
-		query := getQuery(r.key)
+		query, drifts := getQuery(r.key), level == server.Lease && e.process.Drifts()
 		result, err := e.process.Server.Read(ctx, query, level)
-		clear(query)
+		if clear(query); drifts && err == nil && result.Level == server.Lease && e.process.Drifts() {
+			e.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nit has used a lease, although the replica reports too much drift", r))
+		}
 		e.finishRead(r, level, result, err)
 	})
 }

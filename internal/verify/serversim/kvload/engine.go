@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -27,6 +28,9 @@ func (l *workload) openStore(p *serversim.Process, limits kv.Limits) (*kv.Machin
 	}
 	file := filepath.Join(dir, keysFile)
 	eagerness := [...]int{1, 1, 128, 1024}[l.world.NewRandom().IntN(4)]
+	if l.world.Plan.Has(plan.SlowSnapshot) {
+		eagerness = 1 << 16
+	}
 	m, engine, err := resume(file, limits, eagerness)
 	if errors.Is(err, kv.ErrDamaged) {
 		p.NoteDamage(err)

@@ -50,7 +50,7 @@ func (c *goClient) request(u *user) {
 		c.view(u)
 	case 11:
 		c.swap(u)
-	case 7:
+	case 7, 8:
 		c.call(u, u.newWrite(u.counter()))
 	case 0, 1:
 		w := u.newWrite(u.guarded())

@@ -47,6 +47,7 @@ type history struct {
 	base     uint64
 	based    bool
 	epoch    uint64   // the index of its fork
+	restored uint64   // the highest index at which a replica's feed of changes has begun
 	expiring []*write // the acknowledged writes of new keys with a TTL
 }
 
@@ -116,6 +117,7 @@ func (t *tap) Changed(c kv.Change) {
 func (t *tap) Restored(index uint64) {
 	t.history = t.load.historyOf(t.process.ClusterAt(index))
 	t.load.mu.Lock()
+	t.history.restored = max(t.history.restored, index)
 	if h := t.history; index > 0 && t.process.Alive() {
 		_, epoch := t.machine.History()
 		// If the first state to be seen is the fork's, the survivor had none of its parent's changes.

@@ -111,12 +111,12 @@ func (u *user) httpRequest() {
 }
 
 // readExpiring is what all clients do while they only read.
-func (u *user) readExpiring() {
+func (u *user) readExpiring(key string) {
 	ctx, cancel := u.WithTimeout()
 	defer cancel()
 	slot := u.Slot()
 	u.Name = "an HTTP client of " + serversim.ClientAddress(slot)
-	_ = u.httpRead(ctx, slot, u.recentExpiring(), "")
+	_ = u.httpRead(ctx, slot, key, [...]string{"", "?consistency=lease"}[u.Random.IntN(2)])
 }
 
 func (u *user) conditionalPut(ctx context.Context, slot int) {

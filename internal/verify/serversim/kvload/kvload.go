@@ -94,7 +94,7 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 // startUser starts a client that makes a request after each pause.
 func (l *workload) startUser(ctx context.Context, h *history, run func(*user), pause func(*rand.Rand) time.Duration) {
 	u := l.newUser(h, "")
-	u.Go(ctx, pause, func() { run(u) }, u.readExpiring)
+	u.Go(ctx, pause, func() { run(u) }, func() { u.readExpiring(u.recentExpiring()) })
 }
 
 // startCrowd starts clients of all protocols that send their requests at the same moments, until the plan's end.

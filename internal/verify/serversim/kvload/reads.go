@@ -91,7 +91,7 @@ func (j *judge) checkIndex(r *read) {
 	}
 }
 
-// expiryGrace is by how much a key may outlive its absolute expiry time, or its remaining TTL exceed the original.
+// expiryGrace is by how much the remaining TTL of a key may exceed the original.
 const expiryGrace = 500 * time.Millisecond
 
 // skewed reports whether a key expires by wall clocks that may be wrong. It must still never return.
@@ -113,7 +113,7 @@ func (j *judge) checkExpiringRead(r *read) {
 	case w.history != j.history:
 	case r.value != "": // a later leader's clock may have been running fast ever since the write
 		j.checkLifetime(r.key, w.called+slowest(r.called-w.called+r.lives), fmt.Sprintf("%v, with %v left", r, r.lives))
-		if w.absolute && r.called > w.called+w.ttl+expiryGrace {
+		if w.absolute && r.called > w.called+w.ttl+2*time.Millisecond { // the time is rounded up
 			j.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nthe key has outlived its expiry time, %v after %v", r, w.ttl, w))
 		}
 		if len(effects) > 1 && effects[1].at < r.called && r.lives > 0 {

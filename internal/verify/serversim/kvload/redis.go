@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -99,6 +100,15 @@ func (u *user) redisExpiring() {
 		option = fmt.Sprint(" PXAT ", time.Now().Add(w.ttl).UnixMilli()+1)
 	}
 	u.redisFinish(w, u.Redis.Pipeline(w.redisCommand() + option)[0])
+	if w.absolute && w.outcome == acknowledged { // another client reads the key just after its time
+		reader := u.workload.newUser(u.history, "")
+		u.world.Go(func() {
+			defer reader.Disconnect()
+			if serversim.Sleep(u.world.Context(), w.called+w.ttl+3*time.Millisecond-u.world.Now()) && !u.world.Idle() {
+				reader.readExpiring(w.keys[0])
+			}
+		})
+	}
 	if w.absolute && w.outcome == acknowledged && (u.skewed(w) || w.done >= w.called+slowest(w.ttl)) { // an expired key need not be stored
 		w.outcome = unknown
 	}
@@ -107,10 +117,11 @@ func (u *user) redisExpiring() {
 // redisMulti writes two keys atomically, perhaps under WATCH. Some transactions contain a mistake, and must be aborted.
 func (u *user) redisMulti() {
 	var guards []*read
-	if u.Random.IntN(3) > 0 {
+	var unwatched bool // WATCH has failed, which a client that pipelines learns too late
+	if u.Random.IntN(4) > 0 {
 		r := &read{request: u.begin(), key: u.guarded()}
-		replies := u.Redis.Pipeline("WATCH "+r.key, "GET "+r.key)
-		if guards = append(guards, r); u.redisRecord(r, replies[1]) == nil || replies[0] != "+OK" {
+		unwatched = u.Redis.Pipeline("WATCH " + r.key)[0] != "+OK"
+		if guards = append(guards, r); !unwatched && u.redisRecord(r, u.Redis.Pipeline("GET " + r.key)[0]) == nil {
 			u.Redis.Close()
 			return
 		}
@@ -123,7 +134,9 @@ func (u *user) redisMulti() {
 		commands = append(commands, "SET incomplete")
 	}
 	replies := u.Redis.Pipeline(append(commands, "EXEC")...)
-	u.redisFinish(w, replies[len(commands)])
+	if u.redisFinish(w, replies[len(commands)]); unwatched {
+		w.outcome = refused
+	}
 }
 
 // redisBegin reads one or two keys and writes another in an interactive transaction, which it may abandon.

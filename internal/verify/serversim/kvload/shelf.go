@@ -249,6 +249,7 @@ func (s *shelf) throughRedis() (story string, known bool) {
 		case got[i] == want[i]:
 			continue
 		case got[i] == respclient.Lost, strings.HasPrefix(got[i], "-") && !strings.HasPrefix(got[i], "-ERR"), strings.Contains(got[i], " -OOM"):
+		case s.world.Plan.Dense && s.world.Plan.Tight && strings.Contains(got[i], "too large"): // for the clients' budget
 		default:
 			s.fail(story, fmt.Sprintf("the reply to %s is %q instead of %q", commands[i], got[i], want[i]))
 		}

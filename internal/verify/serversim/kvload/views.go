@@ -168,7 +168,7 @@ func (u *user) httpView(ctx context.Context, slot int) {
 
 // The scripts read one key at a time, so other clients write between their reads.
 const (
-	viewScript = `local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call("GET", key) end return all`
+	viewScript = `local all = {} for i = 1, #KEYS + #ARGV do all[i] = redis.call("GET", KEYS[i] or ARGV[i - #KEYS]) end return all`
 	copyScript = `local a = redis.call("GET", KEYS[1]) local b = redis.call("GET", KEYS[2]) ` +
 		`redis.call("SET", KEYS[3], ARGV[1]) return {a, b}`
 )
@@ -187,11 +187,11 @@ func redisValues(reply string, n int) (values []string) {
 func (u *user) redisView() {
 	v := u.newView()
 	var reply string
-	switch keys := v.keys(); u.Random.IntN(3) {
+	switch keys := v.keys(); u.Random.IntN(5) {
 	case 0:
 		reply = u.Redis.Call(append([]string{"MGET"}, keys...)...)
-	case 1:
-		reply = u.Redis.Call(append([]string{"EVAL", viewScript, fmt.Sprint(len(keys))}, keys...)...)
+	case 1, 2, 3: // only declared keys are fetched in advance
+		reply = u.Redis.Call(append([]string{"EVAL", viewScript, fmt.Sprint(u.Random.IntN(3) * u.Random.IntN(3))}, keys...)...)
 	default:
 		commands := []string{"MULTI"}
 		for _, key := range keys {

@@ -39,12 +39,16 @@ func (l *workload) startWatchers(h *history, c *goClient) {
 	}
 }
 
-// restart skips to the end of the history, as a client does by reading the keys again. It returns the index to watch from.
+// restart skips to the end of the history, as a client does by reading the keys again, or goes back to changes that
+// some replicas may lack. It returns the index to watch from.
 func (w *watcher) restart() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.history
-	if w.position = len(h.changes); w.position == 0 {
+	if w.position = len(h.changes); w.position > 0 && w.Random.IntN(2) == 0 {
+		w.position = h.from(h.changes[w.Random.IntN(w.position)].index)
+	}
+	if w.position == 0 {
 		return h.base + 1
 	}
 	return h.changes[w.position-1].index + 1
@@ -80,13 +84,26 @@ func (c *goClient) watch(w *watcher, ctx context.Context, from uint64) error {
 	}
 	for change, err := range c.Watch(ctx, options) {
 		if err != nil {
+			w.checkEnd(err, from)
 			return err
 		}
-		if w.deliver(&change); w.Random.IntN(200) == 0 {
+		from = change.Index
+		if w.deliver(&change); w.Random.IntN(120) == 0 {
 			break
 		}
 	}
 	return nil
+}
+
+// checkEnd reports a violation if a watch has given up on changes that every replica has had.
+func (w *watcher) checkEnd(err error, from uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if errors.Is(err, client.ErrCompacted) && !errors.Is(err, client.ErrOtherCluster) && from > w.history.restored &&
+		w.history.parent == nil && !w.history.cluster.Ended() {
+		w.world.Fail(plan.Watches, fmt.Sprintf("a watch at index %d has ended, but no replica lacks what follows index %d: %v",
+			from, w.history.restored, err))
+	}
 }
 
 // poll follows the changes with long polls at random members.

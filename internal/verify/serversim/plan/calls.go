@@ -45,6 +45,9 @@ func drawCalls(p *Plan) {
 		RetainSnapshots: pick(r, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2), Record: r.IntN(12) == 0, NoLeases: r.IntN(16) == 0}
 	p.Options.SnapshotDir = p.Seed%7 < 2
 	maybe(InvalidRequests, 5, 0)
+	if maybe(SlowSnapshot, 6, 0) {
+		p.Durable = p.Durable || r.IntN(3) == 0
+	}
 	if p.Dense {
 		drop(Backups)
 	} else if maybe(Backups, 10, p.Duration/2) { // late, because it silences the clients
@@ -70,7 +73,7 @@ func drawCalls(p *Plan) {
 }
 
 // unaffectedByHistory are the procedures that work without the history ID, which cluster version 1 lacks.
-var unaffectedByHistory = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, WrongFlags, IdleLearner, CatchUp,
+var unaffectedByHistory = []Kind{Restart, Transfer, Snapshot, Backups, SlowSnapshot, Reload, Join, Remove, Move, WrongFlags, IdleLearner, CatchUp,
 	AbandonedRemoval, InvalidRequests, Demote, Upgrade}
 
 // only reports whether all of the plan's procedures are of the given kinds.

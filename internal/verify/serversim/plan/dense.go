@@ -15,6 +15,9 @@ func drawFaults(p *Plan) {
 	if r.IntN(12) == 0 { // they cost little, and need no other step
 		p.Steps = append(p.Steps, Step{At: millis(r, 0, 2000), Kind: Strangers, Target: r.IntN(60), For: millis(r, 50, 500), Variant: r.IntN(12)})
 	}
+	if r.IntN(5) == 0 { // late, so that watches and sessions have a past
+		p.Steps = append(p.Steps, Step{At: p.Duration * 2 / 3, Kind: LoseAnswers, For: millis(r, 500, 1500), Variant: 1})
+	}
 	drawAims(r, p)
 }
 

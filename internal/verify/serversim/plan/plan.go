@@ -80,7 +80,7 @@ const (
 	CutLink     Kind = "cut-link"     // between two replicas
 	Freeze      Kind = "freeze"       // the process stops; in odd variants also its network and disk, as in a paused virtual machine
 	Reset       Kind = "reset"        // connections are reset
-	LoseAnswers Kind = "lose-answers" // connections drop what the replica sends
+	LoseAnswers Kind = "lose-answers" // answers to clients break off; in even variants, all that it sends is dropped
 	BlackHole   Kind = "black-hole"   // its connections drop everything forever, but new ones work
 	Delay       Kind = "delay"        // its links have a high latency
 	Throttle    Kind = "throttle"     // its links are slow
@@ -104,6 +104,7 @@ const (
 	Transfer         Kind = "transfer"
 	Snapshot         Kind = "snapshot"
 	Backups          Kind = "backups"          // they overlap and fail, and then writes fill the log's memory
+	SlowSnapshot     Kind = "slow-snapshot"    // a backup's snapshot takes long, and meets writes, a full log or a restart
 	Reload           Kind = "reload"           // limits and timeouts change
 	InvalidRequests  Kind = "invalid-requests" // invalid changes, transfers, commands and settings
 	FillQuota        Kind = "fill-quota"       // see Plan.QuotaBytes
@@ -128,7 +129,7 @@ const (
 var (
 	Faults = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Delay, Throttle, DiskStall, DiskFull,
 		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle, CommandsAtRunning}
-	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
+	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, SlowSnapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
 		InvalidRequests, FillQuota, Upgrade, Demote, CatchUp, AbandonedRemoval, Restore, Recover, Rotate, BadCredentials,
 		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral}
 )

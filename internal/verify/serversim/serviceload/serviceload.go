@@ -155,7 +155,8 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	if shared == nil {
 		return
 	}
-	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest, (*user).redisRequest} {
+	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest, (*user).redisRequest,
+		(*user).localRequest, (*user).localRequest} {
 		u := l.newUser(h, "")
 		u.Go(ctx, l.world.Pause, func() { run(u) }, u.readOnly)
 	}

@@ -74,6 +74,24 @@ func (c *typedClient) read(u *user, r *request, level server.Level) {
 	})
 }
 
+// localRequest calls a command from within a replica's process.
+func (u *user) localRequest() {
+	all := u.history.cluster.Processes()
+	if len(all) == 0 {
+		return
+	}
+	p := pick(u.Random, all...)
+	u.Name = fmt.Sprint("a caller within ", p)
+	w := u.newWrite()
+	p.Bounded("a command of the local client", u.Timeout(), func(ctx context.Context) {
+		a := u.answerOf(u.ops.append.Call(ctx, u.tapOf(p).local, w.order))
+		if a.outcome == acknowledged && !p.Alive() {
+			a = answer{text: "the process was killed"}
+		}
+		u.finish(w, a)
+	})
+}
+
 // burst writes concurrently, so that the client needs several sessions.
 func (c *typedClient) burst(u *user) {
 	var all sync.WaitGroup
