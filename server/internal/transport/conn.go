@@ -192,7 +192,7 @@ func (t *Transport) readFrames(c *Conn) error {
 		}
 		if len(b) == echoBytes && b[0] == echoByte {
 			sent, theirs := binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])
-			c.link.handleEcho(clockSample{time.Duration(sent), t.config.Uptime(), time.Duration(theirs)})
+			c.link.handleEcho(c.theirs.Boot, clockSample{time.Duration(sent), t.config.Uptime(), time.Duration(theirs)})
 			continue
 		}
 		if len(b) == 2 && b[0] == refusalByte {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -30,5 +31,21 @@ func TestRates(t *testing.T) {
 				t.Errorf("found after %v", found)
 			}
 		})
+	}
+}
+
+// A peer's clock begins at zero with each start, so an echo of its previous process must not be compared with later ones.
+func TestLateEchoOfEarlierBoot(t *testing.T) {
+	k := &Link{t: &Transport{config: Config{DriftPPM: 200}, logger: slog.New(slog.DiscardHandler)}}
+	k.noteProcess(1, 1)
+	k.noteProcess(2, 2)
+	k.handleEcho(1, clockSample{time.Second, 2 * time.Second, time.Hour})
+	k.handleEcho(2, clockSample{3 * time.Second, 3 * time.Second, time.Second})
+	if n := k.t.Drifting(); n != 0 {
+		t.Fatalf("%d clocks drift after a restart, want 0", n)
+	}
+	k.handleEcho(2, clockSample{4 * time.Second, 4 * time.Second, 3 * time.Second})
+	if n := k.t.Drifting(); n != 1 {
+		t.Fatalf("%d clocks drift at twice the rate, want 1", n)
 	}
 }

@@ -299,12 +299,15 @@ func (k *Link) driftExceeded() bool {
 	return bound > 0 && k.driftPPM > float64(bound)
 }
 
-// handleEcho updates the round-trip time and the drift estimate.
-func (k *Link) handleEcho(m clockSample) {
+// handleEcho updates the round-trip time and the drift estimate. An echo may be read after the peer has restarted, and
+// then shows the clock of an earlier boot.
+func (k *Link) handleEcho(boot core.Boot, m clockSample) {
 	k.roundTrip.Store(int64(m.received - m.sent))
 	k.mu.Lock()
 	before := k.driftExceeded()
-	k.driftPPM = k.drift.observe(m)
+	if boot == k.boot {
+		k.driftPPM = k.drift.observe(m)
+	}
 	now, ppm := k.driftExceeded(), int(k.driftPPM)
 	k.mu.Unlock()
 	switch {
