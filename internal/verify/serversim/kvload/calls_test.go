@@ -69,7 +69,7 @@ func TestWrongEffectsAreReported(t *testing.T) {
 		p := planWith(plan.Step{At: time.Second, Kind: plan.FillQuota})
 		p.QuotaBytes, p.Duration = 64<<10, 8*time.Second
 		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload {
-			return faulty{&workload{world: w}, func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
+			return faulty{New(w).(*workload), func(_ *serversim.Process, m replica.StateMachine) replica.StateMachine {
 				return edited{m.(*kv.Machine), edit}
 			}}
 		}, io.Discard)
@@ -98,7 +98,7 @@ func TestReadsOfOneTransactionComeFromOneState(t *testing.T) {
 		{"", "w2"}: false, {"w3", ""}: false, {"w1", "w4"}: false} {
 		p := planWith()
 		p.Duration, p.Replicas = 0, 1
-		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return viewed{&workload{world: w}, values[0], values[1]} }, io.Discard)
+		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return viewed{New(w).(*workload), values[0], values[1]} }, io.Discard)
 		if (r.Property == "") != ok {
 			t.Errorf("the view %q: got %+v", values, r)
 		}

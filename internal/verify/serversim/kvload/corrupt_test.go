@@ -59,7 +59,7 @@ func TestQuarantineIsChecked(t *testing.T) {
 		p := durablePlan(plan.Corrupt, 1)
 		p.Durable, p.Steps[0].For = false, time.Second
 		var timeline bytes.Buffer
-		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return wrap(&workload{world: w}) }, &timeline)
+		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return wrap(New(w).(*workload)) }, &timeline)
 		if !strings.Contains(r.Detail, want) {
 			t.Errorf("want a violation with %q, got %+v\n%s", want, r, &timeline)
 		}

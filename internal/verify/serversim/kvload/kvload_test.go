@@ -94,7 +94,7 @@ func TestViolationsAreReported(t *testing.T) {
 		},
 	} {
 		var timeline bytes.Buffer
-		r := serversim.Run(t, planWith(), func(w *serversim.World) serversim.Workload { return faulty{&workload{world: w}, wrap} }, &timeline)
+		r := serversim.Run(t, planWith(), func(w *serversim.World) serversim.Workload { return faulty{New(w).(*workload), wrap} }, &timeline)
 		if r.Property != want {
 			t.Errorf("want a violation of %s, got %+v", want, r)
 		}
@@ -127,7 +127,7 @@ func TestReadThatMissesAWrite(t *testing.T) {
 		}
 		p := planWith()
 		p.Duration = 0
-		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return scripted{&workload{world: w}, ops} }, io.Discard)
+		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return scripted{New(w).(*workload), ops} }, io.Discard)
 		if r.Property != c.want {
 			t.Errorf("a read from %v on, stale %t: got %q, want %q", c.called, c.stale, r.Property, c.want)
 		}
