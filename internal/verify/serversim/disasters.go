@@ -49,8 +49,11 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 			start.add(m.down(kill))
 			m.wipe()
 		}
+		heal := w.isolate(n) // for longer than an election, but for less than founders wait for their peers
 		start.run()
-		w.forbidLeading(3*time.Second, others...)
+		w.forbidLeading(900*time.Millisecond, others...)
+		heal()
+		w.forbidLeading(2*time.Second, others...)
 	}
 	c.rescue(serving, 0, n)
 }

@@ -101,6 +101,9 @@ func drawAims(r *rand.Rand, p *Plan) {
 				Kind: pick(r, PowerLoss, PowerLoss, Crash, Isolate, Freeze, Reset, Hold, DiskStall, DiskFull, DiskError, SlowApply)}
 			if next.aimAt(r, p, pick(r, rare...)); next.On == Shutdown { // it meets backpressure
 				next.Kind, next.For = pick(r, DiskStall, SlowApply, Hold, Isolate, Throttle, DiskFull, DiskError), millis(r, 200, 2500)
+				if next.For > 1350*time.Millisecond && (next.Kind == DiskStall || next.Kind == SlowApply) {
+					next.For += time.Second // the longer half outlasts the shutdown's timeout and its grace period
+				}
 			}
 			p.Steps = append(p.Steps, next)
 		} else if slices.Contains(aimable, s.Kind) && r.IntN(3) == 0 {
