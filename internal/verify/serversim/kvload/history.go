@@ -123,6 +123,8 @@ func (t *tap) Restored(index uint64) {
 		// If the first state to be seen is the fork's, the survivor had none of its parent's changes.
 		if !h.based && (h.parent == nil || epoch <= h.parent.epoch) {
 			h.base = index
+		} else if h.parent != nil && len(h.changes) == 0 { // a recovery may go back from the state's file to a snapshot
+			h.base = min(h.base, index)
 		}
 		h.based, h.epoch = true, max(h.epoch, epoch)
 	}
