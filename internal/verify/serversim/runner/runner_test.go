@@ -94,6 +94,21 @@ func TestPlansAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
+func TestGoldenPlan2(t *testing.T) {
+	saved, err := Load("testdata/plan-2.json")
+	must(t, err)
+	want := plan.Plan{Format: 2, Seed: 42, Replicas: 3, Duration: 2500 * time.Millisecond, Pause: 40 * time.Millisecond,
+		Latency: time.Millisecond, SyncTime: 2 * time.Millisecond, SnapshotBytes: 16 << 10, Tight: true,
+		Service: true, Durable: true, Secure: true, Dense: true, OldVersion: 1,
+		Options: plan.Options{SnapshotInterval: time.Second, LogMemoryPercent: 100, RetainSnapshots: 2, SnapshotDir: true,
+			Record: true, NoLeases: true},
+		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Variant: 1,
+			On: plan.LogSynced, Count: 3, After: time.Microsecond}}}
+	if !reflect.DeepEqual(saved.Plan, want) {
+		t.Errorf("%+v", saved)
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
