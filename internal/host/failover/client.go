@@ -76,7 +76,7 @@ func New(config Config) (*Client, error) {
 		failed: map[string]time.Time{}, working: map[string]bool{},
 		transport: transport, HTTP: &http.Client{CheckRedirect: keepMethod, Transport: transport}}
 	if config.TLS != nil {
-		c.scheme = "https://"
+		c.scheme, transport.DialContext = "https://", dialBeneathTLS(config.Dial)
 	}
 	return c, nil
 }
