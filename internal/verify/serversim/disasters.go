@@ -50,6 +50,10 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 			m.wipe()
 		}
 		heal := w.isolate(n) // for longer than an election, but for less than founders wait for their peers
+		if slices.ContainsFunc(others, func(m *node) bool { return len(m.founding) == 1 }) {
+			heal() // a sole founder waits only briefly
+			heal = func() {}
+		}
 		start.run()
 		w.forbidLeading(900*time.Millisecond, others...)
 		heal()

@@ -34,6 +34,10 @@ var edits = []edit{
 	{file: "runtime/proc.go", text: "if pp.schedtick%61 == 0 &&", replace: "if !simOn && pp.schedtick%61 == 0 &&"},
 	{file: "runtime/proc.go", text: "func runqput(pp *p, gp *g, next bool) {",
 		insert: "if simOn && next { next = gp.bubble != nil && simRand()%2 == 0 }"},
+	// A full run queue moves half of its goroutines elsewhere, and those outside the bubble would shift that boundary.
+	{file: "runtime/runtime2.go", text: "runq     [256]guintptr", replace: "runq     [1024]guintptr"},
+	{file: "runtime/proc.go", text: "batch *[256]guintptr", replace: "batch *[1024]guintptr"},
+
 	{file: "runtime/sema.go", text: "func internal_sync_nanotime() int64 {", insert: "if simulated() { return getg().bubble.now }"},
 
 	// Goroutines also switch between critical sections, and simulated time advances while they wait for a mutex.
