@@ -217,3 +217,19 @@ func TestRemovedMembersLeaveTheStatus(t *testing.T) {
 		}
 	})
 }
+
+// The core refuses to resign while it transfers leadership for another caller.
+func TestResignDuringATransfer(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, absent := l.startThree()
+		l.stop(absent.config.ID)
+		ctx := l.within(time.Minute)
+		go leader.Transfer(ctx, absent.config.ID)
+		time.Sleep(time.Millisecond)
+		l.must(leader.Resign(ctx))
+		time.Sleep(5 * time.Second)
+		if st, err := leader.Status(ctx); err != nil || st.Role == core.RoleLeader {
+			t.Errorf("after Resign, the replica is a %v (%v)", st.Role, err)
+		}
+	})
+}

@@ -218,8 +218,9 @@ func TestRecoveryFromAnOlderSurvivor(t *testing.T) {
 				l.skewOnce(2)
 			}
 			time.Sleep(twoCheckpoints)
-			want := fmt.Sprint(adderOf(l.servers[3]).value)
+			older := adderOf(l.servers[3])
 			l.stop(3)
+			want := fmt.Sprint(older.value)
 			l.keepWriting(leader, time.Second)
 			l.stop(1, 2)
 			if diverged {

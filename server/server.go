@@ -191,12 +191,16 @@ func (s *Server) loopExited(halted error) {
 // restarts. If ctx is done before the transfer completes, the other replicas hold a normal election. The replica keeps
 // serving requests until it is closed.
 func (s *Server) Resign(ctx context.Context) error {
-	_, err := s.execute(ctx, request{kind: requestResign})
-	var refused *RefusedError
-	if errors.As(err, &refused) || errors.Is(err, ErrClosed) {
-		return nil // there is no replica to transfer to
+	for ; ; sleep(ctx, s.config.Tick) {
+		_, err := s.execute(ctx, request{kind: requestResign})
+		switch refused, ok := errors.AsType[*RefusedError](err); {
+		case ok && (refused.Reason == core.RefusedTransferring || errors.Is(err, ErrBusy)): // it has not resigned yet
+		case ok || errors.Is(err, ErrClosed):
+			return nil // there is no replica to transfer to
+		default:
+			return err
+		}
 	}
-	return err
 }
 
 // Shutdown stops the replica gracefully: it calls [Server.Resign] and then [Server.Close]. The cluster fails over

@@ -315,14 +315,18 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	p.closeDuringShortage()
 	ctx, cancel := context.WithTimeout(p.dead, drainTime)
 	defer cancel()
-	late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
+	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
+	abrupt, limit := (p.abrupt.Load() || w.intN(4) == 0) && Exact, drainTime+1100*time.Millisecond
+	if abrupt { // each call of Shutdown has its own grace period
+		limit += time.Second
+	}
+	late := time.AfterFunc(limit, func() {
 		if !p.Froze() {
 			w.Fail(plan.Deadlines, fmt.Sprintf("the shutdown of %v has exceeded its timeout by more than a second", p))
 		}
 		p.kill(false)
 	})
-	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
-	if (p.abrupt.Load() || w.intN(4) == 0) && Exact {
+	if abrupt {
 		_ = p.Server.Shutdown(p.terminated)
 	}
 	_ = p.Server.Resign(ctx) // Shutdown repeats it
