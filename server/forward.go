@@ -151,6 +151,8 @@ func (s *Server) forward(ctx context.Context, c *transport.Conn, lead *leadershi
 	// The leader or its connection is gone. Its answer may still arrive, or the next leader's log may resolve it.
 	grace := 2 * time.Duration(s.config.HeartbeatTicks) * s.config.Tick
 	limit := resolveElections * time.Duration(s.config.ElectionTicks) * s.config.Tick
+	sent := *r // the loop may look at it after this call has returned
+	sent.data, sent.change.Operations = bytes.Clone(r.data), slices.Clone(r.change.Operations)
 	poll := time.NewTicker(s.config.Tick)
 	defer poll.Stop()
 	for begin, known := time.Now(), unresolved; time.Since(begin) < limit; {
@@ -167,8 +169,14 @@ func (s *Server) forward(ctx context.Context, c *transport.Conn, lead *leadershi
 		if known != unresolved {
 			continue
 		}
-		check := func(p *replica.Replica) { known = resolve(p.Core(), r, committed) }
-		seen, err := s.execute(context.WithoutCancel(ctx), request{kind: requestInspect, inspect: check})
+		found := make(chan resolution, 1)
+		seen, err := s.execute(ctx, request{kind: requestInspect,
+			inspect: func(p *replica.Replica) { found <- resolve(p.Core(), &sent, committed) }})
+		if err == nil {
+			known = <-found
+		} else if ctx.Err() != nil {
+			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
+		}
 		waited := time.Since(begin)
 		switch {
 		case err != nil, !isClosed(lead.ended) && waited-seen.Age > grace: // the same leader continues

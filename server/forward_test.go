@@ -211,3 +211,20 @@ func TestLargeEntries(t *testing.T) {
 		}
 	})
 }
+
+// The leader goes away without an answer, and the follower's loop is stuck, as it is while it reads from a stalled disk.
+func TestSubmitReturnsWhileTheLoopIsStuck(t *testing.T) {
+	inLab(t, func(l *lab) {
+		leader, follower := l.startThree()
+		stuck := make(chan struct{})
+		time.AfterFunc(time.Minute, func() { close(stuck) })
+		leader.onLoop(func() { time.Sleep(100 * time.Millisecond) })
+		follower.onLoop(func() { <-stuck })
+		time.AfterFunc(10*time.Millisecond, func() { _ = leader.Close() })
+		began := time.Now()
+		if _, err := follower.Submit(l.within(time.Second), []byte("x")); err == nil || time.Since(began) > time.Second {
+			t.Errorf("Submit returns after %v with %v", time.Since(began), err)
+		}
+		<-stuck
+	})
+}
