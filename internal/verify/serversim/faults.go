@@ -222,7 +222,7 @@ func (n *node) checkIdentity() {
 // status does not say so.
 func (n *node) checkReportsFullDisk() {
 	w, p := n.cluster.world, n.serving()
-	if p == nil || p.system.RefusedFor() < time.Second {
+	if p == nil || p.spared.Swap(false) || p.system.RefusedFor() < time.Second {
 		return
 	}
 	if st, err := p.Server.Status(w.context); err == nil && !st.Disk.Full && p.system.RefusedFor() >= time.Second {

@@ -161,6 +161,7 @@ type Process struct {
 	launchErr        error
 	execution        execution
 	trail            *audit.Trail
+	spared           atomic.Bool // entries have replaced a snapshot that lacked space
 	started          atomic.Bool
 	dead, terminated context.Context
 	die, terminate   context.CancelFunc
@@ -217,9 +218,9 @@ func (p *Process) Alive() bool { return p.dead.Err() == nil }
 
 func (p *Process) kill(powerLoss bool) {
 	p.execution.kill()
+	p.Host.Kill(powerLoss) // first, because what a dead process does is not recorded
 	p.die()
 	p.system.Kill(powerLoss)
-	p.Host.Kill(powerLoss)
 }
 
 // AwaitApply blocks while the plan has the state machine stuck. A Workload calls it while applying a command.

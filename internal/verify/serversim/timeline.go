@@ -38,6 +38,9 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 type logWriter struct{ p *Process }
 
 func (l logWriter) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("no longer waiting for space")) {
+		l.p.spared.Store(true)
+	}
 	if p := l.p; p.Alive() {
 		p.world.write(p.node.String(), string(bytes.TrimSpace(line)), true)
 	}
