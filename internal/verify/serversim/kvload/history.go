@@ -150,7 +150,9 @@ func (t *tap) compare(index uint64) {
 	l, h := t.load, t.history
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h.based = true
+	if h.based = true; h.parent != nil && index <= h.base { // an interrupted recovery applies inherited entries again
+		return
+	}
 	known := h.changes[h.from(t.applied+1):]
 	if len(known) == 0 {
 		h.changes = append(h.changes, t.pending...)
