@@ -135,7 +135,7 @@ func TestStateWithAnotherHistoryIDIsRefused(t *testing.T) {
 	})
 }
 
-// Without a marker, Detach has nothing to write, but its caller would go on to remove another cluster's files.
+// Without a marker, Detach has nothing to write, but its caller would then remove another cluster's files.
 func TestDetachOfAForeignStateWithoutAMarker(t *testing.T) {
 	inLab(t, func(l *lab) {
 		var d tallyDisk

@@ -1,5 +1,5 @@
 // Package audit lets a simulation look inside a replica: at its memory budgets, at what it declares durable, and at the
-// answers that it owes. Outside a simulation, Register does nothing and At returns nil.
+// answers that are outstanding. Outside a simulation, Register does nothing and At returns nil.
 package audit
 
 import (

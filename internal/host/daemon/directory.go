@@ -64,7 +64,7 @@ type lockedInstance struct {
 func (i lockedInstance) Close() error { return errors.Join(i.Instance.Close(), i.unlock()) }
 
 // checkJoinable refuses --join at the first start of a restored directory, which would run as a second cluster beside the
-// one that it is told to join. The first replica in the list is exempt, so that all replicas can have the same list.
+// one that --join names. The first replica in the list is exempt, so that all replicas can have the same list.
 func checkJoinable(dir, self string, join []string) error {
 	var identity struct{ Fork struct{ Restored bool } }
 	text, err := os.ReadFile(filepath.Join(dir, identityName))

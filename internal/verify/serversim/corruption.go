@@ -238,7 +238,7 @@ func (c *Cluster) heal(i *incident, corrupter Corrupter) {
 		n.down(shutDown)()
 		w.await(fmt.Sprint("the return of ", n), healthy)
 	}
-	if !sealed { // nobody has had a reason to replace a snapshot with the error
+	if !sealed { // nothing has had a reason to replace a snapshot with the error
 		for _, m := range c.members() {
 			w.await(fmt.Sprint("a snapshot at ", m), m.whileServing(func(ctx context.Context, p *Process) error {
 				return errors.Join(w.workload.Probe(ctx, p), takeSnapshot(ctx, p))

@@ -39,7 +39,7 @@ func Detach(path string, machine replica.Persistent) error {
 		if err := d.checkVersion(max(supported, 1)); err != nil {
 			return err
 		}
-		// Also without a marker, because the caller goes on to remove the files.
+		// Also without a marker, because the caller then removes the files.
 		if err := d.withLog(func(_ *wal.Log, opened *replica.Opened) error {
 			var options replica.Options
 			options.Resume(machine)

@@ -20,7 +20,7 @@ const (
 	TimelineName = "timeline.txt"
 )
 
-// planKiBMax leaves room for thousands of steps.
+// planKiBMax allows thousands of steps.
 const planKiBMax = 1024
 
 // Saved is the content of plan.json.
