@@ -83,10 +83,13 @@ func (m *committer) round(jobs []*job) (finished []*job) {
 	defer tx.Discard()
 
 	ran, finished := m.run(ctx, tx, jobs)
-	for _, j := range finished {
-		j.seen = nil
+	if len(finished) > 0 {
+		seen := make([][]byte, len(reads))
 		for i := range reads {
-			j.seen = append(j.seen, reads[i].Key)
+			seen[i] = bytes.Clone(reads[i].Key) // it may lie in the read buffer of another client, which moves on
+		}
+		for _, j := range finished {
+			j.seen = seen
 		}
 	}
 	if len(ran) == 0 {

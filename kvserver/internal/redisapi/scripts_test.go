@@ -265,6 +265,20 @@ func TestRoundSkipsRepeatedRunaways(t *testing.T) {
 	}
 }
 
+// A script that leaves its lane keeps no reference to the arguments of another client, whose buffer is reused.
+func TestLeavingScriptOwnsItsKeys(t *testing.T) {
+	t.Parallel()
+	_, apis, _ := startRedis(t, 1, store.Options{})
+	jobs := jobsOf(apis[0], "return 1", "while true do end")
+	newCommitter(apis[0], &apis[0].scripts.brief).round(jobs)
+	for _, j := range jobs {
+		j.scripts[0].keys[0][0] = '?'
+	}
+	if got := fmt.Sprintf("%q", jobs[1].seen); got != `["n"]` || jobs[1].err != errScriptAlone {
+		t.Errorf("the script has seen the keys %s, and ended with %v", got, jobs[1].err)
+	}
+}
+
 // A script whose deadline has passed because of other scripts does not report that a healthy cluster is down.
 func TestLateScriptReportsNoOutage(t *testing.T) {
 	t.Parallel()
