@@ -117,6 +117,7 @@ server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/hos
 internal/host/node, internal/humanize < internal/host/node/statuspage
 internal/host/node/web, internal/host/node/metrics, internal/host/node/statuspage, internal/host/origin < internal/host/node/admin < kvserver/internal/httpapi
 internal/host/node/metrics < kvserver/internal/metrics
+internal/host/node/web < internal/host/node/watch < kvserver/internal/store, service/internal/machine
 internal/host/node/web < kvserver/internal/store < kvserver/internal/riotapi, kvserver/internal/httpapi
 internal/kvapi, internal/host/bearer < internal/host/failover < client
 internal/host/node, internal/host/failover, internal/host/secrets, internal/host/connlimit, internal/cli, internal/cmdline, internal/host/origin < internal/host/daemon < cmd/kvd

@@ -159,7 +159,7 @@ func (c *Client) register(ctx context.Context) (uint64, error) {
 }
 
 // Shorthands for package failover.
-const backoffMin, backoffMax = failover.BackoffMin, failover.BackoffMax
+const backoffMin = failover.BackoffMin
 
 func pause(ctx context.Context, d time.Duration) { failover.Pause(ctx, d) }
 

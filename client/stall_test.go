@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 )
 
 // oneConn is a listener that accepts a single connection.
@@ -124,7 +126,7 @@ func TestWatchLeavesSilentConnections(t *testing.T) {
 			calls.Go(func() { _, _ = c.cluster.Send(t.Context(), i%2, "GET", "/v1/status", nil, true) })
 		}
 		calls.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), watchIdleTimeout*3/2)
+		ctx, cancel := context.WithTimeout(t.Context(), failover.IdleTimeout*3/2)
 		defer cancel()
 		for _, err := range c.Watch(ctx, WatchOptions{}) {
 			if err != nil {

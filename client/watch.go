@@ -1,18 +1,10 @@
 package client
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"iter"
-	"math/rand/v2"
-	"net/http"
 	"net/url"
-	"strconv"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -38,10 +30,6 @@ type Watching = WatchOptions
 // and watch from there. After a restore the error also matches [ErrOtherCluster].
 var ErrCompacted = failover.ErrCompacted
 
-// watchIdleTimeout is how long a watch waits for data before it switches replicas. A healthy replica sends a progress
-// notification every five seconds, or seven if its peers are slow.
-const watchIdleTimeout = 10 * time.Second
-
 // Watch streams the changes of the selected keys, in log order. If its replica fails, the watch resumes at another one,
 // without missing or repeating a change.
 //
@@ -56,122 +44,26 @@ const watchIdleTimeout = 10 * time.Second
 //	}
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.EntryChange, error] {
 	return func(yield func(kv.EntryChange, error) bool) {
-		w := watch{client: c, WatchOptions: opts, yield: yield}
-		var compacted, foreign error
-		ownAnswered := false // a replica of the client's own cluster has answered in this round
-		failed, backoff := 0, backoffMin
-		for at := rand.N(len(c.cluster.Addresses())); ; at++ { // spread watches over the replicas
-			progressed, err := w.stream(ctx, c.cluster.Addresses()[at%len(c.cluster.Addresses())])
-			var refused *Error
-			switch {
-			case w.stopped:
-				return
-			case ctx.Err() != nil:
-				yield(kv.EntryChange{}, ctx.Err())
-				return
-			case progressed:
-				compacted, foreign, ownAnswered, failed, backoff = nil, nil, false, 0, backoffMin
-				continue
-			case errors.Is(err, ErrCompacted):
-				compacted = err // another replica may have a longer history
-			case errors.Is(err, ErrOtherCluster):
-				foreign = fmt.Errorf("%w: %w", ErrCompacted, err)
-			case errors.As(err, &refused) && !failover.Retryable(refused):
-				yield(kv.EntryChange{}, err)
-				return
-			case refused != nil:
-				ownAnswered = true
+		params := url.Values{}
+		for name, text := range map[string]string{"key": opts.Key, "prefix": opts.Prefix, "start": opts.Start, "end": opts.End} {
+			if text != "" {
+				params.Set(name, text)
 			}
-			if failed++; failed%len(c.cluster.Addresses()) != 0 {
-				continue
-			}
-			if compacted == nil && !ownAnswered {
-				compacted = foreign
-			}
-			foreign, ownAnswered = nil, false
-			if compacted != nil {
-				yield(kv.EntryChange{}, compacted)
-				return
-			}
-			pause(ctx, backoff/2+rand.N(backoff/2))
-			backoff = min(2*backoff, backoffMax)
 		}
-	}
-}
-
-// watch is the state of one call of Watch. From advances as changes are delivered.
-type watch struct {
-	WatchOptions
-	client  *Client
-	yield   func(kv.EntryChange, error) bool
-	stopped bool // the caller has stopped iterating
-}
-
-// path returns the request for the changes that have not been delivered yet.
-func (w *watch) path() string {
-	params := url.Values{}
-	for name, text := range map[string]string{"key": w.Key, "prefix": w.Prefix, "start": w.Start, "end": w.End} {
-		if text != "" {
-			params.Set(name, text)
-		}
-	}
-	if w.From > 0 {
-		params.Set("from", strconv.FormatUint(w.From, 10))
-	}
-	return "/v1/watch?" + params.Encode()
-}
-
-// stream delivers the changes from one replica until its stream ends. It reports whether any event has arrived.
-func (w *watch) stream(ctx context.Context, at string) (progressed bool, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	idle := time.AfterFunc(watchIdleTimeout, func() {
-		w.client.Close() // idle connections may have gone silent too, and each would cost another timeout
-		cancel()
-	})
-	defer idle.Stop()
-	q, err := w.client.cluster.Request(ctx, at, http.MethodGet, w.path(), nil)
-	if err != nil {
-		return false, err
-	}
-	q.Header.Set("Accept", "text/event-stream")
-	body, err := w.client.cluster.Open(q)
-	if err != nil {
-		return false, err
-	}
-	defer body.Close()
-	var id uint64
-	var data []byte
-	for in := bufio.NewReader(body); ; {
-		line, err := in.ReadBytes('\n')
-		if err != nil {
-			return progressed, err
-		}
-		idle.Reset(watchIdleTimeout)
-		name, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(": "))
-		switch string(name) {
-		case "id":
-			if id, err = strconv.ParseUint(string(text), 10, 64); err != nil {
-				return progressed, err
-			}
-		case "data":
-			data = append(data, text...)
-		case "": // the event is complete
-			idle.Stop() // the caller may be slow
+		err := c.cluster.Follow(ctx, "/v1/watch", params, opts.From, func(_ uint64, data []byte) (bool, error) {
 			var changes []kv.EntryChange
-			if len(data) > 0 {
-				if err := json.Unmarshal(data, &changes); err != nil {
-					return progressed, err
+			if err := json.Unmarshal(data, &changes); err != nil {
+				return true, err
+			}
+			for _, change := range changes {
+				if !yield(change, nil) {
+					return false, nil
 				}
 			}
-			progressed, data, w.From = true, nil, id+1
-			for _, c := range changes {
-				if !w.yield(c, nil) {
-					w.stopped = true
-					return true, nil
-				}
-			}
-			idle.Reset(watchIdleTimeout)
+			return true, nil
+		})
+		if err != nil {
+			yield(kv.EntryChange{}, err)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
@@ -67,7 +68,7 @@ func TestWatchesAreBounded(t *testing.T) {
 	none := httptest.NewServer(newHandler(t, nil))
 	defer none.Close()
 	want(t, "without changes", testkit.Ask(t, none.URL, "GET /v1/watch", nil, ""), `404 {"code":"not_found","message":"watches are not enabled on this replica","applied":"no"}`)
-	h.watches.open.Store(watchesMax)
+	h.watches.open.Store(watch.OpenMax)
 	want(t, "one too many", testkit.Ask(t, web.URL, "GET /v1/watch?from=1", nil, ""), `429 {"code":"busy","message":"there are 4096 watches at this replica already","applied":"no"}`)
 	h.watches.open.Store(0)
 	for range largeMax {

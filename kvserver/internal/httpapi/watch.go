@@ -1,19 +1,17 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
@@ -21,52 +19,35 @@ import (
 )
 
 const (
-	// watchesMax bounds the concurrent watches. Each holds one change in memory. At most largeMax of them may be
-	// writing a value above largeBytes at a time.
-	watchesMax = 4096
+	// Each watch holds one change in memory. At most largeMax of them may be writing a value above largeBytes at a time.
 	largeBytes = 16 << 10
 	largeMax   = 32
-	// watchWriteTimeout is how long a client may take to read one change.
-	watchWriteTimeout = 10 * time.Second
-	// An idle stream sends a progress notification every progressInterval, after a barrier that may take
-	// barrierTimeout. A client switches replicas if it receives nothing for longer than their sum.
-	progressInterval = 5 * time.Second
-	barrierTimeout   = 2 * time.Second
 	// A watch that was woken by a change outside its range sleeps for throttlePerWatch times the number of watches.
 	// That bounds the wakeups of all watches to 100,000 per second, whatever the write rate.
 	throttlePerWatch = 10 * time.Microsecond
-	// pollTime is the default wait of a long poll, and pollTimeMax the longest. The response ends after the entry that
-	// takes it beyond pollBytes.
-	pollTime    = 10 * time.Second
-	pollTimeMax = time.Minute
-	pollBytes   = 1 << 20
 )
 
 // watches tracks the open watches.
 type watches struct {
 	open         atomic.Int32
 	large        chan struct{} // semaphore of size largeMax
-	writeTimeout time.Duration // watchWriteTimeout, except in tests
+	writeTimeout time.Duration // watch.WriteTimeout, except in tests
 }
 
 func newWatches() watches {
-	return watches{large: make(chan struct{}, largeMax), writeTimeout: watchWriteTimeout}
+	return watches{large: make(chan struct{}, largeMax), writeTimeout: watch.WriteTimeout}
 }
 
 // watch serves the changes from a log index on, as server-sent events or as a long poll.
 func (h *Handler) watch(q *web.Request) error {
-	defer h.suspendTimeouts(q)()
-	params := q.Params
-	within, err := watchedKeys(params)
+	defer watch.SuspendTimeouts(q, h.watches.writeTimeout)()
+	within, err := watchedKeys(q.Params)
 	if err != nil {
 		return err
 	}
-	events := strings.Contains(q.Header.Get("Accept"), "text/event-stream")
-	wait := pollTime
-	if text := params.Get("wait"); params.Has("wait") {
-		if wait, err = time.ParseDuration(text); err != nil || wait < 0 || wait > pollTimeMax || events {
-			return web.BadRequest("wait must be a duration of at most a minute, such as 10s, and is not allowed for event streams")
-		}
+	wait, err := watch.WaitOf(q)
+	if err != nil {
+		return err
 	}
 	if h.service.Changes == nil {
 		return node.NewError("not_found", "watches are not enabled on this replica")
@@ -78,10 +59,10 @@ func (h *Handler) watch(q *web.Request) error {
 		return server.ErrDiverged
 	}
 	defer h.watches.open.Add(-1)
-	if h.watches.open.Add(1) > watchesMax {
-		return node.Busy("there are " + strconv.Itoa(watchesMax) + " watches at this replica already")
+	if h.watches.open.Add(1) > watch.OpenMax {
+		return watch.ErrTooMany
 	}
-	from, err := h.watchedFrom(q, params)
+	from, err := h.watchedFrom(q)
 	if err != nil {
 		return err
 	}
@@ -90,27 +71,12 @@ func (h *Handler) watch(q *web.Request) error {
 		return err
 	}
 	h.NameCluster(q.W)
-	s := &watchWriter{ResponseWriter: q.W, watches: &h.watches, done: q.Context().Done()}
-	if events {
+	s := &watchWriter{Writer: watch.Writer{W: q.W, Timeout: h.watches.writeTimeout}, watches: &h.watches, done: q.Context().Done()}
+	if watch.WantsEvents(q) {
 		h.sendEvents(s, q, r)
 		return nil
 	}
 	return h.sendPoll(s, q, r, wait)
-}
-
-// suspendTimeouts lifts the server's timeouts, which count from the request on. The read timeout would cancel the
-// context of a connected client, and the write timeout would swallow a late error. The function that it returns limits
-// the time for the rest of the response.
-func (h *Handler) suspendTimeouts(q *web.Request) (resume func()) {
-	conn := http.NewResponseController(q.W)
-	_, _ = conn.SetReadDeadline(time.Time{}), conn.SetWriteDeadline(time.Time{})
-	return func() {
-		var deadline time.Time // a server without a write timeout would not reset it for the next request
-		if s, ok := q.Context().Value(http.ServerContextKey).(*http.Server); ok && s.WriteTimeout > 0 {
-			deadline = time.Now().Add(h.watches.writeTimeout)
-		}
-		_ = conn.SetWriteDeadline(deadline)
-	}
 }
 
 func watchedKeys(params url.Values) (kv.KeyRange, error) {
@@ -129,18 +95,14 @@ func watchedKeys(params url.Values) (kv.KeyRange, error) {
 }
 
 // watchedFrom returns the index at which a watch starts. By default, that is just after all acknowledged writes.
-func (h *Handler) watchedFrom(q *web.Request, params url.Values) (uint64, error) {
-	last := q.Header.Get("Last-Event-ID") // a browser resumes with its original URL and this header
-	if last == "" && !params.Has("from") {
+func (h *Handler) watchedFrom(q *web.Request) (uint64, error) {
+	n, err := watch.FromOf(q)
+	if err != nil {
+		return 0, err
+	}
+	if n == 0 {
 		err := h.barrier(q.Context())
 		return h.service.Changes.Next(), err
-	}
-	n, err := strconv.ParseUint(cmp.Or(last, params.Get("from")), 10, 63)
-	if err != nil {
-		return 0, web.BadRequest("from is the index of an entry: one more than the Index of an answer")
-	}
-	if last != "" {
-		n++
 	}
 	if n >= forkedIndexMin && n > h.service.Changes.Next() {
 		if err := h.barrier(q.Context()); err != nil { // this replica may lag, or may not know of a recovery yet
@@ -157,7 +119,7 @@ func (h *Handler) watchedFrom(q *web.Request, params url.Values) (uint64, error)
 			return 0, e
 		}
 	}
-	return max(n, 1), nil
+	return n, nil
 }
 
 // A watch may begin at an entry that does not exist yet. But an index as high as those after a restore or a recovery,
@@ -169,7 +131,7 @@ const (
 
 // barrier waits until this replica has applied all acknowledged writes. It fails if no quorum is reachable.
 func (h *Handler) barrier(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
+	ctx, cancel := context.WithTimeout(ctx, watch.BarrierTimeout)
 	defer cancel()
 	return h.service.Barrier(ctx)
 }
@@ -208,17 +170,16 @@ func (h *Handler) await(q *web.Request, r *store.Reader, until time.Time) (kv.En
 }
 
 // sendEvents sends one event per entry that has changed the range, until the client or the replica is gone. An event's
-// ID is the entry's index; see also progressEvent. A client that is too slow is disconnected, and gets the error when
+// ID is the entry's index; see also Writer.Progress. A client that is too slow is disconnected, and gets the error when
 // it reconnects.
 func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *store.Reader) {
-	s.Header().Set("Content-Type", "text/event-stream")
-	s.write("retry: 200\n" + progressEvent(r))
-	for s.flush(); s.err == nil; s.flush() {
-		c, ok, err := h.await(q, r, time.Now().Add(progressInterval))
+	s.BeginEvents(r.From)
+	for s.Flush(); s.Err == nil; s.Flush() {
+		c, ok, err := h.await(q, r, time.Now().Add(watch.ProgressInterval))
 		if err == nil && !ok {
-			s.write(progressEvent(r))
+			s.Progress(r.From)
 		}
-		for ok && s.err == nil && !h.diverged() && !h.service.Changes.Ended(h.service.Server.Done()) {
+		for ok && s.Err == nil && !h.diverged() && !h.service.Changes.Ended(h.service.Server.Done()) {
 			index, before := c.Index, fmt.Sprintf("id: %d\ndata: [", c.Index)
 			for ok && c.Index == index {
 				s.change(before, &c)
@@ -226,7 +187,7 @@ func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *store.Reader) {
 				c, ok, err = r.Next()
 			}
 			if err == nil {
-				s.write("]\n\n")
+				s.Write("]\n\n")
 			}
 		}
 		if err != nil {
@@ -235,54 +196,31 @@ func (h *Handler) sendEvents(s *watchWriter, q *web.Request, r *store.Reader) {
 	}
 }
 
-// progressEvent tells a client where to resume. It has data because some clients, such as npm's eventsource, forget the
-// ID of an event without data. Its type keeps it from onmessage, and to a client that ignores types it is an empty list
-// of changes.
-func progressEvent(r *store.Reader) string {
-	return fmt.Sprintf("id: %d\nevent: progress\ndata: []\n\n", r.From-1)
-}
-
 // sendPoll waits up to wait for a change, and responds with the changes and the index to resume from.
 func (h *Handler) sendPoll(s *watchWriter, q *web.Request, r *store.Reader, wait time.Duration) error {
 	c, ok, err := h.await(q, r, time.Now().Add(wait))
 	if err != nil {
 		return err
 	}
-	s.Header().Set("Content-Type", "application/json")
-	s.write(`{"changes":[`)
-	for index, before := c.Index, ""; ok && (c.Index == index || s.sent < pollBytes); before = "," {
+	s.W.Header().Set("Content-Type", "application/json")
+	s.Write(`{"changes":[`)
+	for index, before := c.Index, ""; ok && (c.Index == index || s.Sent < watch.PollBytes); before = "," {
 		index = c.Index
 		s.change(before, &c)
 		c, ok, err = r.Next()
 	}
-	if err != nil || s.err != nil {
+	if err != nil || s.Err != nil {
 		panic(http.ErrAbortHandler) // so that the client sees that the response is incomplete
 	}
-	s.write(fmt.Sprintf("],\"next\":%d}\n", r.From))
+	s.Write(fmt.Sprintf("],\"next\":%d}\n", r.From))
 	return nil
 }
 
-// watchWriter writes changes to a client. After an error it writes nothing more.
+// watchWriter writes changes to a client.
 type watchWriter struct {
-	http.ResponseWriter
+	watch.Writer
 	watches *watches
 	done    <-chan struct{}
-	sent    int // bytes
-	err     error
-}
-
-func (s *watchWriter) write(text string) {
-	if s.err == nil {
-		_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(s.watches.writeTimeout))
-		_, s.err = io.WriteString(s.ResponseWriter, text)
-		s.sent += len(text)
-	}
-}
-
-func (s *watchWriter) flush() {
-	if s.err == nil {
-		s.err = http.NewResponseController(s.ResponseWriter).Flush()
-	}
 }
 
 // change writes a separator and a change.
@@ -292,17 +230,17 @@ func (s *watchWriter) change(before string, c *kv.EntryChange) {
 		case s.watches.large <- struct{}{}:
 			defer func() { <-s.watches.large }()
 		case <-s.done:
-			s.err = context.Canceled
+			s.Err = context.Canceled
 		}
 	}
-	if s.err != nil {
+	if s.Err != nil {
 		return
 	}
 	var text strings.Builder
 	text.WriteString(before)
 	out := json.NewEncoder(&text)
 	out.SetEscapeHTML(false)
-	if s.err = out.Encode(c); s.err == nil {
-		s.write(strings.TrimSuffix(text.String(), "\n"))
+	if s.Err = out.Encode(c); s.Err == nil {
+		s.Write(strings.TrimSuffix(text.String(), "\n"))
 	}
 }

@@ -6,21 +6,20 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // Changes is the feed of this replica's latest changes, from which watches read.
 //
-// The state machine never waits for a watch. It publishes the changes of one entry atomically, and sends one signal.
-// The watch that receives the signal wakes all others.
+// The state machine never waits for a watch. It publishes the changes of one entry atomically.
 type Changes struct {
-	signal chan struct{} // capacity 1
+	signal *watch.Signal
 	done   chan struct{} // closed by Close
 	end    sync.Once
 
 	mu   sync.Mutex
 	kept *kv.Changes
-	wake chan struct{} // closed when there are new changes
 }
 
 // ChangesBytesMax bounds the memory of the feed.
@@ -28,8 +27,7 @@ const ChangesBytesMax = 32 << 20
 
 // NewChanges observes a machine that has not been started yet. Pass the result in Options.
 func NewChanges(m *kv.Machine) *Changes {
-	c := &Changes{signal: make(chan struct{}, 1), done: make(chan struct{}), wake: make(chan struct{}),
-		kept: kv.NewChanges(ChangesBytesMax)}
+	c := &Changes{signal: watch.NewSignal(), done: make(chan struct{}), kept: kv.NewChanges(ChangesBytesMax)}
 	m.Observe(c)
 	return c
 }
@@ -62,7 +60,7 @@ func (c *Changes) Applied(index uint64) {
 	c.mu.Lock()
 	c.kept.Applied(index)
 	c.mu.Unlock()
-	c.notify()
+	c.signal.Notify()
 }
 
 // Restored implements kv.Observer.
@@ -70,14 +68,7 @@ func (c *Changes) Restored(index uint64) {
 	c.mu.Lock()
 	c.kept.Restored(index)
 	c.mu.Unlock()
-	c.notify()
-}
-
-func (c *Changes) notify() {
-	select {
-	case c.signal <- struct{}{}:
-	default: // a signal is already pending
-	}
+	c.signal.Notify()
 }
 
 // Reader is the position of one watch in the feed.
@@ -127,25 +118,9 @@ func (r *Reader) scan(limit int) (found kv.EntryChange, more bool, err error) {
 // Wait blocks until there may be new changes. It returns false if ctx is done, ended is closed, or Close was called.
 func (r *Reader) Wait(ctx context.Context, ended <-chan struct{}) bool {
 	c := r.changes
+	waiter := c.signal.Register()
 	c.mu.Lock()
-	wake, exists := c.wake, c.kept.More(&r.ChangeReader)
+	exists := c.kept.More(&r.ChangeReader)
 	c.mu.Unlock()
-	if exists {
-		return true
-	}
-	select {
-	case <-wake:
-	case <-c.signal:
-		c.mu.Lock()
-		wake, c.wake = c.wake, make(chan struct{})
-		c.mu.Unlock()
-		close(wake)
-	case <-ctx.Done():
-		return false
-	case <-c.done:
-		return false
-	case <-ended:
-		return false
-	}
-	return true
+	return exists || waiter.Wait(ctx, c.done, ended)
 }

@@ -1,0 +1,130 @@
+package failover
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// IdleTimeout is how long a watch waits for data before it switches replicas. A healthy replica sends a progress
+// notification every five seconds, or seven if its peers are slow.
+const IdleTimeout = 10 * time.Second
+
+// Follow streams the server-sent events of a route, from the log index from on; zero means now. If its replica fails, it
+// resumes at another one, without missing or repeating an entry. It adds the position to params.
+//
+// deliver receives the JSON array of each entry. If it returns an error, the entry is requested from the next replica.
+// Follow returns nil once deliver returns false, and otherwise the error of ctx, ErrCompacted, or an *Error that a retry
+// cannot fix.
+func (c *Client) Follow(ctx context.Context, path string, params url.Values, from uint64,
+	deliver func(index uint64, data []byte) (more bool, err error)) error {
+	f := follower{client: c, path: path, params: params, from: from, deliver: deliver}
+	var compacted, foreign error
+	ownAnswered := false // a replica of the client's own cluster has answered in this round
+	failed, missing, backoff := 0, 0, BackoffMin
+	for at := rand.N(len(c.addresses)); ; at++ { // spread watches over the replicas
+		progressed, err := f.stream(ctx, c.addresses[at%len(c.addresses)])
+		var refused *Error
+		switch {
+		case f.stopped:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case progressed:
+			compacted, foreign, ownAnswered, failed, missing, backoff = nil, nil, false, 0, 0, BackoffMin
+			continue
+		case errors.Is(err, ErrCompacted):
+			compacted = err // another replica may have a longer history
+		case errors.Is(err, ErrOtherCluster):
+			foreign = fmt.Errorf("%w: %w", ErrCompacted, err)
+		case !errors.As(err, &refused):
+		case refused.Code == "not_found" && missing+1 < len(c.addresses): // during an upgrade, only some have the route
+			missing, ownAnswered = missing+1, true
+		case !Retryable(refused):
+			return err
+		default:
+			ownAnswered = true
+		}
+		if failed++; failed%len(c.addresses) != 0 {
+			continue
+		}
+		if compacted == nil && !ownAnswered {
+			compacted = foreign
+		}
+		foreign, ownAnswered, missing = nil, false, 0
+		if compacted != nil {
+			return compacted
+		}
+		Pause(ctx, backoff/2+rand.N(backoff/2))
+		backoff = min(2*backoff, BackoffMax)
+	}
+}
+
+// follower is the state of one call of Follow. from advances as entries are delivered.
+type follower struct {
+	client  *Client
+	path    string
+	params  url.Values
+	from    uint64
+	deliver func(index uint64, data []byte) (more bool, err error)
+	stopped bool
+}
+
+// stream delivers the entries from one replica until its stream ends. It reports whether any event has arrived.
+func (f *follower) stream(ctx context.Context, at string) (progressed bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	idle := time.AfterFunc(IdleTimeout, func() {
+		f.client.Close() // idle connections may have gone silent too, and each would cost another timeout
+		cancel()
+	})
+	defer idle.Stop()
+	if f.from > 0 {
+		f.params.Set("from", strconv.FormatUint(f.from, 10))
+	}
+	q, err := f.client.Request(ctx, at, http.MethodGet, f.path+"?"+f.params.Encode(), nil)
+	if err != nil {
+		return false, err
+	}
+	q.Header.Set("Accept", "text/event-stream")
+	body, err := f.client.Open(q)
+	if err != nil {
+		return false, err
+	}
+	defer body.Close()
+	var id uint64
+	var data []byte
+	for in := bufio.NewReader(body); ; {
+		line, err := in.ReadBytes('\n')
+		if err != nil {
+			return progressed, err
+		}
+		idle.Reset(IdleTimeout)
+		name, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(": "))
+		switch string(name) {
+		case "id":
+			if id, err = strconv.ParseUint(string(text), 10, 64); err != nil {
+				return progressed, err
+			}
+		case "data":
+			data = append(data, text...)
+		case "": // the event is complete
+			idle.Stop() // the caller may be slow
+			if len(data) > len("[]") {
+				more, err := f.deliver(id, data)
+				if f.stopped = !more; f.stopped || err != nil {
+					return progressed, err
+				}
+			}
+			progressed, data, f.from = true, nil, id+1
+			idle.Reset(IdleTimeout)
+		}
+	}
+}
