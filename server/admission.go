@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/revision"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -28,7 +29,8 @@ type introduction struct {
 	Supported uint32 `json:"supported"`
 	Required  uint32 `json:"required"`
 	// VersionMax is Config.ClusterVersionMax. A leader that ignores it still stops at the version of its own build.
-	VersionMax uint32 `json:"version_max,omitempty"`
+	VersionMax uint32         `json:"version_max,omitempty"`
+	Revision   revision.Offer `json:"revision,omitzero"`
 	// Empty is set while the sender has neither a term nor an entry.
 	Empty bool `json:"empty,omitempty"`
 	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.
@@ -52,7 +54,8 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 	leader := s.leadership.Load().leader
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
 		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick, VersionMax: s.Tuning().ClusterVersionMax,
-		Moves: s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
+		Revision: s.versions.revision.Offer(),
+		Moves:    s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
 }
 
 // introductionOf returns the peer's introduction, or the stand-in for a peer of protocol 1, which sends none.
@@ -80,7 +83,7 @@ func (ours *introduction) conflict(theirs *introduction) string {
 		return fmt.Sprintf("its tick is %v, and this replica's is %v; timeouts and times to live need the same tick everywhere",
 			theirs.Tick, ours.Tick)
 	}
-	return ""
+	return ours.Revision.Conflict(theirs.Revision)
 }
 
 // foundersOf returns transport.Hello.Founders.
@@ -120,7 +123,7 @@ func (s peerHandler) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 		return transport.RefusedRemoved
 	case s.dir.Contradicts(h.From, h.Life):
 		return transport.RefusedLife
-	case h.Protocol < transport.ProtocolIntroduced && s.versions.required.Load() > 1:
+	case h.Protocol < transport.ProtocolIntroduced && (s.versions.required.Load() > 1 || s.versions.revision.Required() > 0):
 		return transport.RefusedVersion
 	}
 	// An unknown peer is admitted, because it may be a new member. Only the directory IDs of known members are
@@ -161,7 +164,8 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 	}
 	s.addresses.learn(peer, s.config.ID, intro.Moves, s.membership.Load())
 	s.addresses.learnLeader(intro.Leader, intro.LeaderAt, s.membership.Load())
-	return transport.Build{Name: intro.Build, Supported: intro.Supported, VersionMax: intro.VersionMax}, nil
+	return transport.Build{Name: intro.Build, Supported: intro.Supported, VersionMax: intro.VersionMax,
+		Revision: intro.Revision.Supported}, nil
 }
 
 func (s *Server) otherFounders(h *transport.Hello) bool {

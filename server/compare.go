@@ -190,9 +190,13 @@ func (l *loop) noteDamage(err error) {
 	l.s.observers.emit(Event{Kind: EventDamaged, Replica: l.s.config.ID, Term: l.seen.Term, Index: l.seen.Applied})
 }
 
+// comparable reports whether a peer's build computes digests as this one does. c may be nil.
+func (s *Server) comparable(c *transport.Conn) bool {
+	return c != nil && c.Build.Supported == s.versions.supported && c.Build.Revision == s.versions.revision.Supported
+}
+
 func (s *Server) handleDigest(c *transport.Conn, index core.Index, sum uint64) {
-	// A build with another version may compute its digest differently.
-	if s.config.CompareInterval > 0 && c.Build.Supported == s.versions.supported && s.membership.Load().has(c.Peer()) {
+	if s.config.CompareInterval > 0 && s.comparable(c) && s.membership.Load().has(c.Peer()) {
 		s.onLoop(func() { s.comparison.judge.Add(c.Peer(), index, sum, s.comparison.now) })
 	}
 }
@@ -222,7 +226,9 @@ func (l *loop) sendDigests() {
 	c := &l.s.comparison
 	for _, n := range c.unsent {
 		l.s.membership.Load().latest.Each(func(id core.ReplicaID) {
-			l.sendControl(id, transport.FrameDigest, uint64(n.Index), n.Digest)
+			if l.s.comparable(l.connTo(id)) { // a build without revisions would not ignore the digest
+				l.sendControl(id, transport.FrameDigest, uint64(n.Index), n.Digest)
+			}
 		})
 	}
 	c.unsent = c.unsent[:0]

@@ -95,7 +95,7 @@ type Config struct {
 	RetainSnapshots int
 	// ClusterVersionMax, if not zero, keeps the cluster version from rising above it while this replica is a member,
 	// whichever replica leads. Set it to the current version before an upgrade, so that the old build can still return. It
-	// never lowers the version.
+	// never lowers the version. Any value also holds back [Version].Revision.
 	ClusterVersionMax uint32
 	// Record, if set, is a directory in which the replica records every input to its Raft core, so that "simrun replay"
 	// can repeat the run step by step. Each start writes one recording of up to 1 GiB, and the latest three are kept.

@@ -18,8 +18,8 @@ import (
 type disk struct {
 	s        *Server
 	queue    queue[*replica.Write]
-	recorded uint32 // the cluster version in the identity file
-	tickKept bool   // the identity file has the tick
+	recorded [2]uint32 // the cluster version and the revision in the identity file
+	tickKept bool      // the identity file has the tick
 	// A snapshot is due when the log has grown by Config.SnapshotBytes or by the size of the latest snapshot, whichever
 	// is larger. written is the log's byte count when the last snapshot was requested.
 	snapshotBytes atomic.Int64
@@ -112,11 +112,11 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 
 // recordIdentity updates the identity file before the log holds anything that depends on it.
 func (d *disk) recordIdentity(writes []*replica.Write) error {
-	if version := d.s.versions.required.Load(); version > d.recorded {
-		if err := d.s.dir.Require(version); err != nil {
+	if needs := [2]uint32{d.s.versions.required.Load(), d.s.versions.revision.Required()}; needs != d.recorded {
+		if err := d.s.dir.Require(needs[0], needs[1]); err != nil {
 			return err
 		}
-		d.recorded = version
+		d.recorded = needs
 	}
 	if d.s.markers && slices.ContainsFunc(writes, func(w *replica.Write) bool { return w.PublishSet && w.Publish.IsMarker() }) {
 		if err := d.s.dir.Update(func(i *datadir.Identity) { i.Markers = true }); err != nil {

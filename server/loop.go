@@ -52,6 +52,7 @@ type loop struct {
 	saves     []*request // requests that wait for a snapshot
 
 	seen      core.Status // after the previous iteration
+	revise    upgrade
 	upgrade   upgrade
 	promotion promotion
 	fitness   fitness

@@ -21,6 +21,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	}
 	isNew, identity := s.dir.IsNew(), s.dir.Identity()
 	s.versions.require(identity.Version)
+	s.versions.revision.Require(identity.Revision)
 	s.files = &shortage.Dir{Dir: s.dir.Files(), Shortages: &s.shortages, Closed: s.closed, ErrClosed: ErrClosed}
 	storage := &datadir.StorageOptions{Files: s.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
 		Logger: s.logger}
@@ -91,6 +92,7 @@ func (s *Server) refuse(err error, at core.EntryID) error {
 func (s *Server) claim() datadir.Claim {
 	c := &s.config
 	claim := datadir.Claim{Cluster: c.Cluster, ID: c.ID, Tick: c.Tick, Supported: s.versions.supported,
+		Revision:    s.versions.revision.Supported,
 		SnapshotDir: c.SnapshotDir, Founders: c.founding().Voters, IfNew: membercheck.Founders(c.Founding, s.dialsTCP)}
 	if c.ForbidFounding && len(c.Founding) > 0 {
 		claim.IfNew = fmt.Errorf("%w: %s holds no replica, and founding a cluster is forbidden. For the first start of a "+

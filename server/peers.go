@@ -46,8 +46,8 @@ func (s peerHandler) Addresses(peer core.ReplicaID, configured string) []string 
 }
 
 // Standing implements transport.Handler.
-func (s peerHandler) Standing(peer core.ReplicaID, supported uint32) (outdated, removed bool) {
-	return supported < s.versions.required.Load(), s.removed(peer)
+func (s peerHandler) Standing(peer core.ReplicaID, b *transport.Build) (outdated, removed bool) {
+	return b.Supported < s.versions.required.Load() || b.Revision < s.versions.revision.Required(), s.removed(peer)
 }
 
 // Report implements transport.Handler.

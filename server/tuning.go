@@ -35,7 +35,8 @@ func (s *Server) Tune(t Tuning) error {
 	t.SnapshotBytes = cmp.Or(t.SnapshotBytes, 64<<20)
 	t.LogMemoryBytes = cmp.Or(t.LogMemoryBytes, max(logMemoryDefault, min(t.SnapshotBytes, 1<<60)/2*5))
 	old := s.tuning.Swap(&t)
-	if old != nil && old.ClusterVersionMax != t.ClusterVersionMax && s.Version().Cluster < s.versions.supported {
+	if old != nil && old.ClusterVersionMax != t.ClusterVersionMax &&
+		(s.Version().Cluster < s.versions.supported || s.Version().Revision < s.versions.revision.Supported) {
 		s.peers.Reconnect()
 	}
 	return nil

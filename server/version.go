@@ -8,6 +8,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/revision"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // A build must never apply an upgrade entry that it does not understand. Three rules ensure that:
@@ -26,6 +28,8 @@ type Version struct {
 	// History is a random ID that tells clusters apart even if they were given the same ClusterID; Restore assigns a
 	// new one. Epoch grows with each Restore or Rescue. Each is zero if unknown.
 	History, Epoch uint64
+	// Revision is to package service what Cluster is to its user: it rises once all members have the same library.
+	Revision uint32
 }
 
 // Version returns the [Version] as of this replica's last applied entry, without blocking. Call [Server.Barrier] first
@@ -37,6 +41,7 @@ type versions struct {
 	supported uint32
 	required  atomic.Uint32 // of peers, and of builds that open the data directory
 	applied   atomic.Pointer[Version]
+	revision  revision.Gate
 }
 
 func (v *versions) init(machine replica.StateMachine) {
@@ -44,6 +49,8 @@ func (v *versions) init(machine replica.StateMachine) {
 	if v.machine, _ = machine.(replica.Versioned); v.machine != nil {
 		_, v.supported = v.machine.Versions()
 	}
+	revised, _ := machine.(revision.Machine)
+	v.revision.Init(revised)
 	v.required.Store(1)
 	v.applied.Store(&Version{Cluster: 1, Supported: v.supported})
 }
@@ -56,7 +63,7 @@ func (v *versions) require(version uint32) {
 
 // noteEntries looks for upgrades among entries that are being appended to the log.
 func (v *versions) noteEntries(entries []core.Entry) {
-	if v.required.Load() == v.supported {
+	if v.revision.NoteEntries(entries); v.required.Load() == v.supported {
 		return
 	}
 	for i := range entries {
@@ -73,7 +80,7 @@ func (v *versions) noteState() {
 	if v.machine == nil {
 		return
 	}
-	now := Version{Supported: v.supported}
+	now := Version{Supported: v.supported, Revision: v.revision.NoteState()}
 	now.Cluster, _ = v.machine.Versions()
 	now.History, now.Epoch = v.machine.History()
 	if now != *v.applied.Load() {
@@ -99,22 +106,41 @@ func (v *versions) checkState() error {
 // allowedVersion applies Config.ClusterVersionMax to the highest version of a build.
 func allowedVersion(supported, limit uint32) uint32 { return min(supported, cmp.Or(limit, supported)) }
 
-// upgrade is a leader's progress in raising the cluster version.
+// upgrade is a leader's progress in raising the cluster version or the revision.
 type upgrade struct {
 	term     core.Term
 	opened   core.Index // the last entry when this replica became leader
 	proposed uint32     // the highest version proposed in term
 }
 
-// maybeUpgrade proposes the highest version that all members support and allow, unless it is in effect.
+// maybeUpgrade proposes the highest revision and version that all members support and allow, unless they are in effect.
 func (l *loop) maybeUpgrade() {
+	v := &l.s.versions
+	now := v.applied.Load()
+	if g := &v.revision; now.Revision < g.Supported {
+		l.maybeRaise(&l.revise, "revision", now.Revision, g.Required(), g.Machine.RevisionCommand, func(b transport.Build) uint32 {
+			if b.VersionMax != 0 { // the operator wants to be able to roll back
+				return 0
+			}
+			return b.Revision
+		})
+	}
+	if now.Cluster < v.supported {
+		l.maybeRaise(&l.upgrade, "version", now.Cluster, v.required.Load(),
+			func(target uint32) []byte { return v.machine.UpgradeCommand(target, newHistory()) },
+			func(b transport.Build) uint32 { return allowedVersion(b.Supported, b.VersionMax) })
+	}
+}
+
+func (l *loop) maybeRaise(u *upgrade, what string, current, required uint32, command func(uint32) []byte,
+	allowed func(transport.Build) uint32) {
 	s := l.s
-	current := s.versions.applied.Load().Cluster
-	target := allowedVersion(s.versions.supported, s.tuning.Load().ClusterVersionMax)
+	target := allowed(transport.Build{Supported: s.versions.supported, Revision: s.versions.revision.Supported,
+		VersionMax: s.tuning.Load().ClusterVersionMax})
 	if current >= target || l.replica.Leader() != s.config.ID {
 		return
 	}
-	st, u := l.replica.Core().Status(), &l.upgrade
+	st := l.replica.Core().Status()
 	if u.term != st.Term {
 		*u = upgrade{term: st.Term, opened: st.Last.Index}
 	}
@@ -123,12 +149,12 @@ func (l *loop) maybeUpgrade() {
 			return
 		}
 		if c := s.peers.Link(id).Conn(); c != nil {
-			target = min(target, allowedVersion(c.Build.Supported, c.Build.VersionMax))
+			target = min(target, allowed(c.Build))
 		} else {
 			target = 0
 		}
 	})
-	replaying := s.versions.required.Load() >= target && st.Applied < u.opened // the log may hold the upgrade already
+	replaying := required >= target && st.Applied < u.opened // the log may hold the upgrade already
 	if target <= max(current, u.proposed) || replaying {
 		return
 	}
@@ -138,9 +164,10 @@ func (l *loop) maybeUpgrade() {
 			u.proposed = 0
 			return
 		}
-		s.logger.Info("the cluster version has been raised; older builds can no longer join", "version", target)
+		s.logger.Info("the cluster "+what+" has been raised; older builds can no longer join", what, target)
 	}}
-	l.replica.Propose(l.wait(r), s.versions.machine.UpgradeCommand(target, newHistory()))
+	l.replica.Propose(l.wait(r), command(target))
 }
 
-func newHistory() uint64 { return rand.Uint64() | 1 }
+// newHistory returns an even ID. Commit 3456f39 drew odd ones, by which package service recognizes its clusters.
+func newHistory() uint64 { return rand.Uint64()&^1 | 2 }

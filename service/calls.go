@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
@@ -113,7 +112,7 @@ func rejected(message string) *node.Error {
 
 // register opens a session.
 func (r *Replica) register(ctx context.Context) (uint64, error) {
-	result, err := r.node.Server.Submit(ctx, machine.Register(rand.Uint64()|1))
+	result, err := r.node.Server.Submit(ctx, machine.Register(machine.NewHistory()))
 	if err != nil {
 		return 0, err
 	}

@@ -77,6 +77,8 @@ type Claim struct {
 	Tick    time.Duration
 	// Supported is the highest cluster version of this build.
 	Supported uint32
+	// Revision is the highest revision of this build; see package revision.
+	Revision uint32
 	// SnapshotDir is Config.SnapshotDir.
 	SnapshotDir string
 	// Founders are the IDs in Config.Founding.
@@ -236,6 +238,10 @@ func (d *Dir) checkClaim(c *Claim) error {
 			"founding members %v, of which replica %d may have been restored too. Restore on one machine only, and let "+
 			"the other replicas join it with empty directories. If this is that machine, give it no member but itself",
 			d.path, i.ID, c.Founders, slices.Min(c.Founders))
+	}
+	if i := &d.identity; i.Revision > c.Revision {
+		return refusef("%s needs revision %d of package service, and this program has only %d; run the program that wrote it",
+			d.path, i.Revision, c.Revision)
 	}
 	return d.checkVersion(c.Supported)
 }

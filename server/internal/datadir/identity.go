@@ -24,6 +24,8 @@ type Identity struct {
 	Met map[core.ReplicaID]string `json:"met,omitempty"`
 	// Version is the cluster version that a build must support to open the directory; zero: 1.
 	Version uint32 `json:"version,omitempty"`
+	// Revision is the revision that a build must support to open the directory; see package revision.
+	Revision uint32 `json:"revision,omitempty"`
 	// Fork is pending after a restore or a recovery, until the next start. Recovery is the one that this replica
 	// follows.
 	Fork     *ForkPlan `json:"fork,omitempty"`
@@ -47,6 +49,7 @@ const (
 	identityFormatVersion   = 2
 	identityFormatStorage   = 3
 	identityFormatSnapshots = 4
+	identityFormatRevision  = 5
 )
 
 // ReadIdentity reads the identity file of the directory at path. Without the lock, the result may be outdated at once.
@@ -58,7 +61,7 @@ func ReadIdentity(path string) (i Identity, err error) {
 	if err := json.Unmarshal(text, &i); err != nil {
 		return i, refusef("%s in %s cannot be read: %w", identityName, path, err)
 	}
-	if i.Format < identityFormat || i.Format > identityFormatSnapshots {
+	if i.Format < identityFormat || i.Format > identityFormatRevision {
 		return i, refusef("%s was written by a newer version (format %d): run that version", path, i.Format)
 	}
 	return i, nil
@@ -75,6 +78,9 @@ func (i *Identity) save(path string) error {
 	}
 	if i.Snapshots != nil {
 		i.Format = identityFormatSnapshots
+	}
+	if i.Revision > 0 {
+		i.Format = identityFormatRevision
 	}
 	text, err := json.MarshalIndent(i, "", "  ")
 	if err != nil {
@@ -105,10 +111,10 @@ func (d *Dir) Update(change func(*Identity)) error {
 	return nil
 }
 
-// Require records that only builds that support a cluster version may open the directory.
-func (d *Dir) Require(version uint32) error {
+// Require records that only builds that support a cluster version and a revision may open the directory.
+func (d *Dir) Require(version, revision uint32) error {
 	return d.Update(func(i *Identity) {
-		if version > max(i.Version, 1) {
+		if i.Revision = max(i.Revision, revision); version > max(i.Version, 1) {
 			i.Version = version
 		}
 	})

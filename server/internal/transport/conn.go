@@ -74,7 +74,7 @@ func (c *Conn) Done() <-chan struct{} { return c.closed }
 
 // outdated reports whether nothing may be sent to the peer's build any more.
 func (c *Conn) outdated() bool {
-	outdated, _ := c.link.t.handler.Standing(c.link.id, c.Build.Supported)
+	outdated, _ := c.link.t.handler.Standing(c.link.id, &c.Build)
 	return outdated
 }
 

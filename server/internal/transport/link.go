@@ -184,7 +184,7 @@ func (k *Link) dial(ctx context.Context, configured string) (_ *Conn, failure er
 }
 
 func (k *Link) removed() bool {
-	_, removed := k.t.handler.Standing(k.id, 0)
+	_, removed := k.t.handler.Standing(k.id, &Build{})
 	return removed
 }
 

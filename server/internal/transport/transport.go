@@ -28,9 +28,9 @@ type Handler interface {
 	Admit(h *Handshake) (Build, error)
 	// Addresses returns where to dial a peer, the most likely address first. configured is from SetAddresses.
 	Addresses(peer core.ReplicaID, configured string) []string
-	// Standing reports whether nothing may be sent to a peer with this Build.Supported any more, and whether the peer
+	// Standing reports whether nothing may be sent to a peer with this build any more, and whether the peer
 	// has left permanently. It is called for each write and under locks, so it must be fast and not call the transport.
-	Standing(peer core.ReplicaID, supported uint32) (outdated, removed bool)
+	Standing(peer core.ReplicaID, b *Build) (outdated, removed bool)
 	// Report announces what has happened on a link.
 	Report(e Event)
 	// Receive takes a frame, which is valid only during the call. It may block to keep the connection from being read.
@@ -42,8 +42,8 @@ type Handler interface {
 
 // Build is what the handler has learned about a peer's program. The transport only keeps it.
 type Build struct {
-	Name                  string
-	Supported, VersionMax uint32
+	Name                            string
+	Supported, VersionMax, Revision uint32
 }
 
 // Event is something that has happened on the link to Peer.

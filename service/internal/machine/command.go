@@ -11,6 +11,7 @@ import (
 //	'c' uvarint(session) uvarint(serial) uvarint(len(name)) name argument    a call; session 0 is none
 //	'r' u64(history)                                                        opens a session
 //	't'                                                                     advances log time for a Timer
+//	'v' u8(revision)                                                        puts a revision into effect; see revision.go
 //	0xff ...                                                                an upgrade; see replica.ClusterVersion
 //
 // A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection,
@@ -19,6 +20,7 @@ const (
 	kindCall     = 'c'
 	kindRegister = 'r'
 	kindTimer    = 't'
+	kindRevise   = 'v'
 )
 
 // BytesMax bounds an encoded argument, a result, and the message of a rejection.
@@ -71,7 +73,7 @@ func (c *Call) fingerprint() uint64 {
 	return digest.Finish(digest.Bytes(digest.String(uint64(len(c.Name)), c.Name), c.Argument)) | 1
 }
 
-// Register returns a command that opens a session. history is random and not zero. A cluster without a history ID adopts
+// Register returns a command that opens a session. history is from NewHistory. A cluster without a history ID adopts
 // it, so that no client holds a session without knowing which cluster has issued it.
 func Register(history uint64) []byte {
 	return binary.LittleEndian.AppendUint64([]byte{kindRegister}, history)

@@ -9,12 +9,13 @@ import (
 //
 //	u8(2) uvarint(index) uvarint(term) uvarint(cluster) uvarint(digest) header
 //
-// cluster and digest are the replica.Anchor, which format 1 lacks.
+// cluster and digest are the replica.Anchor, which format 1 lacks. Format 3 has the header of snapshot format 3.
 //
 // The header grows with the number of sessions, so the state is committed only when the replica needs it to be durable,
 // or when enough work has accumulated to pay for it. That also bounds what a restart has to replay.
 const (
 	recordFormat       = 2
+	recordRevised      = 3
 	pendingBytesMax    = 4 << 20
 	pendingCommandsMax = 10_000
 )
@@ -42,7 +43,7 @@ func (m *Machine[S]) resume() error {
 	if err != nil || len(record) == 0 {
 		return err
 	}
-	if record[0] == 0 || record[0] > recordFormat {
+	if record[0] == 0 || record[0] > recordRevised {
 		return fmt.Errorf("service: Committed has returned a record of the unknown format %d", record[0])
 	}
 	d := &decoder{rest: record[1:]}
@@ -50,7 +51,7 @@ func (m *Machine[S]) resume() error {
 	if record[0] > 1 {
 		m.disk.anchor = [2]uint64{d.uvarint(), d.uvarint()}
 	}
-	return m.setHeader(d)
+	return m.setHeader(d, record[0] == recordRevised)
 }
 
 // Applied implements replica.Persistent.
@@ -85,6 +86,9 @@ func (m *Machine[S]) Sync() error {
 	}
 	h := m.header()
 	record := []byte{recordFormat}
+	if m.Revised() {
+		record[0] = recordRevised
+	}
 	for _, x := range [...]uint64{d.index, d.term, d.anchor[0], d.anchor[1]} {
 		record = binary.AppendUvarint(record, x)
 	}

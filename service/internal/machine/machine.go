@@ -90,6 +90,9 @@ type Machine[S any] struct {
 	limits   session.Limits
 	sessions session.Table
 	epoch    uint64
+	revision uint32
+	least    uint32  // the revision of an empty state
+	section  section // or nil
 	disk     disk
 	missing  error // the log has a command that this build has dropped
 }
@@ -138,6 +141,7 @@ func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 		m.sessions.Register(m.limits, index, now)
 		return binary.LittleEndian.AppendUint64(append(reply, byte(OK)), index)
 	case len(command) == 1 && command[0] == kindTimer:
+	case m.applyRevision(command):
 	case m.ApplyUpgrade(command):
 		for after, _ := m.Versions(); e.Version < after && m.hooks.Upgrade != nil; {
 			e.Version++
@@ -235,6 +239,11 @@ func (m *Machine[S]) Digest() uint64 {
 		h = digest.Word(digest.Word(digest.Word(h, s.ID), s.Serial), s.Active)
 		return true
 	})
+	if m.Revised() {
+		if h = digest.Word(h, uint64(m.revision)); m.section != nil {
+			h = digest.Word(h, m.section.digest())
+		}
+	}
 	if m.hooks.Digest != nil {
 		return digest.Finish(digest.Word(h, m.hooks.Digest()))
 	}
@@ -300,6 +309,9 @@ func Describe(input []byte) string {
 	}
 	if version := new(replica.ClusterVersion).UpgradeVersion(input); version != 0 {
 		return fmt.Sprint("(upgrade to version ", version, ")")
+	}
+	if string(input) == string(Revise) {
+		return "(revision)"
 	}
 	if string(input) == string(TimerCommand) {
 		return "(timer)"

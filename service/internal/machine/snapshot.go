@@ -17,28 +17,46 @@ import (
 //
 //	"SWSV" u8(2) u32(len(header)) u64(hash) header state
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
+//	         and in format 3, which revision 1 writes: uvarint(revision) section
 //
 // state is JSON, or whatever the state's own Snapshot writes. hash is the default digest of a JSON state, and otherwise
 // zero; see checkNothingLost. Format 1 has no hash. The log's checksums cover all of it.
 const (
 	snapshotMagic = "SWSV\x02"
+	revisedMagic  = "SWSV\x03"
 	formerMagic   = "SWSV\x01"
 	hashOffset    = len(snapshotMagic) + 4
 	prefixBytes   = hashOffset + 8
 	// EmptyHeaderBytes is what precedes the state in a snapshot without sessions.
 	EmptyHeaderBytes = prefixBytes + 4
-	headerBytesMax   = sessionBytesMax + BytesMax + 64*(sessionsMax+1)
+	headerBytesMax   = sessionBytesMax + BytesMax + 64*(sessionsMax+1) + sectionBytesMax
+	sectionBytesMax  = 32 << 20
 )
+
+// section is a part of the replicated state that exists from revision 1 on.
+type section interface {
+	// capture returns a function that appends the section as it is now. That may run later, in another goroutine.
+	capture() func(b []byte) []byte
+	// restore replaces the section, or resets it if b is empty. It must not retain b.
+	restore(b []byte) error
+	digest() uint64
+}
 
 // header is the part of the replicated state that the service does not see.
 type header struct {
 	version        uint32
 	history, epoch uint64
 	sessions       session.Table
+	revision       uint32
+	section        func([]byte) []byte // or nil
 }
 
 func (m *Machine[S]) header() header {
-	return header{m.Current, m.HistoryID, m.epoch, m.sessions.Clone()}
+	h := header{m.Current, m.HistoryID, m.epoch, m.sessions.Clone(), m.revision, nil}
+	if m.Revised() && m.section != nil {
+		h.section = m.section.capture()
+	}
+	return h
 }
 
 func (h *header) append(b []byte) []byte {
@@ -52,13 +70,19 @@ func (h *header) append(b []byte) []byte {
 		b = append(b, s.Reply...)
 		return true
 	})
+	if h.revision > 0 {
+		b = binary.AppendUvarint(b, uint64(h.revision))
+	}
+	if h.section != nil {
+		b = h.section(b)
+	}
 	return b
 }
 
 var errCorrupt = errors.New("service: the sessions in the snapshot or on the state's disk are corrupt")
 
-// setHeader replaces the header with the encoded one that remains in d.
-func (m *Machine[S]) setHeader(d *decoder) error {
+// setHeader replaces the header with the encoded one that remains in d. revised says that it has a revision.
+func (m *Machine[S]) setHeader(d *decoder, revised bool) error {
 	version, history, epoch, count := d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()
 	if count > sessionsMax || version > math.MaxUint32 {
 		return errCorrupt
@@ -73,7 +97,15 @@ func (m *Machine[S]) setHeader(d *decoder) error {
 		before = s.ID
 		sessions.Add(s)
 	}
-	if d.failed || len(d.rest) > 0 {
+	var revision uint64
+	if revised {
+		revision = d.uvarint()
+	}
+	if revision > revisionLatest {
+		return fmt.Errorf("%w: the state has revision %d of the seaworthy library, and this build has only %d; run a newer build",
+			server.ErrDirectory, revision, revisionLatest)
+	}
+	if d.failed || len(d.rest) > 0 && (revision == 0 || m.section == nil) {
 		return errCorrupt
 	}
 	if version > uint64(m.Supported) {
@@ -81,6 +113,9 @@ func (m *Machine[S]) setHeader(d *decoder) error {
 			server.ErrDirectory, version, m.Supported)
 	}
 	m.Current, m.HistoryID, m.epoch, m.sessions = uint32(version), history, epoch, sessions
+	if m.revision = max(uint32(revision), m.least); m.section != nil {
+		return m.section.restore(d.rest)
+	}
 	return nil
 }
 
@@ -103,7 +138,11 @@ func (m *Machine[S]) Snapshot() io.WriterTo {
 
 // WriteTo implements io.WriterTo.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
-	b := s.header.append(binary.LittleEndian.AppendUint64([]byte(snapshotMagic+"size"), s.hash))
+	magic := snapshotMagic
+	if s.header.revision > 0 {
+		magic = revisedMagic
+	}
+	b := s.header.append(binary.LittleEndian.AppendUint64([]byte(magic+"size"), s.hash))
 	binary.LittleEndian.PutUint32(b[len(snapshotMagic):], uint32(len(b)-prefixBytes))
 	n, err := w.Write(b)
 	if err != nil {
@@ -127,22 +166,21 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 	var prefix [prefixBytes]byte
 	n, err := io.ReadFull(r, prefix[:hashOffset])
 	magic := string(prefix[:len(snapshotMagic)])
-	if err == nil && magic == snapshotMagic {
+	if err == nil && (magic == snapshotMagic || magic == revisedMagic) {
 		_, err = io.ReadFull(r, prefix[hashOffset:])
 	}
 	size := int64(binary.LittleEndian.Uint32(prefix[len(snapshotMagic):]))
 	switch {
 	case n == 0 && err == io.EOF && m.hooks.Commit != nil:
-		m.Current, m.HistoryID, m.epoch, m.sessions = 0, 0, 0, session.NewTable()
-		return m.hooks.Restore(r)
+		return errors.Join(m.setHeader(&decoder{rest: new(header{sessions: session.NewTable()}).append(nil)}, false), m.hooks.Restore(r))
 	case err != nil:
 		return fmt.Errorf("service: reading the snapshot: %w", err)
-	case magic != snapshotMagic && magic != formerMagic || size > headerBytesMax:
+	case magic != snapshotMagic && magic != revisedMagic && magic != formerMagic || size > headerBytesMax:
 		return fmt.Errorf("%w: its snapshot was written by another kind of program", server.ErrDirectory)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, size))
 	if err == nil {
-		err = m.setHeader(&decoder{rest: b})
+		err = m.setHeader(&decoder{rest: b}, magic == revisedMagic)
 	}
 	if err != nil {
 		return err

@@ -1,0 +1,45 @@
+package machine
+
+import "math/rand/v2"
+
+// The cluster version belongs to the service's author, so this package gates its own formats with a revision. Package
+// server raises it once every member supports it. At revision 0, a replica proposes and saves only what commit 3456f39
+// understands.
+const revisionLatest = 1
+
+// Revise is the command that puts the latest revision into effect. It must not be modified.
+var Revise = []byte{kindRevise, revisionLatest}
+
+// Revised reports whether revision 1 is in effect.
+func (m *Machine[S]) Revised() bool { return m.revision > 0 }
+
+// StartRevised puts the latest revision into effect on a new machine, for a host that does not propose Revise.
+func (m *Machine[S]) StartRevised() { m.revision, m.least = revisionLatest, revisionLatest }
+
+// Revisions implements the server's revision.Machine.
+func (m *Machine[S]) Revisions() (current, supported uint32) { return m.revision, revisionLatest }
+
+// RevisionCommand implements the server's revision.Machine.
+func (*Machine[S]) RevisionCommand(revision uint32) []byte { return []byte{kindRevise, byte(revision)} }
+
+// RevisionOf implements the server's revision.Machine.
+func (*Machine[S]) RevisionOf(command []byte) uint32 {
+	if len(command) != 2 || command[0] != kindRevise {
+		return 0
+	}
+	return uint32(command[1])
+}
+
+// applyRevision applies command if it names a supported revision, and reports whether it did.
+func (m *Machine[S]) applyRevision(command []byte) bool {
+	revision := m.RevisionOf(command)
+	if revision == 0 || revision > revisionLatest {
+		return false
+	}
+	m.revision = max(m.revision, revision)
+	return true
+}
+
+// NewHistory returns a history ID for Register. It is even, as are those that package server draws. Commit 3456f39 drew
+// odd ones.
+func NewHistory() uint64 { return rand.Uint64()&^1 | 2 }
