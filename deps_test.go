@@ -39,7 +39,8 @@ internal/cputime, internal/humanize, internal/output < internal/verify/explore
 core/digest < kv, internal/choice
 internal/choice < vfs, netsim
 vfs < vfs/osfs
-replica, wire, vfs < wal
+replica, wire, vfs < internal/journal/logtail < wal < internal/journal/tailstore < sim/internal/simdisk
+internal/journal/tailstore, internal/system < internal/journal < server/internal/datadir
 kv < linearizability < linearizability/recorded < cmd/simrun
 kv < kv/kvtest
 kv, internal/system < kv/bolt < cmd/kvd, internal/verify/serversim/kvload
@@ -167,7 +168,7 @@ var kvForModels = []string{"command.go", "reply.go"}
 // deterministic lists the packages in which a seed determines the whole run. It includes
 // all packages below them, except for those in notDeterministic.
 var deterministic = []string{"core", "replica", "kv", "wire", "wal", "vfs", "recording", "netsim", "sim", "internal/choice",
-	"internal/session"}
+	"internal/session", "internal/journal/logtail", "internal/journal/tailstore"}
 
 var notDeterministic = []string{"vfs/osfs", "kv/bolt", "kv/kvtest"}
 

@@ -39,6 +39,7 @@
 //	blocks.go founding.go      the formats of snapshot files and of the initial configuration
 //	recover.go read.go         Open, and the rules of recovery
 //	repair.go headers.go       rebuilding blocks; finding frames after corruption
+//	journal.go                 sharing fsyncs with the other logs of a host
 //	trail.go                   the positions of entries, in memory
 //	verify.go explain.go       read-only inspection
 package wal

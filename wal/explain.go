@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
@@ -41,7 +42,7 @@ func (f *Frame) Concerns(first, last core.Index) bool {
 
 // ExplainLog calls each for every frame of the log in order, and then for the frames in quarantined segments. It stops
 // at the first error. It lists frames whether or not recovery would use them; see Verify for that. It does not modify
-// dir.
+// dir. If the log may continue in the journal of a host of several groups, ExplainLog ends with an error that says so.
 func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 	names, err := dir.Names()
 	if err != nil {
@@ -65,6 +66,9 @@ func ExplainLog(dir vfs.Dir, each func(*Frame) error) error {
 				return err
 			}
 		}
+	}
+	if s.journal != 0 {
+		return logtail.ErrJournaled
 	}
 	return nil
 }

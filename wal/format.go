@@ -120,7 +120,7 @@ func frameContent(b []byte) (length int, content uint64) {
 // written one after the other with a sync in between, so a power loss corrupts at most one of them, and the other
 // survives even a bad sector. The copy with the highest number is current.
 //
-//	magic life number boot ballot term vote commit missing durable last phase first last block check
+//	magic life number boot ballot term vote commit missing durable last phase first last block [journal] check
 //
 //	ballot         uniquely identifies this combination of term, vote and missing
 //	commit         the commit index as of this term and vote; a frame with the same ballot has a later one
@@ -130,7 +130,13 @@ func frameContent(b []byte) (length int, content uint64) {
 //	phase          1: no frame was written after that one; 2: the log was truncated there and has not resumed yet
 //	first, last    the range of segments that must exist
 //	block          the block size
-const stateMagic = 0x32657461747377 // "wstate2"
+//	journal        the ID of the journal that may hold the end of the log; see journal.go
+//
+// Only a state with a journal has that field and the later magic, so that builds that know no journal refuse just those.
+const (
+	stateMagic        = 0x32657461747377 // "wstate2"
+	stateMagicJournal = 0x33657461747377 // "wstate3"
+)
 
 type state struct {
 	life                   Life
@@ -143,6 +149,7 @@ type state struct {
 	phase                  phase
 	firstSegment, segments uint64 // the first one and the last one
 	block                  uint64
+	journal                uint64 // zero: none
 }
 
 // phase describes the log after the frame that the state records as durable.
@@ -163,6 +170,10 @@ func (s *state) encode(b []byte) []byte {
 	for _, v := range [...]uint64{s.number, uint64(s.boot), s.ballot, uint64(h.Term), uint64(h.Vote), uint64(h.Commit),
 		uint64(h.Missing.Term), uint64(h.Missing.Index), s.durable, uint64(s.last.Term), uint64(s.last.Index), uint64(s.phase), s.firstSegment, s.segments, s.block} {
 		b = le.AppendUint64(b, v)
+	}
+	if s.journal != 0 {
+		le.PutUint64(b, stateMagicJournal)
+		b = le.AppendUint64(b, s.journal)
 	}
 	b = le.AppendUint64(b, digest.Finish(digest.Bytes(stateMagic, b)))
 	clear(b[len(b):s.block])
@@ -191,13 +202,19 @@ func isBlock(bytes uint64) bool {
 	return bytes >= vfs.SectorBytes && bytes <= blockBytesMax && bytes%vfs.SectorBytes == 0
 }
 
-// stateBytes is the part of the sector that is used.
+// stateBytes is the part of the sector that a state without a journal uses.
 const stateBytes = 8 + 16 + 15*8 + 8
 
 func decodeState(b []byte) (s state, ok bool) {
 	le := binary.LittleEndian
-	if len(b) < stateBytes || le.Uint64(b) != stateMagic ||
-		le.Uint64(b[stateBytes-8:]) != digest.Finish(digest.Bytes(stateMagic, b[:stateBytes-8])) {
+	end := stateBytes - 8
+	switch {
+	case len(b) >= stateBytes+8 && le.Uint64(b) == stateMagicJournal:
+		s.journal, end = le.Uint64(b[end:]), end+8
+	case len(b) < stateBytes || le.Uint64(b) != stateMagic:
+		return state{}, false
+	}
+	if le.Uint64(b[end:]) != digest.Finish(digest.Bytes(stateMagic, b[:end])) {
 		return state{}, false
 	}
 	copy(s.life[:], b[8:])

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -90,6 +91,10 @@ func (l *Log) open() (replica.Opened, error) {
 	if err := l.readState(names); err != nil {
 		return replica.Opened{}, err
 	}
+	journal, tail, err := l.askJournal()
+	if err != nil {
+		return replica.Opened{}, err
+	}
 	for _, name := range names {
 		n, _ := snapshotNumber(strings.TrimPrefix(name, damagedPrefix))
 		l.files = max(l.files, n)
@@ -102,17 +107,21 @@ func (l *Log) open() (replica.Opened, error) {
 		err = l.initialize()
 		l.here = l.image
 	} else {
-		err = l.read(names)
+		err = l.read(names, journal, tail)
 	}
 	if err != nil {
 		return replica.Opened{}, err
 	}
-	return l.recover()
+	return l.recover(journal)
 }
 
 // read loads the log and the snapshots.
-func (l *Log) read(names []string) error {
+func (l *Log) read(names []string, journal uint64, tail *logtail.Tail) error {
 	lost, err := l.readLog(names)
+	if err != nil {
+		return err
+	}
+	redo, err := l.readTail(journal, tail, lost)
 	if err != nil {
 		return err
 	}
@@ -126,11 +135,14 @@ func (l *Log) read(names []string) error {
 	if !l.image.begun {
 		l.image = l.here
 	}
-	return l.resume(lost)
+	if err := l.resume(lost); err != nil || !redo {
+		return err
+	}
+	return l.redo(tail)
 }
 
 // recover turns what was read into the state of this boot, and makes that durable.
-func (l *Log) recover() (replica.Opened, error) {
+func (l *Log) recover(journal uint64) (replica.Opened, error) {
 	m := &l.here
 	o, err := replica.Recover(l.state.boot+1, core.State{
 		HardState: l.state.hard,
@@ -151,9 +163,12 @@ func (l *Log) recover() (replica.Opened, error) {
 	if err := l.beginAfter(&o); err != nil {
 		return replica.Opened{}, err
 	}
-	l.state.boot, l.state.phase = o.Boot, phaseOpen
+	l.state.boot, l.state.phase, l.state.journal = o.Boot, phaseOpen, journal
 	if err := l.writeState(); err != nil {
 		return replica.Opened{}, err
+	}
+	if l.journal != nil {
+		l.journal.Release(l.state.life)
 	}
 	if err := l.removeOthers(); err != nil {
 		return replica.Opened{}, err

@@ -78,7 +78,7 @@ func (l *Log) reserve(content int) error {
 // segmentBytes returns the size of a segment that can hold need bytes, in whole blocks.
 func (l *Log) segmentBytes(need int) int64 {
 	block := int64(l.block)
-	return (max(l.options.SegmentBytes, int64(need)) + block - 1) / block * block
+	return (max(l.nextSegmentBytes(), int64(need)) + block - 1) / block * block
 }
 
 // prepare returns a recycled or new file for the next segment, and its current name. The file is preallocated, so later
@@ -144,7 +144,7 @@ func (l *Log) dropCompacted() error {
 // Trim syncs the log, and returns the space of all segments that it no longer needs to the file system. Otherwise they
 // are kept for reuse, which makes later writes cheaper. An error has the same consequences as one from Sync.
 func (l *Log) Trim() error {
-	if err := l.Sync(0); err != nil {
+	if err := l.syncFiles(); err != nil {
 		return err
 	}
 	err := errors.Join(l.dropCompacted(), l.dropSpare())

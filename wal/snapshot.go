@@ -92,7 +92,11 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 			return err
 		}
 	}
-	k, to, err := l.create(s, &l.saving)
+	c := &l.saving
+	if l.isLean() {
+		l.saving, c = codec{}, new(codec)
+	}
+	k, to, err := l.create(s, c)
 	if err == nil {
 		_, err = src.WriteTo(&to)
 	}
@@ -260,7 +264,11 @@ func (l *Log) ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, erro
 			return 0, err
 		}
 	}
-	defer l.keepSending(from)
+	if offset+uint64(len(p)) >= s.Size && l.isLean() {
+		defer from.Close()
+	} else {
+		defer l.keepSending(from)
+	}
 	return from.readAt(p, offset)
 }
 

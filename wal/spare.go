@@ -17,7 +17,7 @@ type spare struct {
 // maybeStartSpare starts preallocating once the segment is half full, unless another one can be recycled. It tries only
 // once per segment.
 func (l *Log) maybeStartSpare() {
-	if l.options.Background == nil || l.spareFor == l.next.segment || len(l.free) > 0 || l.offset < l.size/2 {
+	if l.options.Background == nil || l.spareFor == l.next.segment || len(l.free) > 0 || l.offset < l.size/2 || l.isLean() {
 		return
 	}
 	s := &spare{size: l.segmentBytes(0)}

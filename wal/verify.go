@@ -5,6 +5,7 @@ import (
 	"io/fs"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -157,6 +158,8 @@ func (v *Verdict) refuse(err error) error {
 	case errors.As(err, &d):
 		v.Next = d.Next
 		v.damage(d.File, d.Offset, d.What, remedyNone)
+	case errors.Is(err, logtail.ErrJournaled):
+		v.Next = "the latest entries may be only in the journal of this group's host; " + logtail.Advice
 	case errors.Is(err, ErrEmpty):
 		v.Next = nextNew
 	case errors.Is(err, replica.ErrCorrupt), errors.Is(err, replica.ErrGap):

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -65,6 +66,10 @@ type Log struct {
 	encoded       []byte
 	bytes         []byte
 
+	journal  logtail.Journal // or nil; see journal.go
+	deferred bool            // the journal may hold a tail of this log
+	tail     logtail.Tail    // the argument of Store, which would otherwise be allocated
+
 	repairs         []replica.Repair // made by this recovery
 	rewrite         []rewrite        // segments in which a sector was rebuilt
 	damaged         bool             // the directory has quarantined files
@@ -103,6 +108,9 @@ func New(dir vfs.Dir, o Options) *Log {
 	if !isBlock(uint64(o.BlockBytes)) {
 		panic(fmt.Sprintf("wal: BlockBytes is %d, want a multiple of %d up to %d", o.BlockBytes, vfs.SectorBytes, blockBytesMax))
 	}
+	if d, ok := dir.(logtail.Dir); ok {
+		return &Log{dir: d.Dir, journal: d.Journal, options: o}
+	}
 	return &Log{dir: dir, options: o}
 }
 
@@ -122,6 +130,9 @@ func (l *Log) Append(w *replica.Write) error {
 	}
 	if l.failed != nil {
 		return l.failed
+	}
+	if err := l.fail(l.checkpointBefore(w)); err != nil {
+		return err
 	}
 	l.encoded = appendWrite(l.encoded[:0], w)
 	if n := len(l.encoded) + latestBytes(w); n > 0 {
@@ -152,7 +163,7 @@ func (l *Log) append(w *replica.Write, latest *stored) error {
 		commitChanged := h.Commit != l.next.commit
 		// If there is no frame to carry the new commit index, and no space for one, store it in the state.
 		full := commitChanged && len(l.content) == 0 && !l.fits(0)
-		if old := &l.state.hard; full || h.Term != old.Term || h.Vote != old.Vote || h.Missing != old.Missing {
+		if full || l.changesBallot(h) {
 			if err := l.vote(h); err != nil {
 				return err
 			}
@@ -171,6 +182,11 @@ func (l *Log) append(w *replica.Write, latest *stored) error {
 		l.release(&w.Released[i])
 	}
 	return nil
+}
+
+func (l *Log) changesBallot(h *core.HardState) bool {
+	old := &l.state.hard
+	return h.Term != old.Term || h.Vote != old.Vote || h.Missing != old.Missing
 }
 
 // vote writes a new term, vote or missing entry to the first state file. The next sync writes the second, so one of
@@ -255,11 +271,20 @@ func (l *Log) syncLog() error {
 		return err
 	}
 	l.synced = l.next.number - 1
+	l.releaseTail()
 	return nil
 }
 
 // Sync implements replica.Storage. It ignores its argument and makes all appended writes durable.
 func (l *Log) Sync(uint64) error {
+	if l.failed == nil && l.syncJournal() {
+		return nil
+	}
+	return l.syncFiles()
+}
+
+// syncFiles is Sync without a journal.
+func (l *Log) syncFiles() error {
 	if l.failed != nil {
 		return l.failed
 	}
@@ -267,6 +292,7 @@ func (l *Log) Sync(uint64) error {
 		return err
 	}
 	l.maybeStartSpare()
+	l.shed()
 	return nil
 }
 
@@ -308,7 +334,7 @@ func (l *Log) Close() error {
 	err := l.failed
 	if err == nil {
 		if err = l.sync(); err == nil {
-			l.state.phase = phaseClosed
+			l.state.phase, l.state.journal = phaseClosed, 0
 			err = l.writeState()
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -291,7 +292,7 @@ func RefuseDamaged(err error) error {
 		return refusef("%w. %s", err, StateLostAdvice)
 	}
 	if errors.Is(err, core.ErrState) || errors.Is(err, core.ErrLostLog) || errors.Is(err, wal.ErrEmpty) ||
-		errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) {
+		errors.Is(err, replica.ErrCorrupt) || errors.Is(err, replica.ErrGap) || errors.Is(err, logtail.ErrJournaled) {
 		return refusef("%w", err)
 	}
 	return err

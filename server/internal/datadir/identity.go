@@ -40,6 +40,9 @@ type Identity struct {
 	Storage *StorageRecord `json:"storage,omitempty"`
 	// Snapshots is set if the snapshots are in a Config.SnapshotDir.
 	Snapshots *system.SnapshotDir `json:"snapshots,omitempty"`
+	// Journal is set while the log may depend on the journal of a host. The log knows whether it does; this field only
+	// gives earlier builds a clear reason to refuse the directory.
+	Journal bool `json:"journal,omitempty"`
 }
 
 // The file has a later format only while it holds something that earlier builds must not ignore, so that a replica can
@@ -50,6 +53,7 @@ const (
 	identityFormatStorage   = 3
 	identityFormatSnapshots = 4
 	identityFormatRevision  = 5
+	identityFormatJournal   = 6
 )
 
 // ReadIdentity reads the identity file of the directory at path. Without the lock, the result may be outdated at once.
@@ -61,7 +65,7 @@ func ReadIdentity(path string) (i Identity, err error) {
 	if err := json.Unmarshal(text, &i); err != nil {
 		return i, refusef("%s in %s cannot be read: %w", identityName, path, err)
 	}
-	if i.Format < identityFormat || i.Format > identityFormatRevision {
+	if i.Format < identityFormat || i.Format > identityFormatJournal {
 		return i, refusef("%s was written by a newer version (format %d): run that version", path, i.Format)
 	}
 	return i, nil
@@ -81,6 +85,9 @@ func (i *Identity) save(path string) error {
 	}
 	if i.Revision > 0 {
 		i.Format = identityFormatRevision
+	}
+	if i.Journal {
+		i.Format = identityFormatJournal
 	}
 	text, err := json.MarshalIndent(i, "", "  ")
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/vfs"
@@ -46,7 +47,7 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 	case o.Own == nil && i.Storage != nil:
 		return nil, refusef("the log of %s is in a storage of the application; set Config.Storage", d.path)
 	case o.Own == nil:
-		return d.newLog(o), nil
+		return d.journaledLog(o)
 	case d.isNew:
 		i.Storage = &StorageRecord{Life: newLife(), Founding: o.Founding}
 	case i.Storage == nil:
@@ -63,19 +64,11 @@ func (d *Dir) Storage(o *StorageOptions) (Storage, error) {
 }
 
 // newLog returns the write-ahead log, unopened.
-func (d *Dir) newLog(o *StorageOptions) *wal.Log {
-	return wal.New(o.Files, wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding,
-		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: background})
-}
+func (d *Dir) newLog(o *StorageOptions) *wal.Log { return wal.New(o.Files, d.logOptions(o)) }
 
-// background is wal.Options.Background.
-func background(task func()) (wait func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		task()
-	}()
-	return func() { <-done }
+func (d *Dir) logOptions(o *StorageOptions) wal.Options {
+	return wal.Options{New: d.isNew, Life: newLife(), Founding: o.Founding,
+		SegmentBytes: cmp.Or(o.SegmentBytes, system.At(d.path).SegmentBytes()), Lock: new(sync.Mutex), Background: journal.Background}
 }
 
 // StorageRecord is the part of the identity file that describes a Config.Storage. The write-ahead log keeps the same

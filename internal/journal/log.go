@@ -1,0 +1,149 @@
+package journal
+
+import (
+	"math/bits"
+	"math/rand/v2"
+	"path/filepath"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+	"github.com/seaworthy-raft/seaworthy/wal"
+)
+
+// At returns the journal to which the data directory path is attached, or nil.
+func At(path string) *Journal {
+	found, _ := attached.Load(filepath.Clean(path))
+	j, _ := found.(*Journal)
+	return j
+}
+
+// A Log is a wal.Log that uses a journal. It must be closed, even if it was never opened.
+type Log struct {
+	*wal.Log
+	member member
+}
+
+// NewLog is like wal.New.
+func (j *Journal) NewLog(dir vfs.Dir, o wal.Options) *Log {
+	l := &Log{member: member{j: j, busy: make(chan struct{}, 1)}}
+	l.Log = wal.New(logtail.Dir{Dir: dir, Journal: &l.member}, o)
+	l.member.log = l.Log
+	j.members.Add(1)
+	return l
+}
+
+// Append is wal.Log.Append.
+func (l *Log) Append(w *replica.Write) error {
+	l.member.lock()
+	defer l.member.unlock()
+	return l.Log.Append(w)
+}
+
+// Sync is wal.Log.Sync.
+func (l *Log) Sync(upto uint64) error {
+	l.member.lock()
+	defer l.member.unlock()
+	return l.Log.Sync(upto)
+}
+
+// Trim is wal.Log.Trim.
+func (l *Log) Trim() error {
+	l.member.lock()
+	defer l.member.unlock()
+	return l.Log.Trim()
+}
+
+// Written is wal.Log.Written.
+func (l *Log) Written() int64 {
+	l.member.lock()
+	defer l.member.unlock()
+	return l.Log.Written()
+}
+
+// Close is wal.Log.Close.
+func (l *Log) Close() error {
+	m := &l.member
+	m.lock()
+	defer m.unlock()
+	if m.disarm(); !m.closed {
+		m.closed = true
+		m.j.members.Add(-1)
+	}
+	return l.Log.Close()
+}
+
+// A member is one log's view of the journal. It implements logtail.Journal.
+type member struct {
+	j   *Journal
+	log *wal.Log
+	// busy is a lock between the log's owner and the timer. Waiting for a Mutex would stop the clock of testing/synctest.
+	busy    chan struct{}
+	timer   *time.Timer // runs while the journal holds a tail
+	expired bool
+	closed  bool
+}
+
+func (m *member) lock()   { m.busy <- struct{}{} }
+func (m *member) unlock() { <-m.busy }
+
+func (m *member) Recover(life logtail.Life) (uint64, *logtail.Tail, error) {
+	m.j.mu.Lock()
+	defer m.j.mu.Unlock()
+	return m.j.id, m.j.table.Tail(life), nil
+}
+
+func (m *member) Store(t *logtail.Tail) bool {
+	j := m.j
+	if m.expired || j.members.Load() == 1 {
+		return false
+	}
+	j.mu.Lock()
+	if j.latest != m {
+		j.latest, j.streak = m, 0
+	}
+	if j.streak = min(j.streak, aloneStores) + 1; j.streak > aloneStores || j.status.Bypassed || !j.table.Add(t) {
+		j.mu.Unlock()
+		return false
+	}
+	b := j.enqueue()
+	b.tails++
+	j.mu.Unlock()
+	if m.timer == nil { // at random, because all groups may have begun to write at once
+		m.timer = time.AfterFunc(j.tailAge-rand.N(j.tailAge/2), m.checkpoint)
+	}
+	<-b.done
+	return b.durable
+}
+
+// checkpoint makes the log sync its own files.
+func (m *member) checkpoint() {
+	m.lock()
+	defer m.unlock()
+	if m.timer != nil {
+		m.expired = true
+		_ = m.log.Sync(0) // the owner's next write gets the same error
+	}
+}
+
+func (m *member) disarm() {
+	if m.timer != nil {
+		m.timer.Stop()
+	}
+	m.timer, m.expired = nil, false
+}
+
+func (m *member) Release(life logtail.Life) {
+	m.disarm()
+	m.j.mu.Lock()
+	defer m.j.mu.Unlock()
+	if m.j.table.Release(life) {
+		m.j.status.Checkpoints++
+	}
+}
+
+// ShareBytes is a power of two, so that it seldom changes and segments can be recycled.
+func (m *member) ShareBytes() int64 {
+	return reserveBytes >> bits.Len64(uint64(max(m.j.members.Load(), 1)-1))
+}
