@@ -47,7 +47,7 @@ func (r *Raft) Expire(t Timer, peer ReplicaID) {
 		raise(&r.transfer.askedTicks, interval, r.transfer.asked)
 		for i := range r.lead.peers {
 			p := &r.lead.peers[i]
-			raise(&p.Stream.AgeTicks, 2*interval<<chunkDoublings, p.State == progress.Snapshot)
+			raise(&p.Stream.AgeTicks, 2*interval<<chunkDoublings+2*p.Stream.TripTicks, p.State == progress.Snapshot)
 		}
 	case TimerPeer:
 		if p := r.peer(peer); p != nil {

@@ -75,7 +75,7 @@ func (r *testReplica) durable(w *testWrite) {
 
 func testLimits() Limits {
 	l := DefaultLimits()
-	l.InflightMessages = 16
+	l.InflightMessages, l.InflightBytes, l.SnapshotWindowBytes = 16, 4<<20, 0
 	l.TrailingBytes = 0
 	return l
 }

@@ -40,6 +40,7 @@ func checkCoverage(t *testing.T, hash func(*Raft) uint64, omitted []string) {
 	var without []string
 	for _, r := range c.replicas {
 		r := r.Raft.Clone()
+		r.cfg.Limits.SnapshotWindowBytes = 1 << 30 // without a window, its state has no effect
 		fill(reflect.ValueOf(r).Elem())
 		before := hash(r)
 		vary(reflect.ValueOf(r).Elem(), "", func(name string) {

@@ -291,6 +291,9 @@ func (h *hasher) raft(r *Raft) uint64 {
 		l.UnappliedBytes, l.ApplyBytes, l.TrailingBytes, uint64(l.ChunkBytes), uint64(l.Reads)} {
 		h.word(w)
 	}
+	if l.SnapshotWindowBytes != 0 { // recordings from before this limit keep their hashes
+		h.word(l.SnapshotWindowBytes)
+	}
 	h.word(uint64(r.halted))
 	h.word(uint64(r.term))
 	h.id(r.vote)
@@ -461,8 +464,13 @@ func (h *hasher) leaderPart(r *Raft) {
 		h.entryID(p.Stream.ID)
 		h.word(p.Stream.Offset)
 		h.word(p.Stream.Checksum)
-		h.timer(p.Stream.AgeTicks, 2*cfg.HeartbeatTicks<<min(p.Stream.Repeats, chunkDoublings))
+		h.timer(p.Stream.AgeTicks, r.chunkTicks(&p.Stream))
 		h.word(uint64(p.Stream.Repeats))
+		if s := &p.Stream; r.pipelinesChunks() || s.TripTicks != 0 || s.RewoundAt != 0 {
+			for _, w := range [...]uint64{s.Next, s.Window, s.SampleEnd, s.SampleBytes, uint64(s.TripTicks), s.RewoundAt} {
+				h.word(w)
+			}
+		}
 		h.word(p.LeaseFrom)
 		h.word(uint64(p.CatchUp.Target))
 		h.timer(p.CatchUp.Ticks, cfg.ElectionTicks)

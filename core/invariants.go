@@ -70,6 +70,14 @@ var invariants = [...]struct {
 		}
 		return false
 	}},
+	{"every stream: offset <= next <= size, and a chunk is in flight until the peer has them all", func(r *Raft) bool {
+		for i := range r.lead.peers {
+			if s := &r.lead.peers[i].Stream; s.Offset > s.Next || s.Next > s.Size || s.Offset == s.Next && s.Next < s.Size {
+				return true
+			}
+		}
+		return false
+	}},
 	{"nothing is on its way to a peer without an append", func(r *Raft) bool {
 		for i := range r.lead.peers {
 			if w := &r.lead.peers[i].Window; w.Len() == 0 && w.Bytes() != 0 {

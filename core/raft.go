@@ -39,6 +39,9 @@ type Limits struct {
 	TrailingBytes  uint64 // the log that is kept after a snapshot, for slow followers
 	ChunkBytes     uint32 // the data in one InstallSnapshot
 	Reads          uint32 // the number of pending reads
+	// SnapshotWindowBytes bounds the snapshot chunks in flight to one peer. The leader uses as much of it as the link
+	// needs. One chunk always fits, so zero means one at a time.
+	SnapshotWindowBytes uint64
 }
 
 // LimitBytesMax is the maximum for Limits.EntryBytes, MessageBytes and ChunkBytes. It ensures that every peer can
@@ -46,24 +49,26 @@ type Limits struct {
 // message.
 const LimitBytesMax = 255 << 20
 
-// DefaultLimits returns limits suitable for a server: entries of up to 1 MiB, messages of 256 KiB, up to 64 messages in
-// flight to each peer, and 64 MiB of unapplied entries.
+// DefaultLimits returns limits suitable for a server: entries of up to 1 MiB, messages of 256 KiB, 8 MiB of entries or 32 MiB
+// of a snapshot in flight to each peer, and 64 MiB of unapplied entries.
 func DefaultLimits() Limits {
 	return Limits{
 		EntryBytes:       1 << 20,
 		MessageBytes:     256 << 10,
-		InflightMessages: 64,
-		InflightBytes:    4 << 20,
+		InflightMessages: 1024,
+		InflightBytes:    8 << 20,
 		UnappliedBytes:   64 << 20,
 		ApplyBytes:       1 << 20,
 		TrailingBytes:    16 << 20,
 		ChunkBytes:       256 << 10,
 		Reads:            4096,
+
+		SnapshotWindowBytes: 32 << 20,
 	}
 }
 
-// Config holds the parameters for starting a replica. Every field except Jitter and Limits.TrailingBytes must be
-// non-zero.
+// Config holds the parameters for starting a replica. Every field except Jitter, Limits.TrailingBytes and
+// Limits.SnapshotWindowBytes must be non-zero.
 type Config struct {
 	// ID identifies this replica permanently. It must never be reused, not even for a replacement.
 	ID ReplicaID
@@ -651,7 +656,7 @@ func checkConfig(cfg *Config) error {
 			ErrConfig, cfg.ElectionTicks, cfg.HeartbeatTicks, 1<<20)
 	case l.EntryBytes == 0 || l.MessageBytes == 0 || l.InflightMessages == 0 || l.InflightBytes == 0 ||
 		l.UnappliedBytes == 0 || l.ApplyBytes == 0 || l.ChunkBytes == 0 || l.Reads == 0:
-		return fmt.Errorf("%w: a limit is zero, and only TrailingBytes may be: %+v", ErrConfig, *l)
+		return fmt.Errorf("%w: a limit is zero, and only TrailingBytes and SnapshotWindowBytes may be: %+v", ErrConfig, *l)
 	case l.EntryBytes > LimitBytesMax || l.MessageBytes > LimitBytesMax || l.ChunkBytes > LimitBytesMax:
 		return fmt.Errorf("%w: entries of %d bytes, messages of %d, chunks of %d: each may have at most %d",
 			ErrConfig, l.EntryBytes, l.MessageBytes, l.ChunkBytes, LimitBytesMax)

@@ -3,9 +3,9 @@ package core
 import "github.com/seaworthy-raft/seaworthy/core/progress"
 
 // Snapshots (dissertation §5). The host takes local snapshots and reports them to the core. A follower that lags too
-// far behind receives the leader's latest snapshot with one chunk in flight at a time. Each response reports how many
-// contiguous bytes the follower has, and a lost chunk is retransmitted. The core never reads snapshot data: the host
-// adds it to messages and stores it.
+// far behind receives the leader's latest snapshot in chunks; stream.go has their flow control. Each response reports how
+// many contiguous bytes the follower has, and a lost chunk is retransmitted. The core never reads snapshot data: the
+// host adds it to messages and stores it.
 
 // incomingSnapshot is the snapshot that a follower is receiving.
 type incomingSnapshot struct {
@@ -134,36 +134,7 @@ func (r *Raft) streamFrom(p *progress.Progress, offset uint64, out *Ready) {
 	s := progress.Stream{ID: r.snapshot.EntryID, Size: r.snapshot.Size, Checksum: r.snapshot.Checksum}
 	s.Offset = min(offset, s.Size)
 	p.BecomeSnapshot(s)
-	r.sendChunk(p, out)
-}
-
-// sendChunk sends the chunk at the stream's offset. After the last byte the chunk is empty,
-// and only asks how far the follower is.
-func (r *Raft) sendChunk(p *progress.Progress, out *Ready) {
-	p.Stream.AgeTicks, p.Stream.Repeats = 0, 0
-	c := new(InstallSnapshot)
-	r.message(out, KindInstallSnapshot, p.ID, false).InstallSnapshot = c
-	c.Snapshot = r.snapshot
-	if p.Stream.ID != r.snapshot.EntryID {
-		c.Snapshot = r.lead.sending
-	}
-	c.Offset = p.Stream.Offset
-	c.Length = uint32(min(uint64(r.cfg.Limits.ChunkBytes), p.Stream.Size-p.Stream.Offset))
-	c.Round, c.Sent = r.lead.reads.round, r.lead.ticks
-}
-
-// chunkDoublings is how many times the wait for the answer to a chunk may double.
-const chunkDoublings = 5
-
-// repeatChunk sends the chunk again when its answer is overdue, and doubles the wait for
-// the next. The follower answers only when its disk has the chunk, and a slow disk is no
-// reason to send the same bytes again and again.
-func (r *Raft) repeatChunk(p *progress.Progress, out *Ready) {
-	n := p.Stream.Repeats
-	if p.Stream.AgeTicks >= 2*r.cfg.HeartbeatTicks<<min(n, chunkDoublings) {
-		r.sendChunk(p, out)
-		p.Stream.Repeats = n + 1
-	}
+	r.sendFirstChunk(p, out)
 }
 
 // handleInstallSnapshotResponse learns how much of a snapshot a peer holds.
@@ -180,7 +151,7 @@ func (r *Raft) handleInstallSnapshotResponse(m *Message, out *Ready) {
 	r.noteAnswer(p, a.Round, a.Sent, out)
 }
 
-// continueStream sends the next chunk, or ends the stream.
+// continueStream sends the next chunks, or ends the stream.
 func (r *Raft) continueStream(p *progress.Progress, a *InstallSnapshotResponse, out *Ready) {
 	if a.Match > 0 && p.Accepted(a.Match, r.lead.ticks) {
 		r.leaderCommit(out)
@@ -203,16 +174,8 @@ func (r *Raft) continueStream(p *progress.Progress, a *InstallSnapshotResponse, 
 		r.releaseSending(out)
 	case a.Snapshot != p.Stream.ID || a.Checksum != p.Stream.Checksum:
 		r.repeatChunk(p, out)
-	case a.Received > p.Stream.Offset, a.Received < p.Stream.Offset && (a.Received == 0 || p.Stream.Repeats > 0):
-		// The follower has more data than expected, or less: it lost its partial snapshot, and a late first chunk may
-		// have restarted the transfer since. A response that is merely late must not move the offset back, so that
-		// happens only if the follower has nothing or the chunk was overdue.
-		p.Stream.Offset = min(a.Received, p.Stream.Size)
-		if p.Stream.Offset < p.Stream.Size {
-			r.sendChunk(p, out)
-		}
 	default:
-		r.repeatChunk(p, out)
+		r.noteReceived(p, a, out)
 	}
 }
 

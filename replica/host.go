@@ -10,7 +10,8 @@ import "github.com/seaworthy-raft/seaworthy/core"
 // immediately must queue the result and report it after the Replica's method has returned.
 type Host interface {
 	// Send sends m to replica m.To. m is valid only during the call, so encode it before returning. A snapshot chunk
-	// already contains its data. Delivery is best effort: the host may drop messages.
+	// already contains its data, unless Options.HostReadsChunks is set.
+	// Delivery is best effort: the host may drop messages.
 	Send(m *core.Message)
 
 	// Submit queues a write for Storage.Append and a later Storage.Sync. It must not block. The host must append writes

@@ -358,20 +358,31 @@ func (r *Replica) send(m *core.Message) {
 			r.snapshots.request(SnapshotRequest{Index: s.Snapshot.Index, Data: true})
 			return
 		}
-		if cap(r.chunk) < int(s.Length) {
-			r.chunk = make([]byte, s.Length)
-		}
-		s.Data = r.chunk[:s.Length]
-		n, err := r.storage.ReadSnapshot(&s.Snapshot, s.Offset, s.Data)
-		if err == nil && n < len(s.Data) {
-			err = ErrCorrupt
-		}
-		if err != nil {
-			r.unreadable = fmt.Errorf("snapshot %v at %d: %w", s.Snapshot.EntryID, s.Offset, err)
-			return
+		if !r.options.HostReadsChunks {
+			if err := ReadChunk(r.storage, s, &r.chunk); err != nil {
+				r.unreadable = err
+				return
+			}
 		}
 	}
 	r.host.Send(m)
+}
+
+// ReadChunk reads the data of a chunk from storage into *buffer, which it enlarges if necessary, and sets c.Data. See
+// Options.HostReadsChunks.
+func ReadChunk(storage Storage, c *core.InstallSnapshot, buffer *[]byte) error {
+	if cap(*buffer) < int(c.Length) {
+		*buffer = make([]byte, c.Length)
+	}
+	c.Data = (*buffer)[:c.Length]
+	n, err := storage.ReadSnapshot(&c.Snapshot, c.Offset, c.Data)
+	if err == nil && n < len(c.Data) {
+		err = ErrCorrupt
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot %v at %d: %w", c.Snapshot.EntryID, c.Offset, err)
+	}
+	return nil
 }
 
 // heldMax bounds the number of held messages; any more are dropped. The leader's window does not bound them, because
@@ -406,6 +417,11 @@ func (r *Replica) takeWrite() *Write {
 }
 
 func (r *Replica) putWrite(w *Write) {
+	if w.Chunk.Last { // a whole window of chunks may have been outstanding
+		for _, free := range r.freeWrites {
+			free.chunkData = nil
+		}
+	}
 	clear(w.Entries)
 	clear(w.Released)
 	entries, released, chunkData := w.Entries[:0], w.Released[:0], keepArena(w.chunkData)

@@ -28,6 +28,9 @@ type Options struct {
 	SnapshotData bool
 	// Recorder, if not nil, receives every input to the core.
 	Recorder Recorder
+	// HostReadsChunks makes the replica pass snapshot chunks to Host.Send without their data, so that it never waits for
+	// the disk. The host calls ReadChunk, on any one goroutine at a time, and reports an error with Replica.ChunkFailed.
+	HostReadsChunks bool
 }
 
 // Recorder receives the core's initial configuration and state, and then each input before the core handles it. These

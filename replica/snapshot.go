@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
 )
 
 // snapshots is what a replica knows about its snapshots. One that it takes itself goes through
@@ -87,6 +88,17 @@ func (r *Replica) beginSnapshot(at core.Index) bool {
 	t.Snapshot = snapshot
 	r.hand(t)
 	return true
+}
+
+// ChunkFailed reports an error of ReadChunk; see Options.HostReadsChunks. The replica halts, unless it has released the
+// snapshot in the meantime.
+func (r *Replica) ChunkFailed(s *core.Snapshot, err error) {
+	latest := r.core.Snapshot()
+	kept := latest.Same(s)
+	r.core.Peers(func(p *progress.Progress) { kept = kept || p.Stream.ID == s.EntryID })
+	if kept {
+		r.halt(HaltRead, err)
+	}
 }
 
 // saveFailed reports a failed save. The log stays as it is.

@@ -52,8 +52,8 @@ type Storage interface {
 	SaveSnapshot(s *core.Snapshot, src io.WriterTo) error
 
 	// ReadSnapshot reads from a durable snapshot at offset into p and returns the number of bytes read. It reads fewer
-	// than len(p) bytes only at the end of the snapshot, and the error is then nil. The Replica calls it synchronously,
-	// one chunk at a time, so a slow read delays heartbeats.
+	// than len(p) bytes only at the end of the snapshot, and the error is then nil. It is called for one chunk at a
+	// time. If the snapshot is released meanwhile, it may fail.
 	ReadSnapshot(s *core.Snapshot, offset uint64, p []byte) (int, error)
 
 	// OpenSnapshot opens a durable snapshot for sequential reading. A read error means that the disk has lost or

@@ -68,6 +68,7 @@ type loop struct {
 	writes []*replica.Write
 	work   []work
 	links  []*transport.Sender
+	chunks *transport.ChunkSource
 }
 
 // begin prepares the first iteration.

@@ -54,7 +54,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 		s.recorder = recorder.New(c.Record, s.logger)
 		options.Recorder = s.recorder
 	}
-	options.CheckpointTicks = s.comparison.init(c, s.dir.Diverged())
+	options.CheckpointTicks, options.HostReadsChunks = s.comparison.init(c, s.dir.Diverged()), true
 	r, err := replica.New(config, options, s.storage, host)
 	if err != nil {
 		return nil, s.refuse(err, core.EntryID{})

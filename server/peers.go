@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -123,10 +124,16 @@ func (l *loop) link(id core.ReplicaID) *transport.Sender {
 		}
 	}
 	if k := l.s.peers.Link(id); k != nil {
-		l.links = append(l.links, &transport.Sender{Link: k})
+		l.links = append(l.links, &transport.Sender{Link: k, Source: l.chunks})
 		return l.links[len(l.links)-1]
 	}
 	return nil
+}
+
+// chunkFailed reports a snapshot that cannot be read. If the inbox is full, the next attempt reports it again.
+func (s *Server) chunkFailed(snapshot *core.Snapshot, err error) {
+	_ = s.inbox.add(&request{kind: requestInspect, done: func(Result, error) {},
+		inspect: func(r *replica.Replica) { r.ChunkFailed(snapshot, err) }})
 }
 
 // connTo returns the connection on which messages go to a peer, or nil.

@@ -115,6 +115,7 @@ func Start(c Config) (_ *Server, err error) {
 		}
 		return nil, err
 	}
+	l.chunks = transport.NewChunkSource(s.storage, s.chunkFailed)
 	st := l.replica.Core().Status()
 	s.empty.Store(st.Term == 0 && st.Last.Index == 0)
 	s.committed.Store(uint64(st.Commit))

@@ -23,6 +23,7 @@ type outgoing struct {
 	// The last chunk that was sent, how often it was repeated, and whether it was sent for the current message.
 	chunk   core.EntryID
 	offset  uint64
+	end     uint64
 	sentAt  uint64
 	repeats uint32
 	fresh   bool
@@ -69,6 +70,7 @@ func (mon *replicaMonitor) checkChunkSent(m *core.Message) {
 	if o.repeats++; o.chunk != c.Snapshot.EntryID || o.offset != c.Offset && want > 0 {
 		o.repeats = 0
 	}
+	o.end = c.Offset + want
 	o.chunk, o.offset, o.sentAt, o.fresh = c.Snapshot.EntryID, c.Offset, mon.clock.Delivered, true
 }
 
@@ -103,7 +105,12 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 	o, s := mon.sender(m.Term, m.From), &before.Stream
 	goesOn := p.State == progress.Snapshot && p.Stream.ID == s.ID
 	same := forChunk && a.Snapshot == s.ID && a.Checksum == s.Checksum
-	wait := 2 * uint64(mon.w.scenario.HeartbeatTicks) << min(o.repeats, chunkDoublings)
+	repeats := o.repeats
+	if s.RewoundAt != 0 { // the first repetition may have gone back to an earlier chunk
+		repeats++
+	}
+	wait := 2*uint64(mon.w.scenario.HeartbeatTicks)<<min(repeats, chunkDoublings) + 2*uint64(s.TripTicks)
+	limits := mon.replica.Core().Settings().Limits
 	switch {
 	case forChunk && p.Match >= s.ID.Index || !forChunk && p.Match+1 >= mon.replica.Core().Status().First:
 		if goesOn || p.State == progress.Probe && !p.ProbeSent {
@@ -112,7 +119,9 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 		}
 	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
 	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
-	case same && (a.Received > s.Offset || a.Received < s.Offset && (a.Received == 0 || s.Repeats > 0)):
+	case same && a.Received > s.Offset && o.end > a.Received && limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes):
+		o.sentAt, o.repeats = mon.clock.Delivered, 0 // later chunks are in flight
+	case same && (a.Received > s.Offset || a.Received < s.Offset && (a.Received == 0 || s.Repeats > 0 && a.Sent >= s.RewoundAt)):
 		if !o.fresh || o.offset != a.Received {
 			mon.fail(PropertySnapshotProgress,
 				"it was at byte %d of the snapshot up to %v; replica %d says that it holds %d bytes, and is not sent the next",

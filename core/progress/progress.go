@@ -91,17 +91,24 @@ type CatchUp struct {
 	Done   bool      // a round was short enough
 }
 
-// Stream tracks a snapshot that is being sent to a follower, one chunk at a time.
+// Stream tracks a snapshot that is being sent to a follower in chunks.
 type Stream struct {
 	ID       ids.EntryID
 	Size     uint64
 	Checksum uint64
-	// Offset is how many bytes the follower is known to hold. The next chunk starts there.
-	Offset uint64
-	// AgeTicks is the time since the last chunk was sent.
+	// Offset is how many bytes the follower is known to hold. Those from there up to Next are in flight.
+	Offset, Next uint64
+	// AgeTicks is the time since the chunk at Offset was sent again, or became the first one in flight.
 	AgeTicks uint32
 	// Repeats is how many times the chunk at Offset was overdue and sent again.
 	Repeats uint32
+	// Window is how many bytes may be in flight; one chunk always may. It is resized when Offset reaches SampleEnd, from
+	// the time that the SampleBytes before that point took. TripTicks is the round trip of a chunk that waits behind no
+	// other, or zero if it is unknown.
+	Window, SampleEnd, SampleBytes uint64
+	TripTicks                      uint32
+	// RewoundAt is when Next last went back to Offset, in ticks since this replica became leader.
+	RewoundAt uint64
 }
 
 // BecomeProbe forgets everything in flight and probes at next, or at Match+1 if that is later.
@@ -205,7 +212,7 @@ type Window struct {
 	messagesMax uint32
 	bytesMax    uint64
 	bytes       uint64
-	ring        []flight // at least messagesMax long once used
+	ring        []flight // grows on demand
 	first, size uint32
 }
 
@@ -222,11 +229,6 @@ func NewWindow(messages uint32, bytes uint64) Window {
 // Resize changes the limits. Appends already in flight remain, and the window is full until enough of them have been
 // acknowledged.
 func (w *Window) Resize(messages uint32, bytes uint64) {
-	if w.ring != nil {
-		ring := make([]flight, 0, max(messages, w.size))
-		w.Each(func(last ids.Index, bytes uint64) { ring = append(ring, flight{last, bytes}) })
-		w.ring, w.first = ring[:cap(ring)], 0
-	}
 	w.messagesMax, w.bytesMax = messages, bytes
 }
 
@@ -254,8 +256,10 @@ func (w *Window) Add(last ids.Index, bytes uint64) {
 	if w.size >= w.messagesMax {
 		panic("progress: append added to a full window")
 	}
-	if w.ring == nil {
-		w.ring = make([]flight, w.messagesMax)
+	if int(w.size) == len(w.ring) {
+		ring := make([]flight, 0, min(max(2*w.size, 16), w.messagesMax))
+		w.Each(func(last ids.Index, bytes uint64) { ring = append(ring, flight{last, bytes}) })
+		w.ring, w.first = ring[:cap(ring)], 0
 	}
 	w.ring[(w.first+w.size)%uint32(len(w.ring))] = flight{last, bytes}
 	w.size++

@@ -60,6 +60,8 @@ var (
 		"A replica keeps its latest snapshot, and others only while a peer is receiving them or it is being restored from them."}
 	PropertySentOnce = Property{"Sent Once",
 		"A leader sends parts of a snapshot again only if the peer does not hold them, and less and less often; of its entries no more are sent again than are new."}
+	PropertySnapshotWindow = Property{"Snapshot Window",
+		"The chunks in flight to a peer stay within Limits.SnapshotWindowBytes, or are a single chunk."}
 	PropertyWritesHaveNews = Property{"Writes Have News",
 		"A write has something that the disk does not hold yet, and not just a later commit index."}
 

@@ -24,7 +24,7 @@ type sending struct {
 	times    uint32 // how often it was sent
 	again    bool   // it was no further than the previous chunk
 	at       uint64 // when, in ticks of the leadership
-	held     uint64 // bytes that the leader knows the peer to have; the next chunk begins there
+	held     uint64 // bytes that the leader knows the peer to have; those in flight begin there
 	asks     bool   // the last chunk was empty: a query, after an overdue response, for how much has arrived
 }
 
@@ -111,7 +111,7 @@ func (c *Checker) bornSince(i int, peer core.ReplicaID, tick uint64) (yes bool) 
 }
 
 // checkChunkOnce checks that a chunk is resent only if its response is overdue, or if the peer reports that it lacks
-// the chunk.
+// the chunk. It also checks the bytes in flight.
 func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 	s, k := &c.replicas[i].sendings, c.position(m.To)
 	chunk, old := m.InstallSnapshot, s.to[k]
@@ -122,6 +122,15 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 	next.again = s.streams>>k&1 != 0 && old.snapshot == next.snapshot && next.offset <= old.offset
 	answered := s.from == k && holdsPart(&s.stream, next.snapshot)
 	goesOn := s.streams>>k&1 != 0 && old.snapshot == next.snapshot
+	if goesOn && next.offset > old.offset {
+		next.held = min(old.held, next.offset)
+	}
+	limits := c.replicas[i].core.Settings().Limits
+	if inflight := next.offset + uint64(chunk.Length) - next.held; inflight > max(limits.SnapshotWindowBytes, uint64(chunk.Length)) {
+		return c.violation(i, PropertySnapshotWindow,
+			"it has %d bytes of the snapshot up to %v in flight to replica %d; the limit is %d",
+			inflight, next.snapshot.EntryID, m.To, limits.SnapshotWindowBytes)
+	}
 	s.to[k], s.streams = next, s.streams|1<<k
 	if answered && next.offset < s.stream.Received {
 		return c.violation(i, PropertySentOnce,
@@ -138,6 +147,10 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 		return c.violation(i, PropertySentOnce,
 			"replica %d has said that it holds %d bytes of the snapshot up to %v, and is sent those from %d on again",
 			m.To, old.held, next.snapshot.EntryID, next.offset)
+	}
+	if answered && next.offset == s.stream.Received && next.offset < old.offset {
+		s.to[k].times = 1 // a later chunk has found a gap
+		return nil
 	}
 	if wait := uint64(2*c.view.HeartbeatTicks()) << min(old.times-1, chunkDoublings); now-old.at < wait {
 		return c.violation(i, PropertySentOnce,

@@ -33,6 +33,15 @@ func (w *fakeWorld) sendKnown() {
 
 var brokenRepeats = []breakage{
 	{
+		name: "more chunks than the window holds", property: PropertySnapshotWindow, replica: 0, values: []string{"120 bytes", "is 100"},
+		breaks: func(w *fakeWorld) {
+			w.cores[0].limits.SnapshotWindowBytes = 100
+			for _, offset := range []uint64{0, 40, 80} {
+				w.streaming(0, offset)
+			}
+		},
+	},
+	{
 		name: "a chunk that is sent again at once", property: PropertySentOnce, replica: 0, values: []string{"5 ticks", "2 times", "6 ticks"},
 		breaks: func(w *fakeWorld) { w.streaming(0, 0); w.streaming(5, 0) },
 	},

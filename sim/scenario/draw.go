@@ -92,6 +92,7 @@ func (d draw) cluster(s *Scenario, focus Focus) {
 	l.ApplyBytes = d.Mostly("limit/apply", big, 3, l.ApplyBytes, 64, 8<<10)
 	l.TrailingBytes = d.Mostly("limit/trailing", 1, 3, 0, 64, 16<<10)
 	l.ChunkBytes = uint32(d.Mostly("limit/chunk", 1, 2, 64<<10, 128, 4<<10))
+	l.SnapshotWindowBytes = d.Mostly("limit/snapshot-window", 1, 2, l.SnapshotWindowBytes, 128, 16<<10)
 	l.Reads = uint32(d.Mostly("limit/reads", 1, 6, uint64(l.Reads), 1, 16))
 	s.Limits = l
 

@@ -111,6 +111,8 @@ type LimitScenario struct {
 	TrailingBytes    uint64 `json:"trailing_bytes"`
 	ChunkBytes       uint32 `json:"chunk_bytes"`
 	Reads            uint32 `json:"reads"`
+
+	SnapshotWindowBytes uint64 `json:"snapshot_window_bytes,omitempty"`
 }
 
 // A LinkScenario describes the fault-free network, and the probabilities of packet faults per 10,000 packets. A
@@ -255,6 +257,8 @@ func Bench() Scenario {
 		Faults:     (1<<FaultCount - 1) &^ (RareFaults | DiskLossFaults),
 		Nemesis:    NemesisScenario{EveryNanos: 5e9, DurationNanos: 1e9, Cascade: 10, Ambush: 30},
 	}
+	// Scenario files inherit these limits, so they do not follow core.DefaultLimits.
+	s.Limits.InflightMessages, s.Limits.InflightBytes, s.Limits.SnapshotWindowBytes = 64, 4<<20, 0
 	s.Limits.TrailingBytes = 16 << 10
 	return s
 }

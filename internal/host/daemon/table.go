@@ -87,6 +87,8 @@ func (o *startOptions) define(f *pflag.FlagSet) {
 	row(f, number, &l.InflightMessages, "inflight-messages", limits.InflightMessages, "maximum `number` of messages in flight to one peer", reloads)
 	row(f, size, &l.ApplyBytes, "apply-batch-bytes", limits.ApplyBytes, "maximum `size` of the entries that are applied in one batch", reloads)
 	row(f, size, &o.chunkBytes, "snapshot-chunk-bytes", uint64(limits.ChunkBytes), "`size` of the chunks in which a snapshot is sent", reloads)
+	row(f, size, &l.SnapshotWindowBytes, "snapshot-window-bytes", limits.SnapshotWindowBytes,
+		"maximum `size` of the snapshot chunks in flight to one peer", reloads)
 	row(f, number, &o.maxClients, "max-clients", 0, "maximum `number` of client connections (default: what the limit on open files leaves)")
 	row(f, text, &o.levelName, "log-level", "info", "debug (logs every request), info, warn or error", reloads)
 	row(f, text, &o.logFormat, "log-format", "text", "text or json")

@@ -119,6 +119,15 @@ heal`,
 		Start: "cluster 3 chunk=2" + oneBehind, Bounds: Bounds{Terms: 1, Snapshots: 1, Heartbeats: 1, Restarts: 1},
 		Marks: []string{"snapshot-installed"}},
 		func(s *Scope) { s.Bounds[Commands], s.Bounds[Restarts] = 1, 0 }},
+	{Scope{Name: "snapshots-window", About: "several chunks in flight, which are lost, reordered and repeated",
+		Start: "cluster 3 chunk=1 window=3" + settled + `
+partition 1,2 3
+quietly propose 1 abcde
+quietly stabilize
+quietly snapshot 1
+partition 1,3 2`,
+		Bounds: Bounds{Heartbeats: 2, Restarts: 1}, Marks: []string{"snapshot-installed"}},
+		func(s *Scope) { s.LateDisks = ids{3} }},
 	{Scope{Name: "compaction", About: "compaction while every earlier append is still in flight",
 		Start: "cluster 3", Bounds: Bounds{Terms: 1, Commands: 2, Snapshots: 2}, Marks: []string{"compaction"}},
 		func(s *Scope) { s.Bounds[Snapshots] = 3 }},

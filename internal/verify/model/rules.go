@@ -20,6 +20,8 @@ var (
 		"A follower deletes only conflicting entries, and acknowledges and commits only what a message verifies (figure 3.1)."}
 	snapshotRule = &Property{"Snapshot Rule",
 		"A follower writes the chunks of one snapshot in order, and gives it up only for a later one or a later leader's (§5.1)."}
+	windowRule = &Property{"Snapshot Window Rule",
+		"A leader sends a chunk only within Limits.SnapshotWindowBytes of what the follower has acknowledged, or as the only one."}
 	missingRule = &Property{"Missing Entries Rule",
 		"A replica reports lost entries until its disk or a leader makes up for them, and its earlier acknowledgements are void."}
 	staleRule = &Property{"Stale Message Rule",
@@ -63,6 +65,7 @@ func (s *step) check() {
 	s.checkMembership()
 	s.checkTransfer()
 	s.checkMissing()
+	s.checkWindow()
 	switch m := s.in.Message; {
 	case s.in.Kind == core.InputTick:
 		s.contactTicks = min(s.contactTicks+s.in.Ticks, s.Config.ElectionTicks)
@@ -172,6 +175,17 @@ func (s *step) checkAppend(m *core.Message) {
 		violate(appendRule, "replica %d receives %v and acknowledges index %d", s.ID(), m, r.Match)
 	case s.after.Commit > max(s.before.Commit, min(a.Commit, verified)):
 		violate(appendRule, "replica %d receives %v and commits index %d", s.ID(), m, s.after.Commit)
+	}
+}
+
+func (s *step) checkWindow() {
+	for _, m := range s.out.Messages {
+		if c := m.InstallSnapshot; c != nil {
+			held := s.peer(m.To).Stream.Offset
+			if c.Offset != held && c.Offset+uint64(c.Length)-held > s.Config.Limits.SnapshotWindowBytes {
+				violate(windowRule, "replica %d sends %v to a follower that has acknowledged %d bytes", s.ID(), &m, held)
+			}
+		}
 	}
 }
 

@@ -9,15 +9,19 @@ import (
 // Sender collects what one Raft group sends over a link in one iteration of its loop, which owns it.
 type Sender struct {
 	*Link
+	Source    *ChunkSource
 	next      []byte // the frames of the current iteration
 	clock     sentClock
-	chunk     sentChunk
+	chunks    sentChunks
+	unwritten chunkQueue
 	heartbeat sentHeartbeat
 }
 
-// Send adds a message of r, unless it is redundant. now is the time by the loop's clock.
+// Send adds a message of r, unless it is redundant. now is the time by the loop's clock. A snapshot chunk has no data
+// yet: it is read from Source.
 func (k *Sender) Send(m *core.Message, r *core.Raft, now time.Duration) {
-	if k.repeatsChunk(m, now) {
+	if m.Kind == core.KindInstallSnapshot && m.InstallSnapshot.Length > 0 {
+		k.sendChunk(m, now)
 		return
 	}
 	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
@@ -110,40 +114,4 @@ func (k *Sender) sendNow() bool {
 	k.sent.Add(uint64(len(k.next)))
 	k.next = keepSmall(k.next)
 	return true
-}
-
-// chunkRepeatMin is how long a snapshot chunk may be in flight before it is sent again on the same connection.
-const chunkRepeatMin = 5 * time.Second
-
-// sentChunk is the last snapshot chunk that a link has sent, and that has not been answered.
-type sentChunk struct {
-	over     *Conn
-	renewals uint64
-	term     core.Term
-	snapshot core.EntryID
-	offset   uint64
-	at       time.Duration
-}
-
-// repeatsChunk reports whether m is a chunk that is probably still in flight. The core repeats a chunk after two
-// heartbeats, which on a slow link would spend most of the bandwidth on duplicates. After a new connection in either
-// direction it is sent again, because its response may have been lost.
-func (k *Sender) repeatsChunk(m *core.Message, now time.Duration) bool {
-	if m.Kind != core.KindInstallSnapshot || m.InstallSnapshot.Length == 0 {
-		return false
-	}
-	chunk := sentChunk{k.serving.Load(), k.renewals.Load(), m.Term, m.InstallSnapshot.Snapshot.EntryID,
-		m.InstallSnapshot.Offset, k.chunk.at}
-	if chunk == k.chunk && now-chunk.at < chunkRepeatMin {
-		return true
-	}
-	k.chunk, k.chunk.at = chunk, now
-	return false
-}
-
-// NoteChunkAnswered allows the last chunk to be sent again, if the follower has asked for it.
-func (k *Sender) NoteChunkAnswered(a *core.InstallSnapshotResponse) {
-	if a.Snapshot == k.chunk.snapshot && a.Received == 0 {
-		k.chunk = sentChunk{}
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 // peer is a handler that belongs to no cluster. It admits everybody, and keeps the messages that arrive.
@@ -109,16 +110,26 @@ func TestLinksAreBoundedExceptForGivenAddresses(t *testing.T) {
 	})
 }
 
+// zeros is a storage whose snapshots consist of zeros.
+type zeros struct{ replica.Storage }
+
+func (zeros) ReadSnapshot(_ *core.Snapshot, _ uint64, p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}
+
 // A joiner drops its responses while it replaces the leader's connection by its own.
 func TestChunkIsRepeatedOnceThePeerHasANewConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, joiner := startPair(t)
-		k := &Sender{Link: leader.Link(2)}
-		chunk := &core.Message{Kind: core.KindInstallSnapshot, InstallSnapshot: &core.InstallSnapshot{Length: 1}}
+		k := &Sender{Link: leader.Link(2), Source: NewChunkSource(zeros{}, nil)}
 		wantOneCopy := func(when string) {
 			t.Helper()
-			if first, second := !k.repeatsChunk(chunk, 0), !k.repeatsChunk(chunk, 0); !first || second {
-				t.Errorf("%s: the chunk is sent: %t, and its repetition: %t", when, first, second)
+			for i, offset := range []uint64{0, 1, 2, 1, 2, 0} {
+				chunk := core.Message{Kind: core.KindInstallSnapshot, InstallSnapshot: &core.InstallSnapshot{Offset: offset, Length: 1}}
+				if sent := delivers(k, chunk, joiner); sent != (i < 3) {
+					t.Errorf("%s: message %d, with the chunk at %d, is sent: %t", when, i, offset, sent)
+				}
 			}
 		}
 		wantOneCopy("at first")
@@ -130,5 +141,7 @@ func TestChunkIsRepeatedOnceThePeerHasANewConnection(t *testing.T) {
 			t.Fatal("the joiner's connection does not work, or the leader's has changed")
 		}
 		wantOneCopy("after the joiner has begun to send")
+		k.NoteChunkAnswered(&core.InstallSnapshotResponse{})
+		wantOneCopy("after the joiner has said that it has nothing")
 	})
 }
