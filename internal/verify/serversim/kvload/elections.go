@@ -133,6 +133,7 @@ func (c *goClient) tryLock(u *user) {
 	ctx, cancel := context.WithTimeout(u.world.Context(), 3*time.Second)
 	defer cancel()
 	key, options := fmt.Sprint(lockload.KeyPrefix, u.history.cluster.Name, ":", u.Random.Uint32()), client.LockOptions{TTL: time.Second}
+	tried := u.world.Now()
 	l, err := c.TryLock(ctx, key, options)
 	expect := func(ok bool, what string, err error) {
 		if !ok && !u.history.cluster.Ended() {
@@ -174,7 +175,7 @@ func (c *goClient) tryLock(u *user) {
 			expect(!taken || u.world.Now()-takenAt < options.TTL, "its context outlives its key", nil)
 		}
 		err = l.Unlock(ctx)
-		expect(!taken || err != nil || u.world.Now()-takenAt > options.TTL/5, "Unlock has missed that its key was overwritten", err)
+		expect(!taken || err != nil || u.world.Now()-tried > options.TTL/2, "Unlock has missed that its key was overwritten", err)
 		holder, err := c.Holder(ctx, key)
 		expect(!taken || err != nil || holder.ID == "foreign" && string(holder.Value) == "taken", "Unlock has removed another value", err)
 	}
