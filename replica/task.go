@@ -64,6 +64,7 @@ type Task struct {
 	// The result of Timed.Due after a TaskApply or a TaskRestore.
 	due        uint64
 	dueCommand []byte
+	stamper    dueStamper
 	err        error
 	stage      taskStage
 	// misrun: the host ran the task twice, or while it did not have it. It stays set until the
@@ -213,6 +214,7 @@ func (t *Task) RunUntil(sm StateMachine, stop func() bool) {
 	}
 	if timed, ok := sm.(Timed); ok && (t.Kind == TaskApply || t.Kind == TaskRestore) {
 		t.due, t.dueCommand = timed.Due()
+		t.stamper, _ = sm.(dueStamper)
 	}
 }
 

@@ -9,13 +9,18 @@ import "github.com/seaworthy-raft/seaworthy/core"
 //
 // At most one such entry is in flight, and none while nothing is due. Followers only apply the leader's entry.
 type dueTimer struct {
-	due     uint64 // log time
-	command []byte // nil: nothing is due
+	due     uint64     // log time
+	command []byte     // nil: nothing is due
+	stamper dueStamper // or nil
 	// entry is the index of the entry in flight, or zero.
 	entry core.Index
 	// pause is the number of ticks to wait after a refused attempt.
 	pause uint64
 }
+
+// dueStamper is a Timed state machine that completes its command when that is proposed, as package service does with the
+// date. StampDue is called concurrently with other methods.
+type dueStamper interface{ StampDue(command []byte) []byte }
 
 // timeTag marks the proposals that the replica makes itself. They are never reported to the host.
 const timeTag = readTag | 1<<62
@@ -40,6 +45,9 @@ func (r *Replica) maybeProposeDue() {
 		return
 	}
 	r.one[0] = core.Proposal{Tag: timeTag, Data: r.dueTimer.command}
+	if stamper := r.dueTimer.stamper; stamper != nil {
+		r.one[0].Data = stamper.StampDue(r.dueTimer.command)
+	}
 	r.in.Kind, r.in.Proposals = core.InputPropose, r.one[:]
 	_ = r.step()
 	r.one[0] = core.Proposal{}
@@ -48,7 +56,7 @@ func (r *Replica) maybeProposeDue() {
 // timeApplied notes what is due after a task.
 func (r *Replica) timeApplied(t *Task) {
 	p := &r.dueTimer
-	p.due, p.command = t.due, t.dueCommand
+	p.due, p.command, p.stamper = t.due, t.dueCommand, t.stamper
 	if p.entry <= t.Index {
 		p.entry = 0
 	}

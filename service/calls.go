@@ -23,6 +23,8 @@ import (
 const (
 	callPath     = "/v1/call/"
 	sessionsPath = "/v1/sessions"
+	streamsPath  = "/v1/streams/"
+	tagHeader    = "Tag"
 
 	jsonType     = "application/json"
 	codeRejected = "rejected"
@@ -56,7 +58,7 @@ func (r *Replica) execute(ctx context.Context, c *machine.Call, level server.Lev
 		})
 	} else if err = r.checkInEffect(ctx, c.Name, op); err == nil {
 		r.ensureHistory(ctx)
-		result, err = r.node.Server.Submit(ctx, c.Encode())
+		result, err = r.submit(ctx, c.Encode())
 	}
 	if err == nil || ctx.Err() != context.Canceled { // a client that has left is no failure
 		r.node.Record(op.read, time.Since(began), err)
@@ -76,8 +78,9 @@ func resultOf(name string, op signature, reply []byte) ([]byte, error) {
 	switch rest := reply[1:]; machine.Status(reply[0]) {
 	case machine.OK:
 		return rest, nil
-	case machine.Rejected:
-		return nil, rejected(string(rest))
+	case machine.Rejected, machine.Refused:
+		e, _ := machine.RejectionOf(machine.Status(reply[0]), rest)
+		return nil, (&Rejection{Message: e.Message, Reason: e.Reason, fields: e.Fields}).response()
 	case machine.NoSuchOp:
 		if version, err := strconv.ParseUint(string(rest), 10, 32); err != nil || uint64(op.since) <= version {
 			return nil, buildsDiffer("the leader's build has no command " + name)
@@ -106,13 +109,34 @@ func buildsDiffer(what string) *node.Error {
 		http.StatusConflict)
 }
 
-func rejected(message string) *node.Error {
-	return node.WithStatus(node.NewError(codeRejected, message), http.StatusUnprocessableEntity)
+// submit proposes a command, with the date and a seed if all members understand those.
+func (r *Replica) submit(ctx context.Context, command []byte) (server.Result, error) {
+	if r.awaitRevision(ctx); r.node.Server.Version().Revision > 0 {
+		command = machine.Stamp(command)
+	}
+	return r.node.Server.Submit(ctx, command)
+}
+
+// revisionWait is how long the first commands of a new cluster wait for its revision, without which they have no date.
+const revisionWait = time.Second
+
+// awaitRevision waits for the revision, at most once, unless commit 3456f39 has founded the cluster.
+func (r *Replica) awaitRevision(ctx context.Context) {
+	expected := func() bool {
+		v, until := r.node.Server.Version(), r.revisionDue.Load()
+		return v.Revision == 0 && v.History%2 == 0 && (until == nil || time.Now().Before(*until))
+	}
+	if !expected() || r.node.Barrier(ctx) != nil {
+		return
+	}
+	r.revisionDue.CompareAndSwap(nil, new(time.Now().Add(revisionWait)))
+	for expected() && node.Pause(ctx) {
+	}
 }
 
 // register opens a session.
 func (r *Replica) register(ctx context.Context) (uint64, error) {
-	result, err := r.node.Server.Submit(ctx, machine.Register(machine.NewHistory()))
+	result, err := r.submit(ctx, machine.Register(machine.NewHistory()))
 	if err != nil {
 		return 0, err
 	}
@@ -158,12 +182,24 @@ type registered struct {
 
 // routes returns the routes through which clients call the service.
 func (r *Replica) routes() []web.Route {
-	params := []string{"consistency", "max_age"}
+	params := []string{"consistency", "max_age", "wait", "tag"}
 	return []web.Route{
 		{Pattern: "POST " + callPath + "{name}", Serve: r.serveCall, Traits: web.Body | web.Session, Params: params},
 		{Pattern: "GET " + callPath + "{name}", Serve: r.serveCall, Params: params},
+		{Pattern: "GET " + streamsPath + "{name}", Serve: r.serveStream, Traits: web.Lasting, Params: []string{"from", "wait"}},
 		{Pattern: "POST " + sessionsPath, Serve: r.serveRegister},
 	}
+}
+
+// serveRoute serves one of routes. A query that waits sets its own time limit.
+func (r *Replica) serveRoute(route web.Route, w http.ResponseWriter, q *http.Request) {
+	if q.URL.RawQuery != "" && q.URL.Query().Has("wait") {
+		route.Traits |= web.Lasting
+	}
+	if conn, ok := q.Context().Value(connKey{}).(http.ResponseWriter); ok && route.Traits&web.Lasting != 0 {
+		w = lastingWriter{w, conn}
+	}
+	route.Run(r.node, w, q)
 }
 
 func (r *Replica) serveCall(q *web.Request) (err error) {
@@ -178,6 +214,10 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 		return node.NewError("wrong_method", c.Name+" is a command, so it needs POST")
 	case command && q.Params.Has("consistency"):
 		return web.BadRequest(c.Name + " is a command, and only a query has a consistency")
+	case command && q.Params.Has("wait"):
+		return web.BadRequest(c.Name + " is a command, and only a query can wait")
+	case q.Params.Has("tag") && !q.Params.Has("wait"):
+		return web.BadRequest("tag needs wait, such as wait=30s")
 	}
 	maxAge := server.AgeUnknown
 	if q.Params.Has("max_age") {
@@ -188,28 +228,53 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	if c.Session, c.Serial, err = q.Session(); err != nil {
 		return err
 	}
+	limit := int64(machine.BytesMax)
+	if q.Params.Has("wait") {
+		limit = waitBytesMax
+	}
 	if q.Method == http.MethodPost {
-		if c.Argument, err = q.ReadBody(machine.BytesMax); err != nil {
+		if c.Argument, err = q.ReadBody(limit); err != nil {
 			return err
 		}
 	}
-	result, err := r.execute(q.Context(), &c, level, &q.Share)
-	if result.Age > maxAge {
-		result, err = r.execute(q.Context(), &c, server.Linearizable, &q.Share)
+	execute := func(ctx context.Context) (server.Result, error) {
+		result, err := r.execute(ctx, &c, level, &q.Share)
+		if result.Age > maxAge {
+			return r.execute(ctx, &c, server.Linearizable, &q.Share)
+		}
+		return result, err
+	}
+	var result answer
+	changed := true
+	switch {
+	case q.Params.Has("wait"):
+		result, changed, err = r.serveWait(q, &c, execute)
+	case op.read:
+		result, err = answerOf(execute(q.Context()))
+	default:
+		result.Result, err = execute(q.Context())
 	}
 	if err != nil {
 		return err
 	}
 	r.admin.NameCluster(q.W)
 	head := q.W.Header()
-	head.Set("Content-Type", r.contentType)
-	head.Set("Index", strconv.FormatUint(uint64(result.Index), 10))
+	if head.Set("Index", strconv.FormatUint(uint64(result.Index), 10)); op.read {
+		head.Set(tagHeader, result.tag)
+	}
 	if result.Level == server.Stale {
 		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
 	}
 	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
 		head.Set("Leader", leader)
 	}
+	if !changed {
+		q.W.WriteHeader(http.StatusNoContent)
+		return nil
+	} else if result.rejection != nil {
+		return result.rejection
+	}
+	head.Set("Content-Type", r.contentType)
 	_, _ = q.W.Write(result.Reply) // the client has disconnected
 	if r.contentType == jsonType {
 		_, _ = io.WriteString(q.W, "\n")
@@ -233,14 +298,16 @@ func WriteError(w http.ResponseWriter, err error) { web.WriteError(w, responseOf
 // responseOf converts an error of Op.Call, or of the service's own code.
 func responseOf(err error) *node.Error {
 	refused, _ := errors.AsType[*failover.Error](err)
-	switch _, isRejection := errors.AsType[*Rejection](err); {
+	switch rejection, _ := errors.AsType[*Rejection](err); {
 	case errors.Is(err, ErrUnknown):
 		return node.WithStatus(&node.Error{Code: "unknown", Message: err.Error(), Applied: node.Unknown},
 			http.StatusGatewayTimeout)
-	case refused != nil:
+	case refused != nil && rejection == nil:
 		return node.WithStatus(node.NewError(refused.Code, refused.Message), refused.Status)
-	case isRejection:
-		return rejected(err.Error())
+	case rejection != nil:
+		e := rejection.response()
+		e.Message = err.Error()
+		return e
 	}
 	return node.WithStatus(&node.Error{Code: "failed", Message: err.Error(), Applied: node.Unknown},
 		http.StatusInternalServerError)

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
-	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/watch"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 )
@@ -19,21 +21,6 @@ import (
 // ErrUnknown means that the outcome of a command is unknown, typically because the context expired after the request
 // was sent. The command may have taken effect, may do so later, or may never do so. It equals client.ErrUnknown.
 var ErrUnknown = client.ErrUnknown
-
-// Rejection is the error that a command or a query has returned. Only its text crosses the network.
-type Rejection struct{ Message string }
-
-// Error returns Message.
-func (r *Rejection) Error() string { return r.Message }
-
-// Is makes errors.Is match the service's own error values, by their text. The operation may have wrapped one between
-// colons, as fmt.Errorf does with "%w: ...", "...: %w" or "...: %w: ...".
-func (r *Rejection) Is(target error) bool {
-	if target == ErrUnknown || target == context.Canceled || target == context.DeadlineExceeded {
-		return false // these describe the call, and the message may quote a client
-	}
-	return strings.Contains(": "+r.Message+": ", ": "+target.Error()+": ")
-}
 
 // Client reaches a cluster for [Op.Call]. It is safe for concurrent use, and should be reused: it keeps one session for
 // each command that it has had in flight at the same time.
@@ -45,8 +32,12 @@ type Client struct {
 // transport is the network, or a replica in this process.
 type transport interface {
 	// send retries until it has an answer or ctx is done. repeated reports whether an attempt before the last may have
-	// taken effect, and uncertain whether any may have.
+	// taken effect, and uncertain whether any may have. An operation's error is a *Rejection.
 	send(ctx context.Context, c *machine.Call, level server.Level) (result []byte, repeated, uncertain bool, err error)
+	// wait returns the answer of a query once it does not have the tag. After a while it returns the tag alone.
+	wait(ctx context.Context, c *machine.Call, level server.Level, tag string) (answer, error)
+	// follow is like failover.Client.Follow.
+	follow(ctx context.Context, stream string, from uint64, deliver func(index uint64, data []byte) bool) error
 	register(ctx context.Context) (session uint64, err error)
 	sessions() *failover.Sessions
 	close()
@@ -74,16 +65,14 @@ func (c *Client) call(ctx context.Context, name string, read bool, argument []by
 	call := machine.Call{Name: name, Argument: argument}
 	if read {
 		result, _, _, err = c.send(ctx, &call, c.level)
-		if rejection := rejectionOf(err); rejection != nil {
-			return nil, rejection
-		}
 		return result, err
 	}
 	var rejection *Rejection
 	err = c.sessions().Once(ctx, c.register, func(session, serial uint64) (failover.Outcome, error) {
 		call.Session, call.Serial = session, serial
 		answer, repeated, uncertain, err := c.send(ctx, &call, server.Linearizable)
-		if result, rejection = answer, rejectionOf(err); rejection != nil {
+		result = answer
+		if rejection, _ = err.(*Rejection); rejection != nil {
 			return failover.Outcome{}, nil // the session vouches for earlier attempts too
 		}
 		if codeOf(err) == "session_unknown" {
@@ -114,11 +103,12 @@ func codeOf(err error) string {
 	return ""
 }
 
-func rejectionOf(err error) *Rejection {
-	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == codeRejected {
-		return &Rejection{e.Message}
+// rejectionOf returns the body of a response if it is an operation's error, and otherwise nil.
+func rejectionOf(a failover.Answer, err error) (e *node.Error) {
+	if codeOf(err) != codeRejected || json.Unmarshal(a.Body, &e) != nil {
+		return nil
 	}
-	return nil
+	return e
 }
 
 // remote is the transport over HTTP.
@@ -139,6 +129,9 @@ func (r remote) send(ctx context.Context, c *machine.Call, level server.Level) (
 	earlier := false
 	for from := 0; ; from++ { // during an upgrade, only some replicas have a new operation
 		a, err := r.SendWith(ctx, header, from, http.MethodPost, path, c.Argument, true)
+		if e := rejectionOf(a, err); e != nil {
+			err = rejectionIn(e)
+		}
 		if err != nil {
 			a.Body = nil
 		}
@@ -147,6 +140,30 @@ func (r remote) send(ctx context.Context, c *machine.Call, level server.Level) (
 		}
 		earlier = earlier || a.Uncertain
 	}
+}
+
+func (r remote) wait(ctx context.Context, c *machine.Call, level server.Level, tag string) (answer, error) {
+	wait := watch.ProgressInterval
+	if tag == "" { // no answer has it
+		wait = 0
+	}
+	params := url.Values{"wait": {wait.String()}, "tag": {tag}, "consistency": {level.String()}}
+	a, err := r.Poll(ctx, wait, callPath+c.Name+"?"+params.Encode(), c.Argument)
+	got := answer{server.Result{Reply: a.Body}, rejectionOf(a, err), a.Header.Get(tagHeader)}
+	if err != nil && got.rejection == nil {
+		return answer{}, err
+	}
+	index, err := strconv.ParseUint(a.Header.Get("Index"), 10, 64)
+	if got.Index = core.Index(index); err != nil || got.tag == "" {
+		return answer{}, fmt.Errorf("service: the response %.100q has no Index and Tag; is it from middleware or a proxy?", a.Body)
+	}
+	return got, nil
+}
+
+func (r remote) follow(ctx context.Context, stream string, from uint64, deliver func(uint64, []byte) bool) error {
+	return r.Follow(ctx, streamsPath+stream, url.Values{}, from, func(index uint64, data []byte) (bool, error) {
+		return deliver(index, data), nil
+	})
 }
 
 func (r remote) register(ctx context.Context) (uint64, error) {
@@ -181,6 +198,44 @@ func (l *local) send(ctx context.Context, c *machine.Call, level server.Level) (
 	return result, repeated, uncertain, err
 }
 
+func (l *local) wait(ctx context.Context, c *machine.Call, level server.Level, tag string) (a answer, err error) {
+	share := l.replica.node.NewShare()
+	defer share.Release()
+	_, _, err = retry(ctx, func() (err error) {
+		a, _, err = l.replica.awaitAnswer(ctx, c, &tag, watch.ProgressInterval, &share, func(ctx context.Context) (server.Result, error) {
+			return l.replica.execute(ctx, c, level, &share)
+		})
+		return err
+	})
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return a, err
+}
+
+func (l *local) follow(ctx context.Context, stream string, from uint64, deliver func(uint64, []byte) bool) error {
+	share := l.replica.node.NewShare()
+	defer share.Release()
+	_, _, err := retry(ctx, func() error {
+		c, err := l.replica.openStream(ctx, stream, from, &share)
+		if err != nil {
+			return err
+		}
+		defer l.replica.endWaiting()
+		for ctx.Err() == nil {
+			b, err := c.await(ctx, watch.ProgressInterval)
+			if from = c.from; err != nil || b.Index != 0 && !deliver(b.Index, []byte(b.JSON)) {
+				return err
+			}
+		}
+		return ctx.Err()
+	})
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return err
+}
+
 func (l *local) register(ctx context.Context) (session uint64, err error) {
 	_, _, err = retry(ctx, func() (err error) {
 		session, err = l.replica.register(ctx)
@@ -198,6 +253,9 @@ func retry(ctx context.Context, request func() error) (repeated, uncertain bool,
 		}
 		e := clientError(err)
 		repeated, uncertain = uncertain, uncertain || e.Applied != "no"
+		if e.Code == codeRejected {
+			return repeated, uncertain, rejectionIn(node.ErrorOf(err))
+		}
 		if !failover.Retryable(e) || e.Code == "stopped" || e.Code == "removed" || e.Code == "diverged" {
 			return repeated, uncertain, e
 		}
@@ -211,5 +269,5 @@ func retry(ctx context.Context, request func() error) (repeated, uncertain bool,
 func clientError(err error) *client.Error {
 	e := node.ErrorOf(err)
 	status, _ := node.StatusOf(e)
-	return &client.Error{Code: e.Code, Message: e.Message, Applied: e.Applied, Leader: e.Leader, Status: status}
+	return &client.Error{Code: e.Code, Message: e.Message, Applied: e.Applied, Leader: e.Leader, Oldest: e.Oldest, Status: status}
 }

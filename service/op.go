@@ -16,14 +16,15 @@ import (
 // Op is a command or a query with an argument of type A and a result of type R. Use struct{} for none. An encoded
 // argument or result may have up to 1 MiB.
 type Op[A, R any] struct {
-	name  string
-	read  bool
-	since *uint32
-	codec func() Codec
+	name        string
+	read        bool
+	since       *uint32
+	codec       func() Codec
+	decodeError func(error) error
 }
 
 // Command adds a command, which every replica executes in log order. f must be deterministic: it may use only its
-// arguments, and not a clock, random numbers or the order of a map. If it returns an error, it must have left the state
+// arguments, so the date and random numbers come from the [Entry]. If it returns an error, it must have left the state
 // unchanged, and the caller receives a [*Rejection]. If it panics, every replica halts.
 //
 // The log stores the name, so a command can never be renamed. Command panics if the name is invalid or taken.
@@ -53,9 +54,9 @@ func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A
 		if s.codec().Unmarshal(data, &argument) != nil {
 			return machine.BadArgument, nil
 		}
-		result, err := f(state, Entry(e), argument)
+		result, err := f(state, entryOf(e), argument)
 		if err != nil {
-			return machine.Rejected, []byte(err.Error())
+			return s.encodeError(err)
 		}
 		if data, err = s.codec().Marshal(&result); err != nil {
 			return machine.BadResult, []byte("the result cannot be encoded: " + err.Error())
@@ -66,7 +67,7 @@ func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A
 		s.ops = map[string]*machine.Op[S]{}
 	}
 	s.ops[name] = op
-	return Op[A, R]{name, read, &op.Since, s.codec}
+	return Op[A, R]{name, read, &op.Since, s.codec, s.decodeError}
 }
 
 // Since declares the version that has introduced the operation, and returns o. Until that version is in effect, replicas
@@ -91,7 +92,7 @@ func (o Op[A, R]) Call(ctx context.Context, c *Client, argument A) (result R, er
 		return result, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
 	}
 	if data, err = c.call(ctx, o.name, o.read, data); err != nil {
-		return result, err
+		return result, o.decodeError(err)
 	}
 	if err = o.codec().Unmarshal(data, &result); err == nil {
 		return result, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 )
 
@@ -144,12 +145,15 @@ func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	if c.Machine, err = a.service.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger); err != nil {
 		return nil, err
 	}
-	return instance[S]{a.service, c.Machine.(io.Closer)}, nil
+	m := c.Machine.(*machine.Machine[S])
+	m.Live = true
+	return instance[S]{a.service, m.Feed(), m}, nil
 }
 
 // instance implements daemon.Instance.
 type instance[S any] struct {
 	service *Service[S]
+	feed    *machine.Feed
 	io.Closer
 }
 
@@ -158,7 +162,8 @@ func (i instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.
 	if err != nil {
 		return daemon.Frontend{}, err
 	}
-	return daemon.Frontend{HTTP: r.admin, Redis: redis.New(r.node, r.dispatchRedis), Stop: r.node.Close}, nil
+	r.waiting.feed.Store(i.feed)
+	return daemon.Frontend{HTTP: r.admin, Redis: redis.New(r.node, r.dispatchRedis), Drain: r.drain, Stop: r.node.Close}, nil
 }
 
 // serve serves HTTP clients on l, without TLS or a token, until ctx is done.
@@ -172,6 +177,7 @@ func (s *Service[S]) serve(ctx context.Context, running *server.Server, l net.Li
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = web.Serve(l) }) // it ends only when it is closed
 	<-ctx.Done()
+	r.drain()
 	defer serving.Wait()
 	_ = web.Close() // the listener may have failed already
 	return nil

@@ -1,11 +1,15 @@
 package service
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -23,6 +27,10 @@ type Replica struct {
 	ops         map[string]signature
 	contentType string
 	client      *Client
+	stopping    chan struct{} // closed by drain
+	drain       func()
+	waiting     waiting
+	revisionDue atomic.Pointer[time.Time] // see awaitRevision
 
 	mux        *http.ServeMux // the routes that are subject to middleware
 	middleware []func(http.Handler) http.Handler
@@ -33,6 +41,8 @@ type Replica struct {
 func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
 	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
 		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
+	r.stopping = make(chan struct{})
+	r.drain = sync.OnceFunc(func() { close(r.stopping) })
 	if o.Secrets != nil {
 		r.metrics.ExportSecrets(o.Secrets)
 	}
@@ -45,7 +55,7 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 	r.admin = admin.New(r.node, r.metrics, profile, "commands and queries are at "+callPath+"NAME")
 	r.client = &Client{transport: &local{replica: r}}
 	for _, route := range r.routes() {
-		r.Handle(route.Pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { route.Run(r.node, w, q) }))
+		r.Handle(route.Pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.serveRoute(route, w, q) }))
 	}
 	r.mux.HandleFunc("POST "+redisPath+"{name}", r.serveRedis)
 	if s.Setup != nil {
@@ -60,8 +70,8 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 	return r, nil
 }
 
-// Use adds middleware around commands, queries, sessions, your own routes and Redis commands. The first one added is
-// the outermost. It runs after the token has been checked, and does not see the routes that administer the cluster.
+// Use adds middleware around commands, queries, streams, sessions, your own routes and Redis commands. The first one
+// is the outermost. It runs after the token has been checked, and does not see the routes that administer the cluster.
 //
 // A Redis command appears as a request to POST /redis/name, and CALL as one to POST /v1/call/NAME.
 func (r *Replica) Use(middleware func(http.Handler) http.Handler) {
@@ -73,6 +83,9 @@ func (r *Replica) Use(middleware func(http.Handler) http.Handler) {
 func (r *Replica) Handle(pattern string, handler http.Handler) {
 	r.mux.Handle(pattern, handler)
 	r.admin.Handle(pattern, r.admin.Observe(pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if len(r.middleware) > 0 {
+			q = q.WithContext(context.WithValue(q.Context(), connKey{}, w))
+		}
 		r.pipeline.ServeHTTP(w, q)
 	})))
 }

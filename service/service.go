@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"reflect"
 	"regexp"
 	"slices"
@@ -42,24 +43,39 @@ type Service[S any] struct {
 	Version uint32
 	// Codec encodes arguments and results. The default is JSON.
 	Codec Codec
+	// Errors gives stable codes to errors of commands and queries, which clients then find with errors.As and errors.Is;
+	// see [Rejection]. A zero struct, such as &FundsError{}, stands for all errors of its type, whose fields are sent as
+	// JSON. Any other value, such as one from errors.New, stands for itself.
+	Errors map[string]error
 	// Setup adds middleware, routes, Redis commands and metrics to a replica, before it accepts clients.
 	Setup func(*Replica) error
 	// Flags become flags of the commands start and dev. They are set before New, Open and Setup are called.
 	Flags *flag.FlagSet
 
-	ops map[string]*machine.Op[S]
+	ops     map[string]*machine.Op[S]
+	streams map[string]reflect.Type
 }
 
 // Entry is the log entry that holds a command. It is the same on every replica.
 type Entry struct {
 	// Index is unique and increases, also across a restore, so it can serve as an ID or a fencing token.
 	Index uint64
-	// Time is the log time: roughly how long the cluster has been running. It never decreases, and it is the only clock
-	// that a command may use.
+	// Time is the log time: roughly how long the cluster has been running. It never decreases. Use it for timeouts.
 	Time time.Duration
 	// Version is the version in effect.
 	Version uint32
+	// Date is the date and time in UTC at the replica that has proposed the entry, or that of the previous entry if that
+	// is later by up to an hour. It is zero until all members have been up together with a library that has dates.
+	Date time.Time `json:",omitzero"`
+
+	entryScope *machine.Scope `json:"-"`
 }
+
+// Rand returns the entry's random numbers, which are the same on every replica. Use it only until the command returns.
+// Unless Date is zero, they are seeded for each entry from a secure source, and the log stores the seed.
+func (e Entry) Rand() *rand.Rand { return e.entryScope.Rand(e.Index) }
+
+func entryOf(e machine.Entry) Entry { return Entry{e.Index, e.Time, e.Version, e.Date, e.Scope} }
 
 // Codec encodes arguments and results. Both methods receive pointers, and must be deterministic.
 type Codec interface {
@@ -116,10 +132,10 @@ func hooksOf[S any](state *S) (h machine.Hooks) {
 		h.Commit, h.Committed = s.Commit, s.Committed
 	}
 	if s, ok := any(state).(Timer); ok {
-		h.Due, h.Fire = s.Due, func(e machine.Entry) { s.Fire(Entry(e)) }
+		h.Due, h.Fire = s.Due, func(e machine.Entry) { s.Fire(entryOf(e)) }
 	}
 	if s, ok := any(state).(Upgrader); ok {
-		h.Upgrade = func(e machine.Entry) { s.Upgrade(Entry(e)) }
+		h.Upgrade = func(e machine.Entry) { s.Upgrade(entryOf(e)) }
 	}
 	if s, ok := any(state).(interface{ Err() error }); ok {
 		h.Err = s.Err
@@ -157,7 +173,8 @@ func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger
 	if state == nil {
 		return nil, errors.New("service: New or Open has returned a nil state")
 	}
-	d := &machine.Definition[S]{Ops: s.ops, Version: cmp.Or(s.Version, 1), Marshal: s.codec().Marshal, Hooks: hooksOf[S],
+	d := &machine.Definition[S]{Ops: s.ops, Streams: s.streams, Errors: s.errorTypes(),
+		Version: cmp.Or(s.Version, 1), Marshal: s.codec().Marshal, Hooks: hooksOf[S],
 		Serve: s.serve, Call: callOnce}
 	m, err := machine.New(d, state, fresh, tick)
 	if err != nil {
@@ -206,5 +223,9 @@ func (s *Service[S]) check() error {
 			add(op.Argument.Kind() == reflect.Pointer, "%s: take the argument by value, or a client can make it nil", name)
 		}
 	}
-	return errors.Join(errs...)
+	for _, name := range slices.Sorted(maps.Keys(s.streams)) {
+		err := machine.CheckJSON(s.streams[name], false)
+		add(err != nil, "the stream %s: %w", name, err)
+	}
+	return errors.Join(append(errs, s.checkErrors()...)...)
 }

@@ -139,7 +139,7 @@ func TestOutcomes(t *testing.T) {
 		"a lost reply":                {[]error{server.ErrUnknown, nil}, false, false},
 		"an idle session has expired": {[]error{node.SessionUnknown(), nil}, false, false},
 		"expired after a lost reply":  {[]error{server.ErrUnknown, node.SessionUnknown()}, true, true},
-		"rejected after a lost reply": {[]error{server.ErrUnknown, rejected("no")}, true, false},
+		"rejected after a lost reply": {[]error{server.ErrUnknown, (&Rejection{Message: "no"}).response()}, true, false},
 		"stopped after a lost reply":  {[]error{server.ErrUnknown, server.ErrClosed}, true, true},
 		"stopped after a refusal":     {[]error{server.ErrBusy, server.ErrClosed}, true, false},
 	} {
@@ -234,7 +234,7 @@ func TestRejectionMatchesWrappedErrors(t *testing.T) {
 	taken := errors.New("taken")
 	for message, want := range map[string]bool{"taken": true, "taken: 7": true, "seat 7: taken": true,
 		"seat 7: taken: try 8": true, "not taken": false, "seat 7: taken back": false} {
-		if got := errors.Is(&Rejection{message}, taken); got != want {
+		if got := errors.Is(&Rejection{Message: message}, taken); got != want {
 			t.Errorf("%q matches: %v", message, got)
 		}
 	}

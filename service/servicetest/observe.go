@@ -76,14 +76,15 @@ func observe[S any](m *machine.Machine[S], counts tally) *observed[S] {
 				before = m.Digest()
 			}
 			status, result := plain.Run(state, e, argument)
+			r, rejected := machine.RejectionOf(status, result)
 			if counts[name].all.Add(1); status == machine.OK {
 				counts[name].succeeded.Add(1)
-			} else if status == machine.Rejected {
-				counts[name].reject(result)
+			} else if rejected {
+				counts[name].reject([]byte(r.Message))
 			}
-			if status == machine.Rejected && !op.Read && m.Digest() != before {
+			if rejected && !op.Read && m.Digest() != before {
 				o.mistake = fmt.Errorf("%s has changed the state and then returned the error %q; validate before changing anything",
-					name, result)
+					name, r.Message)
 			}
 			return status, result
 		}

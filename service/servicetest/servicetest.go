@@ -15,6 +15,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
@@ -58,7 +59,7 @@ func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) {
 	tally := newTally(t, calls)
 	spec := simtest.Spec[*observed[S]]{
-		Command: calls.commandOrUpgrade, Describe: machine.Describe, Ignore: o.Ignore,
+		Command: calls.commandOrUpgrade, Describe: machine.Describe, Ignore: append([]string{"entryScope"}, o.Ignore...),
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {
@@ -236,7 +237,9 @@ func open[S any](s *service.Service[S], dir string) (*machine.Machine[S], error)
 	if err != nil {
 		return nil, err
 	}
-	return opened.(*machine.Machine[S]), nil
+	m := opened.(*machine.Machine[S])
+	m.Founded = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC) // until a real replica stamps an entry
+	return m, nil
 }
 
 // mustOpen returns an empty machine that does not resume, for a host that cannot give it the same directory again. It

@@ -24,6 +24,7 @@ import (
 // Answer is a replica's response.
 type Answer struct {
 	Body   []byte
+	Header http.Header
 	Index  uint64
 	Leader string // the leader's address, if the request was forwarded
 	TTL    time.Duration
@@ -203,7 +204,7 @@ func (c *Client) attempt(ctx context.Context, timeout time.Duration, header http
 	if a.Body, err = io.ReadAll(r.Body); err != nil {
 		return Answer{Uncertain: true}, err
 	}
-	if r.StatusCode >= http.StatusMultipleChoices {
+	if a.Header = r.Header; r.StatusCode >= http.StatusMultipleChoices {
 		e := refusal(r, a.Body)
 		a.Uncertain = e.Applied != "no"
 		return a, cmp.Or(c.pin.check(r, e), error(e))

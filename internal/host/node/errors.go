@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
@@ -24,6 +25,9 @@ type Error struct {
 	Value   kvapi.Text `json:"value,omitempty"`
 	// Oldest is the oldest index that can still be watched, if the code is "compacted".
 	Oldest uint64 `json:"oldest,omitempty"`
+	// Reason and Fields are the code and the JSON of a service's own error, if the code is "rejected".
+	Reason string          `json:"reason,omitempty"`
+	Fields json.RawMessage `json:"fields,omitempty"`
 
 	status int
 	retry  time.Duration

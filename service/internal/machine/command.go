@@ -12,6 +12,7 @@ import (
 //	'r' u64(history)                                                        opens a session
 //	't'                                                                     advances log time for a Timer
 //	'v' u8(revision)                                                        puts a revision into effect; see revision.go
+//	'd' i64(date) u64(seed) u64(seed) command                               a command with a stamp; see entry.go
 //	0xff ...                                                                an upgrade; see replica.ClusterVersion
 //
 // A query is a call without a session. A reply is a Status, followed by the result, the message of a rejection,
@@ -20,6 +21,7 @@ const (
 	kindCall     = 'c'
 	kindRegister = 'r'
 	kindTimer    = 't'
+	kindStamp    = 'd'
 	kindRevise   = 'v'
 )
 
@@ -34,6 +36,7 @@ type Status byte
 const (
 	OK             Status = '='
 	Rejected       Status = '!'
+	Refused        Status = 'E' // a Rejection with a reason
 	NoSuchOp       Status = '?'
 	BadArgument    Status = 'A'
 	BadResult      Status = 'R' // the result is too large or cannot be encoded, or a query has panicked
@@ -58,9 +61,9 @@ func (c *Call) Encode() []byte {
 	return append(b, c.Argument...)
 }
 
-// DecodeCall is the inverse of Encode. The argument shares b's memory.
+// DecodeCall is the inverse of Encode, and skips a stamp. The argument shares b's memory.
 func DecodeCall(b []byte) (c Call, ok bool) {
-	if len(b) == 0 || b[0] != kindCall {
+	if _, b = cutStamp(b); len(b) == 0 || b[0] != kindCall {
 		return c, false
 	}
 	d := decoder{rest: b[1:]}

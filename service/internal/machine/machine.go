@@ -10,9 +10,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,13 +25,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
-
-// Entry has the fields of service.Entry.
-type Entry struct {
-	Index   uint64
-	Time    time.Duration
-	Version uint32
-}
 
 // Op is a command or a query.
 type Op[S any] struct {
@@ -44,9 +39,11 @@ type Op[S any] struct {
 
 // Definition is a service without its type parameters for arguments and results.
 type Definition[S any] struct {
-	Ops     map[string]*Op[S]
-	Version uint32
-	Marshal func(any) ([]byte, error)
+	Ops map[string]*Op[S]
+	// Streams has the type of each stream's events, and Errors that of each code's fields, or nil if it has none.
+	Streams, Errors map[string]reflect.Type
+	Version         uint32
+	Marshal         func(any) ([]byte, error)
 	// Hooks returns the optional methods of a state.
 	Hooks func(*S) Hooks
 	// Serve and Call are for package servicetest. Serve serves HTTP clients until ctx is done, and Call makes one call
@@ -77,6 +74,10 @@ type Machine[S any] struct {
 	State      *S
 	// Volatile makes a state with a disk behave like one without, for a host that gives it a new directory at each start.
 	Volatile bool
+	// Live lets the machine read the clock for the entries of its timer. A deterministic host must not set it.
+	Live bool
+	// Founded, if set, is the date at log time zero, for a host that does not stamp commands.
+	Founded time.Time
 
 	// Logger receives the mistakes of the service.
 	Logger *slog.Logger
@@ -93,6 +94,8 @@ type Machine[S any] struct {
 	revision uint32
 	least    uint32  // the revision of an empty state
 	section  section // or nil
+	feed     *Feed
+	scope    Scope // of the last entry
 	disk     disk
 	missing  error // the log has a command that this build has dropped
 }
@@ -119,6 +122,8 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 		sessions: session.NewTable(), limits: session.Limits{SessionsMax: sessionsMax, SessionBytesMax: sessionBytesMax,
 			SessionTicks: uint64(sessionTime / tick)}}
 	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
+	m.feed = newFeed(slices.Sorted(maps.Keys(d.Streams)))
+	m.section = m.feed
 	if err := m.resume(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
@@ -128,18 +133,23 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 // Apply implements replica.StateMachine.
 func (m *Machine[S]) Apply(index, now uint64, command, reply []byte) []byte {
 	m.disk.note(len(command))
-	before, _ := m.Versions()
-	e := Entry{Index: index, Time: time.Duration(now) * m.tick, Version: before}
+	e, command := m.begin(index, now, command)
+	reply = m.apply(e, now, command, reply)
+	m.end()
+	return reply
+}
+
+func (m *Machine[S]) apply(e Entry, now uint64, command, reply []byte) []byte {
 	m.sessions.Expire(m.limits, now)
 	m.maybeFire(e, now)
-	if c, ok := DecodeCall(command); ok {
+	if c, ok := DecodeCall(command); ok && command[0] == kindCall {
 		return m.call(&c, e, now, reply)
 	}
 	switch {
 	case len(command) == 9 && command[0] == kindRegister:
 		m.HistoryID = cmp.Or(m.HistoryID, binary.LittleEndian.Uint64(command[1:]))
-		m.sessions.Register(m.limits, index, now)
-		return binary.LittleEndian.AppendUint64(append(reply, byte(OK)), index)
+		m.sessions.Register(m.limits, e.Index, now)
+		return binary.LittleEndian.AppendUint64(append(reply, byte(OK)), e.Index)
 	case len(command) == 1 && command[0] == kindTimer:
 	case m.applyRevision(command):
 	case m.ApplyUpgrade(command):
@@ -206,7 +216,13 @@ func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 	if op == nil || op.Read != read || op.Since > e.Version {
 		return strconv.AppendUint(append(reply, byte(NoSuchOp)), uint64(e.Version), 10)
 	}
+	emitted := len(m.scope.events)
 	status, result := op.Run(m.State, e, c.Argument)
+	if r, rejected := RejectionOf(status, result); rejected && !read {
+		if m.scope.events = m.scope.events[:emitted]; !m.Revised() { // older builds would get the reply from a session
+			status, result = Rejection{Message: r.Message}.Encode()
+		}
+	}
 	if len(result) > BytesMax && status == OK {
 		status, result = BadResult, fmt.Appendf(nil, "the result has %d bytes, and the limit is %d", len(result), BytesMax)
 	} else if len(result) > BytesMax {
@@ -274,6 +290,9 @@ func (m *Machine[S]) Due() (uint64, []byte) {
 	if m.Stalled && ticks <= m.fired {
 		ticks = m.fired + uint64(stalledPause/m.tick) + 1
 	}
+	if m.Live && m.Revised() {
+		return ticks, blankTimer
+	}
 	return ticks, TimerCommand
 }
 
@@ -283,6 +302,7 @@ func (m *Machine[S]) History() (id, epoch uint64) { return m.HistoryID, m.epoch 
 // Fork implements replica.Forker. Sessions end, because their commands may have been lost.
 func (m *Machine[S]) Fork(index, history uint64) {
 	m.HistoryID, m.epoch, m.sessions = cmp.Or(history, m.HistoryID), index, session.NewTable()
+	m.feed.fork(index)
 	m.disk.dirty = true
 }
 
@@ -304,6 +324,7 @@ func (m *Machine[S]) Close() error {
 
 // Describe formats a command or a query for people.
 func Describe(input []byte) string {
+	_, input = cutStamp(input)
 	if c, ok := DecodeCall(input); ok {
 		return strings.TrimSpace(c.Name + " " + strings.ToValidUTF8(string(c.Argument), "?"))
 	}

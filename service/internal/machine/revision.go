@@ -19,12 +19,15 @@ func (m *Machine[S]) StartRevised() { m.revision, m.least = revisionLatest, revi
 // Revisions implements the server's revision.Machine.
 func (m *Machine[S]) Revisions() (current, supported uint32) { return m.revision, revisionLatest }
 
-// RevisionCommand implements the server's revision.Machine.
-func (*Machine[S]) RevisionCommand(revision uint32) []byte { return []byte{kindRevise, byte(revision)} }
+// RevisionCommand implements the server's revision.Machine. Its stamp also dates the commands that were proposed before
+// it, but follow it in the log.
+func (*Machine[S]) RevisionCommand(revision uint32) []byte {
+	return Stamp([]byte{kindRevise, byte(revision)})
+}
 
 // RevisionOf implements the server's revision.Machine.
 func (*Machine[S]) RevisionOf(command []byte) uint32 {
-	if len(command) != 2 || command[0] != kindRevise {
+	if _, command = cutStamp(command); len(command) != 2 || command[0] != kindRevise {
 		return 0
 	}
 	return uint32(command[1])

@@ -47,6 +47,8 @@ func define[S any, P state[S]](s *service.Service[S]) (ops operations) {
 			return P(state).ledger().execute(c, e, o)
 		})
 	}
+	s.Errors = map[string]error{pickyReason: &pickyError{}}
+	service.Events[Receipt](s, "changes")
 	ops.append, ops.secret = command("append", appended), command("secret", appended)
 	if s.Version >= 2 {
 		ops.stamp = command("stamp", stamped).Since(2)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/caller"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -19,13 +18,16 @@ import (
 
 // claim returns what a response says about the effect of its request.
 func claim(r *caller.Response, err error) (a answer) {
-	var e client.Error
+	var e struct {
+		Code, Message, Reason string
+		Fields                *pickyError
+	}
 	switch a.outcome, a.text = caller.OfHTTP(r, err); {
 	case err != nil, a.outcome == acknowledged:
 	case json.Unmarshal([]byte(r.Body), &e) != nil: // from the middleware
 		a.code = finalCode(r.Status, "http")
 	case e.Code == codeRejected:
-		return rejection(e.Message)
+		return typedRejection(e.Message, e.Reason, e.Fields)
 	default:
 		a.code = finalCode(r.Status, e.Code)
 	}

@@ -79,6 +79,18 @@ const bytesMax = 1 << 20
 
 var errPicky = errors.New("not in this state")
 
+// pickyError is a typed error, which also names the state.
+type pickyError struct{ At Position }
+
+func (e *pickyError) Error() string {
+	return fmt.Sprintf(rejectionFormat+" %v", e.At.Count, e.At.Chain, errPicky)
+}
+
+const pickyReason = "picky"
+
+// changes has the receipt of every change. All builds declare a stream of that name.
+var changes = service.Events[Receipt](new(service.Service[Ledger]), "changes")
+
 // Ledger is the replicated state.
 type Ledger struct {
 	Receipt Receipt
@@ -112,13 +124,18 @@ const (
 	upgraded change = "upgrade"
 )
 
-func (l *Ledger) advance(c change, number int, e service.Entry) {
+func (l *Ledger) advance(c change, number int, e service.Entry, filler string) {
 	before := l.Receipt.Position
 	chain := digest.String(before.Chain, string(c))
-	for _, word := range []uint64{uint64(number), e.Index, uint64(e.Time), uint64(e.Version)} {
+	for _, word := range []uint64{uint64(number), e.Index, uint64(e.Time), uint64(e.Version), uint64(e.Date.Unix()),
+		uint64(e.Date.Nanosecond()), e.Rand().Uint64()} {
 		chain = digest.Word(chain, word)
 	}
-	l.Receipt = Receipt{Position: Position{before.Count + 1, digest.Finish(chain)}, Number: number, Entry: e}
+	l.Receipt = Receipt{Position: Position{before.Count + 1, digest.Finish(chain)}, Number: number,
+		Entry: service.Entry{Index: e.Index, Time: e.Time, Version: e.Version, Date: e.Date}}
+	event := l.Receipt
+	event.Filler = filler
+	changes.Emit(e, event)
 	l.Previous, l.Recent = &before, append(l.Recent[max(len(l.Recent)-3, 0):], number)
 	l.Spread[number%len(l.Spread)]++
 	l.Odd, l.Address = number%2 == 1, netip.AddrFrom4([4]byte{10, 0, 0, byte(number)})
@@ -132,6 +149,7 @@ func (l *Ledger) execute(c change, e service.Entry, o Order) (Receipt, error) {
 		l.tap.load.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the argument of write w%d has arrived as %+v", o.Number, o.Details))
 	}
 	if o.Picky && l.Receipt.Chain%2 == 0 {
+		changes.Emit(e, Receipt{}) // which no watcher may get
 		return Receipt{}, l.rejection("")
 	}
 	if o.Alarm > 0 {
@@ -141,7 +159,7 @@ func (l *Ledger) execute(c change, e service.Entry, o Order) (Receipt, error) {
 		note := o.Note[:min(len(o.Note), 16<<10)]
 		l.Text, l.Bytes, l.Weight = note[:1], []byte(note), o.Weight
 	}
-	l.advance(c, o.Number, e)
+	l.advance(c, o.Number, e, o.Note)
 	return l.result(o.Quirk)
 }
 
@@ -171,7 +189,7 @@ func (l *Ledger) result(q quirk) (Receipt, error) {
 const rejectionFormat = "at %d %d:"
 
 func (l *Ledger) rejection(filler string) error {
-	return fmt.Errorf(rejectionFormat+" %w: because%s", l.Receipt.Count, l.Receipt.Chain, errPicky, filler)
+	return fmt.Errorf("%w: because%s", &pickyError{l.Receipt.Position}, filler)
 }
 
 // Due implements service.Timer. It is also the first call after a default snapshot has been restored.
@@ -193,7 +211,7 @@ func (l *Ledger) Fire(e service.Entry) {
 	for _, number := range slices.Sorted(maps.Keys(l.Alarms)) {
 		if l.Alarms[number] <= e.Time {
 			delete(l.Alarms, number)
-			if l.advance(fired, number, e); l.tap.load.lazy {
+			if l.advance(fired, number, e, ""); l.tap.load.lazy {
 				return
 			}
 		}
@@ -203,7 +221,7 @@ func (l *Ledger) Fire(e service.Entry) {
 // Upgrade implements service.Upgrader.
 func (l *Ledger) Upgrade(e service.Entry) {
 	defer l.tap.enter()()
-	l.advance(upgraded, 0, e)
+	l.advance(upgraded, 0, e, "")
 }
 
 // Close implements io.Closer.

@@ -44,6 +44,7 @@ type workload struct {
 	histories []*history // one per cluster, oldest first
 	writes    []*request // by number, from 1
 	reads     []*request
+	watchers  []*watcher
 }
 
 // New returns the workload for one run.
@@ -155,8 +156,9 @@ func (l *workload) Clients(ctx context.Context, c *serversim.Cluster) {
 	if shared == nil {
 		return
 	}
+	l.startWatchers(h, shared)
 	for _, run := range []func(*user){shared.request, shared.request, (*user).httpRequest, (*user).httpRequest, (*user).redisRequest,
-		(*user).localRequest, (*user).localRequest} {
+		(*user).localRequest, (*user).localRequest, (*user).probeWakeUp} {
 		u := l.newUser(h, "")
 		u.Go(ctx, l.world.Pause, func() { run(u) }, u.readOnly)
 	}
@@ -189,5 +191,5 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 	if h.tip.pending {
 		return fmt.Errorf("a timer that is due at %v has not fired; the last change is %v", h.tip.due, h.tip)
 	}
-	return nil
+	return l.watchersSettled(h)
 }

@@ -116,7 +116,7 @@ func TestViolationsAreReported(t *testing.T) {
 		"repeating": {faulty{wrap: func(m versioned) replica.StateMachine { return repeating{m} }},
 			[]plan.Property{plan.ExactlyOnce, plan.TruthfulAnswers}},
 		"caching": {faulty{wrap: func(m versioned) replica.StateMachine { return caching{m, map[string][]byte{}} }},
-			[]plan.Property{plan.Linearizability, plan.TimeBounds}},
+			[]plan.Property{plan.Linearizability, plan.TimeBounds, plan.Watches}},
 		"untimed": {faulty{wrap: func(m versioned) replica.StateMachine { return untimed{m} }}, []plan.Property{plan.Recovery}},
 		"open":    {faulty{open: true}, []plan.Property{plan.Authentication}},
 	} {

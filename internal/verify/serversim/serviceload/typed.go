@@ -82,13 +82,15 @@ func (u *user) localRequest() {
 	}
 	p := pick(u.Random, all...)
 	u.Name = fmt.Sprint("a caller within ", p)
-	w := u.newWrite()
+	w, began, dated := u.newWrite(), time.Now(), p.Server.Version().Revision > 0
 	p.Bounded("a command of the local client", u.Timeout(), func(ctx context.Context) {
 		a := u.answerOf(u.ops.append.Call(ctx, u.tapOf(p).local, w.order))
 		if a.outcome == acknowledged && !p.Alive() {
 			a = answer{text: "the process was killed"}
 		}
-		u.finish(w, a)
+		if u.finish(w, a).outcome == acknowledged && dated && a.receipt.Entry.Date.Before(began) {
+			u.world.Fail(plan.TimeBounds, fmt.Sprintf("%v\nits date is before the call, at %v", w, began))
+		}
 	})
 }
 
@@ -149,7 +151,8 @@ func (u *user) answerOf(receipt Receipt, err error) answer {
 		if !errors.Is(err, errPicky) || errors.Is(err, service.ErrUnknown) || len(r.Message) > bytesMax {
 			u.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the rejection %.200q is too long, or matches the wrong errors", r.Message))
 		}
-		return rejection(r.Error())
+		fields, _ := errors.AsType[*pickyError](err)
+		return typedRejection(r.Error(), r.Reason, fields)
 	}
 	a := answer{outcome: caller.OfError(err), text: err.Error()}
 	if e, ok := errors.AsType[*client.Error](err); ok {

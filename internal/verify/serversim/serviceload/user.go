@@ -26,6 +26,9 @@ type answer struct {
 	code string
 	// receipt is the result. Of a rejection it has only the position.
 	receipt *Receipt
+	// typed is the typed error of a rejection, and untyped is set if its protocol could have had one.
+	typed   *pickyError
+	untyped bool
 }
 
 const codeRejected = "rejected"
@@ -36,7 +39,16 @@ func rejection(message string) answer {
 	if _, err := fmt.Sscanf(message, rejectionFormat, &r.Count, &r.Chain); err != nil {
 		r.Count = 1<<64 - 1 // no state has it
 	}
-	return answer{refused, message, codeRejected, r}
+	return answer{outcome: refused, text: message, code: codeRejected, receipt: r}
+}
+
+// typedRejection is like rejection, for a protocol with typed errors.
+func typedRejection(message, reason string, fields *pickyError) answer {
+	a := rejection(message)
+	if a.untyped = reason != pickyReason || fields == nil; !a.untyped {
+		a.typed = fields
+	}
+	return a
 }
 
 // request is a write, or a read if its order has no number.
@@ -147,6 +159,10 @@ func (u *user) finish(r *request, a answer) *request {
 		fail("no replica has had that state")
 	case a.outcome == acknowledged && r.order.Number > 0 && (k.Number != r.order.Number || !k.isWrite()):
 		fail(fmt.Sprint("the answer is that of ", k))
+	case a.typed != nil && a.typed.At != k.Position:
+		fail(fmt.Sprintf("its error has the fields %+v", *a.typed))
+	case a.untyped && (r.order.Number == 0 || !k.Entry.Date.IsZero()): // commands have typed errors once they have dates
+		fail("its error has lost its type")
 	case late:
 	case r.age > 0 && u.history.parent != nil && (k.history != u.history || !k.native): // a survivor may still have its old log
 	default:

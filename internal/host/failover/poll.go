@@ -1,0 +1,48 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"time"
+)
+
+// Poll is like Send for a read that a replica may hold for the time wait before it answers. During an upgrade only some
+// replicas may understand the request, so it reports a 400 or a 404 only if all have refused.
+func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, body []byte) (Answer, error) {
+	timeout := attemptTimeoutMin
+	for backoff := BackoffMin; ; backoff = min(2*backoff, BackoffMax) {
+		var foreign error
+		answered, lacking := 0, 0
+		for _, at := range c.addressOrder() {
+			a, err := c.attempt(ctx, wait+timeout, nil, at, http.MethodPost, path, body)
+			switch refused, _ := errors.AsType[*Error](err); {
+			case err == nil:
+				return a, nil
+			case ctx.Err() != nil:
+				return Answer{}, ctx.Err()
+			case errors.Is(err, ErrOtherCluster):
+				foreign = err
+			case errors.Is(err, context.DeadlineExceeded):
+				timeout = min(2*timeout, attemptTimeoutMax)
+			case refused == nil:
+			case refused.Code == "not_found" || refused.Code == "bad_request":
+				if lacking++; lacking == len(c.addresses) {
+					return a, err
+				}
+				answered++
+				continue
+			case !Retryable(refused):
+				return a, err
+			default:
+				answered++
+			}
+			c.avoid(at)
+		}
+		if foreign != nil && answered == 0 {
+			return Answer{}, foreign
+		}
+		Pause(ctx, backoff/2+rand.N(backoff/2))
+	}
+}

@@ -1,0 +1,163 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+)
+
+// Rejection is the error that a command or a query has returned. Its text crosses the network. If it is or wraps one of
+// [Service].Errors, so do its code and fields, and errors.As and errors.Is find that error in the Rejection.
+type Rejection struct {
+	Message string
+	// Reason is the error's code in Service.Errors, or "".
+	Reason string
+
+	fields string // JSON
+	typed  error
+}
+
+// Error returns Message.
+func (r *Rejection) Error() string { return r.Message }
+
+// Unwrap returns the error that Reason stands for, or nil if this build does not know it.
+func (r *Rejection) Unwrap() error { return r.typed }
+
+// Is makes errors.Is match the service's own error values, by their text. The operation may have wrapped one between
+// colons, as fmt.Errorf does with "%w: ...", "...: %w" or "...: %w: ...".
+func (r *Rejection) Is(target error) bool {
+	return !describesCall(target) && strings.Contains(": "+r.Message+": ", ": "+target.Error()+": ")
+}
+
+// describesCall reports whether an error must never match a rejection, whose message may quote a client.
+func describesCall(err error) bool {
+	return err == ErrUnknown || err == context.Canceled || err == context.DeadlineExceeded
+}
+
+// response returns the rejection as clients receive it over HTTP.
+func (r *Rejection) response() *node.Error {
+	e := node.NewError(codeRejected, r.Message)
+	e.Reason, e.Fields = r.Reason, json.RawMessage(r.fields)
+	return node.WithStatus(e, http.StatusUnprocessableEntity)
+}
+
+// rejectionIn is the inverse of response.
+func rejectionIn(e *node.Error) *Rejection {
+	return &Rejection{Message: e.Message, Reason: e.Reason, fields: string(e.Fields)}
+}
+
+// errorType returns the struct type for which a value of Service.Errors stands, or nil if it stands for itself.
+func errorType(declared error) reflect.Type {
+	if v := reflect.Indirect(reflect.ValueOf(declared)); v.Kind() == reflect.Struct && v.IsZero() {
+		return v.Type()
+	}
+	return nil
+}
+
+func (s *Service[S]) errorTypes() map[string]reflect.Type {
+	types := map[string]reflect.Type{}
+	for code, declared := range s.Errors {
+		types[code] = errorType(declared)
+	}
+	return types
+}
+
+// checkErrors returns the mistakes in Service.Errors.
+func (s *Service[S]) checkErrors() (errs []error) {
+	codes := slices.Sorted(maps.Keys(s.Errors))
+	for i, code := range codes {
+		var err error
+		declared := s.Errors[code]
+		switch t := errorType(declared); {
+		case !validName.MatchString(code):
+			err = errors.New("the code " + nameRule)
+		case !reflect.Indirect(reflect.ValueOf(declared)).IsValid():
+			err = errors.New("the error is nil; declare a type as &T{}")
+		case describesCall(declared):
+			err = errors.New("that error describes a call, so an operation needs one of its own")
+		case t == nil && !reflect.ValueOf(declared).Comparable():
+			err = errors.New("the value cannot be compared; declare a type by its zero value")
+		case slices.ContainsFunc(codes[:i], func(other string) bool { return standsFor(s.Errors[other], declared) }):
+			err = errors.New("another code stands for that error too")
+		case t != nil:
+			err = machine.CheckJSON(t, false)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("service: Errors[%q]: %w", code, err))
+		}
+	}
+	return errs
+}
+
+// standsFor reports whether a value of Service.Errors stands for err itself, regardless of what err wraps.
+func standsFor(declared, err error) bool {
+	v := reflect.ValueOf(err)
+	if t := errorType(declared); t != nil {
+		return reflect.Indirect(v).IsValid() && reflect.Indirect(v).Type() == t
+	}
+	return v.Comparable() && err == declared
+}
+
+// encodeError returns the results of Op.Run for an error of an operation.
+func (s *Service[S]) encodeError(err error) (machine.Status, []byte) {
+	r := machine.Rejection{Message: err.Error()}
+	if code, found := s.findError(err); found != nil {
+		if r.Reason = code; errorType(s.Errors[code]) != nil {
+			fields := reflect.New(errorType(s.Errors[code])) // addressable, as it is when a client decodes it
+			fields.Elem().Set(reflect.Indirect(reflect.ValueOf(found)))
+			text, _ := jsonCodec{}.Marshal(fields.Interface()) // without fields, clients still get the code and the text
+			r.Fields = string(text)
+		}
+	}
+	return r.Encode()
+}
+
+// findError returns the first declared error in err's tree, in the order of errors.As.
+func (s *Service[S]) findError(err error) (code string, found error) {
+	if err == nil || len(s.Errors) == 0 {
+		return "", nil
+	}
+	for _, code := range slices.Sorted(maps.Keys(s.Errors)) {
+		if standsFor(s.Errors[code], err) {
+			return code, err
+		}
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, one := range joined.Unwrap() {
+			if code, found = s.findError(one); found != nil {
+				return code, found
+			}
+		}
+	}
+	return s.findError(errors.Unwrap(err))
+}
+
+// decodeError gives a rejection the error that its code stands for, and returns err.
+func (s *Service[S]) decodeError(err error) error {
+	r, ok := err.(*Rejection)
+	if !ok {
+		return err
+	}
+	declared := s.Errors[r.Reason]
+	t := errorType(declared)
+	if t == nil {
+		r.typed = declared
+		return r
+	}
+	if v := reflect.New(t); json.Unmarshal([]byte(r.fields), v.Interface()) == nil {
+		if reflect.TypeOf(declared) == t {
+			v = v.Elem()
+		}
+		r.typed, _ = reflect.TypeAssert[error](v)
+	}
+	return r
+}

@@ -1,0 +1,95 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"reflect"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+)
+
+// Update is a value as of a log index: the answer of a query, or the events of one entry.
+type Update[T any] struct {
+	// Index is that of the state that has answered, or of the entry. Watch from Index+1 for the events that follow.
+	Index uint64
+	Value T
+
+	tag string // identifies the answer of a query
+}
+
+// Wait blocks until the answer of a query differs from last, which an earlier Wait with the same argument has returned.
+// If last is the zero Update, Wait returns the current answer at once. It fails over like [Op.Call], and adds nothing to
+// the log. It may skip an answer that is soon replaced by another.
+//
+// A [*Rejection] is an answer too: pass the Update that comes with it to wait for a different one. With any other
+// error, such as that of ctx, Wait returns last. The encoded argument may have up to 16 KiB.
+func (o Op[A, R]) Wait(ctx context.Context, c *Client, argument A, last Update[R]) (Update[R], error) {
+	if !o.read {
+		return last, fmt.Errorf("service: %s is a command, and only a query can wait", o.name)
+	}
+	data, err := o.codec().Marshal(&argument)
+	if err != nil {
+		return last, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
+	}
+	a := answer{tag: last.tag}
+	for err == nil && a.tag == last.tag {
+		a, err = c.wait(ctx, &machine.Call{Name: o.name, Argument: data}, c.level, last.tag)
+	}
+	if err != nil {
+		return last, err
+	}
+	next := Update[R]{Index: uint64(a.Index), tag: a.tag}
+	if a.rejection != nil {
+		return next, o.decodeError(rejectionIn(a.rejection))
+	}
+	if err := o.codec().Unmarshal(a.Reply, &next.Value); err != nil {
+		return last, fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err)
+	}
+	return next, nil
+}
+
+// Stream is a sequence of events of type E, which commands emit and clients watch. Events are encoded as JSON.
+type Stream[E any] struct{ name string }
+
+// Events adds a stream: Events[Payment](s, "payments"). It panics if the name is invalid or taken.
+func Events[E, S any](s *Service[S], name string) Stream[E] {
+	if !validName.MatchString(name) || s.streams[name] != nil {
+		panic(fmt.Sprintf("service: the name of the stream %q must be unique, and %s", name, nameRule))
+	}
+	if s.streams == nil {
+		s.streams = map[string]reflect.Type{}
+	}
+	s.streams[name] = reflect.TypeFor[E]()
+	return Stream[E]{name}
+}
+
+// Emit adds a copy of an event to the entry that a command, Fire or Upgrade has received. Watchers get it once the
+// entry has been applied, unless the command returns an error.
+func (s Stream[E]) Emit(e Entry, event E) {
+	data, err := jsonCodec{}.Marshal(&event)
+	e.entryScope.Emit(e.Index, machine.Event{Stream: s.name, Data: data, Err: err})
+}
+
+// Watch yields the events of each entry that has some, in log order, from the index from on; zero means now. If its
+// replica fails, it resumes at another one, without missing or repeating an event. It adds nothing to the log.
+//
+// The sequence ends when the caller stops iterating, or after it yields an error: that of ctx, a *client.Error that a
+// retry cannot fix, or client.ErrCompacted if no reachable replica has the events any more. In that case, read the state
+// with [Op.Wait], and watch from its Index plus one.
+func (s Stream[E]) Watch(ctx context.Context, c *Client, from uint64) iter.Seq2[Update[[]E], error] {
+	return func(yield func(Update[[]E], error) bool) {
+		err := c.follow(ctx, s.name, from, func(index uint64, data []byte) bool {
+			u := Update[[]E]{Index: index}
+			if err := json.Unmarshal(data, &u.Value); err != nil {
+				yield(Update[[]E]{}, fmt.Errorf("service: the events of %s at index %d cannot be decoded: %w", s.name, index, err))
+				return false
+			}
+			return yield(u, nil)
+		})
+		if err != nil {
+			yield(Update[[]E]{}, err)
+		}
+	}
+}
