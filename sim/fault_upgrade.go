@@ -43,9 +43,9 @@ func (r *rollout) begin() {
 	}
 	r.newest, _ = w.workload.Machine().(replica.Versioned)
 	_, r.old = versionsOf(w.upgrades.OldMachine())
-	if _, r.new = versionsOf(r.newest); r.new <= r.old {
+	if _, r.new = versionsOf(r.newest); r.newest == nil || r.new < r.old {
 		w.misuse(PropertyWorkload, fmt.Sprintf("the new build supports version %d, and the old one version %d: the new "+
-			"build must implement replica.Versioned, and support a higher version", r.new, r.old))
+			"build must implement replica.Versioned, and support no lower version", r.new, r.old))
 		return
 	}
 	for i := range w.hosts {

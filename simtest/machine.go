@@ -27,7 +27,7 @@ type StateMachine interface {
 	Restore(r io.Reader) error
 }
 
-// A Spec describes a state machine of type M to [Machine]. Only New or Open, and Command, are required.
+// A Spec describes a state machine of type M to [Machine]. Only New or Open, and Command or NextCommand, are required.
 //
 // Seeds run in parallel, so the functions are called from several goroutines, though never with the same M.
 type Spec[M any] struct {
@@ -44,17 +44,23 @@ type Spec[M any] struct {
 	Command func(r *rand.Rand) []byte
 	// Query, if not nil, returns a random query in the same way.
 	Query func(r *rand.Rand) []byte
+	// NextCommand and NextQuery replace Command and Query if inputs need something that exists, such as an ID from an
+	// earlier reply. m is the reference, which they must not change, and past is all that it has applied, oldest first.
+	// Sort the keys of a map before choosing one, or a seed will not repeat. Other commands may still come in between, so
+	// the state machine must accept the input in any state.
+	NextCommand, NextQuery func(r *rand.Rand, m M, past []Exchange) []byte
 	// Read, if not nil, answers queries instead of the state machine's Query method.
 	Read func(m M, query []byte) []byte
-	// Caller replaces Command and Query if a client's requests depend on its earlier requests or replies. It is as in
+	// Caller replaces all these generators if each client has a state of its own, such as a session. It is as in
 	// sim.Workload. Failures then shrink only by removing commands.
 	Caller func(n int, c *sim.Choices) sim.Caller
 	// Repeated is as in sim.Sessions. It is required if Caller sets Operation.Once.
 	Repeated func(M) bool
 
 	// State returns the value that must be equal on all replicas. The default is the state machine itself. Values are
-	// compared by reflection, including unexported fields; locks, channels, functions, loggers and metrics are left
-	// out. Set State if the state is in a database, or in a structure whose layout depends on its history.
+	// compared by reflection, including unexported fields and the tables of go-memdb. Channels, functions, loggers and
+	// metrics are left out, and the test's log lists them. An open file, an unsafe.Pointer or a pointer to C's memory
+	// fails the test. Set State if the state is in one of those, or in a structure whose layout depends on its history.
 	State func(M) any
 	// Ignore lists the struct fields that are not replicated state, such as caches and statistics. "hits" matches every
 	// field of that name, and "stats.hits" only those within a field "stats". Replies are still compared, so a stale
@@ -78,11 +84,15 @@ type Spec[M any] struct {
 	Config Config
 }
 
+// An Exchange is a command that has been applied, and its reply. Neither may be modified.
+type Exchange = struct{ Command, Reply []byte }
+
 // Machine tests a state machine in simulated clusters, with no need for a model or a digest.
 //
 // After every call, a replica's state and reply must equal those of a reference: a copy of the state machine that
 // applies the same entries, and never sees a query, a snapshot or a fault. The first failure ends the test. Machine
-// reduces it to a few commands, and reports the kind of bug, the field that differs, and both values.
+// reduces it to a few commands, and reports the kind of bug, the field that differs, and both values. A test that
+// passes logs how much state it has compared, and each field that it has not.
 //
 // Seeds are parallel subtests, as in [Seeds], so they run after Machine has returned. Unless their number is set, no
 // more are started after six seconds. There are two more kinds of subtest: "clock" applies commands at two different
@@ -101,6 +111,9 @@ type Adapter[M any] struct {
 	Apply, Query, Snapshot, WriteTo, Restore string
 	// SnapshotHeader is the number of bytes that the wrapper writes before M's snapshot. Reports omit them.
 	SnapshotHeader int
+	// SnapshotAdvice is set if the wrapper makes the snapshots, and not a method of M. Reports then name no such method,
+	// and give this text as the likely cause of a wrong snapshot.
+	SnapshotAdvice string
 }
 
 // Adapted is [Machine] for a state machine that needs an adapter. It compares the states of the M, not of the wrappers.
@@ -121,7 +134,9 @@ func (s *Spec[M]) check() error {
 	switch {
 	case (s.New == nil) == (s.Open == nil):
 		return errors.New("simtest: the Spec needs New or Open, but not both")
-	case (s.Command == nil) == (s.Caller == nil) || s.Caller != nil && s.Query != nil:
+	case s.Command != nil && s.NextCommand != nil || s.Query != nil && s.NextQuery != nil:
+		return errors.New("simtest: the Spec has both Command and NextCommand, or both Query and NextQuery")
+	case (s.Command == nil && s.NextCommand == nil) == (s.Caller == nil) || s.Caller != nil && (s.Query != nil || s.NextQuery != nil):
 		return errors.New("simtest: the Spec needs Command, with an optional Query, or else Caller")
 	case s.Operations < 0 || s.Operations > operationsMax:
 		return fmt.Errorf("simtest: Spec.Operations is %d: it must be from 1 to %d, or 0 for the default of %d",
@@ -135,8 +150,13 @@ func (s *Spec[M]) check() error {
 }
 
 func (s *Spec[M]) subject(a Adapter[M]) *calls.Subject {
+	if a.SnapshotAdvice != "" {
+		a.Snapshot, a.WriteTo, a.Restore = "taking the snapshot", "writing the snapshot", "the restore"
+	}
 	subject := &calls.Subject{
-		Files: s.Open != nil, Ignore: slices.Clone(s.Ignore), Describe: s.Describe, Command: s.Command, Query: s.Query,
+		Files: s.Open != nil, Ignore: slices.Clone(s.Ignore), Describe: s.Describe,
+		Command: generator(s.Command, s.NextCommand), Query: generator(s.Query, s.NextQuery),
+		Stateful: s.NextCommand != nil || s.NextQuery != nil, SnapshotAdvice: a.SnapshotAdvice,
 		SnapshotHeader: max(0, a.SnapshotHeader), Fuzzy: s.FuzzySnapshots,
 		Names: calls.Names{
 			Apply: cmp.Or(a.Apply, nativeNames.Apply), Query: cmp.Or(a.Query, nativeNames.Query),
@@ -159,8 +179,19 @@ func (s *Spec[M]) subject(a Adapter[M]) *calls.Subject {
 	return subject
 }
 
+// generator returns whichever of plain and next is set, or nil.
+func generator[M any](plain func(*rand.Rand) []byte, next func(*rand.Rand, M, []Exchange) []byte) calls.Generator {
+	switch {
+	case plain != nil:
+		return func(r *rand.Rand, _ any, _ []Exchange) []byte { return plain(r) }
+	case next != nil:
+		return func(r *rand.Rand, own any, past []Exchange) []byte { return next(r, own.(M), past) }
+	}
+	return nil
+}
+
 func (s *Spec[M]) instance(m M, wrapped StateMachine) calls.Instance {
-	in := calls.Instance{Machine: wrapped, State: func() any { return m }, Close: closerOf(wrapped)}
+	in := calls.Instance{Machine: wrapped, Own: m, State: func() any { return m }, Close: closerOf(wrapped)}
 	if s.State != nil {
 		in.State = func() any { return s.State(m) }
 	}

@@ -48,14 +48,10 @@ func (m *machineTest) run(t *testing.T, c Config) {
 	t.Helper()
 	m.suite = newSuite(t, &c)
 	m.describe = m.subject.Text
-	var local []string
 	var failure *calls.Failure
-	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { local, failure = m.subject.IgnoreLocal(dog) })
+	m.watch(t, "a new state machine", func(dog *watchdog.Dog) { failure = m.subject.IgnoreLocal(dog) })
 	if failure != nil {
 		t.Fatal(failure)
-	}
-	if len(local) > 0 {
-		t.Logf("not compared, because they differ between two new state machines: %s", strings.Join(local, ", "))
 	}
 	if name := scriptAt(os.Getenv(envReplay)); name != "" {
 		m.replay(t, name, true)
@@ -78,7 +74,9 @@ func (m *machineTest) run(t *testing.T, c Config) {
 				ran.Load(), m.seeds.n)
 		}
 		if why := m.subject.Vacuous(); why != "" && ran.Load() >= seedsShort && !t.Failed() {
-			t.Error(why)
+			t.Errorf("%s\n%s", why, m.subject.Coverage())
+		} else if !t.Failed() {
+			t.Log(m.subject.Coverage())
 		}
 	})
 	limited := c.Seeds == 0 && os.Getenv("SEAWORTHY_SEEDS") == ""

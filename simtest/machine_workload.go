@@ -125,9 +125,7 @@ func (w *machineWorkload) Caller(n int, c *sim.Choices) sim.Caller {
 			generate = subject.Query
 		}
 		source.Seed(w.seed, draw())
-		w.dog.Enter(watchdog.Call{Replica: -1, Method: "the generator"})
-		defer w.dog.Leave()
-		return sim.Operation{Bytes: append(dst, generate(random)...), Read: read}
+		return sim.Operation{Bytes: append(dst, w.run.Generate(generate, random)...), Read: read}
 	})
 }
 

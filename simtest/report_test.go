@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -75,6 +76,25 @@ func TestMistakenMachine(t *testing.T) {
 	case "file":
 		f, _ := os.Open(".")
 		spec.State = func(*table) any { return struct{ db *os.File }{f} }
+	case "unsafe":
+		spec.State = func(t *table) any { return struct{ root unsafe.Pointer }{unsafe.Pointer(t)} }
+	case "address":
+		spec.State = func(t *table) any { return struct{ root uintptr }{uintptr(unsafe.Pointer(t))} }
+	case "closure":
+		spec.Ignore = []string{"reads"}
+		spec.State = func(t *table) any {
+			return struct {
+				*table
+				next func()
+			}{t, func() {}}
+		}
+	case "meddling", "clumsy":
+		spec.Command, spec.NextCommand = nil, func(r *rand.Rand, t *table, past []simtest.Exchange) []byte {
+			if t.reads++; mistake == "clumsy" {
+				return past[0].Command
+			}
+			return command(r)
+		}
 	case "no-command":
 		spec.Command = nil
 	}
@@ -173,13 +193,28 @@ func TestReportsOfMachine(t *testing.T) {
 		"statistic":  {"query mutates: field reads", "list it in Spec.Ignore"},
 		"invariant":  {"invariant violated: too many keys", commands(3)},
 		"no-effect":  {"no command changed any state"},
-		"file":       {`has a \*os.File in db`, "Set Spec.State"},
+		"file":       {`type \*os.File in db`, "Set Spec.State"},
+		"unsafe":     {`type unsafe.Pointer in root`, "Set Spec.State"},
+		"address":    {`type uintptr in root`, "Set Spec.State"},
+		"meddling":   {"a generator may only read"},
+		"clumsy":     {`the generator panics: .*out of range.*\n\s+simtest_test.TestMistakenMachine`},
 		"no-command": {"the Spec needs Command"},
 	} {
 		t.Run(mistake, func(t *testing.T) {
 			t.Parallel()
 			user{t, "TestMistakenMachine", mistake}.fails(nil, patterns...)
 		})
+	}
+}
+
+func TestPassSaysWhatWasCompared(t *testing.T) {
+	t.Parallel()
+	out, passed := user{t, "TestMistakenMachine", "closure"}.run("SEAWORTHY_SEEDS=1")
+	for _, want := range []string{`compared [1-9]\d+ states with the reference, [1-9]\d* of them just restored; the largest had 8 values`,
+		`not compared: next \(func\(\)\): if it holds`, `table.node \(uint64\): it differs`, `table.reads \(int\): it is in Spec.Ignore`} {
+		if !passed || !regexp.MustCompile(want).MatchString(out) {
+			t.Fatalf("want a pass with %q:\n%s", want, out)
+		}
 	}
 }
 

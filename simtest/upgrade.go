@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -11,12 +12,12 @@ import (
 // upgradeOperations is the number of commands and queries in the longest runs of Upgrade.
 const upgradeOperations = 800
 
-// An UpgradeSpec describes two builds of a state machine to [Upgrade]. Old, New and Command are required.
+// An UpgradeSpec describes two builds of a state machine to [Upgrade]. Old, New, and Command or NextCommand are required.
 //
 // Seeds run in parallel, so the functions are called from several goroutines.
 type UpgradeSpec struct {
 	// Old and New return an empty state machine of each build. The new one must be a [replica.Versioned] that supports
-	// a higher version than the old one. They may have different types, and different digests. A state machine with a
+	// the old one's version or a higher one. They may have different types, and different digests. A state machine with a
 	// Close method is closed at the end of the run.
 	Old, New func() replica.StateMachine
 	// Command returns a random command, and must depend only on its arguments. version is the cluster version in
@@ -24,10 +25,21 @@ type UpgradeSpec struct {
 	Command func(r *rand.Rand, version uint32) []byte
 	// Query, if not nil, returns a random query in the same way.
 	Query func(r *rand.Rand, version uint32) []byte
+	// NextCommand and NextQuery replace Command and Query, as in [Spec]. m is a state machine of the new build.
+	NextCommand, NextQuery func(r *rand.Rand, m replica.StateMachine, past []Exchange) []byte
+	// Agree, if not nil, reports whether the builds may give these different replies to a command or a query before the
+	// version rises, such as an error in other words.
+	Agree func(input, older, newer []byte) bool
 	// Describe, if not nil, formats a command or a query for reports. The default quotes the bytes.
 	Describe func(input []byte) string
 	// Config selects seeds and faults. Its Workload must be nil.
 	Config Config
+}
+
+// upgradeCounts says how much the seeds of a test have compared.
+type upgradeCounts struct {
+	replies, digests atomic.Int64
+	changed          atomic.Bool // a command has changed the digest
 }
 
 // Upgrade tests a rolling upgrade of a state machine. In each seed the cluster starts with the old build. Under faults,
@@ -40,10 +52,18 @@ type UpgradeSpec struct {
 //     log, whichever builds its state has passed through.
 func Upgrade(t *testing.T, spec UpgradeSpec) {
 	t.Helper()
-	if spec.Old == nil || spec.New == nil || spec.Command == nil || spec.Config.Workload != nil {
+	if spec.Old == nil || spec.New == nil || spec.Command == nil && spec.NextCommand == nil || spec.Config.Workload != nil {
 		t.Fatal("simtest: the UpgradeSpec needs Old, New and Command, and its Config must not set Workload")
 	}
 	c := spec.Config
-	c.Workload = func() sim.Workload { return newUpgradeWorkload(&spec) }
+	var counts upgradeCounts
+	t.Cleanup(func() {
+		t.Logf("compared %d replies between the builds, and %d digests with a reference",
+			counts.replies.Load(), counts.digests.Load())
+		if !counts.changed.Load() {
+			t.Log("not compared: the states, because the new build's Digest has never changed")
+		}
+	})
+	c.Workload = func() sim.Workload { return newUpgradeWorkload(&spec, &counts) }
 	runSeeds(t, c, func(seed uint64) *sim.Scenario { return shortScenario(&spec.Config, upgradeOperations, seed) })
 }

@@ -121,9 +121,13 @@ func TestUpgradeSeedsRollBackAndFinish(t *testing.T) {
 	}
 }
 
-func TestUpgradeNeedsAHigherVersion(t *testing.T) {
-	r := simtest.RunUpgrade(ledgerUpgrade(func(*ledgerV2) replica.StateMachine { return &ledgerV1{} }), 1, nil)
-	if r.Verdict != sim.Misuse || !strings.Contains(r.Failure.Detail, "replica.Versioned") {
+func TestUpgradeRefusesALowerVersion(t *testing.T) {
+	spec := ledgerUpgrade(func(*ledgerV2) replica.StateMachine { return &ledgerV1{} })
+	if r := simtest.RunUpgrade(spec, 1, nil); r.Failure != nil {
+		t.Errorf("two builds of one version: %+v", r.Failure)
+	}
+	spec.Old = func() replica.StateMachine { return newLedgerV2() }
+	if r := simtest.RunUpgrade(spec, 1, nil); r.Verdict != sim.Misuse || !strings.Contains(r.Failure.Detail, "replica.Versioned") {
 		t.Errorf("the verdict is %v: %+v", r.Verdict, r.Failure)
 	}
 }

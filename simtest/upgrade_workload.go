@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
@@ -42,11 +43,13 @@ const queriesKept = 4
 // An upgradeWorkload is the sim.Workload of an UpgradeSpec.
 type upgradeWorkload struct {
 	spec    *UpgradeSpec
+	counts  *upgradeCounts
 	subject calls.Subject // for its texts
 	// references apply the log and nothing else. The old one stops when the version rises above oldVersion.
 	references [2]replica.StateMachine
 	oldVersion uint32
 	log        []upgradeEntry // by index
+	past       []Exchange
 	queries    [][]byte
 	snapshots  []*upgradeSnapshot
 	closers    []func()
@@ -62,8 +65,8 @@ type upgradeEntry struct {
 	version uint32
 }
 
-func newUpgradeWorkload(spec *UpgradeSpec) *upgradeWorkload {
-	w := &upgradeWorkload{spec: spec, subject: calls.Subject{Describe: spec.Describe}}
+func newUpgradeWorkload(spec *UpgradeSpec, counts *upgradeCounts) *upgradeWorkload {
+	w := &upgradeWorkload{spec: spec, counts: counts, subject: calls.Subject{Describe: spec.Describe}}
 	w.references = [2]replica.StateMachine{w.open(oldBuild), w.open(newBuild)}
 	_, w.oldVersion = versionsOf(w.references[oldBuild])
 	w.log = []upgradeEntry{{version: 1}}
@@ -101,12 +104,21 @@ func (w *upgradeWorkload) Model() linearizability.Model { return orderModel{&w.s
 // Caller implements sim.Workload.
 func (w *upgradeWorkload) Caller(n int, c *sim.Choices) sim.Caller {
 	return sim.CallerFunc(func(dst []byte) sim.Operation {
-		generate, read := w.spec.Command, w.spec.Query != nil && c.Choose(4) == 3
+		generate, next := w.spec.Command, w.spec.NextCommand
+		read := (w.spec.Query != nil || w.spec.NextQuery != nil) && c.Choose(4) == 3
 		if read {
-			generate = w.spec.Query
+			generate, next = w.spec.Query, w.spec.NextQuery
 		}
 		random := rand.New(rand.NewPCG(uint64(n), uint64(c.Choose(256)<<16|c.Choose(256)<<8|c.Choose(256))))
-		input := generate(random, w.log[len(w.log)-1].version)
+		var input []byte
+		switch {
+		case next == nil:
+			input = generate(random, w.log[len(w.log)-1].version)
+		case w.failure != nil: // The reference may have been closed.
+			input = []byte{0}
+		default:
+			input = next(random, w.references[newBuild], slices.Clip(w.past))
+		}
 		if read {
 			w.queries = append(w.queries[max(0, len(w.queries)+1-queriesKept):], input)
 		}
@@ -155,21 +167,30 @@ func applyEntry(m replica.StateMachine, e core.Entry) (reply []byte) {
 func (w *upgradeWorkload) record(e core.Entry) {
 	older, newer := w.references[oldBuild], w.references[newBuild]
 	r := upgradeEntry{reply: applyEntry(newer, e)}
-	r.version, _ = versionsOf(newer)
+	if r.version, _ = versionsOf(newer); e.Kind == core.EntryCommand {
+		w.past = append(w.past, Exchange{Command: bytes.Clone(e.Data), Reply: r.reply})
+	}
+	agree := func(input, a, b []byte) bool {
+		w.counts.replies.Add(1)
+		return bytes.Equal(a, b) || w.spec.Agree != nil && w.spec.Agree(input, a, b)
+	}
 	if r.digests[newBuild] = newer.Digest(); r.version <= w.oldVersion {
 		const advice = "the new build must behave like the old one until the cluster version rises"
-		if reply := applyEntry(older, e); !bytes.Equal(reply, r.reply) {
+		if reply := applyEntry(older, e); !agree(e.Data, reply, r.reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
 				r.version, calls.Quote(reply), e.Index, w.subject.Text(e.Data), calls.Quote(r.reply), advice)
 		}
 		for _, q := range w.queries {
-			if a, b := older.Query(q, nil), newer.Query(q, nil); !bytes.Equal(a, b) {
+			if a, b := older.Query(q, nil), newer.Query(q, nil); !agree(q, a, b) {
 				w.fail(buildsAgree, "at version %d, after entry %d, %s, the old build answers %s to the query %s, and "+
 					"the new build %s; %s", r.version, e.Index, w.subject.Text(e.Data), calls.Quote(a),
 					w.subject.Text(q), calls.Quote(b), advice)
 			}
 		}
 		r.digests[oldBuild] = older.Digest()
+	}
+	if len(w.log) > 1 && r.digests[newBuild] != w.log[1].digests[newBuild] {
+		w.counts.changed.Store(true)
 	}
 	w.log = append(w.log, r)
 }
@@ -196,6 +217,7 @@ func (p *upgradeProxy) differs(how string) {
 
 func (p *upgradeProxy) checkState() {
 	want := &p.w.log[p.index]
+	p.w.counts.digests.Add(1)
 	if err := replica.Failure(p.machine); err != nil {
 		p.differs(fmt.Sprintf("it has failed: %v", err))
 	} else if version, _ := versionsOf(p.machine); version != want.version {

@@ -21,14 +21,14 @@ import (
 // A Spec describes an FSM of type F. See simtest.Spec for its fields.
 //
 // An FSM has no queries of its own, so Query needs Read, which calls the methods through which your program reads the
-// FSM. Model sees responses as bytes: nothing for nil, a []byte or a string unchanged, "error: " and the message for an
-// error, and anything else as simtest.Format prints it.
+// FSM. Model and NextCommand see responses as bytes: nothing for nil, a []byte or a string unchanged, "error: " and the
+// message for an error, and anything else as simtest.Format prints it.
 type Spec[F raft.FSM] = simtest.Spec[F]
 
 // Run tests an FSM as simtest.Machine does, calling it as [hashicorp.Machine] describes.
 func Run[F raft.FSM](t *testing.T, spec Spec[F]) {
 	t.Helper()
-	if spec.Query != nil && spec.Read == nil {
+	if (spec.Query != nil || spec.NextQuery != nil) && spec.Read == nil {
 		t.Fatal("fsmtest: Spec.Query needs Spec.Read, because an FSM has no method that answers queries")
 	}
 	encode := func(response any) []byte { return reply.Encode(response, simtest.Format) }

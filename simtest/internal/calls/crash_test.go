@@ -65,7 +65,7 @@ func TestCrashesFindMistakesInRecovery(t *testing.T) {
 		"writes the state before the index": "crashes, and opens its files again",
 	} {
 		s := &Subject{Files: true, Names: Names{"Apply", "Query", "Snapshot", "WriteTo", "Restore"},
-			Command: func(r *rand.Rand) []byte { return []byte{byte(1 + r.IntN(9))} },
+			Command: func(r *rand.Rand, _ any, _ []Exchange) []byte { return []byte{byte(1 + r.IntN(9))} },
 			Open: func(dir string) (Instance, error) {
 				l := &ledger{file: filepath.Join(dir, "ledger"), bug: bug}
 				text, err := os.ReadFile(l.file)

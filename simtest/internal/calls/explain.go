@@ -19,6 +19,7 @@ const (
 	kindQueryVaries      = "nondeterministic query"
 	kindIncomplete       = "incomplete snapshot"
 	kindShared           = "snapshot shares memory with live state"
+	kindAliased          = "aliased pointers"
 	kindKeepsOld         = "Restore keeps old state"
 	kindQueryMutates     = "query mutates"
 	kindSnapshotMutates  = "snapshot mutates"
@@ -68,6 +69,7 @@ type explainer struct {
 	original    *Run
 	differences []deep.Difference
 	kind        string
+	alias       deep.Alias // for kindAliased
 }
 
 // classify names the kind of bug. The script is minimal, so every event in it is necessary for the failure.
@@ -89,6 +91,9 @@ func (x *explainer) classify() string {
 		return map[string]string{methodNew: kindConstructor, names.Query: kindQueryMutates,
 			names.Snapshot: kindSnapshotMutates, names.Write: kindSnapshotMutates,
 			methodDiscard: kindSnapshotMutates}[f.method]
+	}
+	if x.blameAlias() {
+		return kindAliased
 	}
 	restored := false
 	for i, e := range x.events {
@@ -132,6 +137,22 @@ func (x *explainer) classify() string {
 	return kindNondeterministic
 }
 
+// blameAlias reports whether a restore has made two objects of one, and a later call has then gone wrong in it.
+func (x *explainer) blameAlias() bool {
+	if f := x.f; f.replica == reference || f.method != x.subject.Names.Apply && f.method != x.subject.Names.Query {
+		return false
+	}
+	within := func(field, outer string) bool { return outer == "" || strings.HasPrefix(field+".", outer+".") }
+	for _, x.alias = range x.separated {
+		if len(x.differences) == 0 || slices.ContainsFunc(x.differences, func(d deep.Difference) bool {
+			return within(d.Field, x.alias[0]) || within(d.Field, x.alias[1])
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
 // keepsInitial reports whether a restored replica has an entry that the constructor made and a command removed.
 func (x *explainer) keepsInitial() bool {
 	if len(x.differences) == 0 || x.differences[0].A != deep.Absent {
@@ -144,6 +165,10 @@ func (x *explainer) keepsInitial() bool {
 func (x *explainer) headline() string {
 	f := x.f
 	switch {
+	case x.kind == kindAliased && x.alias[0] == x.alias[1]:
+		return fmt.Sprintf("%s: two parts of %s share memory", x.kind, fieldText(x.alias[0]))
+	case x.kind == kindAliased:
+		return fmt.Sprintf("%s: %s and %s share memory", x.kind, fieldText(x.alias[0]), fieldText(x.alias[1]))
 	case f.crashed() && (x.kind == kindKeepsOld || x.kind == kindShared):
 		return fmt.Sprintf("%s: %s fails: %s", x.kind, f.method, plain(f.text))
 	case f.crashed() || f.symptom == violated:
@@ -257,7 +282,15 @@ func (x *explainer) rejection() []string {
 // advice says what this kind of bug usually is.
 func (x *explainer) advice() string {
 	n := x.subject.Names
+	if own := x.subject.SnapshotAdvice; own != "" && (x.f.method == n.Snapshot || x.f.method == n.Write ||
+		x.f.method == n.Restore || x.kind == kindIncomplete || x.kind == kindShared || x.kind == kindKeepsOld) {
+		return own
+	}
 	switch x.kind {
+	case kindAliased:
+		return "The state reaches one object in two ways, but a restored state has two copies of it. A later command " +
+			"changes one copy, and the other keeps its old value. Keep the object in one place and refer to it by its " +
+			"key or index, or copy it where it is stored a second time."
 	case kindNondeterministic:
 		return fmt.Sprintf("Two replicas applied the same commands and got different results, so %s depends on something "+
 			"besides the state and the command. %s", n.Apply, x.source())
@@ -348,7 +381,8 @@ func (x *explainer) effect() string {
 				x.subject.Text(f.input), Quote(got), Quote(want))
 		}
 	}
-	if field := x.differences[0].Field; field != "" && !x.subject.ByDigest && x.kind != kindShared {
+	if field := x.differences[0].Field; field != "" && !x.subject.ByDigest && x.kind != kindShared &&
+		x.kind != kindAliased {
 		return fmt.Sprintf("If %s is not replicated state but a cache or a statistic, list it in Spec.Ignore.", field)
 	}
 	return ""
@@ -377,9 +411,8 @@ func (x *explainer) extensions() (scripts []Script) {
 	for _, a := range x.original.answers {
 		queries = append(queries, []byte(a.query))
 	}
-	for random := rand.New(rand.NewPCG(5, 6)); x.subject.Query != nil && len(queries) < inputsMax; {
-		queries = append(queries, slices.Clone(x.subject.Query(random)))
-	}
+	queries = append(queries, inputsAfter(x.subject, x.dog, x.script.Log, x.subject.Query, rand.New(rand.NewPCG(5, 6)),
+		inputsMax-len(queries))...)
 	for _, query := range queries {
 		if !seen[string(query)] && len(seen) < inputsMax {
 			seen[string(query)] = true

@@ -70,7 +70,11 @@ func (f *Failure) Error() string {
 	case failed:
 		return call + " fails: " + plain(f.text)
 	}
-	return plain(f.text)
+	lines := strings.Split(f.text, "\n  ") // It may quote a panic with its stack.
+	for i := range lines {
+		lines[i] = plain(lines[i])
+	}
+	return strings.Join(lines, "\n  ")
 }
 
 // Text formats a command or a query for the user.

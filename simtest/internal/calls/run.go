@@ -2,7 +2,6 @@ package calls
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -29,7 +28,8 @@ type Run struct {
 	fuzzy   bool // see Subject.Fuzzy
 
 	log       []core.Entry
-	results   []result // results[n] is the reference after n entries
+	results   []result   // results[n] is the reference after n entries
+	past      []Exchange // the commands among those entries
 	finished  time.Time
 	replicas  map[int]*replica
 	snapshots map[int]*snapshot
@@ -40,10 +40,11 @@ type Run struct {
 	reached   int              // the highest position of any replica but the reference
 	goroutine string
 
-	steps   []Step // without those that only catch up
-	events  []event
-	work    int // roughly, the number of calls
-	failure *Failure
+	steps     []Step // without those that only catch up
+	events    []event
+	separated []deep.Alias // those that a restore has not kept, if the run keeps details
+	work      int          // roughly, the number of calls
+	failure   *Failure
 }
 
 // A replica is an instance with its position in the log.
@@ -239,7 +240,8 @@ const (
 
 // IsCheck reports whether a call that a watchdog has seen only observes a state machine.
 func IsCheck(method string) bool {
-	return slices.Contains([]string{methodState, methodModel, methodInvariant, methodDue, methodRepeated}, method)
+	return slices.Contains([]string{methodState, methodModel, methodInvariant, methodDue, methodRepeated,
+		methodGenerator}, method)
 }
 
 // call calls f, which is the user's code, and reports whether the run has not failed.
@@ -320,6 +322,7 @@ func (r *Run) advance(n int) bool {
 		}
 		r.results = append(r.results, next)
 		if e.Kind == core.EntryCommand && r.failure == nil {
+			r.past = append(r.past, Exchange{e.Data, next.reply})
 			r.checkCommand(c, e)
 			r.checkInvariant(c, r.subject.Names.Apply)
 		}
@@ -454,19 +457,18 @@ func (r *Run) finishReference() {
 
 // observe returns the state of c.
 func (r *Run) observe(c *replica) (s state) {
-	var handle *deep.Handle
+	var seen deep.Coverage
 	r.call(c, methodState, nil, func() {
 		if m, ok := c.Machine.(digester); ok {
 			s.digest = m.Digest()
 		}
 		if !r.subject.ByDigest {
-			s.sum, handle = deep.Digest(c.State(), r.options(c))
+			s.sum, seen = deep.Digest(c.State(), r.options(c))
 		}
 	})
-	if handle != nil {
-		r.fail(c, &Failure{symptom: misuse, text: fmt.Sprintf("the state machine has a %s in %s, and reflection cannot "+
-			"see what that holds. Set Spec.State to a function that reads the state or, if no replicated state is "+
-			"in there, list the field in Spec.Ignore", handle.Type, cmp.Or(handle.Field, "its state"))})
+	r.subject.coverage.add(seen)
+	if i := slices.IndexFunc(seen.Gaps, func(g deep.Gap) bool { return g.Kind == deep.Opaque }); i >= 0 {
+		r.fail(c, unseen(seen.Gaps[i]))
 	}
 	if r.detail {
 		s.node = r.capture(c)
@@ -483,6 +485,14 @@ func (r *Run) capture(c *replica) (n *deep.Node) {
 	return n
 }
 
+// aliases returns the aliases in the state of c if the run keeps details.
+func (r *Run) aliases(c *replica) (all []deep.Alias) {
+	if r.detail {
+		r.call(c, methodState, nil, func() { all = deep.Aliases(c.State(), r.options(c)) })
+	}
+	return all
+}
+
 // explained returns the state of c if the run keeps details.
 func (r *Run) explained(c *replica) state {
 	if !r.detail {
@@ -496,6 +506,7 @@ func (r *Run) compare(c *replica, method string, input []byte) {
 	if !r.advance(c.at) || r.blind {
 		return
 	}
+	r.subject.coverage.count(method == r.subject.Names.Restore)
 	if got, want := r.observe(c), r.results[c.at].state; got.sum != want.sum || got.digest != want.digest {
 		r.fail(c, &Failure{symptom: stateDiffers, method: method, input: input, gotState: got, wantState: want})
 	}

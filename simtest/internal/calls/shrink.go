@@ -300,8 +300,10 @@ func (s *shrinker) lookAgain() {
 		least := s.best
 		if n%2 == 0 { // Drop one command, and replace another.
 			c := least.clone()
-			if e := &c.Log[len(c.Log)-1-random.IntN(2)*random.IntN(len(c.Log))]; e.Kind == core.EntryCommand {
-				e.Data = slices.Clone(s.subject.Command(random))
+			if i := len(c.Log) - 1 - random.IntN(2)*random.IntN(len(c.Log)); c.Log[i].Kind == core.EntryCommand {
+				for _, command := range inputsAfter(s.subject, s.dog, c.Log[:i], s.subject.Command, random, 1) {
+					c.Log[i].Data = command
+				}
 			}
 			drop := random.IntN(len(c.Log))
 			s.tries = 1
@@ -311,9 +313,9 @@ func (s *shrinker) lookAgain() {
 			continue
 		}
 		r := NewRun(s.subject, s.dog)
-		r.log = RandomLog(s.subject, s.dog, random, 2+random.IntN(fewMax), least.Log[len(least.Log)-1].Time-least.Log[0].Time)
+		r.extend(random, 2+random.IntN(fewMax), least.Log[len(least.Log)-1].Time-least.Log[0].Time)
 		if slices.ContainsFunc(least.Steps, func(step Step) bool { return step.Op != OpApply }) {
-			r.Trials(random, randomQueries(s.subject, random))
+			r.Trials(random, r.inputs(s.subject.Query, random, queriesTried))
 		} else {
 			r.Do(Step{Op: OpApply, Replica: 1, Index: core.Index(len(r.log))})
 		}

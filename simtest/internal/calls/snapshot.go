@@ -8,6 +8,7 @@ import (
 	"time"
 
 	seaworthy "github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
 	"github.com/seaworthy-raft/seaworthy/simtest/internal/watchdog"
 )
 
@@ -21,7 +22,8 @@ type snapshot struct {
 	bytes    []byte
 	err      error
 	panicked *recovered
-	usable   bool // its step has written it, or the state machine has declined to
+	usable   bool         // its step has written it, or the state machine has declined to
+	aliases  []deep.Alias // of the state, if the run keeps details
 }
 
 // finish writes the snapshot if write is set, and closes it.
@@ -49,7 +51,7 @@ func (r *Run) snapshot(c *replica, id int) {
 	if len(c.pending) > 0 || !r.sync(c) { // A replica takes one snapshot at a time.
 		return
 	}
-	s := &snapshot{replica: c.id, at: c.at}
+	s := &snapshot{replica: c.id, at: c.at, aliases: r.aliases(c)}
 	method := r.subject.Names.Snapshot
 	r.note(event{op: OpSnapshot, replica: c.id, snapshot: s})
 	ok := r.call(c, method, nil, func() {
@@ -112,6 +114,12 @@ func (r *Run) restore(c *replica, id int) {
 	}
 	c.restoring = true
 	r.commit(c)
+	kept := r.aliases(c)
+	for _, alias := range s.aliases {
+		if r.failure == nil && !slices.Contains(kept, alias) {
+			r.separated = append(r.separated, alias)
+		}
+	}
 	for r.fuzzy && c.at < s.written && r.failure == nil { // Until then, its states and replies may be anything.
 		r.apply(c, c.at+1)
 	}

@@ -117,6 +117,12 @@ func isBinary(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) }
 // stepLines tells what the replicas do. suspect is as in snapshotText.
 func (r *Run) stepLines(suspect bool) (lines []string) {
 	names, busy := r.subject.Names, map[int]bool{}
+	by := func(method string) string {
+		if r.subject.SnapshotAdvice != "" { // The user has written no such method.
+			return ""
+		}
+		return " (" + method + ")"
+	}
 	for _, e := range r.events {
 		who, line := r.name(e.replica), ""
 		switch e.op {
@@ -135,9 +141,9 @@ func (r *Run) stepLines(suspect bool) (lines []string) {
 				line = fmt.Sprintf("%s is asked the query %s.", who, r.subject.Text(e.input))
 			}
 		case OpSnapshot:
-			line = fmt.Sprintf("%s takes a snapshot (%s).", who, names.Snapshot)
+			line = fmt.Sprintf("%s takes a snapshot%s.", who, by(names.Snapshot))
 		case OpWrite:
-			line = fmt.Sprintf("%s writes its snapshot (%s): %s", who, names.Write, r.snapshotText(e.snapshot, suspect))
+			line = fmt.Sprintf("%s writes its snapshot%s: %s", who, by(names.Write), r.snapshotText(e.snapshot, suspect))
 		case OpSync:
 			line = who + " makes its state durable (Sync)."
 		case OpCrash:
@@ -148,7 +154,7 @@ func (r *Run) stepLines(suspect bool) (lines []string) {
 			if !busy[e.replica] {
 				who += ", a new replica,"
 			}
-			line = fmt.Sprintf("%s restores the snapshot of %s (%s).", who, r.name(e.snapshot.replica), names.Restore)
+			line = fmt.Sprintf("%s restores the snapshot of %s%s.", who, r.name(e.snapshot.replica), by(names.Restore))
 		}
 		busy[e.replica] = true
 		lines = append(lines, line)

@@ -2,7 +2,7 @@ package calls
 
 import (
 	"io"
-	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -30,6 +30,7 @@ type (
 // An Instance is one copy of the state machine under test. The functions other than State may be nil.
 type Instance struct {
 	Machine Machine
+	Own     any                       // the user's value, for generators
 	State   func() any                // returns what reflection should look at
 	Read    func(query []byte) []byte // replaces Machine.Query
 	Check   func() error              // the invariant
@@ -49,6 +50,8 @@ type Subject struct {
 	Names Names
 	// SnapshotHeader is the number of bytes that an adapter writes before the user's snapshot.
 	SnapshotHeader int
+	// SnapshotAdvice, if not empty, says that the adapter makes the snapshots, and what they cannot keep.
+	SnapshotAdvice string
 	// ByDigest makes Machine's Digest method the only judge of whether states are equal. Reflection then only explains.
 	ByDigest bool
 	// Fuzzy allows a snapshot to include the effects of entries that were applied before it was written.
@@ -57,33 +60,40 @@ type Subject struct {
 	NewModel func() linearizability.Model // may be nil
 	Describe func(input []byte) string    // may be nil
 	// Command and Query, if not nil, generate inputs that are valid anywhere in a log.
-	Command, Query func(*rand.Rand) []byte
+	Command, Query Generator
+	// Stateful gives the generators the reference and its past.
+	Stateful bool
 
+	coverage                   coverage
 	changed, declined, written atomic.Bool
 	blocked                    atomic.Int32 // counts the calls that waited for a snapshot to be written
 }
 
-// IgnoreLocal adds to Ignore the fields that differ between two new instances, such as a node ID or a start time, and
-// returns them. Call it before any run.
-func (s *Subject) IgnoreLocal(dog *watchdog.Dog) (fields []string, failure *Failure) {
+// IgnoreLocal adds to Ignore the fields that differ between two new instances, such as a node ID or a start time.
+// Call it before any run.
+func (s *Subject) IgnoreLocal(dog *watchdog.Dog) *Failure {
 	const fieldsMax = 32
 	r := NewRun(s, dog)
 	defer r.Close()
 	r.blind = true
 	a, b := r.replica(reference), r.replica(1)
 	if r.observe(a); r.failure != nil {
-		return nil, r.failure
+		return r.failure
 	}
 	one, other := r.capture(a), r.capture(b)
 	if r.failure != nil {
-		return nil, r.failure
+		return r.failure
 	}
 	for _, d := range deep.Diff(one, other, fieldsMax) {
+		isAddress := func(g deep.Gap) bool { return g.Kind == deep.Address && g.Field == d.Field }
+		if i := slices.IndexFunc(s.coverage.Gaps, isAddress); i >= 0 {
+			return unseen(s.coverage.Gaps[i])
+		}
 		if d.Field != "" && d.Field == d.Path { // A whole map must not be ignored because of one entry.
-			fields, s.Ignore = append(fields, d.Field), append(s.Ignore, "."+d.Field)
+			s.coverage.local, s.Ignore = append(s.coverage.local, d.Field), append(s.Ignore, "."+d.Field)
 		}
 	}
-	return fields, nil
+	return nil
 }
 
 // Vacuous returns the reason why the runs so far have tested nothing, or "".

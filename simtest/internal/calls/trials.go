@@ -14,6 +14,8 @@ const (
 	transfers = 4
 	// window is the number of consecutive states of which Trials restores a snapshot.
 	window = 16
+	// queriesTried is the number of queries that are generated for a short log.
+	queriesTried = 4
 )
 
 // Trials takes new replicas through the run's log, in the ways that a short simulation reaches only by luck: snapshots
@@ -136,20 +138,13 @@ func Search(s *Subject, dog *watchdog.Dog, log []core.Entry, queries [][]byte, t
 func Explore(s *Subject, dog *watchdog.Dog, random *rand.Rand, logs int, gap uint64) *Run {
 	for ; logs > 0 && s.Command != nil; logs-- {
 		r := NewRun(s, dog)
-		r.log = RandomLog(s, dog, random, 4+random.IntN(window-3), gap)
-		r.Trials(random, randomQueries(s, random))
+		r.extend(random, 4+random.IntN(window-3), gap)
+		r.Trials(random, r.inputs(s.Query, random, queriesTried))
 		if r.Close(); r.failure != nil {
 			return r
 		}
 	}
 	return nil
-}
-
-func randomQueries(s *Subject, random *rand.Rand) (queries [][]byte) {
-	for len(queries) < 4 && s.Query != nil {
-		queries = append(queries, slices.Clone(s.Query(random)))
-	}
-	return queries
 }
 
 // Later returns a script in which a replica applies log at a later second of real time than the reference. Other
@@ -173,23 +168,4 @@ func Play(s *Subject, dog *watchdog.Dog, script Script, tries int) *Run {
 		}
 	}
 	return nil
-}
-
-// RandomLog returns n generated commands, or nil if the generator panics. Log time advances by up to gap between two of
-// them.
-func RandomLog(s *Subject, dog *watchdog.Dog, random *rand.Rand, n int, gap uint64) (log []core.Entry) {
-	dog.Enter(watchdog.Call{Replica: -1, Method: "the generator"})
-	defer dog.Leave()
-	_ = protect(func() { log = randomLog(s, random, n, gap) })
-	return log
-}
-
-func randomLog(s *Subject, random *rand.Rand, n int, gap uint64) []core.Entry {
-	log, time := make([]core.Entry, n), uint64(0)
-	for i := range log {
-		time += random.Uint64N(gap+1) >> random.IntN(4)
-		log[i] = core.Entry{EntryID: core.EntryID{Term: 1, Index: core.Index(i + 1)}, Kind: core.EntryCommand, Time: time,
-			Data: slices.Clone(s.Command(random))}
-	}
-	return log
 }

@@ -3,16 +3,21 @@ package deep
 import (
 	"bytes"
 	"container/list"
+	"fmt"
 	"log"
 	"math"
 	"math/big"
+	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+	"unsafe"
+	"weak"
 )
 
 type ring struct {
@@ -102,6 +107,10 @@ func TestDifferences(t *testing.T) {
 		{map[string]int{"a": 1}, map[string]int{}, Difference{`["a"]`, "", "1", Absent}},
 		{guardedOf(1), guardedOf(2), Difference{"count", "count", "1", "2"}},
 		{guardedOf(1, "a", "b"), guardedOf(1, "b", "a"), Difference{"order", "order", `["a", "b"]`, `["b", "a"]`}},
+		{uintptr(1), uintptr(2), Difference{"", "", "1", "2"}},
+		{regexp.MustCompile("a"), regexp.MustCompile("b"), Difference{"", "", `"a"`, `"b"`}},
+		{big.NewFloat(1), big.NewFloat(1 + 0x1p-50), Difference{"", "", `"0x.8p+1"`, `"0x.8000000000002p+1"`}},
+		{atomicOf(1), atomicOf(2), Difference{"", "", "1", "2"}},
 		{long + "a", long + "b", Difference{"", "", "…" + long[:50] + `a"`, "…" + long[:50] + `b"`}},
 	} {
 		a, _ := Digest(c.a, Options{})
@@ -135,14 +144,92 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-func TestOpenFileIsReported(t *testing.T) {
+func atomicOf(n int) *atomic.Pointer[int] {
+	var p atomic.Pointer[int]
+	p.Store(&n)
+	return &p
+}
+
+func TestDepthHasNoLimit(t *testing.T) {
+	sum := func(name string) uint64 {
+		head := &ring{name: name}
+		for range 20_000 {
+			head = &ring{next: head}
+		}
+		sum, _ := Digest(head, Options{})
+		return sum
+	}
+	if sum("a") == sum("b") {
+		t.Error("the end of a long list is not compared")
+	}
+}
+
+// _Ctype_char has the name that cgo gives to C.char.
+type _Ctype_char int8
+
+func TestGapsAreReported(t *testing.T) {
 	f, err := os.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, h := Digest(struct{ out, data *os.File }{os.Stderr, f}, Options{}); h == nil || *h != (Handle{"data", "*os.File"}) {
-		t.Errorf("the handle is %v", h)
+	type box[T any] struct{ in T }
+	n := new(1)
+	kinds := map[GapKind]string{Opaque: "opaque", Address: "address", Skipped: "skipped", Ignored: "ignored"}
+	for _, c := range []struct {
+		v    any
+		want string
+	}{
+		{struct{ out, data *os.File }{os.Stderr, f}, "opaque data *os.File"},
+		{box[unsafe.Pointer]{unsafe.Pointer(n)}, "opaque in unsafe.Pointer"},
+		{box[*unsafe.Pointer]{new(unsafe.Pointer(n))}, "opaque in *unsafe.Pointer"},
+		{box[[2]unsafe.Pointer]{[2]unsafe.Pointer{1: unsafe.Pointer(n)}}, "opaque in unsafe.Pointer"},
+		{map[int]box[any]{1: {unsafe.Pointer(n)}}, "opaque in unsafe.Pointer"},
+		{box[weak.Pointer[int]]{weak.Make(n)}, "opaque in.u unsafe.Pointer"},
+		{box[*_Ctype_char]{new(_Ctype_char)}, "opaque in *deep._Ctype_char"},
+		{box[uintptr]{7}, "address in uintptr"},
+		{[]box[func()]{{func() {}}, {func() {}}}, "skipped in func()"},
+		{box[map[int]func()]{map[int]func(){1: func() {}}}, "skipped in func()"},
+		{box[chan int]{make(chan int)}, "skipped in chan int"},
+		{box[any]{rand.NewPCG(1, 2)}, "skipped in *rand.PCG"},
+		{box[sync.Once]{}, "skipped in sync.Once"},
+		{struct{ hits int }{}, "ignored hits int"},
+		{box[box[unsafe.Pointer]]{}, ""},
+		{struct{ hits unsafe.Pointer }{unsafe.Pointer(n)}, "ignored hits unsafe.Pointer"},
+		{guardedOf(1, "a"), ""},
+		{atomicOf(1), ""},
+	} {
+		_, seen := Digest(c.v, Options{Ignore: []string{"hits"}})
+		var got []string
+		for _, g := range seen.Gaps {
+			got = append(got, fmt.Sprint(kinds[g.Kind], " ", g.Field, " ", g.Type))
+		}
+		if strings.Join(got, "; ") != c.want {
+			t.Errorf("%T: %q, want %q", c.v, got, c.want)
+		}
+	}
+	if _, seen := Digest(map[string][]int{"abc": {1, 2}}, Options{}); seen.Values != 3 || seen.Bytes != 3 {
+		t.Errorf("the coverage is %+v", seen)
+	}
+}
+
+func TestAliases(t *testing.T) {
+	type pair[A, B any] struct {
+		a A
+		b B
+	}
+	n, table, items, text := new(1), map[int]int{}, []int{1, 2, 3}, []byte("abc")
+	inner := &pair[int, *int]{}
+	inner.b = &inner.a
+	for i, v := range []any{pair[*int, *int]{n, n}, pair[map[int]int, map[int]int]{table, table}, inner,
+		pair[[]int, *int]{items, &items[1]}, pair[*int, []int]{&items[1], items}, pair[[]int, []int]{items[:0], items[1:]},
+		pair[[]byte, []byte]{text, text[1:2]}, pair[any, map[int]*int]{n, map[int]*int{1: n}}} {
+		if got := Aliases(v, Options{}); !slices.Equal(got, []Alias{{"a", "b"}}) {
+			t.Errorf("%d, %T: %q", i, v, got)
+		}
+	}
+	if got := Aliases(pair[[]*int, [][]int]{[]*int{n, new(1), nil, nil}, [][]int{items, {1}, {}, {}}}, Options{}); got != nil {
+		t.Errorf("without aliases: %q", got)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"container/list"
 	"fmt"
+	"math/big"
 	"os"
 	"path"
 	"reflect"
@@ -15,7 +16,7 @@ import (
 
 // skippedPackages hold types that are never replicated state. A path also stands for the packages below it.
 var skippedPackages = []string{
-	"sync", "context", "log", "testing", "expvar", "net/http", "regexp", "math/rand",
+	"sync", "context", "log", "testing", "expvar", "net/http", "math/rand",
 	"golang.org/x/sync", "golang.org/x/time/rate",
 	"go.uber.org/zap", "github.com/sirupsen/logrus", "github.com/rs/zerolog", "github.com/go-logr/logr",
 	"github.com/hashicorp/go-hclog", "github.com/hashicorp/go-metrics", "github.com/armon/go-metrics",
@@ -39,15 +40,17 @@ func within(pkg string, packages []string) bool {
 
 // A structInfo says how to walk a struct type.
 type structInfo struct {
-	skipped bool
-	special special // if not nil, it replaces the walk of the fields
-	fields  []field
-	nested  bool // some field is not a scalar
+	skipped    bool
+	incomplete bool    // it stands for a C type that is only declared
+	special    special // if not nil, it replaces the walk of the fields
+	fields     []field
+	nested     bool // some field is not a scalar
 }
 
 type field struct {
-	index int
-	name  string
+	index  int
+	name   string
+	hidden bool // its type cannot be compared
 }
 
 // A special walks an addressable struct by its meaning.
@@ -62,23 +65,42 @@ func infoOf(t reflect.Type) *structInfo {
 	info := &structInfo{skipped: isSkippedStruct(t), special: specialFor(t)}
 	for i := range t.NumField() {
 		f := t.Field(i)
+		info.incomplete = info.incomplete || f.Type.PkgPath() == "runtime/cgo" && f.Type.Name() == "Incomplete"
 		generated := f.Name == "XXX_sizecache" || f.Name == "sizeCache" && t.Field(0).Name == "state" // by protoc
-		if f.Name != "_" && !generated && !hasNoState(f.Type) {
-			info.fields = append(info.fields, field{i, f.Name})
-			info.nested = info.nested || !isScalar(f.Type.Kind())
+		if f.Name != "_" && !generated && !isLock(f.Type) {
+			hidden := isHidden(f.Type)
+			info.fields = append(info.fields, field{i, f.Name, hidden})
+			info.nested = info.nested || !hidden && !isScalar(f.Type.Kind())
 		}
 	}
 	infos.Store(t, info)
 	return info
 }
 
-// hasNoState reports whether a field of type t is left out altogether.
-func hasNoState(t reflect.Type) bool {
+// lockTypes hold no data, so that nobody needs to be told that they are skipped.
+var lockTypes = []string{"sync.Mutex", "sync.RWMutex", "sync.WaitGroup", "sync.Cond", "sync.Locker",
+	"google.golang.org/protobuf/internal/impl.MessageState"}
+
+func isLock(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return slices.Contains(lockTypes, t.PkgPath()+"."+t.Name())
+}
+
+// isForeign reports whether the pointer type t points to C's memory, of which Go knows at most the first element.
+func isForeign(t reflect.Type) bool {
+	t = t.Elem()
+	return strings.HasPrefix(t.Name(), "_Ctype_") || t.Kind() == reflect.Struct && infoOf(t).incomplete
+}
+
+// isHidden reports whether a field of type t is left out altogether.
+func isHidden(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	switch t.Kind() {
-	case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Uintptr:
+	case reflect.Chan, reflect.Func, reflect.UnsafePointer:
 		return true
 	case reflect.Struct, reflect.Interface:
 		return isSkippedStruct(t)
@@ -117,7 +139,11 @@ func specialFor(t reflect.Type) special {
 		return func(w *walker, v reflect.Value) (uint64, *Node) { return w.walk(v.FieldByName("Value")) }
 	case name == "os.File" || name == "database/sql.DB" || within(pkg, handlePackages) && hasMethod(t, "Close"):
 		return walkHandle
-	case (pkg == "math/big" || name == "strings.Builder") && hasMethod(t, "String"):
+	case name == "math/big.Float": // String would round it
+		return func(w *walker, v reflect.Value) (uint64, *Node) {
+			return w.walk(reflect.ValueOf(v.Addr().Interface().(*big.Float).Text('p', 0)))
+		}
+	case (pkg == "math/big" || name == "strings.Builder" || name == "regexp.Regexp") && hasMethod(t, "String"):
 		return walkString
 	case pkg == "sync/atomic" && hasMethod(t, "Load"):
 		return func(w *walker, v reflect.Value) (uint64, *Node) {
@@ -125,6 +151,10 @@ func specialFor(t reflect.Type) special {
 		}
 	case path.Base(pkg) == "btree":
 		return treeWalker(t)
+	case strings.Contains(pkg, "/go-immutable-radix") && strings.HasPrefix(t.Name(), "Tree") && isRadix(reflect.PointerTo(t)):
+		return func(w *walker, v reflect.Value) (uint64, *Node) { return w.radix(v.Addr()) }
+	case strings.Contains(pkg, "/go-memdb") && t.Name() == "MemDB" && isMemDB(t):
+		return walkMemDB
 	}
 	return nil
 }
@@ -160,8 +190,8 @@ func walkList(w *walker, v reflect.Value) (uint64, *Node) {
 }
 
 func walkHandle(w *walker, v reflect.Value) (uint64, *Node) {
-	if f, _ := v.Addr().Interface().(*os.File); w.handle == nil && f != os.Stdout && f != os.Stderr {
-		w.handle = &Handle{strings.Join(w.fields, "."), v.Addr().Type().String()}
+	if f, _ := v.Addr().Interface().(*os.File); f != os.Stdout && f != os.Stderr {
+		w.note(Opaque, v.Addr().Type())
 	}
 	return w.word("nil")
 }

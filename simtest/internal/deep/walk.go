@@ -1,8 +1,8 @@
 // Package deep hashes, compares and prints Go values by reflection, including their unexported fields.
 //
 // It looks at what a value means rather than at how it is laid out. Addresses, capacities, the order of a map, and
-// whether an empty map or slice is nil make no difference. Locks, channels, functions, loggers and metrics are skipped.
-// Cycles are allowed, and the cost is linear in the size of the value.
+// whether an empty map or slice is nil make no difference. Locks are skipped, and whatever else cannot be compared
+// is reported as a [Gap]. Cycles are allowed, there is no limit on size or depth, and the cost is linear in the size.
 package deep
 
 import (
@@ -26,18 +26,15 @@ type Options struct {
 	Dir string
 }
 
-// A Handle is an open file or database in a value, whose contents reflection cannot see.
-type Handle struct{ Field, Type string }
-
-// Digest returns a hash of v, and the first handle in it, if any.
-func Digest(v any, o Options) (uint64, *Handle) {
+// Digest returns a hash of v, and says what the hash covers.
+func Digest(v any, o Options) (uint64, Coverage) {
 	w := walker{Options: o}
 	sum, _ := w.walk(reflect.ValueOf(v))
 	if w.cyclic { // The hash of a cycle depends on where it was entered, and so on the order of maps.
 		w = walker{Options: o, sorted: true}
 		sum, _ = w.walk(reflect.ValueOf(v))
 	}
-	return sum, w.handle
+	return sum, w.Coverage
 }
 
 // Capture returns an immutable copy of v, to compare and print later.
@@ -51,13 +48,15 @@ func Capture(v any, o Options) *Node {
 // scalar.
 type walker struct {
 	Options
+	Coverage
 	build   bool // make nodes as well as hashes
 	sorted  bool // visit maps in a fixed order
 	shallow int  // if not zero, 1 + the number of references that may still be followed
 	seen    map[reference]visit
 	fields  []string // the path to the current value
 	cyclic  bool
-	handle  *Handle
+	handles map[uint64]*any // the values of cgo handles
+	places  *places         // if not nil, it collects aliases
 }
 
 // A reference identifies the target of a pointer, map or slice.
@@ -75,6 +74,9 @@ type visit struct {
 
 // walk returns the hash of v and, if w.build is set, its node.
 func (w *walker) walk(v reflect.Value) (uint64, *Node) {
+	if w.places != nil {
+		w.places.visit(v, w.fields)
+	}
 	switch v.Kind() {
 	case reflect.Invalid:
 		return w.word("nil")
@@ -84,6 +86,8 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 		return w.leaf(uint64(v.Int()), func() string { return strconv.FormatInt(v.Int(), 10) })
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return w.leaf(v.Uint(), func() string { return strconv.FormatUint(v.Uint(), 10) })
+	case reflect.Uintptr:
+		return w.address(v)
 	case reflect.Float32, reflect.Float64:
 		f := v.Float() + 0 // turns -0 into 0
 		if math.IsNaN(f) {
@@ -97,6 +101,7 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 		if w.Dir != "" {
 			s = strings.ReplaceAll(s, w.Dir, "$DIR")
 		}
+		w.Bytes += len(s)
 		return w.leaf(digest.String(uint64(len(s)), s), func() string { return strconv.Quote(s) })
 	case reflect.Interface:
 		return w.dynamic(v.Elem())
@@ -107,6 +112,7 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			b := v.Bytes()
+			w.Bytes += len(b)
 			return w.leaf(digest.Bytes(uint64(len(b)), b), func() string { return strconv.Quote(string(b)) })
 		}
 		if v.Len() == 0 || isScalar(v.Type().Elem().Kind()) {
@@ -119,21 +125,18 @@ func (w *walker) walk(v reflect.Value) (uint64, *Node) {
 		}
 		return w.follow(v, 0)
 	case reflect.Pointer:
-		if isSkipped(v.Type()) {
-			break
+		if !v.IsNil() && !isSkipped(v.Type()) && !isForeign(v.Type()) {
+			return w.follow(v, 0)
 		}
-		if v.IsNil() {
-			return w.word("nil")
-		}
-		return w.follow(v, 0)
 	}
-	return w.word("nil") // the same as an interface that has not been set
+	return w.skip(v)
 }
 
 func isScalar(k reflect.Kind) bool { return k <= reflect.Complex128 || k == reflect.String }
 
 // leaf returns a value without parts. text is called only if a node is needed.
 func (w *walker) leaf(value uint64, text func() string) (uint64, *Node) {
+	w.Values++
 	sum := digest.Finish(digest.Word(uint64(shapeLeaf), value))
 	if !w.build {
 		return sum, nil
@@ -148,7 +151,7 @@ func (w *walker) word(text string) (uint64, *Node) {
 // dynamic walks the content of an interface, whose type counts: JSON, for one, turns an int into a float64.
 func (w *walker) dynamic(v reflect.Value) (uint64, *Node) {
 	if !v.IsValid() || isSkipped(v.Type()) {
-		return w.word("nil")
+		return w.skip(v)
 	}
 	sum, n := w.walk(v)
 	name := v.Type().String()
@@ -170,7 +173,11 @@ func (w *walker) follow(v reflect.Value, length int) (sum uint64, n *Node) {
 		defer func() { w.shallow++ }()
 	}
 	ref := reference{v.UnsafePointer(), v.Type(), length}
-	if was, ok := w.seen[ref]; ok && was.done {
+	was, ok := w.seen[ref]
+	if ok && w.places != nil && v.Kind() == reflect.Pointer {
+		w.places.visit(v.Elem(), w.fields)
+	}
+	if ok && was.done {
 		return was.sum, was.node
 	} else if ok {
 		w.cyclic = true
@@ -248,7 +255,7 @@ const keyBytesMax = 80
 func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 	info := infoOf(v.Type())
 	if info.skipped {
-		return w.word("nil")
+		return w.skip(v)
 	}
 	if !v.CanAddr() && (info.special != nil || info.nested) {
 		own := reflect.New(v.Type()).Elem()
@@ -261,7 +268,11 @@ func (w *walker) structure(v reflect.Value) (uint64, *Node) {
 	sum, parts := uint64(0), []part(nil)
 	for _, f := range info.fields {
 		w.fields = append(w.fields, f.name)
-		if !w.ignored() {
+		if w.ignored() {
+			w.note(Ignored, v.Field(f.index).Type())
+		} else if f.hidden {
+			w.noteSkipped(v.Field(f.index))
+		} else {
 			one, n := w.walk(readable(v.Field(f.index)))
 			if sum = digest.Word(sum, one); w.build {
 				parts = append(parts, part{f.name, n})

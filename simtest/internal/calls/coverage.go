@@ -1,0 +1,66 @@
+package calls
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/seaworthy-raft/seaworthy/simtest/internal/deep"
+)
+
+// coverage is what the runs of a subject have compared.
+type coverage struct {
+	mu               sync.Mutex
+	deep.Coverage             // the largest state, and the gaps in any
+	states, restored int      // comparisons with the reference, and those that followed a restore
+	local            []string // the fields that differ between two new instances
+}
+
+func (c *coverage) add(seen deep.Coverage) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.Values, c.Bytes = max(c.Values, seen.Values), max(c.Bytes, seen.Bytes)
+	for _, g := range seen.Gaps {
+		c.Add(g)
+	}
+}
+
+func (c *coverage) count(restored bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.states++; restored {
+		c.restored++
+	}
+}
+
+// unseen returns the failure for data that the comparison cannot reach. A test that went on would prove nothing.
+func unseen(g deep.Gap) *Failure {
+	return &Failure{symptom: misuse, text: fmt.Sprintf("the state machine has a value of type %s in %s, and reflection "+
+		"cannot see what that holds. Set Spec.State to a function that reads the state or, if no "+
+		"replicated state is in there, list the field in Spec.Ignore", g.Type, cmp.Or(g.Field, "its state"))}
+}
+
+// Coverage says how much state the runs so far have compared, and lists all that they have not.
+func (s *Subject) Coverage() string {
+	c := &s.coverage
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var lines []string
+	for _, g := range c.Gaps {
+		why := "if it holds replicated state, set Spec.State"
+		switch {
+		case g.Kind == deep.Ignored && slices.Contains(c.local, g.Field):
+			why = "it differs between two new state machines"
+		case g.Kind == deep.Ignored:
+			why = "it is in Spec.Ignore"
+		case g.Kind == deep.Address:
+			why = "only its number was compared; if that refers to replicated state, set Spec.State"
+		}
+		lines = append(lines, fmt.Sprintf("\nnot compared: %s (%s): %s", cmp.Or(g.Field, "a part of the state"), g.Type, why))
+	}
+	slices.Sort(lines)
+	return fmt.Sprintf("compared %d states with the reference, %d of them just restored; the largest had %d values, "+
+		"and up to %d bytes were in strings%s", c.states, c.restored, c.Values, c.Bytes, strings.Join(lines, ""))
+}
