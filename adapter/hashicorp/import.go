@@ -20,23 +20,26 @@ import (
 //
 // Entries after the snapshot are not imported. So stop the writes to the old cluster, and call Barrier and then
 // Snapshot on its leader first. Log indexes and terms continue above the snapshot's.
+//
+// Import fails if the latest snapshot is damaged or unfinished, because an older one would lose writes. A
+// raft.FileSnapshotStore leaves such a snapshot out of its list, so Import also reads that store's directory.
 func Import(from raft.SnapshotStore, c server.Config, address string) (*raft.SnapshotMeta, error) {
 	if c.ID == 0 || c.Cluster == 0 || c.Dir == "" || c.Tick < 0 {
 		return nil, errors.New("hashicorp: an import needs the ID, Cluster and Dir of the server.Config, and a valid Tick")
 	}
-	all, err := from.List()
+	latest, err := latestSnapshot(from)
 	if err != nil {
-		return nil, fmt.Errorf("hashicorp: list snapshots: %w", err)
+		return nil, fmt.Errorf("hashicorp: %w", err)
 	}
-	if len(all) == 0 {
-		return nil, errors.New("hashicorp: the store has no snapshot; call Snapshot on the old cluster's leader")
-	}
-	// An older snapshot must not take the place of a damaged one, because writes would be lost.
-	meta, content, err := from.Open(all[0].ID)
+	meta, content, err := from.Open(latest.ID)
 	if err != nil {
-		return nil, fmt.Errorf("hashicorp: open snapshot %s: %w", all[0].ID, err)
+		return nil, fmt.Errorf("hashicorp: open snapshot %s: %w", latest.ID, err)
 	}
 	defer content.Close()
+	if meta.Index != latest.Index || meta.Term != latest.Term {
+		return nil, fmt.Errorf("hashicorp: the store has opened a snapshot of index %d in place of %s, which has index %d",
+			meta.Index, latest.ID, latest.Index)
+	}
 	last := core.EntryID{Term: core.Term(meta.Term), Index: core.Index(meta.Index)}
 	now := uint64(time.Now().UnixNano() / int64(cmp.Or(c.Tick, tickDefault)))
 	err = server.Import(c.Dir, c.Cluster, core.Member{ID: c.ID, Address: address}, last, now, &sized{content, meta.Size})

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,5 +99,56 @@ func TestImportRefusesDamage(t *testing.T) {
 	}
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
 		t.Errorf("the failed imports left %v", files)
+	}
+}
+
+// reversed wraps a store, and lists the oldest snapshot first.
+type reversed struct{ raft.SnapshotStore }
+
+func (r reversed) List() ([]*raft.SnapshotMeta, error) {
+	all, err := r.SnapshotStore.List()
+	slices.Reverse(all)
+	return all, err
+}
+
+func TestImportNeverTakesAnOlderSnapshot(t *testing.T) {
+	edit := func(dir, old, new string) error {
+		text, err := os.ReadFile(filepath.Join(dir, "meta.json"))
+		return errors.Join(err, os.WriteFile(filepath.Join(dir, "meta.json"), []byte(strings.Replace(string(text), old, new, 1)), 0o600))
+	}
+	for name, damage := range map[string]func(older, latest string) error{
+		"none":            func(older, _ string) error { return os.Remove(filepath.Join(older, "state.bin")) },
+		"truncated":       func(_, latest string) error { return os.Truncate(filepath.Join(latest, "meta.json"), 20) },
+		"missing":         func(_, latest string) error { return os.Remove(filepath.Join(latest, "meta.json")) },
+		"unknown version": func(_, latest string) error { return edit(latest, `"Version":1`, `"Version":9`) },
+		"lower index":     func(_, latest string) error { return edit(latest, `"Index":200`, `"Index":20`) },
+		"wrong index":     func(_, latest string) error { return edit(latest, `"Index":200`, `"Index":150`) },
+		"lower term":      func(_, latest string) error { return edit(latest, `"Term":3`, `"Term":2`) },
+		"higher index":    func(older, _ string) error { return edit(older, `"Index":100`, `"Index":900`) },
+		"another ID":      func(older, latest string) error { return edit(latest, filepath.Base(latest), filepath.Base(older)) },
+		"unfinished":      func(_, latest string) error { return os.Rename(latest, latest+".tmp") },
+		"renamed":         func(_, latest string) error { return os.Rename(latest, filepath.Join(latest, "..", "x.tmp")) },
+		"link": func(_, latest string) error {
+			moved := filepath.Join(latest, "..", "..", "moved")
+			return errors.Join(os.Rename(latest, moved), os.Symlink(moved, latest))
+		},
+	} {
+		old := t.TempDir()
+		store, err := raft.NewFileSnapshotStore(old, 2, io.Discard)
+		must(t, err)
+		var dirs []string
+		for _, index := range []uint64{100, 200} {
+			sink, err := store.Create(raft.SnapshotVersionMax, index, 3, raft.Configuration{}, 1, nil)
+			must(t, err)
+			must(t, sink.Close())
+			dirs = append(dirs, filepath.Join(old, "snapshots", sink.ID()))
+		}
+		must(t, damage(dirs[0], dirs[1]))
+		for _, from := range []raft.SnapshotStore{store, reversed{store}} {
+			meta, err := hashicorp.Import(from, server.Config{ID: 1, Cluster: 0x5ea, Dir: t.TempDir()}, "127.0.0.1:1")
+			if (err == nil) != (name == "none") || err == nil && meta.Index != 200 {
+				t.Errorf("%s, %T: imported %+v, %v", name, from, meta, err)
+			}
+		}
 	}
 }
