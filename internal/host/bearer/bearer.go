@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // attemptsMax bounds the attempts of one request, even if the tokens never stop changing.
@@ -55,10 +57,22 @@ func (t *Transport) RoundTrip(q *http.Request) (*http.Response, error) {
 func (t *Transport) next(refused []string) (string, bool) {
 	if t.Tokens != nil {
 		for _, token := range t.Tokens() {
+			token = sendable(token)
 			if value := "Bearer " + token; token != "" && !slices.Contains(refused, value) {
 				return value, true
 			}
 		}
 	}
 	return "", false
+}
+
+// sendable returns a token as a header can hold it. Replicas ignore the white space around their tokens too. No replica
+// has a token with a control character, so such a token is escaped to be refused: net/http would fail without sending
+// it, which looks like a network error and would be retried.
+func sendable(token string) string {
+	token = strings.TrimSpace(strings.TrimPrefix(token, "\ufeff"))
+	if strings.ContainsFunc(token, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+		return strconv.Quote(token)
+	}
+	return token
 }

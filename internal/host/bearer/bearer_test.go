@@ -29,6 +29,9 @@ func TestTransport(t *testing.T) {
 	}{
 		{"first", fixed("right", "wrong"), true, "200 Fram after 1"},
 		{"second", fixed("wrong", "right"), true, "200 Fram after 2"},
+		{"as read from a file", fixed("\ufeffright\r\n"), true, "200 Fram after 1"},
+		{"two lines", fixed("right\nwrong"), true, "401  after 1"},
+		{"after one that cannot be sent", fixed("\x00", "\n", "right"), true, "200 Fram after 2"},
 		{"neither", fixed("wrong", "worse"), true, "401  after 2"},
 		{"no tokens", nil, true, "401  after 1"},
 		{"header removed by a redirect", fixed("right"), false, "401  after 1"},
