@@ -397,6 +397,7 @@ paths:
       operationId: getBackup
       tags: [cluster]
       summary: Download a backup with every acknowledged write, for kvd restore
+      description: The response has the header Seaworthy-Warning if the replicas' states differ and none has a majority.
       responses:
         "200": {$ref: "#/components/responses/Bytes"}
         default: {$ref: "#/components/responses/Error"}

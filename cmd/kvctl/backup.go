@@ -1,14 +1,17 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cli"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -36,7 +39,8 @@ func (p *program) backup() *cobra.Command {
 		Use:   "backup FILE",
 		Short: "Write a backup of the store to a new file",
 		Long: `backup writes a backup with every acknowledged write to a new file. The cluster stays
-available meanwhile. To create a new cluster from the backup:
+available meanwhile. It warns if the replicas' states differ and none has a majority.
+To create a new cluster from the backup:
 
   kvd restore FILE --dir DIR --cluster NEW-NAME --member 1=HOST:PORT,HOST:PORT`,
 		Args: cobra.ExactArgs(1),
@@ -60,9 +64,29 @@ available meanwhile. To create a new cluster from the backup:
 			if err := osfs.SyncDir(filepath.Dir(args[0])); err != nil && !errors.Is(err, os.ErrPermission) {
 				return fmt.Errorf("%s is complete, but may not survive a power loss: %w", args[0], err)
 			}
-			return p.print(map[string]any{"file": args[0], "bytes": n}, fmt.Sprintf("%d bytes in %s", n, args[0]))
+			made := madeBackup{Bytes: n, File: args[0]}
+			if p.isDisputed(cmd) {
+				made.Warning = kvapi.DisputedBackup
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", made.Warning)
+			}
+			return p.print(made, fmt.Sprintf("%d bytes in %s", n, args[0]))
 		},
 	}
+}
+
+type madeBackup struct {
+	Bytes   int64  `json:"bytes"`
+	File    string `json:"file"`
+	Warning string `json:"warning,omitempty"`
+}
+
+// isDisputed reports whether a replica says that states differ and none has a majority.
+func (p *program) isDisputed(cmd *cobra.Command) bool {
+	ctx, cancel := p.withTimeout(cmd)
+	defer cancel()
+	var r replica
+	answer, err := p.client.Call(ctx, http.MethodGet, "/v1/status", nil)
+	return err == nil && json.Unmarshal(answer, &r) == nil && len(r.Divergence.Disputed) > 0
 }
 
 func (p *program) checkBackup() *cobra.Command {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -18,13 +19,11 @@ import (
 
 type tally struct{ Sum int }
 
-// newTally returns a service that adds one too many, once, whenever skew is set.
-func newTally(skew *atomic.Bool) (*service.Service[tally], service.Op[int, int], service.Op[struct{}, int]) {
+// newTally returns a service that adds skew too, once.
+func newTally(skew *atomic.Int64) (*service.Service[tally], service.Op[int, int], service.Op[struct{}, int]) {
 	s := &service.Service[tally]{Name: "tally"}
 	add := service.Command(s, "add", func(t *tally, _ service.Entry, n int) (int, error) {
-		if t.Sum += n; skew.Swap(false) {
-			t.Sum++
-		}
+		t.Sum += n + int(skew.Swap(0))
 		return t.Sum, nil
 	})
 	return s, add, service.Query(s, "sum", func(t *tally, _ struct{}) (int, error) { return t.Sum, nil })
@@ -47,7 +46,7 @@ func TestAdministerAService(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	var skews [4]atomic.Bool
+	var skews [4]atomic.Int64
 	start := func(id int, flags ...string) {
 		s, _, _ := newTally(&skews[id-1])
 		flags = append([]string{"start", fmt.Sprint("--id=", id), "--dir=" + filepath.Join(dir, fmt.Sprint(id)),
@@ -73,7 +72,7 @@ func TestAdministerAService(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 	}
-	s, add, sum := newTally(new(atomic.Bool))
+	s, add, sum := newTally(new(atomic.Int64))
 	dial := func(addresses ...string) *service.Client {
 		c, err := service.NewClient(client.Config{Addresses: addresses})
 		if err != nil {
@@ -83,7 +82,7 @@ func TestAdministerAService(t *testing.T) {
 		return c
 	}
 	await(0, "replica 2 leads", "transfer", "2")
-	skews[1].Store(true)
+	skews[1].Store(1)
 	if _, err := add.Call(ctx, dial(at[:3]...), 40); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +97,9 @@ func TestAdministerAService(t *testing.T) {
 	}
 
 	backup := filepath.Join(dir, "backup")
-	await(0, "", "backup", backup)
+	if code, output := kvctl(t, "--at", at[0], "backup", backup); code != 0 || strings.Contains(output, "warning") {
+		t.Fatalf("backup has exited with %d: %s", code, output)
+	}
 	restore := []string{"restore", backup, "--dir=" + filepath.Join(dir, "4"), "--cluster=second", members[3]}
 	if code := s.Run(ctx, restore, io.Discard, t.Output()); code != 0 {
 		t.Fatalf("restore has exited with %d", code)
@@ -106,5 +107,17 @@ func TestAdministerAService(t *testing.T) {
 	start(4, "--cluster=second", members[3])
 	if got, err := add.Call(ctx, dial(at[3]), 2); got != 42 || err != nil {
 		t.Errorf("the restored cluster has %d (%v)", got, err)
+	}
+
+	skews[1].Store(1)
+	skews[2].Store(2)
+	if _, err := add.Call(ctx, dial(at[:3]...), 1); err != nil {
+		t.Fatal(err)
+	}
+	await(exitFailed, "as seen by replica 1, 2, 3", "status")
+	await(0, "warning: the replicas' states differ", "backup", backup+".disputed")
+	r, err := http.Get("http://" + at[0] + "/v1/backup")
+	if err != nil || r.Body.Close() != nil || r.Header.Get("Seaworthy-Warning") == "" {
+		t.Errorf("a disputed backup has no warning: %+v, %v", r, err)
 	}
 }

@@ -14,7 +14,13 @@ const (
 	HistoryHeader = "Seaworthy-History" // ID-EPOCH
 	// TimeoutHeader shortens the time that a replica spends on a request, in milliseconds.
 	TimeoutHeader = "Timeout-Ms"
+	// WarningHeader is a sentence about a response that has succeeded.
+	WarningHeader = "Seaworthy-Warning"
 )
+
+// DisputedBackup is the warning about a backup that was made during a dispute.
+const DisputedBackup = "the replicas' states differ and none has a majority, so this backup may hold a wrong state; " +
+	"keep the earlier backups, and see 'kvctl repair --help'"
 
 // Member is a replica of the cluster.
 type Member struct {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // backupWriteTimeout is how long a client may take to read one chunk of a backup.
@@ -24,10 +26,11 @@ func (h *Handler) snapshot(q *web.Request) error {
 func (h *Handler) backup(q *web.Request) error {
 	ctx, cancel := snapshotContext(q)
 	defer cancel()
-	out := &backupWriter{ResponseWriter: q.W}
+	out := &backupWriter{ResponseWriter: q.W, server: h.node.Server}
 	index, err := h.node.Server.Backup(ctx, out)
 	if err == nil {
-		h.node.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request))
+		h.node.Logger.Info("a client has made a backup", "index", index, "client", web.Client(q.Request),
+			"disputed", q.W.Header().Get(kvapi.WarningHeader) != "")
 	} else if out.started {
 		panic(http.ErrAbortHandler) // so that the client sees that the backup is incomplete
 	}
@@ -43,6 +46,7 @@ func snapshotContext(q *web.Request) (context.Context, context.CancelFunc) {
 // backupWriter records whether the response has started.
 type backupWriter struct {
 	http.ResponseWriter
+	server  *server.Server
 	started bool
 }
 
@@ -51,6 +55,9 @@ func (b *backupWriter) Write(p []byte) (int, error) {
 	if !b.started {
 		b.started = true
 		b.Header().Set("Content-Type", "application/octet-stream")
+		if len(b.server.Divergence().Disputed) > 0 {
+			b.Header().Set(kvapi.WarningHeader, kvapi.DisputedBackup)
+		}
 	}
 	// A client that stops reading must not keep the snapshot open forever.
 	_ = http.NewResponseController(b.ResponseWriter).SetWriteDeadline(time.Now().Add(backupWriteTimeout))
