@@ -52,7 +52,7 @@ func (s *Service[S]) program() *daemon.Program {
 		Name:     s.Name,
 		Short:    "Run the replicated service " + s.Name,
 		Long:     s.Name + " is a replicated service. It stays available while a majority of its replicas\nis up.",
-		Examples: s.examples,
+		Examples: s.examples, CheckSnapshot: s.checkSnapshot,
 		Flags: func(flags *pflag.FlagSet) daemon.App {
 			a := &app[S]{service: s, flagsSet: flagsSet}
 			if s.Flags != nil {
@@ -72,6 +72,33 @@ func (s *Service[S]) program() *daemon.Program {
 	}
 	return p
 }
+
+// checkSnapshot restores a snapshot into a state that is then dropped. The command restore has neither the service's
+// flags nor its database, so if the state may need those, only the part that package service has written is checked.
+func (s *Service[S]) checkSnapshot(r io.Reader) error {
+	trial := *s
+	open := trial.Machine
+	if _, own := any(new(S)).(Snapshotter); s.Open != nil || own && s.Flags != nil {
+		open = (&Service[unread]{Name: s.Name, Version: s.Version}).Machine
+	} else if s.Flags != nil {
+		trial.New = nil
+	}
+	m, err := open("")
+	if err != nil {
+		return err
+	}
+	if s.Flags == nil { // Otherwise New has not run.
+		defer m.(io.Closer).Close()
+	}
+	return m.Restore(r)
+}
+
+// unread is a state that takes any snapshot.
+type unread struct{}
+
+func (*unread) Snapshot() io.WriterTo   { return nil }
+func (*unread) Restore(io.Reader) error { return nil }
+func (*unread) Digest() uint64          { return 0 }
 
 func (s *Service[S]) examples(d daemon.Dev) (first, afterKill string) {
 	for _, name := range slices.Sorted(maps.Keys(s.ops)) {

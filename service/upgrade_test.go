@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/client"
@@ -105,7 +106,17 @@ func TestOldBuildIsRefused(t *testing.T) {
 	stop()
 	member := "--member=1=" + l.peers + "," + l.web
 	restore := []string{"restore", backup.Name(), "--dir", l.dir + "/restored", "--cluster=bank-2", member}
-	if err := backup.Close(); err != nil || Service.Run(t.Context(), restore, t.Output(), t.Output()) != 0 {
+	flagged, other := *Service, &service.Service[struct{ Seats []int }]{Name: "office", Version: 2}
+	flagged.Flags = flags
+	for want, run := range map[string]runFunc{"version 2": Service.Run, "supports only 1": flagged.Run, "Balances": other.Run,
+		"run a newer build": newFileSum(new(atomic.Int64)).Run} {
+		var out strings.Builder
+		code := run(t.Context(), restore, &out, &out)
+		if left, _ := os.ReadDir(l.dir + "/restored"); code != 3 || !strings.Contains(out.String(), want) || len(left) > 0 {
+			t.Errorf("a backup that does not fit: exit code %d, files %v: %s", code, left, &out)
+		}
+	}
+	if err := backup.Close(); err != nil || ServiceV2.Run(t.Context(), restore, t.Output(), t.Output()) != 0 {
 		t.Fatal("the backup cannot be restored", err)
 	}
 	for dir, cluster := range map[string]string{"/data": "bank", "/restored": "bank-2"} {

@@ -3,11 +3,15 @@ package main
 import (
 	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/server/servertest"
 
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 )
@@ -71,6 +75,15 @@ func TestSwitchOfEngineIsReported(t *testing.T) {
 	}
 }
 
+// foreignMachine is the state machine of another program.
+type foreignMachine struct{}
+
+func (foreignMachine) Apply(_, _ uint64, _, reply []byte) []byte { return reply }
+func (foreignMachine) Query(_, reply []byte) []byte              { return reply }
+func (foreignMachine) Snapshot() io.WriterTo                     { return strings.NewReader("not a store") }
+func (foreignMachine) Restore(io.Reader) error                   { return nil }
+func (foreignMachine) Digest() uint64                            { return 0 }
+
 func TestFlagsThatContradictTheDirectory(t *testing.T) {
 	r := engineCluster(t, 1)[0]
 	r.start(memory)
@@ -80,6 +93,14 @@ func TestFlagsThatContradictTheDirectory(t *testing.T) {
 	r.must(err)
 	backup, dir := filepath.Join(t.TempDir(), "backup"), t.TempDir()
 	write(t, backup, data.String())
+	write(t, backup+".damaged", strings.Replace(data.String(), "}\n", "}\n?", 1))
+	data.Reset()
+	foreign := servertest.Start(t, foreignMachine{})[0]
+	eventually(t, "a backup", func() bool {
+		_, err := foreign.Backup(t.Context(), &data)
+		return err == nil
+	})
+	write(t, backup+".foreign", data.String())
 	own, other := addresses(t), addresses(t)
 	_, ownClients, _ := strings.Cut(own, ",")
 	_, otherClients, _ := strings.Cut(other, ",")
@@ -88,7 +109,10 @@ func TestFlagsThatContradictTheDirectory(t *testing.T) {
 		line, says string
 		code       int
 	}{
+		{"restore " + backup + ".damaged --cluster new --member 2=" + own, "the backup is damaged", daemon.ExitFailed},
+		{"restore " + backup + ".foreign --cluster new --member 2=" + own, "this build cannot start from it", exitRefused},
 		{"restore " + backup + " --cluster new --member 2=" + own, "start replica 2", 0},
+		{"start --id 2 --member 2=" + own, `belongs to cluster "new", not "kvd"`, exitRefused},
 		{start + own + " --member 1=" + other, "Restore on one machine only", exitRefused},
 		{start + own + " --join " + otherClients + "," + ownClients, "Restore on one machine only", exitRefused},
 		{start + own + " --join " + ownClients + "," + otherClients, "a new history begins", 0},

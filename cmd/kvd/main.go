@@ -3,8 +3,10 @@ package main
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/daemon"
+	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kv/bolt"
 )
 
@@ -17,9 +19,21 @@ stays available while a majority of its replicas is up.`,
 	StateDir:  keysFile,
 	StateCopy: keysFile + bolt.CompactSuffix,
 	Examples:  examples,
+
+	CheckSnapshot: checkSnapshot,
 }
 
 func main() { program.Main() }
+
+// checkSnapshot restores the beginning of a snapshot, which has its format and its cluster version. All of it may not
+// fit in memory.
+func checkSnapshot(r io.Reader) error {
+	beginning := &io.LimitedReader{R: r, N: 16 << 20}
+	if err := kv.New(kv.DefaultLimits()).Restore(beginning); beginning.N > 0 {
+		return err
+	}
+	return nil
+}
 
 func examples(d daemon.Dev) (first, afterKill string) {
 	first = fmt.Sprintf(`  curl -X PUT -d Fram http://%[1]s/v1/kv/ship     # write

@@ -43,6 +43,9 @@ type Program struct {
 	StateDir string
 	// StateCopy, if not empty, is a second name there, from which the state machine resumes if StateDir is missing.
 	StateCopy string
+	// CheckSnapshot, if not nil, returns an error if this build could not start from the snapshot in a backup. It need not
+	// read all of it.
+	CheckSnapshot func(io.Reader) error
 	// Examples returns the lines that dev suggests: some to try first, and one for after the leader has been killed.
 	Examples func(Dev) (first, afterKill string)
 }

@@ -25,7 +25,8 @@ func (p *Program) restore() *cobra.Command {
 		Long: `restore creates a data directory from a backup (kvctl backup). Its replica is the only
 member of a new cluster. That cluster needs a new name, because replicas of the old
 one may still be running. Restore on one machine only: start that replica, then let the
-others join it with empty directories.
+others join it with empty directories. A backup that this build could not start from,
+such as that of another program or a later version, is refused with exit code 3.
 
 At the first start, log indexes and versions jump past all that the old cluster can
 have issued. Sessions expire, and watches fail with "compacted".`,
@@ -54,10 +55,13 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 				return err
 			}
 			defer f.Close()
-			index, err := server.Restore(dir, clusterID(cluster), first, f)
+			backup := p.checkWhileRead(f)
+			defer backup.wait()
+			index, err := server.Restore(dir, clusterID(cluster), first, backup)
 			if err != nil {
 				return err
 			}
+			recordName(dir, cluster)
 			fmt.Fprintf(cmd.OutOrStdout(),
 				"%s has the state up to entry %d; start replica %d there with --cluster %s\n", dir, index, first.ID, cluster)
 			return nil

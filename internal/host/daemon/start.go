@@ -112,15 +112,16 @@ change.`),
 			logger := setup.Logger
 			p, err := Launch(c, setup, o.app)
 			if err != nil {
-				return err
+				return namedError{err, o.clusterNames()}
 			}
+			recordName(c.Dir, o.cluster)
 			logger.Info("this replica runs", "replica", c.ID, "version", buildinfo.Version(), "peers", o.peers, "clients", o.clients, "redis", o.redis)
 			if o.join != "" {
 				switch err := p.join(cmd.Context(), o.self, splitList(o.join), logger); {
 				case cmd.Context().Err() != nil:
 					return p.shutdown()
 				case err != nil:
-					return p.abort(err)
+					return namedError{p.abort(err), o.clusterNames()}
 				}
 			}
 			go p.relocate(cmd.Context(), o.self, splitList(o.join), logger)
@@ -195,7 +196,7 @@ func (o *startOptions) level() (level slog.Level, err error) {
 func (o *startOptions) logger(to io.Writer) (*slog.Logger, error) {
 	level, err := o.level()
 	o.logLevel.Set(level)
-	opts := &slog.HandlerOptions{Level: &o.logLevel}
+	opts := &slog.HandlerOptions{Level: &o.logLevel, ReplaceAttr: nameInLog(o.clusterNames())}
 	switch o.logFormat {
 	case "text":
 		return slog.New(slog.NewTextHandler(to, opts)), err

@@ -36,9 +36,13 @@ func (p *pin) check(r *http.Response, refusal *Error) error {
 	id, epoch := splitHistory(history)
 	ownID, ownEpoch := splitHistory(p.history)
 	differs := func(a, b string) bool { return a != "" && b != "" && a != b }
-	if differs(cluster, p.cluster) || differs(id, ownID) || refusal != nil && refusal.Code == "other_cluster" && history != p.history {
-		return fmt.Errorf("%w at %s: cluster %q with history %q, not %q with %q",
-			ErrOtherCluster, r.Request.URL.Host, cluster, history, p.cluster, p.history)
+	if differs(cluster, p.cluster) {
+		return fmt.Errorf("%w at %s: its name (--cluster) is not the expected one; check the address", ErrOtherCluster,
+			r.Request.URL.Host)
+	}
+	if differs(id, ownID) || refusal != nil && refusal.Code == "other_cluster" && history != p.history {
+		return fmt.Errorf("%w at %s: it has the same name as the one that this client has reached before, but was founded "+
+			"or restored separately, or left behind by a recovery", ErrOtherCluster, r.Request.URL.Host)
 	}
 	if cluster != "" {
 		p.cluster = cluster
