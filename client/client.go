@@ -14,7 +14,8 @@
 // # Retries
 //
 // The client fails over between replicas, and retries with backoff until it has an answer or the context is done. Give
-// the context a deadline, or a call blocks for as long as the cluster is unavailable.
+// the context a deadline, or a call blocks for as long as the cluster is unavailable. A replica that hangs delays a call
+// by a second, or by a third of the time that is left if that is less.
 //
 // A retry never applies a write twice. Each write carries a session and a serial number, by which the store detects
 // duplicates. The client opens sessions as needed, one per concurrent write.
@@ -34,6 +35,7 @@ package client
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"time"
@@ -52,7 +54,7 @@ type Config struct {
 	// Addresses are the client addresses of the replicas, as HOST:PORT. One is enough while that replica is up; list
 	// all of them for failover. The client connects to no other address.
 	Addresses []string
-	// TLS enables HTTPS with this configuration. If it is nil, the client uses plain HTTP.
+	// TLS enables HTTPS with this configuration. If it and CAs are nil, the client uses plain HTTP.
 	TLS *tls.Config
 	// Token is the bearer token, if the cluster requires one.
 	Token string
@@ -61,6 +63,9 @@ type Config struct {
 	Tokens func() []string
 	// Dial opens connections. The default is net.Dialer.DialContext.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// CAs replaces TLS.RootCAs for a client that outlives a rotation, and enables HTTPS even if TLS is nil. It is called
+	// for each new connection, from any goroutine, and returns the CAs to trust now.
+	CAs func() *x509.CertPool
 }
 
 // New returns a client. It does not connect until the first request, and fails only if Addresses is empty or malformed.

@@ -43,6 +43,14 @@ var ErrCompacted = failover.ErrCompacted
 //		fmt.Printf("%s = %s\n", change.Key, change.Value)
 //	}
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.EntryChange, error] {
+	return c.watch(ctx, opts, false)
+}
+
+func (c *Client) watch(ctx context.Context, opts WatchOptions, nearby bool) iter.Seq2[kv.EntryChange, error] {
+	follow := c.cluster.Follow
+	if nearby {
+		follow = c.cluster.FollowNearby
+	}
 	return func(yield func(kv.EntryChange, error) bool) {
 		params := url.Values{}
 		for name, text := range map[string]string{"key": opts.Key, "prefix": opts.Prefix, "start": opts.Start, "end": opts.End} {
@@ -50,7 +58,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[kv.Entr
 				params.Set(name, text)
 			}
 		}
-		err := c.cluster.Follow(ctx, "/v1/watch", params, opts.From, func(_ uint64, data []byte) (bool, error) {
+		err := follow(ctx, "/v1/watch", params, opts.From, func(_ uint64, data []byte) (bool, error) {
 			var changes []kv.EntryChange
 			if err := json.Unmarshal(data, &changes); err != nil {
 				return true, err

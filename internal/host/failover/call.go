@@ -44,30 +44,51 @@ func (c *Client) Send(ctx context.Context, from int, method, path string, body [
 func (c *Client) SendWith(ctx context.Context, header http.Header, from int, method, path string, body []byte,
 	idempotent bool) (a Answer, err error) {
 	uncertain := false
-	var cause error // why a connection has last failed, other than by a timeout
+	var causes map[string]error // the latest failure at each address, other than a timeout
 	timeout := attemptTimeoutMin
 	if !idempotent {
 		timeout = attemptTimeoutMax // there may be no second attempt
 	}
+	var others overlap
+	defer func() {
+		if others.abandon() {
+			a.Uncertain, a.Repeated = true, true
+		}
+	}()
 	for backoff := BackoffMin; ; backoff = min(2*backoff, BackoffMax) {
 		addresses := c.addressOrder()
 		var foreign error
 		ownAnswered := false // a replica of the client's own cluster has answered
+		waited := false      // for an attempt that is still open
 		for i := range addresses {
-			at := addresses[(i+from)%len(addresses)]
+			at, limit := addresses[(i+from)%len(addresses)], timeout
 			if err != nil && ctx.Err() != nil {
-				if cause != nil && errors.Is(err, context.DeadlineExceeded) {
-					err = fmt.Errorf("%w; an earlier one: %w", err, cause)
+				return Answer{Uncertain: uncertain}, c.noAnswer(ctx, err, causes)
+			}
+			attempt := func(ctx context.Context, at string) result {
+				begin := time.Now()
+				a, err := c.attempt(ctx, limit, header, at, method, path, body)
+				return result{a, at, err, time.Since(begin)}
+			}
+			r, ended := result{at: at}, true
+			switch patience := c.patience(ctx, limit); {
+			case !idempotent:
+				if r.err = c.checkAlive(ctx, at); r.err == nil {
+					r = attempt(ctx, at)
 				}
-				return Answer{Uncertain: uncertain}, fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), err)
+			case patience < limit || len(others.open) > 0:
+				r, ended = others.try(ctx, at, patience, attempt)
+			default:
+				r = attempt(ctx, at)
 			}
-			begin, limit := time.Now(), timeout
-			if end, ok := ctx.Deadline(); ok && idempotent && i < len(addresses)-1 && !c.trusts(at) {
-				limit = min(limit, time.Until(end)/2) // leave time for the next address
+			if !ended {
+				c.avoid(at)
+				waited = true
+				continue
 			}
-			a, err = c.attempt(ctx, limit, header, at, method, path, body)
+			a, at, err = r.Answer, r.at, r.err
 			a.Repeated = uncertain
-			if time.Since(begin) > timeout*8/10 {
+			if r.took > timeout*8/10 {
 				timeout = min(2*timeout, attemptTimeoutMax)
 			}
 			uncertain = uncertain || a.Uncertain
@@ -78,13 +99,20 @@ func (c *Client) SendWith(ctx context.Context, header http.Header, from int, met
 				c.prefer(at, a.Leader)
 				return a, nil
 			case refused != nil && !Retryable(refused):
+				if refused.Status == http.StatusUnauthorized { // during a rotation, another replica may know the token
+					c.avoid(at)
+				}
 				return a, err
 			case refused != nil:
 				ownAnswered = true
 			case errors.Is(err, ErrOtherCluster):
 				foreign = err
-			case ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded):
-				cause = err
+			}
+			if ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) && (refused == nil || refused.Code != "timeout" || causes[at] == nil) {
+				if causes == nil {
+					causes = map[string]error{}
+				}
+				causes[at] = err
 			}
 			if !errors.Is(ctx.Err(), context.Canceled) { // a hedged read cancels its slower half
 				c.avoid(at)
@@ -93,18 +121,42 @@ func (c *Client) SendWith(ctx context.Context, header http.Header, from int, met
 				return a, err
 			}
 		}
-		if foreign != nil && !ownAnswered {
+		if foreign != nil && !ownAnswered && len(others.open) == 0 {
 			return a, foreign
 		}
-		Pause(ctx, backoff/2+rand.N(backoff/2))
+		if !waited {
+			Pause(ctx, c.patience(ctx, backoff/2+rand.N(backoff/2)))
+		}
 	}
 }
 
-// trusts reports whether an address has answered, and has not failed since.
-func (c *Client) trusts(at string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.working[at]
+// noAnswer returns the error of a call whose context is done. The last attempt has often just run out of time, so it
+// adds what else has happened at each address.
+func (c *Client) noAnswer(ctx context.Context, last error, causes map[string]error) error {
+	err := fmt.Errorf("client: no answer (%w); the last attempt: %w", ctx.Err(), last)
+	for _, at := range c.addresses {
+		cause := causes[at]
+		if cause == nil || strings.Contains(err.Error(), cause.Error()) {
+			continue
+		}
+		if refused, ok := errors.AsType[*Error](cause); ok { // its Applied does not describe the call
+			cause = fmt.Errorf("%s: %s", at, refused.Message)
+		}
+		err = fmt.Errorf("%w; an earlier one: %w", err, cause)
+	}
+	return err
+}
+
+// checkAlive keeps a request that cannot be repeated away from a hung replica, if the call has a deadline and a choice.
+func (c *Client) checkAlive(ctx context.Context, at string) error {
+	if _, ok := ctx.Deadline(); !ok || len(c.addresses) == 1 {
+		return nil
+	}
+	_, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, "/livez", nil)
+	if _, answered := errors.AsType[*Error](err); answered {
+		return nil
+	}
+	return err
 }
 
 // avoidTime is how long after a failure an address is not preferred, even if it is the leader's.
@@ -114,7 +166,7 @@ const avoidTime = 30 * time.Second
 func (c *Client) avoid(at string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.failed[at], c.working[at] = time.Now(), false
+	c.failed[at] = time.Now()
 	if c.current == at {
 		c.current = slices.MinFunc(c.addresses, func(a, b string) int { return c.failed[a].Compare(c.failed[b]) })
 	}
@@ -125,7 +177,7 @@ func (c *Client) avoid(at string) {
 func (c *Client) prefer(answered, leader string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.current, c.working[answered] = answered, true
+	c.current = answered
 	if slices.Contains(c.addresses, leader) && time.Since(c.failed[leader]) > avoidTime {
 		c.current = leader
 	}

@@ -6,6 +6,7 @@ package failover
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -34,12 +35,11 @@ type Client struct {
 	mu      sync.Mutex
 	current string               // the address to try first
 	failed  map[string]time.Time // when each address last failed to answer
-	working map[string]bool      // the addresses whose latest request was answered
 }
 
 // An attempt times out after attemptTimeoutMin and moves to the next replica, because a process can hang without
 // closing its connections. The timeout then doubles up to attemptTimeoutMax, because the request itself may be slow.
-// After all addresses have failed, the client backs off.
+// After all addresses have failed, the client backs off. A near deadline shortens both waits; see patience.
 const (
 	attemptTimeoutMin = time.Second
 	attemptTimeoutMax = 4 * time.Second
@@ -54,6 +54,7 @@ type Config struct {
 	Token     string
 	Tokens    func() []string
 	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
+	CAs       func() *x509.CertPool
 }
 
 // New returns a client. It does not connect until the first request.
@@ -73,10 +74,13 @@ func New(config Config) (*Client, error) {
 		transport.Tokens = func() []string { return tokens }
 	}
 	c := &Client{addresses: addresses, current: addresses[0], scheme: "http://",
-		failed: map[string]time.Time{}, working: map[string]bool{},
+		failed:    map[string]time.Time{},
 		transport: transport, HTTP: &http.Client{CheckRedirect: keepMethod, Transport: transport}}
-	if config.TLS != nil {
+	if config.TLS != nil || config.CAs != nil {
 		c.scheme, transport.DialContext = "https://", dialBeneathTLS(config.Dial)
+	}
+	if config.CAs != nil {
+		transport.DialTLSContext = dialTrusting(transport.DialContext, config.TLS, config.CAs)
 	}
 	return c, nil
 }

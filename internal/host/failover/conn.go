@@ -1,7 +1,10 @@
 package failover
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"time"
 )
@@ -25,6 +28,20 @@ func dialBeneathTLS(dial dialFunc) dialFunc {
 			return nil, err
 		}
 		return promptConn{conn}, nil
+	}
+}
+
+// dialTrusting adds TLS to dial. Each connection trusts the CAs of its time. base may be nil.
+func dialTrusting(dial dialFunc, base *tls.Config, cas func() *x509.CertPool) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		config := cmp.Or(base.Clone(), new(tls.Config))
+		host, _, _ := net.SplitHostPort(address) // the transport always names a port
+		config.ServerName, config.RootCAs = cmp.Or(config.ServerName, host), cas()
+		return tls.Client(conn, config), nil // the transport performs the handshake
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -16,6 +17,9 @@ import (
 // IdleTimeout is how long a watch waits for data before it switches replicas. A healthy replica sends a progress
 // notification every five seconds, or seven if its peers are slow.
 const IdleTimeout = 10 * time.Second
+
+// silenceMin is the least that a near deadline leaves of IdleTimeout.
+const silenceMin = 100 * time.Millisecond
 
 // Follow streams the server-sent events of a route, from the log index from on; zero means now. If its replica fails, it
 // resumes at another one, without missing or repeating an entry. It adds the position to params.
@@ -25,11 +29,22 @@ const IdleTimeout = 10 * time.Second
 // cannot fix.
 func (c *Client) Follow(ctx context.Context, path string, params url.Values, from uint64,
 	deliver func(index uint64, data []byte) (more bool, err error)) error {
+	return c.follow(ctx, rand.N(len(c.addresses)), path, params, from, deliver) // spread watches over the replicas
+}
+
+// FollowNearby is like Follow, but begins at the replica that answers the client's calls, which is least likely to hang.
+func (c *Client) FollowNearby(ctx context.Context, path string, params url.Values, from uint64,
+	deliver func(index uint64, data []byte) (more bool, err error)) error {
+	return c.follow(ctx, slices.Index(c.addresses, c.addressOrder()[0]), path, params, from, deliver)
+}
+
+func (c *Client) follow(ctx context.Context, at int, path string, params url.Values, from uint64,
+	deliver func(index uint64, data []byte) (more bool, err error)) error {
 	f := follower{client: c, path: path, params: params, from: from, deliver: deliver}
 	var compacted, foreign error
 	ownAnswered := false // a replica of the client's own cluster has answered in this round
 	failed, missing, backoff := 0, 0, BackoffMin
-	for at := rand.N(len(c.addresses)); ; at++ { // spread watches over the replicas
+	for ; ; at++ {
 		progressed, err := f.stream(ctx, c.addresses[at%len(c.addresses)])
 		var refused *Error
 		switch {
@@ -81,8 +96,12 @@ type follower struct {
 func (f *follower) stream(ctx context.Context, at string) (progressed bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	idle := time.AfterFunc(IdleTimeout, func() {
-		f.client.Close() // idle connections may have gone silent too, and each would cost another timeout
+	// A quiet replica may be hung. A watch with a near deadline cannot wait to find out, and loses nothing by switching.
+	silence := func() time.Duration { return max(f.client.patience(ctx, IdleTimeout), silenceMin) }
+	idle := time.AfterFunc(silence(), func() {
+		if silence() > IdleTimeout/4 {
+			f.client.Close() // idle connections may have gone silent too, and each would cost another timeout
+		}
 		cancel()
 	})
 	defer idle.Stop()
@@ -106,7 +125,7 @@ func (f *follower) stream(ctx context.Context, at string) (progressed bool, err 
 		if err != nil {
 			return progressed, err
 		}
-		idle.Reset(IdleTimeout)
+		idle.Reset(silence())
 		name, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(": "))
 		switch string(name) {
 		case "id":
@@ -124,7 +143,7 @@ func (f *follower) stream(ctx context.Context, at string) (progressed bool, err 
 				}
 			}
 			progressed, data, f.from = true, nil, id+1
-			idle.Reset(IdleTimeout)
+			idle.Reset(silence())
 		}
 	}
 }

@@ -3,6 +3,7 @@ package serversim
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 )
 
 // The functions in this file connect clients, with TLS and the current token if the run has them.
@@ -21,7 +23,11 @@ func RedisAddress(slot int) string { return strings.TrimSuffix(ClientAddress(slo
 
 // ClientConfig returns the settings of a Go client, which convert to a client.Config.
 func (w *World) ClientConfig(dial func(ctx context.Context, network, address string) (net.Conn, error), addresses ...string) failover.Config {
-	return failover.Config{Addresses: addresses, Dial: dial, TLS: w.clientTLS(), Tokens: w.clientTokens}
+	config := failover.Config{Addresses: addresses, Dial: dial, Tokens: w.clientTokens}
+	if c := w.credentials; c != nil && c.cas != nil { // a client gets a new CA together with the new token
+		config.CAs = func() *x509.CertPool { return testca.Pool(c.cas[:c.clientGeneration()+1]...) }
+	}
+	return config
 }
 
 // NewTransport returns a transport for plain requests to the cluster. URLs begin with http:// even if it uses TLS. Pass

@@ -26,7 +26,7 @@ import (
 // runtime, a secure run therefore has only tokens.
 type credentials struct {
 	cas       []*testca.Pair // by generation; nil without TLS
-	clientTLS *tls.Config    // trusts all of them, because a running Go client cannot be given another CA
+	clientTLS *tls.Config    // trusts all of them; for plain HTTP and Redis clients
 
 	mu       sync.Mutex
 	clients  int // the generation of the clients' token
