@@ -3,9 +3,10 @@ package client
 import (
 	"bytes"
 	"context"
-	"encoding/hex"
 	"errors"
 	"iter"
+
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 )
 
 // Campaign takes part in the leader election with the given name, which is a lock. Each time that this client wins, it
@@ -53,15 +54,12 @@ type Holder struct {
 	Value []byte
 }
 
-// holderIDBytes is the length of the random ID at the start of a lock's value, before it is encoded in hexadecimal.
-const holderIDBytes = 16
-
 func holderOf(value []byte, exists bool) Holder {
 	if !exists {
 		return Holder{}
 	}
-	id, rest, found := bytes.Cut(value, []byte(" "))
-	if raw, err := hex.DecodeString(string(id)); !found || err != nil || len(raw) != holderIDBytes {
+	id, rest, ok := kvapi.SplitLock(value)
+	if !ok {
 		return Holder{ID: "foreign", Value: value}
 	}
 	return Holder{ID: string(id), Value: rest}

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
@@ -19,7 +20,7 @@ const (
 )
 
 var (
-	// ErrLocked means that another client holds the lock.
+	// ErrLocked means that another client holds the lock, or is ahead in its queue.
 	ErrLocked = errors.New("client: the lock is held by another client")
 	// ErrLockLost means that a lock could not be renewed in time, or that its key was deleted or overwritten.
 	ErrLockLost = errors.New("client: the lock was lost")
@@ -37,52 +38,52 @@ type LockOptions struct {
 // Lock acquires the lock with the given name, and waits while another client holds it. ctx bounds only the wait: the
 // lock is renewed in the background until [Lock.Unlock] is called or a renewal fails.
 //
-// A lock is the key of that name, with a time to live. It is not reentrant, and waiters are not served in order. After
-// an error the caller does not hold the lock; if the error matches [ErrUnknown], the client tries to delete the key
+// A lock is the key of that name, with a time to live. It is not reentrant. Waiters are served in the order of their
+// arrival; one that does not respond for three seconds when its turn has come is passed over until it returns. Lock also
+// waits while the store is too full for the lock.
+//
+// After an error the caller does not hold the lock; if the error matches [ErrUnknown], the client tries to delete the key
 // in the background, which may otherwise block the others for one TTL.
 func (c *Client) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
-	for {
-		l, err := c.TryLock(ctx, name, opts)
-		if !errors.Is(err, ErrLocked) {
-			return l, err
-		}
-		if err := c.awaitRelease(ctx, name); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrLocked, err)
-		}
-	}
+	return c.lock(ctx, name, opts, true)
 }
 
-// TryLock is like [Client.Lock], but returns [ErrLocked] instead of waiting for another holder.
+// TryLock is like [Client.Lock], but returns [ErrLocked] if another client holds the lock or waits for it. If the lock
+// is free and its waiters have crashed, it takes about four seconds to find that out.
 func (c *Client) TryLock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
-	l := &Lock{client: c, key: []byte(name), ttl: cmp.Or(opts.TTL, lockTTLDefault),
-		value: append(fmt.Appendf(nil, "%016x%016x ", rand.Uint64(), rand.Uint64()), opts.Value...)}
+	return c.lock(ctx, name, opts, false)
+}
+
+func (c *Client) lock(ctx context.Context, name string, opts LockOptions, patient bool) (*Lock, error) {
+	id := fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64())
+	l := &Lock{client: c, key: []byte(name), ttl: cmp.Or(opts.TTL, lockTTLDefault), value: append([]byte(id+" "), opts.Value...)}
 	switch {
 	case name == "":
 		return nil, errNoLockName
 	case l.ttl < lockTTLMin:
 		return nil, fmt.Errorf("%w: the TTL of a lock must be at least %v, not %v", kv.ErrBadCommand, lockTTLMin, l.ttl)
+	case len(l.key) > kv.KeyBytesMax || len(l.value) > kv.ValueBytesMax:
+		return nil, kv.ErrTooLarge
 	}
+	w := &waiter{lock: l, patient: patient, queue: kvapi.LockQueue(l.key)}
+	if err := w.wait(ctx, id); err != nil {
+		w.leave(ctx)
+		return nil, err
+	}
+	return l, nil
+}
+
+// acquire writes the key without regard to the queue, and holds the lock.
+func (l *Lock) acquire(ctx context.Context) error {
 	for written := false; ; written = true {
 		sent, err := l.write(ctx, true)
 		if err != nil {
-			err = unknownIf(written && !errors.Is(err, ErrLocked) && !errors.Is(err, ErrUnknown), err)
-			if errors.Is(err, ErrUnknown) {
-				go l.abandon(context.WithoutCancel(ctx))
-			}
-			return nil, err
+			return unknownIf(written && !errors.Is(err, ErrLocked) && !errors.Is(err, ErrUnknown), err)
 		}
-		if time.Since(sent) < l.ttl/2 { // otherwise the answer was too slow to be useful, and the next write renews
-			l.hold(ctx, sent)
-			return l, nil
+		if l.maybeHold(ctx, sent) {
+			return nil
 		}
 	}
-}
-
-// abandon deletes the key in case an acquisition has written it, so that the others need not wait for it to expire.
-func (l *Lock) abandon(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, min(l.ttl, lockTTLDefault))
-	defer cancel()
-	_, _ = l.release(ctx)
 }
 
 var errNoLockName = fmt.Errorf("%w: a lock needs a name", kv.ErrBadCommand)
@@ -93,8 +94,7 @@ func (l *Lock) write(ctx context.Context, acquire bool) (sent time.Time, err err
 	uncertain := false
 	for {
 		sent = time.Now()
-		r, err := ok(l.client.DoFor(ctx,
-			&kv.Command{Op: kv.OpCompareAndSet, Key: l.key, Value: l.value, Version: l.version}, l.ttl))
+		r, err := l.do(ctx, &kv.Command{Op: kv.OpCompareAndSet, Key: l.key, Value: l.value, Version: l.version}, l.ttl)
 		switch {
 		case err == nil:
 			l.version = r.Version
@@ -111,43 +111,23 @@ func (l *Lock) write(ctx context.Context, acquire bool) (sent time.Time, err err
 	}
 }
 
-// releaseSlack is how long after a lock's deadline a waiter stops trusting its watch.
-const releaseSlack = 100 * time.Millisecond
-
-// awaitRelease returns nil when the key of a lock has ceased to exist.
-func (c *Client) awaitRelease(ctx context.Context, name string) error {
-	for {
-		// The index of a conflict is no safe start for the watch, because a retry reports a later one.
-		r, err := c.readLock(ctx, name)
-		if err != nil || r.Version == 0 {
-			return err
-		}
-		if released, err := c.watchRelease(ctx, name, &r); released || err != nil {
-			return err
-		}
+// do executes a command on the lock's key. A lock from the queue uses no session, which would cost one more entry for
+// each waiter. Its commands are all conditional, so a repeated one changes nothing.
+func (l *Lock) do(ctx context.Context, command *kv.Command, ttl time.Duration) (Reply, error) {
+	if !l.queued {
+		return ok(l.client.DoFor(ctx, command, ttl))
 	}
+	return l.client.doRepeatable(ctx, command, ttl)
 }
 
-// watchRelease watches a key from the state in r, and reports whether it was removed. It gives up at the key's
-// deadline, because a partitioned replica would report nothing.
-func (c *Client) watchRelease(ctx context.Context, name string, r *Reply) (bool, error) {
-	watching := ctx
-	if r.Deadline != 0 {
-		var cancel context.CancelFunc
-		watching, cancel = context.WithTimeout(ctx, r.Lives+releaseSlack)
-		defer cancel()
+// doRepeatable executes a command without a session, so that it may be applied more than once.
+func (c *Client) doRepeatable(ctx context.Context, command *kv.Command, ttl time.Duration) (Reply, error) {
+	path := commandPath
+	if ttl != 0 {
+		path += "?ttl=" + ttl.String()
 	}
-	for change, err := range c.Watch(watching, WatchOptions{Key: name, From: r.Index + 1}) {
-		switch {
-		case err == nil && change.Gone != "":
-			return true, nil
-		case errors.Is(err, ErrCompacted):
-			pause(ctx, backoffMin)
-		case err != nil && watching.Err() == nil:
-			return false, err
-		}
-	}
-	return false, ctx.Err()
+	r, err := c.command(ctx, path, command)
+	return ok(r, unknownIf(r.Repeatedly, err))
 }
 
 // readLock reads the key of a lock. Version is zero if the lock is free.

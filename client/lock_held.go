@@ -21,6 +21,7 @@ type Lock struct {
 	value  []byte // a random ID, a space, and LockOptions.Value
 	ttl    time.Duration
 	token  uint64
+	queued bool // it was acquired with a ticket
 
 	version uint64 // of the key; once the lock is held, only renew uses it
 
@@ -30,6 +31,7 @@ type Lock struct {
 
 	mu      sync.Mutex
 	renewed time.Time // when the latest successful write was sent
+	failure error     // why the renewal since then has failed
 }
 
 // Token returns the fencing token, which is greater than that of every earlier holder, also after a restore or a
@@ -43,9 +45,13 @@ func (l *Lock) Condition() kv.Condition {
 }
 
 // Context returns a context that is canceled by [Lock.Unlock], when the lock turns out to be lost, and at the latest a
-// fifth of the TTL before the lock can expire. In the last two cases, context.Cause matches [ErrLockLost]. The context
-// has the values of the one that was passed to [Client.Lock].
+// fifth of the TTL before the lock can expire. In the last two cases, context.Cause matches [ErrLockLost], and wraps
+// the error of a renewal that has failed. The context has the values of the one that was passed to [Client.Lock].
 func (l *Lock) Context() context.Context { return checkedContext{l.ctx, l.checkDeadline} }
+
+// Deadline returns when the lock's context ends unless a renewal succeeds before, which is a fifth of the TTL before the
+// lock can expire. It is for a watchdog that has to work while this process is stopped.
+func (l *Lock) Deadline() time.Time { return time.Now().Add(l.remaining()) }
 
 // checkedContext calls check, which may cancel it, before each use. After the process was paused, a timer may not have
 // fired yet.
@@ -80,6 +86,7 @@ func (l *Lock) Unlock(ctx context.Context) error {
 		return lost
 	case r.Status != kv.StatusConflict:
 		return err
+	case l.queued && r.Repeatedly: // an earlier attempt may have deleted the key
 	case first && l.remaining() > 0: // the key cannot have expired
 		return errLockTaken
 	}
@@ -88,17 +95,22 @@ func (l *Lock) Unlock(ctx context.Context) error {
 
 // release deletes the key if it is still this lock's.
 func (l *Lock) release(ctx context.Context) (Reply, error) {
-	return ok(l.client.Do(ctx, &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{l.Condition()},
-		Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: l.key}}}))
+	return l.do(ctx, &kv.Command{Op: kv.OpTxn, Conditions: []kv.Condition{l.Condition()},
+		Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: l.key}}}, 0)
 }
 
 var errLockTaken = fmt.Errorf("%w: its key was deleted or overwritten", ErrLockLost)
 
-// hold starts the renewal of a lock whose key was written by a request sent at the given time.
-func (l *Lock) hold(ctx context.Context, sent time.Time) {
+// maybeHold starts the renewal of a lock whose key was written by a request sent at the given time. It reports false if
+// the answer was too slow to be useful; the key must then be written again.
+func (l *Lock) maybeHold(ctx context.Context, sent time.Time) bool {
+	if time.Since(sent) >= l.ttl/2 {
+		return false
+	}
 	l.token, l.renewed, l.stopped = l.version, sent, make(chan struct{})
 	l.ctx, l.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	go l.renew(sent)
+	return true
 }
 
 // renew rewrites the key every third of the TTL, until the lock's context is done.
@@ -110,14 +122,12 @@ func (l *Lock) renew(last time.Time) {
 		if pause(l.ctx, next); l.Context().Err() != nil {
 			return
 		}
-		attempt, cancel := context.WithTimeout(l.ctx, l.remaining()) // the deadline makes the client try other replicas in time
-		sent, err := l.write(attempt, false)
-		cancel()
+		sent, err := l.renewOnce()
 		switch l.checkDeadline(); {
 		case errors.Is(err, ErrLocked):
 			l.cancel(errLockTaken)
 		case err != nil:
-			next = backoffMin
+			next = max(backoffMin, min(l.remaining()/8, time.Second))
 		default:
 			l.mu.Lock()
 			l.renewed = sent
@@ -126,6 +136,25 @@ func (l *Lock) renew(last time.Time) {
 			next = l.ttl/3 - time.Since(sent)
 		}
 	}
+}
+
+// renewOnce rewrites the key, and notes why that has failed. The deadline makes the client try other replicas in time.
+// It is a little before the lock's, so that the cause is known when the lock's context ends.
+func (l *Lock) renewOnce() (time.Time, error) {
+	left, margin := l.remaining(), l.ttl/50
+	last := left < 2*margin // too short an attempt to explain anything
+	if !last {
+		left -= margin
+	}
+	ctx, cancel := context.WithTimeout(l.ctx, left)
+	defer cancel()
+	sent, err := l.write(ctx, false)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil || !last || l.failure == nil {
+		l.failure = err
+	}
+	return sent, err
 }
 
 // remaining returns the time until the lock's context must end. The monotonic clock stops while a machine is
@@ -143,6 +172,14 @@ func (l *Lock) checkDeadline() {
 	}
 }
 
-func (l *Lock) expire() { l.cancel(errLockLate) }
+func (l *Lock) expire() {
+	l.mu.Lock()
+	cause := errLockLate
+	if l.failure != nil {
+		cause = fmt.Errorf("%w: %w", cause, l.failure)
+	}
+	l.mu.Unlock()
+	l.cancel(cause)
+}
 
 var errLockLate = fmt.Errorf("%w: it could not be renewed in time", ErrLockLost)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
+	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
 // KeyPrefix begins every key of this workload.
@@ -44,14 +45,16 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // contenders is the number of clients of each lock.
 const contenders = 3
 
-// Run runs the clients until ctx is done. It fails only if a client cannot be created.
+// Run runs the clients until ctx is done. It fails if a client cannot be created, or the quota refuses a native lock.
 func (c *Contest) Run(ctx context.Context) error {
 	var all sync.WaitGroup
-	failed := make([]error, contenders)
+	failed := make([]error, contenders+2)
 	for i := range contenders {
 		all.Go(func() { failed[i] = c.contendNatively(ctx, fmt.Sprint("Go client ", i)) })
 		all.Go(func() { c.contendThroughRedis(ctx, fmt.Sprint("Redis client ", i), i > 0) })
 	}
+	all.Go(func() { failed[contenders] = c.contendWithoutQueue(ctx) })
+	all.Go(func() { failed[contenders+1] = c.crashWhileWaiting(ctx) })
 	all.Wait()
 	return errors.Join(failed...)
 }
@@ -61,6 +64,17 @@ func (c *Contest) Check(floor uint64) (highest uint64, err error) {
 	highest, err = c.Native.Check(floor)
 	_, redis := c.Redis.Check(0) // its counter is a key, which a restore sets back
 	return highest, errors.Join(err, redis)
+}
+
+// NativeKey returns the name of the native lock.
+func (c *Contest) NativeKey() string { return KeyPrefix + c.Name + ":native" }
+
+// blamesQuota returns err if that says that the store is full, which must not stop a lock.
+func blamesQuota(err error) error {
+	if err != nil && strings.Contains(err.Error(), "quota") {
+		return fmt.Errorf("a full store has refused a lock: %w", err)
+	}
+	return nil
 }
 
 func (c *Contest) valid() bool { return c.Valid == nil || c.Valid() }
@@ -82,11 +96,17 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 	defer cl.Close()
 	for ; c.Pause(ctx); link.heal() {
 		waiting, cancel := context.WithTimeout(ctx, rand.N(4*c.TTL))
-		l, err := cl.Lock(waiting, KeyPrefix+c.Name+":native", client.LockOptions{TTL: c.TTL})
-		if cancel(); err != nil {
+		lock, asked := cl.Lock, c.Now()
+		if rand.IntN(8) == 0 {
+			lock = cl.TryLock
+		}
+		l, err := lock(waiting, c.NativeKey(), client.LockOptions{TTL: c.TTL})
+		if cancel(); blamesQuota(err) != nil {
+			return blamesQuota(err)
+		} else if err != nil {
 			continue
 		}
-		h := Hold{Client: name, Token: l.Token(), From: c.Now(), Until: -1}
+		h := Hold{Client: name, Token: l.Token(), Asked: asked, From: c.Now(), Until: -1}
 		valid := c.valid()
 		switch rand.IntN(3) { // a long hold then loses the lock, while the others wait for it
 		case 0:
@@ -113,6 +133,65 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 		cancel()
 	}
 	return nil
+}
+
+// contendWithoutQueue takes the native lock as the clients of commit 3456f39 do, except that it does not renew.
+func (c *Contest) contendWithoutQueue(ctx context.Context) error {
+	cl, err := c.NewClient(c.Dial)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	for key := []byte(c.NativeKey()); c.Pause(ctx) && c.Pause(ctx); {
+		value, sent := fmt.Appendf(nil, "%016x%016x ", rand.Uint64(), rand.Uint64()), c.Now()
+		limited, cancel := context.WithTimeout(ctx, c.TTL)
+		r, err := cl.DoFor(limited, &kv.Command{Op: kv.OpCompareAndSet, Key: key, Value: value}, c.TTL)
+		if err == nil {
+			err = r.Err()
+		}
+		if h, valid := (Hold{Client: "Go client of 3456f39", Token: r.Version, From: c.Now()}), c.valid(); err == nil {
+			time.Sleep(rand.N(c.TTL / 10))
+			if h.Until = min(c.Now(), sent+c.TTL-c.TTL/5); valid {
+				c.Native.Add(h)
+			}
+			_, _ = cl.Do(limited, &kv.Command{Op: kv.OpTxn, Writes: []kv.TxnWrite{{Op: kv.OpDelete, Key: key}},
+				Conditions: []kv.Condition{{Kind: kv.ConditionValue, Key: key, Value: value}}}) // otherwise the lock expires
+		}
+		if cancel(); blamesQuota(err) != nil {
+			return blamesQuota(err)
+		}
+	}
+	return nil
+}
+
+// crashWhileWaiting now and then leaves the ticket of a dead client in the queue, which stalls that for some seconds.
+func (c *Contest) crashWhileWaiting(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(rand.N(25 * time.Second)):
+		}
+		if !c.Pause(ctx) {
+			return nil
+		}
+		link := &link{dial: c.Dial}
+		cl, err := c.NewClient(link.Dial)
+		if err != nil {
+			return err
+		}
+		waiting, cancel := context.WithCancel(ctx)
+		crash := time.AfterFunc(c.TTL/10, func() {
+			link.cut.Store(true)
+			cancel()
+		})
+		if l, err := cl.Lock(waiting, c.NativeKey(), client.LockOptions{TTL: c.TTL}); err == nil {
+			_ = l.Unlock(waiting) // otherwise the lock expires
+		}
+		crash.Stop()
+		cancel()
+		cl.Close()
+	}
 }
 
 // link is a client's access to the network, which can be cut.

@@ -15,6 +15,8 @@ type Hold struct {
 	Client      string
 	Token       uint64 // zero if the client has none
 	From, Until time.Duration
+	// Asked is when the client began to wait, if it has promised to wait its turn.
+	Asked time.Duration
 }
 
 func (h Hold) String() string {
@@ -34,6 +36,13 @@ func (l *Ledger) Add(h Hold) {
 	if h.From <= h.Until {
 		l.holds = append(l.holds, h)
 	}
+}
+
+// Holds returns the holds so far.
+func (l *Ledger) Holds() []Hold {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.holds)
 }
 
 // Len returns the number of holds.

@@ -113,7 +113,8 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 	if err != nil {
 		return result, err
 	}
-	if version < boundedVersion && s.monitor.refuses(c) {
+	quota := s.quotaFor(ctx, c)
+	if version < boundedVersion && s.monitor.refuses(c, quota) {
 		if c.Serial != 0 { // a reply would claim that no earlier copy was applied either
 			return result, errQuota
 		}
@@ -122,7 +123,7 @@ func (s *Service) write(ctx context.Context, c *kv.Command, opts *ExecOptions) (
 	s.yieldToScripts(ctx, c)
 	buffer := encodings.Get().(*[encodingBytes]byte)
 	defer encodings.Put(buffer)
-	command := s.encode(buffer[:0], *c, version)
+	command := s.encode(buffer[:0], *c, version, quota)
 	if opts.LeaderOnly {
 		err = s.LeaderOnly(ctx, func() (err error) {
 			result, err = s.Server.Propose(ctx, command)
@@ -167,7 +168,7 @@ func (s *Service) version(ctx context.Context, wanted uint32) (uint32, error) {
 // encode encodes into buffer a command with the parts that the cluster version allows: a fingerprint, this replica's
 // clock, and its quota. Retries may pass through other replicas and builds, so the fingerprint covers only what the
 // client has sent.
-func (s *Service) encode(buffer []byte, c kv.Command, version uint32) []byte {
+func (s *Service) encode(buffer []byte, c kv.Command, version uint32, quota uint64) []byte {
 	c.Clock = 0
 	if version < checkedVersion || c.Serial == 0 {
 		c.Fingerprint = 0
@@ -176,8 +177,8 @@ func (s *Service) encode(buffer []byte, c kv.Command, version uint32) []byte {
 	}
 	if version >= boundedVersion {
 		c.Clock = s.clock()
-		if own := s.monitor.commandQuota(); own != 0 && (c.Quota == 0 || own < c.Quota) {
-			c.Quota = own
+		if quota != 0 && (c.Quota == 0 || quota < c.Quota) {
+			c.Quota = quota
 		}
 	} else if hasAbsoluteTTL(&c) {
 		s.makeRelative(&c)

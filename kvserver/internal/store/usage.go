@@ -25,6 +25,7 @@ type monitor struct {
 	latest        atomic.Pointer[kv.Usage]
 	refresh       chan chan struct{} // each is closed after the next measurement
 	passing       atomic.Bool        // a command that advances the store's clock is in flight
+	overfull      atomic.Uint64      // see quotaFor
 	warned        bool
 }
 
@@ -68,6 +69,9 @@ func (s *Service) watchUsage() {
 			close(done)
 		}
 		u := s.monitor.latest.Load()
+		if !s.monitor.beyondReserve() {
+			s.monitor.overfull.Store(0)
+		}
 		s.maybeWarn(u)
 		timer.Reset(s.maybeExpire(u.NextExpiry))
 	}
@@ -113,12 +117,11 @@ func (m *monitor) commandQuota() uint64 {
 }
 
 // refuses estimates whether the quota forbids c. It stands in for the state machine before boundedVersion.
-func (m *monitor) refuses(c *kv.Command) bool {
+func (m *monitor) refuses(c *kv.Command, quota uint64) bool {
 	adds := func(op kv.Op) bool {
 		return op == kv.OpPut || op == kv.OpPutIfAbsent || op == kv.OpCompareAndSet || op == kv.OpAppend ||
 			op == kv.OpIncrement
 	}
-	quota := m.commandQuota()
 	return quota != 0 && m.latest.Load().Bytes >= quota &&
 		(adds(c.Op) || slices.ContainsFunc(c.Writes, func(w kv.TxnWrite) bool { return adds(w.Op) }))
 }

@@ -3,18 +3,24 @@ package kvload
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/lockload"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/simclient"
+	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-func isLock(key string) bool { return strings.HasPrefix(key, lockload.KeyPrefix) }
+func isLock(key string) bool {
+	return strings.HasPrefix(key, lockload.KeyPrefix) || strings.HasPrefix(key, kvapi.TicketPrefix)
+}
 
 // startLocks lets clients contend for locks in every third run. The other runs keep their idle periods.
 func (l *workload) startLocks(ctx context.Context, h *history) {
@@ -48,8 +54,52 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 		_, violation := contest.Check(0)
 		l.world.Logf("locks: %d native holds, %d of them lost, and %d through Redis", contest.Native.Len(),
 			contest.Lost.Load(), contest.Redis.Len())
-		if err := errors.Join(err, violation); err != nil {
+		if err := errors.Join(err, violation, l.checkOrder(h, contest)); err != nil {
 			l.world.Fail(plan.MutualExclusion, err.Error())
 		}
 	})
+}
+
+// checkOrder checks that no client has overtaken a waiter whose ticket was in the queue before the client arrived.
+func (l *workload) checkOrder(h *history, contest *lockload.Contest) error {
+	holds := map[uint64]lockload.Hold{}
+	for _, hold := range contest.Native.Holds() {
+		holds[hold.Token] = hold
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	name := contest.NativeKey()
+	queue := string(kvapi.LockQueue([]byte(name)))
+	type ticket struct {
+		key    string
+		since  time.Duration
+		called bool
+	}
+	var waiting []ticket
+	served, called := 0, 0
+	for i, c := range h.changes {
+		at := slices.IndexFunc(waiting, func(t ticket) bool { return t.key == c.key })
+		switch hold := holds[c.version]; {
+		case at >= 0 && c.gone != "":
+			waiting = slices.Delete(waiting, at, at+1)
+		case at >= 0:
+			if waiting[at].called = c.value[0] == kvapi.TicketCalled; waiting[at].called {
+				called++
+			}
+		case c.gone == "" && strings.HasPrefix(c.key, queue):
+			waiting = append(waiting, ticket{key: c.key, since: h.times[i]})
+		case c.gone == "" && c.key == name && hold.Asked != 0:
+			for _, t := range waiting {
+				// A called ticket may have expired, although no entry has removed it yet.
+				next := slices.IndexFunc(h.changes[i:], func(c change) bool { return c.key == t.key })
+				if t.since < hold.Asked && !(t.called && (next < 0 || h.changes[i+next].gone == kv.GoneExpired)) {
+					return fmt.Errorf("%v began to wait at %.4f s, and has overtaken %s, which had waited since %.4f s",
+						hold, hold.Asked.Seconds(), t.key, t.since.Seconds())
+				}
+			}
+			served += min(len(waiting), 1)
+		}
+	}
+	l.world.Logf("locks: %d holds from the queue, and %d called tickets", served, called)
+	return nil
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/kv"
@@ -45,6 +47,14 @@ func (l *workload) Shrink(ctx context.Context, p *serversim.Process) error {
 	})
 }
 
+// lockReserveBytes is how far native locks and their waiters may exceed the quota.
+const lockReserveBytes = 1 << 20
+
+func usesReserve(c change) bool {
+	_, _, lock := kvapi.SplitLock([]byte(c.value))
+	return lock || kvapi.IsTicket([]byte(c.key))
+}
+
 // checkQuota checks that no entry has grown the store beyond its quota, and that the store was nearly full whenever a
 // write was refused for that reason.
 func (j *judge) checkQuota() {
@@ -65,7 +75,11 @@ func (j *judge) checkQuota() {
 	totals = append(totals, total)
 	for i := 0; quota > 0 && i < len(h.changes); {
 		next := h.from(h.changes[i].index + 1)
-		if totals[next] > max(totals[i], quota) {
+		limit := quota + lockReserveBytes
+		if slices.ContainsFunc(h.changes[i:next], func(c change) bool { return c.gone == "" && !usesReserve(c) }) {
+			limit = quota
+		}
+		if totals[next] > max(totals[i], limit) {
 			j.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("the changes %v have grown the store from %d to %d bytes, and its quota is %d",
 				h.changes[i:next], totals[i], totals[next], quota))
 		}
