@@ -1,42 +1,55 @@
 package main
 
 import (
-	"fmt"
+	"bytes"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
-// dieWithParent makes the kernel kill a command if kvctl is killed, and so stops renewing its lock.
+// ownExecutable names this program, even if its file has been replaced. The guard's process name is then "exe", so
+// that it survives "killall -9 kvctl".
+func ownExecutable() (string, error) { return "/proc/self/exe", nil }
+
+// dieWithParent makes the kernel kill a command if its guard is killed.
 func dieWithParent(attributes *syscall.SysProcAttr) { attributes.Pdeathsig = syscall.SIGKILL }
 
-// withDescendants returns those of roots that still run, and all their descendants, each once.
-func withDescendants(roots []*os.Process) (all []*os.Process) {
+// adoptOrphans makes this process the parent of each descendant that loses its own, and reports whether it could.
+func adoptOrphans() bool { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil }
+
+// childrenByParent lists all processes.
+func childrenByParent() map[int][]int {
 	children := map[int][]int{}
-	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
-	for _, name := range files {
-		stat, _ := os.ReadFile(name) // the process may have exited
-		var pid, parent int
-		var state string
-		_, err1 := fmt.Sscan(string(stat), &pid)
-		_, err2 := fmt.Sscan(string(stat[strings.LastIndexByte(string(stat), ')')+1:]), &state, &parent)
-		if err1 == nil && err2 == nil {
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat") // the process may have exited
+		if fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:]); len(fields) > 1 {
+			parent, _ := strconv.Atoi(string(fields[1]))
 			children[parent] = append(children[parent], pid)
 		}
 	}
-	seen := map[int]bool{}
-	for queue := roots; len(queue) > 0; queue = queue[1:] {
-		p := queue[0]
-		if seen[p.Pid] || p.Signal(syscall.Signal(0)) != nil {
-			continue
-		}
-		seen[p.Pid], all = true, append(all, p)
-		for _, pid := range children[p.Pid] {
-			if child, err := os.FindProcess(pid); err == nil {
-				queue = append(queue, child)
+	return children
+}
+
+// ownChildren lists the children of this process, if the kernel can. That is fast enough to catch a process that keeps
+// forking and exiting.
+func ownChildren() (children []int) {
+	files, _ := filepath.Glob("/proc/self/task/*/children") // the pattern is valid
+	for _, name := range files {
+		text, _ := os.ReadFile(name) // the thread may have exited
+		for field := range strings.FieldsSeq(string(text)) {
+			if pid, err := strconv.Atoi(field); err == nil {
+				children = append(children, pid)
 			}
 		}
 	}
-	return all
+	return children
 }

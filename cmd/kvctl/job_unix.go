@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -21,15 +22,12 @@ type job struct {
 	// shared is set if the command is in kvctl's process group, as it must be under a terminal: otherwise it could not
 	// prompt, and Ctrl-Z would stop only the renewal.
 	shared bool
-	// doomed are the descendants of a shared command that were told to exit. They may have lost their parent since.
+	// adopts is set if this process inherits the command's orphans. All its children then belong to the job, except
+	// strangers.
+	adopts    bool
+	strangers []int
+	// doomed are the processes that were told to exit. They may have lost their parent since.
 	doomed []*os.Process
-}
-
-func startJob(cmd *exec.Cmd) (*job, error) {
-	_, shared := foregroundGroup()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !shared}
-	dieWithParent(cmd.SysProcAttr)
-	return &job{cmd: cmd, shared: shared}, cmd.Start()
 }
 
 // foregroundGroup returns the foreground process group of the controlling terminal, if there is one.
@@ -49,45 +47,92 @@ func inForeground() bool {
 	return ok && err == nil && group == own
 }
 
-func (j *job) forward(s os.Signal) {
-	switch {
-	case !j.shared:
-		j.signal(s.(syscall.Signal))
-	case (s == syscall.SIGINT || s == syscall.SIGQUIT) && inForeground(): // the terminal has sent it to the whole group
-	default:
+// forward sends a signal to the command or, if it has its own, to its process group.
+func (j *job) forward(s syscall.Signal) {
+	if j.shared {
 		_ = j.cmd.Process.Signal(s) // it may have exited
+	} else {
+		_ = syscall.Kill(-j.cmd.Process.Pid, s)
 	}
 }
 
-func (j *job) terminate() { j.signal(syscall.SIGTERM) }
+// terminate asks all processes to exit, and lets those that are stopped do so.
+func (j *job) terminate() { j.signal(syscall.SIGTERM, syscall.SIGCONT) }
 func (j *job) kill()      { j.signal(syscall.SIGKILL) }
 
-// signal signals the command and its descendants. It ignores errors, which mean that processes have exited.
-func (j *job) signal(s syscall.Signal) {
-	if !j.shared {
-		_ = syscall.Kill(-j.cmd.Process.Pid, s)
-		return
+// signal sends signals to each process of the job, once. It ignores errors, which mean that a process has exited or is
+// another user's.
+func (j *job) signal(signals ...syscall.Signal) {
+	j.findProcesses()
+	for _, s := range signals {
+		for _, p := range j.doomed {
+			if group, _ := unix.Getpgid(p.Pid); j.shared || group != j.cmd.Process.Pid {
+				_ = p.Signal(s)
+			}
+		}
+		if !j.shared {
+			j.forward(s)
+		}
 	}
-	j.doomed = withDescendants(append(j.doomed, j.cmd.Process))
-	for _, p := range j.doomed {
-		_ = p.Signal(s)
+}
+
+// findProcesses updates doomed: it drops the processes that have exited, and adds all descendants.
+func (j *job) findProcesses() {
+	children, seen := childrenByParent(), map[int]bool{}
+	queue := append(j.doomed, j.cmd.Process)
+	for _, p := range queue {
+		seen[p.Pid] = true
 	}
+	addChildren := func(parent int) {
+		for _, pid := range children[parent] {
+			if seen[pid] || slices.Contains(j.strangers, pid) {
+				continue
+			}
+			if child, err := os.FindProcess(pid); err == nil {
+				seen[pid], queue = true, append(queue, child)
+			}
+		}
+	}
+	if j.adopts {
+		addChildren(os.Getpid())
+	}
+	for j.doomed = nil; len(queue) > 0; queue = queue[1:] {
+		if p := queue[0]; running(p) && !slices.Contains(j.doomed, p) {
+			j.doomed = append(j.doomed, p)
+			addChildren(p.Pid)
+		}
+	}
+}
+
+func running(p *os.Process) bool {
+	err := p.Signal(syscall.Signal(0))
+	return err == nil || os.IsPermission(err)
 }
 
 // result returns nil, or a *lockError with the exit code that a shell would report.
 func (j *job) result() error {
 	status, _ := j.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	return j.resultOf(status)
+}
+
+func (j *job) resultOf(status syscall.WaitStatus) error {
 	switch {
-	case status.Signaled() && status.Signal() == syscall.SIGINT && j.shared:
-		return &lockError{code: exitInterrupted, die: func() { // a shell ends a loop only if kvctl dies of the signal
-			signal.Reset(syscall.SIGINT)
-			_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
-			time.Sleep(time.Second)
-		}}
+	case status.Signaled() && status.Signal() == syscall.SIGINT && j.shared: // a shell ends a loop only if kvctl dies of it
+		return diedOf(syscall.SIGINT)
 	case status.Signaled():
 		return &lockError{code: 128 + int(status.Signal())}
 	case status.ExitStatus() != 0:
 		return &lockError{code: status.ExitStatus()}
 	}
 	return nil
+}
+
+// diedOf returns the error that ends this process with a signal.
+func diedOf(s os.Signal) *lockError {
+	number := s.(syscall.Signal)
+	return &lockError{code: 128 + int(number), die: func() {
+		signal.Reset(s)
+		_ = syscall.Kill(os.Getpid(), number)
+		time.Sleep(time.Second)
+	}}
 }

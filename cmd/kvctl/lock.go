@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,13 +41,14 @@ func (p *program) lock() *cobra.Command {
 		Use:   "lock NAME -- COMMAND [ARGUMENT...]",
 		Short: "Run a command under a lock",
 		Long: `lock waits for the lock NAME, runs COMMAND while it renews the lock, and releases it.
-The lock is the key NAME. COMMAND finds the fencing token in KVCTL_LOCK_TOKEN. kvctl
-forwards the signals INT, QUIT, TERM, HUP, USR1 and USR2 to it.
+Waiters are served in order. The lock is the key NAME. COMMAND finds the fencing token in
+KVCTL_LOCK_TOKEN. kvctl forwards the signals INT, QUIT, TERM, HUP, USR1 and USR2 to it.
 
-If the lock cannot be renewed, COMMAND gets SIGTERM a fifth of --ttl before the lock can
-expire, and SIGKILL a tenth before. So do the processes that COMMAND has started; in a
-terminal, that works only on Linux. Processes that it leaves behind when it exits are
-killed too, except in a terminal.
+If the lock cannot be renewed, or kvctl is stopped, COMMAND and all its descendants get
+SIGTERM a fifth of --ttl before the lock can expire, and SIGKILL a tenth before. If kvctl
+is killed, or COMMAND exits and leaves processes behind, they get SIGTERM at once and
+SIGKILL a tenth of --ttl later. The lock is released when all have exited. Only Linux
+finds every descendant; docs/locks.md has the limits of each system.
 
 The exit code is that of COMMAND, or:
     4  cluster unavailable; COMMAND has not run
@@ -78,51 +80,80 @@ The exit code is that of COMMAND, or:
 	return cmd
 }
 
-// lockedCommand is read-locked while a command runs under a lock.
+// lockedCommand is read-locked while kvctl lock waits, and while its command runs.
 var lockedCommand sync.RWMutex
 
 func (r *lockRun) run(cmd *cobra.Command, child *exec.Cmd) error {
 	if _, err := exec.LookPath(child.Path); err != nil {
 		return startError(err)
 	}
-	l, err := r.acquire(cmd)
+	lockedCommand.RLock()
+	defer lockedCommand.RUnlock()
+	signals := make(chan os.Signal, len(forwardedSignals))
+	defer signal.Stop(signals)
+	l, err := r.acquireUnlessSignaled(cmd, signals)
 	if err != nil {
 		return err
 	}
-	lockedCommand.RLock()
-	defer lockedCommand.RUnlock()
+	catchSignals(signals, forwardedSignals)
 	if r.json {
 		fmt.Fprintf(cmd.ErrOrStderr(), "{\"token\":%d}\n", l.Token()) // standard output belongs to the command
 	}
 	child.Stdin, child.Stdout, child.Stderr = r.in, r.out, cmd.ErrOrStderr()
 	child.Env = append(os.Environ(), "KVCTL_LOCK_TOKEN="+strconv.FormatUint(l.Token(), 10))
-	result := r.supervise(l.Context(), child)
-	release, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), min(r.timeout, r.ttl))
-	defer cancel()
-	switch err := l.Unlock(release); {
+	result := r.supervise(l, child, signals)
+	switch err := r.release(cmd, l); {
 	case errors.Is(err, client.ErrLockLost):
-		return &lockError{code: exitLockLost, err: err}
+		return &lockError{code: exitLockLost, err: errors.New(explain(err))}
 	case err != nil:
 		fmt.Fprintf(cmd.ErrOrStderr(), "kvctl: cannot release the lock, which expires within %v: %s\n", r.ttl, explain(err))
 	}
 	return result
 }
 
+func (r *lockRun) release(cmd *cobra.Command, l *client.Lock) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), min(r.timeout, r.ttl))
+	defer cancel()
+	return l.Unlock(ctx)
+}
+
+// acquireUnlessSignaled leaves the queue before SIGTERM or SIGHUP end kvctl, so that the others do not wait for it.
+func (r *lockRun) acquireUnlessSignaled(cmd *cobra.Command, signals chan os.Signal) (l *client.Lock, err error) {
+	catchSignals(signals, []os.Signal{syscall.SIGTERM, syscall.SIGHUP})
+	ctx, cancel := context.WithCancel(cmd.Context())
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		l, err = r.acquire(ctx, cmd)
+	}()
+	select {
+	case <-done:
+		return l, err
+	case s := <-signals:
+		cancel()
+		if <-done; l != nil {
+			_ = r.release(cmd, l) // otherwise it expires
+		}
+		return nil, diedOf(s)
+	}
+}
+
 // acquire waits for the lock. An unavailable cluster is reported after --timeout, unless the wait has already begun.
-func (r *lockRun) acquire(cmd *cobra.Command) (*client.Lock, error) {
+func (r *lockRun) acquire(parent context.Context, cmd *cobra.Command) (*client.Lock, error) {
 	opts := client.LockOptions{TTL: r.ttl, Value: []byte(r.value)}
 	if !cmd.Flags().Changed("value") {
 		host, _ := os.Hostname() // the value is only informative
 		opts.Value = fmt.Appendf(nil, "%s:%d", host, os.Getpid())
 	}
-	ctx, cancel := r.withTimeout(cmd)
+	ctx, cancel := context.WithTimeout(parent, r.timeout)
 	defer cancel()
 	l, err := r.client.TryLock(ctx, r.name, opts)
 	if !errors.Is(err, client.ErrLocked) {
 		return l, err
 	}
 	holder, _ := r.client.Holder(ctx, r.name) // also only informative
-	waiting, limited := cmd.Context(), cmd.Flags().Changed("wait")
+	waiting, limited := parent, cmd.Flags().Changed("wait")
 	if limited {
 		waiting, cancel = context.WithTimeout(waiting, r.wait)
 		defer cancel()
@@ -136,7 +167,7 @@ func (r *lockRun) acquire(cmd *cobra.Command) (*client.Lock, error) {
 	switch {
 	case err == nil:
 		return l, nil
-	case cmd.Context().Err() != nil:
+	case parent.Err() != nil:
 		return nil, &lockError{code: exitInterrupted}
 	case waiting.Err() != nil:
 		return nil, &lockError{code: exitConflict, err: fmt.Errorf("lock %q was not acquired within --wait; its holder was %.80q", r.name, holder.Value)}
@@ -144,38 +175,11 @@ func (r *lockRun) acquire(cmd *cobra.Command) (*client.Lock, error) {
 	return nil, err
 }
 
-// supervise runs child until it exits, and stops it if held ends first.
-func (r *lockRun) supervise(held context.Context, child *exec.Cmd) error {
-	signals := make(chan os.Signal, len(forwardedSignals))
-	for _, s := range forwardedSignals {
-		if !signal.Ignored(s) { // as under nohup; the command then inherits that
-			signal.Notify(signals, s)
-		}
-	}
-	defer signal.Stop(signals)
-	child.WaitDelay = r.ttl / 10 // for pipes that the command's own children keep open
-	job, err := startJob(child)
-	if err != nil {
-		return startError(err)
-	}
-	defer job.kill()
-	exited := make(chan error, 1)
-	go func() { exited <- child.Wait() }()
-	var grace <-chan time.Time
-	for lost := held.Done(); ; {
-		select {
-		case s := <-signals:
-			job.forward(s)
-		case <-lost:
-			job.terminate()
-			lost, grace = nil, time.After(r.ttl/10)
-		case <-grace:
-			job.kill()
-		case err := <-exited:
-			if child.ProcessState == nil {
-				return err
-			}
-			return job.result()
+// catchSignals delivers signals to c, except those that are ignored, as under nohup. A command then inherits that.
+func catchSignals(c chan<- os.Signal, signals []os.Signal) {
+	for _, s := range signals {
+		if !signal.Ignored(s) {
+			signal.Notify(c, s)
 		}
 	}
 }

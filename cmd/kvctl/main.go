@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,6 +41,7 @@ const (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
+	ownsProcess = true
 	context.AfterFunc(ctx, func() {
 		lockedCommand.Lock()    // a lock must be renewed until its command has exited
 		time.Sleep(time.Second) // let the command report its outcome first
@@ -47,6 +49,9 @@ func main() {
 	})
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
+
+// ownsProcess is false in tests, where a process runs many commands.
+var ownsProcess bool
 
 // program holds the state that all commands share.
 type program struct {
@@ -96,6 +101,8 @@ func explain(err error) string {
 		return text + "; delete keys, or raise kvd's --quota-bytes or its memory"
 	case refused != nil && refused.Status == http.StatusUnauthorized:
 		return text + "; give a current token with --token-file"
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return text + "; give a current CA with --tls-ca"
 	case refused != nil && strings.Contains(refused.Message, "HTTP request to an HTTPS server"):
 		return strings.TrimSuffix(text, ".") + "; give the cluster's CA with --tls-ca"
 	}
@@ -154,18 +161,15 @@ Exit codes:
 				return errors.New("--at is empty: want HOST:PORT, or several separated by commas")
 			}
 			if p.token != "" {
-				tokens, err := secrets.LoadTokens(p.token)
-				if err != nil {
+				if c.Tokens, err = secrets.FollowTokens(p.token); err != nil {
 					return err
 				}
-				c.Tokens = func() []string { return tokens }
 			}
 			if p.ca != "" {
-				pool, err := secrets.LoadCA(p.ca)
-				if err != nil {
+				if c.CAs, err = secrets.FollowCA(p.ca); err != nil {
 					return err
 				}
-				c.TLS = &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: pool}
+				c.TLS = &tls.Config{MinVersion: tls.VersionTLS13}
 			}
 			p.config = c
 			p.client, err = client.New(c)

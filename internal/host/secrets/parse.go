@@ -6,22 +6,13 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"strings"
 	"unicode"
 
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 )
 
-// LoadCA returns a pool of the certificates in a PEM file. It fails if the file holds none, or an incomplete one.
-func LoadCA(name string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	return parseCA(name, text)
-}
-
+// parseCA returns a pool of the certificates in a PEM file. It fails if the file holds none, or an incomplete one.
 func parseCA(name string, text []byte) (*x509.CertPool, error) {
 	text, err := completePEM(name, text)
 	if err != nil {
@@ -51,16 +42,8 @@ func completePEM(name string, text []byte) ([]byte, error) {
 	return text, nil
 }
 
-// LoadTokens returns the tokens in a file, which has one on each line. Blank lines are ignored. So are lines that begin
+// parseTokens returns the tokens in a file, which has one on each line. Blank lines are ignored. So are lines that begin
 // with #, unless that is the only line.
-func LoadTokens(name string) ([]string, error) {
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	return parseTokens(name, text)
-}
-
 func parseTokens(name string, text []byte) (tokens []string, err error) {
 	all := strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(text)))
 	several := strings.Contains(strings.TrimSpace(all), "\n")
