@@ -20,8 +20,9 @@ var bare = contestant{
 	settings: "not a Raft library, but the limit for one. It is a group-commit log with three copies, which acknowledges a write " +
 		"when two have synced it. It has no terms, checksums, snapshots, deadlines or reads, its followers apply nothing, and it " +
 		"overwrites one preallocated file in a circle",
-	start:   startBare,
-	noReads: true,
+	start:    startBare,
+	noReads:  true,
+	nearOnly: true,
 }
 
 // bareFile is one copy of the bare log.
@@ -30,7 +31,7 @@ type bareFile struct {
 	at int64
 }
 
-const bareFileBytes, bareBlockBytes = 16 << 20, 4 << 10
+const bareFileBytes, bareBlockBytes = 32 << 20, 4 << 10
 
 // append writes b to whole blocks, and syncs it.
 func (f *bareFile) append(b []byte) error {
@@ -88,7 +89,7 @@ func startBare(p place) (replica, error) {
 		go r.connect(ctx, 2)
 		return r, nil
 	}
-	l, err := net.Listen("tcp", p.address())
+	l, err := net.Listen("tcp", p.Endpoint.Listen)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,9 @@ const (
 
 // load is what the clients do during one measurement.
 type load struct {
+	// Operation, if set, is timed instead, while the clients write.
+	Operation operation
+
 	Read    bool
 	Clients int  // the most requests in flight
 	Async   bool // one goroutine drives them all; otherwise each client is a goroutine that makes blocking calls
@@ -35,6 +38,7 @@ type load struct {
 type figures struct {
 	PerSecond float64
 	P50, P99  time.Duration
+	Took      time.Duration // by an operation
 	// CPUMicros is the CPU time per request, summed over the three replicas and the clients.
 	CPUMicros float64
 	// Others is the share of all processors that other processes used meanwhile; negative if unknown.
@@ -188,7 +192,7 @@ func (c *cluster) runAsync(ctx context.Context, l load, w *window, n uint64) (t 
 		switch {
 		case due >= w.until && len(free) == l.Clients:
 			return t
-		case due > now && due < w.until:
+		case due > now && due < w.until && ctx.Err() == nil:
 			nap(due - w.now())
 		case !finished.wait(ctx):
 			t.add(w, 0, 0, errors.New("requests were never answered"))

@@ -8,21 +8,22 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cputime"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 )
 
 // startTime is how long a cluster may take to elect a leader.
 const startTime = 20 * time.Second
 
+// founders is the number of replicas with which a cluster starts.
+const founders = 3
+
 // place is the configuration of one replica in a new cluster.
 type place struct {
 	Dir       string   // for its files; there is none yet
 	ID        int      // from 1 on
-	Addresses []string // where the replicas listen for each other
+	Addresses []string // where the founders are reached; none if this replica joins later
+	Endpoint  endpoint
 	Shape     shape
 }
-
-func (p place) address() string { return p.Addresses[p.ID-1] }
 
 // call is an asynchronous request.
 type call struct {
@@ -49,35 +50,40 @@ type replica interface {
 	read(ctx context.Context, key []byte) error
 }
 
-// cluster is three replicas with a leader.
+// cluster is three voters with a leader.
 type cluster struct {
 	shape   shape
+	network network
 	members []member
 	leader  member
+	// startMember starts the next replica, and adds it to members.
+	startMember func() (place, member, error)
 }
 
 // startCluster returns when the cluster has acknowledged a write.
-func startCluster(ctx context.Context, dir string, s shape, start func(place) (member, error)) (_ *cluster, err error) {
-	c := &cluster{shape: s}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, c.close())
+func startCluster(ctx context.Context, j *job, start func(place) (member, error)) (*cluster, error) {
+	c, started := &cluster{shape: j.Shape, network: j.Network}, 0
+	c.startMember = func() (place, member, error) {
+		started++
+		p := place{Dir: filepath.Join(j.Dir, strconv.Itoa(started)), ID: started, Endpoint: j.Endpoints[started-1], Shape: j.Shape}
+		for i := 0; i < founders && started <= founders; i++ {
+			p.Addresses = append(p.Addresses, j.Endpoints[i].Public)
 		}
-	}()
-	addresses := make([]string, 3)
-	for i := range addresses {
-		if addresses[i], err = loopback.Free(); err != nil {
-			return nil, err
+		m, err := start(p)
+		if err == nil {
+			c.members = append(c.members, m)
+		}
+		return p, m, err
+	}
+	for range founders {
+		if _, _, err := c.startMember(); err != nil {
+			return nil, errors.Join(err, c.close())
 		}
 	}
-	for id := 1; id <= len(addresses); id++ {
-		m, err := start(place{filepath.Join(dir, strconv.Itoa(id)), id, addresses, s})
-		if err != nil {
-			return nil, err
-		}
-		c.members = append(c.members, m)
+	if err := c.findLeader(ctx); err != nil {
+		return nil, errors.Join(err, c.close())
 	}
-	return c, c.findLeader(ctx)
+	return c, nil
 }
 
 func (c *cluster) findLeader(ctx context.Context) error {

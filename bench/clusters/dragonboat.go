@@ -29,6 +29,7 @@ var dragonboatPebble = contestant{
 	name:     "dragonboat-pebble",
 	modules:  []string{"github.com/lni/dragonboat/v4", "github.com/cockroachdb/pebble"},
 	settings: dragonboatSettings,
+	nearOnly: true,
 	start:    func(p place) (replica, error) { return startDragonboat(p, nil) },
 }
 
@@ -53,7 +54,8 @@ func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 		members[uint64(i+1)] = a
 	}
 	h, err := dragonboat.NewNodeHost(config.NodeHostConfig{
-		NodeHostDir: p.Dir, RaftAddress: p.address(), RTTMillisecond: 10, Expert: config.ExpertConfig{LogDBFactory: log},
+		NodeHostDir: p.Dir, RaftAddress: p.Endpoint.Public, ListenAddress: p.Endpoint.Listen, RTTMillisecond: 10,
+		Expert: config.ExpertConfig{LogDBFactory: log},
 	})
 	if err != nil {
 		return nil, err
@@ -62,8 +64,9 @@ func startDragonboat(p place, log config.LogDBFactory) (replica, error) {
 	machine := func(uint64, uint64) statemachine.IConcurrentStateMachine {
 		return &dragonboatMachine{table: newTable(p.Shape)}
 	}
-	if err := h.StartConcurrentReplica(members, false, machine, config.Config{
-		ShardID: shard, ReplicaID: r.id, ElectionRTT: 100, HeartbeatRTT: 10, CheckQuorum: true, PreVote: true,
+	joins := len(members) == 0
+	if err := h.StartConcurrentReplica(members, joins, machine, config.Config{
+		ShardID: shard, ReplicaID: r.id, ElectionRTT: 100, HeartbeatRTT: 10, CheckQuorum: true, PreVote: true, IsNonVoting: joins,
 		SnapshotEntries: p.Shape.snapshotEntries(), CompactionOverhead: p.Shape.snapshotEntries() / 8,
 	}); err != nil {
 		h.Close()
@@ -115,6 +118,21 @@ func (r *dragonboatReplica) wait(c *call, state *dragonboat.RequestState) (err e
 		_, err = r.host.ReadLocalNode(state, c.data)
 	}
 	return err
+}
+
+func (r *dragonboatReplica) snapshot(ctx context.Context) error {
+	_, err := r.host.SyncRequestSnapshot(ctx, shard, dragonboat.DefaultSnapshotOption)
+	return err
+}
+
+func (r *dragonboatReplica) addLearner(ctx context.Context, p place) error {
+	return r.host.SyncRequestAddNonVoting(ctx, shard, uint64(p.ID), p.Endpoint.Public, 0)
+}
+
+func (r *dragonboatReplica) peek(_ context.Context, key []byte) []byte {
+	value, _ := r.host.StaleRead(shard, key)
+	b, _ := value.([]byte)
+	return b
 }
 
 func (r *dragonboatReplica) close() error {

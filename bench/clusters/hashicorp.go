@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"strconv"
 	"sync"
@@ -45,7 +46,11 @@ func startHashicorp(p place) (_ replica, err error) {
 		return nil, err
 	}
 	quiet := hclog.NewNullLogger()
-	if r.transport, err = raft.NewTCPTransportWithLogger(p.address(), nil, 3, 10*time.Second, quiet); err != nil {
+	public, err := net.ResolveTCPAddr("tcp", p.Endpoint.Public)
+	if err != nil {
+		return nil, err
+	}
+	if r.transport, err = raft.NewTCPTransportWithLogger(p.Endpoint.Listen, public, 3, 10*time.Second, quiet); err != nil {
 		return nil, err
 	}
 	var members raft.Configuration
@@ -53,7 +58,7 @@ func startHashicorp(p place) (_ replica, err error) {
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(strconv.Itoa(i + 1)), Address: raft.ServerAddress(a)})
 	}
 	config := raft.DefaultConfig()
-	config.LocalID = members.Servers[p.ID-1].ID
+	config.LocalID = raft.ServerID(strconv.Itoa(p.ID))
 	config.Logger = quiet
 	config.MaxAppendEntries = 1024
 	config.BatchApplyCh = true
@@ -64,8 +69,10 @@ func startHashicorp(p place) (_ replica, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := raft.BootstrapCluster(config, r.log, r.log, snapshots, r.transport, members); err != nil {
-		return nil, err
+	if len(p.Addresses) > 0 {
+		if err := raft.BootstrapCluster(config, r.log, r.log, snapshots, r.transport, members); err != nil {
+			return nil, err
+		}
 	}
 	// Without a cache, or with the usual one of 512 entries, a leader with a thousand clients reads the entries to send
 	// from its files, and takes three times as long.
@@ -109,6 +116,14 @@ func (r *hashicorpReplica) wait(c *call, f raft.Future) error {
 	}
 	return err
 }
+
+func (r *hashicorpReplica) snapshot(context.Context) error { return r.raft.Snapshot().Error() }
+
+func (r *hashicorpReplica) addLearner(_ context.Context, p place) error {
+	return r.raft.AddNonvoter(raft.ServerID(strconv.Itoa(p.ID)), raft.ServerAddress(p.Endpoint.Public), 0, 0).Error()
+}
+
+func (r *hashicorpReplica) peek(_ context.Context, key []byte) []byte { return r.machine.read(key) }
 
 // close closes whatever has been opened.
 func (r *hashicorpReplica) close() (err error) {

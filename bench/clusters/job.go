@@ -7,26 +7,22 @@ import (
 	"fmt"
 	"os"
 	"runtime/pprof"
+	"runtime/trace"
 	"time"
 )
 
 // settleTime is how long a new cluster is written to before its first load, so that its heap and its files have grown.
 const settleTime = time.Second
 
-// setup is a kind of cluster, and the loads that it gets one after another.
-type setup struct {
-	Apart bool // each replica has a process of its own
-	Shape shape
-	Loads []load
-}
-
 // job is the measurement of one new cluster. It has a process of its own, so that no library inherits another's heap.
 type job struct {
 	setup
 	Contestant string
 	Dir        string
+	Endpoints  []endpoint // of the founders, and of those who may join
 	Length     time.Duration
 	Profile    string // a file for a CPU profile, or empty
+	Trace      string // a file for an execution trace, or empty
 }
 
 // runInChild returns the figures of each load.
@@ -35,6 +31,12 @@ func (j job) runInChild(procs int) (all []figures, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(j.Dir)
+	// The proxies stay in this process, out of the contestant's heap and CPU time.
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	if j.Endpoints, err = j.Network.endpoints(ctx, founders+len(j.Loads)); err != nil {
+		return nil, err
+	}
 	command, err := child(jobWord, j)
 	if err != nil {
 		return nil, err
@@ -50,13 +52,13 @@ func (j job) runInChild(procs int) (all []figures, err error) {
 // run is the child's side. It writes the figures to stdout.
 func (j job) run() error {
 	// A library's blocking call may ignore its deadline.
-	time.AfterFunc(startTime+time.Duration(len(j.Loads)+1)*(warmTime+j.Length+patience), func() { exit(errors.New("the cluster hangs")) })
+	time.AfterFunc(startTime+time.Duration(len(j.Loads)+1)*(j.Length+operationTime), func() { exit(errors.New("the cluster hangs")) })
 	ctx := context.Background()
 	c, err := find(j.Contestant)
 	if err != nil {
 		return err
 	}
-	cluster, err := startCluster(ctx, j.Dir, j.Shape, func(p place) (member, error) {
+	cluster, err := startCluster(ctx, &j, func(p place) (member, error) {
 		if j.Apart {
 			return startProcess(c.name, p)
 		}
@@ -65,7 +67,11 @@ func (j job) run() error {
 	if err != nil {
 		return err
 	}
-	cluster.measure(ctx, load{Clients: 1024, Async: true}, settleTime-warmTime)
+	if !j.distant() {
+		cluster.measure(ctx, load{Clients: 1024, Async: true}, settleTime-warmTime)
+	} else if j.Loads[0].Operation == "" {
+		cluster.measure(ctx, j.Loads[0], settleTime-warmTime)
+	}
 	if j.Profile != "" {
 		f, err := os.Create(j.Profile)
 		if err != nil {
@@ -76,6 +82,16 @@ func (j job) run() error {
 		}
 		defer pprof.StopCPUProfile()
 	}
+	if j.Trace != "" {
+		f, err := os.Create(j.Trace)
+		if err != nil {
+			return err
+		}
+		if err := trace.Start(f); err != nil {
+			return err
+		}
+		defer trace.Stop()
+	}
 	all := make([]figures, len(j.Loads))
 	for i, l := range j.Loads {
 		if l.Read && c.noReads {
@@ -84,7 +100,11 @@ func (j job) run() error {
 		if err := cluster.findLeader(ctx); err != nil {
 			return err
 		}
-		all[i] = cluster.measure(ctx, l, j.Length)
+		if l.Operation != "" {
+			all[i] = cluster.operate(ctx, l)
+		} else {
+			all[i] = cluster.measure(ctx, l, j.Length)
+		}
 	}
 	return errors.Join(json.NewEncoder(os.Stdout).Encode(all), cluster.close())
 }

@@ -10,7 +10,7 @@ import (
 // A command is a key followed by a value. A query is a key.
 const (
 	keyBytes        = 8
-	commandBytesMax = 1 << 10
+	commandBytesMax = 16 << 10
 )
 
 // snapshotLogBytes is how much log every library writes between snapshots. It is seaworthy's default.
@@ -21,7 +21,9 @@ type shape struct{ CommandBytes, Keys int }
 
 var (
 	smallCommands = shape{16, 100_000}
-	largeCommands = shape{commandBytesMax, 10_000}
+	largeCommands = shape{1 << 10, 10_000}
+	hugeCommands  = shape{commandBytesMax, 2 << 10}
+	hugeState     = shape{commandBytesMax, 16 << 10}
 )
 
 // snapshotEntries converts snapshotLogBytes for the libraries that count entries, as seaworthy sizes an entry.
@@ -51,7 +53,11 @@ type table struct {
 }
 
 func newTable(s shape) table {
-	return table{s.CommandBytes - keyBytes, make([]byte, s.Keys*(s.CommandBytes-keyBytes))}
+	t := table{s.CommandBytes - keyBytes, make([]byte, (s.Keys+1)*(s.CommandBytes-keyBytes))} // the last key is for markers
+	for rest := t.values; len(rest) > 0; {
+		rest = rest[copy(rest, noise):]
+	}
+	return t
 }
 
 func (t table) value(key []byte) []byte {

@@ -1,9 +1,9 @@
 // Command clusters benchmarks three-replica clusters built on this repository's server, on other Raft libraries, and on
-// a bare replicated log, one after another in a single run. Replicas communicate over TCP on 127.0.0.1, and fsync
-// whatever their libraries fsync.
+// a bare replicated log, one after another in a single run. Replicas communicate over TCP on 127.0.0.1, directly or
+// through proxies that add distance, and fsync whatever their libraries fsync.
 //
 //	cd bench/clusters && go run . [-only seaworthy,hashicorp] [-loads REGEXP] [-seconds 1.2] [-rounds 5] [-procs 8]
-//		[-out FILE] [-summary FILE] [-profile FILE]
+//		[-out FILE] [-summary FILE] [-profile FILE] [-trace FILE]
 package main
 
 import (
@@ -27,46 +27,12 @@ type contestant struct {
 	modules  []string // whose versions are reported
 	settings string   // the settings that differ from the library's defaults
 	noReads  bool
+	nearOnly bool // it is not measured across distance
 	// start starts one replica, and does not wait for the others.
 	start func(place) (replica, error)
 }
 
 var contestants = []contestant{seaworthy, bare, dragonboatTan, dragonboatPebble, hashicorp}
-
-// openLoopRate is a rate of writes per second that every library sustains on two cores.
-const openLoopRate = 50_000
-
-var setups = []setup{
-	{Shape: smallCommands, Loads: []load{
-		{Clients: 1}, {Clients: 256}, {Clients: 1024}, {Clients: 256, Async: true}, {Clients: 1024, Async: true},
-		{Clients: 1024, Async: true, Rate: openLoopRate}, {Clients: 1, Read: true}, {Clients: 256, Read: true}}},
-	{Shape: largeCommands, Loads: []load{{Clients: 256}}},
-	{Shape: smallCommands, Apart: true, Loads: []load{
-		{Clients: 1, Async: true}, {Clients: 256, Async: true}, {Clients: 1024, Async: true},
-		{Clients: 1, Async: true, Read: true}, {Clients: 256, Async: true, Read: true}}},
-}
-
-// title names a load of a setup.
-func (s *setup) title(l load) string {
-	what, where, who := "writes", "one process", thousands(l.Clients)+" clients"
-	if l.Read {
-		what = "reads"
-	} else if s.Shape == largeCommands {
-		what = "1 KiB writes"
-	}
-	switch {
-	case l.Rate > 0:
-		who = "open loop at " + thousands(l.Rate) + "/s"
-	case l.Clients == 1:
-		who = "1 client"
-	case l.Async && !s.Apart:
-		who += ", asynchronous"
-	}
-	if s.Apart {
-		where = "three processes"
-	}
-	return what + ", " + where + ", " + who
-}
 
 func find(name string) (contestant, error) {
 	i := slices.IndexFunc(contestants, func(c contestant) bool { return c.name == name })
@@ -116,8 +82,9 @@ func compare() error {
 	flag.IntVar(&r.rounds, "rounds", 5, "number of rounds, each with new clusters; medians are reported")
 	flag.IntVar(&r.procs, "procs", 8, "GOMAXPROCS, the same for all")
 	flag.StringVar(&r.profile, "profile", "", "write a CPU profile of the last cluster's client process to this file")
+	flag.StringVar(&r.trace, "trace", "", "write an execution trace of that process to this file")
 	out := flag.String("out", "", "also write a Markdown page to this file")
-	summary := flag.String("summary", "", "also replace the table of ratios in this Markdown file")
+	summary := flag.String("summary", "", "also replace the tables of ratios and durations in this Markdown file")
 	flag.Parse()
 	r.length = time.Duration(*seconds * float64(time.Second))
 	if err := r.choose(*only, *loads); err != nil {
@@ -135,7 +102,7 @@ func compare() error {
 		}
 	}
 	if *summary != "" {
-		return replaceTable(*summary, r.summary())
+		return errors.Join(replaceTable(*summary, r.summary()), replaceTable(*summary, r.durations()))
 	}
 	return nil
 }
@@ -146,6 +113,7 @@ type run struct {
 	rounds      int
 	length      time.Duration
 	profile     string
+	trace       string
 	contestants []contestant
 	setups      []setup
 	results     map[cell][]figures // one for each round that has not failed
@@ -167,14 +135,14 @@ func (r *run) choose(names, loads string) error {
 	if err != nil {
 		return fmt.Errorf("-loads: %w", err)
 	}
-	for _, s := range setups {
+	for _, s := range setups() {
 		s.Loads = slices.DeleteFunc(slices.Clone(s.Loads), func(l load) bool { return !wanted.MatchString(s.title(l)) })
 		if len(s.Loads) > 0 {
 			r.setups = append(r.setups, s)
 		}
 	}
 	if len(r.setups) == 0 {
-		return fmt.Errorf("-loads matches no title, such as %q", setups[0].title(setups[0].Loads[0]))
+		return fmt.Errorf("-loads matches no title, such as %q", "writes, one process, 256 clients")
 	}
 	if r.procs < 1 || r.length <= 0 || r.rounds < 1 {
 		return errors.New("-procs, -seconds and -rounds must be positive")
@@ -188,11 +156,14 @@ func (r *run) all(ctx context.Context) error {
 	for round := range r.rounds {
 		for _, s := range r.setups {
 			for _, c := range r.contestants {
-				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile}.runInChild(r.procs)
+				if s.distant() && (c.nearOnly || round >= distantRoundsMax) {
+					continue
+				}
+				all, err := job{setup: s, Contestant: c.name, Length: r.length, Profile: r.profile, Trace: r.trace}.runInChild(r.procs)
 				if ctx.Err() != nil {
 					return errors.New("interrupted")
 				} else if err != nil {
-					r.complain("%s, round %d: %v", c.name, round+1, err)
+					r.complain("%s, %s, round %d: %v", c.name, s.title(s.Loads[0]), round+1, err)
 					continue
 				}
 				for i, f := range all {
@@ -200,7 +171,9 @@ func (r *run) all(ctx context.Context) error {
 					if s.Loads[i].Read && c.noReads {
 						continue
 					}
-					r.results[k] = append(r.results[k], f)
+					if s.Loads[i].Operation == "" || f.Errors == 0 {
+						r.results[k] = append(r.results[k], f)
+					}
 					if f.Errors > 0 {
 						r.complain("%s, %s, round %d: %d errors, such as: %s", c.name, k.title, round+1, f.Errors, f.Err)
 					}
@@ -226,6 +199,7 @@ func (r *run) medians(k cell) (figures, bool) {
 		PerSecond: median(rounds, func(f figures) float64 { return f.PerSecond }),
 		P50:       median(rounds, func(f figures) time.Duration { return f.P50 }),
 		P99:       median(rounds, func(f figures) time.Duration { return f.P99 }),
+		Took:      median(rounds, func(f figures) time.Duration { return f.Took }),
 		CPUMicros: median(rounds, func(f figures) float64 { return f.CPUMicros }),
 		Others:    median(rounds, func(f figures) float64 { return f.Others }),
 	}, true

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -22,7 +23,7 @@ func startSeaworthy(p place) (replica, error) {
 	for i, a := range p.Addresses {
 		founding = append(founding, core.Member{ID: core.ReplicaID(i + 1), Address: a})
 	}
-	l, err := net.Listen("tcp", p.address())
+	l, err := net.Listen("tcp", p.Endpoint.Listen)
 	if err != nil {
 		return nil, err
 	}
@@ -65,6 +66,21 @@ func (r seaworthyReplica) submit(calls []*call) {
 			c.finish(err)
 		}
 	}
+}
+
+func (r seaworthyReplica) snapshot(ctx context.Context) error {
+	_, err := r.Snapshot(ctx)
+	return err
+}
+
+func (r seaworthyReplica) addLearner(ctx context.Context, p place) error {
+	add := core.Operation{Kind: confchange.AddLearner, ID: core.ReplicaID(p.ID), Address: p.Endpoint.Public}
+	return r.Change(ctx, core.Change{Operations: []core.Operation{add}})
+}
+
+func (r seaworthyReplica) peek(ctx context.Context, key []byte) []byte {
+	result, _ := r.Read(ctx, key, server.Stale)
+	return result.Reply
 }
 
 func (r seaworthyReplica) close() error { return r.Close() }

@@ -7,6 +7,10 @@ import (
 
 // nap sleeps for about d. Go's timers would round that up to a millisecond.
 func nap(d time.Duration) {
+	if d <= 0 {
+		return
+	}
 	t := syscall.NsecToTimespec(int64(d))
-	_ = syscall.Nanosleep(&t, nil)
+	for syscall.Nanosleep(&t, &t) == syscall.EINTR {
+	}
 }

@@ -26,7 +26,7 @@ func (r *run) details() rows {
 			for _, c := range r.contestants {
 				k := cell{s.title(l), c.name}
 				f, ok := r.medians(k)
-				if !ok {
+				if !ok || l.Operation != "" {
 					continue
 				}
 				byRate := func(a, b figures) int { return cmp.Compare(a.PerSecond, b.PerSecond) }
@@ -48,7 +48,7 @@ func (r *run) summary() rows {
 		for _, l := range s.Loads {
 			title := s.title(l)
 			ours, ok := r.medians(cell{title, seaworthy.name})
-			if !ok {
+			if !ok || l.Operation != "" {
 				continue
 			}
 			limit, _ := r.medians(cell{title, bare.name})
@@ -61,6 +61,29 @@ func (r *run) summary() rows {
 			}
 			all = append(all, []string{title, rate(ours), ratio(ours.PerSecond, best.PerSecond), ratio(ours.PerSecond, limit.PerSecond),
 				ratio(ours.P50, best.P50), ratio(ours.P50, limit.P50), ratio(ours.P99, best.P99)})
+		}
+	}
+	return all
+}
+
+// durations returns the seconds that each operation takes.
+func (r *run) durations() rows {
+	distant := slices.DeleteFunc(slices.Clone(r.contestants), func(c contestant) bool { return c.nearOnly })
+	all := rows{{"operation, seconds"}}
+	for _, c := range distant {
+		all[0] = append(all[0], c.name)
+	}
+	for _, s := range r.setups {
+		for _, l := range s.Loads {
+			if l.Operation == "" {
+				continue
+			}
+			row := []string{s.title(l)}
+			for _, c := range distant {
+				f, _ := r.medians(cell{s.title(l), c.name})
+				row = append(row, ratio(f.Took, time.Second))
+			}
+			all = append(all, row)
 		}
 	}
 	return all
@@ -88,7 +111,7 @@ func thousands(n int) string { return humanize.Comma(uint64(n)) }
 // text formats the results for a terminal.
 func (r *run) text() string {
 	var b strings.Builder
-	for _, t := range []rows{r.details(), r.summary()} {
+	for _, t := range []rows{r.details(), r.summary(), r.durations()} {
 		w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		for _, row := range t {
 			fmt.Fprintln(w, strings.Join(row, "\t"))
@@ -152,13 +175,20 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
 - With three processes, the clients run in a fourth. They share one TCP connection, on which requests and responses are batched, and
   the leader uses the asynchronous API. That protocol is the same for all libraries.
 - In the open loop, requests arrive every %v whether or not earlier ones are answered, and latency counts from when they were due.
-- A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys. The state machine is the same array for all.
+- A command has 16 bytes and one of %s keys, or 1 KiB of random bytes and one of %s keys, or 16 KiB and one of 2,048 keys. The state
+  machine is the same array for all.
 - Every library takes a snapshot after about %d MiB of log: %s small commands or %s large ones.
 - Each round starts new clusters in new processes. After %v of writes, a cluster gets its loads in the order of the table, each for
   %v after a warm-up of %v. Each figure is the median of %d rounds.
 - Reads are linearizable: ´Read´, dragonboat's ´SyncRead´, and hashicorp's ´VerifyLeader´ followed by a lookup at the leader. The last
   is weaker: it accepts the response to a heartbeat that was sent before the read began, and does not wait until all committed entries
   have been applied.
+- Where a load names a round trip, the replicas share one process, and a proxy before each delays its connections, without loss. A
+  bandwidth applies to each direction of each proxy. These figures are medians of at most three rounds, without the bare log and
+  dragonboat-pebble.
+- A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
+  than 100 ms and a round trip behind. A failover lasts from the leader's stop, without a handover, to the next acknowledged write. It
+  mostly reflects the election timeout, which is 300 ms for seaworthy and 1 s for the others.
 - "CPU µs" is the CPU time per request of the three replicas and the clients. "CPU of others" is the share of the machine that other
   processes and kernel threads used meanwhile.
 - dragonboat-tan reserves 2 GiB for each replica, so Go's garbage collector hardly ever runs for it. For the others it does.
