@@ -68,7 +68,9 @@ func (o *outbox) run(c *Conn) {
 				return
 			}
 			o.mu.Lock()
-			o.bytes, o.spare, batches[i] = o.bytes-len(b), keepSmall(b), nil
+			if o.bytes, batches[i] = o.bytes-len(b), nil; cap(b) <= 4*outboxBatchBytes {
+				o.spare = b[:0]
+			}
 			o.mu.Unlock()
 		}
 	}

@@ -61,6 +61,11 @@ func DecodeControl(kind FrameKind, frame []byte) (first, second uint64, err erro
 }
 
 func appendMessageFrame(dst []byte, m *core.Message) []byte {
+	size := 256 // more than the rest of a message
+	for i := range m.AppendEntries.Entries {
+		size += wire.EntryBytes(&m.AppendEntries.Entries[i])
+	}
+	dst = grow(dst, size)
 	return wire.EndFrame(wire.AppendMessage(wire.BeginFrame(dst), m), len(dst))
 }
 

@@ -84,14 +84,6 @@ func (k *Link) Conn() *Conn {
 	return k.serving.Load()
 }
 
-// keepSmall returns b[:0] for reuse, or nil if b is too large to keep.
-func keepSmall(b []byte) []byte {
-	if cap(b) > 1<<20 {
-		return nil
-	}
-	return b[:0]
-}
-
 func (k *Link) notify() {
 	select {
 	case k.wake <- struct{}{}:
@@ -235,7 +227,7 @@ func (k *Link) serve(ctx context.Context, c *Conn) {
 		case <-k.wake:
 		}
 		k.mu.Lock()
-		sending, k.queue = k.queue, keepSmall(sending)
+		sending, k.queue = k.queue, sending
 		k.draining = true
 		moved := k.address != address
 		k.mu.Unlock()
@@ -243,6 +235,7 @@ func (k *Link) serve(ctx context.Context, c *Conn) {
 			_ = c.Close()
 			return
 		}
+		sending = keepSmall(sending)
 		k.mu.Lock()
 		k.draining = false
 		k.mu.Unlock()

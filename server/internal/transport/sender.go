@@ -78,7 +78,7 @@ func (k *Sender) Flush() {
 	case len(k.queue) == 0:
 		k.queue, k.next = k.next, k.queue
 	default:
-		k.queue = append(k.queue, k.next...)
+		k.queue = append(grow(k.queue, len(k.next)), k.next...)
 	}
 	k.mu.Unlock()
 	k.sent.Add(size)
