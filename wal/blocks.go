@@ -115,11 +115,11 @@ func (w *writer) flush() error {
 	if w.skip > 0 {
 		w.skip--
 	} else if len(b) >= compressMin {
-		packed, err := w.codec.compress(b)
+		packed, err := w.shrink(b)
 		if err != nil {
 			return err
 		}
-		if len(packed) <= len(b)-len(b)/8 {
+		if packed != nil {
 			b, k.compressed = packed, true
 			w.backoff = 0
 		} else {
@@ -135,6 +135,21 @@ func (w *writer) flush() error {
 	w.blocks = append(w.blocks, k)
 	w.block = w.block[:0]
 	return nil
+}
+
+// shrink returns the compressed block, or nil if that saves less than an eighth. After a block that did not shrink, it
+// tries a sample first.
+func (w *writer) shrink(b []byte) (packed []byte, err error) {
+	tries := [][]byte{b[:compressMin], b}
+	if w.backoff == 0 {
+		tries = tries[1:]
+	}
+	for _, part := range tries {
+		if packed, err = w.codec.compress(part); err != nil || len(packed) > len(part)-len(part)/8 {
+			return nil, err
+		}
+	}
+	return packed, nil
 }
 
 // blockSeed binds a block's checksum to its location, so that a misplaced block is detected.

@@ -126,7 +126,7 @@ func (l *Log) shed() {
 	if !l.isLean() {
 		return
 	}
-	for _, b := range [...]*[]byte{&l.content, &l.encoded, &l.bytes} {
+	for _, b := range [...]*[]byte{&l.content, &l.bytes} {
 		if int64(cap(*b)) > l.journal.ShareBytes()/8 {
 			*b = nil
 		}

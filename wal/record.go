@@ -82,6 +82,26 @@ func latestBytes(w *replica.Write) int {
 	return 0
 }
 
+// writeBytes returns how many bytes appendWrite appends.
+func writeBytes(w *replica.Write) (n int) {
+	if w.Reset {
+		n += 1 + len(wire.AppendSnapshot(nil, &w.ResetTo))
+	}
+	if w.Truncate != 0 {
+		n += 1 + 8
+	}
+	if len(w.Entries) > 0 {
+		n += 1 + 4
+	}
+	for i := range w.Entries {
+		n += wire.EntryBytes(&w.Entries[i])
+	}
+	if w.Compact != 0 {
+		n += 1 + 8
+	}
+	return n
+}
+
 // appendWrite appends the changes of a write to the log.
 func appendWrite(dst []byte, w *replica.Write) []byte {
 	le := binary.LittleEndian

@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
@@ -63,7 +64,6 @@ type Log struct {
 	content       []byte // of the next frame: the records appended since the last one
 	commitChanged bool   // the commit index has changed since the last frame
 	marked        int64  // the offset at which the state last recorded what is durable
-	encoded       []byte
 	bytes         []byte
 
 	journal  logtail.Journal // or nil; see journal.go
@@ -134,8 +134,8 @@ func (l *Log) Append(w *replica.Write) error {
 	if err := l.fail(l.checkpointBefore(w)); err != nil {
 		return err
 	}
-	l.encoded = appendWrite(l.encoded[:0], w)
-	if n := len(l.encoded) + latestBytes(w); n > 0 {
+	n := writeBytes(w) + latestBytes(w)
+	if n > 0 {
 		if err := l.reserve(len(l.content) + n); err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (l *Log) Append(w *replica.Write) error {
 	if latest != nil {
 		l.content = appendLatest(l.content, latest)
 	}
-	l.content = append(l.content, l.encoded...)
+	l.content = appendWrite(slices.Grow(l.content, n), w)
 	return l.fail(l.append(w, latest))
 }
 
