@@ -11,9 +11,9 @@ import (
 // A file of more than largeBytes therefore loses its name at once, and its blocks in steps. That includes the log's
 // segments, of which a compaction may remove dozens, so only one file is freed at a time.
 const (
-	largeBytes = 8 << 20
-	stepBytes  = 4 << 20
-	stepPause  = 2 * time.Millisecond
+	largeBytes = 2 << 20
+	stepBytes  = 1 << 20
+	stepPause  = time.Millisecond
 )
 
 // removeGradually removes a file, and frees the blocks of a large one in the background. Close waits for that.

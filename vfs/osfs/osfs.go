@@ -149,7 +149,7 @@ func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
 	if err != nil {
 		return nil, full(err)
 	}
-	return &file{File: f}, nil
+	return &file{File: f, stream: flags&os.O_CREATE != 0}, nil
 }
 
 // Rename implements vfs.Dir.
@@ -209,20 +209,20 @@ func (d *Dir) Sync() error {
 type file struct {
 	*os.File
 	failed error // of Sync
+	stream bool  // the file is new, and grows with its writes
 	dirty  int   // bytes written since the last sync or write-back
 	lost   error // of a write-back, for the next Sync to report
 }
 
-// dirtyBytesMax bounds what a sync sends to the disk at once. The syncs of other files would queue behind a whole
-// snapshot.
-const dirtyBytesMax = 2 << 20
+// dirtyBytesMax bounds what a stream sends to the disk at once. The syncs of other files queue behind that much.
+const dirtyBytesMax = 512 << 10
 
 // WriteAt implements vfs.File.
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if f.failed != nil {
 		return 0, f.failed
 	}
-	if f.dirty >= dirtyBytesMax && f.lost == nil {
+	if f.stream && f.dirty >= dirtyBytesMax && f.lost == nil {
 		f.lost = writeBack(f.File, 0, 0) // the whole file
 		// A stream this long is a snapshot, which is rarely read. Caching it would claim new memory for every page.
 		evict(f.File, max(off-int64(f.dirty), 0), int64(f.dirty))
@@ -255,7 +255,7 @@ func (f *file) Truncate(size int64) error {
 var zeros [64 << 10]byte
 
 // fillPieceBytes is how much Fill sends to the disk at once. The syncs of other files may queue behind it.
-const fillPieceBytes = 1 << 20
+const fillPieceBytes = dirtyBytesMax
 
 // Fill implements vfs.File.
 func (f *file) Fill(size int64) error {
@@ -264,6 +264,7 @@ func (f *file) Fill(size int64) error {
 	} else if n != 0 || size < 0 {
 		return &fs.PathError{Op: "fill", Path: f.Name(), Err: fs.ErrInvalid}
 	}
+	f.stream = false
 	for at := int64(0); at < size; at += int64(len(zeros)) {
 		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
 			return err
