@@ -72,7 +72,7 @@ type Config struct {
 	Limits core.Limits
 	// SnapshotBytes is how much the log on disk grows between snapshots; the default is 64 MiB. If the latest snapshot
 	// is larger, its size is used instead, as far as LogMemoryBytes allows. Startup reads the whole log, so a larger
-	// value makes restarts slower.
+	// value makes restarts slower. The first one comes earlier, depending on ID, so that replicas take turns.
 	SnapshotBytes uint64
 	// SnapshotInterval, if not zero, also causes a snapshot when that much time has passed and the state has changed.
 	SnapshotInterval time.Duration

@@ -45,6 +45,7 @@ func (d *disk) status() DiskStatus { return DiskStatus{d.s.shortages.Any(), d.sn
 
 // run returns when the queue is closed or the disk has failed.
 func (d *disk) run() {
+	d.written = -int64(d.s.headStart(d.s.tuning.Load().SnapshotBytes))
 	var writes []*replica.Write
 	for open := true; ; {
 		if writes, open = d.queue.take(writes); !open {

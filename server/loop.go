@@ -74,6 +74,7 @@ type loop struct {
 // begin prepares the first iteration.
 func (l *loop) begin() {
 	l.awaitEarlierCluster()
+	l.retention.first = l.replica.Core().Snapshot().Index
 	if !l.s.empty.Load() { // the first step yields the restore of the snapshot, which must precede any stale read
 		l.replica.Tick(0, 0, false)
 		l.flush()

@@ -38,6 +38,7 @@ const shrinkBytesMin = 8 << 20
 // retention decides how much of the log to keep.
 type retention struct {
 	bytesMax   uint64
+	first      core.Index    // the latest snapshot at startup
 	snapshotAt time.Duration // the latest snapshot, or startup
 	publishing uint64        // the Seq of the write that publishes a snapshot, or zero
 	published  core.Index    // of that snapshot
@@ -64,10 +65,20 @@ func (l *loop) maybeSnapshot() {
 	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) {
 		r.peakBytes, r.shrunk = size, l.replica.RequestSnapshot(replica.SnapshotRequest{}).Index
 	}
-	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= r.share() || interval > 0 && l.now-r.snapshotAt >= interval ||
+	due := r.share()
+	if l.seen.Snapshot.Index == r.first {
+		due -= l.s.headStart(due)
+	}
+	if l.replica.Core().BytesAfter(l.seen.Snapshot.Index) >= due || interval > 0 && l.now-r.snapshotAt >= interval ||
 		l.dataIsSpent() || l.logIsIdle() {
 		l.compact()
 	}
+}
+
+// headStart returns how many bytes of log earlier than usual the first snapshot is due. Replicas would otherwise take all
+// their snapshots at the same time, and no quorum could avoid the stall. The golden ratio spreads consecutive IDs evenly.
+func (s *Server) headStart(usual uint64) uint64 {
+	return usual / 128 * (uint64(s.config.ID-1) % 128 * 79 % 128)
 }
 
 // freeMemory returns how many more bytes of entries fit into the log, given an extra allowance. It is never zero unless

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -176,4 +177,29 @@ func TestFullFollowerCausesNoRetransmissionStorm(t *testing.T) {
 			t.Errorf("the follower has applied %d commands", n)
 		}
 	})
+}
+
+// Replicas that took their snapshots together would stall every quorum.
+func TestReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
+	for name, limit := range map[string]func(*Config){
+		"log on disk":   func(c *Config) { c.SnapshotBytes = 1 << 20 },
+		"log in memory": func(c *Config) { c.LogMemoryBytes = 5 << 19 },
+	} {
+		inLab(t, func(l *lab) {
+			leader := l.startLedBy1(limit)
+			for range 60 {
+				l.write(leader, 50_000)
+				time.Sleep(time.Second)
+			}
+			var latest []core.Index
+			for _, s := range l.servers {
+				status, err := s.Status(l.t.Context())
+				l.must(err)
+				latest = append(latest, status.Snapshot.Index)
+			}
+			if slices.Sort(latest); latest[0] < 30 || latest[1]-latest[0] < 3 || latest[2]-latest[1] < 3 {
+				t.Errorf("%s: the latest snapshots end at %v", name, latest)
+			}
+		})
+	}
 }
