@@ -124,7 +124,7 @@ internal/host/node/web < kvserver/internal/store < kvserver/internal/riotapi, kv
 internal/kvapi, internal/host/bearer < internal/host/failover < client
 internal/host/node, internal/host/failover, internal/host/secrets, internal/host/connlimit, internal/cli, internal/cmdline, internal/host/origin < internal/host/daemon < cmd/kvd
 server, internal/host/failover, internal/session < service/internal/machine < service
-service/internal/stablejson < service/internal/machine
+core/digest, service/internal/stablejson < service/internal/exact < service/internal/machine
 internal/host/node, internal/resp < service/internal/redis < service
 internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue
 service, simtest, server/servertest < service/servicetest

@@ -798,6 +798,7 @@ components:
             verified: {type: integer, format: int64, description: The latest checkpoint at which this replica agreed with a majority.}
         tick_ns: {type: integer, format: int64, description: The unit of log time.}
         refusing_writes_ns: {type: integer, format: int64, description: How long this leader has been refusing writes because its log is full or its disk has stalled.}
+        digest_ns: {type: integer, format: int64, description: How long commands wait for each digest of the state.}
         secrets_invalid: {type: boolean, description: "A TLS or token file is invalid; the replica's log says why."}
         certificate_expiry: {type: string, format: date-time, description: "When the replica's certificate or its CA expires, whichever is earlier."}
         disk: {$ref: "#/components/schemas/Disk"}

@@ -149,7 +149,9 @@ func (l *lab) writeSteadily(s *Server, bytes int, every time.Duration) (stop fun
 	}
 }
 
-func (l *lab) sentTo(from *Server, id core.ReplicaID) uint64 { return from.peers.Link(id).Status().Sent }
+func (l *lab) sentTo(from *Server, id core.ReplicaID) uint64 {
+	return from.peers.Link(id).Status().Sent
+}
 
 // With one chunk in flight, the snapshot would take ten seconds.
 func TestDistantMemberJoinsUnderLoad(t *testing.T) {

@@ -27,6 +27,8 @@ type Status struct {
 	Followers []Follower
 	// Divergence is the result of the comparison of states.
 	Divergence Divergence
+	// DigestTime is how long commands have recently waited for each digest of the state.
+	DigestTime time.Duration
 	// Events holds the latest 16 events, newest first.
 	Events []Event
 }
@@ -48,7 +50,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	inspected, err := s.execute(ctx, request{kind: requestInspect, inspect: func(r *replica.Replica) {
 		var st Status
 		st.Status, st.Configuration, st.UnappliedBytes = r.Core().Status(), r.Core().Configuration(), r.Core().UnappliedBytes()
-		if st.Role == core.RoleLeader {
+		if st.DigestTime = s.comparison.cost(); st.Role == core.RoleLeader {
 			r.Core().Peers(func(p *progress.Progress) {
 				if p.ID != s.config.ID && !p.Leaving {
 					st.Followers = append(st.Followers, Follower{p.ID, p.Match, p.State.String(), p.QuietTicks})

@@ -58,7 +58,7 @@ func add[S, A, R any](s *Service[S], name string, read bool, f func(*S, Entry, A
 		if err != nil {
 			return s.encodeError(err)
 		}
-		if data, err = s.codec().Marshal(&result); err != nil {
+		if data, err = encode(s.codec(), &result, machine.MarshalResult); err != nil {
 			return machine.BadResult, []byte("the result cannot be encoded: " + err.Error())
 		}
 		return machine.OK, data
@@ -87,14 +87,14 @@ func (o Op[A, R]) Name() string { return o.name }
 // and never will: it is a [*Rejection] if the operation has returned an error, and a *client.Error if a replica has
 // refused the request.
 func (o Op[A, R]) Call(ctx context.Context, c *Client, argument A) (result R, err error) {
-	data, err := o.codec().Marshal(&argument)
+	data, err := encode(o.codec(), &argument, machine.MarshalArgument)
 	if err != nil {
 		return result, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
 	}
 	if data, err = c.call(ctx, o.name, o.read, data); err != nil {
 		return result, o.decodeError(err)
 	}
-	if err = o.codec().Unmarshal(data, &result); err == nil {
+	if err = decodeResult(o.codec(), data, &result); err == nil {
 		return result, nil
 	}
 	if err = fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err); !o.read {
@@ -108,6 +108,21 @@ func (s *Service[S]) codec() Codec {
 		return s.Codec
 	}
 	return jsonCodec{}
+}
+
+// encode uses a custom codec, or else withJSON, which notices a value that JSON would change.
+func encode[T any](c Codec, v *T, withJSON func(*T) ([]byte, error)) ([]byte, error) {
+	if _, isJSON := c.(jsonCodec); isJSON {
+		return withJSON(v)
+	}
+	return c.Marshal(v)
+}
+
+func decodeResult[R any](c Codec, data []byte, result *R) error {
+	if _, isJSON := c.(jsonCodec); isJSON {
+		return machine.UnmarshalResult(data, result)
+	}
+	return c.Unmarshal(data, result)
 }
 
 // jsonCodec takes an empty text for the zero value. It ignores unknown fields, which a newer build may have accepted.
@@ -135,6 +150,9 @@ func checkJSON[A any](data []byte, argument *A) error {
 	}
 	if _, err := in.Token(); err != io.EOF {
 		return errors.New("there is more than one JSON value")
+	}
+	if err := machine.CheckArgument(data, argument); err != nil {
+		return err
 	}
 	return stablejson.CheckText(data, reflect.TypeFor[A]())
 }

@@ -172,6 +172,9 @@ func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 	if c.Machine, err = a.service.machine(dir, cmp.Or(c.Tick, defaultTick), c.Logger); err != nil {
 		return nil, err
 	}
+	if c.LogMemoryBytes == 0 {
+		c.LogMemoryPercent = 250 // a snapshot is due when the log is as large as the last one
+	}
 	m := c.Machine.(*machine.Machine[S])
 	m.Live = true
 	return instance[S]{a.service, m.Feed(), m}, nil

@@ -21,8 +21,8 @@ import (
 // Service defines a replicated service whose state is an S. Only Name is required. Add commands and queries with
 // [Command] and [Query] before you run it.
 //
-// By default, snapshots are the JSON of S, so all its data must be in exported fields; the service refuses to start
-// otherwise. *S may implement [Snapshotter], [Durable], [Timer] and [Upgrader], and have these methods:
+// By default, snapshots keep all of S exactly, except for fields tagged `json:"-"`. The service refuses to start if S has
+// an interface, a function or a channel. *S may implement [Snapshotter], [Durable], [Timer] and [Upgrader], and have these methods:
 //
 //	Digest() uint64  // replaces the default hash of the state, which visits all of it
 //	Err() error      // reports that the state is unusable, which halts the replica before it replies
@@ -83,7 +83,7 @@ type Codec interface {
 	Unmarshal(data []byte, v any) error
 }
 
-// Snapshotter is a state that writes its own snapshots instead of JSON. [replica.StateMachine] describes the methods.
+// Snapshotter is a state that writes its own snapshots. [replica.StateMachine] describes the methods.
 type Snapshotter interface {
 	Snapshot() io.WriterTo
 	Restore(io.Reader) error
@@ -175,7 +175,7 @@ func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger
 	}
 	d := &machine.Definition[S]{Ops: s.ops, Streams: s.streams, Errors: s.errorTypes(),
 		Version: cmp.Or(s.Version, 1), Marshal: s.codec().Marshal, Hooks: hooksOf[S],
-		Serve: s.serve, Call: callOnce}
+		JSON: s.Codec == nil, Serve: s.serve, Call: callOnce}
 	m, err := machine.New(d, state, fresh, tick)
 	if err != nil {
 		return nil, err
@@ -211,7 +211,7 @@ func (s *Service[S]) check() error {
 	add((hasSnapshot || hasRestore) && !snapshots, "%T needs all of Snapshot, Restore and Digest; see Snapshotter", state)
 	add((hasDue || hasFire) && !timer, "%T needs both Due and Fire; see Timer", state)
 	if !hasSnapshot && !hasRestore && s.Open == nil {
-		err := machine.CheckJSON(reflect.TypeFor[S](), true)
+		err := machine.CheckState[S]()
 		add(err != nil, "%w (or implement Snapshotter)", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.ops)) {

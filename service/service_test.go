@@ -43,27 +43,24 @@ func TestMistakesInADefinition(t *testing.T) {
 		return s.check()
 	}
 	for want, err := range map[string]error{
-		".Jobs.owner is unexported": checkOf[struct{ Jobs map[string]*job }](),
-		".Value is an interface":    checkOf[struct{ Value []any }](),
-		".Done is a chan":           checkOf[struct{ Done chan int }](),
-		"the keys of a map":         checkOf[map[[2]int]int](),
-		"use a pointer":             checkOf[map[string]big.Int](),
-		"is unexported":             checkOf[struct{ sync.Mutex }](),
-		"remove that option": checkOf[struct {
-			N int `json:",omitempty"`
-		}](),
-		"Snapshot, Restore and Digest": checkOf[halfSnapshotter](),
-		"must be a letter":             withOp(func(s *Service[int]) { s.Name = "my queue" }),
-		"Open needs a Durable":         withOp(func(s *Service[int]) { s.Open = func(string) (*int, error) { return nil, nil } }),
-		"so raise Version":             withOp(func(s *Service[int]) { Query(s, "q", func(*int, int) (int, error) { return 0, nil }).Since(2) }),
-		"by value":                     withOp(func(s *Service[int]) { Query(s, "q", func(*int, *int) (int, error) { return 0, nil }) }),
-		"q: service.job.owner":         withOp(func(s *Service[int]) { Query(s, "q", func(*int, int) (job, error) { return job{"me"}, nil }) }),
+		".Value is an interface":        checkOf[struct{ Value []any }](),
+		".Done is a chan":               checkOf[struct{ Done chan int }](),
+		".ByJob has keys with pointers": checkOf[struct{ ByJob map[*job]int }](),
+		".once is a sync.Once":          checkOf[struct{ once sync.Once }](),
+		"Snapshot, Restore and Digest":  checkOf[halfSnapshotter](),
+		"must be a letter":              withOp(func(s *Service[int]) { s.Name = "my queue" }),
+		"Open needs a Durable":          withOp(func(s *Service[int]) { s.Open = func(string) (*int, error) { return nil, nil } }),
+		"so raise Version":              withOp(func(s *Service[int]) { Query(s, "q", func(*int, int) (int, error) { return 0, nil }).Since(2) }),
+		"by value":                      withOp(func(s *Service[int]) { Query(s, "q", func(*int, *int) (int, error) { return 0, nil }) }),
+		"q: service.job.owner":          withOp(func(s *Service[int]) { Query(s, "q", func(*int, int) (job, error) { return job{"me"}, nil }) }),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	if err := checkOf[struct {
+		sync.Mutex
+		Jobs  map[[2]int]job `json:",omitempty"`
 		Tree  tree
 		At    map[time.Time]time.Time
 		Big   big.Int

@@ -29,7 +29,7 @@ func (o Op[A, R]) Wait(ctx context.Context, c *Client, argument A, last Update[R
 	if !o.read {
 		return last, fmt.Errorf("service: %s is a command, and only a query can wait", o.name)
 	}
-	data, err := o.codec().Marshal(&argument)
+	data, err := encode(o.codec(), &argument, machine.MarshalArgument)
 	if err != nil {
 		return last, fmt.Errorf("service: the argument of %s cannot be encoded: %w", o.name, err)
 	}
@@ -44,7 +44,7 @@ func (o Op[A, R]) Wait(ctx context.Context, c *Client, argument A, last Update[R
 	if a.rejection != nil {
 		return next, o.decodeError(rejectionIn(a.rejection))
 	}
-	if err := o.codec().Unmarshal(a.Reply, &next.Value); err != nil {
+	if err := decodeResult(o.codec(), a.Reply, &next.Value); err != nil {
 		return last, fmt.Errorf("service: the result of %s cannot be decoded: %w", o.name, err)
 	}
 	return next, nil
@@ -68,7 +68,7 @@ func Events[E, S any](s *Service[S], name string) Stream[E] {
 // Emit adds a copy of an event to the entry that a command, Fire or Upgrade has received. Watchers get it once the
 // entry has been applied, unless the command returns an error.
 func (s Stream[E]) Emit(e Entry, event E) {
-	data, err := jsonCodec{}.Marshal(&event)
+	data, err := machine.MarshalEvent(&event)
 	e.entryScope.Emit(e.Index, machine.Event{Stream: s.name, Data: data, Err: err})
 }
 

@@ -68,6 +68,8 @@ type Status struct {
 
 	// Disk is nil if the replica could not be asked, or runs an older build.
 	Disk *Disk `json:"disk,omitempty"`
+	// DigestTime is how long commands wait for each digest of the state, if that is a millisecond or more.
+	DigestTime time.Duration `json:"digest_ns,omitempty"`
 	// Activity covers the last five minutes, oldest first. It is included only on request.
 	Activity []Sample `json:"activity,omitempty"`
 }
@@ -146,7 +148,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},
-		Activity: samples,
+		Activity: samples, DigestTime: st.DigestTime.Truncate(time.Millisecond),
 	}
 }
 

@@ -4,21 +4,25 @@ import (
 	"bytes"
 	"math"
 	"reflect"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
+	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
-// hashOf is the default digest, of a value that CheckJSON accepts. It covers what a default snapshot holds, and ignores
-// the order of maps and of fields. Zero and empty values hash to zero and are left out, so a build that adds a field
+// hashOf is the default digest of commit 3456f39; see state.go. It covers what a JSON snapshot holds, and ignores the
+// order of maps and of fields. Zero and empty values hash to zero and are left out, so a build that adds a field
 // agrees with its predecessor until the field is used.
 func hashOf(v reflect.Value) uint64 {
 	h := hasher{types: map[reflect.Type]*typeInfo{}}
 	if sum := h.hash(v, h.infoOf(v.Type()), 0); !h.cyclic {
 		return sum
 	}
-	return 1 // the next snapshot reports the cycle
+	return hashOfCycle
 }
+
+const hashOfCycle = 1
 
 // depthMax is the depth that encoding/json can decode.
 const depthMax = 10_000
@@ -26,6 +30,7 @@ const depthMax = 10_000
 type hasher struct {
 	types  map[reflect.Type]*typeInfo
 	cyclic bool
+	buffer []byte
 }
 
 type typeInfo struct {
@@ -57,7 +62,9 @@ func (h *hasher) infoOf(t reflect.Type) *typeInfo {
 		info.elem = h.infoOf(t.Elem())
 	case k == reflect.Struct:
 		for _, f := range fieldsOf(t) {
-			info.fields = append(info.fields, hashedField{f, digest.String(1, f.name), h.infoOf(t.Field(f.index).Type)})
+			if ft := t.Field(f.index).Type; !exact.IsMutex(ft) {
+				info.fields = append(info.fields, hashedField{f, digest.String(1, f.name), h.infoOf(ft)})
+			}
 		}
 	}
 	return info
@@ -78,7 +85,7 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 		if v.CanAddr() {
 			v = v.Addr()
 		}
-		text, _ := stablejson.Marshal(v.Interface(), true) // the next snapshot reports an error
+		text := h.json(v)
 		if bytes.Equal(text, info.zero) {
 			return 0
 		}
@@ -93,6 +100,8 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 		return v.Uint()
 	case v.CanFloat() && v.Float() != 0:
 		return math.Float64bits(v.Float())
+	case v.CanComplex() && v.Complex() != 0:
+		return mix(math.Float64bits(real(v.Complex())), math.Float64bits(imag(v.Complex())))
 	case k == reflect.String && v.Len() > 0:
 		return digest.String(uint64(v.Len()), v.String())
 	case k == reflect.Pointer && !v.IsNil():
@@ -114,7 +123,11 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 		}
 	case k == reflect.Struct:
 		for _, f := range info.fields {
-			if one := h.hash(v.Field(f.index), f.info, depth+1); f.inline {
+			part := v.Field(f.index)
+			if !f.inline && !part.CanInterface() {
+				part = open(part)
+			}
+			if one := h.hash(part, f.info, depth+1); f.inline {
 				sum += one
 			} else if one != 0 {
 				sum += mix(f.seed, one)
@@ -122,6 +135,20 @@ func (h *hasher) hash(v reflect.Value, info *typeInfo, depth int) (sum uint64) {
 		}
 	}
 	return sum
+}
+
+// json returns the JSON of a value that encodes itself, which is valid until the next call.
+func (h *hasher) json(v reflect.Value) []byte {
+	if t, ok := v.Interface().(*time.Time); ok { // the commonest such value
+		if text, err := t.AppendText(append(h.buffer[:0], '"')); err == nil {
+			h.buffer = append(text, '"')
+			return h.buffer
+		}
+	}
+	var err error
+	defer survive(&err)
+	text, _ := stablejson.Marshal(v.Interface(), true) // the next snapshot reports an error
+	return text
 }
 
 func mix(a, b uint64) uint64 { return digest.Finish(digest.Word(digest.Word(0x5e41ce, a), b)) }

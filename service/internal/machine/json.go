@@ -5,7 +5,6 @@ import (
 	"encoding"
 	"encoding/json"
 	"fmt"
-	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,29 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
-// encoded is a default snapshot.
-type encoded struct {
-	bytes []byte
-	err   error
-}
-
-func encodeState[S any](state *S) (e encoded) {
-	if e.bytes, e.err = stablejson.Marshal(state, true); e.err != nil {
-		e.err = fmt.Errorf("service: %T cannot be saved as JSON: %w", state, e.err)
-	}
-	return e
-}
-
-// WriteTo implements io.WriterTo.
-func (e encoded) WriteTo(w io.Writer) (int64, error) {
-	if e.err != nil {
-		return 0, e.err
-	}
-	n, err := w.Write(e.bytes)
-	return int64(n), err
-}
-
-// decodeState decodes a default snapshot into an initial state. The fields that the snapshot has are cleared first,
+// decodeState decodes a JSON snapshot into an initial state. The fields that the snapshot has are cleared first,
 // because encoding/json would merge maps. Those that a later build has added keep their initial values, as they do on a
 // replica that replays the whole log.
 func decodeState[S any](text []byte, hash uint64, state *S) error {
@@ -68,11 +45,13 @@ func checkNothingLost[S any](text []byte, hash uint64, unknown error) error {
 		return err
 	}
 	if hashOf(reflect.ValueOf(&known).Elem()) != hash {
-		return fmt.Errorf("data would be lost (%w); check that it belongs to this service, give a renamed field its old "+
-			"name in a json tag, and leave a new field empty until its version is in effect", unknown)
+		return fmt.Errorf("data would be lost (%w); %s", unknown, lossAdvice)
 	}
 	return nil
 }
+
+const lossAdvice = "check that it belongs to this service, give a renamed field its old name in a json tag, and leave a new " +
+	"field empty until its version is in effect"
 
 // skipped decodes any value to nothing.
 type skipped struct{}
@@ -131,8 +110,8 @@ func fieldsOf(t reflect.Type) (fields []field) {
 	return fields
 }
 
-// CheckJSON returns an error if encoding/json would lose or change part of a value of type t. For a state, the smallest
-// change makes replicas diverge. An argument or a result only has to arrive.
+// CheckJSON returns an error if encoding/json would lose or change part of a value of type t. For a state, it applies
+// the rules of commit 3456f39. An argument or a result only has to arrive.
 func CheckJSON(t reflect.Type, state bool) error {
 	c := checker{state: state, seen: map[reflect.Type]bool{}}
 	if err := c.check(t, t.String(), true, true); err != nil {

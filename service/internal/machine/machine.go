@@ -44,6 +44,8 @@ type Definition[S any] struct {
 	Streams, Errors map[string]reflect.Type
 	Version         uint32
 	Marshal         func(any) ([]byte, error)
+	// JSON is set if arguments and results have the default encoding.
+	JSON bool
 	// Hooks returns the optional methods of a state.
 	Hooks func(*S) Hooks
 	// Serve and Call are for package servicetest. Serve serves HTTP clients until ctx is done, and Call makes one call
@@ -98,6 +100,12 @@ type Machine[S any] struct {
 	scope    Scope // of the last entry
 	disk     disk
 	missing  error // the log has a command that this build has dropped
+
+	// These belong to the default snapshot and digest; see state.go.
+	fitsJSON   bool   // commit 3456f39 accepts the type of the state
+	used       bool   // a command has run; it matters only while there is no history ID
+	initial    uint64 // the exact digest of the initial state
+	stateBytes int
 }
 
 var _ interface {
@@ -107,6 +115,7 @@ var _ interface {
 	replica.Fallible
 	replica.Anchored
 	replica.Scrubber
+	server.Sized
 } = (*Machine[int])(nil)
 
 // The limits of sessions decide replies, so every build must have the same.
@@ -124,6 +133,10 @@ func New[S any](d *Definition[S], state *S, fresh func() *S, tick time.Duration)
 	m.Supported, m.Logger = d.Version, slog.New(slog.DiscardHandler)
 	m.feed = newFeed(slices.Sorted(maps.Keys(d.Streams)))
 	m.section = m.feed
+	m.fitsJSON = CheckJSON(reflect.TypeFor[S](), true) == nil
+	if m.hooks.Digest == nil {
+		m.initial = m.exactDigest()
+	}
 	if err := m.resume(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
@@ -187,6 +200,7 @@ func (m *Machine[S]) maybeFire(e Entry, now uint64) {
 }
 
 func (m *Machine[S]) call(c *Call, e Entry, now uint64, reply []byte) []byte {
+	m.used = true
 	execute := func(reply []byte) []byte { return m.run(c, e, false, reply) }
 	if c.Session == 0 {
 		return execute(reply)
@@ -222,6 +236,9 @@ func (m *Machine[S]) run(c *Call, e Entry, read bool, reply []byte) []byte {
 		if m.scope.events = m.scope.events[:emitted]; !m.Revised() { // older builds would get the reply from a session
 			status, result = Rejection{Message: r.Message}.Encode()
 		}
+	}
+	if status == OK && m.Definition.JSON && m.inherited() && !m.Revised() { // as the older members reply
+		result = plainResult(result)
 	}
 	if len(result) > BytesMax && status == OK {
 		status, result = BadResult, fmt.Appendf(nil, "the result has %d bytes, and the limit is %d", len(result), BytesMax)
@@ -263,7 +280,7 @@ func (m *Machine[S]) Digest() uint64 {
 	if m.hooks.Digest != nil {
 		return digest.Finish(digest.Word(h, m.hooks.Digest()))
 	}
-	return digest.Finish(digest.Word(h, hashOf(reflect.ValueOf(m.State).Elem())))
+	return digest.Finish(digest.Word(h, m.stateDigest()))
 }
 
 // Scrub implements replica.Scrubber. The default digest needs no scrubbing, because it reads the whole state.

@@ -91,7 +91,7 @@ func TestUnknownFields(t *testing.T) {
 			t.Fatal(err)
 		}
 		restored := older{Own: 7}
-		err := decodeState(encodeState(&state).bytes, hashOf(reflect.ValueOf(&state).Elem()), &restored)
+		err := decodeState(must(json.Marshal(&state)), hashOf(reflect.ValueOf(&state).Elem()), &restored)
 		if (err != nil) != loses || !loses && (restored.Text != "a" || restored.Own != 7) {
 			t.Errorf("%s: restored %+v, %v", text, restored, err)
 		}
@@ -162,7 +162,7 @@ func TestHash(t *testing.T) {
 			t.Errorf("%s and %s have the same hash", text, other)
 		}
 		seen[sum] = text
-		if err := decodeState(encodeState(&state).bytes, sum, &restored); err != nil || hashOf(reflect.ValueOf(&restored).Elem()) != sum {
+		if err := decodeState(must(json.Marshal(&state)), sum, &restored); err != nil || hashOf(reflect.ValueOf(&restored).Elem()) != sum {
 			t.Errorf("%s changes in a snapshot (%v)", text, err)
 		}
 	}

@@ -13,7 +13,8 @@ var Revise = []byte{kindRevise, revisionLatest}
 // Revised reports whether revision 1 is in effect.
 func (m *Machine[S]) Revised() bool { return m.revision > 0 }
 
-// StartRevised puts the latest revision into effect on a new machine, for a host that does not propose Revise.
+// StartRevised puts the latest revision into effect on a new machine, for a simulator that does not propose Revise. A
+// snapshot that fails is then an error of the machine, which the simulator reports.
 func (m *Machine[S]) StartRevised() { m.revision, m.least = revisionLatest, revisionLatest }
 
 // Revisions implements the server's revision.Machine.

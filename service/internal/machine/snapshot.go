@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"reflect"
 
 	"github.com/seaworthy-raft/seaworthy/internal/session"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -19,14 +19,16 @@ import (
 //	header:  uvarints: version history epoch sessions, then for each session: id serial active fingerprint len(reply) reply
 //	         and in format 3, which revision 1 writes: uvarint(revision) section
 //
-// state is JSON, or whatever the state's own Snapshot writes. hash is the default digest of a JSON state, and otherwise
-// zero; see checkNothingLost. Format 1 has no hash. The log's checksums cover all of it.
+// state is an encoding of package exact, JSON (see state.go), or whatever the state's own Snapshot writes. hash is
+// hashOfExact, hashOf (see checkNothingLost), or zero. Format 1 has no hash. The log's checksums cover all of it.
 const (
-	snapshotMagic = "SWSV\x02"
-	revisedMagic  = "SWSV\x03"
-	formerMagic   = "SWSV\x01"
-	hashOffset    = len(snapshotMagic) + 4
-	prefixBytes   = hashOffset + 8
+	snapshotMagic     = "SWSV\x02"
+	revisedMagic      = "SWSV\x03"
+	formerMagic       = "SWSV\x01"
+	hashOfExact       = 0x7463617865    // "exact"
+	hashOfHistoryless = hashOfExact + 1 // see Machine.historyless
+	hashOffset        = len(snapshotMagic) + 4
+	prefixBytes       = hashOffset + 8
 	// EmptyHeaderBytes is what precedes the state in a snapshot without sessions.
 	EmptyHeaderBytes = prefixBytes + 4
 	headerBytesMax   = sessionBytesMax + BytesMax + 64*(sessionsMax+1) + sectionBytesMax
@@ -121,34 +123,60 @@ func (m *Machine[S]) setHeader(d *decoder, revised bool) error {
 
 type snapshot struct {
 	header header
-	hash   uint64
+	// A snapshot has either the state's own WriterTo, or the finish method of a default snapshot.
 	state  io.WriterTo
+	finish func() (content []byte, hash uint64, err error)
+	strict bool // see Machine.StartRevised
 }
 
 // Snapshot implements replica.StateMachine.
 func (m *Machine[S]) Snapshot() io.WriterTo {
+	s := &snapshot{header: m.header(), strict: m.least > 0}
 	if m.hooks.Snapshot == nil {
-		return &snapshot{m.header(), hashOf(reflect.ValueOf(m.State).Elem()), encodeState(m.State)}
+		s.finish = m.save().finish
+	} else if err := m.Sync(); err != nil { // a state with a disk may rely on having no changes pending
+		s.finish = func() ([]byte, uint64, error) { return nil, 0, err }
+	} else {
+		s.state = m.hooks.Snapshot()
 	}
-	if err := m.Sync(); err != nil { // a state with a disk may rely on having no changes pending
-		return encoded{err: err}
-	}
-	return &snapshot{m.header(), 0, m.hooks.Snapshot()}
+	return s
 }
 
-// WriteTo implements io.WriterTo.
+// WriteTo implements io.WriterTo. The state is intact if it fails, so the replica keeps its log and tries again later.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	n, err := s.write(w)
+	if err != nil && !s.strict {
+		err = declined{err}
+	}
+	return n, err
+}
+
+// declined is an error that matches replica.ErrSnapshotDeclined.
+type declined struct{ error }
+
+func (d declined) Unwrap() []error { return []error{d.error, replica.ErrSnapshotDeclined} }
+
+func (s *snapshot) write(w io.Writer) (_ int64, err error) {
+	defer survive(&err)
+	state, hash := s.state, uint64(0)
+	if s.finish != nil {
+		var content []byte
+		if content, hash, err = s.finish(); err != nil {
+			return 0, fmt.Errorf("service: %w", err)
+		}
+		state = bytes.NewReader(content)
+	}
 	magic := snapshotMagic
 	if s.header.revision > 0 {
 		magic = revisedMagic
 	}
-	b := s.header.append(binary.LittleEndian.AppendUint64([]byte(magic+"size"), s.hash))
+	b := s.header.append(binary.LittleEndian.AppendUint64([]byte(magic+"size"), hash))
 	binary.LittleEndian.PutUint32(b[len(snapshotMagic):], uint32(len(b)-prefixBytes))
 	n, err := w.Write(b)
 	if err != nil {
 		return int64(n), err
 	}
-	more, err := s.state.WriteTo(w)
+	more, err := state.WriteTo(w)
 	return int64(n) + more, err
 }
 
@@ -185,16 +213,22 @@ func (m *Machine[S]) Restore(r io.Reader) error {
 	if err != nil {
 		return err
 	}
+	hash := binary.LittleEndian.Uint64(prefix[hashOffset:])
+	if m.hooks.Restore != nil && (hash == hashOfExact || hash == hashOfHistoryless) {
+		if r, err = asJSON[S](r); err != nil {
+			return fmt.Errorf("%w: its default snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
+		}
+	}
 	if m.hooks.Restore != nil {
 		return m.hooks.Restore(r)
 	}
-	text, err := io.ReadAll(r)
+	content, err := io.ReadAll(r)
 	if err != nil {
 		return err
 	}
-	state := m.fresh()
-	if err := decodeState(text, binary.LittleEndian.Uint64(prefix[hashOffset:]), state); err != nil {
-		return fmt.Errorf("%w: its snapshot does not fit %T: %w", server.ErrDirectory, state, err)
+	state, err := m.load(content, hash)
+	if err != nil {
+		return fmt.Errorf("%w: its snapshot does not fit %T: %w", server.ErrDirectory, m.State, err)
 	}
 	m.State, m.hooks = state, m.Definition.Hooks(state)
 	return nil

@@ -70,6 +70,7 @@ func TestProblems(t *testing.T) {
 			s.SecretsInvalid, s.CertificateExpiry = true, c.Now.Add(time.Hour)
 		},
 			[]string{"valid only until", "invalid TLS or token file"}},
+		{func(c *Cluster, s *node.Status) { c.NoKeys, s.DigestTime = true, time.Second }, []string{"a Digest method"}},
 		{func(_ *Cluster, s *node.Status) { s.Disk.SnapshotsFailed = 2 }, []string{"save 2 of its snapshots"}},
 		{func(_ *Cluster, s *node.Status) {
 			s.Activity = []node.Sample{{SyncP99: time.Second, Reads: 30, Failures: 10}}

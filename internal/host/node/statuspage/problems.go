@@ -17,6 +17,7 @@ import (
 const (
 	lagEntries = 10_000
 	slowSync   = 500 * time.Millisecond
+	slowDigest = 50 * time.Millisecond
 	// failures is a number of requests in the last minute. A few retries at an otherwise idle replica are no problem.
 	failures = 20
 	// logBytes is the space that the log needs besides the next snapshot.
@@ -65,6 +66,7 @@ func (c *Cluster) problems() []problem {
 		checkState(&p, name, s)
 		c.checkReplication(&p, name, s)
 		checkDisk(&p, name, s)
+		c.checkDigest(&p, name, s)
 		checkQuota(&p, name, s)
 		c.checkSecrets(&p, name, s)
 		checkActivity(&p, name, s.Activity)
@@ -156,6 +158,13 @@ func checkState(p *problems, name string, s *node.Status) {
 	case len(d.Disputed) > 0:
 		p.add(critical, name, "has another state than replicas", fmt.Sprint(d.Disputed), at+", and no state has a majority.",
 			"A command may not be deterministic.")
+	}
+}
+
+func (c *Cluster) checkDigest(p *problems, name string, s *node.Status) {
+	if c.NoKeys && s.DigestTime >= slowDigest {
+		p.add(warning, name, "keeps commands waiting for", s.DigestTime.String(), "whenever it hashes its state, and therefore",
+			"compares it less often. Give the state a Digest method that returns a hash which each command updates.")
 	}
 }
 

@@ -1,0 +1,302 @@
+package exact
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"reflect"
+	"slices"
+	"time"
+	"unsafe"
+)
+
+// sortedMax is how many map entries Encode puts in order. Simulations need equal bytes from equal states, and those are
+// small. Sorting a large state would take longer than encoding it.
+const sortedMax = 1 << 14
+
+// Encode returns the encoding of *v, or an error that names a field. sizeHint is the expected length, or zero.
+func Encode[T any](v *T, sizeHint int) ([]byte, error) {
+	return encode(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), &encoder{b: make([]byte, 0, sizeHint), sortable: sortedMax})
+}
+
+// Equal reports whether *a and *b have the same encoding, apart from the order of maps.
+func Equal[T any](a, b *T) bool {
+	p := planOf(reflect.TypeFor[T]())
+	x, err1 := encode(p, unsafe.Pointer(a), &encoder{sortable: math.MaxInt})
+	y, err2 := encode(p, unsafe.Pointer(b), &encoder{sortable: math.MaxInt})
+	return err1 == nil && err2 == nil && bytes.Equal(x, y)
+}
+
+type encoder struct {
+	place
+	b        []byte
+	sortable int     // map entries
+	hasher   *hasher // if set, values of finite types are replaced by their hashes
+	cursors  cursors
+	objects  objects
+	later    []pending
+	shapes   []*node
+	shapeOf  []int // by node: 1 + its position in shapes
+	names    map[name][]byte
+}
+
+// pending is the value of a tagLater.
+type pending struct {
+	object
+	place
+}
+
+// name identifies a value of an integer type that has methods.
+type name struct {
+	n *node
+	x uint64
+}
+
+func encode(p *plan, root unsafe.Pointer, e *encoder) (_ []byte, err error) {
+	defer catch(&err)
+	e.b = append(e.b, Magic+"offset.."...)
+	e.cursors, e.shapeOf, e.names = make(cursors, len(p.nodes)), make([]int, len(p.nodes)), map[name][]byte{}
+	e.objects.add(object{p.root, root})
+	for e.later = []pending{{object: object{p.root, root}}}; len(e.later) > 0; e.later = e.later[1:] {
+		e.place = e.later[0].place
+		e.value(e.later[0].n, e.later[0].p, 0)
+	}
+	binary.LittleEndian.PutUint64(e.b[len(Magic):], uint64(len(e.b)))
+	e.uvarint(len(e.shapes))
+	for _, n := range e.shapes {
+		fields := n.fields
+		if n.kind == kindBinary {
+			fields = []field{{name: n.as.String()}}
+		}
+		e.uvarint(len(fields))
+		for _, f := range fields {
+			e.b = appendString(appendString(e.b, f.name), f.path)
+		}
+	}
+	return e.b, nil
+}
+
+func (e *encoder) uvarint(x int) { e.b = binary.AppendUvarint(e.b, uint64(x)) }
+
+func (e *encoder) tagged(tag byte, x int) { e.b = binary.AppendUvarint(append(e.b, tag), uint64(x)) }
+
+func appendString[S string | []byte](b []byte, s S) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+func (e *encoder) shape(tag byte, n *node) {
+	if e.shapeOf[n.id] == 0 {
+		e.shapes = append(e.shapes, n)
+		e.shapeOf[n.id] = len(e.shapes)
+	}
+	e.tagged(tag, e.shapeOf[n.id]-1)
+}
+
+func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
+	if depth > depthMax {
+		e.fail("slices or maps are nested more than %d levels deep, or a slice contains itself", depthMax/2)
+	}
+	if cap(e.b)-len(e.b) < 64 { // append grows a large slice by only a quarter
+		e.b = slices.Grow(e.b, max(len(e.b), 256))
+	}
+	if e.hasher != nil && n.finite {
+		e.b = binary.LittleEndian.AppendUint64(e.b, e.hasher.value(n, p, 0))
+		return
+	}
+	before := len(e.b)
+	switch n.kind {
+	case kindBool, kindInt, kindUint, kindFloat:
+		e.number(n, p)
+	case kindString:
+		if s := *(*string)(p); s != "" {
+			e.b = appendString(append(e.b, tagString), s)
+		}
+	case kindBytes, kindByteArray:
+		first, count := n.elements(p)
+		if b := unsafe.Slice((*byte)(first), count); b != nil && (n.kind == kindBytes || !allZero(b)) {
+			e.b = appendString(append(e.b, tagBytes), b)
+		}
+	case kindSlice, kindArray:
+		if first, count := n.elements(p); first != nil && !e.hasher.ignores(count) {
+			e.tagged(tagSlice+byte(n.kind-kindSlice), count)
+			for i := range count {
+				e.value(n.elem, n.at(first, i), depth+1)
+			}
+		}
+	case kindStruct:
+		e.shape(tagStruct, n)
+		outer := e.at
+		for i := range n.fields {
+			e.at = &n.fields[i]
+			e.value(e.at.node, unsafe.Add(p, e.at.offset), depth+1)
+		}
+		e.at = outer
+	case kindPointer:
+		if o := (object{n.elem, *(*unsafe.Pointer)(p)}); o.p == nil || e.repeats(o) {
+		} else if depth < depthLater {
+			e.b = append(e.b, tagPointer)
+			e.value(o.n, o.p, depth+1)
+		} else {
+			e.b, e.later = append(e.b, tagLater), append(e.later, pending{o, e.place})
+		}
+	case kindMap:
+		if m := n.value(p); !m.IsNil() && !e.hasher.ignores(m.Len()) && !e.repeats(object{n.self, m.UnsafePointer()}) {
+			e.entries(n, m, depth+1)
+		}
+	case kindTime:
+		e.time((*time.Time)(p))
+	case kindBinary, kindOwn, kindUnkept:
+		e.opaque(n, p)
+	}
+	if len(e.b) == before {
+		e.b = append(e.b, tagZero)
+	}
+}
+
+func allZero(b []byte) bool { return !slices.ContainsFunc(b, func(c byte) bool { return c != 0 }) }
+
+func (e *encoder) number(n *node, p unsafe.Pointer) {
+	switch x := n.bits(p); {
+	case n.methods != 0 && n.kind != kindFloat && x < 256 && e.named(n, p, x), x == 0:
+	case n.kind == kindBool:
+		e.b = append(e.b, tagTrue)
+	case n.kind == kindInt:
+		e.b = binary.AppendVarint(append(e.b, tagInt), int64(x))
+	case n.kind == kindUint:
+		e.b = binary.AppendUvarint(append(e.b, tagUint), x)
+	case n.size == 4:
+		e.b = binary.LittleEndian.AppendUint32(append(e.b, tagFloat32), uint32(x))
+	default:
+		e.b = binary.LittleEndian.AppendUint64(append(e.b, tagFloat64), x)
+	}
+}
+
+// named writes a constant by its name if that leads back to it, because a later build may number its constants otherwise.
+func (e *encoder) named(n *node, p unsafe.Pointer, x uint64) bool {
+	b, known := e.names[name{n, x}]
+	if !known {
+		back := reflect.New(n.t).UnsafePointer()
+		if text, err := n.marshal(p); err == nil && n.unmarshal(n.methods.tag(), text, back) == nil && n.bits(back) == x {
+			b = n.appendOwn(nil, text, x == 0)
+		}
+		e.names[name{n, x}] = b
+	}
+	e.b = append(e.b, b...)
+	return b != nil
+}
+
+func (n *node) appendOwn(b, text []byte, empty bool) []byte {
+	if empty {
+		b = append(b, tagEmpty)
+	}
+	return appendString(append(b, n.methods.tag()), text)
+}
+
+func (e *encoder) time(t *time.Time) {
+	if *t == (time.Time{}) {
+		return
+	}
+	zone, offset, name := zoneOf(t)
+	e.b = binary.AppendUvarint(binary.AppendVarint(append(e.b, tagTime), t.Unix()), uint64(t.Nanosecond()))
+	if e.b = append(e.b, zone); zone != zoneUTC {
+		e.b = appendString(binary.AppendVarint(e.b, int64(offset)), name)
+	}
+}
+
+func (e *encoder) opaque(n *node, p unsafe.Pointer) {
+	if n.value(p).IsZero() {
+		return
+	}
+	if n.kind == kindUnkept {
+		e.fail("it %s", n.problem)
+	}
+	b, err := n.marshal(p)
+	switch empty := n.zero != nil && bytes.Equal(b, n.zero); {
+	case err != nil:
+		e.fail("%w", err)
+	case n.kind == kindOwn:
+		e.b = n.appendOwn(e.b, b, empty)
+	case !empty:
+		e.shape(tagBinary, n)
+		e.b = appendString(e.b, b)
+	}
+}
+
+// repeats refers to an object if it has been written, and otherwise gives it the next number.
+func (e *encoder) repeats(o object) bool {
+	id, seen := e.objects.add(o)
+	if seen {
+		e.tagged(tagAgain, id)
+	}
+	return seen
+}
+
+func (e *encoder) entries(n *node, m reflect.Value, depth int) {
+	count, c := m.Len(), e.cursors.take(n)
+	defer e.cursors.release(n, c)
+	e.tagged(tagMap, count)
+	if c.iter.Reset(m); count < 2 || count > e.sortable {
+		for c.next() {
+			e.value(n.key, c.k, depth)
+			e.value(n.elem, c.e, depth)
+		}
+		return
+	}
+	e.sortable -= count
+	type entry struct {
+		key  []byte
+		elem unsafe.Pointer
+	}
+	all, elems, start := make([]entry, 0, count), reflect.MakeSlice(reflect.SliceOf(n.elem.t), count, count), len(e.b)
+	for i := 0; c.next(); i++ {
+		e.value(n.key, c.k, depth)
+		elems.Index(i).Set(c.elem)
+		all, e.b = append(all, entry{bytes.Clone(e.b[start:]), n.at(elems.UnsafePointer(), i)}), e.b[:start]
+	}
+	slices.SortFunc(all, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
+	for _, one := range all {
+		e.b = append(e.b, one.key...)
+		e.value(n.elem, one.elem, depth)
+	}
+}
+
+// objects numbers objects. Most states share none, so a bitmap of addresses stands in for the much slower map until an
+// address occurs twice. The garbage collector does not move what is on the heap.
+type objects struct {
+	list  []object
+	pages map[uintptr]*page
+	ids   map[object]int // of a prefix of list
+}
+
+const pageBytes = 1 << 16
+
+type page [pageBytes / 8 / 64]uint64
+
+func (s *objects) add(o object) (id int, seen bool) {
+	if s.pages == nil {
+		s.pages, s.ids = map[uintptr]*page{}, map[object]int{}
+	}
+	address := uintptr(o.p)
+	bits, word := s.pages[address/pageBytes], address%pageBytes/8
+	if bits == nil {
+		bits = new(page)
+		s.pages[address/pageBytes] = bits
+	}
+	if bits[word/64]&(1<<(word%64)) != 0 {
+		if id, seen = s.ids[o]; seen {
+			return id, true
+		}
+		for i := len(s.ids); i < len(s.list); i++ {
+			s.ids[s.list[i]] = i
+		}
+		if id, seen = s.ids[o]; seen {
+			return id, true
+		}
+	}
+	bits[word/64] |= 1 << (word % 64)
+	if len(s.list) == cap(s.list) {
+		s.list = slices.Grow(s.list, len(s.list))
+	}
+	s.list = append(s.list, o)
+	return len(s.list) - 1, false
+}

@@ -1,0 +1,401 @@
+// Package exact encodes, decodes and hashes Go values without changing them.
+//
+// It keeps unexported fields, keys of any plain type, the bits of floats, the bytes of strings, nil as distinct from
+// empty, time zones, and which pointers and maps are the same object, so also cycles. It leaves out mutexes and fields
+// tagged `json:"-"`. A struct with its own JSON or text methods is whatever those write, because they may leave out a
+// cache or rebuild an index. Slices that share an array, and pointers into other values, come back as copies.
+//
+// No library does this. encoding/gob, fxamacker/cbor and vmihailenco/msgpack skip unexported fields and copy shared
+// objects, gob also confuses nil with empty, and none can tell whether a field that the reader lacks holds data.
+//
+// format.go describes the bytes. Values are reached through unsafe pointers, and only at offsets that reflect reports.
+package exact
+
+import (
+	"fmt"
+	"math/big"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// kind says how a type is encoded.
+type kind uint8
+
+const (
+	kindUnkept kind = iota // only the zero value can be encoded
+	kindIgnored
+	kindBool
+	kindInt
+	kindUint
+	kindFloat
+	kindString
+	kindBytes
+	kindByteArray
+	kindSlice
+	kindArray // or a complex number
+	kindMap
+	kindPointer
+	kindStruct
+	kindTime
+	kindBinary // a type of the standard library, through its gob or binary methods
+	kindOwn    // through its JSON or text methods
+)
+
+// node is what the package has worked out about a type.
+type node struct {
+	t         reflect.Type
+	id        int
+	kind      kind
+	size      uintptr
+	length    int // of an array
+	key, elem *node
+	fields    []field
+	methods   methods      // of kindOwn, and of an integer that has names
+	as        reflect.Type // of kindBinary: the type that has the methods
+	zero      []byte       // of kindOwn and kindBinary: the encoding of the zero value, if it has one
+	plain     *node        // of kindOwn: the same type without its methods
+	self      *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
+	problem   string       // why the type is not fit for a state
+	finite    bool         // the type bounds the depth of its values
+}
+
+type field struct {
+	*node
+	name   string // as in JSON
+	path   string // the Go names, through embedded structs; it tells apart fields of one name
+	label  string // for errors
+	offset uintptr
+	seed   uint64
+}
+
+// plan holds the nodes of a type and of all types in it.
+type plan struct {
+	root   *node
+	nodes  []*node
+	byType map[reflect.Type]*node
+}
+
+var plans sync.Map // of *plan, by reflect.Type
+
+func planOf(t reflect.Type) *plan {
+	if p, ok := plans.Load(t); ok {
+		return p.(*plan)
+	}
+	p := &plan{byType: map[reflect.Type]*node{}}
+	p.root = p.nodeOf(t)
+	for changed := true; changed; {
+		changed = false
+		for _, n := range p.nodes {
+			if !n.finite && !slices.ContainsFunc(n.parts(), func(part field) bool { return !part.finite }) {
+				n.finite, changed = true, true
+			}
+		}
+	}
+	plans.Store(t, p)
+	return p
+}
+
+// parts returns what is encoded inside a value.
+func (n *node) parts() []field {
+	switch {
+	case n.kind == kindMap:
+		return []field{{node: n.key}, {node: n.elem}}
+	case n.elem != nil:
+		return []field{{node: n.elem}}
+	}
+	return n.fields
+}
+
+// Check returns an error that names a part of T whose values cannot be kept, if there is one.
+func Check[T any]() error { return checkType(reflect.TypeFor[T]()) }
+
+func checkType(t reflect.Type) error {
+	seen := map[*node]bool{}
+	var check func(n *node, path string) error
+	check = func(n *node, path string) error {
+		if n.problem != "" {
+			return fmt.Errorf("%s %s", path, n.problem)
+		}
+		if seen[n] {
+			return nil
+		}
+		seen[n] = true
+		for _, part := range n.parts() {
+			if err := check(part.node, strings.TrimSuffix(path+"."+part.path, ".")); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return check(planOf(t).root, t.String())
+}
+
+func (p *plan) add(t reflect.Type) *node {
+	n := &node{t: t, id: len(p.nodes), size: t.Size()}
+	p.nodes = append(p.nodes, n)
+	return n
+}
+
+func (p *plan) nodeOf(t reflect.Type) *node {
+	if n := p.byType[t]; n != nil {
+		return n
+	}
+	n := p.add(t)
+	p.byType[t] = n
+	switch n.kind, n.as, n.methods = classify(t); n.kind {
+	case kindOwn:
+		n.plain = p.add(t)
+		p.fill(n.plain)
+		if n.zero, _ = n.marshal(reflect.New(t).UnsafePointer()); n.methods == onlyUnmarshal {
+			n.problem = "has UnmarshalJSON and fields that are left out, but no MarshalJSON; add that method"
+		}
+	case kindBinary:
+		n.zero, _ = n.marshal(reflect.New(t).UnsafePointer())
+	case kindUnkept:
+		n.problem = fmt.Sprintf("is a %s, whose contents belong to the standard library; %s", t, leaveOut)
+	case kindStruct:
+		p.fill(n)
+	}
+	return n
+}
+
+const leaveOut = "use a plain type or, if it is not data, tag the field `json:\"-\"`"
+
+var binaryTypes = []reflect.Type{reflect.TypeFor[big.Int](), reflect.TypeFor[big.Rat](), reflect.TypeFor[big.Float](),
+	reflect.TypeFor[netip.Addr](), reflect.TypeFor[netip.AddrPort](), reflect.TypeFor[netip.Prefix]()}
+
+// classify returns the kind of a type that needs special treatment, and kindStruct for any that is encoded by its parts.
+func classify(t reflect.Type) (k kind, as reflect.Type, m methods) {
+	if IsMutex(t) {
+		return kindIgnored, nil, 0
+	}
+	m = methodsOf(t)
+	if t.Kind() != reflect.Struct {
+		if m != 0 && !isFlat(t, 0) {
+			return kindOwn, nil, m
+		}
+		return kindStruct, nil, m
+	}
+	if m != 0 && !isStandard(t.PkgPath()) {
+		return kindOwn, nil, m
+	}
+	if t.ConvertibleTo(reflect.TypeFor[time.Time]()) {
+		return kindTime, nil, 0
+	}
+	if i := slices.IndexFunc(binaryTypes, t.ConvertibleTo); i >= 0 {
+		return kindBinary, binaryTypes[i], 0
+	}
+	for f := range t.Fields() {
+		// Private fields of the standard library may change with any release. These two packages have only plain values.
+		switch {
+		case f.Name == "_" || !isStandard(f.PkgPath) || f.PkgPath == "net/url" || f.PkgPath == "sync/atomic":
+		case reflect.PointerTo(t).Implements(reflect.TypeFor[binaryCodec]()):
+			return kindBinary, t, 0
+		case m != 0:
+			return kindOwn, nil, m
+		default:
+			return kindUnkept, nil, 0
+		}
+	}
+	return kindStruct, nil, 0
+}
+
+// IsMutex reports whether t is one of the locks that are never data.
+func IsMutex(t reflect.Type) bool {
+	return t == reflect.TypeFor[sync.Mutex]() || t == reflect.TypeFor[sync.RWMutex]()
+}
+
+// isStandard looks for known names, because a user's module needs no dot in its path.
+func isStandard(path string) bool {
+	switch first, _, _ := strings.Cut(path, "/"); first {
+	case "bufio", "bytes", "container", "context", "crypto", "database", "encoding", "hash", "io", "log", "math", "net", "os",
+		"reflect", "regexp", "strings", "sync", "text", "time", "unique", "weak":
+		return true
+	}
+	return false
+}
+
+// isFlat reports whether t consists of numbers and strings, and so has nothing that its methods could hide.
+func isFlat(t reflect.Type, depth int) bool {
+	switch k := t.Kind(); k {
+	case reflect.Map, reflect.Slice, reflect.Array:
+		return depth < 8 && isFlat(t.Elem(), depth+1) && (k != reflect.Map || isFlat(t.Key(), depth+1))
+	case reflect.Struct:
+		return t.NumField() == 0
+	default:
+		return k <= reflect.Complex128 || k == reflect.String
+	}
+}
+
+// fill completes a node that is encoded by its parts.
+func (p *plan) fill(n *node) {
+	switch t, k := n.t, n.t.Kind(); {
+	case k == reflect.Bool:
+		n.kind = kindBool
+	case k <= reflect.Int64:
+		n.kind = kindInt
+	case k <= reflect.Uintptr:
+		n.kind = kindUint
+	case k <= reflect.Float64:
+		n.kind = kindFloat
+	case k == reflect.Complex64:
+		n.kind, n.length, n.elem = kindArray, 2, p.nodeOf(reflect.TypeFor[float32]())
+	case k == reflect.Complex128:
+		n.kind, n.length, n.elem = kindArray, 2, p.nodeOf(reflect.TypeFor[float64]())
+	case k == reflect.String:
+		n.kind = kindString
+	case k == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
+		n.kind = kindBytes
+	case k == reflect.Array && t.Elem() == reflect.TypeFor[byte]():
+		n.kind, n.length = kindByteArray, t.Len()
+	case k == reflect.Slice:
+		n.kind, n.elem = kindSlice, p.nodeOf(t.Elem())
+	case k == reflect.Array:
+		n.kind, n.length, n.elem = kindArray, t.Len(), p.nodeOf(t.Elem())
+	case k == reflect.Pointer:
+		n.kind, n.elem = kindPointer, p.nodeOf(t.Elem())
+	case k == reflect.Map && hasAddress(t.Key()):
+		n.kind, n.problem = kindUnkept, "has keys with pointers, which differ between replicas; use IDs as keys"
+	case k == reflect.Map:
+		n.kind, n.key, n.elem = kindMap, p.nodeOf(t.Key()), p.nodeOf(t.Elem())
+		n.self = new(node)
+	case k == reflect.Struct:
+		n.kind = kindStruct
+		p.addFields(n, t, "", 0)
+	case k == reflect.Interface:
+		n.kind, n.problem = kindUnkept, "is an interface, whose dynamic type cannot be restored; "+leaveOut
+	default:
+		n.kind, n.problem = kindIgnored, fmt.Sprintf("is a %s; %s", k, leaveOut)
+		if k == reflect.UnsafePointer {
+			n.kind = kindUnkept
+		}
+	}
+}
+
+// hasAddress reports whether keys of type t are compared by an address.
+func hasAddress(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Array:
+		return hasAddress(t.Elem())
+	case reflect.Struct:
+		k, _, _ := classify(t)
+		return k == kindStruct && slices.ContainsFunc(slices.Collect(t.Fields()), func(f reflect.StructField) bool { return hasAddress(f.Type) })
+	}
+	return t.Kind() == reflect.Pointer || t.Kind() == reflect.Chan
+}
+
+// addFields flattens embedded structs as JSON does, so that a field can move into one.
+func (p *plan) addFields(n *node, t reflect.Type, prefix string, offset uintptr) {
+	for f := range t.Fields() {
+		if isLeftOut(f) {
+			continue
+		}
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if k, _, _ := classify(f.Type); f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && k == kindStruct {
+			p.addFields(n, f.Type, prefix+f.Name+".", offset+f.Offset)
+			continue
+		}
+		if name == "" {
+			name = f.Name
+		}
+		one := field{p.nodeOf(f.Type), name, prefix + f.Name, prefix + f.Name, offset + f.Offset, digest.String(1, name)}
+		if n.t.Name() != "" {
+			one.label = n.t.String() + "." + one.path
+		}
+		if slices.ContainsFunc(n.fields, func(other field) bool { return other.name == name }) {
+			one.seed = digest.String(one.seed, one.path)
+		}
+		n.fields = append(n.fields, one)
+	}
+}
+
+func isLeftOut(f reflect.StructField) bool {
+	return f.Tag.Get("json") == "-" || f.Name == "_" || IsMutex(f.Type)
+}
+
+// value returns the value at p, which can be set even if it is in an unexported field.
+func (n *node) value(p unsafe.Pointer) reflect.Value { return reflect.NewAt(n.t, p).Elem() }
+
+// bits returns the number at p. It extends the sign of a kindInt.
+func (n *node) bits(p unsafe.Pointer) (x uint64) {
+	switch n.size {
+	case 8:
+		return *(*uint64)(p)
+	case 4:
+		x = uint64(*(*uint32)(p))
+	case 2:
+		x = uint64(*(*uint16)(p))
+	default:
+		x = uint64(*(*uint8)(p))
+	}
+	if shift := 64 - 8*n.size; n.kind == kindInt {
+		return uint64(int64(x<<shift) >> shift)
+	}
+	return x
+}
+
+// setBits is the inverse of bits. It reports whether x fits.
+func (n *node) setBits(p unsafe.Pointer, x uint64) bool {
+	switch n.size {
+	case 8:
+		*(*uint64)(p) = x
+	case 4:
+		*(*uint32)(p) = uint32(x)
+	case 2:
+		*(*uint16)(p) = uint16(x)
+	default:
+		*(*uint8)(p) = uint8(x)
+	}
+	return n.bits(p) == x
+}
+
+// elements returns the first element of the slice or array at p, and their number. first is nil only for a nil slice.
+func (n *node) elements(p unsafe.Pointer) (first unsafe.Pointer, count int) {
+	if n.kind == kindArray || n.kind == kindByteArray {
+		return p, n.length
+	}
+	s := *(*[]struct{})(p)
+	return unsafe.Pointer(unsafe.SliceData(s)), len(s)
+}
+
+// at returns the address of element i.
+func (n *node) at(first unsafe.Pointer, i int) unsafe.Pointer {
+	return unsafe.Add(first, uintptr(i)*n.elem.size)
+}
+
+// cursor holds one entry of a map, because the entries themselves have no address.
+type cursor struct {
+	key, elem reflect.Value
+	k, e      unsafe.Pointer
+	iter      reflect.MapIter
+}
+
+// cursors keeps the unused cursors of each node, so that many small maps allocate nothing.
+type cursors [][]*cursor
+
+func (all cursors) take(n *node) *cursor {
+	if free := all[n.id]; len(free) > 0 {
+		all[n.id] = free[:len(free)-1]
+		return free[len(free)-1]
+	}
+	key, elem := reflect.New(n.key.t), reflect.New(n.elem.t)
+	return &cursor{key: key.Elem(), elem: elem.Elem(), k: key.UnsafePointer(), e: elem.UnsafePointer()}
+}
+
+func (all cursors) release(n *node, c *cursor) { all[n.id] = append(all[n.id], c) }
+
+func (c *cursor) next() bool {
+	if !c.iter.Next() {
+		return false
+	}
+	c.key.SetIterKey(&c.iter)
+	c.elem.SetIterValue(&c.iter)
+	return true
+}

@@ -1,0 +1,36 @@
+package machine
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// Bytes can follow a JSON text as white space, which readers of JSON skip: blankMark, and then four of blankDigits for
+// each byte, the lowest bits first.
+const (
+	blankMark   = "\t\r\t\n"
+	blankDigits = " \t\r\n"
+)
+
+func appendBlank(text, b []byte) []byte {
+	text = append(slices.Grow(text, len(blankMark)+4*len(b)), blankMark...)
+	for _, c := range b {
+		text = append(text, blankDigits[c&3], blankDigits[c>>2&3], blankDigits[c>>4&3], blankDigits[c>>6])
+	}
+	return text
+}
+
+// cutBlank is the inverse of appendBlank. It ignores a further newline.
+func cutBlank(all []byte) (text, b []byte, found bool) {
+	text = bytes.TrimRight(all, blankDigits)
+	digits, found := bytes.CutPrefix(all[len(text):], []byte(blankMark))
+	if !found {
+		return all, nil, false
+	}
+	b = make([]byte, len(digits)/4)
+	for i, digit := range digits[:4*len(b)] {
+		b[i/4] |= byte(strings.IndexByte(blankDigits, digit)) << (2 * (i % 4))
+	}
+	return text, b, true
+}

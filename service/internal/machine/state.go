@@ -1,0 +1,164 @@
+package machine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+
+	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
+	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
+)
+
+// This file has the default snapshot and the default digest. Both are those of package exact, except where commit 3456f39
+// may still be a member, or has been one:
+//
+//   - At revision 0, a snapshot is the JSON that 3456f39 restores. If that loses something, the exact encoding follows as
+//     white space.
+//   - The replicas of a cluster that 3456f39 has founded have each restored JSON at another index, so their states may
+//     differ in whatever JSON changes. They keep the digest that overlooks those differences, until a restore from a
+//     backup gives all of them one state and a new history ID.
+
+// CheckState returns an error that names a part of S that default snapshots cannot keep, if there is one.
+func CheckState[S any]() error {
+	t := reflect.TypeFor[S]()
+	// Behind an embedded type's MarshalJSON, 3456f39 has accepted anything. A snapshot fails if such a field is in use.
+	if err := exact.Check[S](); err != nil && CheckJSON(t, true) != nil {
+		return err
+	}
+	return stablejson.CheckType(t)
+}
+
+// inherited reports whether an earlier release has founded the cluster.
+func (m *Machine[S]) inherited() bool { return m.HistoryID%2 == 1 || m.historyless() }
+
+// historyless reports whether commands have run although the cluster has no history ID, as they did before those IDs.
+func (m *Machine[S]) historyless() bool {
+	return m.HistoryID == 0 && m.used && !m.Revised() && m.fitsJSON
+}
+
+func (m *Machine[S]) stateDigest() uint64 {
+	// Nothing tells who has founded a cluster that is still in its initial state.
+	initial := m.HistoryID == 0 && !m.Revised() && m.fitsJSON && !m.used && m.exactDigest() == m.initial
+	if (initial || m.inherited()) && m.least == 0 {
+		if sum := hashOf(reflect.ValueOf(m.State).Elem()); sum != hashOfCycle {
+			return sum
+		}
+	}
+	return m.exactDigest()
+}
+
+// exactDigest takes nil for empty from version 2 on. Some replicas may have left a new field nil, while others, which
+// were upgraded earlier, have made it empty.
+func (m *Machine[S]) exactDigest() uint64 { return exact.Hash(m.State, m.Supported > 1) }
+
+// saved is a default snapshot. Only its exact encoding is made while commands wait.
+type saved[S any] struct {
+	encoding []byte
+	err      error
+	// verify makes a value with its own methods an error if they change it, because the default digest would change too.
+	verify bool
+	// These apply at revision 0.
+	asJSON, onlyJSON, needsJSON, alwaysExact bool
+}
+
+func (m *Machine[S]) save() *saved[S] {
+	s := &saved[S]{verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
+		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID == 0}
+	s.encoding, s.err = exact.Encode(m.State, m.stateBytes+m.stateBytes/8)
+	if s.err == nil {
+		m.stateBytes = len(s.encoding)
+	}
+	return s
+}
+
+// StateBytes implements server.Sized, so that a larger state is saved less often. It is the size in the last default
+// snapshot.
+func (m *Machine[S]) StateBytes() uint64 { return uint64(m.stateBytes) }
+
+// finish reads the encoding back, because the log is about to be dropped. It returns the state's part of the snapshot,
+// and the hash for its prefix.
+func (s *saved[S]) finish() (content []byte, hash uint64, err error) {
+	state := new(S)
+	if s.err != nil {
+		return nil, 0, fmt.Errorf("%T cannot be saved: %w", state, s.err)
+	}
+	read := exact.Decode[S]
+	if s.verify {
+		read = exact.Verify[S]
+	}
+	if err := read(s.encoding, state); err != nil {
+		return nil, 0, fmt.Errorf("%T could not be read back: %w", state, err)
+	}
+	if !s.asJSON {
+		return s.encoding, hashOfExact, nil
+	}
+	text, same, err := toJSON(state, len(s.encoding))
+	switch {
+	case err != nil && s.needsJSON:
+		return nil, 0, fmt.Errorf("%T cannot be saved for members with an older seaworthy library; finish the upgrade: %w", state, err)
+	case err != nil && s.onlyJSON:
+		return s.encoding, hashOfHistoryless, nil
+	case err != nil: // an older build could not have saved this state either
+		return s.encoding, hashOfExact, nil
+	case !s.onlyJSON && (s.alwaysExact || !same):
+		text = appendBlank(text, s.encoding)
+	}
+	return text, hashOf(reflect.ValueOf(state).Elem()), nil
+}
+
+// toJSON returns JSON that can be read back, and reports whether that gives the same state.
+func toJSON[S any](state *S, size int) (text []byte, same bool, err error) {
+	defer survive(&err)
+	if !exact.IsTree(state, 1<<20+64*int64(size)) {
+		return nil, false, errors.New("it has a cycle, or is too deep for JSON")
+	}
+	if text, err = stablejson.Marshal(state, true); err != nil {
+		return nil, false, err
+	}
+	back := new(S)
+	if err := decodeState(text, 0, back); err != nil {
+		return nil, false, err
+	}
+	return text, exact.Equal(state, back), nil
+}
+
+// survive turns a panic in a user's method into an error.
+func survive(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+	}
+}
+
+// load decodes the state's part of a default snapshot into a new state.
+func (m *Machine[S]) load(content []byte, hash uint64) (state *S, err error) {
+	defer survive(&err)
+	state = m.fresh()
+	_, encoding, hidden := cutBlank(content)
+	if bytes.HasPrefix(content, []byte(exact.Magic)) {
+		encoding = content
+	} else if !hidden {
+		m.used, m.stateBytes = true, len(content)
+		return state, decodeState(content, hash, state)
+	}
+	m.used, m.stateBytes = hash == hashOfHistoryless, len(encoding)
+	if err = exact.Decode(encoding, state); errors.Is(err, exact.ErrLoss) {
+		err = fmt.Errorf("%w; %s", err, lossAdvice)
+	}
+	return state, err
+}
+
+// asJSON converts a default snapshot for a state that has since become a Snapshotter, and whose Restore expects JSON.
+func asJSON[S any](r io.Reader) (io.Reader, error) {
+	encoding, err := io.ReadAll(r)
+	state := new(S)
+	if err == nil {
+		err = exact.Decode(encoding, state)
+	}
+	if err != nil {
+		return nil, err
+	}
+	text, _, err := toJSON(state, len(encoding))
+	return bytes.NewReader(text), err
+}
