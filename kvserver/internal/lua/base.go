@@ -1,8 +1,7 @@
 package lua
 
 import (
-	"sort"
-	"strconv"
+	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -10,10 +9,10 @@ import (
 
 // baseLibrary returns the global functions. None of them loads code or reaches outside the script.
 func (v *VM) baseLibrary(L *lua.LState) map[string]lua.LGFunction {
-	nextPair, nextElement := L.NewFunction(next), L.NewFunction(func(L *lua.LState) int {
-		i := lua.LNumber(checkInt(L, 2) + 1)
-		if value := L.CheckTable(1).RawGet(i); value != lua.LNil {
-			return push(L, i, value)
+	nextPair, nextElement := L.NewFunction(v.next), L.NewFunction(func(L *lua.LState) int {
+		i := checkInt(L, 2) + 1
+		if value := element(L.CheckTable(1), i); value != lua.LNil {
+			return push(L, lua.LNumber(i), value)
 		}
 		return 0
 	})
@@ -26,18 +25,18 @@ func (v *VM) baseLibrary(L *lua.LState) map[string]lua.LGFunction {
 			if L.Get(2) != lua.LNil {
 				message = checkText(L, 2)
 			}
-			L.RaiseError("%s", message)
+			L.Error(lua.LString(v.where(L, 1)+cString(message)), 0)
 			return 0
 		},
 		"collectgarbage": func(L *lua.LState) int { return push(L, lua.LNumber(0)) },
-		"error":          raise,
-		"getmetatable":   func(L *lua.LState) int { return push(L, L.GetMetatable(L.CheckAny(1))) },
+		"error":          v.raise,
+		"getmetatable":   v.getMetatable,
 		"ipairs":         func(L *lua.LState) int { return push(L, nextElement, L.CheckTable(1), lua.LNumber(0)) },
-		"next":           next,
+		"next":           v.next,
 		"pairs":          func(L *lua.LState) int { return push(L, nextPair, L.CheckTable(1), lua.LNil) },
 		"pcall":          v.pcall,
 		"rawequal":       func(L *lua.LState) int { return push(L, lua.LBool(L.CheckAny(1) == L.CheckAny(2))) },
-		"rawget":         func(L *lua.LState) int { return push(L, L.CheckTable(1).RawGet(L.CheckAny(2))) },
+		"rawget":         func(L *lua.LState) int { return push(L, v.checkContents(L).RawGet(L.CheckAny(2))) },
 		"rawset": func(L *lua.LState) int {
 			v.store(L, L.CheckTable(1), L.CheckAny(2), L.CheckAny(3))
 			return push(L, L.Get(1))
@@ -52,23 +51,51 @@ func (v *VM) baseLibrary(L *lua.LState) map[string]lua.LGFunction {
 	}
 }
 
-func next(L *lua.LState) int {
-	key, value := L.CheckTable(1).Next(L.Get(2))
+// checkContents returns the table that has the fields of the first argument.
+func (v *VM) checkContents(L *lua.LState) *lua.LTable {
+	if t := L.CheckTable(1); t != L.Env {
+		return t
+	}
+	return v.globals
+}
+
+func (v *VM) next(L *lua.LState) int {
+	key, value := v.after(L, v.checkContents(L), L.Get(2))
 	if key == lua.LNil {
 		return push(L, key)
 	}
 	return push(L, key, value)
 }
 
-func raise(L *lua.LState) int {
+func (v *VM) raise(L *lua.LState) int {
 	value, level := L.Get(1), optionalInt(L, 2, 1)
 	if text, ok := toText(value); ok && level > 0 {
-		if where := L.Where(min(level, framesMax)); strings.HasPrefix(where, chunkName) {
-			value = lua.LString(where + " " + text)
-		}
+		value = lua.LString(v.where(L, level) + text)
 	}
 	L.Error(value, 0)
 	return 0
+}
+
+// where returns the position of a caller as the prefix of a message, if it is a Lua function. Hooks are not levels.
+func (v *VM) where(L *lua.LState, level int) string {
+	depth, thread := 0, v.depth-1
+	for level > 0 {
+		depth++
+		v.step(depth)
+		frame, ok := L.GetStack(depth)
+		if !ok && thread == 0 {
+			return ""
+		} else if !ok { // the first function of this thread has counted for pcall
+			depth, thread = 0, thread-1
+			L = v.threads[thread]
+		} else if f, _ := L.GetInfo("f", frame, lua.LNil); !slices.Contains(v.hooks, f) {
+			level--
+		}
+	}
+	if where := L.Where(depth); strings.HasPrefix(where, chunkName) && where != chunkName+":0:" {
+		return where + " "
+	}
+	return ""
 }
 
 // try is protect within a script: it passes on an abort, and charges for the message of an error.
@@ -91,8 +118,12 @@ func (v *VM) pcall(L *lua.LState) int {
 	if raised == nil {
 		return push(L, lua.LTrue) + push(L, results...)
 	}
-	if t, ok := raised.(*lua.LTable); ok && t.RawGetString("err").Type() == lua.LTString {
-		raised = t.RawGetString("err") // as in Redis, the error of redis.call is caught as a string
+	if raised.Type() == lua.LTTable { // as in Redis, the error of redis.call is caught as a string
+		text := L.GetField(raised, "err")
+		if !lua.LVCanConvToString(text) {
+			return push(L, lua.LFalse, raised, text)
+		}
+		raised = text
 	}
 	return push(L, lua.LFalse, raised)
 }
@@ -111,7 +142,7 @@ func (v *VM) xpcall(L *lua.LState) int {
 
 func selectArguments(L *lua.LState) int {
 	count := L.GetTop() - 1
-	if L.Get(1) == lua.LString("#") {
+	if text, ok := L.Get(1).(lua.LString); ok && strings.HasPrefix(string(text), "#") {
 		return push(L, lua.LNumber(count))
 	}
 	first := checkInt(L, 1)
@@ -124,8 +155,16 @@ func selectArguments(L *lua.LState) int {
 	return max(count-first+1, 0)
 }
 
+func (v *VM) getMetatable(L *lua.LState) int {
+	if t, ok := L.CheckAny(1).(*lua.LTable); ok && t.Metatable == lua.LValue(v.readOnly) {
+		return push(L, lua.LNil)
+	}
+	return push(L, L.GetMetatable(L.Get(1)))
+}
+
 func (v *VM) setMetatable(L *lua.LState) int {
 	t := L.CheckTable(1)
+	L.CheckAny(2)
 	L.CheckTypes(2, lua.LTNil, lua.LTTable)
 	if v.checkWritable(L, t); L.GetMetaField(t, "__metatable") != lua.LNil {
 		L.RaiseError("cannot change a protected metatable")
@@ -145,11 +184,7 @@ func tonumber(L *lua.LState) int {
 	if base < 2 || base > 36 {
 		L.ArgError(2, "base out of range")
 	}
-	digits := strings.Trim(checkText(L, 1), spaces)
-	if base == 16 {
-		digits = strings.TrimPrefix(strings.TrimPrefix(digits, "0x"), "0X")
-	}
-	if n, err := strconv.ParseUint(digits[:min(len(digits), 1024)], base, 64); err == nil {
+	if n, ok := parseUnsigned(checkText(L, 1), base); ok {
 		return push(L, lua.LNumber(n))
 	}
 	return push(L, lua.LNil)
@@ -162,7 +197,9 @@ func (v *VM) tostring(L *lua.LState) int {
 		return 1
 	}
 	text, ok := toText(value)
-	if !ok {
+	if value == lua.LValue(v.null) {
+		text = "userdata: (nil)"
+	} else if !ok {
 		text = value.String()
 	}
 	v.charge(2 * stringBytes)
@@ -171,113 +208,16 @@ func (v *VM) tostring(L *lua.LState) int {
 
 func (v *VM) unpack(L *lua.LState) int {
 	t := L.CheckTable(1)
-	first, last := optionalInt(L, 2, 1), optionalInt(L, 3, t.Len())
-	if last-first >= registersMax {
+	first, last := optionalInt(L, 2, 1), optionalInt(L, 3, v.length(t))
+	if first > last {
+		return 0
+	}
+	if int64(last)-int64(first) >= registersMax {
 		L.RaiseError("too many results to unpack")
 	}
-	v.step(max(last-first, 0))
-	for i := first; i <= last; i++ {
-		L.Push(t.RawGet(lua.LNumber(i)))
+	v.step(last - first)
+	for i := range last - first + 1 {
+		L.Push(element(t, first+i))
 	}
-	return max(last-first+1, 0)
-}
-
-func (v *VM) tableLibrary() map[string]lua.LGFunction {
-	return map[string]lua.LGFunction{
-		"concat": v.join, "insert": v.insert, "remove": v.remove, "sort": v.sort,
-		"getn": func(L *lua.LState) int { return push(L, lua.LNumber(L.CheckTable(1).Len())) },
-		"maxn": func(L *lua.LState) int {
-			t, highest := L.CheckTable(1), lua.LNumber(0)
-			for key, _ := t.Next(lua.LNil); key != lua.LNil; key, _ = t.Next(key) {
-				if n, ok := key.(lua.LNumber); ok {
-					highest = max(highest, n)
-				}
-				v.step(1)
-			}
-			return push(L, highest)
-		},
-	}
-}
-
-func (v *VM) join(L *lua.LState) int {
-	t, separator := L.CheckTable(1), ""
-	if L.Get(2) != lua.LNil {
-		separator = checkText(L, 2)
-	}
-	out := buffer{vm: v}
-	for i, last := optionalInt(L, 3, 1), optionalInt(L, 4, t.Len()); i <= last; i++ {
-		v.step(1)
-		element := t.RawGet(lua.LNumber(i))
-		text, ok := toText(element)
-		if !ok {
-			L.RaiseError("invalid value (%s) at index %d in table for 'concat'", element.Type(), i)
-		}
-		if out.add(text); i < last {
-			out.add(separator)
-		}
-	}
-	return push(L, out.value())
-}
-
-func (v *VM) insert(L *lua.LState) int {
-	t := L.CheckTable(1)
-	end := t.Len() + 1
-	position := end
-	switch L.GetTop() {
-	case 2:
-	case 3:
-		position = checkInt(L, 2)
-	default:
-		L.RaiseError("wrong number of arguments to 'insert'")
-	}
-	if position >= 1 && position < end {
-		v.checkWritable(L, t)
-		v.grow(t, lua.LNumber(end))
-		v.step((end - position) / 16)
-		t.Insert(position, L.Get(3))
-		if t.RawGetInt(end+1) == lua.LNil {
-			t.Remove(end + 1) // Insert has added a slot even if there was a spare one
-		}
-		return 0
-	}
-	v.store(L, t, lua.LNumber(position), L.Get(-1))
-	return 0
-}
-
-func (v *VM) remove(L *lua.LState) int {
-	t := L.CheckTable(1)
-	v.checkWritable(L, t)
-	last := t.Len()
-	position := optionalInt(L, 2, last)
-	if position < 1 || position > last {
-		return 0
-	}
-	v.step((last - position) / 16)
-	return push(L, t.Remove(position))
-}
-
-func (v *VM) sort(L *lua.LState) int {
-	t, order := L.CheckTable(1), L.Get(2)
-	v.checkWritable(L, t)
-	if order != lua.LNil {
-		L.CheckFunction(2)
-	}
-	v.charge(16 * t.Len())
-	elements := make([]lua.LValue, t.Len())
-	for i := range elements {
-		elements[i] = t.RawGetInt(i + 1)
-	}
-	less := func(a, b lua.LValue) bool {
-		if v.step(1); order == lua.LNil {
-			return L.LessThan(a, b)
-		}
-		L.Call(push(L, order, a, b)-1, 1)
-		defer L.Pop(1)
-		return lua.LVAsBool(L.Get(-1))
-	}
-	sort.Slice(elements, func(i, j int) bool { return less(elements[i], elements[j]) })
-	for i, element := range elements {
-		t.RawSetInt(i+1, element)
-	}
-	return 0
+	return last - first + 1
 }

@@ -63,7 +63,7 @@ func Compile(source []byte) (p *Program, err error) {
 			p, err = nil, compileError(fmt.Sprint(r))
 		}
 	}()
-	body, err := parse.Parse(bytes.NewReader(source), chunkName)
+	body, err := parse.Parse(strings.NewReader(normalize(string(source))), chunkName)
 	if err == nil {
 		p.proto, err = lua.Compile(instrument(body), chunkName)
 	}

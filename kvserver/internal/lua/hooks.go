@@ -1,92 +1,24 @@
 package lua
 
 import (
+	"math/bits"
+	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 )
 
-// The interpreter stores t[n] in an array of n elements if n is below this process-wide setting. With the default, one
-// key such as a date would take hundreds of megabytes.
-func init() { lua.MaxArrayIndex = 1 << 20 }
-
-// shape records for which parts of a table the script has been charged.
-type shape struct {
-	slots            int // the interpreter's array part has no gaps, so it is as long as the highest index
-	strings, objects bool
-}
-
-// arrayIndex returns the position of key in a table's array part, or zero if it belongs into the hash part.
-func arrayIndex(key lua.LValue) int {
-	if n, ok := key.(lua.LNumber); ok && n >= 1 && n < lua.LNumber(lua.MaxArrayIndex) && n == lua.LNumber(int(n)) {
-		return int(n)
+// lengthOperator implements #. Lua 5.1 has no __len for tables.
+func (v *VM) lengthOperator(L *lua.LState) int {
+	v.left.Steps += 2 // the call has taken that many instructions more than the operator
+	switch value := L.Get(1).(type) {
+	case lua.LString:
+		return push(L, lua.LNumber(len(value)))
+	case *lua.LTable:
+		return push(L, lua.LNumber(v.length(value)))
 	}
+	L.RaiseError("attempt to get length of a %s value", L.Get(1).Type())
 	return 0
-}
-
-func refuseChange(L *lua.LState) int {
-	L.RaiseError("Attempt to modify a readonly table")
-	return 0
-}
-
-// checkWritable raises an error if t is shared between scripts.
-func (v *VM) checkWritable(L *lua.LState, t *lua.LTable) {
-	if t == L.Env || t.Metatable == lua.LValue(v.readOnly) {
-		refuseChange(L)
-	}
-}
-
-// store is rawset.
-func (v *VM) store(L *lua.LState, t *lua.LTable, key, value lua.LValue) {
-	v.checkWritable(L, t)
-	if key != lua.LNil && t.RawGet(key) == lua.LNil {
-		if value == lua.LNil {
-			return
-		}
-		v.grow(t, key)
-	}
-	if n, ok := value.(lua.LNumber); ok {
-		value = n // the interpreter's own copy would keep a block of other numbers alive
-	}
-	L.RawSet(t, key, value)
-}
-
-// grow charges for a new key of t.
-func (v *VM) grow(t *lua.LTable, key lua.LValue) {
-	if v.shapes == nil {
-		v.shapes = map[*lua.LTable]shape{}
-	}
-	s, known := v.shapes[t]
-	if !known {
-		v.charge(entryBytes)
-	}
-	index := arrayIndex(key)
-	if key == lua.LNumber(lua.MaxArrayIndex) && t.RawGetInt(lua.MaxArrayIndex-1) != lua.LNil {
-		v.abort(ErrMemory) // the length of the list would be wrong
-	}
-	_, isString := key.(lua.LString)
-	switch {
-	case index > 0 && index <= s.slots:
-		return
-	case index > 0:
-		slots := max(index, arrayBytes/slotBytes)
-		v.charge(slotBytes * (slots - s.slots))
-		s.slots = slots
-	case isString && !s.strings:
-		v.charge(hashBytes)
-		s.strings = true
-	case !isString && !s.objects:
-		// This part starts out as large as the one for strings.
-		size := smallBytes
-		for k, _ := t.Next(lua.LNil); k != lua.LNil; k, _ = t.Next(k) {
-			size += slotBytes
-		}
-		v.charge(size)
-		s.objects = true
-	default:
-		v.charge(entryBytes)
-	}
-	v.shapes[t] = s
 }
 
 // set implements t[k] = v.
@@ -101,7 +33,10 @@ func (v *VM) set(L *lua.LState) int {
 			return 0
 		case handler == lua.LNil:
 			L.RaiseError("attempt to index a %s value", target.Type())
-		case handler.Type() == lua.LTFunction:
+		case isTable:
+			v.reserve(L, t, key, false)
+		}
+		if handler.Type() == lua.LTFunction {
 			L.Call(push(L, handler, target, key, value)-1, 0)
 			return 0
 		}
@@ -111,30 +46,88 @@ func (v *VM) set(L *lua.LState) int {
 	return 0
 }
 
-// table charges for the result of a constructor, whose size the source bounds.
+// hold keeps operands of a constructor for table, so that they occupy no registers. Its first argument is the position
+// of a key to check, or nil.
+func (v *VM) hold(L *lua.LState) int {
+	if position, ok := L.Get(1).(lua.LNumber); ok {
+		checkKey(L, L.Get(int(position)))
+	}
+	if need := len(v.held) + L.GetTop(); need > cap(v.held) {
+		v.charge(slotBytes * need)
+		v.held = slices.Grow(v.held, need)
+	}
+	for i := 2; i <= L.GetTop(); i++ {
+		v.held = append(v.held, L.Get(i))
+	}
+	return 0
+}
+
+// table implements a constructor. Its first argument has a letter for each field, and the others are the operands that
+// hold has not received.
 func (v *VM) table(L *lua.LState) int {
-	t, keyed, listed := L.CheckTable(1), L.CheckInt(2), L.CheckInt(3)
-	size := tableBytes
-	if listed > 0 {
-		size += slotBytes * listed
+	fields := L.CheckString(1)
+	listed, spread := strings.Count(fields, string(fieldListed)), strings.Count(fields, string(fieldSpread))
+	keyed := len(fields) - len(" ") - listed - spread
+	held, _, _ := strings.Cut(fields, " ")
+	begin := len(v.held) - 2*len(held) + strings.Count(held, string(fieldListed))
+	for i := 2; i <= L.GetTop(); i++ {
+		v.held = append(v.held, L.Get(i))
 	}
-	if keyed > 0 {
-		size += smallBytes + entryBytes*keyed
+	operands := v.held[begin:]
+	v.held = v.held[:begin] // no script runs before the operands have been used
+
+	slots := len(operands) - 2*keyed
+	v.step(len(operands) / 4)
+	v.charge(tableBytes + slotBytes*slots + smallBytes*min(keyed, 1))
+	t := L.CreateTable(slots, keyed)
+	if len(operands) == 0 {
+		return push(L, t)
 	}
-	v.charge(size)
+	l := v.newLayout(t)
+	l.slots, l.strings = slots, keyed > 0
+	v.resize(l, roundSize(listed), roundSize(keyed))
+
+	// Lua stores listed values in groups, which decides between {"a", [1] = "b"}.
+	group, stored := make([]lua.LValue, 0, groupSize), 0
+	flush := func(values []lua.LValue) {
+		if stored+len(values) > l.array {
+			v.resize(l, stored+len(values), len(l.nodes))
+		}
+		for _, value := range values {
+			if n, ok := value.(lua.LNumber); ok {
+				value = n // as in store
+			}
+			stored++
+			t.RawSetInt(stored, value)
+		}
+	}
+	for i := range len(fields) {
+		if len(group) == groupSize {
+			flush(group)
+			group = group[:0]
+		}
+		switch fields[i] {
+		case fieldListed:
+			group, operands = append(group, operands[0]), operands[1:]
+		case fieldKeyed:
+			v.store(L, t, operands[0], operands[1])
+			operands = operands[2:]
+		case fieldSwapped:
+			v.store(L, t, operands[1], operands[0])
+			operands = operands[2:]
+		}
+	}
+	flush(group)
+	flush(operands)
 	return push(L, t)
 }
 
-// spread charges for the values that the last field of a constructor expands to, and returns them.
-func (v *VM) spread(L *lua.LState) int {
-	v.charge(slotBytes * L.GetTop())
-	return L.GetTop()
-}
+const groupSize = 50
 
-// key charges for a computed key of a constructor.
-func (v *VM) key(L *lua.LState) int {
-	v.charge(arrayBytes + slotBytes*arrayIndex(L.Get(1)))
-	return 1
+// roundSize rounds up to four significant bits, as Lua's instruction for a constructor does with its sizes.
+func roundSize(n int) int {
+	shift := max(bits.Len(uint(n))-4, 0)
+	return (n + 1<<shift - 1) >> shift << shift
 }
 
 // closure charges for a function, and returns it.

@@ -46,9 +46,7 @@ func (v *VM) writeJSON(L *lua.LState, value lua.LValue, out *buffer, depth int) 
 	case lua.LString:
 		out.addQuoted(string(value), &jsonEscapes)
 	case lua.LNumber:
-		if n := float64(value); math.IsInf(n, 0) || math.IsNaN(n) {
-			L.RaiseError("Cannot serialise number: must not be NaN or Inf")
-		}
+		checkFinite(L, value)
 		out.add(formatNumber(float64(value), 14))
 	case lua.LBool:
 		out.add(value.String())
@@ -64,12 +62,18 @@ func (v *VM) writeJSON(L *lua.LState, value lua.LValue, out *buffer, depth int) 
 	}
 }
 
+func checkFinite(L *lua.LState, value lua.LValue) {
+	if n, ok := value.(lua.LNumber); ok && (math.IsInf(float64(n), 0) || math.IsNaN(float64(n))) {
+		L.RaiseError("Cannot serialise number: must not be NaN or Inf")
+	}
+}
+
 func (v *VM) writeTable(L *lua.LState, t *lua.LTable, out *buffer, depth int) {
 	if length := v.arrayLength(L, t); length > 0 {
 		separator := "["
 		for i := 1; i <= length; i++ {
 			out.add(separator)
-			v.writeJSON(L, t.RawGetInt(i), out, depth+1)
+			v.writeJSON(L, element(t, i), out, depth+1)
 			separator = ","
 		}
 		out.add("]")
@@ -77,7 +81,8 @@ func (v *VM) writeTable(L *lua.LState, t *lua.LTable, out *buffer, depth int) {
 	}
 	out.add("{")
 	separator := ""
-	for key, value := t.Next(lua.LNil); key != lua.LNil; key, value = t.Next(key) {
+	for key, value := range v.fields(L, t) {
+		checkFinite(L, key)
 		name, ok := toText(key)
 		if !ok {
 			L.RaiseError("Cannot serialise %s: table key must be a number or string", key.Type())
@@ -91,21 +96,23 @@ func (v *VM) writeTable(L *lua.LState, t *lua.LTable, out *buffer, depth int) {
 	out.add("}")
 }
 
-// arrayLength returns the highest key of t if all its keys are positive integers, and otherwise zero.
+// arrayLength returns the highest key of t if all its keys are positive integers. Otherwise the result is not positive.
+// cjson keeps that key in an int, whose overflow makes an object of a table with keys such as times in milliseconds.
 func (v *VM) arrayLength(L *lua.LState, t *lua.LTable) int {
-	highest, count := 0.0, 0.0
-	for key, _ := t.Next(lua.LNil); key != lua.LNil; key, _ = t.Next(key) {
-		v.step(1)
+	highest, count := 0, 0
+	for key := range v.fields(L, t) {
 		n, ok := key.(lua.LNumber)
 		if !ok || n < 1 || float64(n) != math.Floor(float64(n)) {
 			return 0
 		}
-		highest, count = max(highest, float64(n)), count+1
+		if count++; n > lua.LNumber(highest) {
+			highest = int(toInt32(float64(n)))
+		}
 	}
 	if highest > 10 && highest > 2*count {
 		L.RaiseError("Cannot serialise table: excessively sparse array")
 	}
-	return int(highest)
+	return highest
 }
 
 type jsonReader struct {
@@ -119,6 +126,10 @@ func (v *VM) decodeJSON(L *lua.LState) int {
 		L.ArgError(1, "expected 1 argument")
 	}
 	r := jsonReader{vm: v, L: L, text: checkText(L, 1)}
+	if len(r.text) >= 2 && (r.text[0] == 0 || r.text[1] == 0) {
+		L.RaiseError("JSON parser does not support UTF-16 or UTF-32")
+	}
+	r.text = cString(r.text)
 	r.rest = r.text
 	v.step(len(r.text) / 8)
 	value := r.value(1)
@@ -161,9 +172,8 @@ func (r *jsonReader) value(depth int) lua.LValue {
 	case r.accept("null"):
 		return r.vm.null
 	}
-	after := strings.TrimLeft(r.rest, "0123456789+-.eE")
-	n, ok := parseNumber(r.rest[:len(r.rest)-len(after)])
-	if !ok {
+	n, after, ok := cutNumber(r.rest) // with Infinity, NaN and hexadecimal numbers
+	if !ok || r.rest[0] == '.' {
 		r.fail("value")
 	}
 	r.rest = after
@@ -180,6 +190,7 @@ func (r *jsonReader) table(closing string, depth int) lua.LValue {
 	if isObject {
 		r.vm.charge(tableBytes + smallBytes)
 		t = r.L.CreateTable(0, 1)
+		r.vm.newLayout(t).strings = true
 	} else {
 		r.vm.charge(tableBytes)
 		t = r.L.CreateTable(1, 0)
@@ -187,7 +198,7 @@ func (r *jsonReader) table(closing string, depth int) lua.LValue {
 	if r.accept(closing) {
 		return t
 	}
-	for {
+	for length := 0; ; length++ {
 		if isObject {
 			if !r.accept(`"`) {
 				r.fail("object key string")
@@ -196,11 +207,9 @@ func (r *jsonReader) table(closing string, depth int) lua.LValue {
 			if !r.accept(":") {
 				r.fail("colon")
 			}
-			r.vm.charge(entryBytes)
-			t.RawSet(key, r.value(depth+1))
+			r.vm.store(r.L, t, key, r.value(depth+1))
 		} else {
-			r.vm.charge(slotBytes)
-			t.Append(r.value(depth + 1))
+			r.vm.appendTo(r.L, t, length, r.value(depth+1))
 		}
 		if r.accept(closing) {
 			return t

@@ -1,35 +1,145 @@
 package lua
 
 import (
-	"errors"
-	"fmt"
 	"math"
-	"math/bits"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 )
 
+// Lua converts between numbers and strings with the C library. This file follows it, also where C leaves the result to
+// the processor; it then gives that of amd64.
+
 const spaces = " \t\n\v\f\r"
 
-// parseNumber converts text as C's strtod does.
+// cString returns the part of s that a C function would see.
+func cString(s string) string {
+	s, _, _ = strings.Cut(s, "\x00")
+	return s
+}
+
+func cutSign(s string) (rest string, negative bool) {
+	if s != "" && (s[0] == '+' || s[0] == '-') {
+		return s[1:], s[0] == '-'
+	}
+	return s, false
+}
+
+// cutWord removes a prefix in either case.
+func cutWord(s, word string) (rest string, found bool) {
+	if len(s) >= len(word) && strings.EqualFold(s[:len(word)], word) {
+		return s[len(word):], true
+	}
+	return s, false
+}
+
+// digitValue returns the value of c as a digit of a base up to 36, or else 36.
+func digitValue(c byte) int {
+	switch {
+	case isDigit(c):
+		return int(c - '0')
+	case isLetter(c):
+		return int(c|0x20-'a') + 10
+	}
+	return 36
+}
+
+func skipDigits(s string, base int) string {
+	for s != "" && digitValue(s[0]) < base {
+		s = s[1:]
+	}
+	return s
+}
+
+// cutNumeral removes digits with an optional point, and an optional exponent after the given letter.
+func cutNumeral(s string, base int, letter string) (rest string, found, hasExponent bool) {
+	rest = skipDigits(s, base)
+	found = len(rest) < len(s)
+	if fraction, ok := strings.CutPrefix(rest, "."); ok {
+		rest = skipDigits(fraction, base)
+		found = found || len(rest) < len(fraction)
+	}
+	if exponent, ok := cutWord(rest, letter); ok {
+		if exponent, _ = cutSign(exponent); exponent != "" && isDigit(exponent[0]) {
+			return skipDigits(exponent, 10), found, true
+		}
+	}
+	return rest, found, false
+}
+
+// cutNumber is strtod: it converts the longest number at the start of text.
+func cutNumber(text string) (n float64, rest string, ok bool) {
+	text, negative := cutSign(text)
+	var hasExponent bool
+	if digits, isHex := cutWord(text, "0x"); isHex {
+		rest, ok, hasExponent = cutNumeral(digits, 16, "p")
+	}
+	// ParseFloat can only fail for the range, and then returns an infinity.
+	if ok && !hasExponent {
+		n, _ = strconv.ParseFloat(text[:len(text)-len(rest)]+"p0", 64)
+	} else if ok {
+		n, _ = strconv.ParseFloat(text[:len(text)-len(rest)], 64)
+	} else if rest, ok, _ = cutNumeral(text, 10, "e"); ok {
+		n = parseDecimal(text[:len(text)-len(rest)])
+	} else if rest, ok = cutWord(text, "inf"); ok {
+		n = math.Inf(1)
+		rest, _ = cutWord(rest, "inity")
+	} else if rest, ok = cutWord(text, "nan"); ok {
+		n = math.Float64frombits(0x7ff8 << 48)
+		if payload, found := strings.CutPrefix(rest, "("); found {
+			if after, closed := strings.CutPrefix(skipDigits(payload, 36), ")"); closed {
+				rest = after
+			}
+		}
+	}
+	if negative {
+		n = -n
+	}
+	return n, rest, ok
+}
+
+// parseDecimal converts a valid numeral. ParseFloat loses count of more than 800 digits before the point, so the point
+// of a long numeral is moved to the front.
+func parseDecimal(numeral string) float64 {
+	if len(numeral) > 800 {
+		digits, exponent, _ := strings.Cut(strings.ToLower(numeral), "e")
+		whole, fraction, _ := strings.Cut(strings.TrimLeft(digits, "0"), ".")
+		shift, _ := strconv.ParseInt(exponent, 10, 32)
+		numeral = "0." + whole + fraction + "e" + strconv.FormatInt(shift+int64(len(whole)), 10)
+	}
+	n, _ := strconv.ParseFloat(numeral, 64)
+	return n
+}
+
+// parseNumber converts a string that is a number, with any space around it.
 func parseNumber(text string) (float64, bool) {
-	text = strings.Trim(text, spaces)
-	if len(text) > 1024 || strings.Contains(text, "_") {
+	n, rest, ok := cutNumber(strings.TrimLeft(text, spaces))
+	rest = strings.TrimLeft(rest, spaces)
+	return n, ok && (rest == "" || rest[0] == 0)
+}
+
+// parseUnsigned converts as strtoul does: too large a number gives the largest, and a negative one wraps around.
+func parseUnsigned(text string, base int) (n uint64, ok bool) {
+	digits, negative := cutSign(strings.Trim(cString(text), spaces))
+	if base == 16 {
+		digits, _ = cutWord(digits, "0x")
+	}
+	if digits == "" || skipDigits(digits, base) != "" {
 		return 0, false
 	}
-	if strings.ContainsAny(text, "xX") && !strings.ContainsAny(text, "pP") {
-		text += "p0"
+	n, err := strconv.ParseUint(digits, base, 64)
+	if negative && err == nil {
+		n = -n
 	}
-	n, err := strconv.ParseFloat(text, 64)
-	return n, err == nil || errors.Is(err, strconv.ErrRange)
+	return n, true
 }
 
 // formatNumber formats n as C's printf does with "%.*g".
 func formatNumber(n float64, digits int) string {
 	switch {
+	case math.IsNaN(n) && math.Signbit(n):
+		return "-nan"
 	case math.IsNaN(n):
 		return "nan"
 	case math.IsInf(n, 1):
@@ -62,12 +172,20 @@ func toText(value lua.LValue) (string, bool) {
 	return "", false
 }
 
-// toInt64 truncates n. Out of range it gives the smallest integer, as Redis does on amd64.
+// toInt64 truncates n. Out of range it gives the smallest integer.
 func toInt64(n float64) int64 {
 	if !(n > math.MinInt64 && n < math.MaxInt64) {
 		return math.MinInt64
 	}
 	return int64(n)
+}
+
+// toInt32 truncates n. Out of range it gives the smallest integer.
+func toInt32(n float64) int32 {
+	if !(n > math.MinInt32 && n < math.MaxInt32+1) {
+		return math.MinInt32
+	}
+	return int32(n)
 }
 
 func checkNumber(L *lua.LState, i int) float64 {
@@ -78,14 +196,8 @@ func checkNumber(L *lua.LState, i int) float64 {
 	return n
 }
 
-// checkInt returns an integer argument. It is clamped, so that the sum of two cannot overflow.
-func checkInt(L *lua.LState, i int) int {
-	const bound = math.MaxInt / 4
-	if n := checkNumber(L, i); !math.IsNaN(n) {
-		return int(max(min(n, bound), -bound))
-	}
-	return 0
-}
+// checkInt returns an argument that is an int in C, and has only the low 32 bits.
+func checkInt(L *lua.LState, i int) int { return int(int32(toInt64(checkNumber(L, i)))) }
 
 func optionalInt(L *lua.LState, i, otherwise int) int {
 	if L.Get(i) == lua.LNil {
@@ -100,114 +212,4 @@ func checkText(L *lua.LState, i int) string {
 		L.TypeError(i, lua.LTString)
 	}
 	return text
-}
-
-// stringArithmetic returns metamethods for strings. They replace the interpreter's conversion, which reads "010" as 8.
-func (v *VM) stringArithmetic() map[string]lua.LGFunction {
-	all := map[string]lua.LGFunction{"__unm": func(L *lua.LState) int { return push(L, lua.LNumber(-checkNumber(L, 1))) }}
-	for event, operator := range map[string]func(a, b float64) float64{
-		"__add": func(a, b float64) float64 { return a + b },
-		"__sub": func(a, b float64) float64 { return a - b },
-		"__mul": func(a, b float64) float64 { return a * b },
-		"__div": func(a, b float64) float64 { return a / b },
-		"__mod": func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) },
-		"__pow": math.Pow,
-	} {
-		all[event] = func(L *lua.LState) int {
-			a, okA := toNumber(L.Get(1))
-			if b, okB := toNumber(L.Get(2)); okA && okB {
-				return push(L, lua.LNumber(operator(a, b)))
-			}
-			callBinary(L, event, "perform arithmetic on", L.Get(1), L.Get(2), okA)
-			return 1
-		}
-	}
-	return all
-}
-
-// completeMath corrects the interpreter's math library, and gives each run a random generator of its own.
-func (v *VM) completeMath(L *lua.LState, library *lua.LTable) {
-	library.ForEach(func(_, value lua.LValue) {
-		if f, ok := value.(*lua.LFunction); ok {
-			inner := f.GFunction
-			f.GFunction = func(L *lua.LState) int {
-				for i := 1; i <= L.GetTop(); i++ {
-					if L.Get(i).Type() == lua.LTString {
-						L.Replace(i, lua.LNumber(checkNumber(L, i)))
-					}
-				}
-				return inner(L)
-			}
-		}
-	})
-	library.RawSetString("huge", lua.LNumber(math.Inf(1)))
-	library.RawSetString("mod", library.RawGetString("fmod"))
-	L.SetFuncs(library, map[string]lua.LGFunction{"log10": log10, "random": v.mathRandom, "randomseed": func(L *lua.LState) int {
-		v.random = rand.New(rand.NewPCG(uint64(checkInt(L, 1)), 0))
-		return 0
-	}})
-}
-
-// log10 is exact for powers of ten, as in C, because scripts count digits with it. Go's function is not.
-func log10(L *lua.LState) int {
-	n := checkNumber(L, 1)
-	log := math.Log10(n)
-	if whole := math.Round(log); math.Pow10(int(whole)) == n {
-		log = whole
-	}
-	return push(L, lua.LNumber(log))
-}
-
-func (v *VM) mathRandom(L *lua.LState) int {
-	if v.random == nil {
-		v.random = rand.New(rand.NewPCG(rand.Uint64(), 0))
-	}
-	if L.GetTop() == 0 {
-		return push(L, lua.LNumber(v.random.Float64()))
-	}
-	low, high := 1, checkInt(L, 1)
-	if L.GetTop() > 1 {
-		low, high = high, checkInt(L, 2)
-	}
-	if low > high {
-		L.ArgError(L.GetTop(), "interval is empty")
-	}
-	return push(L, lua.LNumber(low+v.random.IntN(high-low+1)))
-}
-
-// bitLibrary implements LuaBitOp, whose results are signed 32-bit integers.
-func (v *VM) bitLibrary() map[string]lua.LGFunction {
-	word := func(L *lua.LState, i int) uint32 { return uint32(toInt64(math.RoundToEven(checkNumber(L, i)))) }
-	fold := func(least int, operator func(a, b uint32) uint32) lua.LGFunction {
-		return func(L *lua.LState) int {
-			result := word(L, 1)
-			for i := 2; i <= max(L.GetTop(), least); i++ {
-				result = operator(result, word(L, i))
-			}
-			return push(L, lua.LNumber(int32(result)))
-		}
-	}
-	unary := func(operator func(uint32) uint32) lua.LGFunction {
-		return func(L *lua.LState) int { return push(L, lua.LNumber(int32(operator(word(L, 1))))) }
-	}
-	return map[string]lua.LGFunction{
-		"tobit":   unary(func(a uint32) uint32 { return a }),
-		"bnot":    unary(func(a uint32) uint32 { return ^a }),
-		"bswap":   unary(bits.ReverseBytes32),
-		"band":    fold(1, func(a, b uint32) uint32 { return a & b }),
-		"bor":     fold(1, func(a, b uint32) uint32 { return a | b }),
-		"bxor":    fold(1, func(a, b uint32) uint32 { return a ^ b }),
-		"lshift":  fold(2, func(a, n uint32) uint32 { return a << (n & 31) }),
-		"rshift":  fold(2, func(a, n uint32) uint32 { return a >> (n & 31) }),
-		"arshift": fold(2, func(a, n uint32) uint32 { return uint32(int32(a) >> (n & 31)) }),
-		"rol":     fold(2, func(a, n uint32) uint32 { return bits.RotateLeft32(a, int(n&31)) }),
-		"ror":     fold(2, func(a, n uint32) uint32 { return bits.RotateLeft32(a, -int(n&31)) }),
-		"tohex": func(L *lua.LState) int {
-			digits, layout := optionalInt(L, 2, 8), "%08x"
-			if digits < 0 {
-				digits, layout = -digits, "%08X"
-			}
-			return push(L, v.copyOf(fmt.Appendf(nil, layout, word(L, 1))[8-min(digits, 8):]))
-		},
-	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Lua's patterns (section 5.4.1 of its manual) backtrack, so a short one can take exponential time. This matcher counts
-// its work as steps of the script.
+// its work as steps of the script. As in Lua 5.1, a zero byte ends a pattern.
 
 const (
 	capturesMax = 32
@@ -234,7 +234,9 @@ func inSet(c byte, set string) bool {
 	for members != "" {
 		found, n := members[0] == c, 1
 		switch {
-		case members[0] == '%' && len(members) > 1:
+		case members == "%": // a range has taken the first half of %%
+			found = c == ']'
+		case members[0] == '%':
 			found, n = inNamedClass(c, members[1]), 2
 		case len(members) > 2 && members[1] == '-':
 			found, n = members[0] <= c && c <= members[2], 3
@@ -308,17 +310,17 @@ func (m *matcher) pushCaptures(least, begin, end int) int {
 // searchArguments returns a matcher for the arguments of find or match, and the position at which to start.
 func (v *VM) searchArguments(L *lua.LState) (m *matcher, pattern string, from int) {
 	m = &matcher{vm: v, L: L, subject: checkText(L, 1)}
-	return m, checkText(L, 2), min(max(position(m.subject, optionalInt(L, 3, 1))-1, 0), len(m.subject))
+	return m, checkText(L, 2), max(position(L, 3, m.subject, 1)-1, 0)
 }
 
 func (v *VM) find(L *lua.LState) int {
 	m, pattern, from := v.searchArguments(L)
 	var begin, end int
-	if lua.LVAsBool(L.Get(4)) || !strings.ContainsAny(pattern, "^$*+?.([%-") {
+	if lua.LVAsBool(L.Get(4)) || !strings.ContainsAny(cString(pattern), "^$*+?.([%-") {
 		begin = m.searchPlain(pattern, from)
 		end = begin + len(pattern)
 	} else {
-		pattern, anchored := strings.CutPrefix(pattern, "^")
+		pattern, anchored := strings.CutPrefix(cString(pattern), "^")
 		begin, end = m.search(pattern, from, anchored)
 	}
 	if begin == noMatch {
@@ -346,7 +348,7 @@ func (m *matcher) searchPlain(text string, from int) int {
 
 func (v *VM) match(L *lua.LState) int {
 	m, pattern, from := v.searchArguments(L)
-	pattern, anchored := strings.CutPrefix(pattern, "^")
+	pattern, anchored := strings.CutPrefix(cString(pattern), "^")
 	begin, end := m.search(pattern, from, anchored)
 	if begin == noMatch {
 		return push(L, lua.LNil)
@@ -355,7 +357,7 @@ func (v *VM) match(L *lua.LState) int {
 }
 
 func (v *VM) gmatch(L *lua.LState) int {
-	subject, pattern, from := checkText(L, 1), checkText(L, 2), 0
+	subject, pattern, from := checkText(L, 1), cString(checkText(L, 2)), 0
 	v.charge(2 * closureBytes)
 	return push(L, L.NewFunction(func(L *lua.LState) int {
 		m := matcher{vm: v, L: L, subject: subject}
@@ -370,7 +372,7 @@ func (v *VM) gmatch(L *lua.LState) int {
 
 func (v *VM) gsub(L *lua.LState) int {
 	m, out := matcher{vm: v, L: L, subject: checkText(L, 1)}, buffer{vm: v}
-	pattern, anchored := strings.CutPrefix(checkText(L, 2), "^")
+	pattern, anchored := strings.CutPrefix(cString(checkText(L, 2)), "^")
 	L.CheckTypes(3, lua.LTString, lua.LTNumber, lua.LTTable, lua.LTFunction)
 	limit, count, copied := optionalInt(L, 4, len(m.subject)+1), 0, 0
 	if anchored {
@@ -418,9 +420,11 @@ func (m *matcher) replace(with lua.LValue, begin, end int, out *buffer) {
 func (m *matcher) expand(template string, begin, end int, out *buffer) {
 	for {
 		m.vm.step(1)
-		plain, rest, _ := strings.Cut(template, "%")
-		if out.add(plain); rest == "" {
+		plain, rest, found := strings.Cut(template, "%")
+		if out.add(plain); !found {
 			return
+		} else if rest == "" {
+			rest = "\x00" // Lua reads the end of the C string
 		}
 		text := rest[:1]
 		if text == "0" {

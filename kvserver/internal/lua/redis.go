@@ -27,17 +27,21 @@ func (v *VM) redisLibrary(L *lua.LState) *lua.LTable {
 			result, _ := v.call(L)
 			return push(L, result)
 		},
-		"error_reply": func(L *lua.LState) int {
-			text := strings.TrimPrefix(checkText(L, 1), "-")
-			if !strings.Contains(text, " ") {
-				v.charge(len(text))
-				text = "ERR " + text
+		"error_reply": v.replyFunction("err", func(text string) string {
+			v.charge(stringBytes + len(text))
+			text = strings.TrimPrefix(cString(text), "-")
+			code, message, found := strings.Cut(text, " ")
+			if !found {
+				code, message = "ERR", text
 			}
-			return push(L, v.tagged(L, "err", lua.LString(text)))
-		},
-		"status_reply": func(L *lua.LState) int { return push(L, v.tagged(L, "ok", lua.LString(checkText(L, 1)))) },
+			return code + " " + strings.Trim(message, "\r\n")
+		}),
+		"status_reply": v.replyFunction("ok", func(text string) string { return text }),
 		"sha1hex": func(L *lua.LState) int {
-			text := checkText(L, 1)
+			if L.GetTop() != 1 {
+				L.Error(v.tagged(L, "err", "ERR wrong number of arguments"), 0)
+			}
+			text, _ := toText(L.Get(1))
 			v.charge(3*stringBytes + len(text))
 			v.step(len(text) / 16)
 			return push(L, lua.LString(SHA([]byte(text))))
@@ -59,6 +63,17 @@ func (v *VM) redisLibrary(L *lua.LState) *lua.LTable {
 	}
 	library.RawSetString("REDIS_VERSION", lua.LString("7.0.0"))
 	return library
+}
+
+// replyFunction returns redis.error_reply or redis.status_reply.
+func (v *VM) replyFunction(field string, convert func(string) string) lua.LGFunction {
+	return func(L *lua.LState) int {
+		text, ok := L.Get(1).(lua.LString)
+		if !ok || L.GetTop() != 1 {
+			return push(L, v.tagged(L, "err", "ERR wrong number or type of arguments"))
+		}
+		return push(L, v.tagged(L, field, lua.LString(convert(string(text)))))
+	}
 }
 
 // tagged returns a table with one field, which is how Lua represents a status or an error.
@@ -117,11 +132,11 @@ func (v *VM) readReply(L *lua.LState, b []byte) (value lua.LValue, rest []byte) 
 	case b[0] == '$':
 		return v.copyOf(rest[:n]), rest[n+2:]
 	}
-	v.charge(tableBytes + slotBytes*int(n))
+	v.charge(tableBytes)
 	t := L.CreateTable(int(n), 0)
 	for i := range int(n) {
 		value, rest = v.readReply(L, rest)
-		t.RawSetInt(i+1, value)
+		v.appendTo(L, t, i, value)
 	}
 	return t, rest
 }
@@ -130,7 +145,7 @@ func (v *VM) readReply(L *lua.LState, b []byte) (value lua.LValue, rest []byte) 
 const replyOverhead = 48
 
 // reply converts the result of a script to a reply.
-func (v *VM) reply(value lua.LValue, out *resp.Reply, depth int) {
+func (v *VM) reply(L *lua.LState, value lua.LValue, out *resp.Reply, depth int) {
 	v.step(1)
 	v.charge(replyOverhead)
 	switch value := value.(type) {
@@ -153,14 +168,14 @@ func (v *VM) reply(value lua.LValue, out *resp.Reply, depth int) {
 	case *lua.LTable:
 		if depth == nestingMax {
 			out.Error("ERR reached lua stack limit")
-		} else if !v.replyTagged(value, out, depth) {
+		} else if !v.replyTagged(L, value, out, depth) {
 			length := 0
-			for value.RawGetInt(length+1) != lua.LNil {
+			for element(value, length+1) != lua.LNil {
 				length++
 			}
 			out.Array(length)
 			for i := range length {
-				v.reply(value.RawGetInt(i+1), out, depth+1)
+				v.reply(L, element(value, i+1), out, depth+1)
 			}
 		}
 	default:
@@ -171,15 +186,15 @@ func (v *VM) reply(value lua.LValue, out *resp.Reply, depth int) {
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
 
 // replyTagged converts a table that stands for an error, a status or a type of RESP3. It returns false for an array.
-func (v *VM) replyTagged(t *lua.LTable, out *resp.Reply, depth int) bool {
+func (v *VM) replyTagged(L *lua.LState, t *lua.LTable, out *resp.Reply, depth int) bool {
 	if text, ok := t.RawGetString("err").(lua.LString); ok {
 		v.charge(3 * len(text))
-		out.Error(string(text))
+		out.Error(cString(string(text)))
 		return true
 	}
 	if text, ok := t.RawGetString("ok").(lua.LString); ok {
 		v.charge(3 * len(text))
-		out.Status(oneLine.Replace(string(text)))
+		out.Status(oneLine.Replace(cString(string(text))))
 		return true
 	}
 	if n, ok := t.RawGetString("double").(lua.LNumber); ok {
@@ -219,7 +234,7 @@ func (v *VM) replyTagged(t *lua.LTable, out *resp.Reply, depth int) bool {
 		}
 	}
 	count, begin := 0, len(out.Bytes)
-	for key, _ := members.Next(lua.LNil); key != lua.LNil; key, _ = members.Next(key) {
+	for range v.fields(L, members) {
 		count++
 	}
 	if isMap {
@@ -227,9 +242,9 @@ func (v *VM) replyTagged(t *lua.LTable, out *resp.Reply, depth int) bool {
 	} else if out.Array(count); out.V3 {
 		out.Bytes[begin] = '~'
 	}
-	for key, value := members.Next(lua.LNil); key != lua.LNil; key, value = members.Next(key) {
-		if v.reply(key, out, depth+1); isMap {
-			v.reply(value, out, depth+1)
+	for key, value := range v.fields(L, members) {
+		if v.reply(L, key, out, depth+1); isMap {
+			v.reply(L, value, out, depth+1)
 		}
 	}
 	return true

@@ -5,21 +5,21 @@ import (
 	"slices"
 	"strconv"
 
-	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
 )
 
 // The interpreter has no allocation hook. Therefore every construct that allocates is rewritten into a call of one of
-// these functions, which charge the script first. They are locals of an enclosing function, under names that no script
-// can spell. VM.hooks has them in the same order.
+// these functions, which charge the script first, and so is every operator that the interpreter gets wrong. They are
+// locals of an enclosing function, under names that no script can spell. VM.hooks has them in the same order.
 const (
-	hookConcat = "(concat)" // a .. b .. c
-	hookSet    = "(set)"    // t[k] = v
-	hookTable  = "(table)"  // {...}, with the numbers of its keyed and listed fields
-	hookSpread = "(spread)" // f() in {f()}
-	hookKey    = "(key)"    // k in {[k] = v}
-	hookCharge = "(charge)" // function() end, with its size
-	hookNumber = "(number)" // the bounds of a for loop, which Lua 5.1 converts from strings
+	hookConcat  = "(concat)"  // a .. b .. c
+	hookSet     = "(set)"     // t[k] = v
+	hookTable   = "(table)"   // {...}
+	hookHold    = "(hold)"    // the first operands of a long {...}
+	hookCharge  = "(charge)"  // function() end, with its size
+	hookNumber  = "(number)"  // the bounds of a for loop, which Lua 5.1 converts from strings
+	hookLength  = "(length)"  // #t
+	hookFormula = "(formula)" // a * b % c
 )
 
 // instrument returns a chunk that takes the hooks as its arguments, and runs the rewritten body.
@@ -32,17 +32,25 @@ func instrument(body []ast.Stmt) []ast.Stmt {
 	main := at(1, &ast.FunctionExpr{ParList: &ast.ParList{HasVargs: true}, Stmts: r.block(body)})
 	main.SetLastLine(last)
 	return []ast.Stmt{
-		at(1, &ast.LocalAssignStmt{Names: []string{hookConcat, hookSet, hookTable, hookSpread, hookKey, hookCharge,
-			hookNumber},
+		at(1, &ast.LocalAssignStmt{Names: []string{hookConcat, hookSet, hookTable, hookHold, hookCharge, hookNumber,
+			hookLength, hookFormula},
 			Exprs: []ast.Expr{at(1, &ast.Comma3Expr{})}}),
-		at(1, &ast.ReturnStmt{Exprs: []ast.Expr{at(1, &ast.FuncCallExpr{Func: main, AdjustRet: true})}}),
+		at(1, &ast.ReturnStmt{Exprs: []ast.Expr{at(0, &ast.FuncCallExpr{Func: main, AdjustRet: true})}}), // no line of the script
 	}
 }
 
 type rewriter struct {
 	depth     int
-	functions int // seen so far
-	names     int // identifiers seen so far; those within a function bound the number of its upvalues
+	functions int      // seen so far
+	names     int      // identifiers seen so far; those within a function bound the number of its upvalues
+	locals    []string // in scope, of the current function only
+}
+
+// isLocal reports whether e is a local variable of the current function. Lua reads such an operand only when it applies
+// the operator, so t[i] = f() and i * f() see a change that f makes to i. The hooks must read it as late.
+func (r *rewriter) isLocal(e ast.Expr) bool {
+	variable, ok := e.(*ast.IdentExpr)
+	return ok && slices.Contains(r.locals, variable.Value)
 }
 
 func at[N ast.PositionHolder](line int, node N) N {
@@ -53,7 +61,21 @@ func at[N ast.PositionHolder](line int, node N) N {
 
 func name(line int, text string) ast.Expr { return at(line, &ast.IdentExpr{Value: text}) }
 
-func literal(line, n int) ast.Expr { return at(line, &ast.NumberExpr{Value: strconv.Itoa(n)}) }
+// literal spells a number such that the compiler reads it correctly. It would read 010 as octal, and -0 as an integer.
+func literal(line int, n float64) ast.Expr {
+	text := strconv.FormatFloat(n, 'g', -1, 64)
+	if n == 0 {
+		text += ".0"
+	}
+	return at(line, &ast.NumberExpr{Value: text})
+}
+
+func constant(e ast.Expr) (n float64, ok bool) {
+	if numeral, isNumeral := e.(*ast.NumberExpr); isNumeral {
+		return parseNumber(numeral.Value)
+	}
+	return 0, false
+}
 
 // expands reports whether e yields any number of values at the end of a list.
 func expands(e ast.Expr) bool {
@@ -76,14 +98,15 @@ func truncate(e ast.Expr) {
 	}
 }
 
-// callHook returns a call that passes one value for each argument, and yields one value.
-func callHook(line int, hook string, args ...ast.Expr) ast.Expr {
+// call returns a call of a hook that passes one value for each argument, and yields one value.
+func (r *rewriter) call(line int, hook string, args ...ast.Expr) *ast.FuncCallExpr {
 	truncate(args[len(args)-1])
+	r.names++
 	return at(line, &ast.FuncCallExpr{Func: name(line, hook), Args: args, AdjustRet: true})
 }
 
-func hookStatement(line int, hook string, args ...ast.Expr) ast.Stmt {
-	return at(line, &ast.FuncCallStmt{Expr: callHook(line, hook, args...)})
+func (r *rewriter) callStatement(line int, hook string, args ...ast.Expr) ast.Stmt {
+	return at(line, &ast.FuncCallStmt{Expr: r.call(line, hook, args...)})
 }
 
 func (r *rewriter) descend(line int) {
@@ -92,7 +115,14 @@ func (r *rewriter) descend(line int) {
 	}
 }
 
-func (r *rewriter) block(stmts []ast.Stmt) (out []ast.Stmt) {
+func (r *rewriter) block(stmts []ast.Stmt) []ast.Stmt {
+	outer := len(r.locals)
+	stmts = r.statements(stmts)
+	r.locals = r.locals[:outer]
+	return stmts
+}
+
+func (r *rewriter) statements(stmts []ast.Stmt) (out []ast.Stmt) {
 	for _, s := range stmts {
 		r.descend(s.Line())
 		out = r.statement(out, s)
@@ -117,10 +147,12 @@ func (r *rewriter) statement(out []ast.Stmt, stmt ast.Stmt) []ast.Stmt {
 	case *ast.LocalAssignStmt:
 		if len(s.Names) == 1 && len(s.Exprs) == 1 && s.LastLine() != 0 { // the parser sets that for "local function" only
 			if f, ok := s.Exprs[0].(*ast.FunctionExpr); ok { // it must keep this form to be able to call itself
-				return append(out, hookStatement(line, hookCharge, r.function(f)), s)
+				r.declare(line, s.Names)
+				return append(out, r.callStatement(line, hookCharge, r.function(f)), s)
 			}
 		}
 		r.list(s.Exprs)
+		r.declare(line, s.Names)
 	case *ast.FuncCallStmt:
 		s.Expr = r.expr(s.Expr)
 	case *ast.DoBlockStmt:
@@ -128,16 +160,21 @@ func (r *rewriter) statement(out []ast.Stmt, stmt ast.Stmt) []ast.Stmt {
 	case *ast.WhileStmt:
 		exit := at(line, &ast.IfStmt{Condition: at(line, &ast.UnaryNotOpExpr{Expr: s.Condition}),
 			Then: []ast.Stmt{at(line, &ast.BreakStmt{})}})
-		s.Condition, s.Stmts = at(line, &ast.TrueExpr{}), r.loop(line, slices.Insert(s.Stmts, 0, ast.Stmt(exit)))
+		s.Condition, s.Stmts = at(line, &ast.TrueExpr{}), r.loop(line, slices.Insert(s.Stmts, 0, ast.Stmt(exit)), nil)
 	case *ast.RepeatStmt:
-		s.Condition, s.Stmts = r.expr(s.Condition), r.loop(line, s.Stmts)
+		s.Stmts = r.loop(line, s.Stmts, &s.Condition)
 	case *ast.IfStmt:
 		s.Condition, s.Then, s.Else = r.expr(s.Condition), r.block(s.Then), r.block(s.Else)
 	case *ast.NumberForStmt:
-		s.Init, s.Limit, s.Step, s.Stmts = r.bound(s.Init), r.bound(s.Limit), r.bound(s.Step), r.loop(line, s.Stmts)
+		s.Init, s.Limit, s.Step, s.Stmts = r.bound(s.Init), r.bound(s.Limit), r.bound(s.Step), r.loop(line, s.Stmts, nil, s.Name)
 	case *ast.GenericForStmt:
 		r.list(s.Exprs)
-		s.Stmts = r.loop(line, s.Stmts)
+		s.Stmts = r.loop(line, s.Stmts, nil, s.Names...)
+		if len(s.Exprs) > 1 || !expands(s.Exprs[0]) { // the compiler would adjust these to the number of variables, not to 3
+			state := at(line, &ast.LocalAssignStmt{Names: []string{"(0)", "(1)", "(2)"}, Exprs: s.Exprs})
+			s.Exprs = []ast.Expr{name(line, "(0)"), name(line, "(1)"), name(line, "(2)")}
+			stmt = at(line, &ast.DoBlockStmt{Stmts: []ast.Stmt{state, s}})
+		}
 	case *ast.ReturnStmt:
 		r.list(s.Exprs)
 	case *ast.BreakStmt:
@@ -147,33 +184,57 @@ func (r *rewriter) statement(out []ast.Stmt, stmt ast.Stmt) []ast.Stmt {
 	return append(out, stmt)
 }
 
-// discard returns a statement that evaluates value, and has no other effect.
-func discard(line int, value ast.Expr) ast.Stmt {
-	return at(line, &ast.DoBlockStmt{Stmts: []ast.Stmt{declare(line, "(0)", value)}})
+// declare brings local variables into scope. Lua's limit on them also bounds the time of isLocal.
+func (r *rewriter) declare(line int, variables []string) {
+	if r.locals = append(r.locals, variables...); len(r.locals) > 200 {
+		panic(fmt.Sprintf("%s:%d: too many local variables", chunkName, line))
+	}
 }
 
-func declare(line int, variable string, value ast.Expr) ast.Stmt {
+// discard returns a statement that evaluates value, and has no other effect.
+func discard(line int, value ast.Expr) ast.Stmt {
+	return at(line, &ast.DoBlockStmt{Stmts: []ast.Stmt{local(line, "(0)", value)}})
+}
+
+func local(line int, variable string, value ast.Expr) ast.Stmt {
 	return at(line, &ast.LocalAssignStmt{Names: []string{variable}, Exprs: []ast.Expr{value}})
 }
 
-// loop rewrites the body of a loop, and avoids two bugs of the compiler. A jump back to the start goes astray if the
-// loop starts with a jump. And break closes the upvalues of inner blocks only if the loop's own block has one.
-func (r *rewriter) loop(line int, stmts []ast.Stmt) []ast.Stmt {
-	before := r.functions
-	body := r.block(stmts)
-	if r.functions == before {
-		return slices.Insert(body, 0, discard(line, literal(line, 0)))
+// loop rewrites the body of a loop, and the condition after until if there is one. It avoids two bugs of the compiler. A
+// jump back to the start goes astray if the loop starts with a jump. And break closes the upvalues of inner blocks only
+// if the loop's own block has one.
+func (r *rewriter) loop(line int, stmts []ast.Stmt, until *ast.Expr, variables ...string) []ast.Stmt {
+	before, outer := r.functions, len(r.locals)
+	r.declare(line, variables)
+	body := r.statements(stmts)
+	if until != nil {
+		*until = r.expr(*until)
+	}
+	if r.locals = r.locals[:outer]; r.functions == before {
+		return slices.Insert(body, 0, discard(line, at(line, &ast.NilExpr{})))
 	}
 	capture := at(line, &ast.FunctionExpr{ParList: &ast.ParList{},
 		Stmts: []ast.Stmt{at(line, &ast.ReturnStmt{Exprs: []ast.Expr{name(line, "(loop)")}})}})
-	return slices.Insert(body, 0, declare(line, "(loop)", literal(line, 0)), discard(line, capture))
+	return slices.Insert(body, 0, local(line, "(loop)", at(line, &ast.NilExpr{})), discard(line, capture))
 }
 
 func (r *rewriter) bound(e ast.Expr) ast.Expr {
-	if _, constant := e.(*ast.NumberExpr); constant || e == nil {
-		return r.expr(e)
+	e = r.expr(e)
+	if _, isConstant := constant(e); isConstant || e == nil {
+		return e
 	}
-	return callHook(e.Line(), hookNumber, r.expr(e))
+	return r.call(e.Line(), hookNumber, e)
+}
+
+// isPlain reports whether e consists of variables, constants and arithmetic, and so changes no variable.
+func isPlain(e ast.Expr) bool {
+	switch e := e.(type) {
+	case *ast.ArithmeticOpExpr:
+		return isPlain(e.Rhs) && isPlain(e.Lhs)
+	case *ast.IdentExpr, *ast.NumberExpr, *ast.StringExpr, *ast.TrueExpr, *ast.FalseExpr, *ast.NilExpr:
+		return true
+	}
+	return false
 }
 
 func (r *rewriter) assignment(s *ast.AssignStmt) ast.Stmt {
@@ -181,8 +242,12 @@ func (r *rewriter) assignment(s *ast.AssignStmt) ast.Stmt {
 	r.list(s.Lhs)
 	r.list(s.Rhs)
 	if len(s.Lhs) == 1 && len(s.Rhs) == 1 {
-		if field, ok := s.Lhs[0].(*ast.AttrGetExpr); ok {
-			return hookStatement(line, hookSet, field.Object, field.Key, s.Rhs[0])
+		field, isField := s.Lhs[0].(*ast.AttrGetExpr)
+		if _, isSum := s.Rhs[0].(*ast.ArithmeticOpExpr); !isField && isSum {
+			return s
+		}
+		if isField && (isPlain(field.Key) && isPlain(s.Rhs[0]) || !r.isLocal(field.Object) && !r.isLocal(field.Key)) {
+			return r.callStatement(line, hookSet, field.Object, field.Key, s.Rhs[0])
 		}
 	}
 	// All operands are evaluated into temporaries first, and the targets are assigned from right to left. Even a single
@@ -192,17 +257,27 @@ func (r *rewriter) assignment(s *ast.AssignStmt) ast.Stmt {
 		operands.Names = append(operands.Names, fmt.Sprintf("(%d)", len(operands.Names)))
 		return name(line, operands.Names[len(operands.Names)-1])
 	}
-	for _, target := range s.Lhs {
+	lastAssigned := map[string]int{}
+	for i, target := range s.Lhs {
+		if variable, ok := target.(*ast.IdentExpr); ok {
+			lastAssigned[variable.Value] = i
+		}
+	}
+	for i, target := range s.Lhs {
 		if field, ok := target.(*ast.AttrGetExpr); ok {
-			operands.Exprs = append(operands.Exprs, field.Object, field.Key)
-			field.Object, field.Key = temporary(), temporary()
+			for _, operand := range []*ast.Expr{&field.Object, &field.Key} {
+				if !r.isLocal(*operand) || lastAssigned[(*operand).(*ast.IdentExpr).Value] > i {
+					operands.Exprs = append(operands.Exprs, *operand)
+					*operand = temporary()
+				}
+			}
 		}
 	}
 	operands.Exprs = append(operands.Exprs, s.Rhs...)
 	var stores []ast.Stmt
 	for _, target := range s.Lhs {
 		if field, ok := target.(*ast.AttrGetExpr); ok {
-			stores = append(stores, hookStatement(line, hookSet, field.Object, field.Key, temporary()))
+			stores = append(stores, r.callStatement(line, hookSet, field.Object, field.Key, temporary()))
 		} else {
 			stores = append(stores, at(line, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{temporary()}}))
 		}
@@ -220,45 +295,65 @@ func (r *rewriter) list(exprs []ast.Expr) {
 
 // function rewrites the body of f, and returns the size of a closure of it.
 func (r *rewriter) function(f *ast.FunctionExpr) ast.Expr {
-	before := r.names
-	r.functions++
-	f.Stmts = r.block(f.Stmts)
-	return literal(f.Line(), closureBytes+upvalueBytes*min(r.names-before, 255))
+	before, outer := r.names, r.locals
+	r.functions, r.locals = r.functions+1, nil
+	r.declare(f.Line(), f.ParList.Names)
+	f.Stmts, r.locals = r.statements(f.Stmts), outer
+	return literal(f.Line(), float64(closureBytes+upvalueBytes*min(r.names-before, 255)))
 }
 
-// constructor rewrites a table constructor. The compiler stores listed fields in groups. It misplaces them if a keyed
-// field or a call with several results directly follows a full group, or if there are more than 511 groups.
+// The kinds of fields in a constructor.
+const (
+	fieldListed  = 'v' // a value
+	fieldKeyed   = 'k' // a key and a value
+	fieldSwapped = 's' // a value and a key
+	fieldSpread  = '*' // any number of values; only the last field
+)
+
+// holdSize is the number of operands from which a constructor passes them to hookHold.
+const holdSize = 16
+
+// constructor rewrites a table constructor into (table)((hold)(...) or (hold)(...) or "fields", ...). In "fields", a
+// space follows those that hookHold receives. A computed key also ends a group, because if it is invalid, the later
+// fields must not be evaluated.
 func (r *rewriter) constructor(e *ast.TableExpr) ast.Expr {
-	line := e.Line()
-	var keyed, listed []*ast.Field
-	var spread []ast.Expr
+	line, held := e.Line(), 0
+	var fields []byte
+	var operands, groups []ast.Expr
+	var spread ast.Expr
 	for i, f := range e.Fields {
-		if f.Value = r.expr(f.Value); i == len(e.Fields)-1 && f.Key == nil && expands(f.Value) {
-			spread, e.Fields = []ast.Expr{f.Value}, e.Fields[:i]
-			break
+		key, value, isLast := r.expr(f.Key), r.expr(f.Value), i == len(e.Fields)-1
+		keyFromEnd := 1
+		switch {
+		case key == nil && isLast && expands(value):
+			fields, spread = append(fields, fieldSpread), value
+		case key == nil:
+			fields, operands = append(fields, fieldListed), append(operands, value)
+		case r.isLocal(key):
+			fields, operands = append(fields, fieldSwapped), append(operands, value, key)
+		default:
+			fields, operands, keyFromEnd = append(fields, fieldKeyed), append(operands, key, value), 2
 		}
-		if truncate(f.Value); f.Key == nil {
-			listed = append(listed, f)
-			continue
+		var check ast.Expr = at(line, &ast.NilExpr{})
+		_, isName := key.(*ast.StringExpr)
+		isComputed := key != nil && !isName
+		if isComputed {
+			check = literal(line, float64(-keyFromEnd))
 		}
-		if _, constant := f.Key.(*ast.StringExpr); !constant {
-			f.Key = callHook(line, hookKey, r.expr(f.Key))
+		if !isLast && (isComputed || len(operands) >= holdSize) {
+			groups = append(groups, r.call(line, hookHold, slices.Insert(operands, 0, check)...))
+			operands, held = nil, len(fields)
 		}
-		keyed = append(keyed, f)
 	}
-	if len(listed) > 500*lua.FieldsPerFlush {
-		panic(fmt.Sprintf("%s:%d: too many items in a constructor", chunkName, line))
+	var first ast.Expr = at(line, &ast.StringExpr{Value: string(slices.Insert(fields, held, ' '))})
+	for _, group := range slices.Backward(groups) {
+		first = at(line, &ast.LogicalOpExpr{Operator: "or", Lhs: group, Rhs: first})
 	}
-	if len(listed) >= lua.FieldsPerFlush {
-		e.Fields = slices.Concat(keyed, listed)
-		if last := len(e.Fields) - 1; spread != nil && len(listed)%lua.FieldsPerFlush == 0 {
-			spread, e.Fields = []ast.Expr{e.Fields[last].Value, spread[0]}, e.Fields[:last]
-		}
-	}
+	call := r.call(line, hookTable, slices.Insert(operands, 0, first)...)
 	if spread != nil {
-		e.Fields = append(e.Fields, &ast.Field{Value: at(line, &ast.FuncCallExpr{Func: name(line, hookSpread), Args: spread})})
+		call.Args = append(call.Args, spread)
 	}
-	return callHook(line, hookTable, e, literal(line, len(keyed)), literal(line, len(listed)+len(spread)))
+	return call
 }
 
 func (r *rewriter) expr(expr ast.Expr) ast.Expr {
@@ -274,17 +369,19 @@ func (r *rewriter) expr(expr ast.Expr) ast.Expr {
 		for ; e != nil; e, _ = expr.(*ast.StringConcatOpExpr) {
 			operands, expr = append(operands, r.expr(e.Lhs)), e.Rhs
 		}
-		return callHook(line, hookConcat, append(operands, r.expr(expr))...)
+		return r.call(line, hookConcat, append(operands, r.expr(expr))...)
 	case *ast.TableExpr:
 		return r.constructor(e)
 	case *ast.FunctionExpr:
-		return callHook(line, hookCharge, r.function(e), e)
+		return r.call(line, hookCharge, r.function(e), e)
 	case *ast.IdentExpr:
 		r.names++
 	case *ast.NumberExpr:
-		if n, ok := parseNumber(e.Value); ok && e.Value[0] == '0' { // the interpreter would read 010 as octal
-			e.Value = strconv.FormatFloat(n, 'g', -1, 64)
+		n, ok := constant(e)
+		if !ok {
+			panic(fmt.Sprintf("%s:%d: malformed number near '%s'", chunkName, line, e.Value))
 		}
+		return literal(line, n)
 	case *ast.AttrGetExpr:
 		e.Object, e.Key = r.expr(e.Object), r.expr(e.Key)
 	case *ast.FuncCallExpr:
@@ -295,13 +392,16 @@ func (r *rewriter) expr(expr ast.Expr) ast.Expr {
 	case *ast.RelationalOpExpr:
 		e.Lhs, e.Rhs = r.expr(e.Lhs), r.expr(e.Rhs)
 	case *ast.ArithmeticOpExpr:
-		e.Lhs, e.Rhs = r.expr(e.Lhs), r.expr(e.Rhs)
+		return r.arithmetic(r.fold(e))
 	case *ast.UnaryMinusOpExpr:
 		e.Expr = r.expr(e.Expr)
+		if n, ok := constant(e.Expr); ok {
+			return literal(line, -n)
+		}
 	case *ast.UnaryNotOpExpr:
 		e.Expr = r.expr(e.Expr)
 	case *ast.UnaryLenOpExpr:
-		e.Expr = r.expr(e.Expr)
+		return r.call(line, hookLength, r.expr(e.Expr))
 	case *ast.TrueExpr, *ast.FalseExpr, *ast.NilExpr, *ast.StringExpr, *ast.Comma3Expr:
 	default:
 		panic(fmt.Sprintf("%s:%d: unsupported expression", chunkName, line))

@@ -1,8 +1,8 @@
 // Package lua runs the Lua scripts of Redis clients in a sandbox, with bounds on time and memory.
 //
-// The parser and the interpreter are gopher-lua's. Its standard library is not used, except for math, because it
-// neither accounts for memory nor can be interrupted, and formats numbers as Go does. rewrite.go routes the language's
-// own allocations through hooks.go.
+// The parser and the interpreter are gopher-lua's. Its standard library is not used, because it neither accounts for
+// memory nor can be interrupted, and formats numbers as Go does. rewrite.go routes the language's own allocations, and
+// the operators whose results would differ from Redis's, through hooks.go and arithmetic.go.
 //
 // A script is charged for every allocation, and is not credited for garbage. Its bounds are thus independent of the
 // collector and of other scripts.
@@ -12,7 +12,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -53,9 +52,11 @@ const (
 	tableBytes   = 128
 	slotBytes    = 48   // an element of a table's array part
 	arrayBytes   = 512  // the smallest array part that an assignment creates
-	entryBytes   = 192  // an element of a table's hash part
+	entryBytes   = 192  // an element of a table's hash part, with two nodes of the layout
 	smallBytes   = 640  // the hash part of a constructor
 	hashBytes    = 3000 // the smallest hash part that an assignment creates
+	layoutBytes  = 128
+	nodeBytes    = 48 // a node of a layout, with its share of run.moved
 	closureBytes = 96
 	upvalueBytes = 64
 	threadBytes  = 16*registersMax + 96*framesMax
@@ -66,6 +67,8 @@ const (
 	registersMax = 40 << 10 // values on the stack; enough to unpack the arguments of any command
 	// Each nested pcall has a thread. A VM keeps threadsKept of them, and charges a script for further ones.
 	threadsKept = 3
+	// layoutsKept bounds the capacity of VM.layouts between scripts.
+	layoutsKept = 128
 	// bytesPerStep is how many bytes a library function may copy or compare in one step.
 	bytesPerStep = 64
 	// clockSteps is the number of steps between readings of the clock, while a script has little data.
@@ -79,7 +82,8 @@ type VM struct {
 	globals  *lua.LTable // scripts see it through an empty proxy
 	readOnly *lua.LTable // the metatable that marks a library table
 	enter    *lua.LFunction
-	null     *lua.LUserData // cjson.null
+	null     *lua.LUserData          // cjson.null
+	layouts  map[*lua.LTable]*layout // of the current script
 	run
 }
 
@@ -89,26 +93,30 @@ type run struct {
 	ctx     context.Context
 	began   time.Time
 	credit  int // the work that may be done before the clock is read again
+	weight  int // the work of one step
 	left    Limits
 	aborted error
 	depth   int // threads in use
 	line    int // where the latest error was raised
 	resp3   bool
-	random  *rand.Rand
-	shapes  map[*lua.LTable]shape
+	seeded  bool
+	seed    uint64       // the state of math.random
+	held    []lua.LValue // the operands of unfinished constructors
+	moved   []lua.LValue // a buffer for resize
 }
 
 // NewVM returns an interpreter.
 func NewVM() *VM {
 	L := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: framesMax, RegistrySize: 256,
 		RegistryMaxSize: registersMax, RegistryGrowStep: 4 << 10})
-	v := &VM{threads: []*lua.LState{L}, globals: L.NewTable(), readOnly: L.NewTable(), null: L.NewUserData()}
+	v := &VM{threads: []*lua.LState{L}, globals: L.NewTable(), readOnly: L.NewTable(), null: L.NewUserData(),
+		layouts: map[*lua.LTable]*layout{}}
 	v.enter = L.NewFunction(v.enterProtected)
-	for _, hook := range []lua.LGFunction{v.concat, v.set, v.table, v.spread, v.key, v.closure, forBound} {
+	for _, hook := range []lua.LGFunction{v.concat, v.set, v.table, v.hold, v.closure, forBound, v.lengthOperator, v.evaluate} {
 		v.hooks = append(v.hooks, L.NewFunction(hook))
 	}
 	v.openLibraries(L)
-	L.SetContext(stepper{context.Background(), v})
+	L.SetContext(&stepper{context.Background(), v})
 	return v
 }
 
@@ -116,15 +124,11 @@ func (v *VM) openLibraries(L *lua.LState) {
 	proxy := L.NewTable()
 	L.Env = proxy
 	v.readOnly.RawSetString("__metatable", lua.LFalse)
-	lua.OpenMath(L)
-	math := L.CheckTable(-1)
-	L.SetTop(0)
-	v.completeMath(L, math)
 	text, redis := v.library(L, v.stringLibrary()), v.redisLibrary(L)
 	json := v.library(L, map[string]lua.LGFunction{"encode": v.encodeJSON, "decode": v.decodeJSON})
 	json.RawSetString("null", v.null)
-	for name, library := range map[string]*lua.LTable{"math": math, "string": text, "redis": redis, "server": redis,
-		"cjson": json, "table": v.library(L, v.tableLibrary()), "bit": v.library(L, v.bitLibrary())} {
+	for name, library := range map[string]*lua.LTable{"string": text, "redis": redis, "server": redis, "cjson": json,
+		"math": v.mathLibrary(L), "table": v.library(L, v.tableLibrary()), "bit": v.library(L, v.bitLibrary())} {
 		library.Metatable = v.readOnly
 		v.globals.RawSetString(name, library)
 	}
@@ -141,7 +145,7 @@ func (v *VM) openLibraries(L *lua.LState) {
 	guard.RawSetString("__metatable", lua.LFalse)
 	proxy.Metatable = guard
 
-	ofStrings := v.library(L, v.stringArithmetic())
+	ofStrings := v.library(L, stringArithmetic())
 	ofStrings.RawSetString("__index", text)
 	ofStrings.Metatable = v.readOnly
 	L.SetMetatable(lua.LString(""), ofStrings)
@@ -155,11 +159,15 @@ func (v *VM) library(L *lua.LState, functions map[string]lua.LGFunction) *lua.LT
 // leaves out unchanged, if the script was aborted: ErrTime if it ran out of steps or time or ctx is done, ErrMemory, or the
 // error of Request.Call.
 func (v *VM) Run(ctx context.Context, r Request, out *resp.Reply) error {
-	v.run = run{request: r, ctx: ctx, began: time.Now(), left: r.Limits}
+	v.run = run{request: r, ctx: ctx, began: time.Now(), weight: 1, left: r.Limits}
 	L, begin := v.threads[0], len(out.Bytes)
 	defer func() {
 		v.globals.RawSetString("KEYS", lua.LFalse)
 		v.globals.RawSetString("ARGV", lua.LFalse)
+		if len(v.layouts) > layoutsKept {
+			v.layouts = map[*lua.LTable]*layout{} // a map never shrinks
+		}
+		clear(v.layouts)
 		clear(v.threads[min(len(v.threads), threadsKept):])
 		v.threads, v.run = v.threads[:min(len(v.threads), threadsKept)], run{}
 	}()
@@ -171,7 +179,7 @@ func (v *VM) Run(ctx context.Context, r Request, out *resp.Reply) error {
 			L.Push(hook)
 		}
 		L.Call(len(v.hooks), 1)
-		v.reply(L.Get(-1), out, 0)
+		v.reply(L, L.Get(-1), out, 0)
 		return 0
 	}), nil)
 	if failure != nil {
@@ -204,10 +212,12 @@ func errorText(raised lua.LValue) string {
 			code = ""
 		}
 	}
-	if !ok {
+	if raised == lua.LNil || raised.Type() == lua.LTBool {
+		text = raised.String()
+	} else if !ok {
 		text = "unknown error"
 	}
-	return code + text[:min(len(text), errorBytesMax)]
+	return code + cString(text[:min(len(text), errorBytesMax)])
 }
 
 // protect calls f, and returns its results, or the value that it has raised.
@@ -226,10 +236,11 @@ func (v *VM) protect(f lua.LValue, args []lua.LValue) (results []lua.LValue, rai
 		thread.SetContext(steps)
 		v.threads = append(v.threads, thread)
 	}
-	L := v.threads[v.depth]
+	L, held := v.threads[v.depth], len(v.held)
 	v.depth++
 	defer func() {
 		v.depth--
+		v.held = v.held[:held]
 		L.SetTop(0)
 	}()
 	L.Push(v.enter)
@@ -290,23 +301,23 @@ type stepper struct {
 	vm *VM
 }
 
-func (s stepper) Done() <-chan struct{} {
+func (s *stepper) Done() <-chan struct{} {
 	s.vm.step(1)
 	return nil
 }
 
 // step accounts for work, and aborts the script if it is out of time.
 func (v *VM) step(n int) {
-	if v.left.Steps -= n; v.left.Steps < 0 {
-		v.abort(ErrTime)
+	v.left.Steps -= n
+	if v.credit -= min(n, clockSteps) * v.weight; v.left.Steps|v.credit < 0 {
+		v.checkTime()
 	}
-	// No operand is larger than all allocations together, so that size bounds the time of one step.
-	used := v.request.Limits.Bytes - v.left.Bytes
-	if v.credit -= min(n, clockSteps) * (1 + max(min(used>>12, clockSteps/32), used>>16)); v.credit <= 0 {
-		v.credit = clockSteps
-		if time.Since(v.began) > v.request.Limits.Time || v.ctx.Err() != nil {
-			v.abort(ErrTime)
-		}
+}
+
+func (v *VM) checkTime() {
+	v.credit = clockSteps - 1
+	if v.left.Steps < 0 || time.Since(v.began) > v.request.Limits.Time || v.ctx.Err() != nil {
+		v.abort(ErrTime)
 	}
 }
 
@@ -317,6 +328,9 @@ func (v *VM) charge(bytes int) {
 	}
 	v.left.Bytes -= bytes
 	v.left.Steps -= bytes / bytesPerStep
+	// No operand is larger than all allocations together, so that size bounds the time of one step.
+	used := v.request.Limits.Bytes - v.left.Bytes
+	v.weight = 1 + max(min(used>>12, clockSteps/32), used>>16)
 }
 
 // abort ends the script. pcall passes the abort on.

@@ -43,6 +43,10 @@ func TestTimeIsBounded(t *testing.T) {
 		"s:find('(x+)%1y')",
 		"s:find(s:sub(50000) .. 'y', 1, true)",
 		"s:find('[' .. ('y'):rep(50000) .. ']')",
+		"table.insert(t, -2^30, 1)",
+		"t[3e4] = 1 for i = 1, 3e4 do t[i] = 1 end for i = 1, 3e4 - 1 do t[i] = nil end while true do next(t) end",
+		"while true do t[s] = nil end",
+		"while true do local n = #t * 2 % 3 end",
 		"table.sort({3, 2, 1}, function() while true do end end)",
 		"return tostring(setmetatable({}, {__tostring = function() while true do end end}))",
 	} {
@@ -87,6 +91,9 @@ func TestMemoryIsBounded(t *testing.T) {
 		"for i = 1, 1e9 do t[-i] = i end",
 		"for i = 1, 1e9 do t['k' .. i] = i end",
 		"while true do t = {t} end",
+		"while true do t = {t, 2, 3} end",
+		"while true do t = {t" + strings.Repeat(", k = nil", 100) + "} end",
+		"local function f() return {" + strings.Repeat("1, ", 5000) + "f()} end f()",
 		"while true do t = {next = t} end",
 		"while true do local u = {} u.next, u[true], u[1] = t, 1, 1 t = u end",
 		"local u = {} while true do t = {t, unpack(u, 1, 5000)} end",
@@ -187,5 +194,33 @@ func BenchmarkRateLimit(b *testing.B) {
 		if out.Bytes = out.Bytes[:0]; vm.Run(b.Context(), r, &out) != nil {
 			b.Fatal("aborted")
 		}
+	}
+}
+
+func BenchmarkLanguage(b *testing.B) {
+	for _, c := range [][2]string{
+		{"count", "local n = 0 for i = 1, 1000 do if i > n then n = n + 1 end end"},
+		{"sum", "local s = 0 for i = 1, 1000 do s = s + i end"},
+		{"arithmetic", "local s = 1 for i = 1, 1000 do s = (s * 31 + i / 2) % 1000003 end"},
+		{"power", "local s for i = 1, 100 do s = 2 ^ (i % 8) + math.exp(-i / 10) end"},
+		{"append", "local t = {} for i = 1, 1000 do t[#t + 1] = i end for _, v in ipairs(t) do end"},
+		{"queue", "local t = {} for i = 1, 1000 do table.insert(t, 1, i) end while t[1] do table.remove(t, 1) end"},
+		{"fields", "local t = {} for i = 1, 1000 do t['k' .. i] = i end for k in pairs(t) do end"},
+		{"records", "for i = 1, 1000 do local t = {i, a = i, b = 2} end"},
+		{"sort", "local t = {} for i = 1, 1000 do t[i] = i * 7919 % 1009 end table.sort(t)"},
+		{"json", `for i = 1, 100 do cjson.encode(cjson.decode('{"tokens":5,"last":1700000000.5,"tags":["a","b"]}')) end`},
+	} {
+		b.Run(c[0], func(b *testing.B) {
+			p, err := Compile([]byte(c[1]))
+			if err != nil {
+				b.Fatal(err)
+			}
+			vm, out := NewVM(), resp.Reply{}
+			for b.Loop() {
+				if out.Bytes = out.Bytes[:0]; vm.Run(b.Context(), Request{Program: p, Limits: testLimits}, &out) != nil {
+					b.Fatal("aborted")
+				}
+			}
+		})
 	}
 }

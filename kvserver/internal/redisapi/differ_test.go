@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -37,7 +38,7 @@ func realRedis(t *testing.T) string {
 	}
 	_, port, _ := net.SplitHostPort(address)
 	real := exec.Command(program, "--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no")
-	real.Dir = t.TempDir()
+	real.Dir, real.Env = t.TempDir(), append(os.Environ(), "LC_ALL=C") // the locale orders the strings of scripts
 	if err := real.Start(); err != nil {
 		t.Fatal(err)
 	}
