@@ -662,7 +662,7 @@ func TestOptionsAreChecked(t *testing.T) {
 		"beyond the largest seed":            {Base: 1<<64 - 1, Seeds: 2},
 		"too few for an open-ended campaign": {Base: 1<<64 - 1, For: 1},
 		"stop after -1 failures":             {Seeds: 1, FailuresMax: -1},
-		"no feature \"J\"":                   {Seeds: 1, Focus: "J"},
+		"no feature \"O\"":                   {Seeds: 1, Focus: "O"},
 		"it says how a scenario is drawn":    {Seeds: 1, Focus: "P", Scenario: &plain},
 		"scenario: replicas is 0, want 1 to": {Seeds: 1, Scenario: &sim.Scenario{}},
 	} {

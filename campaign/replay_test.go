@@ -165,12 +165,12 @@ func TestReplayExitCodes(t *testing.T) {
 func TestReadReproIsStrict(t *testing.T) {
 	repro, _ := recorded(t, 20)
 	name := filepath.Join(t.TempDir(), reproName)
-	repro.Focus = "J"
+	repro.Focus = "O"
 	f := folder{dir: filepath.Dir(name), create: createFile}
 	if !f.write(reproName, repro.write) {
 		t.Fatal(f.failed)
 	}
-	if _, err := ReadRepro(name); err == nil || !strings.Contains(err.Error(), `no feature "J"`) {
+	if _, err := ReadRepro(name); err == nil || !strings.Contains(err.Error(), `no feature "O"`) {
 		t.Errorf("%v", err)
 	}
 }

@@ -96,6 +96,10 @@ func (m *rareFaults) acceptDamage(h *host, files *vfs.Mem, unsynced *replica.Mem
 			"frames of the log cannot be read, and later ones say that they were durable, but the storage opens with %s%s, and says that nothing is missing; want %s",
 			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
 		return false
+	case !told && t.log.JournalLost(files):
+		_ = t.fail("the journal has lost durable data, but the storage opens with %s%s, and says that nothing is missing; want %s",
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&before.State))
+		return false
 	default:
 		return false // the damage is in the final frames
 	}

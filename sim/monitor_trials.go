@@ -106,7 +106,9 @@ func (mon *replicaMonitor) maybeTryDisk() {
 		return
 	}
 	t.disks++
-	tried(mon.host, trial.Disk(disk, d))
+	if disk = disk.Plain(); disk != nil {
+		tried(mon.host, trial.Disk(disk, d))
+	}
 }
 
 // maybeTryState runs trials on the state of one replica at the end of a run.

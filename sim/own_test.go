@@ -53,7 +53,7 @@ func TestMisuse(t *testing.T) {
 	}{
 		{"scenario", func(_ *own, o *sim.Options) { o.Scenario = &bad }, "heartbeat_ticks"},
 		{"scenario without a cluster", func(_ *own, o *sim.Options) { o.Scenario = &sim.Scenario{} }, "replicas is 0"},
-		{"focus", func(_ *own, o *sim.Options) { o.Focus = "PJ" }, `no feature "J"`},
+		{"focus", func(_ *own, o *sim.Options) { o.Focus = "PO" }, `no feature "O"`},
 		{"focus of a scenario that is given", func(_ *own, o *sim.Options) { o.Scenario, o.Focus = &good, "P" }, `focus "P"`},
 		{"no workload", func(_ *own, o *sim.Options) { o.Workload = func() sim.Workload { return nil } }, "Workload returns nil"},
 		{"no model", func(w *own, _ *sim.Options) { w.model = nil }, "*sim_test.own.Model returns nil"},

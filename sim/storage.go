@@ -60,7 +60,9 @@ func newShadowedStorage(h *host, founding core.Configuration) *shadowedStorage {
 	t := &shadowedStorage{h: h, memory: replica.NewMemory(founding), losses: w.stream("disk/own", h.index, 0)}
 	if w.options.Disk == nil {
 		t.log = simdisk.New(h.index, founding, w.scenario.SegmentBytes, w.scenario.BigBlocks)
-		t.disk = t.log
+		if t.disk = t.log; w.scenario.Journal {
+			t.log.UseJournal()
+		}
 	} else if t.disk = w.options.Disk(founding); t.disk == nil {
 		w.misuse(PropertyDisk, "Options.Disk returns nil")
 	}

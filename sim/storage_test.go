@@ -2,8 +2,10 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/sim/check"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 )
@@ -45,5 +47,30 @@ func TestFilesAreWatched(t *testing.T) {
 				t.Errorf("want a violation of %s: %+v", c.property.Name, w.failure)
 			}
 		})
+	}
+}
+
+// A replica whose journal is removed while it is down reports missing entries, and gets them from the leader.
+func TestLostJournalIsRepaired(t *testing.T) {
+	w, _ := quietWorld(t, 1, func(s *Scenario) { s.Journal = true })
+	h := &w.hosts[(w.leader()+1)%3]
+	h.stop(downPower)
+	files := h.disk.log.Files.Clone()
+	names, _ := files.Names()
+	for _, name := range names {
+		if strings.HasPrefix(name, "journal.") {
+			_ = files.Remove(name)
+		}
+	}
+	if !(&rareFaults{w: w}).acceptDamage(h, files, h.disk.memory.Clone(), FaultDiskTail) {
+		t.Fatalf("the damage is not accepted: %+v", w.failure)
+	}
+	h.start()
+	if missing := h.replica.Core().Status().Missing; missing.Term != core.TermUnknown {
+		t.Errorf("after the start, %v is missing", missing)
+	}
+	w.runUntil(w.now + 2e9)
+	if missing := h.replica.Core().Status().Missing; missing != (core.EntryID{}) || w.failure != nil {
+		t.Errorf("later, %v is missing; failure: %+v", missing, w.failure)
 	}
 }

@@ -81,7 +81,7 @@ func TestSeedsOfConfig(t *testing.T) {
 func TestConfigIsChecked(t *testing.T) {
 	plain := sim.Plain()
 	for says, c := range map[string]Config{
-		`no feature "J"`:         {Focus: "J"},
+		`no feature "O"`:         {Focus: "O"},
 		`focus "P": it says`:     {Focus: "P", Scenario: &plain},
 		"replicas is 0":          {Scenario: &sim.Scenario{}},
 		"stop after -1 failures": {FailuresMax: -1},

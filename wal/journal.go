@@ -21,9 +21,11 @@ func (l *Log) tailCheck() uint64 {
 
 // syncJournal makes the buffered records durable in the journal, and reports whether that completes a Sync.
 func (l *Log) syncJournal() bool {
-	if l.journal == nil || len(l.content) == 0 && !l.commitChanged || l.synced != l.next.number-1 || l.voted ||
-		len(l.released) > 0 { // a snapshot may be removed only when the log itself names a later one
+	if l.journal == nil || len(l.content) == 0 && !l.commitChanged || l.synced != l.next.number-1 || l.voted {
 		return false
+	}
+	if len(l.released) > 0 || l.damaged && l.state.hard.Missing == (core.EntryID{}) {
+		return false // files may be removed only when the log's own files do without them
 	}
 	l.deferred = true // even a Store that fails may leave the tail behind
 	l.tail = logtail.Tail{Life: l.state.life, Boot: l.state.boot, Frame: l.synced, Check: l.tailCheck(),

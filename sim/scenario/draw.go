@@ -17,9 +17,9 @@ func Draw(source *choice.Source, focus Focus) Scenario {
 	d := draw{plan.Drawer{Source: source}}
 	out := focus >> outBits
 	focus &= 1<<outBits - 1
-	rough := focus.has(focusRough)
-	focus &^= focusRough
-	s := Scenario{Strict: true}
+	rough, journal := focus.has(focusRough), focus.has(focusJournal)
+	focus &^= focusRough | focusJournal
+	s := Scenario{Strict: true, Journal: journal || focus == 0 && d.Chance("disk/journal", 1, 8)}
 	if d.cluster(&s, focus); rough {
 		d.roughCluster(&s, focus)
 	}

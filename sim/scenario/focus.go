@@ -39,6 +39,7 @@ const (
 	focusBeyond
 	focusSwarm
 	focusRough
+	focusJournal
 )
 
 // A Feature is something that a [Focus] can require or exclude.
@@ -66,6 +67,7 @@ var Features = []Feature{
 	{"E", "errors", "failing syncs, snapshot saves and restores; full disks", focusErrors, []FaultKind{FaultDiskFail, FaultSaveFail, FaultRestoreFail, FaultDiskFull}},
 	{"B", "damage", "corruption of durable data", focusDamage, []FaultKind{FaultDiskSector, FaultDiskSectors, FaultDiskTail}},
 	{"W", "worst", "corruption beyond repair: the cluster may stall, but must not answer wrongly", focusBeyond, []FaultKind{FaultDiskSector, FaultDiskSectors, FaultDiskTail}},
+	{"J", "journal", "logs that sync through a journal, as on a host of several groups", focusJournal, nil},
 	{"S", "snapshots", "a snapshot every few kilobytes", focusSnapshot, nil},
 	{"V", "values", "large values, and small message limits", focusValues, nil},
 	{"X", "traffic", "many reads, including lease reads, and retries in sessions", focusTraffic, nil},
@@ -78,7 +80,7 @@ var Features = []Feature{
 }
 
 // leavable holds the features that have no faults of their own and can still be excluded.
-const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm | focusRough
+const leavable Focus = focusSnapshot | focusMembers | focusTransfer | focusSwarm | focusRough | focusJournal
 
 // ParseFocus parses a list of [Features], given as comma-separated words or as capital letters: "partition,power" or
 // "PU". A leading minus excludes features: "-clock" or "PU,-KM". It returns an error for an unknown feature, for one
@@ -143,6 +145,7 @@ func (f Focus) leaveOut(s *Scenario) {
 		s.Faults |= every
 	}
 	s.Faults &^= f.faults()
+	s.Journal = s.Journal && !f.has(focusJournal)
 	if f.has(focusSnapshot) {
 		s.SnapshotBytes = 0
 	}

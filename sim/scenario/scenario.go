@@ -47,6 +47,8 @@ type Scenario struct {
 	// BigBlocks gives the disks blocks of 4 KiB instead of 512 bytes. A block is the unit that the log expects to be
 	// corrupted at once.
 	BigBlocks bool `json:"big_blocks,omitempty"`
+	// Journal makes each log sync through a journal, as on a host of several groups. It has no effect on your own disk.
+	Journal bool `json:"journal,omitempty"`
 	// Sleepy makes processes sleep until their replica's next deadline (see Replica.NextDeadline), as servers do. The
 	// missed ticks are then delivered at once, before the next event at the latest.
 	Sleepy bool `json:"sleepy,omitempty"`

@@ -193,7 +193,7 @@ func TestFocus(t *testing.T) {
 	if f := focusOf("power,-KM"); f != focusPower|(focusClock|focusMembers)<<outBits {
 		t.Errorf("power, without clocks and members, is %b", f)
 	}
-	for letters, name := range map[string]string{"-even": "cannot be left out", "P,-PC": "both", "damage,-worst": "both", "--P": `"-"`, "-": `"-"`, "Px": `"Px"`, "partitions": `"partitions"`, "P S": `" "`, "PJ": `"J"`, "power,wind": `"wind"`} {
+	for letters, name := range map[string]string{"-even": "cannot be left out", "P,-PC": "both", "damage,-worst": "both", "--P": `"-"`, "-": `"-"`, "Px": `"Px"`, "partitions": `"partitions"`, "P S": `" "`, "PO": `"O"`, "power,wind": `"wind"`} {
 		if f, err := ParseFocus(letters); f != 0 || err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("focus %q is %b, %v", letters, f, err)
 		}

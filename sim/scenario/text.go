@@ -46,6 +46,9 @@ func (s *Scenario) String() string {
 	if s.HugeBytes != 0 {
 		p(", snapshots of multiples of %d B", s.HugeBytes)
 	}
+	if s.Journal {
+		p(", journals")
+	}
 	if s.KeepsState {
 		p(", states kept")
 	}

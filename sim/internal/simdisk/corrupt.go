@@ -11,7 +11,8 @@ import (
 // A Corruption is a kind of damage to durable data.
 type Corruption uint8
 
-// The kinds of corruption. Sectors and Tail may instead remove a whole file or truncate it, as fsck does.
+// The kinds of corruption. Sectors and Tail may instead remove a whole file or truncate it, as fsck does. If
+// there is a journal, they may strike that instead of the log, or remove all of it.
 const (
 	Sector  Corruption = iota // one sector of any file is zeroed, overwritten, or has a bit flipped
 	Sectors                   // the same happens to several consecutive sectors of the log
@@ -24,11 +25,24 @@ func Corrupt(source *choice.Source, files *vfs.Mem, kind Corruption, st choice.S
 	if kind != Sector && removeOrTruncate(source, files, names) {
 		return
 	}
-	if kind == Sectors && corruptRecentFrame(source, files) {
+	segments := "log-"
+	if kind != Sector && slices.ContainsFunc(names, isJournal) {
+		switch source.Choose(source.Stream("damage/journal", 0, 0), 6) {
+		case 1, 2:
+			segments = journalPrefix + segments
+		case 3:
+			removeJournal(files)
+			return
+		}
+	}
+	if kind == Sectors && !isJournal(segments) && corruptRecentFrame(source, files) {
 		return
 	}
 	if kind != Sector {
-		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "log-") })
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, segments) })
+	}
+	if len(names) == 0 {
+		return
 	}
 	choose := func(n int) int { return int(source.ChooseRange(st, 0, uint64(n)-1)) }
 	at := choose(len(names))

@@ -16,6 +16,9 @@ type Disk struct {
 	// Ready, if not nil, is what a process that starts now would find. Anything that changes the files must set it to
 	// nil.
 	Ready *opened
+
+	journaled bool
+	starts    uint64 // gives each new journal its ID
 }
 
 // opened is the result of opening a storage, with its files.
@@ -62,7 +65,7 @@ func (d *Disk) Put(files *vfs.Mem) { d.Files, d.Ready = files, nil }
 func (d *Disk) Start() replica.Storage {
 	d.Files.Restart()
 	d.Ready = nil
-	return wal.New(d.Files, d.Options)
+	return d.newLog(d.Files)
 }
 
 // PowerLoss implements sim.Disk.
@@ -75,7 +78,7 @@ func (d *Disk) OnCopy() replica.Storage { return d.On(d.Files.Clone()) }
 func (d *Disk) On(files *vfs.Mem) replica.Storage {
 	files.Restart()
 	files.Room = 0
-	return wal.New(files, d.Options)
+	return d.newLog(files)
 }
 
 // RollBack replaces the files with those of a backup, or with none if backup is nil. The next start has a boot number

@@ -139,8 +139,10 @@ func (h Bytes) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Frames returns the frames of the log as far as they can be identified, except those in quarantined files.
-func Frames(files *vfs.Mem) (frames []wal.Frame) {
-	_ = wal.ExplainLog(files.Clone(), func(f *wal.Frame) error { // on an error, the remaining frames are unknown
+func Frames(files *vfs.Mem) []wal.Frame { return frames(files.Clone()) }
+
+func frames(dir vfs.Dir) (frames []wal.Frame) {
+	_ = wal.ExplainLog(dir, func(f *wal.Frame) error { // on an error, the remaining frames are unknown
 		if !strings.HasPrefix(f.File, "damaged-") {
 			frames = append(frames, *f)
 		}
@@ -150,9 +152,11 @@ func Frames(files *vfs.Mem) (frames []wal.Frame) {
 }
 
 // KnownDurable reports whether a readable frame of the log proves that an unreadable one had been durable.
-func KnownDurable(files *vfs.Mem) bool {
+func KnownDurable(files *vfs.Mem) bool { return knownDurable(Frames(files)) }
+
+func knownDurable(frames []wal.Frame) bool {
 	good, lost := uint64(0), false
-	for _, f := range Frames(files) {
+	for _, f := range frames {
 		switch {
 		case f.Damage == wal.DamageLost:
 			lost = true
