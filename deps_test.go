@@ -82,6 +82,7 @@ internal/resources, vfs/osfs < internal/system
 replica, wal, internal/system < server/internal/datadir < server
 replica, wal, internal/audit, internal/system < server/internal/transport < server
 core < server/internal/verdict < server
+replica < server/internal/patience < server
 core < server/internal/revision < server
 recording, internal/system < server/internal/recorder < server
 vfs, internal/resources < server/internal/shortage < server

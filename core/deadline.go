@@ -14,14 +14,17 @@ func (r *Raft) NextDeadline() uint32 {
 	}
 	d := deadline{next: ^uint32(0)}
 	timeout := r.cfg.ElectionTicks
-	if r.diskBehind() && !r.diskStalled() {
-		d.at(r.stalledTicks, r.stallTicks())
+	if r.diskBehind() && !r.diskStalledAlone() {
+		d.at(r.stalledTicks, r.stallTicksMax())
+		if left := r.stallTicks() - (r.stalledTicks - r.sharedTicks); left <= r.outpacedTicks() {
+			d.at(0, left)
+		}
 	}
 	if r.jitterWanted {
 		d.at(r.jitterTicks, timeout)
 	}
 	if h := &r.transfer; h.active() {
-		d.at(h.elapsedTicks, timeout)
+		d.at(h.elapsedTicks, r.failureTicks())
 		if h.asked {
 			d.at(h.askedTicks, r.cfg.HeartbeatTicks)
 		}
@@ -34,7 +37,7 @@ func (r *Raft) NextDeadline() uint32 {
 		if r.voters().Alone(r.cfg.ID) {
 			d.at(r.contactTicks, timeout)
 		}
-		d.at(r.electionElapsed, r.electionTimeout)
+		d.at(r.electionElapsed, r.electionTimeout+r.patience)
 		if f := &r.follower.reads; f.counter != 0 {
 			d.at(f.elapsedTicks, r.cfg.HeartbeatTicks)
 			d.at(f.ageTicks, 2*timeout)
@@ -47,7 +50,7 @@ func (r *Raft) NextDeadline() uint32 {
 		if r.durableTerm == r.term && r.electionDue() && !r.awaitsVotes() {
 			d.next = 1 // a vote that it was waiting for was rejected
 		}
-		d.at(r.electionElapsed, r.electionTimeout)
+		d.at(r.electionElapsed, r.electionTimeout+r.patience)
 		if r.role == RoleCandidate {
 			d.at(r.electionElapsed, r.stallTicksMax())
 		}
@@ -60,6 +63,7 @@ func (r *Raft) NextDeadline() uint32 {
 			p := &r.lead.peers[i]
 			lost = lost || p.Lost
 			d.at(p.QuietTicks, timeout)
+			d.at(p.QuietTicks, r.failureTicks())
 			if p.State == progress.Snapshot {
 				d.at(p.QuietTicks, 2*timeout)
 			}
@@ -67,7 +71,7 @@ func (r *Raft) NextDeadline() uint32 {
 		if lost && r.voters().Tally(r.activeBallot) != quorum.Won {
 			d.next = 1 // its quorum depended on a replica whose disk is now known to be lost
 		}
-		if !r.transfer.active() && (r.diskStalled() && !r.voters().Alone(r.cfg.ID) || r.preferred() != 0) {
+		if !r.transfer.active() && (r.diskStalledAlone() && !r.voters().Alone(r.cfg.ID) || r.preferred() != 0) {
 			d.next = 1 // a transfer target may be available
 		}
 	}

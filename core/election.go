@@ -30,7 +30,7 @@ func (r *Raft) tickElection(n uint32) {
 	r.contactTicks = min(saturatingAdd(r.contactTicks, n), r.cfg.ElectionTicks)
 }
 
-func (r *Raft) electionDue() bool { return r.electionElapsed >= r.electionTimeout }
+func (r *Raft) electionDue() bool { return r.electionElapsed >= r.electionTimeout+r.patience }
 
 // handleRequestVote grants at most one vote in a term, to a candidate whose log is up to
 // date (dissertation §3.4, §3.6.1). It does not ask whether either replica is a voter in

@@ -38,7 +38,7 @@ func (r *Raft) Expire(t Timer, peer ReplicaID) {
 		r.contactTicks = timeout
 	case TimerElection:
 		r.contactTicks = timeout
-		raise(&r.electionElapsed, r.electionTimeout, r.role != RoleLeader)
+		raise(&r.electionElapsed, r.electionTimeout+r.patience, r.role != RoleLeader)
 		raise(&r.electionElapsed, r.stallTicksMax(), r.role == RoleCandidate) // see awaitsVotes
 	case TimerHeartbeat:
 		raise(&r.lead.heartbeatElapsed, interval, r.role == RoleLeader)
@@ -51,10 +51,10 @@ func (r *Raft) Expire(t Timer, peer ReplicaID) {
 		}
 	case TimerPeer:
 		if p := r.peer(peer); p != nil {
-			raise(&p.QuietTicks, timeout, peer != r.cfg.ID)
+			raise(&p.QuietTicks, r.failureTicks(), peer != r.cfg.ID)
 		}
 	case TimerRequest:
-		raise(&r.transfer.elapsedTicks, timeout, r.transfer.active())
+		raise(&r.transfer.elapsedTicks, r.failureTicks(), r.transfer.active())
 		raise(&r.follower.reads.ageTicks, 2*timeout, r.follower.reads.counter != 0)
 	}
 }

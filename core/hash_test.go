@@ -12,6 +12,7 @@ import (
 var follows = []string{
 	".appendedFrom", ".cfg.Jitter", ".lead.reads.index", // the latter while no round is out
 	".log.baseBytes", ".log.end", ".log.entries", // the chain of digests covers all entries
+	".cfg.IgnoresPeerDisks", // from the version of a recording
 	".lead.peers[].Stream.Size", ".lead.peers[].Window",
 }
 

@@ -45,6 +45,10 @@ const (
 	// snapshot beyond the follower's log. The leader appends a no-op if it has no later entry, and compacts its log past
 	// the follower's once it can. Other replicas ignore the input.
 	InputResync
+	// InputPatience makes the replica wait Ticks longer, until the next InputPatience, before it campaigns, steps down,
+	// aborts a transfer or takes its disk for stalled. It is capped at nine election timeouts. A host sends it when it has
+	// itself been delayed, before the ticks that it has missed, or when its peers are distant. It cannot affect safety.
+	InputPatience
 )
 
 // Input is one event for Raft.Step. The core retains the data of proposals, of entries in messages and of State.Entries

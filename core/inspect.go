@@ -336,6 +336,9 @@ func (h *hasher) raft(r *Raft) uint64 {
 	h.free(uint64(r.contactTicks))
 	h.flag(r.contactTicks < r.cfg.ElectionTicks)
 	h.word(uint64(r.stalledTicks))
+	if r.sharedTicks != 0 || r.patience != 0 { // both are zero in the recordings from before them
+		h.word(uint64(r.sharedTicks)<<32 | uint64(r.patience))
+	}
 	h.word(uint64(r.diskTicks))
 	if h.exact || r.stalledTicks > 0 {
 		h.word(uint64(r.diskWrites))

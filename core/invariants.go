@@ -144,8 +144,8 @@ var invariants = [...]struct {
 		}
 		return n > 1
 	}},
-	{"a transfer ends within an election timeout", func(r *Raft) bool {
-		return r.transfer.active() && r.transfer.elapsedTicks >= r.cfg.ElectionTicks
+	{"a transfer ends within an election timeout and the patience", func(r *Raft) bool {
+		return r.transfer.active() && r.transfer.elapsedTicks >= r.failureTicks()
 	}},
 	{"waiting reads stay within their limit", func(r *Raft) bool {
 		n := uint32(r.lead.reads.len())

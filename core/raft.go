@@ -67,7 +67,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Config holds the parameters for starting a replica. Every field except Jitter, Limits.TrailingBytes and
+// Config holds the parameters for starting a replica. Every number except Jitter, Limits.TrailingBytes and
 // Limits.SnapshotWindowBytes must be non-zero.
 type Config struct {
 	// ID identifies this replica permanently. It must never be reused, not even for a replacement.
@@ -89,6 +89,9 @@ type Config struct {
 	// Jitter is the random number for the first election timeout; see Input.Jitter.
 	Jitter uint32
 	Limits Limits
+	// IgnoresPeerDisks makes a leader judge its disk without comparing it with those of its peers, as earlier releases did.
+	// It exists so that their recordings can be replayed.
+	IgnoresPeerDisks bool `json:",omitempty"`
 }
 
 // State is the stored state from which a replica starts. After a restart, it is whatever storage recovered. On the
@@ -200,6 +203,10 @@ type Raft struct {
 	contactTicks uint32
 	// stalledTicks is how long a write has been pending without anything becoming durable.
 	stalledTicks uint32
+	// sharedTicks is the part of stalledTicks in which this replica led, and no other voter's disk did better.
+	sharedTicks uint32
+	// patience is the latest InputPatience.
+	patience uint32
 	// diskTicks is the estimated write latency of the local disk, last measured at tick diskMeasured; see diskPace. An
 	// election takes at least that long.
 	diskTicks    uint32
@@ -325,6 +332,8 @@ func (r *Raft) Step(in *Input, out *Ready) error {
 		r.handleSnapshotFailed(&in.Snapshot, out)
 	case InputResync:
 		r.handleResync(in.Target, out)
+	case InputPatience:
+		r.handlePatience(in.Ticks, out)
 	case InputConfigure:
 		err = r.handleConfigure(&in.Settings, out)
 	default:

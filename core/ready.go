@@ -136,7 +136,7 @@ const (
 	// election timeout or because Replica cannot take over.
 	EventTransferAborted
 	// EventDiskStalled reports that a local write is pending and nothing has become durable for much longer than usual.
-	// The threshold is between one and ten election timeouts.
+	// The threshold is between one and ten election timeouts, and ten at a leader whose peers are just as slow.
 	EventDiskStalled
 	// EventJitterMissing reports, once, that the host has ignored Ready.WantJitter for an election timeout. Elections
 	// continue with weaker randomization.

@@ -263,7 +263,7 @@ func (r *Raft) handleSnapshotInstalled(s *Snapshot, out *Ready) {
 	}
 	own := in.snapshot // s is borrowed from the host
 	s, *in = &own, incomingSnapshot{}
-	r.stalledTicks = 0 // the disk is making progress, but this says nothing about its write latency
+	r.stalledTicks, r.sharedTicks = 0, 0 // the disk is making progress, but this says nothing about its write latency
 	if r.releaseIfObsolete(s, out) {
 		return
 	}

@@ -10,6 +10,7 @@ func TestTransferIsNotAsOldAsTheStepItBeginsIn(t *testing.T) {
 	r := c.replicas[l]
 	r.auto = false
 	c.propose(l, 1)
+	c.deliver()
 	r.stalledTicks = r.stallTicks() - 8
 	c.tick(l, 6)
 	c.deliver()

@@ -189,7 +189,7 @@ func (r *Raft) tickTransfer(n uint32, out *Ready) {
 	h.elapsedTicks = saturatingAdd(h.elapsedTicks, n)
 	h.askedTicks = saturatingAdd(h.askedTicks, n)
 	switch {
-	case h.elapsedTicks >= r.cfg.ElectionTicks:
+	case h.elapsedTicks >= r.failureTicks():
 		r.abortTransfer(out)
 	case h.asked && h.askedTicks >= r.cfg.HeartbeatTicks:
 		r.sendTimeoutNow(out)
@@ -276,20 +276,44 @@ func (h *transfer) stepsDown() bool {
 }
 
 // tickDisk detects a stalled disk. A leader then transfers leadership, because it cannot make its own log durable. If
-// no other voter can take over, it remains leader, since it can still serve reads.
+// no other voter can take over, or their disks are no better, it remains leader, since it can still serve reads.
 func (r *Raft) tickDisk(n uint32, out *Ready) {
 	if !r.diskBehind() {
-		r.stalledTicks = 0
+		r.stalledTicks, r.sharedTicks = 0, 0
 		return
 	}
 	before := r.diskStalled()
-	r.stalledTicks = saturatingAdd(r.stalledTicks, n)
+	n = saturatingAdd(r.stalledTicks, n) - r.stalledTicks
+	r.stalledTicks, r.sharedTicks = r.stalledTicks+n, r.sharedTicks+n-min(n, r.outpacedTicks())
+	r.reportStall(before, out)
+	if r.diskStalledAlone() && r.role == RoleLeader && !r.transfer.active() {
+		r.beginTransfer(transferStalled, 0, out)
+	}
+}
+
+func (r *Raft) reportStall(before bool, out *Ready) {
 	if r.diskStalled() && !before {
 		out.Events = append(out.Events, Event{EventDiskStalled, r.cfg.ID})
 	}
-	if r.diskStalled() && r.role == RoleLeader && !r.transfer.active() {
-		r.beginTransfer(transferStalled, 0, out)
+}
+
+// outpacedTicks returns for how much longer another voter's disk is known to do better than this leader's: it is
+// ahead, and has either the whole log or recent progress. A replica that does not lead cannot compare, and assumes so.
+func (r *Raft) outpacedTicks() (ticks uint32) {
+	if r.role != RoleLeader || r.cfg.IgnoresPeerDisks {
+		return ^uint32(0)
 	}
+	for _, id := range r.latestConfiguration().Voters {
+		switch p := r.peer(id); {
+		case p.Match <= r.log.persistedIndex:
+		case p.Match == r.log.lastIndex():
+			return ^uint32(0)
+		default:
+			until := p.MatchSince + uint64(r.cfg.ElectionTicks/2)
+			ticks = max(ticks, uint32(until-min(until, r.lead.ticks)))
+		}
+	}
+	return ticks
 }
 
 // diskMoved records that a write became durable and how long it took. Earlier measurements decay by a quarter each
@@ -297,12 +321,12 @@ func (r *Raft) tickDisk(n uint32, out *Ready) {
 // while, but not enough to delay the detection of the next stall.
 func (r *Raft) diskMoved() {
 	before, took := r.diskPace(), r.stalledTicks
-	if r.diskStalled() {
+	if took >= r.stallTicks() {
 		took = min(took, r.cfg.ElectionTicks)
 	}
 	r.diskTicks, r.diskMeasured = max(before-(before+3)/4, took), r.ticks
 	r.diskWrites = min(r.diskWrites+1, stallWrites)
-	r.stalledTicks = 0
+	r.stalledTicks, r.sharedTicks = 0, 0
 }
 
 // diskPaceTimeouts is the number of election timeouts without a write after which diskPace
@@ -342,13 +366,17 @@ func (r *Raft) stallTicks() uint32 {
 	if r.diskWrites < stallWrites {
 		return r.stallTicksMax()
 	}
-	return min(max(stallFactor*(r.diskPace()+1), stallTicksMin, r.cfg.ElectionTicks), r.stallTicksMax())
+	return min(max(stallFactor*(r.diskPace()+1), stallTicksMin, r.cfg.ElectionTicks)+r.patience, r.stallTicksMax())
 }
 
 // stallTicksMax returns the upper bound on stallTicks.
 func (r *Raft) stallTicksMax() uint32 { return stallTimeouts * r.cfg.ElectionTicks }
 
-func (r *Raft) diskStalled() bool { return r.stalledTicks >= r.stallTicks() }
+// diskStalledAlone reports whether this replica's disk has stalled while others may have worked.
+func (r *Raft) diskStalledAlone() bool { return r.stalledTicks-r.sharedTicks >= r.stallTicks() }
+
+// diskStalled also covers a stall that all disks share. Proposals wait for that as long as a stall can go undetected.
+func (r *Raft) diskStalled() bool { return r.diskStalledAlone() || r.stalledTicks >= r.stallTicksMax() }
 
 func (r *Raft) preferredAfter() uint32 {
 	return preferredTimeouts * 2 * r.cfg.ElectionTicks << min(r.preference.attempts, preferredDoublings)

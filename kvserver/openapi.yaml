@@ -835,6 +835,7 @@ components:
         address: {type: string}
         state: {type: string, enum: [idle, dialing, connected, backoff, closed]}
         round_trip_ns: {type: integer, format: int64}
+        election_ticks_wanted: {type: integer, description: "The value to give --election-ticks, if the round trip is too long for the present one."}
         lost: {type: integer, format: int64, description: The batches of messages that were dropped.}
         sent_bytes: {type: integer, format: int64}
         refused: {type: string, description: The error of the last failed attempt to connect.}

@@ -49,8 +49,8 @@ type start struct {
 	State   core.State  `json:"state"`
 }
 
-// Version 1 had no times.
-const version = 2
+// Version 1 had no times. Up to version 2, cores behaved as with Config.IgnoresPeerDisks.
+const version = 3
 
 // AppendStart appends the first frame of a recording, which holds the arguments of core.New. machine identifies the
 // current boot of the machine; timestamps are compared only between recordings with the same value.
@@ -104,6 +104,8 @@ func AppendInput(dst []byte, in *core.Input) []byte {
 		set(in.JitterSet, flagJitter)
 		u(uint64(in.Ticks))
 		u(uint64(in.Jitter))
+	case core.InputPatience:
+		u(uint64(in.Ticks))
 	case core.InputMessage:
 		b = wire.AppendMessage(b, in.Message)
 	case core.InputPropose:
@@ -201,6 +203,8 @@ func decodeInput(b []byte) (in core.Input, err error) {
 	switch in.Kind {
 	case core.InputTick:
 		in.Ticks, in.Jitter = uint32(r.u()), uint32(r.u())
+	case core.InputPatience:
+		in.Ticks = uint32(r.u())
 	case core.InputMessage:
 		in.Message = new(core.Message)
 		err = wire.DecodeMessage(r.b, in.Message)

@@ -17,6 +17,7 @@ var inputs = []core.Input{
 	{Kind: core.InputTick, Ticks: 3, Jitter: 7, JitterSet: true},
 	{Kind: core.InputMessage, Message: &core.Message{Kind: core.KindTimeoutNow, Cluster: 1, From: 2, To: 1, Boot: 3, Term: 4}},
 	{Kind: core.InputPropose, Proposals: []core.Proposal{{Tag: 1, Data: []byte("a")}, {Tag: 2, Data: []byte{}}}, Applied: 9},
+	{Kind: core.InputPatience, Ticks: 300},
 	{Kind: core.InputRead, Tag: 5, Lease: true, LeaseDriftPPM: 100},
 	{Kind: core.InputChange, Tag: 6, Change: core.Change{IfSet: true, If: core.EntryID{Term: 1, Index: 2},
 		Operations: []core.Operation{{Kind: confchange.AddVoter, ID: 2, Priority: 1, Address: "a:1"}}}},
@@ -37,6 +38,26 @@ func TestInputs(t *testing.T) {
 			t.Errorf("kind %d: %v", in.Kind, err)
 		} else if !reflect.DeepEqual(got, in) {
 			t.Errorf("kind %d is read as %+v, want %+v", in.Kind, got, in)
+		}
+	}
+}
+
+// A sole voter's disk stalls. Up to version 2 it counted as stalled sooner, so the same inputs led to another state.
+func TestVersionsHaveTheirOwnRules(t *testing.T) {
+	for version, want := range map[string]uint64{"2": 0x9560466d6cd2215a, "3": 0x7b55e40485cd486d} {
+		config := core.Config{ID: 1, Cluster: 1, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 2, Limits: core.DefaultLimits()}
+		config.Limits.InflightMessages, config.Limits.InflightBytes, config.Limits.SnapshotWindowBytes = 64, 4<<20, 0
+		b, err := AppendStart(nil, "", &config, &core.State{Snapshot: core.Snapshot{Configuration: founding}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b = bytes.Replace(b, []byte(`"version":3`), []byte(`"version":`+version), 1)
+		for _, in := range []core.Input{{Kind: core.InputTick, Ticks: 1}, {Kind: core.InputPersisted, Persisted: core.Persisted{Term: 1, Vote: 1}},
+			{Kind: core.InputTick, Ticks: 50}} {
+			b = AppendInput(b, &in)
+		}
+		if r, err := Replay(bytes.NewReader(b), nil); err != nil || r.Hash != want || r.Status.Role != core.RoleLeader {
+			t.Errorf("version %s: a %v with the hash %#x, %v", version, r.Status.Role, r.Hash, err)
 		}
 	}
 }

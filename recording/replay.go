@@ -57,6 +57,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 	if err := json.Unmarshal(b[1:], &s); err != nil || s.Version < 1 || s.Version > version {
 		return result, ErrMalformed
 	}
+	s.Config.IgnoresPeerDisks = s.Config.IgnoresPeerDisks || s.Version < 3
 	raft, err := core.New(s.Config, s.State)
 	if err != nil {
 		return result, err

@@ -51,6 +51,7 @@ type Replica struct {
 	limits  core.Limits
 	// electionTicks is the minimum election timeout.
 	electionTicks uint32
+	patience      uint32
 
 	// Buffers for one step of the core. Fields of in that do not belong to its Kind hold stale values, except for
 	// Persisted and Applied, which the core reads with every kind.
@@ -151,6 +152,15 @@ func (r *Replica) Tick(n, jitter uint32, hasJitter bool) {
 	r.maybeTakeSnapshot()
 	r.dueTimer.pause -= min(r.dueTimer.pause, uint64(n))
 	r.maybeProposeDue()
+}
+
+// SetPatience makes the replica wait that many ticks longer before it concludes that a peer or its disk has failed; see
+// core.InputPatience.
+func (r *Replica) SetPatience(ticks uint32) {
+	if ticks != r.patience {
+		r.patience, r.in.Kind, r.in.Ticks = ticks, core.InputPatience, ticks
+		_ = r.step()
+	}
 }
 
 // refuseOverdue refuses reads that were confirmed a maximum election timeout ago and are still waiting for entries.

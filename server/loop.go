@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/patience"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -56,6 +57,7 @@ type loop struct {
 	upgrade   upgrade
 	promotion promotion
 	fitness   fitness
+	patience  patience.Estimator
 	freshness freshness
 	retention retention
 	refusals  refusals
@@ -124,7 +126,7 @@ func (l *loop) deadline() time.Duration {
 	if !l.founded {
 		return time.Duration(l.ticked+1) * l.tick
 	}
-	return time.Duration(l.ticked+int64(l.replica.NextDeadline())) * l.tick
+	return time.Duration(l.ticked+int64(patience.Deadline(l.replica))) * l.tick
 }
 
 func (l *loop) electionTimeout() time.Duration {
@@ -145,7 +147,10 @@ func (l *loop) deliverTicks() {
 	l.now = l.clock.now()
 	due := max(int64(l.now/l.tick)-l.ticked, 0)
 	l.ticked += due
-	l.replica.Tick(uint32(min(due, 1<<30)), rand.Uint32(), l.replica.WantJitter())
+	ticks := uint32(min(due, 1<<30))
+	l.s.peers.SetElectionTicks(l.replica.Settings().ElectionTicks)
+	l.replica.SetPatience(l.patience.Update(l.replica, ticks, l.roundTrip))
+	l.replica.Tick(ticks, rand.Uint32(), l.replica.WantJitter())
 }
 
 // step feeds a batch of inputs to the replica.

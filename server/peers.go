@@ -136,6 +136,14 @@ func (s *Server) chunkFailed(snapshot *core.Snapshot, err error) {
 		inspect: func(r *replica.Replica) { r.ChunkFailed(snapshot, err) }})
 }
 
+// roundTrip returns that to a peer in ticks, or zero if it is unknown.
+func (l *loop) roundTrip(id core.ReplicaID) uint32 {
+	if k := l.link(id); k != nil {
+		return uint32(min(k.Distance()/l.tick, 1<<20))
+	}
+	return 0
+}
+
 // connTo returns the connection on which messages go to a peer, or nil.
 func (l *loop) connTo(id core.ReplicaID) *transport.Conn {
 	if id != 0 && id != l.s.config.ID {

@@ -97,7 +97,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.addresses.init(c.Founding)
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.inbox.auditor = newAuditor(s)
-	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime,
+	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime, Tick: c.Tick,
 		DriftPPM: c.LeaseDriftPPM, QueueBytes: s.inbox.auditor.bound(queueBytes), Logger: s.logger}, peerHandler{s})
 	s.disk.queue.init()
 	s.machine.queue.init()

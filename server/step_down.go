@@ -35,7 +35,7 @@ func (l *loop) checkFitness() {
 		lag *= 2 * leaderLagElections
 	}
 	f.unfit = diverged || lag >= timeout
-	resigns := diverged || lag >= leaderLagElections*timeout
+	resigns := diverged || lag >= leaderLagElections*timeout+time.Duration(l.patience.Ticks())*l.tick
 	if st.Role != core.RoleLeader || st.Successor != 0 || !resigns || l.now-f.tried < timeout/2 {
 		return
 	}

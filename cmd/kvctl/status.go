@@ -35,8 +35,9 @@ type replica struct {
 	// Supported is the highest version of the replica's build.
 	Supported uint32 `json:"supported_version"`
 
-	Divergence     server.Divergence `json:"divergence"`
-	RefusingWrites time.Duration     `json:"refusing_writes_ns"`
+	Divergence     server.Divergence   `json:"divergence"`
+	RefusingWrites time.Duration       `json:"refusing_writes_ns"`
+	Peers          []server.LinkStatus `json:"peers"`
 }
 
 func (p *program) status() *cobra.Command {
@@ -118,6 +119,12 @@ func printNotes(w io.Writer, all []replica) {
 		if r.RefusingWrites > 0 {
 			fmt.Fprintf(w, "warning: replica %d has been refusing writes for %v; its log says why\n", r.Replica,
 				r.RefusingWrites.Round(time.Second))
+		}
+		for _, k := range r.Peers {
+			if k.ElectionTicksWanted > 0 {
+				fmt.Fprintf(w, "warning: the round trip from replica %d to %d is %v; set --election-ticks %d on all replicas\n",
+					r.Replica, k.Peer, k.RoundTrip.Round(time.Millisecond), k.ElectionTicksWanted)
+			}
 		}
 	}
 	if slices.ContainsFunc(answering, func(r replica) bool { return r.Supported != answering[0].Supported }) {

@@ -147,6 +147,8 @@ func describeInput(s *recording.Step) string {
 	switch in.Kind {
 	case core.InputTick:
 		text = fmt.Sprintf("ticks=%d", in.Ticks)
+	case core.InputPatience:
+		text = fmt.Sprintf("patience=%d", in.Ticks)
 	case core.InputMessage:
 		text = fmt.Sprintf("from=r%d %v", in.Message.From, in.Message)
 	case core.InputPropose:

@@ -34,6 +34,8 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 		} else {
 			c.transfer(n, c.target(s.Variant))
 		}
+	case plan.Overload:
+		c.overload(s)
 	case plan.Demote:
 		c.demote(n, s)
 	case plan.InvalidRequests:

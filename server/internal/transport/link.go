@@ -46,6 +46,9 @@ type Link struct {
 	boot     core.Boot
 	process  uint64
 	build    Build // from the latest handshake
+	// trips are the latest round trips, and wantedTicks is LinkStatus.ElectionTicksWanted.
+	trips       roundTrips
+	wantedTicks uint32
 
 	serving atomic.Pointer[Conn] // the connection that serve uses, or nil
 	// leading is the connection of the peer's latest AppendEntries, or nil if the peer has stopped sending those.
@@ -55,6 +58,7 @@ type Link struct {
 
 	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
 	roundTrip atomic.Int64   // nanoseconds
+	distance  atomic.Int64   // the shortest of trips
 	drift     driftEstimator // since the peer's latest start
 	driftPPM  float64        // the latest estimate of drift
 	lost      atomic.Uint64  // batches of messages that were dropped
@@ -213,6 +217,7 @@ func (k *Link) serve(ctx context.Context, c *Conn) {
 		k.serving.Store(nil)
 		k.mu.Lock()
 		k.up, k.draining, k.queue = false, false, nil
+		k.trips, k.wantedTicks = roundTrips{}, 0
 		k.mu.Unlock()
 		k.t.handler.Report(Event{Kind: Disconnected, Peer: k.id})
 	}()
@@ -295,7 +300,7 @@ func (k *Link) driftExceeded() bool {
 // handleEcho updates the round-trip time and the drift estimate. An echo may be read after the peer has restarted, and
 // then shows the clock of an earlier boot.
 func (k *Link) handleEcho(boot core.Boot, m clockSample) {
-	k.roundTrip.Store(int64(m.received - m.sent))
+	k.noteRoundTrip(m.received - m.sent)
 	k.mu.Lock()
 	before := k.driftExceeded()
 	if boot == k.boot {
@@ -321,6 +326,9 @@ type LinkStatus struct {
 	Address   string         `json:"address"`
 	State     LinkState      `json:"state"`
 	RoundTrip time.Duration  `json:"round_trip_ns"`
+	// ElectionTicksWanted is set if the round trip is too long for the election timeout. Raise ElectionTicks to this value
+	// on all replicas.
+	ElectionTicksWanted uint32 `json:"election_ticks_wanted,omitempty"`
 	// Lost counts the batches of messages that were dropped because there was no connection or the send queue was full.
 	Lost uint64 `json:"lost"`
 	// Sent counts the bytes of the messages that were not dropped.
@@ -342,5 +350,5 @@ func (k *Link) Status() LinkStatus {
 	defer k.mu.Unlock()
 	return LinkStatus{Peer: k.id, Address: k.address, State: k.state, RoundTrip: time.Duration(k.roundTrip.Load()),
 		Lost: k.lost.Load(), Sent: k.sent.Load(), Refused: k.refused, ClockPPM: int(k.driftPPM), Build: k.build.Name,
-		SupportedVersion: k.build.Supported}
+		SupportedVersion: k.build.Supported, ElectionTicksWanted: k.wantedTicks}
 }

@@ -75,6 +75,8 @@ type Config struct {
 	// Drifting, or zero.
 	Uptime   func() time.Duration
 	DriftPPM uint32
+	// Tick is the unit of SetElectionTicks.
+	Tick time.Duration
 	// QueueBytes bounds the send queue of one peer. Beyond it messages are dropped. One flush may exceed it.
 	QueueBytes int
 	Logger     *slog.Logger
@@ -92,6 +94,8 @@ type Transport struct {
 	running    sync.WaitGroup
 	drifting   atomic.Int32
 	generation atomic.Uint32 // counts the calls of Reconnect
+
+	electionTicks atomic.Uint32
 
 	mu    sync.Mutex
 	links map[core.ReplicaID]*Link

@@ -127,6 +127,12 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 	if d := s.RefusingWrites; d > 0 {
 		p.add(critical, name, "has been refusing writes for", d.Round(time.Second).String()+".", "Its log says why.")
 	}
+	for _, k := range s.Peers {
+		if k.ElectionTicksWanted > 0 {
+			p.add(warning, name, "has a round trip of", k.RoundTrip.Round(time.Millisecond).String(),
+				fmt.Sprintf("to replica %d. Set --election-ticks %d on all replicas.", k.Peer, k.ElectionTicksWanted))
+		}
+	}
 	if s.Missing {
 		p.add(warning, name, "is fetching entries that its disk has lost.")
 	}

@@ -21,6 +21,18 @@ func drawFaults(p *Plan) {
 	drawAims(r, p)
 }
 
+// drawOverload adds the step Overload to one plan in six. Where it waits for the last fault, it comes last.
+func drawOverload(p *Plan) {
+	r := rand.New(rand.NewPCG(p.Seed, 55))
+	s := Step{At: p.Duration, Kind: Overload, Target: Leader, For: millis(r, 50, 2400), Variant: r.IntN(12)}
+	if s.Variant%4 == 3 {
+		s.At = millis(r, 0, 2000)
+	}
+	if r.IntN(6) == 0 {
+		p.Steps = append(p.Steps, s)
+	}
+}
+
 // drawDense replaces the steps of a plan with many brief ones. Few of its procedures remain, because they take long.
 func drawDense(r *rand.Rand, p *Plan) {
 	const window = 2000 // milliseconds in which steps begin

@@ -102,6 +102,7 @@ const (
 const (
 	Restart          Kind = "restart" // a graceful shutdown
 	Transfer         Kind = "transfer"
+	Overload         Kind = "overload" // all disks or all processes stop at once, mostly after the last fault
 	Snapshot         Kind = "snapshot"
 	Backups          Kind = "backups"          // they overlap and fail, and then writes fill the log's memory
 	SlowSnapshot     Kind = "slow-snapshot"    // a backup's snapshot takes long, and meets writes, a full log or a restart
@@ -131,7 +132,7 @@ var (
 		DiskError, Descriptors, Hold, Garble, Strangers, Elections, ClockJump, SlowApply, ReadOnly, Idle, CommandsAtRunning}
 	Procedures = []Kind{Restart, Transfer, Snapshot, Backups, SlowSnapshot, Reload, Join, Remove, Move, Wipe, WrongFlags, SecondCluster, IdleLearner,
 		InvalidRequests, FillQuota, Upgrade, Demote, CatchUp, AbandonedRemoval, Restore, Recover, Rotate, BadCredentials,
-		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral}
+		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral, Overload}
 )
 
 // String describes the step without its time.
@@ -185,6 +186,7 @@ func New(seed uint64) *Plan {
 	drawService(p)
 	drawState(p)
 	drawCalls(p)
+	drawOverload(p)
 	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	return p
 }

@@ -31,49 +31,51 @@ type Property string
 
 // The properties; see Meaning.
 const (
-	Linearizability Property = "Linearizability"
-	Agreement       Property = "Agreement"
-	TruthfulAnswers Property = "Truthful Answers"
-	ExactlyOnce     Property = "Exactly Once"
-	Watches         Property = "Complete Watches"
-	TimeBounds      Property = "Time Bounds"
-	MutualExclusion Property = "Mutual Exclusion"
-	Forks           Property = "Distinct Histories"
-	Durability      Property = "Durable Before Sent"
-	OneAnswer       Property = "One Answer"
-	Accounting      Property = "Accounting"
-	Deadlines       Property = "Deadlines"
-	Refusals        Property = "Refused Mistakes"
-	Authentication  Property = "Authentication"
-	NoHalt          Property = "No Halt"
-	NoLeak          Property = "No Leak"
-	NoCrash         Property = "No Crash"
-	Determinism     Property = "Determinism"
-	Availability    Property = "Availability"
-	Recovery        Property = "Recovery"
+	Linearizability  Property = "Linearizability"
+	Agreement        Property = "Agreement"
+	TruthfulAnswers  Property = "Truthful Answers"
+	ExactlyOnce      Property = "Exactly Once"
+	Watches          Property = "Complete Watches"
+	TimeBounds       Property = "Time Bounds"
+	MutualExclusion  Property = "Mutual Exclusion"
+	Forks            Property = "Distinct Histories"
+	Durability       Property = "Durable Before Sent"
+	OneAnswer        Property = "One Answer"
+	Accounting       Property = "Accounting"
+	Deadlines        Property = "Deadlines"
+	Refusals         Property = "Refused Mistakes"
+	Authentication   Property = "Authentication"
+	NoHalt           Property = "No Halt"
+	NoLeak           Property = "No Leak"
+	NoCrash          Property = "No Crash"
+	Determinism      Property = "Determinism"
+	Availability     Property = "Availability"
+	StableLeadership Property = "Stable Leadership"
+	Recovery         Property = "Recovery"
 )
 
 var meanings = map[Property]string{
-	Linearizability: "each request appears to take effect at one instant between its call and its answer",
-	Agreement:       "all replicas of a cluster make the same changes in the same order",
-	TruthfulAnswers: "an acknowledged request took effect as answered, and a refused one never does",
-	ExactlyOnce:     "no request takes effect twice, and nothing takes effect that was not requested",
-	Watches:         "a watch delivers every change once and in order",
-	TimeBounds:      "keys live as long as promised and then expire, and a stale read is no older than it reports",
-	MutualExclusion: "no two clients hold a lock at once, and fencing tokens only grow",
-	Forks:           "a restored or recovered cluster keeps what it should, and reuses no index or version",
-	Durability:      "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
-	OneAnswer:       "every request that a replica has accepted gets exactly one answer",
-	Accounting:      "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",
-	Deadlines:       "a call returns by its deadline",
-	Refusals:        "an operator's mistake is refused, and so are bad bytes at the peer port",
-	Authentication:  "a client or a peer without valid credentials is refused",
-	NoHalt:          "a replica stops by itself only after an I/O error, or if its data directory is unusable",
-	NoLeak:          "idle replicas hold no budget, and closed ones leave no goroutine, connection or file",
-	NoCrash:         "no goroutine panics or loops forever",
-	Determinism:     "the same plan yields the same run",
-	Availability:    "a healthy majority serves requests",
-	Recovery:        "after the faults end, all procedures complete, and all members serve and converge",
+	Linearizability:  "each request appears to take effect at one instant between its call and its answer",
+	Agreement:        "all replicas of a cluster make the same changes in the same order",
+	TruthfulAnswers:  "an acknowledged request took effect as answered, and a refused one never does",
+	ExactlyOnce:      "no request takes effect twice, and nothing takes effect that was not requested",
+	Watches:          "a watch delivers every change once and in order",
+	TimeBounds:       "keys live as long as promised and then expire, and a stale read is no older than it reports",
+	MutualExclusion:  "no two clients hold a lock at once, and fencing tokens only grow",
+	Forks:            "a restored or recovered cluster keeps what it should, and reuses no index or version",
+	Durability:       "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
+	OneAnswer:        "every request that a replica has accepted gets exactly one answer",
+	Accounting:       "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",
+	Deadlines:        "a call returns by its deadline",
+	Refusals:         "an operator's mistake is refused, and so are bad bytes at the peer port",
+	Authentication:   "a client or a peer without valid credentials is refused",
+	NoHalt:           "a replica stops by itself only after an I/O error, or if its data directory is unusable",
+	NoLeak:           "idle replicas hold no budget, and closed ones leave no goroutine, connection or file",
+	NoCrash:          "no goroutine panics or loops forever",
+	Determinism:      "the same plan yields the same run",
+	Availability:     "a healthy majority serves requests",
+	StableLeadership: "slowness that all members share costs no leadership, but a leader whose disk alone stalls is replaced",
+	Recovery:         "after the faults end, all procedures complete, and all members serve and converge",
 }
 
 // Meaning says what the property requires.

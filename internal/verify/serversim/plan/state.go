@@ -22,7 +22,7 @@ const (
 // repeatable lists the procedures of which a plan may have many. The others take long, so they are drawn separately.
 var repeatable = slices.DeleteFunc(slices.Clone(Procedures), func(k Kind) bool {
 	return slices.Contains([]Kind{Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped,
-		RestoreEach, RecoverSeveral, Rotate, BadCredentials, SlowSnapshot}, k)
+		RestoreEach, RecoverSeveral, Rotate, BadCredentials, SlowSnapshot, Overload}, k)
 })
 
 // drawState decides where a plan's state is kept, and what happens to it.

@@ -39,6 +39,7 @@ var Marks = []Mark{
 	{"peer-refused", "a connection was refused"},
 	{"accept-failed", "cannot accept a connection"},
 	{"invalid-message", "invalid message from a peer"},
+	{"peer-too-distant", "the round trip to a peer is too long"},
 	{"clock-drift", "clock drift exceeds LeaseDriftPPM"},
 	{"address-ignored", "ignoring this replica's new address"},
 	{"machine-panicked", "the state machine has panicked"},

@@ -1,0 +1,102 @@
+package serversim
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+)
+
+const (
+	// settledFor is how long a cluster must have had one leader before overload is judged. Dead connections have been
+	// replaced by then.
+	settledFor = 3 * time.Second
+	// replacementBound is how long a leader may keep leading after its disk alone has stalled.
+	replacementBound = 5 * time.Second
+)
+
+// overload stops all disks or all processes, several times. In most variants it first waits until nothing else disturbs
+// the cluster, and then checks that the leader is kept, and that it is replaced once only its own disk stalls.
+func (c *Cluster) overload(s plan.Step) {
+	w := c.world
+	if s.Variant%4 == 3 {
+		c.stopAll(s)
+		return
+	}
+	w.awaitLastFault()
+	if !w.await("convergence", c.converged) {
+		return
+	}
+	leader, term := c.agreedLeader()
+	Sleep(w.context, settledFor)
+	if _, now := c.agreedLeader(); leader == nil || now != term {
+		return
+	}
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	writing, stop := context.WithCancel(w.context)
+	defer stop()
+	writers.Go(func() { // without new entries, no leader can tell whether the other disks still work
+		for p := leader.serving(); p != nil && Sleep(writing, 80*time.Millisecond); {
+			writers.Go(p.writeOnce)
+		}
+	})
+	c.stopAll(s)
+	if _, now := c.agreedLeader(); now != term && w.context.Err() == nil {
+		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
+	}
+	if s.Variant%4 != 0 || len(c.members()) < 3 {
+		return
+	}
+	defer w.impair(leader.slot)()
+	defer leader.currentDisk().Begin(hardware.Stalled)()
+	for began := w.Now(); Sleep(w.context, restartDelay) && c.target(plan.Leader) == leader; {
+		if w.Now()-began > replacementBound {
+			w.Fail(plan.StableLeadership, fmt.Sprintf("%v still leads, although only its disk has stalled", leader))
+		}
+	}
+}
+
+// stopAll stalls the disks of all members or, in variants from 6 on, freezes their processes. They resume one by one.
+func (c *Cluster) stopAll(s plan.Step) {
+	w := c.world
+	defer w.impairAll()()
+	for range 2 {
+		var all []func()
+		for _, n := range c.members() {
+			if p := n.latest(); s.Variant >= 6 && p != nil && Exact {
+				all = append(all, p.execution.freeze())
+			} else {
+				all = append(all, n.currentDisk().Begin(hardware.Stalled))
+			}
+		}
+		Sleep(w.context, min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
+		w.NewRandom().Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+		for _, resume := range all {
+			resume()
+			Sleep(w.context, time.Duration(w.intN(15))*time.Millisecond)
+		}
+		Sleep(w.context, time.Duration(300+w.intN(400))*time.Millisecond)
+	}
+}
+
+// agreedLeader returns the leader that all members follow, and its term, or nil and zero.
+func (c *Cluster) agreedLeader() (leader *node, term core.Term) {
+	leader = c.target(plan.Leader)
+	for _, n := range c.members() {
+		p := n.serving()
+		if p == nil || p.Quarantined() {
+			return nil, 0
+		}
+		st, err := p.Server.Status(c.world.context)
+		if err != nil || st.Leader != leader.id || term != 0 && st.Term != term {
+			return nil, 0
+		}
+		term = st.Term
+	}
+	return leader, term
+}
