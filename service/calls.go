@@ -191,9 +191,14 @@ func (r *Replica) routes() []web.Route {
 	}
 }
 
+// waits reports whether a request is for a query that waits.
+func waits(q *http.Request) bool {
+	return q.URL.RawQuery != "" && strings.HasPrefix(q.URL.Path, callPath) && q.URL.Query().Has("wait")
+}
+
 // serveRoute serves one of routes. A query that waits sets its own time limit.
 func (r *Replica) serveRoute(route web.Route, w http.ResponseWriter, q *http.Request) {
-	if q.URL.RawQuery != "" && q.URL.Query().Has("wait") {
+	if waits(q) {
 		route.Traits |= web.Lasting
 	}
 	if conn, ok := q.Context().Value(connKey{}).(http.ResponseWriter); ok && route.Traits&web.Lasting != 0 {

@@ -147,8 +147,8 @@ func (r remote) wait(ctx context.Context, c *machine.Call, level server.Level, t
 	if tag == "" { // no answer has it
 		wait = 0
 	}
-	params := url.Values{"wait": {wait.String()}, "tag": {tag}, "consistency": {level.String()}}
-	a, err := r.Poll(ctx, wait, callPath+c.Name+"?"+params.Encode(), c.Argument)
+	params := url.Values{"tag": {tag}, "consistency": {level.String()}}
+	a, err := r.Poll(ctx, wait, callPath+c.Name, params, c.Argument)
 	got := answer{server.Result{Reply: a.Body}, rejectionOf(a, err), a.Header.Get(tagHeader)}
 	if err != nil && got.rejection == nil {
 		return answer{}, err

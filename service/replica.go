@@ -82,12 +82,20 @@ func (r *Replica) Use(middleware func(http.Handler) http.Handler) {
 // /v1/ and /redis/ are reserved.
 func (r *Replica) Handle(pattern string, handler http.Handler) {
 	r.mux.Handle(pattern, handler)
-	r.admin.Handle(pattern, r.admin.Observe(pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+	entry := http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if len(r.middleware) > 0 {
 			q = q.WithContext(context.WithValue(q.Context(), connKey{}, w))
 		}
 		r.pipeline.ServeHTTP(w, q)
-	})))
+	})
+	prompt, lasting := r.admin.Observe(pattern, entry), r.admin.Observe(pattern+"?wait", entry)
+	r.admin.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if waits(q) { // its duration is no latency
+			lasting.ServeHTTP(w, q)
+		} else {
+			prompt.ServeHTTP(w, q)
+		}
+	}))
 }
 
 // HandleRedis adds a command for the clients of --listen-redis. Its name is not case-sensitive. HandleRedis panics if

@@ -26,7 +26,7 @@ const (
 	waitBytesMax = 16 << 10
 	// After each change, every waiting query runs again. They take turns, and a turn lasts turnMin and turnFactor times
 	// as long as the query, so that together they leave most of the state machine's time to commands.
-	turnMin    = 50 * time.Microsecond
+	turnMin    = 100 * time.Microsecond
 	turnFactor = 4
 )
 

@@ -5,18 +5,22 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"time"
 )
 
-// Poll is like Send for a read that a replica may hold for the time wait before it answers. During an upgrade only some
-// replicas may understand the request, so it reports a 400 or a 404 only if all have refused.
-func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, body []byte) (Answer, error) {
+// Poll is like Send for a read that a replica may hold before it answers. It adds the parameter wait, which it shortens
+// if a near deadline would leave no time to replace a hung replica. During an upgrade only some replicas may understand
+// the request, so it reports a 400 or a 404 only if all have refused.
+func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, params url.Values, body []byte) (Answer, error) {
 	timeout := attemptTimeoutMin
 	for backoff := BackoffMin; ; backoff = min(2*backoff, BackoffMax) {
 		var foreign error
 		answered, lacking := 0, 0
 		for _, at := range c.addressOrder() {
-			a, err := c.attempt(ctx, wait+timeout, nil, at, http.MethodPost, path, body)
+			wait := min(wait, max(c.patience(ctx, wait), silenceMin))
+			params.Set("wait", wait.String())
+			a, err := c.attempt(ctx, wait+timeout, nil, at, http.MethodPost, path+"?"+params.Encode(), body)
 			switch refused, _ := errors.AsType[*Error](err); {
 			case err == nil:
 				return a, nil
@@ -34,6 +38,9 @@ func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, body
 				answered++
 				continue
 			case !Retryable(refused):
+				if refused.Status == http.StatusUnauthorized { // during a rotation, another replica may know the token
+					c.avoid(at)
+				}
 				return a, err
 			default:
 				answered++

@@ -145,10 +145,11 @@ func (l *workload) checkLink(k *link, w *request) {
 	if k.change == upgraded {
 		version++
 	}
+	wrongDate := now.Date.Before(before.Date) || now.Date.After(time.Now().Add(time.Second+now.Time)) // log time may be fast
 	switch {
 	case now.Index < before.Index || now.Index == before.Index && k.parent.isWrite() || now.Time < before.Time:
 		fail(plan.Forks, "the index or the log time has not advanced")
-	case now.Date.Before(before.Date) || now.Date.After(time.Now().Add(time.Second+now.Time)): // log time may be fast
+	case now.Date.IsZero() && !before.Date.IsZero(), wrongDate && !l.world.Plan.Has(plan.ClockJump):
 		fail(plan.TimeBounds, fmt.Sprintf("the date has gone from %v to %v", before.Date, now.Date))
 	case now.Version != version:
 		fail(plan.Agreement, "the version has not risen by one with each upgrade")
