@@ -291,7 +291,10 @@ type alarm struct {
 	Fired service.Entry
 }
 
-func (a *alarm) Due() (time.Duration, bool) { return a.At, a.At != 0 }
+// alarmsHeld keeps a timer from firing before its replica has stopped.
+var alarmsHeld atomic.Bool
+
+func (a *alarm) Due() (time.Duration, bool) { return a.At, a.At != 0 && !alarmsHeld.Load() }
 func (a *alarm) Fire(e service.Entry)       { a.At, a.Fired = 0, e }
 
 // Log time pauses while a cluster is down, but the date does not.
@@ -306,14 +309,15 @@ func TestTimersHaveTheCurrentDate(t *testing.T) {
 	l := newLone(t)
 	stop := l.start(s.Run)
 	never := must(fired.Wait(t.Context(), l.client, struct{}{}, service.Update[time.Time]{}))
-	must(set.Call(t.Context(), l.client, 300*time.Millisecond))
+	alarmsHeld.Store(true)
+	must(set.Call(t.Context(), l.client, time.Millisecond))
 	stop()
-	stopped := time.Now()
-	time.Sleep(400 * time.Millisecond)
+	alarmsHeld.Store(false)
+	time.Sleep(time.Second) // longer than the election, which log time counts
 	restarted := time.Now()
 	l.start(s.Run)
-	if date := must(fired.Wait(t.Context(), l.client, struct{}{}, never)).Value; date.After(stopped) && date.Before(restarted) {
-		t.Errorf("the timer has fired at %v, while the replica was down", date)
+	if date := must(fired.Wait(t.Context(), l.client, struct{}{}, never)).Value; date.Before(restarted) {
+		t.Errorf("the timer has the date %v, before the restart", date)
 	}
 	servicetest.Simulate(t, s, servicetest.Options[alarm]{Seeds: 1}) // a state may keep an Entry
 }
