@@ -173,7 +173,7 @@ func (a *app[S]) Open(c *server.Config, _ int) (_ daemon.Instance, err error) {
 		return nil, err
 	}
 	if c.LogMemoryBytes == 0 {
-		c.LogMemoryPercent = 250 // a snapshot is due when the log is as large as the last one
+		c.LogMemoryPercent = 500 // a snapshot is due when the log takes twice the size of the last one
 	}
 	m := c.Machine.(*machine.Machine[S])
 	m.Live = true

@@ -324,16 +324,16 @@ func (d *decoder) entries(n *node, p unsafe.Pointer, depth int) {
 	n.value(p).Set(m)
 	d.objects = append(d.objects, object{n.self, m.UnsafePointer()})
 	for range count {
-		c.key.SetZero()
-		c.elem.SetZero()
+		c.keys[0].SetZero()
+		c.elems[0].SetZero()
 		d.inKey = true
-		d.value(n.key, c.k, depth)
+		d.value(n.key, c.addresses[0][0], depth)
 		d.inKey = false
-		d.value(n.elem, c.e, depth)
-		d.want(n, n.key.t.Kind() < reflect.Array || n.key.kind == kindString || c.key.Comparable(), "a key with a slice or a map")
-		m.SetMapIndex(c.key, c.elem)
+		d.value(n.elem, c.addresses[1][0], depth)
+		d.want(n, n.key.t.Kind() < reflect.Array || n.key.kind == kindString || c.keys[0].Comparable(), "a key with a slice or a map")
+		m.SetMapIndex(c.keys[0], c.elems[0])
 	}
-	if d.cursors.release(n, c); m.Len() != count {
+	if d.cursors.release(c); m.Len() != count {
 		d.fail("%w: different keys have the same encoding", ErrLoss)
 	}
 }

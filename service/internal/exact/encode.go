@@ -14,9 +14,18 @@ import (
 // small. Sorting a large state would take longer than encoding it.
 const sortedMax = 1 << 14
 
-// Encode returns the encoding of *v, or an error that names a field. sizeHint is the expected length, or zero.
-func Encode[T any](v *T, sizeHint int) ([]byte, error) {
-	return encode(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), &encoder{b: make([]byte, 0, sizeHint), sortable: sortedMax})
+// Encode returns the encoding of *v, or an error that names a field.
+func Encode[T any](v *T) ([]byte, error) {
+	b, _, err := Save(v, 0)
+	return b, err
+}
+
+// Save is Encode with the expected length. sure reports that Decode will succeed, because that depends on this package
+// alone: not on a type's own methods, the machine's time zones, or the limit on memory. Otherwise, Verify can tell.
+func Save[T any](v *T, sizeHint int) (b []byte, sure bool, err error) {
+	e := &encoder{b: make([]byte, 0, sizeHint), sortable: sortedMax}
+	b, err = encode(planOf(reflect.TypeFor[T]()), unsafe.Pointer(v), e)
+	return b, !e.doubtful && e.memory <= bytesFree+bytesPerByte*uint64(len(b)), err
 }
 
 // Equal reports whether *a and *b have the same encoding, apart from the order of maps.
@@ -32,6 +41,8 @@ type encoder struct {
 	b        []byte
 	sortable int     // map entries
 	hasher   *hasher // if set, values of finite types are replaced by their hashes
+	doubtful bool    // see Save
+	memory   uint64  // what a decoder will count
 	cursors  cursors
 	objects  objects
 	later    []pending
@@ -114,10 +125,12 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 	case kindBytes, kindByteArray:
 		first, count := n.elements(p)
 		if b := unsafe.Slice((*byte)(first), count); b != nil && (n.kind == kindBytes || !allZero(b)) {
+			e.memory += uint64(count)
 			e.b = appendString(append(e.b, tagBytes), b)
 		}
 	case kindSlice, kindArray:
 		if first, count := n.elements(p); first != nil && !e.hasher.ignores(count) {
+			e.memory += uint64(count) * uint64(n.elem.size)
 			e.tagged(tagSlice+byte(n.kind-kindSlice), count)
 			for i := range count {
 				e.value(n.elem, n.at(first, i), depth+1)
@@ -133,7 +146,7 @@ func (e *encoder) value(n *node, p unsafe.Pointer, depth int) {
 		e.at = outer
 	case kindPointer:
 		if o := (object{n.elem, *(*unsafe.Pointer)(p)}); o.p == nil || e.repeats(o) {
-		} else if depth < depthLater {
+		} else if e.memory += uint64(o.n.size); depth < depthLater {
 			e.b = append(e.b, tagPointer)
 			e.value(o.n, o.p, depth+1)
 		} else {
@@ -197,6 +210,7 @@ func (e *encoder) time(t *time.Time) {
 		return
 	}
 	zone, offset, name := zoneOf(t)
+	e.doubtful = e.doubtful || zone == zoneNamed
 	e.b = binary.AppendUvarint(binary.AppendVarint(append(e.b, tagTime), t.Unix()), uint64(t.Nanosecond()))
 	if e.b = append(e.b, zone); zone != zoneUTC {
 		e.b = appendString(binary.AppendVarint(e.b, int64(offset)), name)
@@ -215,7 +229,7 @@ func (e *encoder) opaque(n *node, p unsafe.Pointer) {
 	case err != nil:
 		e.fail("%w", err)
 	case n.kind == kindOwn:
-		e.b = n.appendOwn(e.b, b, empty)
+		e.b, e.doubtful = n.appendOwn(e.b, b, empty), true
 	case !empty:
 		e.shape(tagBinary, n)
 		e.b = appendString(e.b, b)
@@ -233,9 +247,11 @@ func (e *encoder) repeats(o object) bool {
 
 func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	count, c := m.Len(), e.cursors.take(n)
-	defer e.cursors.release(n, c)
+	defer e.cursors.release(c)
 	e.tagged(tagMap, count)
-	if c.iter.Reset(m); count < 2 || count > e.sortable {
+	e.memory += uint64(count) * uint64(n.key.size+n.elem.size)
+	e.doubtful = e.doubtful || count > 1 && !n.key.whole // two keys may have one encoding
+	if c.start(m); count < 2 || count > e.sortable {
 		for c.next() {
 			e.value(n.key, c.k, depth)
 			e.value(n.elem, c.e, depth)
@@ -250,7 +266,7 @@ func (e *encoder) entries(n *node, m reflect.Value, depth int) {
 	all, elems, start := make([]entry, 0, count), reflect.MakeSlice(reflect.SliceOf(n.elem.t), count, count), len(e.b)
 	for i := 0; c.next(); i++ {
 		e.value(n.key, c.k, depth)
-		elems.Index(i).Set(c.elem)
+		elems.Index(i).Set(n.elem.value(c.e))
 		all, e.b = append(all, entry{bytes.Clone(e.b[start:]), n.at(elems.UnsafePointer(), i)}), e.b[:start]
 	}
 	slices.SortFunc(all, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
@@ -268,7 +284,7 @@ type objects struct {
 	ids   map[object]int // of a prefix of list
 }
 
-const pageBytes = 1 << 16
+const pageBytes = 1 << 18
 
 type page [pageBytes / 8 / 64]uint64
 

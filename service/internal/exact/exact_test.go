@@ -33,7 +33,7 @@ func must[T any](v T, err error) T {
 
 // through decodes *v into a B.
 func through[B, A any](v *A) (*B, error) {
-	b, err := Encode(v, 0)
+	b, err := Encode(v)
 	back := new(B)
 	if err == nil {
 		err = Verify(b, back)
@@ -118,6 +118,24 @@ func TestSharedObjectsAndCycles(t *testing.T) {
 	}
 }
 
+func TestLargeMap(t *testing.T) {
+	type record struct {
+		Name string
+		List []int
+		Next *record
+	}
+	m := map[string]*record{"": nil}
+	for i := range sortedMax + 7 {
+		m[fmt.Sprint(i)] = &record{strings.Repeat("a", i%2), make([]int, i%3), &record{}}
+	}
+	back := must(through[map[string]*record](&m))
+	if sum := Hash(&m, false); !reflect.DeepEqual(*back, m) || Hash(back, false) != sum {
+		t.Error("the map has changed")
+	} else if m["77"].Next.Name = "b"; Hash(&m, false) == sum {
+		t.Error("the hash overlooks a change")
+	}
+}
+
 // indexed rebuilds its index when it is read.
 type indexed struct {
 	time.Time
@@ -172,7 +190,7 @@ func TestWhatIsLeftOut(t *testing.T) {
 	s.mu.Lock()
 	back := new(state)
 	back.Inner.Cache = 7
-	if err := Verify(must(Encode(s, 0)), back); err != nil || back.Inner.Cache != 7 || back.Indexed["a"].index["items"] != 1 ||
+	if err := Verify(must(Encode(s)), back); err != nil || back.Inner.Cache != 7 || back.Indexed["a"].index["items"] != 1 ||
 		back.Summed.Sum != 5 || back.Generic.cache != nil || !back.mu.TryLock() || Hash(back, false) != sum || Hash(s, false) != sum {
 		t.Errorf("restored %+v; error: %v", back, err)
 	}
@@ -215,7 +233,27 @@ func TestFailuresNameTheField(t *testing.T) {
 		if _, err := through[state](&s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
+		if _, sure, err := Save(&s, 0); sure && err == nil {
+			t.Errorf("case %d is sure to be read", i)
+		}
 		Hash(&s, false)
+	}
+}
+
+func TestWhatSaveCannotVouchFor(t *testing.T) {
+	type key struct {
+		ID     int
+		Hidden int `json:"-"`
+	}
+	now := time.Now()
+	doubts(t, map[key]int{{1, 1}: 1, {1, 2}: 2})
+	doubts(t, map[time.Time]int{now.UTC(): 1, now.Round(0): 2, now: 3})
+	doubts(t, make([][1 << 20]byte, 100))
+}
+
+func doubts[T any](t *testing.T, v T) {
+	if b, sure, err := Save(&v, 0); sure || err != nil || Verify(b, new(T)) == nil {
+		t.Errorf("%T: sure: %t; error: %v", v, sure, err)
 	}
 }
 
@@ -294,7 +332,7 @@ const goldenHash uint64 = 0x4c124805aaf1b385
 // testdata/format1.bin must never be regenerated: snapshots have these bytes, and replicas compare this hash.
 func TestFormat(t *testing.T) {
 	want, back := must(os.ReadFile("testdata/format1.bin")), new(golden)
-	if got := must(Encode(newGolden(), 0)); string(got) != string(want) {
+	if got := must(Encode(newGolden())); string(got) != string(want) {
 		t.Errorf("got %q", got)
 	}
 	if err := Decode(want, back); err != nil || describe(reflect.ValueOf(back)) != describe(reflect.ValueOf(newGolden())) ||
@@ -334,8 +372,8 @@ func TestHostileBytes(t *testing.T) {
 type selfMap map[int]selfMap
 
 func FuzzDecode(f *testing.F) {
-	f.Add(must(Encode(newGolden(), 0)))
-	f.Add(must(Encode(newGraph(3, big.NewInt(1)), 0)))
+	f.Add(must(Encode(newGolden())))
+	f.Add(must(Encode(newGraph(3, big.NewInt(1)))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if v := new(golden); Decode(b, v) == nil {
 			Hash(v, false)

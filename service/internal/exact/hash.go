@@ -155,10 +155,10 @@ func (h *hasher) object(o object, p unsafe.Pointer, depth int) (sum uint64) {
 		sum = mix(1, h.value(n.elem, o.p, depth+1))
 	} else if m := n.value(p); !h.ignores(m.Len()) {
 		c := h.cursors.take(n)
-		for c.iter.Reset(m); c.next(); {
+		for c.start(m); c.next(); {
 			sum += mix(h.value(n.key, c.k, depth+1), h.value(n.elem, c.e, depth+1))
 		}
-		h.cursors.release(n, c)
+		h.cursors.release(c)
 		sum++
 	}
 	if steps = h.steps - steps; steps >= stepsKept || h.steps >= 1<<60 {

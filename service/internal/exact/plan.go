@@ -63,6 +63,7 @@ type node struct {
 	plain     *node        // of kindOwn: the same type without its methods
 	self      *node        // of kindMap: stands for the map as an object, whereas the node stands for a variable
 	problem   string       // why the type is not fit for a state
+	whole     bool         // the encoding has everything that == compares
 	finite    bool         // the type bounds the depth of its values
 }
 
@@ -95,6 +96,8 @@ func planOf(t reflect.Type) *plan {
 		for _, n := range p.nodes {
 			if !n.finite && !slices.ContainsFunc(n.parts(), func(part field) bool { return !part.finite }) {
 				n.finite, changed = true, true
+				n.whole = n.kind >= kindBool && n.kind <= kindStruct && (n.kind != kindStruct || !leavesOut(n.t, map[reflect.Type]bool{})) &&
+					!slices.ContainsFunc(n.parts(), func(part field) bool { return !part.whole })
 			}
 		}
 	}
@@ -368,34 +371,4 @@ func (n *node) elements(p unsafe.Pointer) (first unsafe.Pointer, count int) {
 // at returns the address of element i.
 func (n *node) at(first unsafe.Pointer, i int) unsafe.Pointer {
 	return unsafe.Add(first, uintptr(i)*n.elem.size)
-}
-
-// cursor holds one entry of a map, because the entries themselves have no address.
-type cursor struct {
-	key, elem reflect.Value
-	k, e      unsafe.Pointer
-	iter      reflect.MapIter
-}
-
-// cursors keeps the unused cursors of each node, so that many small maps allocate nothing.
-type cursors [][]*cursor
-
-func (all cursors) take(n *node) *cursor {
-	if free := all[n.id]; len(free) > 0 {
-		all[n.id] = free[:len(free)-1]
-		return free[len(free)-1]
-	}
-	key, elem := reflect.New(n.key.t), reflect.New(n.elem.t)
-	return &cursor{key: key.Elem(), elem: elem.Elem(), k: key.UnsafePointer(), e: elem.UnsafePointer()}
-}
-
-func (all cursors) release(n *node, c *cursor) { all[n.id] = append(all[n.id], c) }
-
-func (c *cursor) next() bool {
-	if !c.iter.Next() {
-		return false
-	}
-	c.key.SetIterKey(&c.iter)
-	c.elem.SetIterValue(&c.iter)
-	return true
 }

@@ -56,6 +56,7 @@ func (m *Machine[S]) exactDigest() uint64 { return exact.Hash(m.State, m.Support
 // saved is a default snapshot. Only its exact encoding is made while commands wait.
 type saved[S any] struct {
 	encoding []byte
+	sure     bool // it can be read back
 	err      error
 	// verify makes a value with its own methods an error if they change it, because the default digest would change too.
 	verify bool
@@ -66,7 +67,7 @@ type saved[S any] struct {
 func (m *Machine[S]) save() *saved[S] {
 	s := &saved[S]{verify: m.hooks.Digest == nil, asJSON: !m.Revised(), onlyJSON: m.historyless(),
 		needsJSON: m.HistoryID%2 == 1, alwaysExact: !m.fitsJSON || m.HistoryID == 0}
-	s.encoding, s.err = exact.Encode(m.State, m.stateBytes+m.stateBytes/8)
+	s.encoding, s.sure, s.err = exact.Save(m.State, m.stateBytes+m.stateBytes/8)
 	if s.err == nil {
 		m.stateBytes = len(s.encoding)
 	}
@@ -77,12 +78,15 @@ func (m *Machine[S]) save() *saved[S] {
 // snapshot.
 func (m *Machine[S]) StateBytes() uint64 { return uint64(m.stateBytes) }
 
-// finish reads the encoding back, because the log is about to be dropped. It returns the state's part of the snapshot,
-// and the hash for its prefix.
+// finish returns the state's part of the snapshot, and the hash for its prefix. If there is any doubt, it reads the encoding
+// back, because the log is about to be dropped.
 func (s *saved[S]) finish() (content []byte, hash uint64, err error) {
 	state := new(S)
 	if s.err != nil {
 		return nil, 0, fmt.Errorf("%T cannot be saved: %w", state, s.err)
+	}
+	if s.sure && !s.asJSON {
+		return s.encoding, hashOfExact, nil
 	}
 	read := exact.Decode[S]
 	if s.verify {

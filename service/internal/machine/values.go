@@ -33,7 +33,7 @@ func MarshalResult[T any](v *T) ([]byte, error) {
 	if err != nil || changed == nil {
 		return text, err
 	}
-	encoding, _ := exact.Encode(v, 0)
+	encoding, _ := exact.Encode(v)
 	if exact.Check[T]() != nil || len(text)+len(blankMark)+4*len(encoding) > BytesMax {
 		encoding = nil
 	}

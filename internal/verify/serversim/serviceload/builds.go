@@ -95,15 +95,21 @@ func (l *ownLedger) Scrub([]byte) ([]byte, error) {
 func (l *ownLedger) Snapshot() io.WriterTo {
 	defer l.tap.enter()()
 	l.tap.snapshots.Add(1)
-	return &snapshot{l.encode(), l.tap}
+	return &snapshot{l.encode(), l.tap, l.tap.failing}
 }
 
 type snapshot struct {
-	text []byte
-	tap  *tap
+	text  []byte
+	tap   *tap
+	fails bool
 }
 
-func (s *snapshot) WriteTo(w io.Writer) (int64, error) { return bytes.NewReader(s.text).WriteTo(w) }
+func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
+	if s.fails {
+		return 0, errFickle
+	}
+	return bytes.NewReader(s.text).WriteTo(w)
+}
 
 func (s *snapshot) Close() error {
 	s.tap.snapshots.Add(-1)

@@ -73,6 +73,7 @@ func (l *workload) extend(h *history, k *link, witness fmt.Stringer) {
 
 // tap observes the state of one process.
 type tap struct {
+	failing    bool // set during a call of Snapshot whose result must fail
 	load       *workload
 	process    *serversim.Process
 	history    *history

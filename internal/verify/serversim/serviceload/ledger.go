@@ -96,7 +96,8 @@ type Ledger struct {
 	Receipt Receipt
 	Alarms  map[int]time.Duration // by the number of the write
 	Extras
-	Canary Extras // empty, unless the state is corrupt
+	Awkward Awkward
+	Canary  Extras // empty, unless the state is corrupt
 
 	tap *tap `json:"-"`
 }
@@ -125,6 +126,12 @@ const (
 )
 
 func (l *Ledger) advance(c change, number int, e service.Entry, filler string) {
+	if l.tap.load.hasDefaultSnapshots() {
+		if err := l.checkAwkward(); err != nil {
+			l.tap.load.world.Fail(plan.TruthfulAnswers, fmt.Sprint(l.tap.process, ": ", err))
+		}
+		defer func() { l.Awkward = awkwardAt(&l.Receipt); l.Awkward.Fickle.tap = l.tap }()
+	}
 	before := l.Receipt.Position
 	chain := digest.String(before.Chain, string(c))
 	for _, word := range []uint64{uint64(number), e.Index, uint64(e.Time), uint64(e.Version), uint64(e.Date.Unix()),

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -28,18 +26,11 @@ func buildWith[S any]() program { return (&service.Service[S]{Name: "mistaken"})
 
 // lossyBuilds have states that a default snapshot would not keep.
 var lossyBuilds = []program{
-	buildWith[struct{ Lock sync.Mutex }](),
+	buildWith[struct{ once sync.Once }](),
 	buildWith[struct{ Value fmt.Stringer }](),
 	buildWith[struct{ Wake chan int }](),
-	buildWith[struct{ Seen map[Position]bool }](),
-	buildWith[struct{ Sums map[string]big.Int }](),
-	buildWith[struct {
-		Peers map[netip.Addr]int `json:",omitempty"`
-	}](),
-	buildWith[struct {
-		Count int
-		Total int `json:"Count"`
-	}](),
+	buildWith[struct{ Seen map[*Position]bool }](),
+	buildWith[struct{ Texts map[string]strings.Builder }](),
 }
 
 // startMistakenly tries to start a process with a lossy build, or with an invalid value of the service's own flag. The

@@ -123,7 +123,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 			l.world.Fail(plan.NoLeak, fmt.Sprintf("%v has not closed its state: %v", p, err))
 		}
 	}
-	return config.Machine, func() func(context.Context) {
+	return t.wrap(config.Machine), func() func(context.Context) {
 		if setup.Secrets = p.Secrets; l.world.Plan.Has(plan.WrongFlags) {
 			t.failSetup(instance, setup)
 		}

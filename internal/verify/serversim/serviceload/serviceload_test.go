@@ -131,3 +131,15 @@ func TestViolationsAreReported(t *testing.T) {
 		}
 	}
 }
+
+// With an even seed, the old build's library has no revisions, so the upgrade also switches the format of snapshots.
+func TestSnapshotsAcrossALibraryUpgrade(t *testing.T) {
+	p := planWith(plan.Upgrade, plan.Backups)
+	p.Seed, p.OldVersion, p.SnapshotBytes = 2, 1, 4<<10
+	timeline := mustPass(t, p)
+	for _, want := range []string{"the cluster revision has been raised", errFickle.Error()} {
+		if !strings.Contains(timeline, want) {
+			t.Errorf("the timeline lacks %q", want)
+		}
+	}
+}

@@ -37,6 +37,9 @@ func (l *workload) CheckSnapshot(c *serversim.Cluster, index core.Index, snapsho
 	if err = errors.Join(err, failed); err == nil {
 		err = m.Restore(bytes.NewReader(content))
 	}
+	if err == nil && l.hasDefaultSnapshots() {
+		err = restored.checkAwkward()
+	}
 	if err == nil {
 		err = checkRefusals(l.world.NewRandom(), content, &restored.Ledger)
 	}
