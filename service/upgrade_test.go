@@ -3,7 +3,6 @@ package service_test
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -17,10 +16,6 @@ import (
 func TestBank(t *testing.T) {
 	servicetest.Simulate(t, Service, servicetest.Options[Bank]{
 		Seeds: 3,
-		Arguments: []servicetest.Generator{servicetest.Arguments(Pay, func(r *rand.Rand) Payment {
-			accounts := []string{"mint", "ada", "bob"}
-			return Payment{From: accounts[r.IntN(3)], To: accounts[r.IntN(3)], Amount: r.Int64N(100)}
-		})},
 		Invariant: func(b *Bank) error {
 			var total int64
 			for _, balance := range b.Balances {

@@ -111,6 +111,8 @@ type Adapter[M any] struct {
 	Apply, Query, Snapshot, WriteTo, Restore string
 	// SnapshotHeader is the number of bytes that the wrapper writes before M's snapshot. Reports omit them.
 	SnapshotHeader int
+	// SnapshotBody, if not nil, returns M's part of a snapshot, for a wrapper whose header has no fixed size.
+	SnapshotBody func(snapshot []byte) []byte
 	// SnapshotAdvice is set if the wrapper makes the snapshots, and not a method of M. Reports then name no such method,
 	// and give this text as the likely cause of a wrong snapshot.
 	SnapshotAdvice string
@@ -153,11 +155,14 @@ func (s *Spec[M]) subject(a Adapter[M]) *calls.Subject {
 	if a.SnapshotAdvice != "" {
 		a.Snapshot, a.WriteTo, a.Restore = "taking the snapshot", "writing the snapshot", "the restore"
 	}
+	if a.SnapshotBody == nil {
+		a.SnapshotBody = func(snapshot []byte) []byte { return snapshot[min(max(0, a.SnapshotHeader), len(snapshot)):] }
+	}
 	subject := &calls.Subject{
 		Files: s.Open != nil, Ignore: slices.Clone(s.Ignore), Describe: s.Describe,
 		Command: generator(s.Command, s.NextCommand), Query: generator(s.Query, s.NextQuery),
 		Stateful: s.NextCommand != nil || s.NextQuery != nil, SnapshotAdvice: a.SnapshotAdvice,
-		SnapshotHeader: max(0, a.SnapshotHeader), Fuzzy: s.FuzzySnapshots,
+		SnapshotBody: a.SnapshotBody, Fuzzy: s.FuzzySnapshots,
 		Names: calls.Names{
 			Apply: cmp.Or(a.Apply, nativeNames.Apply), Query: cmp.Or(a.Query, nativeNames.Query),
 			Snapshot: cmp.Or(a.Snapshot, nativeNames.Snapshot), Write: cmp.Or(a.WriteTo, nativeNames.Write),

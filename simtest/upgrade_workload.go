@@ -60,7 +60,7 @@ type upgradeWorkload struct {
 
 // An upgradeEntry is what the references have made of an entry.
 type upgradeEntry struct {
-	reply   []byte
+	replies [2][]byte
 	digests [2]uint64
 	version uint32
 }
@@ -166,9 +166,10 @@ func applyEntry(m replica.StateMachine, e core.Entry) (reply []byte) {
 // record has the references apply the next entry, and compares the two builds.
 func (w *upgradeWorkload) record(e core.Entry) {
 	older, newer := w.references[oldBuild], w.references[newBuild]
-	r := upgradeEntry{reply: applyEntry(newer, e)}
+	reply := applyEntry(newer, e)
+	r := upgradeEntry{replies: [2][]byte{reply, reply}}
 	if r.version, _ = versionsOf(newer); e.Kind == core.EntryCommand {
-		w.past = append(w.past, Exchange{Command: bytes.Clone(e.Data), Reply: r.reply})
+		w.past = append(w.past, Exchange{Command: bytes.Clone(e.Data), Reply: reply})
 	}
 	agree := func(input, a, b []byte) bool {
 		w.counts.replies.Add(1)
@@ -176,9 +177,9 @@ func (w *upgradeWorkload) record(e core.Entry) {
 	}
 	if r.digests[newBuild] = newer.Digest(); r.version <= w.oldVersion {
 		const advice = "the new build must behave like the old one until the cluster version rises"
-		if reply := applyEntry(older, e); !agree(e.Data, reply, r.reply) {
+		if r.replies[oldBuild] = applyEntry(older, e); !agree(e.Data, r.replies[oldBuild], reply) {
 			w.fail(buildsAgree, "at version %d, the old build replies %s to entry %d, %s, and the new build %s; %s",
-				r.version, calls.Quote(reply), e.Index, w.subject.Text(e.Data), calls.Quote(r.reply), advice)
+				r.version, calls.Quote(r.replies[oldBuild]), e.Index, w.subject.Text(e.Data), calls.Quote(reply), advice)
 		}
 		for _, q := range w.queries {
 			if a, b := older.Query(q, nil), newer.Query(q, nil); !agree(q, a, b) {
@@ -237,11 +238,12 @@ func (p *upgradeProxy) ApplyEntries(entries []core.Entry) (replies [][]byte) {
 		if w.failure == nil && int(e.Index) == len(w.log) {
 			w.record(e)
 		}
-		var want []byte
+		var known [2][]byte
 		if int(e.Index) < len(w.log) {
-			want = w.log[e.Index].reply
+			known = w.log[e.Index].replies
 		}
-		if replies = append(replies, want); w.failure != nil {
+		want := known[p.build]
+		if replies = append(replies, known[newBuild]); w.failure != nil {
 			continue
 		}
 		if got := applyEntry(p.machine, e); !bytes.Equal(got, want) {

@@ -1,7 +1,11 @@
 package servicetest
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"reflect"
@@ -16,22 +20,56 @@ import (
 
 // Generator draws the arguments of one operation.
 type Generator struct {
-	name string
-	draw func(*rand.Rand) any // returns a pointer
+	name  string
+	state reflect.Type                                 // the pointer type that draw needs, or nil
+	draw  func(r *rand.Rand, state any, past Past) any // returns a pointer
 }
 
 // Arguments returns a generator for [Options].Arguments. draw must depend only on r.
 func Arguments[A, R any](op service.Op[A, R], draw func(r *rand.Rand) A) Generator {
-	return Generator{op.Name(), func(r *rand.Rand) any { return new(draw(r)) }}
+	return Generator{name: op.Name(), draw: func(r *rand.Rand, _ any, _ Past) any { return new(draw(r)) }}
+}
+
+// ArgumentsFrom is like [Arguments] for an operation that needs something that exists, such as an ID. draw must not
+// change the state, and must sort the keys of a map before it chooses one. Other commands may be applied before this one.
+func ArgumentsFrom[S, A, R any](op service.Op[A, R], draw func(r *rand.Rand, state *S, past Past) A) Generator {
+	return Generator{op.Name(), reflect.TypeFor[*S](), func(r *rand.Rand, state any, past Past) any {
+		return new(draw(r, state.(*S), past))
+	}}
+}
+
+// Past holds the commands that have succeeded at a replica since it has started.
+type Past struct {
+	calls     []success
+	unmarshal func(data []byte, v any) error
+}
+
+type success struct {
+	name             string
+	argument, result []byte
+}
+
+// Results returns the results of one command's calls in past, oldest first.
+func Results[A, R any](past Past, op service.Op[A, R]) (results []R) {
+	for _, c := range past.calls {
+		var result R
+		if c.name == op.Name() && past.unmarshal(c.result, &result) == nil {
+			results = append(results, result)
+		}
+	}
+	return results
 }
 
 // calls draws the encoded commands and queries of a service.
 type calls[S any] struct {
+	service           *service.Service[S]
+	options           *Options[S]
 	definition        *machine.Definition[S]
-	commands, queries []Generator
+	own               map[string]Generator
+	commands, queries []string
 }
 
-func callsOf[S any](t *testing.T, s *service.Service[S], own []Generator) *calls[S] {
+func callsOf[S any](t *testing.T, s *service.Service[S], o *Options[S]) *calls[S] {
 	t.Helper()
 	m, err := open(s, t.TempDir())
 	if err == nil {
@@ -40,26 +78,19 @@ func callsOf[S any](t *testing.T, s *service.Service[S], own []Generator) *calls
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &calls[S]{definition: m.Definition}
-	for _, g := range own {
-		if c.definition.Ops[g.name] == nil {
+	c := &calls[S]{service: s, options: o, definition: m.Definition, own: map[string]Generator{}}
+	for _, g := range slices.Backward(o.Arguments) {
+		if c.own[g.name] = g; c.definition.Ops[g.name] == nil {
 			t.Fatalf("servicetest: Arguments names %q, which is not an operation of %s", g.name, s.Name)
+		} else if g.state != nil && g.state != reflect.TypeFor[*S]() {
+			t.Fatalf("servicetest: the generator of %s takes a %v, but the state is a %T", g.name, g.state, m.State)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.definition.Ops)) {
-		op := c.definition.Ops[name]
-		g := Generator{name, func(r *rand.Rand) any {
-			argument := reflect.New(op.Argument)
-			fill(r, argument.Elem(), 0)
-			return argument.Interface()
-		}}
-		if i := slices.IndexFunc(own, func(g Generator) bool { return g.name == name }); i >= 0 {
-			g = own[i]
-		}
-		if op.Read {
-			c.queries = append(c.queries, g)
+		if c.definition.Ops[name].Read {
+			c.queries = append(c.queries, name)
 		} else {
-			c.commands = append(c.commands, g)
+			c.commands = append(c.commands, name)
 		}
 	}
 	if len(c.commands) == 0 {
@@ -68,89 +99,133 @@ func callsOf[S any](t *testing.T, s *service.Service[S], own []Generator) *calls
 	return c
 }
 
-func (c *calls[S]) command(r *rand.Rand) []byte { return c.draw(r, c.commands) }
-func (c *calls[S]) query(r *rand.Rand) []byte   { return c.draw(r, c.queries) }
-
-// commandAt only advances the time in place of a command that a replica would not propose at that version.
-func (c *calls[S]) commandAt(r *rand.Rand, version uint32) []byte {
-	command := c.command(r)
-	if call, ok := machine.DecodeCall(command); ok && c.definition.Ops[call.Name].Since > version {
-		return machine.TimerCommand
+func (c *calls[S]) unmarshal(data []byte, v any) error {
+	if codec := c.service.Codec; codec != nil {
+		return codec.Unmarshal(data, v)
 	}
-	return command
+	return json.Unmarshal(data, v)
+}
+
+// founded is the date at which a cluster without a server begins: shortly before a new year with a leap day.
+var founded = time.Date(2027, time.December, 31, 23, 0, 0, 0, time.UTC)
+
+// command returns a command with the date and the seed that a replica would give it. The steps of the date grow from
+// minutes to hours, so that a run also crosses days and months.
+func (c *calls[S]) command(r *rand.Rand, m *observed[S]) []byte {
+	date := founded.Add(time.Duration(m.applied*min(m.applied, 400))*time.Minute + time.Duration(r.Int64N(int64(time.Minute))))
+	return machine.StampWith(date, r.Uint64(), c.call(r, m, c.commands).Encode())
+}
+
+func (c *calls[S]) query(r *rand.Rand, m *observed[S]) []byte {
+	return c.call(r, m, c.queries).Encode()
 }
 
 // commandOrUpgrade also raises the version now and then, for a host that does not.
-func (c *calls[S]) commandOrUpgrade(r *rand.Rand) []byte {
+func (c *calls[S]) commandOrUpgrade(r *rand.Rand, m *observed[S]) []byte {
 	if top := c.definition.Version; top > 1 && r.IntN(16) == 0 {
 		return new(replica.ClusterVersion).UpgradeCommand(2+r.Uint32N(top-1), 1)
 	}
-	return c.command(r)
+	return c.command(r, m)
 }
 
-func (c *calls[S]) draw(r *rand.Rand, from []Generator) []byte {
-	g := from[r.IntN(len(from))]
-	argument, err := c.definition.Marshal(g.draw(r))
+// call draws one of some operations, and its argument.
+//
+// No guess is sure to find the ID that an operation needs, and often there is none yet. So two calls in three are first
+// tried on a copy of the state, and drawn again if they are rejected. A rejection changes nothing, so one copy is enough.
+func (c *calls[S]) call(r *rand.Rand, m *observed[S], names []string) (call *machine.Call) {
+	const operationsMax, argumentsMax = 2, 12
+	known := c.known(m.State, Past{m.past, c.unmarshal})
+	var trial *machine.Machine[S]
+	if r.IntN(3) > 0 {
+		trial = c.copyOf(m)
+	}
+	for range operationsMax {
+		name := oneOf(r, names...)
+		for range argumentsMax {
+			if call = c.draw(r, m, name, known); trial == nil || !c.isRejected(trial, m, call) {
+				return call
+			}
+		}
+	}
+	return call
+}
+
+// copyOf returns a copy of m, or nil. It calls no Snapshot of the service, whose mistakes would then be blamed on the
+// generator, and takes no snapshot behind the back of a server.
+func (c *calls[S]) copyOf(m *observed[S]) (trial *machine.Machine[S]) {
+	if _, own := any(m.State).(service.Snapshotter); own || !m.alone {
+		return nil
+	}
+	if _, closes := any(m.State).(io.Closer); closes {
+		return nil
+	}
+	defer func() { _ = recover() }() // The simulation will meet the same panic, and explain it.
+	if empty, err := open(c.service, ""); err == nil && transplant(m.Machine, empty) == nil {
+		return empty
+	}
+	return nil
+}
+
+// transplant restores a snapshot of one machine in another.
+func transplant(from, to replica.StateMachine) error {
+	var saved bytes.Buffer
+	snapshot := from.Snapshot()
+	_, err := snapshot.WriteTo(&saved)
+	if c, ok := snapshot.(io.Closer); ok {
+		err = errors.Join(err, c.Close())
+	}
 	if err != nil {
-		panic(fmt.Sprintf("servicetest: an argument of %s cannot be encoded; set Options.Arguments: %v", g.name, err))
+		return err
 	}
-	return (&machine.Call{Name: g.name, Argument: argument}).Encode()
+	return to.Restore(&saved)
 }
 
-var words = []string{"a", "b", "c", "a", "b", "c", "", "é\"\n"}
+// isRejected tries a call on a copy of m. A call that panics is not rejected, so that it gets into the log.
+func (c *calls[S]) isRejected(trial *machine.Machine[S], m *observed[S], call *machine.Call) (rejected bool) {
+	defer func() { _ = recover() }()
+	var reply []byte
+	if c.definition.Ops[call.Name].Read {
+		reply = trial.Query(call.Encode(), nil)
+	} else {
+		reply = trial.Apply(m.index+1, m.time, call.Encode(), nil)
+	}
+	_, rejected = machine.RejectionOf(machine.Status(reply[0]), reply[1:])
+	return rejected
+}
 
-// depthMax ends recursive types.
-const depthMax = 4
-
-// fill sets v to a small random value.
-func fill(r *rand.Rand, v reflect.Value, depth int) {
-	switch k := v.Kind(); {
-	case !v.CanSet() && k != reflect.Struct || depth > depthMax:
-	case v.Type() == reflect.TypeFor[time.Duration]():
-		v.SetInt(int64(r.IntN(20)) * int64(100*time.Millisecond))
-	case v.Type() == reflect.TypeFor[time.Time]() && v.CanSet():
-		v.Set(reflect.ValueOf(time.Unix(1_700_000_000+int64(r.IntN(10)), 0).UTC()))
-	case k == reflect.Bool:
-		v.SetBool(r.IntN(2) == 0)
-	case v.CanInt():
-		v.SetInt(int64(number(r) - 1))
-	case v.CanUint():
-		v.SetUint(uint64(number(r)))
-	case v.CanFloat():
-		v.SetFloat(float64(number(r)-1) / 10)
-	case k == reflect.String:
-		v.SetString(words[r.IntN(len(words))])
-	case k == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
-		v.SetBytes(fmt.Append(nil, number(r))) // also valid as a json.RawMessage
-	case k == reflect.Slice || k == reflect.Array:
-		if n := r.IntN(4); k == reflect.Slice {
-			v.Set(reflect.MakeSlice(v.Type(), n, n))
+// draw returns a call of an operation, with an argument that a replica accepts if it finds one.
+func (c *calls[S]) draw(r *rand.Rand, m *observed[S], name string, known func() []sample) *machine.Call {
+	const triesMax = 50
+	op, past := c.definition.Ops[name], Past{m.past, c.unmarshal}
+	var f *filler
+	for tries := 1; ; tries++ {
+		if tries%5 == 1 { // Awkward arguments are refused more often, so a style gets several tries.
+			f = newFiller(r, name, known, c.service.Codec == nil)
 		}
-		for i := range v.Len() {
-			fill(r, v.Index(i), depth+1)
+		value, spaced := reflect.New(op.Argument).Interface(), false
+		if g, ok := c.own[name]; ok {
+			value = g.draw(r, m.State, past)
+		} else if tries < triesMax {
+			value, spaced = f.argument(op.Argument), f.style == awkward && f.json && r.IntN(4) == 0
 		}
-	case k == reflect.Map:
-		v.Set(reflect.MakeMap(v.Type()))
-		for range r.IntN(4) {
-			key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-			fill(r, key, depth+1)
-			fill(r, value, depth+1)
-			v.SetMapIndex(key, value)
+		argument, err := c.marshal(value)
+		if text := new(bytes.Buffer); spaced && json.Indent(text, argument, "", "") == nil { // as a person would type it
+			argument = bytes.ReplaceAll(text.Bytes(), []byte("\n"), []byte(" "))
 		}
-	case k == reflect.Pointer && r.IntN(4) > 0:
-		v.Set(reflect.New(v.Type().Elem()))
-		fill(r, v.Elem(), depth+1)
-	case k == reflect.Struct:
-		for i := range v.NumField() {
-			fill(r, v.Field(i), depth+1)
+		if err == nil && (tries == triesMax || len(argument) <= machine.BytesMax && op.Check(argument) == nil) {
+			return &machine.Call{Name: name, Argument: argument}
+		} else if tries == triesMax {
+			panic(fmt.Sprintf("servicetest: an argument of %s cannot be encoded; set Options.Arguments: %v", name, err))
 		}
 	}
 }
 
-// number is mostly tiny, and otherwise large enough to hit an ID that a command has taken from its index.
-func number(r *rand.Rand) int {
-	if r.IntN(3) == 0 {
-		return r.IntN(100)
-	}
-	return r.IntN(6)
+// marshal survives the methods of a type that do not expect a random value. No client could send such a value.
+func (c *calls[S]) marshal(value any) (data []byte, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	return c.definition.Marshal(value)
 }

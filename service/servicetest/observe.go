@@ -1,6 +1,10 @@
 package servicetest
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -25,9 +29,18 @@ type outcomes struct {
 
 const kindsMax = 8
 
-// reject counts an error. Its kind is the text before any colon, without the numbers.
-func (o *outcomes) reject(message []byte) {
-	kind, _, _ := strings.Cut(numbers.ReplaceAllString(string(message), "N"), ": ")
+// count counts a call. The kind of an error is its code, or its text before any colon, without the numbers.
+func (o *outcomes) count(status machine.Status, result []byte) {
+	if o.all.Add(1); status == machine.OK {
+		o.succeeded.Add(1)
+		return
+	}
+	r, rejected := machine.RejectionOf(status, result)
+	if !rejected {
+		r.Message = cmp.Or(string(result), "the argument cannot be decoded")
+	}
+	kind, _, _ := strings.Cut(numbers.ReplaceAllString(r.Message, "N"), ": ")
+	kind = cmp.Or(r.Reason, kind)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.rejections[kind] == 0 && len(o.rejections) >= kindsMax {
@@ -36,7 +49,7 @@ func (o *outcomes) reject(message []byte) {
 	o.rejections[kind]++
 }
 
-var numbers = regexp.MustCompile(`\d+`)
+var numbers = regexp.MustCompile(`-?\d+`)
 
 // newTally logs the counts when the test and its parallel subtests have ended.
 func newTally[S any](t *testing.T, c *calls[S]) tally {
@@ -59,36 +72,110 @@ func newTally[S any](t *testing.T, c *calls[S]) tally {
 	return counts
 }
 
-// observed is a machine that notices a command which changes the state and then returns an error.
+// observed is a machine that remembers its commands for the generators, and notices the mistakes of a service.
 type observed[S any] struct {
 	*machine.Machine[S]
-	mistake error
+	applied     int
+	index, time uint64 // of the last command
+	past        []success
+	mistake     error
+	// alone is set if there is no server. A reply then ends with the events of its command, so that those are compared.
+	alone bool
+	// rewrite, if not nil, is applied to replies.
+	rewrite *strings.Replacer
+	// after, if not nil, is called after each command.
+	after func()
 }
 
-func observe[S any](m *machine.Machine[S], counts tally) *observed[S] {
-	o, definition := &observed[S]{Machine: m}, *m.Definition
-	m.Definition, definition.Ops = &definition, maps.Clone(definition.Ops)
+// observe wraps the machine of a server.
+func observe[S any](m *machine.Machine[S]) *observed[S] {
+	o := &observed[S]{Machine: m}
+	o.intercept(func(name string, op *machine.Op[S], run func() (machine.Status, []byte), argument []byte) {
+		if status, result := run(); status == machine.OK && !op.Read {
+			o.past = append(o.past, success{name, bytes.Clone(argument), result})
+		}
+	})
+	return o
+}
+
+// observeAlone wraps a machine that has no server, and gives it what a server would.
+func observeAlone[S any](m *machine.Machine[S]) *observed[S] {
+	m.StartRevised()
+	o := observe(m)
+	o.alone = true
+	return o
+}
+
+// intercept has around run each operation.
+func (o *observed[S]) intercept(around func(name string, op *machine.Op[S], run func() (machine.Status, []byte), argument []byte)) {
+	definition := *o.Definition
+	o.Definition, definition.Ops = &definition, maps.Clone(definition.Ops)
 	for name, plain := range definition.Ops {
 		op := *plain
-		op.Run = func(state *S, e machine.Entry, argument []byte) (machine.Status, []byte) {
-			var before uint64
-			if !op.Read {
-				before = m.Digest()
-			}
-			status, result := plain.Run(state, e, argument)
-			r, rejected := machine.RejectionOf(status, result)
-			if counts[name].all.Add(1); status == machine.OK {
-				counts[name].succeeded.Add(1)
-			} else if rejected {
-				counts[name].reject([]byte(r.Message))
-			}
-			if rejected && !op.Read && m.Digest() != before {
-				o.mistake = fmt.Errorf("%s has changed the state and then returned the error %q; validate before changing anything",
-					name, r.Message)
-			}
+		op.Run = func(state *S, e machine.Entry, argument []byte) (status machine.Status, result []byte) {
+			around(name, plain, func() (machine.Status, []byte) {
+				status, result = plain.Run(state, e, argument)
+				return status, result
+			}, argument)
 			return status, result
 		}
 		definition.Ops[name] = &op
 	}
+}
+
+// judged makes o count its calls, and notice a command that changes the state and then returns an error.
+func (o *observed[S]) judged(counts tally) *observed[S] {
+	o.intercept(func(name string, op *machine.Op[S], run func() (machine.Status, []byte), _ []byte) {
+		var before uint64
+		if !op.Read {
+			before = o.Digest()
+		}
+		status, result := run()
+		counts[name].count(status, result)
+		if r, rejected := machine.RejectionOf(status, result); rejected && !op.Read && o.Digest() != before {
+			o.mistake = fmt.Errorf("%s has changed the state and then returned the error %q; validate before changing anything",
+				name, r.Message)
+		}
+	})
 	return o
+}
+
+// emits separates a reply from its events, which are a JSON object with an array for each stream.
+const emits = " ⇒ "
+
+// Apply implements replica.StateMachine.
+func (o *observed[S]) Apply(index, time uint64, command, reply []byte) []byte {
+	reply = o.Machine.Apply(index, time, command, reply)
+	o.index, o.time = index, time
+	if o.applied++; o.Stalled {
+		o.mistake = errors.New(machine.StalledTimer)
+	}
+	events := map[string][]json.RawMessage{}
+	for _, e := range o.Emitted() {
+		if e.Err != nil {
+			o.mistake = fmt.Errorf("an event of the stream %s cannot be encoded: %w", e.Stream, e.Err)
+		} else if o.alone {
+			events[e.Stream] = append(events[e.Stream], e.Data)
+		}
+	}
+	if len(events) > 0 {
+		text, _ := json.Marshal(events) // They are valid JSON.
+		reply = append(append(reply, emits...), text...)
+	}
+	if o.after != nil {
+		o.after()
+	}
+	return o.rewritten(reply)
+}
+
+// Query implements replica.StateMachine.
+func (o *observed[S]) Query(query, reply []byte) []byte {
+	return o.rewritten(o.Machine.Query(query, reply))
+}
+
+func (o *observed[S]) rewritten(reply []byte) []byte {
+	if o.rewrite == nil {
+		return reply
+	}
+	return []byte(o.rewrite.Replace(string(reply)))
 }

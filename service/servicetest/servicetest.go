@@ -9,13 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
@@ -32,13 +29,17 @@ type Options[S any] struct {
 	// Seeds is the number of seeds in each simulation. Zero means what package simtest chooses for replicas alone, and
 	// 5 for the whole server.
 	Seeds int
-	// Arguments replaces the random arguments of some operations. By default they are drawn by reflection, from a few
-	// short strings and small numbers, so that commands often meet.
+	// Arguments replaces the random arguments of some operations. By default they are drawn by reflection. Most have
+	// small values, or values from the state and from recent results, so that commands meet and find their IDs. One in
+	// four is awkward: it has extreme numbers, odd strings or times, or empty, wide or deep structures.
 	Arguments []Generator
 	// Invariant, if not nil, returns an error if a state is invalid. It is called after each command.
 	Invariant func(*S) error
 	// Ignore lists the fields of S that are not replicated, such as caches; see simtest.Spec.
 	Ignore []string
+	// State, if not nil, returns what to compare instead of the S, for data that reflection cannot reach; see
+	// simtest.Spec. Without it, only the Digest of a service.Durable is compared.
+	State func(*S) any
 }
 
 // Simulate tests a service under faults, in both simulations.
@@ -48,24 +49,27 @@ type Options[S any] struct {
 //
 // The other subtests run the state in [simtest.Machine], in parallel and after Simulate has returned. They find commands
 // that are not deterministic, queries and rejected commands that change the state, and snapshots that lose something.
-// They log how often each operation has succeeded.
+// Commands get dates and random numbers from the seed, and their events are compared like replies. The test logs how
+// much state it has compared, and how often each operation has succeeded.
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
-	calls := callsOf(t, s, o.Arguments)
-	t.Run("server", func(t *testing.T) { servertest.Simulate(t, cmp.Or(o.Seeds, 5), serverOf(t, s, &o, calls)) })
-	simulateReplicas(t, s, &o, calls) // not in a subtest, where simtest would not find the caller's package
+	calls := callsOf(t, s, &o)
+	t.Run("server", func(t *testing.T) { servertest.Simulate(t, cmp.Or(o.Seeds, 5), serverOf(t, calls)) })
+	simulateReplicas(t, calls) // not in a subtest, where simtest would not find the caller's package
 }
 
-func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) {
-	tally := newTally(t, calls)
+// snapshotAdvice is the cause of a wrong default snapshot, unless that is aliased pointers.
+const snapshotAdvice = `The default snapshot keeps all plain data. It leaves out the fields that are tagged json:"-", ` +
+	"and whatever a type's own MarshalJSON or MarshalText drops. Make the value plain data, or implement service.Snapshotter."
+
+func simulateReplicas[S any](t *testing.T, calls *calls[S]) {
+	s, o, tally := calls.service, calls.options, newTally(t, calls)
 	spec := simtest.Spec[*observed[S]]{
-		Command: calls.commandOrUpgrade, Describe: machine.Describe, Ignore: append([]string{"entryScope"}, o.Ignore...),
+		NextCommand: func(r *rand.Rand, m *observed[S], _ []simtest.Exchange) []byte { return calls.commandOrUpgrade(r, m) },
+		Describe:    machine.Describe, Ignore: o.Ignore,
 		State:  func(m *observed[S]) any { return m.State },
 		Config: simtest.Config{Seeds: uint64(o.Seeds)},
 		Invariant: func(m *observed[S]) error {
-			if m.Stalled {
-				return errors.New(machine.StalledTimer)
-			}
 			if m.mistake != nil || o.Invariant == nil {
 				return m.mistake
 			}
@@ -73,60 +77,102 @@ func simulateReplicas[S any](t *testing.T, s *service.Service[S], o *Options[S],
 		},
 	}
 	if s.Open == nil {
-		spec.New = func() *observed[S] { return observe(mustOpen(t, s), tally) }
+		spec.New = func() *observed[S] { return observeAlone(mustOpen(t, s)).judged(tally) }
 	} else {
 		spec.Open = func(dir string) (*observed[S], error) {
 			m, err := open(s, dir)
 			if err != nil {
 				return nil, err
 			}
-			return observe(m, tally), nil
+			return observeAlone(m).judged(tally), nil
 		}
+	}
+	if o.State != nil {
+		spec.State = func(m *observed[S]) any { return o.State(m.State) }
+	} else if s.Open != nil {
 		spec.State = func(m *observed[S]) any { return m.Digest() }
+		t.Log("not compared: the contents of the state, which is on disk, but only its Digest; set Options.State to read them")
 	}
 	if len(calls.queries) > 0 {
-		spec.Query = calls.query
+		spec.NextQuery = func(r *rand.Rand, m *observed[S], _ []simtest.Exchange) []byte { return calls.query(r, m) }
 	}
-	simtest.Adapted(t, spec, simtest.Adapter[*observed[S]]{SnapshotHeader: machine.EmptyHeaderBytes,
-		Wrap: func(m *observed[S]) simtest.StateMachine { return m }})
+	adapter := simtest.Adapter[*observed[S]]{Wrap: func(m *observed[S]) simtest.StateMachine { return m },
+		SnapshotBody: machine.StateIn}
+	if _, own := any(new(S)).(service.Snapshotter); !own {
+		adapter.SnapshotAdvice = snapshotAdvice
+	}
+	simtest.Adapted(t, spec, adapter)
 }
 
-// checked is a machine that checks an invariant after each command.
-type checked[S any] struct {
-	*machine.Machine[S]
-	check func(*S)
-}
-
-func (c checked[S]) Apply(index, time uint64, command, reply []byte) []byte {
-	reply = c.Machine.Apply(index, time, command, reply)
-	c.check(c.State)
-	return reply
-}
-
-func (o *Options[S]) checking(t *testing.T, s *service.Service[S]) func() replica.StateMachine {
+// checker returns a function that fails the test when the invariant is first broken.
+func (o *Options[S]) checker(t *testing.T) func(*S) {
 	var report sync.Once
-	return func() replica.StateMachine {
+	return func(state *S) {
 		if o.Invariant == nil {
-			return mustOpen(t, s)
+			return
 		}
-		return checked[S]{mustOpen(t, s), func(state *S) {
-			if err := o.Invariant(state); err != nil {
-				report.Do(func() { t.Errorf("the invariant is broken: %v", err) })
-			}
-		}}
+		if err := o.Invariant(state); err != nil {
+			report.Do(func() { t.Errorf("the invariant is broken: %v", err) })
+		}
 	}
 }
 
-func serverOf[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *calls[S]) servertest.Service {
+// A stock holds requests for the clients of the whole server. A state may only be read between its commands, so the
+// replicas draw the requests in advance.
+type stock[S any] struct {
+	calls *calls[S]
+
+	mu       sync.Mutex
+	requests [8]request
+	taken    int // since the last refill
+	random   *rand.Rand
+}
+
+type request struct {
+	input []byte
+	read  bool
+}
+
+// refill replaces the requests that have been taken, or all of them.
+func (s *stock[S]) refill(m *observed[S], all bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if all {
+		s.taken = len(s.requests)
+	}
+	for i := range min(s.taken, len(s.requests)) {
+		names, read := s.calls.commands, len(s.calls.queries) > 0 && s.random.IntN(3) == 0
+		if read {
+			names = s.calls.queries
+		}
+		s.requests[i] = request{s.calls.call(s.random, m, names).Encode(), read}
+	}
+	s.taken = 0
+}
+
+// take returns a request. While no replica applies a command, the same ones are repeated.
+func (s *stock[S]) take(r *rand.Rand) (input []byte, read bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.requests[s.taken%len(s.requests)]
+	s.taken, s.random = s.taken+1, rand.New(rand.NewPCG(r.Uint64(), 0))
+	return bytes.Clone(q.input), q.read
+}
+
+func serverOf[S any](t *testing.T, calls *calls[S]) servertest.Service {
+	check, requests := calls.options.checker(t), &stock[S]{calls: calls, random: rand.New(rand.NewPCG(1, 1))}
 	return servertest.Service{
-		New:   o.checking(t, s),
-		Close: func(m replica.StateMachine) { _ = m.(io.Closer).Close() }, // its directory is not used again
-		Request: func(r *rand.Rand) ([]byte, bool) {
-			if len(calls.queries) > 0 && r.IntN(3) == 0 {
-				return calls.query(r), true
+		New: func() replica.StateMachine {
+			m := observe(mustOpen(t, calls.service))
+			m.after = func() {
+				check(m.State)
+				requests.refill(m, false)
 			}
-			return calls.command(r), false
+			requests.refill(m, true)
+			return m
 		},
+		Close:   func(m replica.StateMachine) { _ = m.(io.Closer).Close() }, // its directory is not used again
+		Request: requests.take,
 		Serve: func(ctx context.Context, running *server.Server, l net.Listener) {
 			if err := calls.definition.Serve(ctx, running, l); err != nil {
 				t.Error(err)
@@ -143,57 +189,6 @@ func serverOf[S any](t *testing.T, s *service.Service[S], o *Options[S], calls *
 			return result, err
 		},
 	}
-}
-
-// Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
-// [simtest.Upgrade]. next must have a higher Version. Clients call all its operations that a replica would accept.
-func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.Service[S], o Options[S]) {
-	t.Helper()
-	callsOf(t, old, nil)
-	calls := callsOf(t, next, o.Arguments)
-	if err := checkSuccessor(mustOpen(t, old), mustOpen(t, next), calls.command); err != nil {
-		t.Fatal(err)
-	}
-	spec := simtest.UpgradeSpec{
-		Old: func() replica.StateMachine { return mustOpen(t, old) }, New: o.checking(t, next),
-		Command:  calls.commandAt,
-		Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
-	}
-	if len(calls.queries) > 0 {
-		spec.Query = func(r *rand.Rand, _ uint32) []byte { return calls.query(r) }
-	}
-	simtest.Upgrade(t, spec)
-}
-
-// checkSuccessor checks that next has the commands of old and reads its snapshots, which a few seeds may not show. It
-// closes both.
-func checkSuccessor[Old, S any](old *machine.Machine[Old], next *machine.Machine[S], command func(*rand.Rand) []byte) (err error) {
-	defer func() { err = errors.Join(err, old.Close(), next.Close()) }()
-	for _, name := range slices.Sorted(maps.Keys(old.Definition.Ops)) {
-		if op := next.Definition.Ops[name]; !old.Definition.Ops[name].Read && (op == nil || op.Read) {
-			return fmt.Errorf("the new build lacks the command %q, which logs may contain", name)
-		}
-	}
-	old.Apply(1, 0, old.UpgradeCommand(old.Supported, 1), nil)
-	r := rand.New(rand.NewPCG(1, 1))
-	for index := uint64(2); index < 100; index++ {
-		if old.Apply(index, 0, command(r), nil); index%10 != 0 {
-			continue
-		}
-		var saved bytes.Buffer
-		snapshot := old.Snapshot()
-		_, err := snapshot.WriteTo(&saved)
-		if c, ok := snapshot.(io.Closer); ok {
-			err = errors.Join(err, c.Close())
-		}
-		if err != nil {
-			return err
-		}
-		if err := cmp.Or(next.Restore(&saved), next.Sync()); err != nil {
-			return fmt.Errorf("the new build cannot restore the old build's snapshot: %w", err)
-		}
-	}
-	return nil
 }
 
 // Start starts three replicas of a service in this process, without TLS or a token. It returns a client, and the
@@ -238,7 +233,7 @@ func open[S any](s *service.Service[S], dir string) (*machine.Machine[S], error)
 		return nil, err
 	}
 	m := opened.(*machine.Machine[S])
-	m.Founded = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC) // until a real replica stamps an entry
+	m.Founded = founded // until a real replica stamps an entry
 	return m, nil
 }
 

@@ -1,9 +1,11 @@
 package servicetest
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service"
 )
@@ -17,10 +19,14 @@ func counter[S any](version uint32, command string, field func(*S) *int) *servic
 	return s
 }
 
+func buildsOf[Old, S any](t *testing.T, old *service.Service[Old], next *service.Service[S]) builds[Old, S] {
+	return builds[Old, S]{callsOf(t, old, &Options[Old]{}), callsOf(t, next, &Options[S]{})}
+}
+
 func expectSuccessor[S any](t *testing.T, command string, field func(*S) *int, want string) {
 	t.Helper()
 	old, next := counter(1, "add", func(s *struct{ Count int }) *int { return &s.Count }), counter(2, command, field)
-	err := checkSuccessor(mustOpen(t, old), mustOpen(t, next), callsOf(t, next, nil).command)
+	err := buildsOf(t, old, next).checkSuccessor(t)
 	if !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("%v, want %s", err, want)
 	}
@@ -32,7 +38,7 @@ func TestRenamesAreFound(t *testing.T) {
 	}
 	expectSuccessor(t, "add", func(s *tagged) *int { return &s.Total }, "<nil>")
 	expectSuccessor(t, "increment", func(s *tagged) *int { return &s.Total }, `lacks the command "add"`)
-	expectSuccessor(t, "add", func(s *struct{ Total int }) *int { return &s.Total }, `unknown field "Count"`)
+	expectSuccessor(t, "add", func(s *struct{ Total int }) *int { return &s.Total }, `field "Count"`)
 }
 
 // A correct upgrade passes also if the old build is not the first, and so begins below its own version.
@@ -44,4 +50,138 @@ func TestSecondUpgrade(t *testing.T) {
 		return to, nil
 	}).Since(3)
 	Upgrade(t, counter(2, "add", self), next, Options[int]{Seeds: 5})
+}
+
+// The first build of a service of notes.
+type (
+	notes struct {
+		Notes map[string]note
+		Edits int // is retired by the next build
+	}
+	note struct{ Key, Text string }
+)
+
+var errNoNote = errors.New("no such note")
+
+func firstNotes() *service.Service[notes] {
+	s := &service.Service[notes]{Name: "notes", New: func() *notes { return &notes{Notes: map[string]note{}} },
+		Errors: map[string]error{"no_note": errNoNote}}
+	written := service.Events[note](s, "written")
+	service.Command(s, "put", func(s *notes, e service.Entry, n note) (note, error) {
+		if n.Key == "" {
+			return n, errors.New("no key")
+		}
+		s.Notes[n.Key], s.Edits = n, s.Edits+1
+		written.Emit(e, n)
+		return n, nil
+	})
+	service.Command(s, "clear", func(s *notes, _ service.Entry, _ struct{}) (bool, error) {
+		clear(s.Notes)
+		return true, nil
+	})
+	service.Query(s, "get", func(s *notes, a struct{ Key string }) (note, error) {
+		if n, ok := s.Notes[a.Key]; ok {
+			return n, nil
+		}
+		return note{}, errNoNote
+	})
+	service.Query(s, "edits", func(s *notes, _ struct{}) (int, error) { return s.Edits, nil })
+	return s
+}
+
+// The next build makes every change that the manual allows.
+type (
+	taggedNotes struct {
+		Pinned map[string]bool
+		Since  time.Time
+		Trash  map[string]taggedNote
+		All    map[string]taggedNote `json:"Notes"`
+		Edits  int
+	}
+	taggedNote struct {
+		Tag   string
+		Links []string
+		Body  string `json:"Text"`
+		Key   string
+	}
+	lookup struct {
+		Key   string
+		Brief bool
+	}
+)
+
+func (s *taggedNotes) Upgrade(e service.Entry) {
+	s.Pinned, s.Since, s.Edits = map[string]bool{}, e.Date, 0
+}
+
+func nextNotes(version uint32, mistake string) *service.Service[taggedNotes] {
+	errKey, errMissing, code := errors.New("a note needs a key"), errors.New("the note does not exist"), "no_note"
+	if mistake == "code" {
+		code = "missing"
+	}
+	s := &service.Service[taggedNotes]{Name: "notes", Version: version, Errors: map[string]error{code: errMissing, "no_key": errKey},
+		New: func() *taggedNotes { return &taggedNotes{All: map[string]taggedNote{}, Trash: map[string]taggedNote{}} }}
+	written, keys := service.Events[taggedNote](s, "written"), service.Events[string](s, "keys")
+	service.Command(s, "put", func(s *taggedNotes, e service.Entry, n taggedNote) (taggedNote, error) {
+		if n.Key == "" || n.Tag == "a" && (e.Version >= 2 || mistake == "early") {
+			return n, errKey
+		}
+		if e.Version < 2 {
+			n.Tag, n.Links, s.Edits = "", []string{}, s.Edits+1
+		}
+		s.All[n.Key] = n
+		if keys.Emit(e, n.Key); mistake != "silent" {
+			written.Emit(e, n)
+		}
+		return n, nil
+	})
+	service.Command(s, "clear", func(s *taggedNotes, e service.Entry, _ struct{}) (bool, error) {
+		if e.Version >= 2 {
+			return false, errors.New("clear has been removed")
+		}
+		if mistake != "effect" {
+			clear(s.All)
+		}
+		return true, nil
+	})
+	if version > 1 {
+		pin := service.Command(s, "pin", func(s *taggedNotes, _ service.Entry, key string) (bool, error) {
+			s.Pinned[key] = true
+			return true, nil
+		})
+		if mistake != "since" {
+			pin.Since(2)
+		}
+	}
+	service.Query(s, "get", func(s *taggedNotes, a lookup) (taggedNote, error) {
+		n, ok := s.All[a.Key]
+		if !ok {
+			return n, errMissing
+		} else if a.Brief {
+			n.Body = ""
+		}
+		return n, nil
+	})
+	service.Query(s, "count", func(s *taggedNotes, _ struct{}) (int, error) { return len(s.All), nil })
+	return s
+}
+
+func TestAllowedChanges(t *testing.T) {
+	Upgrade(t, firstNotes(), nextNotes(2, mistake), Options[taggedNotes]{Seeds: 4})
+}
+
+func TestAllowedChangesWithoutAVersion(t *testing.T) {
+	Upgrade(t, firstNotes(), nextNotes(1, ""), Options[taggedNotes]{Seeds: 2})
+}
+
+func TestForbiddenChanges(t *testing.T) {
+	for mistake, want := range map[string]string{
+		"since":  `lacks the command "pin".*Since\(2\)`,
+		"early":  `(?s)Builds Agree.*the old build replies.*no_key`,
+		"effect": `(?s)Builds Agree.*to the query get|Readable Snapshots|Same As Reference`,
+		"silent": `(?s)Builds Agree.*written`,
+		"code":   `(?s)Builds Agree.*Emissing`,
+	} {
+		fails(t, "TestAllowedChanges", mistake, want)
+	}
 }

@@ -29,10 +29,8 @@ const (
 	hashOfHistoryless = hashOfExact + 1 // see Machine.historyless
 	hashOffset        = len(snapshotMagic) + 4
 	prefixBytes       = hashOffset + 8
-	// EmptyHeaderBytes is what precedes the state in a snapshot without sessions.
-	EmptyHeaderBytes = prefixBytes + 4
-	headerBytesMax   = sessionBytesMax + BytesMax + 64*(sessionsMax+1) + sectionBytesMax
-	sectionBytesMax  = 32 << 20
+	headerBytesMax    = sessionBytesMax + BytesMax + 64*(sessionsMax+1) + sectionBytesMax
+	sectionBytesMax   = 32 << 20
 )
 
 // section is a part of the replicated state that exists from revision 1 on.
@@ -42,6 +40,14 @@ type section interface {
 	// restore replaces the section, or resets it if b is empty. It must not retain b.
 	restore(b []byte) error
 	digest() uint64
+}
+
+// StateIn returns the state's part of a snapshot that Snapshot has written, or has begun to write.
+func StateIn(snapshot []byte) []byte {
+	if len(snapshot) < prefixBytes {
+		return nil
+	}
+	return snapshot[min(prefixBytes+int(binary.LittleEndian.Uint32(snapshot[len(snapshotMagic):])), len(snapshot)):]
 }
 
 // header is the part of the replicated state that the service does not see.

@@ -143,8 +143,10 @@ func (x *explainer) blameAlias() bool {
 		return false
 	}
 	within := func(field, outer string) bool { return outer == "" || strings.HasPrefix(field+".", outer+".") }
+	// Equal states reply differently if a call compares pointers. A snapshot of the user's has likelier mistakes.
+	identity := len(x.differences) == 0 && x.subject.SnapshotAdvice != ""
 	for _, x.alias = range x.separated {
-		if len(x.differences) == 0 || slices.ContainsFunc(x.differences, func(d deep.Difference) bool {
+		if identity || slices.ContainsFunc(x.differences, func(d deep.Difference) bool {
 			return within(d.Field, x.alias[0]) || within(d.Field, x.alias[1])
 		}) {
 			return true

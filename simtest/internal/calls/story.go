@@ -102,11 +102,14 @@ func (r *Run) entryText(e *core.Entry) string {
 
 // snapshotText shows what the user's code has written if that is text, or if the bytes are likely to be the bug.
 func (r *Run) snapshotText(s *snapshot, suspect bool) string {
-	own := s.bytes[min(r.subject.SnapshotHeader, len(s.bytes)):]
+	own := s.bytes
+	if r.subject.SnapshotBody != nil {
+		own = r.subject.SnapshotBody(own)
+	}
 	if json.Valid(own) { // An encoder's final newline would make Quote escape every quotation mark.
 		own = bytes.TrimSpace(own)
 	}
-	if suspect && len(own) <= quotedBytesMax || utf8.Valid(own) && !bytes.ContainsFunc(own, isBinary) {
+	if suspect && r.subject.SnapshotAdvice == "" && len(own) <= quotedBytesMax || utf8.Valid(own) && !bytes.ContainsFunc(own, isBinary) {
 		return Quote(own)
 	}
 	return fmt.Sprintf("%d bytes.", len(own))

@@ -48,8 +48,8 @@ type Subject struct {
 	Open  func(dir string) (Instance, error)
 	Files bool
 	Names Names
-	// SnapshotHeader is the number of bytes that an adapter writes before the user's snapshot.
-	SnapshotHeader int
+	// SnapshotBody, if not nil, returns the user's part of a snapshot that an adapter has written.
+	SnapshotBody func([]byte) []byte
 	// SnapshotAdvice, if not empty, says that the adapter makes the snapshots, and what they cannot keep.
 	SnapshotAdvice string
 	// ByDigest makes Machine's Digest method the only judge of whether states are equal. Reflection then only explains.

@@ -1,0 +1,172 @@
+package servicetest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/service"
+	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
+	"github.com/seaworthy-raft/seaworthy/simtest"
+)
+
+// Upgrade tests a rolling upgrade from one build of a service to the next, with rollbacks and under faults; see
+// [simtest.Upgrade]. next must have the same Version or a higher one. Clients call all its operations that a replica
+// would accept.
+//
+// Until the version rises, the builds must look alike to a client of the old one. So next may add queries, streams,
+// codes of errors, and fields in results, in events and in the arguments of queries. It may also reword errors.
+func Upgrade[Old, S any](t *testing.T, old *service.Service[Old], next *service.Service[S], o Options[S]) {
+	t.Helper()
+	b := builds[Old, S]{callsOf(t, old, &Options[Old]{}), callsOf(t, next, &o)}
+	if err := b.checkSuccessor(t); err != nil {
+		t.Fatal(err)
+	}
+	simtest.Upgrade(t, b.spec(t))
+}
+
+// builds are the two sides of an upgrade.
+type builds[Old, S any] struct {
+	old  *calls[Old]
+	next *calls[S]
+}
+
+func (b builds[Old, S]) spec(t *testing.T) simtest.UpgradeSpec {
+	o, check := b.next.options, b.next.options.checker(t)
+	spec := simtest.UpgradeSpec{
+		Old: func() replica.StateMachine { return nullForEmpty(observeAlone(mustOpen(t, b.old.service)), b.old) },
+		New: func() replica.StateMachine {
+			m := observeAlone(mustOpen(t, b.next.service))
+			m.after = func() { check(m.State) }
+			return nullForEmpty(m, b.next)
+		},
+		NextCommand: b.command, Agree: b.agree, Describe: machine.Describe, Config: simtest.Config{Seeds: uint64(o.Seeds)},
+	}
+	if len(b.next.queries) > 0 {
+		spec.NextQuery = b.query
+	}
+	return spec
+}
+
+// nullForEmpty makes m write null for each empty array and object in its replies. A new field that is empty becomes nil
+// in a snapshot of the old build, and the digest does not tell the two apart either.
+func nullForEmpty[S any](m *observed[S], c *calls[S]) *observed[S] {
+	if c.service.Codec == nil {
+		m.rewrite = strings.NewReplacer("[]", "null", "{}", "null")
+	}
+	return m
+}
+
+// command only advances the time in place of a command that a replica would not propose at the version in effect.
+func (b builds[Old, S]) command(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
+	m := reference.(*observed[S])
+	command := b.next.command(r, m)
+	version, _ := m.Versions()
+	if call, _ := machine.DecodeCall(command); b.next.definition.Ops[call.Name].Since > version {
+		return machine.TimerCommand
+	}
+	return command
+}
+
+// query often leaves out the fields that the old build would refuse, so that both builds answer.
+func (b builds[Old, S]) query(r *rand.Rand, reference replica.StateMachine, _ []simtest.Exchange) []byte {
+	call := b.next.call(r, reference.(*observed[S]), b.next.queries)
+	if op := b.old.definition.Ops[call.Name]; op != nil && op.Check(call.Argument) != nil && r.IntN(4) > 0 {
+		if narrow, ok := b.narrow(call.Argument, op.Argument); ok {
+			call.Argument = narrow
+		}
+	}
+	return call.Encode()
+}
+
+// narrow returns what remains of an encoded value when the old build decodes it as a t.
+func (b builds[Old, S]) narrow(data []byte, t reflect.Type) (narrow []byte, ok bool) {
+	v := reflect.New(t).Interface()
+	if b.old.unmarshal(data, v) != nil {
+		return nil, false
+	}
+	narrow, err := b.old.marshal(v)
+	return narrow, err == nil
+}
+
+// agree reports whether two different replies mean the same to a client of the old build.
+func (b builds[Old, S]) agree(input, older, newer []byte) bool {
+	call, _ := machine.DecodeCall(input)
+	op, next := b.old.definition.Ops[call.Name], b.next.definition.Ops[call.Name]
+	if next != nil && next.Read && (op == nil || op.Check(call.Argument) != nil) {
+		return true // An old replica refuses the query without running it.
+	}
+	older, olderEvents, _ := bytes.Cut(older, []byte(emits))
+	newer, newerEvents, _ := bytes.Cut(newer, []byte(emits))
+	if !reflect.DeepEqual(b.events(olderEvents), b.events(newerEvents)) {
+		return false
+	}
+	status, newStatus := machine.Status(older[0]), machine.Status(newer[0])
+	if was, rejected := machine.RejectionOf(status, older[1:]); rejected {
+		is, rejected := machine.RejectionOf(newStatus, newer[1:])
+		return rejected && (was.Reason == "" || was.Reason == is.Reason)
+	}
+	if status == machine.OK && newStatus == machine.OK && op != nil {
+		was, ok := b.narrow(older[1:], op.Result)
+		if is, alike := b.narrow(newer[1:], op.Result); ok && alike && bytes.Equal(was, is) {
+			return true
+		}
+	}
+	return bytes.Equal(older, newer) || status == machine.BadResult && newStatus == machine.BadResult
+}
+
+// events decodes the events of a reply as a client of the old build would.
+func (b builds[Old, S]) events(text []byte) map[string]any {
+	var all map[string]json.RawMessage
+	_ = json.Unmarshal(text, &all) // Without events, there is no text.
+	seen := map[string]any{}
+	for stream, t := range b.old.definition.Streams {
+		events := reflect.New(reflect.SliceOf(t)).Interface()
+		if seen[stream] = events; json.Unmarshal(all[stream], events) != nil {
+			seen[stream] = string(all[stream])
+		}
+	}
+	return seen
+}
+
+// checkSuccessor checks that the builds have the same commands and that the new one reads the old one's snapshots, which
+// a few seeds may not show.
+func (b builds[Old, S]) checkSuccessor(t *testing.T) (err error) {
+	was, is := b.old.definition, b.next.definition
+	if is.Version < was.Version {
+		return fmt.Errorf("the new build has Version %d, and the old one %d", is.Version, was.Version)
+	}
+	for _, name := range b.old.commands {
+		if !slices.Contains(b.next.commands, name) {
+			return fmt.Errorf("the new build lacks the command %q, which logs may contain", name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(is.Ops)) {
+		if op := is.Ops[name]; !op.Read && op.Since <= was.Version && !slices.Contains(b.old.commands, name) {
+			return fmt.Errorf("the old build lacks the command %q, so replicas would diverge; add it with Since(%d), and "+
+				"give the new build that Version", name, was.Version+1)
+		}
+	}
+	old, next := observeAlone(mustOpen(t, b.old.service)), observeAlone(mustOpen(t, b.next.service))
+	defer func() { err = errors.Join(err, old.Close(), next.Close()) }()
+	old.Apply(1, 0, old.UpgradeCommand(old.Supported, 1), nil)
+	r := rand.New(rand.NewPCG(1, 1))
+	for index := uint64(2); index < 100; index++ {
+		if old.Apply(index, 0, b.next.command(r, next), nil); index%10 != 0 {
+			continue
+		}
+		if err := cmp.Or(transplant(old, next), next.Sync()); err != nil {
+			return fmt.Errorf("the new build cannot restore the old build's snapshot: %w", err)
+		}
+	}
+	return nil
+}
