@@ -158,12 +158,20 @@ const drainTime = 5 * time.Second
 func (p *Process) shutdown() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
 	defer cancel()
-	for _, err := range []error{p.Replica.Resign(ctx), p.Drain(ctx)} {
+	for _, err := range []error{p.resign(ctx), p.Drain(ctx)} {
 		if err != nil && ctx.Err() == nil { // running out of time is not an error
 			return p.abort(err)
 		}
 	}
 	return p.Kill()
+}
+
+// resign lets a sole voter go on leading, because nobody else could answer the requests in flight.
+func (p *Process) resign(ctx context.Context) error {
+	if s, err := p.Replica.Status(ctx); err == nil && len(s.Configuration.Voters) == 1 && len(s.Configuration.Outgoing) == 0 {
+		return nil
+	}
+	return p.Replica.Resign(ctx)
 }
 
 // Drain stops accepting clients, and waits for their requests until ctx is done.
