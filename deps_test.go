@@ -127,7 +127,8 @@ internal/host/node, internal/host/failover, internal/host/secrets, internal/host
 server, internal/host/failover, internal/session < service/internal/machine < service
 core/digest, service/internal/stablejson < service/internal/exact < service/internal/machine
 internal/host/node, internal/resp < service/internal/redis < service
-internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue
+internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue, cmd/kvctl
+internal/host/openapi < service
 service, simtest, server/servertest < service/servicetest
 internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
 internal/verify/respclient < internal/verify/serversim, internal/verify/lockload, kvserver/internal/testkit, internal/cmd/apicheck

@@ -39,8 +39,8 @@ type signature struct {
 	check func(argument []byte) error
 }
 
-// execute makes one attempt at a call. On success, the Reply is the encoded result.
-func (r *Replica) execute(ctx context.Context, c *machine.Call, level server.Level, share *node.Share) (result server.Result, err error) {
+// attempt is execute without the metrics.
+func (r *Replica) attempt(ctx context.Context, c *machine.Call, level server.Level, share *node.Share) (result server.Result, err error) {
 	op, ok := r.ops[c.Name]
 	if !ok {
 		return result, node.NewError("not_found", fmt.Sprintf("there is no command or query %.64q, only %s", c.Name,

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -92,7 +91,7 @@ func ExampleNewClient_tls() {
 	c, err := service.NewClient(client.Config{
 		Addresses: []string{"127.0.0.1:8001", "127.0.0.1:8002", "127.0.0.1:8003"},
 		TLS:       &tls.Config{RootCAs: roots},
-		Token:     strings.TrimSpace(string(token)),
+		Token:     string(token),
 	})
 	if err != nil {
 		log.Fatal(err)

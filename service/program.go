@@ -193,7 +193,12 @@ func (i instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.
 		return daemon.Frontend{}, err
 	}
 	r.waiting.feed.Store(i.feed)
-	return daemon.Frontend{HTTP: r.admin, Redis: redis.New(r.node, r.dispatchRedis), Drain: r.drain, Stop: r.node.Close}, nil
+	clients := redis.New(r.node, r.dispatchRedis)
+	clients.Closed = r.redisClosed
+	return daemon.Frontend{HTTP: r.admin, Redis: clients, Drain: r.drain, Stop: func() {
+		r.drain()
+		r.node.Close()
+	}}, nil
 }
 
 // serve serves HTTP clients on l, without TLS or a token, until ctx is done.

@@ -243,3 +243,64 @@ func TestOwnCodec(t *testing.T) {
 		t.Errorf("%d, %v", sum, err)
 	}
 }
+
+// Handlers learn that a Redis connection has closed, and that the replica is stopping. They can still call the service.
+func TestHooks(t *testing.T) {
+	t.Parallel()
+	hooked, released := *Service, make(chan string, 4)
+	hooked.Setup = func(r *service.Replica) error {
+		r.HandleRedis("conn", func(ctx context.Context, _ []string) (any, error) { return r.RedisConn(ctx), nil })
+		r.OnRedisClose(func(context.Context, uint64) { panic("the next hook still runs") })
+		r.OnRedisClose(func(ctx context.Context, conn uint64) {
+			_, err := Pay.Call(ctx, r.Client(), Payment{"mint", "ada", 1})
+			released <- fmt.Sprint(conn, " ", err)
+		})
+		r.Handle("GET /forever", http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+			released <- fmt.Sprint("waiting on ", r.RedisConn(q.Context()))
+			<-r.Stopping()
+			_, err := Balance.Call(q.Context(), r.Client(), "ada")
+			fmt.Fprint(w, "stopping ", err)
+		}))
+		return nil
+	}
+	l := newLone(t)
+	stop := l.start(hooked.Run, "--log-level=error")
+	want := func(got, want string) {
+		t.Helper()
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	l.redis("CONN") // It has no token, so no handler sees it.
+	want(l.redis("AUTH "+token, "CONN", "CONN"), "+OK :1 :1")
+	want(<-released, "1 <nil>")
+
+	open := must(net.Dial("tcp", l.redisAt))
+	defer open.Close()
+	must(io.WriteString(open, "AUTH "+token+"\r\nCONN\r\n"))
+	must(io.ReadFull(open, make([]byte, len("+OK\r\n:2\r\n"))))
+	answer := make(chan string)
+	go func() { answer <- l.ask("GET /forever", "") }()
+	want(<-released, "waiting on 0")
+	stop()
+	want(<-answer, "200 stopping <nil>")
+	want(<-released, "2 <nil>")
+}
+
+func TestMetricsByOperation(t *testing.T) {
+	t.Parallel()
+	l := newLone(t)
+	l.start(House.Run)
+	for range 2 {
+		l.ask("POST /v1/call/place", `{"amount":1}`)
+	}
+	l.ask("POST /v1/call/place", "[")
+	l.ask("POST /v1/call/one", "")
+	l.ask("POST /v1/call/other", "")
+	l.redis("AUTH "+token, "CALL leading")
+	for _, series := range []string{`code="ok",operation="place",reason=""} 1`, `code="rejected",operation="place",reason="too_low"} 1`,
+		`code="bad_request",operation="place",reason=""} 1`, `code="not_found",operation="(unknown)",reason=""} 2`,
+		`code="ok",operation="leading",reason=""} 1`} {
+		l.want("seaworthy_call_duration_seconds_count{"+series, "GET /metrics", "")
+	}
+}

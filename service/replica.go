@@ -17,13 +17,16 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 )
 
-// Replica is a running replica, as [Service].Setup sees it. Call Use, Handle and HandleRedis only from Setup.
+// Replica is a running replica, as [Service].Setup sees it. Call Use, Handle, HandleRedis and OnRedisClose only from
+// Setup.
 type Replica struct {
 	node        *node.Node
 	admin       *admin.Handler
 	metrics     *metrics.Metrics
+	calls       *prometheus.HistogramVec // see execute
 	ops         map[string]signature
 	contentType string
 	client      *Client
@@ -32,10 +35,11 @@ type Replica struct {
 	waiting     waiting
 	revisionDue atomic.Pointer[time.Time] // see awaitRevision
 
-	mux        *http.ServeMux // the routes that are subject to middleware
-	middleware []func(http.Handler) http.Handler
-	pipeline   http.Handler // mux within middleware
-	redis      map[string]RedisFunc
+	mux         *http.ServeMux // the routes that are subject to middleware
+	middleware  []func(http.Handler) http.Handler
+	pipeline    http.Handler // mux within middleware
+	redis       map[string]RedisFunc
+	redisClosed []func(ctx context.Context, conn uint64)
 }
 
 func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
@@ -43,6 +47,9 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
 	r.stopping = make(chan struct{})
 	r.drain = sync.OnceFunc(func() { close(r.stopping) })
+	r.calls = metrics.Latencies("call_duration_seconds", "Latency of commands and queries, by operation, by the code of "+
+		"their error or ok, and by the reason of a rejection.", "operation", "code", "reason")
+	r.metrics.Registry.MustRegister(r.calls)
 	if o.Secrets != nil {
 		r.metrics.ExportSecrets(o.Secrets)
 	}
@@ -54,7 +61,7 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 	}
 	r.admin = admin.New(r.node, r.metrics, profile, "commands and queries are at "+callPath+"NAME")
 	r.client = &Client{transport: &local{replica: r}}
-	for _, route := range r.routes() {
+	for _, route := range append(r.routes(), s.describeRoute()) {
 		r.Handle(route.Pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.serveRoute(route, w, q) }))
 	}
 	r.mux.HandleFunc("POST "+redisPath+"{name}", r.serveRedis)
@@ -107,6 +114,22 @@ func (r *Replica) HandleRedis(name string, f RedisFunc) {
 	}
 	r.redis[name] = f
 }
+
+// RedisConn returns a number that identifies the connection of a Redis command, from the context that a [RedisFunc] or
+// middleware has received. It is unique within this process's replica. For any other context it is zero.
+func (r *Replica) RedisConn(ctx context.Context) uint64 { return redis.ConnOf(ctx) }
+
+// OnRedisClose adds a function that releases what a Redis connection holds. It is called once for each connection that
+// has sent a command to the service, after that connection has closed and its last command has returned. ctx expires
+// after ten seconds. In an orderly shutdown, f can still use [Replica.Client]; after a crash it is never called.
+func (r *Replica) OnRedisClose(f func(ctx context.Context, conn uint64)) {
+	r.redisClosed = append(r.redisClosed, f)
+}
+
+// Stopping returns a channel that is closed when the replica begins to shut down, or has failed. A handler that would
+// not end by itself, such as one that streams, must then return. Requests get five seconds to finish, during which
+// [Replica.Client] still works.
+func (r *Replica) Stopping() <-chan struct{} { return r.stopping }
 
 // Client returns a client that calls through this replica, without HTTP, a token or middleware.
 func (r *Replica) Client() *Client { return r.client }

@@ -113,9 +113,12 @@ func explain(err error) string {
 func exitCode(err error, early bool) int {
 	var refused *client.Error
 	var status *client.StatusError
+	var call callError
 	switch {
 	case errors.Is(err, client.ErrUnknown):
 		return exitUnknown
+	case errors.As(err, &call):
+		return call.code
 	case errors.As(err, &status) && status.Status == kv.StatusNotFound:
 		return exitNotFound
 	case errors.As(err, &status) && status.Status == kv.StatusConflict:
@@ -185,7 +188,7 @@ Exit codes:
 	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the cluster's bearer token (KVCTL_TOKEN_FILE)")
 	f.DurationVar(&p.timeout, "timeout", 10*time.Second, "how long to retry each request")
 	f.BoolVar(&p.json, "json", false, "print JSON, one object per line")
-	root.AddCommand(append(p.commands(), p.watch(), p.shell(), p.lock())...)
+	root.AddCommand(append(p.commands(), p.watch(), p.serviceCall(), p.shell(), p.lock())...)
 	return root
 }
 

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
@@ -30,12 +31,25 @@ type Command struct {
 	Name          string // in lower case
 	Args          []string
 	Client, Token string
+
+	conn uint64 // zero until a command of the connection has been dispatched
+}
+
+type connKey struct{}
+
+// ConnOf returns the number of the connection whose command has the context ctx, or zero.
+func ConnOf(ctx context.Context) uint64 {
+	conn, _ := ctx.Value(connKey{}).(uint64)
+	return conn
 }
 
 // Server serves the Redis clients of one replica.
 type Server struct {
 	Budget node.Budget
+	// Closed are called when a connection has closed, if any of its commands was dispatched.
+	Closed []func(ctx context.Context, conn uint64)
 
+	numbered atomic.Uint64
 	node     *node.Node
 	dispatch func(context.Context, *Command, *resp.Reply)
 	context  context.Context // canceled by Close
@@ -109,17 +123,18 @@ func (s *Server) interrupt(f func(net.Conn)) {
 }
 
 func (s *Server) serve(conn net.Conn) {
-	held := 0
+	held, c := 0, Command{Client: conn.RemoteAddr().String()}
 	defer func() {
-		if p := recover(); p != nil { // as net/http does
-			s.node.Logger.Error("a Redis command has panicked", "panic", p, "stack", string(debug.Stack()))
-		}
 		s.Budget.Take(-held)
 		s.mu.Lock()
 		delete(s.conns, conn)
 		s.mu.Unlock()
 		_ = conn.Close()
+		for i := 0; i < len(s.Closed) && c.conn != 0; i++ {
+			s.notify(s.Closed[i], c.conn)
+		}
 	}()
+	defer s.survivePanic()
 	hold := func(bytes int) bool {
 		more := max(bytes-smallBytes, 0) - held
 		if !s.Budget.Take(more) {
@@ -129,7 +144,6 @@ func (s *Server) serve(conn net.Conn) {
 		return true
 	}
 	in := resp.NewReader(conn, argsMax, commandBytesMax)
-	c := Command{Client: conn.RemoteAddr().String()}
 	for open := true; open; {
 		var out resp.Reply
 		in.Guest = !s.node.Accepts([]byte(c.Token)) // a token may be withdrawn at any time
@@ -158,6 +172,20 @@ func (s *Server) serve(conn net.Conn) {
 	}
 }
 
+// survivePanic must be deferred. It logs a panic of the service's code, as net/http does.
+func (s *Server) survivePanic() {
+	if p := recover(); p != nil {
+		s.node.Logger.Error("a Redis command has panicked", "panic", p, "stack", string(debug.Stack()))
+	}
+}
+
+func (s *Server) notify(closed func(context.Context, uint64), conn uint64) {
+	defer s.survivePanic()
+	ctx, cancel := context.WithTimeout(s.context, node.RequestTime)
+	defer cancel()
+	closed(ctx, conn)
+}
+
 // execute appends the reply to a command, and reports whether the connection stays open.
 func (s *Server) execute(c *Command, args [][]byte, out *resp.Reply) bool {
 	c.Name, c.Args = strings.ToLower(string(args[0])), nil
@@ -184,7 +212,10 @@ func (s *Server) execute(c *Command, args [][]byte, out *resp.Reply) bool {
 	case c.Name == "ping":
 		out.Status("PONG")
 	default:
-		ctx, cancel := context.WithTimeout(s.context, node.RequestTime)
+		if c.conn == 0 {
+			c.conn = s.numbered.Add(1)
+		}
+		ctx, cancel := context.WithTimeout(context.WithValue(s.context, connKey{}, c.conn), node.RequestTime)
 		defer cancel()
 		s.dispatch(ctx, c, out)
 	}

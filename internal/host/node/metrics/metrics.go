@@ -24,14 +24,17 @@ type Metrics struct {
 func New(s *server.Server) *Metrics {
 	m := &Metrics{
 		Registry: prometheus.NewRegistry(),
-		Requests: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "seaworthy_http_request_duration_seconds", Help: "Latency of HTTP requests, by route and status code.",
-			Buckets: classicBounds(), NativeHistogramBucketFactor: 1.2, NativeHistogramMaxBucketNumber: 100,
-		}, []string{"route", "code"}),
+		Requests: Latencies("http_request_duration_seconds", "Latency of HTTP requests, by route and status code.", "route", "code"),
 	}
 	m.Registry.MustRegister(m.Requests, replicaCollector{s, time.Now()}, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
+}
+
+// Latencies returns a histogram of seconds, with the prefix seaworthy_.
+func Latencies(name, help string, labels ...string) *prometheus.HistogramVec {
+	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "seaworthy_" + name, Help: help, Buckets: classicBounds(),
+		NativeHistogramBucketFactor: 1.2, NativeHistogramMaxBucketNumber: 100}, labels)
 }
 
 // Handler serves the metrics.
