@@ -8,7 +8,7 @@ SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
 
-.PHONY: adapter sqlite modules states all check fix test race fuzz nemesis kills hunt server-coverage bench profile speed peers clusters performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
+.PHONY: adapter sqlite modules states all check fix test race fuzz nemesis kills hunt server-coverage bench profile speed peers clusters groups performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
 
 all: check test
 
@@ -187,6 +187,10 @@ peers:
 # Benchmark whole clusters, with sockets and disks, against other Raft libraries.
 clusters:
 	cd bench/clusters && $(GO) run . -out ../../docs/results/clusters-compared.md -summary ../../docs/performance.md
+
+# Benchmark many groups on three hosts against dragonboat.
+groups:
+	cd bench/groups && $(GO) run . -out ../../docs/results/groups-compared.md
 
 # Measure clusters, and then kvd beside Redis and etcd. Takes about 20 minutes; run it on a quiet machine.
 performance: clusters

@@ -89,6 +89,10 @@ vfs, internal/resources < server/internal/shortage < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
+core < server/internal/hosting < server/internal/transport
+server/internal/histogram < server
+core < server/internal/trunk < server/multiraft
+server < server/multiraft < examples/sharded
 internal/verify/loopback < cmd/kvd, kvserver, nemesis
 recording < cmd/simrun
 internal/cmdline, internal/cputime < cmd/kvd
@@ -160,7 +164,7 @@ var foreign = map[string][]string{
 	"go.etcd.io/bbolt":                      {"kv/bolt"},
 	"go.uber.org/goleak":                    {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                    {"kvserver", "internal/cmd/apicheck"},
-	"golang.org/x/sync":                     {"kvserver/internal/store", "internal/host/node"},
+	"golang.org/x/sync":                     {"examples/sharded", "kvserver/internal/store", "internal/host/node"},
 }
 
 // kvForModels are the files of kv whose names linearizability may use: the models are

@@ -12,12 +12,13 @@
 //   - [github.com/seaworthy-raft/seaworthy/simtest] runs simulated clusters from go test.
 //   - [github.com/seaworthy-raft/seaworthy/sim] is the simulator, and defines workloads and scenarios.
 //   - [github.com/seaworthy-raft/seaworthy/server] runs a replica of any state machine on real sockets and disks.
+//   - [github.com/seaworthy-raft/seaworthy/server/multiraft] runs many Raft groups in one process.
 //   - [github.com/seaworthy-raft/seaworthy/replica] defines the state machine, and a replica for your own runtime.
 //   - [github.com/seaworthy-raft/seaworthy/core] is the Raft protocol alone, without I/O, clocks or goroutines.
 //   - [github.com/seaworthy-raft/seaworthy/wal] is the write-ahead log, a storage for package replica.
 //   - [github.com/seaworthy-raft/seaworthy/kv] is the key-value state machine.
 //   - [github.com/seaworthy-raft/seaworthy/client] is the Go client of the key-value store.
 //
-// The other packages are components and tools. You need one only where the documentation of these eight refers to it,
+// The other packages are components and tools. You need one only where the documentation of these nine refers to it,
 // such as package linearizability for a workload's model.
 package seaworthy

@@ -124,6 +124,7 @@ func (s *Server) offerSnapshot(at core.Snapshot) {
 	default:
 	}
 	s.retained <- at // only the loop sends
+	s.retaining.Do(func() { s.running.Go(s.retainSnapshots) })
 }
 
 // retainSnapshots copies new snapshots to backup files until the server is closed.

@@ -98,7 +98,7 @@ func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	s.measures.Syncs.Add(time.Since(begin), 1)
 	now := s.storage.Written()
 	s.measures.LogBytes.Store(now)
-	if grown := now - d.written; grown > int64(s.tuning.Load().SnapshotBytes) && (s.markers || grown > d.snapshotBytes.Load()) {
+	if grown := now - d.written; grown > int64(s.seat.LogOnDisk(s.tuning.Load().SnapshotBytes)) && (s.markers || grown > d.snapshotBytes.Load()) {
 		d.written = now
 		s.inbox.takeSnapshot()
 	}

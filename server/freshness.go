@@ -44,7 +44,7 @@ func (l *loop) maybeRefresh() {
 	heartbeat := l.heartbeatInterval()
 	interval := heartbeat
 	if c := &l.s.membership.Load().latest; !f.wanted { // each barrier costs a heartbeat to every member
-		interval *= idleHeartbeats * time.Duration(max(1, (len(c.Voters)+len(c.Learners))/4))
+		interval = l.s.seat.Idle(interval * idleHeartbeats * time.Duration(max(1, (len(c.Voters)+len(c.Learners))/4)))
 	}
 	if f.age(l.now) < interval || l.now-f.probed < heartbeat {
 		return

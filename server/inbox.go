@@ -5,6 +5,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 // inboxBytes bounds the messages that wait for the loop. Beyond it, connections are not read. It also bounds the
@@ -34,8 +35,12 @@ type inbox struct {
 	commands, queries chunk // apart, because the log keeps commands
 	asyncCalls        sync.Pool
 
-	auditor *auditor // or nil
+	auditor *auditor      // or nil
+	seat    *hosting.Seat // or nil
 }
+
+// bound returns the bound of a queue, which a host or a simulation may lower.
+func (in *inbox) bound(bytes int) int { return in.seat.Queue(in.auditor.bound(bytes)) }
 
 // batch holds the inputs of one iteration of the loop, other than proposals.
 type batch struct {
@@ -129,7 +134,7 @@ func (in *inbox) queue(r *request) error {
 		return in.queueProposals(r)
 	case in.closed:
 		return ErrClosed
-	case in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > uint64(in.auditor.bound(inboxBytes)):
+	case in.requestBytes > 0 && in.requestBytes+r.queuedBytes() > uint64(in.bound(inboxBytes)):
 		return &RefusedError{Reason: core.RefusedReadsFull}
 	}
 	r.data = in.queries.copySmall(r.data)
@@ -155,6 +160,9 @@ func (in *inbox) queueProposals(proposals ...*request) error {
 		}
 		return &RefusedError{Reason: core.RefusedUnappliedFull}
 	}
+	if in.seat != nil && in.proposalBytes > 0 && in.proposalBytes+size > uint64(in.seat.Queue(int(min(in.proposalBytesMax, 1<<30)))) {
+		return &RefusedError{Reason: core.RefusedUnappliedFull}
+	}
 	for _, r := range proposals {
 		r.data = in.commands.copySmall(r.data)
 		in.proposals = append(in.proposals, r)
@@ -170,7 +178,7 @@ func (in *inbox) queueProposals(proposals ...*request) error {
 func (in *inbox) receive(a *arrival) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for in.now.messageBytes > in.auditor.bound(inboxBytes) && !in.closed {
+	for in.now.messageBytes > in.bound(inboxBytes) && !in.closed {
 		if in.idle != nil {
 			in.wakeAndUnlock()
 			in.mu.Lock()
@@ -224,7 +232,7 @@ func (in *inbox) take(spare batch) (b batch) {
 	defer in.mu.Unlock()
 	b, in.now = in.now, spare
 	in.requestBytes = 0
-	if b.messageBytes > in.auditor.bound(inboxBytes) {
+	if b.messageBytes > in.bound(inboxBytes) {
 		in.drained.Broadcast()
 	}
 	return b

@@ -404,7 +404,7 @@ func (l *loop) Send(m *core.Message) {
 		a.send(l.replica.Core(), m)
 	}
 	k := l.link(m.To)
-	if k == nil || l.withholds(m) {
+	if k == nil || l.withholds(m) || l.s.seat.Withholds(m) {
 		return
 	}
 	l.reportFitness(m)

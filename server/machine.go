@@ -52,6 +52,7 @@ func (m *machine) run() {
 // runs even while the replica stops, to release the snapshot; its writes then fail.
 func (m *machine) save(t *replica.Task) {
 	m.saving.Go(func() {
+		defer m.s.seat.AwaitSave(m.s.closed)()
 		begin := time.Now()
 		t.Run(nil)
 		m.s.measures.Snapshots.Add(time.Since(begin), 1)
@@ -86,7 +87,7 @@ func (m *machine) runTask(t *replica.Task) {
 
 // reserve accounts for a read that is about to be queued, and reports whether it fits.
 func (m *machine) reserve(r *request) bool {
-	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > uint64(m.s.inbox.auditor.bound(queuedReadBytes)) {
+	if used := m.readBytes.Load(); used > 0 && used+r.queuedBytes() > uint64(m.s.inbox.bound(queuedReadBytes)) {
 		return false
 	}
 	m.readBytes.Add(r.queuedBytes())

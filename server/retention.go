@@ -60,7 +60,7 @@ func (l *loop) maybeSnapshot() {
 	t := l.s.tuning.Load()
 	r, interval := &l.retention, t.SnapshotInterval
 	size := l.s.machine.stateBytes.Load()
-	r.bytesMax = max(t.LogMemoryBytes, size/100*uint64(t.LogMemoryPercent))
+	r.bytesMax = max(l.s.seat.LogMemory(t.LogMemoryBytes), size/100*uint64(t.LogMemoryPercent))
 	r.peakBytes = max(r.peakBytes, size)
 	if r.peakBytes-size >= max(r.peakBytes/3, shrinkBytesMin) {
 		r.peakBytes, r.shrunk = size, l.replica.RequestSnapshot(replica.SnapshotRequest{}).Index

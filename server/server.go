@@ -15,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
@@ -33,6 +34,7 @@ type Server struct {
 	process  uint64          // random
 	founders uint32          // see transport.Hello
 	clock    clock           // the loop has its own
+	seat     *hosting.Seat   // nil unless a multiraft.Host runs the replica
 
 	peers      *transport.Transport
 	recorder   *recorder.Recorder // or nil
@@ -47,6 +49,7 @@ type Server struct {
 	founding   founding
 	addresses  addressBook
 	shortages  shortage.Tracker
+	retaining  sync.Once          // starts retainSnapshots
 	retained   chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
 
 	tuning      atomic.Pointer[Tuning] // replaces those fields of config
@@ -95,9 +98,11 @@ func Start(c Config) (_ *Server, err error) {
 	_ = s.Tune(c.Tuning()) // Check has accepted it
 	s.shortages.Logger = s.logger
 	s.addresses.init(c.Founding)
+	s.seat, _ = c.Listener.(*hosting.Seat)
+	s.inbox.seat = s.seat
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.inbox.auditor = newAuditor(s)
-	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime, Tick: c.Tick,
+	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime, Tick: c.Tick, Seat: s.seat,
 		DriftPPM: c.LeaseDriftPPM, QueueBytes: s.inbox.auditor.bound(queueBytes), Logger: s.logger}, peerHandler{s})
 	s.disk.queue.init()
 	s.machine.queue.init()
@@ -127,6 +132,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.disk.gate.DiskFree = func() int64 { return system.At(c.snapshotDir()).DiskFree(c.snapshotDir()) }
 	s.files.Started.Store(true)
 	l.clock = startClock(system.At(c.Dir))
+	l.clock.start = s.seat.Align(l.clock.start, c.Tick)
 	s.registerBudgets()
 	s.running.Go(s.disk.run)
 	s.running.Go(s.machine.run)
@@ -137,7 +143,9 @@ func Start(c Config) (_ *Server, err error) {
 	if s.moving.Load() {
 		s.running.Go(s.move)
 	}
-	s.running.Go(s.retainSnapshots)
+	if s.seat != nil {
+		s.seat.Replica = hosted{s, s.peers}
+	}
 	go l.run()
 	return s, nil
 }

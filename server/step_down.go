@@ -35,6 +35,7 @@ func (l *loop) checkFitness() {
 		lag *= 2 * leaderLagElections
 	}
 	f.unfit = diverged || lag >= timeout
+	l.s.seat.NoteFitness(f.unfit)
 	resigns := diverged || lag >= leaderLagElections*timeout+time.Duration(l.patience.Ticks())*l.tick
 	if st.Role != core.RoleLeader || st.Successor != 0 || !resigns || l.now-f.tried < timeout/2 {
 		return

@@ -49,17 +49,24 @@ type FrameReader struct {
 	buf      []byte
 	begin    int // buf[begin:end] has been read but not returned yet
 	end      int
+	filled   bool // by the latest read
+	small    int  // consecutive small reads
 	err      error
 }
 
-// readBytes is the initial size of the buffer. For a longer frame the buffer grows as the bytes
-// arrive, to at most four times what has arrived; it never shrinks.
-const readBytes = 16 << 10
+// The buffer begins with readBytesMin, because a host with many groups has thousands of almost idle readers. It grows to
+// readBytes once a read has filled it. For a longer frame it grows as the bytes arrive, to at most four times what has
+// arrived. It is dropped after smallReadsMax consecutive reads for which the first size would have done.
+const (
+	readBytesMin  = 1 << 10
+	readBytes     = 16 << 10
+	smallReadsMax = 64
+)
 
 // NewFrameReader returns a reader of frames from r. It accepts payloads of at most
 // payloadBytesMax bytes, and never more than MessageBytesMax.
 func NewFrameReader(r io.Reader, payloadBytesMax int) *FrameReader {
-	return &FrameReader{r: r, bytesMax: min(payloadBytesMax, MessageBytesMax), buf: make([]byte, readBytes)}
+	return &FrameReader{r: r, bytesMax: min(payloadBytesMax, MessageBytesMax), buf: make([]byte, readBytesMin)}
 }
 
 // Next returns the payload of the next frame, which is valid until the next call. It returns
@@ -102,6 +109,10 @@ func (f *FrameReader) fill(n int) error {
 			panic("wire: io.Reader returned an invalid count")
 		}
 		f.end += k
+		f.filled = f.end == len(f.buf)
+		if f.small++; max(n, f.end) >= readBytesMin {
+			f.small = 0
+		}
 		switch {
 		case f.end-f.begin >= n:
 			// An error that came with the last bytes will be returned by the next read.
@@ -128,9 +139,16 @@ func (f *FrameReader) makeSpace(n int) {
 		f.end = copy(f.buf, f.buf[f.begin:f.end])
 		f.begin = 0
 	}
-	if n > len(f.buf) && f.end >= len(f.buf)/2 {
-		grown := make([]byte, min(n, 2*len(f.buf)))
-		copy(grown, f.buf[:f.end])
-		f.buf = grown
+	size := len(f.buf)
+	switch {
+	case f.filled && size < readBytes:
+		size *= 4
+	case n > size && f.end >= size/2:
+		size = min(n, 2*size)
+	case f.small >= smallReadsMax && n < readBytesMin:
+		size = readBytesMin
+	}
+	if size != len(f.buf) {
+		f.buf = append(make([]byte, 0, size), f.buf[:f.end]...)[:size]
 	}
 }

@@ -179,10 +179,13 @@ func appendReadID(b []byte, id core.ReadID) []byte {
 // Decoder decodes the messages of a connection one after another. It copies the data of
 // entries, because the core keeps it forever, into blocks that many messages share, which saves
 // allocations. The zero Decoder is ready for use.
-type Decoder struct{ free []byte }
+type Decoder struct {
+	free  []byte
+	block int // the size of the latest
+}
 
-// blockBytes is how much memory a Decoder allocates at once. If the data of a message is more
-// than a quarter of that, it gets memory of its own.
+// blockBytes is the most memory that a Decoder allocates at once. Its blocks double up to that size, so that a quiet
+// connection holds little. If the data of a message is more than a quarter of that, it gets memory of its own.
 const blockBytes = 64 << 10
 
 // take returns an empty slice with capacity n.
@@ -191,7 +194,8 @@ func (d *Decoder) take(n int) []byte {
 		return make([]byte, 0, n)
 	}
 	if n > len(d.free) {
-		d.free = make([]byte, blockBytes)
+		d.block = min(2*max(d.block, n, 256), blockBytes)
+		d.free = make([]byte, d.block)
 	}
 	buf := d.free[:0:n]
 	d.free = d.free[n:]

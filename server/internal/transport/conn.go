@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -30,11 +32,13 @@ const (
 type Conn struct {
 	net.Conn
 	link           *Link
-	accepted       bool          // the peer dialed it
-	sending        chan struct{} // write lock; waiting for a Mutex would stop the clock of testing/synctest
-	received       atomic.Bool   // bytes have arrived since the last health check
-	sendingControl atomic.Bool   // a ping or an echo is being sent
-	silent         int           // consecutive health checks without a byte
+	stream         hosting.Stream // nil outside a host
+	seat           *hosting.Seat  // likewise
+	accepted       bool           // the peer dialed it
+	sending        chan struct{}  // write lock; waiting for a Mutex would stop the clock of testing/synctest
+	received       atomic.Bool    // bytes have arrived since the last health check
+	sendingControl atomic.Bool    // a ping or an echo is being sent
+	silent         int            // consecutive health checks without a byte
 	closed         chan struct{}
 	once           sync.Once
 
@@ -48,7 +52,10 @@ type Conn struct {
 	ours, theirs Hello
 	generation   uint32 // see Transport.Reconnect
 
-	decoder wire.Decoder // owned by the reader
+	// Owned by the reader.
+	decoder  wire.Decoder
+	begun    bool // a frame has arrived
+	unframed int  // bytes that were read, and belong to no frame yet
 
 	// Forwarding, from protocol 2 on.
 	out        outbox
@@ -61,7 +68,10 @@ func newConn(nc net.Conn, k *Link, theirs *Hello, build Build) *Conn {
 	c := &Conn{Conn: nc, link: k, accepted: theirs.Kind == Ask, sending: make(chan struct{}, 1), closed: make(chan struct{}),
 		theirs: *theirs, Protocol: min(theirs.Protocol, protocolLatest), Build: build}
 	c.direct = newDirectWriter(nc)
-	c.out.wake = make(chan struct{}, 1)
+	if c.stream, _ = nc.(hosting.Stream); c.stream != nil {
+		c.seat = k.t.config.Seat
+	}
+	c.out.wake, c.out.start = make(chan struct{}, 1), func() { c.out.run(c) }
 	c.calls.waiting = map[uint64]*Call{}
 	return c
 }
@@ -83,7 +93,10 @@ func (c *Conn) outdated() bool {
 func (c *Conn) Read(p []byte) (int, error) {
 	c.link.t.handler.Flush()
 	n, err := c.Conn.Read(p)
-	if n > 0 {
+	if c.stream != nil && errors.Is(err, os.ErrDeadlineExceeded) {
+		return c.readQuiet(p)
+	}
+	if c.unframed += n; n > 0 {
 		c.received.Store(true)
 	}
 	return n, err
@@ -163,6 +176,10 @@ func (c *Conn) checkHealth() {
 	if c.link.removed() { // let pending answers drain for one interval; the next handshake explains why
 		c.retired.Store(true)
 	}
+	if c.stream != nil {
+		c.checkStream()
+		return
+	}
 	if c.received.Swap(false) {
 		c.silent = 0
 	} else if c.silent++; c.silent == silentPingsMax {
@@ -177,12 +194,13 @@ func (t *Transport) readFrames(c *Conn) error {
 	// Limits differ between replicas and can change, so only the wire format bounds a frame. The buffer grows as bytes
 	// arrive.
 	frames := wire.NewFrameReader(c, wire.MessageBytesMax)
-	for first := true; ; first = false {
+	for {
 		b, err := frames.Next()
 		if err != nil {
 			return err
 		}
-		if first { // the peer may have finished its side of the handshake much later
+		if c.unframed -= len(b) + frameHeadBytes; !c.begun { // the peer may have finished its side of the handshake much later
+			c.begun = true
 			c.link.renewals.Add(1)
 		}
 		if len(b) == pingBytes && b[0] == pingByte {
@@ -239,15 +257,25 @@ var malformed = []error{wire.ErrFrame, wire.ErrTruncated, wire.ErrChecksum, wire
 func (t *Transport) serveConn(c *Conn) {
 	if !t.track(c) {
 		_ = c.Close()
+		c.out.wait()
 		return
 	}
-	defer t.untrack(c)
 	c.link.renewals.Add(1)
 	if c.accepted {
 		c.link.noteAccepted(c)
 	}
-	t.running.Go(func() { c.out.run(c) })
+	t.continueConn(c)
+}
+
+// continueConn is the rest of serveConn, which for a stream may move to another goroutine.
+func (t *Transport) continueConn(c *Conn) {
 	err := t.readFrames(c)
+	if err == errQuiet {
+		t.park(c)
+		return
+	}
+	defer c.out.wait()
+	defer t.untrack(c)
 	if slices.ContainsFunc(malformed, func(m error) bool { return errors.Is(err, m) }) {
 		t.handler.Report(Event{Kind: Malformed, Peer: c.link.id, Err: err})
 	}

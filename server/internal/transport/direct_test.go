@@ -84,7 +84,6 @@ func TestResponsesUseTheLeadersConnection(t *testing.T) {
 			t.Fatal("an idle connection takes no frames")
 		}
 	}
-	go back.out.run(back)
 	expect(leader, want)
 	_ = back.Close()
 	k.next = []byte("later")

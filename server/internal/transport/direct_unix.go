@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 // directWriter writes to a socket without ever waiting for it. It is not safe for concurrent use.
@@ -16,13 +17,16 @@ type directWriter struct {
 	data    []byte
 	written int
 
-	simulated func([]byte) int // replaces all of the above
+	other func([]byte) int // replaces all of the above
 }
 
-// newDirectWriter returns nil unless c is a plain TCP connection. A wrapper, such as TLS, must see every byte.
+// newDirectWriter returns nil unless c is a plain TCP connection or a stream. A wrapper, such as TLS, must see every byte.
 func newDirectWriter(c net.Conn) *directWriter {
 	if s, ok := c.(system.Socket); ok && s.SimulatedSocket() != nil {
-		return &directWriter{simulated: s.SimulatedSocket()}
+		return &directWriter{other: s.SimulatedSocket()}
+	}
+	if s, ok := c.(hosting.Stream); ok {
+		return &directWriter{other: s.TryWrite}
 	}
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
@@ -42,8 +46,8 @@ func newDirectWriter(c net.Conn) *directWriter {
 
 // tryWrite writes as much of b as the socket accepts at once. It leaves errors to a normal write of the rest.
 func (w *directWriter) tryWrite(b []byte) int {
-	if w.simulated != nil {
-		return w.simulated(b)
+	if w.other != nil {
+		return w.other(b)
 	}
 	w.data, w.written = b, 0
 	_ = w.raw.Write(w.write)

@@ -24,7 +24,7 @@ func (k *Link) expedite(m *core.Message, r *core.Raft) {
 		if c := k.serving.Load(); c != nil && c.calls.inFlight.Load() > congestedBytes {
 			k.sendExpress(m)
 		}
-	case m.Kind == core.KindAppendEntries && len(a.Entries) == 0 && !a.Lost && congested(r, m.To):
+	case m.Kind == core.KindAppendEntries && len(a.Entries) == 0 && !a.Lost && (congested(r, m.To) || k.congestedByOthers()):
 		// The copy names no position, because the follower would reject one that has overtaken its entries.
 		bare := *m
 		bare.AppendEntries = core.AppendEntries{Round: a.Round, Sent: a.Sent}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,9 @@ type outbox struct {
 	bytes   int    // of batches, including those being written
 	spare   []byte // a written batch, for reuse
 	wake    chan struct{}
+	// The first post calls start, because most connections never need the goroutine.
+	start   func()
+	running sync.WaitGroup
 }
 
 // post queues the frame that encode appends. encode receives the number of bytes already queued.
@@ -42,11 +46,23 @@ func (o *outbox) post(encode func(dst []byte, queued int) []byte) {
 	before := len(*last)
 	*last = encode(*last, o.bytes)
 	o.bytes += len(*last) - before
+	if o.start != nil {
+		o.running.Go(o.start)
+		o.start = nil
+	}
 	o.mu.Unlock()
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
+}
+
+// wait returns when the goroutine has exited. The connection must be closed.
+func (o *outbox) wait() {
+	o.mu.Lock()
+	o.start = nil
+	o.mu.Unlock()
+	o.running.Wait()
 }
 
 // run writes what is posted until the connection is closed.
@@ -99,6 +115,7 @@ func (c *Conn) Forward(r *Request, bytesMax uint64) *Call {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fits := false
+	bytesMax = uint64(c.seat.Queue(int(min(bytesMax, math.MaxInt))))
 	c.out.post(func(dst []byte, queued int) []byte {
 		used := max(f.inFlight.Load(), uint64(queued)) // abandoned requests stay queued
 		if fits = used == 0 || used+call.bytes <= bytesMax; !fits {
@@ -152,11 +169,11 @@ func (c *Conn) handleAnswer(frame []byte) error {
 // Answer queues the outcome of a follower's request. It does not block.
 func (c *Conn) Answer(a Answer) {
 	c.out.post(func(dst []byte, queued int) []byte {
-		switch {
-		case queued > 2*answerBytesMax || isClosed(c.closed):
+		switch bytesMax := c.seat.Queue(answerBytesMax); {
+		case queued > 2*bytesMax || isClosed(c.closed):
 			c.overflowed.Store(true) // closing may block, so checkHealth does it
 			return dst
-		case len(a.Reply) > 0 && queued > answerBytesMax, len(a.Reply) > core.LimitBytesMax:
+		case len(a.Reply) > 0 && queued > bytesMax, len(a.Reply) > core.LimitBytesMax:
 			a = Answer{ID: a.ID, Outcome: replica.AnswerUnknown}
 		}
 		return appendForwardAnswer(dst, &a)

@@ -40,7 +40,8 @@ func FuzzHello(f *testing.F) {
 }
 
 func TestForwardedAnswersAreBounded(t *testing.T) {
-	c := newConn(nil, nil, &Hello{}, Build{}) // it writes nothing
+	c := newConn(nil, nil, &Hello{}, Build{})
+	c.out.wait() // so that it writes nothing
 	reply := make([]byte, 1<<20)
 	for id := range uint64(100) {
 		c.Answer(Answer{ID: id, Reply: reply})

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -44,7 +43,6 @@ const (
 
 // accept admits peers until the listener is closed.
 func (t *Transport) accept() {
-	handshakes := make(chan struct{}, min(handshakesMax, max(resources.DescriptorsMax()/16, 4)))
 	for {
 		c, err := t.config.Listener.Accept()
 		if err != nil {
@@ -55,23 +53,30 @@ func (t *Transport) accept() {
 			time.Sleep(pingInterval) // too many open files, most likely
 			continue
 		}
-		select {
-		case handshakes <- struct{}{}:
-		default:
+		if !t.take(c) {
 			_ = c.Close()
-			continue
 		}
-		t.running.Go(func() {
-			admitted, err := t.admit(c)
-			<-handshakes
-			if err != nil {
-				_ = c.Close()
-				t.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", err)
-				return
-			}
-			t.serveConn(admitted)
-		})
 	}
+}
+
+// take begins the handshake of an inbound connection, unless too many are in progress.
+func (t *Transport) take(c net.Conn) bool {
+	select {
+	case t.handshakes <- struct{}{}:
+	default:
+		return false
+	}
+	t.running.Go(func() {
+		admitted, err := t.admit(c)
+		<-t.handshakes
+		if err != nil {
+			_ = c.Close()
+			t.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", err)
+			return
+		}
+		t.serveConn(admitted)
+	})
+	return true
 }
 
 // admit performs the acceptor's side of a handshake.

@@ -152,7 +152,7 @@ func (k *Link) connect(ctx context.Context) (*Conn, error) {
 		return accepted, nil // the peer may have moved; this replica can learn its new address only if it can answer
 	}
 	k.set(LinkBackoff)
-	if k.noteFailure(err) && ctx.Err() == nil {
+	if k.noteFailure(err) && ctx.Err() == nil && !k.t.reportedByHost(err) {
 		k.t.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", err)
 	}
 	return nil, err

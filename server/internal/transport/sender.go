@@ -15,6 +15,7 @@ type Sender struct {
 	chunks    sentChunks
 	unwritten chunkQueue
 	heartbeat sentHeartbeat
+	routine   routine
 }
 
 // Send adds a message of r, unless it is redundant. now is the time by the loop's clock. A snapshot chunk has no data
@@ -26,6 +27,9 @@ func (k *Sender) Send(m *core.Message, r *core.Raft, now time.Duration) {
 	}
 	if m.Kind == core.KindAppendEntries && len(m.AppendEntries.Entries) == 0 {
 		k.addClock(m.Term, r.Status().Clock)
+	}
+	if k.t.config.Seat != nil {
+		k.noteRoutine(m)
 	}
 	if k.postpones(m, r, now) { // after the clock, which a follower's reads need
 		return
@@ -72,7 +76,7 @@ func (k *Sender) Flush() {
 	k.mu.Lock()
 	up, size := k.up, uint64(len(k.next))
 	switch {
-	case !up || len(k.queue) >= k.t.config.QueueBytes:
+	case !up || len(k.queue) >= k.t.config.Seat.Queue(k.t.config.QueueBytes):
 		k.lost.Add(1)
 		size = 0
 	case len(k.queue) == 0:
@@ -90,6 +94,8 @@ func (k *Sender) Flush() {
 
 // sendNow tries to send the messages of this iteration without the link's goroutine, and reports whether it has.
 func (k *Sender) sendNow() bool {
+	urgent := k.routine.urgent
+	k.routine.urgent = false
 	c := k.serving.Load()
 	if c == nil || len(k.next) > directBytesMax || c.outdated() {
 		return false
@@ -103,6 +109,9 @@ func (k *Sender) sendNow() bool {
 	// A response on the request's own connection carries TCP's acknowledgement, which would otherwise be another packet.
 	if back := k.leading.Load(); back != nil && !isClosed(back.closed) && !back.outdated() {
 		c = back
+	}
+	if c.stream != nil && !urgent {
+		c.stream.Linger()
 	}
 	taken, complete := c.sendNow(k.next)
 	if !taken {

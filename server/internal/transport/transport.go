@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/resources"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 // Handler is the owner of a Transport. Its methods are called concurrently.
@@ -80,6 +82,8 @@ type Config struct {
 	// QueueBytes bounds the send queue of one peer. Beyond it messages are dropped. One flush may exceed it.
 	QueueBytes int
 	Logger     *slog.Logger
+	// Seat is nil unless the replica is one of many in a host; see shared.go.
+	Seat *hosting.Seat
 }
 
 // LinksMax bounds the number of peers that a transport tracks, apart from those given to SetAddresses.
@@ -100,16 +104,22 @@ type Transport struct {
 	mu    sync.Mutex
 	links map[core.ReplicaID]*Link
 	conns map[*Conn]bool
+	// handshakes has a slot for each inbound handshake in progress.
+	handshakes chan struct{}
 }
 
 // New returns a transport that works until ctx is done.
 func New(ctx context.Context, c Config, h Handler) *Transport {
 	return &Transport{config: c, handler: h, logger: c.Logger, context: ctx, links: map[core.ReplicaID]*Link{},
-		conns: map[*Conn]bool{}}
+		conns: map[*Conn]bool{}, handshakes: make(chan struct{}, min(handshakesMax, max(resources.DescriptorsMax()/16, 4)))}
 }
 
 // Start begins to accept connections, and to check their health.
 func (t *Transport) Start() {
+	if t.config.Seat != nil {
+		t.startShared()
+		return
+	}
 	t.running.Go(t.accept)
 	t.running.Go(t.monitorConns)
 }
@@ -192,24 +202,28 @@ func (t *Transport) monitorConns() {
 	ticker := time.NewTicker(pingInterval)
 	defer ticker.Stop()
 	for {
-		ended := false
 		select {
 		case <-ticker.C:
 		case <-t.context.Done():
-			ended = true
 		}
-		t.mu.Lock()
-		for c := range t.conns {
-			if ended {
-				_ = c.Close()
-			} else {
-				c.checkHealth()
-			}
-		}
-		maps.DeleteFunc(t.links, func(_ core.ReplicaID, k *Link) bool { return k.closeIfObsolete() })
-		t.mu.Unlock()
-		if ended {
+		if !t.CheckConns() {
 			return
 		}
 	}
+}
+
+// CheckConns checks all connections once. If the transport is closed, it closes them instead, and returns false.
+func (t *Transport) CheckConns() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	ended := t.context.Err() != nil
+	for c := range t.conns {
+		if ended {
+			_ = c.Close()
+		} else {
+			c.checkHealth()
+		}
+	}
+	maps.DeleteFunc(t.links, func(_ core.ReplicaID, k *Link) bool { return k.closeIfObsolete() })
+	return !ended
 }

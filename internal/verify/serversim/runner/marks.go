@@ -35,6 +35,8 @@ var Marks = []Mark{
 	{"identity-not-written", "cannot write the identity file"},
 	{"peers-not-written", "cannot record the data directories that a peer knows"},
 	{"peer-unreachable", "cannot reach a peer"},
+	{"host-unreachable", "cannot reach a host"},
+	{"group-not-started", "cannot start a replica"},
 	{"refused-by-peer", "a peer has refused this replica"},
 	{"peer-refused", "a connection was refused"},
 	{"accept-failed", "cannot accept a connection"},

@@ -1,4 +1,5 @@
-package server
+// Package histogram counts durations in the buckets of a Prometheus native histogram.
+package histogram
 
 import (
 	"math"

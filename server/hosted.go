@@ -1,0 +1,24 @@
+package server
+
+import (
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
+)
+
+// hosted implements hosting.Replica, so that its methods are not among those of Server.
+type hosted struct {
+	*Server
+	*transport.Transport
+}
+
+func (s hosted) View() hosting.View {
+	lead, m := s.leadership.Load(), s.membership.Load()
+	v := hosting.View{Term: lead.term, Latest: &m.latest, Committed: &m.committed}
+	if lead.leader == s.config.ID || lead.leader != 0 && s.peers.Link(lead.leader).Conn() != nil {
+		v.Leader = lead.leader
+	}
+	return v
+}
+
+func (s hosted) HasMet(id core.ReplicaID) bool { return s.dir.Identity().Met[id] != "" }

@@ -1,0 +1,203 @@
+// Package hosting is what a replica shares with the others in a multiraft.Host: budgets, a time base and connections. The
+// host passes a [Seat] as Config.Listener. A replica that runs alone has a nil Seat, whose methods change nothing.
+package hosting
+
+import (
+	"math/bits"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+// Seat is one replica's place in a host.
+type Seat struct {
+	Budgets *Budgets
+	// Epoch is the host's start. Timers that are aligned to it fire together, and their messages share packets.
+	Epoch time.Time
+	// Replica is set by server.Start.
+	Replica Replica
+	// Unfit is set while the state machine is stuck, far behind or wrong.
+	Unfit atomic.Bool
+}
+
+// Accept implements net.Listener, but is not used: the host passes streams to Replica.Take.
+func (*Seat) Accept() (net.Conn, error) { return nil, net.ErrClosed }
+func (*Seat) Close() error              { return nil }
+func (*Seat) Addr() net.Addr            { return &net.TCPAddr{} }
+
+// Replica shows the host a replica without waiting for its event loop.
+type Replica interface {
+	// View is cheap enough to call every second for every group.
+	View() View
+	// HasMet reports whether the replica knows that a member has run, and thus has votes to remember.
+	HasMet(id core.ReplicaID) bool
+	// Take takes over an inbound stream, unless the replica is busy or closed.
+	Take(c net.Conn) bool
+	// CheckConns must be called about once a second, and returns false once the replica is closed.
+	CheckConns() bool
+}
+
+// View is what a replica has published. The caller must not modify it.
+type View struct {
+	// Leader is zero unless this replica leads, or is connected to the leader.
+	Leader            core.ReplicaID
+	Term              core.Term
+	Latest, Committed *core.Configuration
+}
+
+// Stream is a connection that shares a socket with those of other groups. The socket's owner checks its health.
+type Stream interface {
+	// TryWrite writes as much of b as it can without waiting.
+	TryWrite(b []byte) int
+	// Linger allows the next TryWrite to wait a millisecond for those of other groups.
+	Linger()
+	// Congested reports whether what is written now may wait behind the bulk data of other groups.
+	Congested() bool
+	// Echo returns the latest reading of the other host's clock, and when it was requested and received.
+	Echo() (sent, received, theirs time.Duration)
+	// WhenReadable calls f once, on a new goroutine, as soon as a Read would not block.
+	WhenReadable(f func())
+}
+
+// Align returns the latest time up to t that is a whole number of intervals after the epoch.
+func (s *Seat) Align(t time.Time, interval time.Duration) time.Time {
+	if s == nil {
+		return t
+	}
+	return t.Add(-(t.Sub(s.Epoch) % interval))
+}
+
+// NoteFitness sets Unfit.
+func (s *Seat) NoteFitness(unfit bool) {
+	if s != nil && s.Unfit.Load() != unfit {
+		s.Unfit.Store(unfit)
+	}
+}
+
+const (
+	// queuesLog2 is the binary logarithm of the number of groups whose queues have their full size. More groups divide
+	// that much memory.
+	queuesLog2 = 4
+	// LogBytesMin is the least log memory with which a replica works.
+	LogBytesMin = 1 << 20
+	// diskFactor is how many times its log memory a group's log may take on disk, where each sync writes whole blocks.
+	diskFactor = 4
+
+	// SnapshotsMax bounds the snapshots that a host saves at once, and likewise those that it sends.
+	SnapshotsMax = 4
+	// A save keeps its turn for at most saveLease, and a transfer for sendLease after its last progress. A few stuck state
+	// machines or followers therefore cannot keep all other groups from their snapshots.
+	saveLease = 10 * time.Second
+	sendLease = 5 * time.Second
+)
+
+// Budgets divides a host's resources among its groups. Shares only shrink while the host runs.
+type Budgets struct {
+	logBytes uint64
+	shift    atomic.Int32 // the binary logarithm of the largest number of groups so far, rounded up
+	saves    chan struct{}
+
+	mu    sync.Mutex
+	sends []transfer
+}
+
+// transfer is a snapshot that is being sent.
+type transfer struct {
+	from     *Seat
+	to       core.ReplicaID
+	snapshot core.EntryID
+	offset   uint64
+	at       time.Time
+}
+
+// NewBudgets returns the budgets of a host whose logs may take logBytes of memory.
+func NewBudgets(logBytes uint64) *Budgets {
+	return &Budgets{logBytes: logBytes, saves: make(chan struct{}, SnapshotsMax)}
+}
+
+// Divide makes the shares small enough for that many groups. It must not be called concurrently with itself.
+func (b *Budgets) Divide(groups int) {
+	b.shift.Store(max(b.shift.Load(), int32(bits.Len(uint(max(groups, 1)-1)))))
+}
+
+// Queue returns the bound of a queue that has the given one in a replica that runs alone.
+func (s *Seat) Queue(bytes int) int {
+	if s == nil {
+		return bytes
+	}
+	return bytes >> max(s.Budgets.shift.Load()-queuesLog2, 0)
+}
+
+// Idle lengthens the interval of work that an idle replica does only in case it is asked.
+func (s *Seat) Idle(interval time.Duration) time.Duration {
+	if s == nil || s.Budgets.shift.Load() <= queuesLog2 {
+		return interval
+	}
+	return 8 * interval
+}
+
+// LogMemory lowers Config.LogMemoryBytes to the group's share.
+func (s *Seat) LogMemory(bytes uint64) uint64 {
+	if s == nil {
+		return bytes
+	}
+	return min(bytes, max(s.Budgets.logBytes>>s.Budgets.shift.Load(), LogBytesMin))
+}
+
+// LogOnDisk lowers Config.SnapshotBytes to the group's share.
+func (s *Seat) LogOnDisk(bytes uint64) uint64 {
+	if share := s.LogMemory(bytes); share < bytes/diskFactor {
+		return share * diskFactor
+	}
+	return bytes
+}
+
+// AwaitSave waits until the replica may save a snapshot, or stop is closed. The caller must call done after the save.
+func (s *Seat) AwaitSave(stop <-chan struct{}) (done func()) {
+	if s == nil {
+		return func() {}
+	}
+	select {
+	case s.Budgets.saves <- struct{}{}:
+	case <-stop:
+		return func() {}
+	}
+	release := func() { <-s.Budgets.saves }
+	lease := time.AfterFunc(saveLease, release)
+	return func() {
+		if lease.Stop() {
+			release()
+		}
+	}
+}
+
+// Withholds reports whether m is a chunk of a snapshot that must wait for its turn. The core sends it again.
+func (s *Seat) Withholds(m *core.Message) bool {
+	if s == nil || m.Kind != core.KindInstallSnapshot {
+		return false
+	}
+	c, b, now := m.InstallSnapshot, s.Budgets, time.Now()
+	if c.Length == 0 || uint64(c.Length) == c.Snapshot.Size { // no more than an ordinary message
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.sends = slices.DeleteFunc(b.sends, func(t transfer) bool { return now.Sub(t.at) >= sendLease })
+	this := transfer{s, m.To, c.Snapshot.EntryID, c.Offset, now}
+	i := slices.IndexFunc(b.sends, func(t transfer) bool { return t.from == s && t.to == m.To })
+	switch last := c.Offset+uint64(c.Length) == c.Snapshot.Size; {
+	case i < 0 && len(b.sends) == SnapshotsMax:
+		return true
+	case i < 0 && !last:
+		b.sends = append(b.sends, this)
+	case i >= 0 && last:
+		b.sends = slices.Delete(b.sends, i, i+1)
+	case i >= 0 && (this.snapshot != b.sends[i].snapshot || this.offset > b.sends[i].offset):
+		b.sends[i] = this
+	}
+	return false
+}

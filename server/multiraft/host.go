@@ -1,0 +1,428 @@
+// Package multiraft runs many Raft groups in one process, for a system that shards its data.
+//
+// A [Host] has one directory and one address. Each group has its own members and state machine, and its replica on a host
+// is an ordinary [server.Server]. The groups of a host share their connections, one fsync, and budgets for memory and
+// disk, and the hosts spread the leaders among themselves.
+//
+// Call [Start] in each process, [Host.Create] for each group, and [Host.Group] to use one. [Host.Move] and [Host.Drain]
+// change where the replicas are. Those calls and [Host.Remove] can be repeated after any interruption. Each retries until
+// it succeeds, its context is done, or it fails with one of this package's errors.
+//
+// A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
+// spans two of them. See docs/many-groups.md.
+package multiraft
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"net"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/internal/journal"
+	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/server"
+	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
+	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
+)
+
+// GroupsMax is the most groups that one host holds, including those that are stopped.
+const GroupsMax = 1000
+
+// Errors of a Host. Match them with errors.Is; the wrapping error has the details. A closed host returns server.ErrClosed.
+var (
+	// ErrNoReplica means that the host has no running replica of the group.
+	ErrNoReplica = errors.New("multiraft: no replica")
+	// ErrExists means that the name belongs to a group that was founded on other hosts, or restored from a backup.
+	ErrExists = errors.New("multiraft: another group has this name")
+	// ErrRemoved means that the group was removed. Its name cannot be created again.
+	ErrRemoved = errors.New("multiraft: the group was removed")
+	// ErrFull means that a host holds GroupsMax groups, or has too few file descriptors for another one.
+	ErrFull = errors.New("multiraft: the host is full")
+	// ErrInvalid means that a name, an address or a move is invalid, or that Config.Configure has refused the group.
+	ErrInvalid = errors.New("multiraft: invalid request")
+)
+
+// Config configures a host. Cluster, Dir, Address, Listener and Configure are required.
+type Config struct {
+	// Cluster is a random nonzero number that all hosts share. Hosts of different clusters refuse each other.
+	Cluster core.ClusterID
+	// Dir is the host's directory, which is created if it does not exist. Dir/groups/NAME is a group's data directory.
+	Dir string
+	// Address is where other hosts reach Listener, optionally followed by a space and any text, such as a client address;
+	// see server.SplitAddress. It is the address of this host's replicas as members.
+	Address string
+	// Listener accepts connections from other hosts. The host takes ownership, and closes it. For TLS, pass a listener
+	// from tls.NewListener and set Dial. Whoever can connect to it can create, move and remove groups.
+	Listener net.Listener
+	// Dial connects to another host. The default is plain TCP.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Configure is called before each start of a replica, also when another host has asked for it, and possibly for several
+	// groups at once. It must set c.Machine to a new state machine, which the host closes after use if it is an io.Closer.
+	// An error refuses the replica.
+	//
+	// Configure may change the group's other settings, except for ID, Cluster, Dir, Founding, Address, Listener and Dial.
+	// Tick is preset to 50 ms, which makes the heartbeat interval 250 ms and the election timeout 1.5 s. A state machine
+	// with its own files should keep them in a subdirectory of c.Dir, so that they are deleted with the replica.
+	Configure func(group string, c *server.Config) error
+	// LogMemoryBytes is divided among the groups, and lowers the server.Config.LogMemoryBytes of each to its share, but not
+	// below 1 MiB. A group's log on disk may grow to four times its share between snapshots. The default is 1 GiB.
+	LogMemoryBytes uint64
+	// Logger receives operational messages, those of a replica with the attribute "group". The default discards them.
+	Logger *slog.Logger
+}
+
+func (c *Config) check() error {
+	var errs []error
+	add := func(bad bool, what string) {
+		if bad {
+			errs = append(errs, errors.New("multiraft: "+what))
+		}
+	}
+	add(c.Cluster == 0, "no Cluster")
+	add(c.Dir == "", "no Dir")
+	add(c.Listener == nil, "no Listener")
+	add(c.Configure == nil, "no Configure")
+	return errors.Join(append(errs, checkAddress(c.Address, c.Dial == nil))...)
+}
+
+// checkAddress validates the address of a host. Unless tcp is set, it need not be HOST:PORT.
+func checkAddress(a string, tcp bool) error {
+	err := membercheck.Address(core.Member{Address: a}, nil, false)
+	if peerOf(a) == "" || len(a) > confchange.AddressBytesMax {
+		err = fmt.Errorf("%.300q is empty, or longer than %d bytes", a, confchange.AddressBytesMax)
+	} else if tcp {
+		err = address.Check(peerOf(a))
+	}
+	if err != nil {
+		return fmt.Errorf("%w: a host's address: %w", ErrInvalid, err)
+	}
+	return nil
+}
+
+// peerOf returns the part of an address that is dialed, which identifies the host.
+func peerOf(address string) string { return membercheck.PeerAddress(address) }
+
+// Host runs the replicas of one process. Its methods are safe for concurrent use.
+type Host struct {
+	config   Config
+	dialsTCP bool
+	system   system.System
+	epoch    time.Time
+	journal  *journal.Journal
+	mux      *trunk.Mux
+	budgets  *hosting.Budgets
+	syncing  chan struct{} // a slot for each replica that is being started or closed
+	serving  chan struct{} // a slot for each request of another host
+
+	leading atomic.Uint32 // the number of groups that this host leads, as of the last round
+	leaving atomic.Bool   // it takes no more leaders
+
+	context context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	closing sync.Once
+	closed  chan struct{}
+	err     error // of Close; valid once closed is closed
+
+	mu       sync.RWMutex // never held across a call that may block
+	groups   map[string]group
+	replicas int                      // groups that count for GroupsMax, including those being created
+	commands uint64                   // committed by replicas that have stopped; see Status.Commands
+	busy     map[string]chan struct{} // the groups that an operation holds; closed when it ends
+}
+
+// syncingMax is the number of replicas that start or close at once. Each waits for several fsyncs.
+const syncingMax = 32
+
+// Start opens the host's directory, and starts the replicas in it, except those that were stopped with [Host.Stop]. A
+// replica that cannot start is logged and appears in [Status].Attention, and the others run.
+//
+// An error that matches server.ErrDirectory is permanent.
+func Start(c Config) (*Host, error) {
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	h := &Host{dialsTCP: c.Dial == nil, system: system.At(c.Dir), epoch: time.Now(), closed: make(chan struct{}),
+		budgets: hosting.NewBudgets(cmp.Or(c.LogMemoryBytes, 1<<30)), syncing: make(chan struct{}, syncingMax),
+		serving: make(chan struct{}, servingMax), groups: map[string]group{}, busy: map[string]chan struct{}{}}
+	if c.Dial == nil {
+		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	h.config = c
+	if err := h.open(); err != nil {
+		_ = c.Listener.Close()
+		return nil, err
+	}
+	h.context, h.cancel = context.WithCancel(context.Background())
+	// A stream may arrive at once, and waits for the lock.
+	h.mu.Lock()
+	offset := h.system.ClockOffset()
+	h.mux = trunk.New(trunk.Config{Cluster: c.Cluster, Listener: c.Listener, Dial: c.Dial, Load: h.load, Accept: h.accept,
+		Uptime: func() time.Duration { return time.Since(h.epoch) + h.system.ClockOffset() - offset }, Logger: c.Logger})
+	h.mu.Unlock()
+	each(h.all(), syncingMax, func(g group) {
+		_ = h.exclusively(h.context, g.name, func(g group) error { return h.recover(g) }) // the group keeps the error
+	})
+	h.spawn(h.steward)
+	return h, nil
+}
+
+// open locks the directory, and reads what is in it.
+func (h *Host) open() (err error) {
+	if _, err := h.checkIdentity(); err != nil { // a refusal must not leave a journal behind
+		return err
+	}
+	if h.journal, err = journal.Open(filepath.Join(h.config.Dir, journalName), h.config.Logger); err != nil {
+		return err
+	}
+	if err = h.readDirectory(); err != nil {
+		return errors.Join(err, h.journal.Close())
+	}
+	return nil
+}
+
+// load returns what the pings tell other hosts; see spreadLeaders.
+func (h *Host) load() uint32 {
+	if h.leaving.Load() {
+		return math.MaxUint32
+	}
+	return h.leading.Load()
+}
+
+// Group returns this host's replica of a group. The result stays valid until the replica is stopped, moved or removed, and
+// then returns server.ErrClosed, so call Group for each request; it is cheap. The error is [ErrNoReplica], and also wraps
+// [ErrRemoved] or the reason why the replica has failed.
+func (h *Host) Group(name string) (*server.Server, error) {
+	g := h.group(name)
+	if !g.runs() {
+		return nil, fmt.Errorf("%w of group %.80q runs on this host: %w", ErrNoReplica, name, g.whyNotRunning())
+	}
+	return g.run.Server, nil
+}
+
+// Groups returns the sorted names of the groups that have a replica on this host, running or not.
+func (h *Host) Groups() (names []string) {
+	for _, g := range h.all() {
+		if g.hasReplica() {
+			names = append(names, g.name)
+		}
+	}
+	return names
+}
+
+// Stop stops this host's replica of a group, after it has transferred leadership. The replica keeps its data and its
+// membership, and stays stopped until [Host.Resume], also across restarts. If ctx is done first, Stop returns its error,
+// and the replica may still stop.
+func (h *Host) Stop(ctx context.Context, name string) error {
+	return h.exclusively(ctx, name, func(g group) error {
+		if !g.hasReplica() {
+			return fmt.Errorf("%w of group %q on this host", ErrNoReplica, name)
+		}
+		if g.State == stateRunning {
+			if g.State = stateStopped; !h.save(&g) {
+				return g.err
+			}
+		}
+		return h.stop(&g, true)
+	})
+}
+
+// Resume starts a replica that is stopped or has failed, and does nothing to one that runs. It also takes in a data
+// directory that was put into Dir/groups, such as one from server.Restore.
+func (h *Host) Resume(ctx context.Context, name string) error {
+	return h.exclusively(ctx, name, func(g group) error {
+		if g.runs() {
+			return nil
+		}
+		_ = h.stop(&g, false) // it has failed before
+		if err := h.reload(&g); err != nil {
+			return err
+		}
+		if !g.hasReplica() {
+			return fmt.Errorf("%w of group %q on this host", ErrNoReplica, name)
+		}
+		return h.start(&g)
+	})
+}
+
+// Shutdown stops the host gracefully: it transfers all leadership away, and calls [Host.Close]. If ctx is done and a replica
+// is still closing a second later, Shutdown returns ctx's error; Close waits for the rest.
+func (h *Host) Shutdown(ctx context.Context) error {
+	h.leaving.Store(true)
+	resigning, cancel := context.WithTimeout(ctx, resignMax)
+	defer cancel()
+	each(h.all(), GroupsMax, func(g group) {
+		if g.runs() {
+			_ = g.run.Resign(resigning) // otherwise the group holds an election
+		}
+	})
+	h.beginClose()
+	select {
+	case <-h.closed:
+		return h.err
+	case <-ctx.Done():
+	}
+	select {
+	case <-h.closed:
+		return h.err
+	case <-time.After(time.Second):
+		return fmt.Errorf("multiraft: still closing: %w", ctx.Err())
+	}
+}
+
+// Close stops all replicas without transferring leadership, and returns when all goroutines have exited. It leaves an
+// ordinary data directory for each group. Close is idempotent.
+func (h *Host) Close() error {
+	h.beginClose()
+	<-h.closed
+	return h.err
+}
+
+func (h *Host) beginClose() {
+	h.closing.Do(func() {
+		h.mu.Lock()
+		h.cancel()
+		h.mu.Unlock()
+		go func() {
+			defer close(h.closed)
+			h.mux.Close()
+			var mu sync.Mutex
+			each(h.all(), GroupsMax, func(g group) { // an operation that is stuck delays only its own group
+				release, _ := h.acquire(context.Background(), g.name)
+				defer release()
+				g = h.group(g.name)
+				err := h.stop(&g, false)
+				mu.Lock()
+				defer mu.Unlock()
+				h.err = errors.Join(h.err, err)
+			})
+			h.running.Wait()
+			for _, g := range h.all() { // those that were being created
+				h.err = errors.Join(h.err, h.stop(&g, false))
+			}
+			h.err = errors.Join(h.err, h.journal.Close())
+		}()
+	})
+}
+
+// spawn runs f on a goroutine that Close waits for. It returns false if the host is closed.
+func (h *Host) spawn(f func()) bool {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if h.context.Err() != nil {
+		return false
+	}
+	h.running.Go(f)
+	return true
+}
+
+// group returns the current state of a group, which has no State if this host does not know it.
+func (h *Host) group(name string) group {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	g := h.groups[name]
+	g.name = name
+	return g
+}
+
+// all returns the groups in the order of their names.
+func (h *Host) all() []group {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	all := make([]group, 0, len(h.groups))
+	for _, name := range slices.Sorted(maps.Keys(h.groups)) {
+		all = append(all, h.groups[name])
+	}
+	return all
+}
+
+// exclusively calls f with the state of a group, which nothing else changes meanwhile. If ctx is done first, f may continue.
+func (h *Host) exclusively(ctx context.Context, name string, f func(group) error) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	release, err := h.acquire(ctx, name)
+	if err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	if !h.spawn(func() {
+		err := f(h.group(name))
+		release()
+		done <- err
+	}) {
+		release()
+		return server.ErrClosed
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// acquire locks a group. Waiting for a Mutex would ignore ctx, and stop the clock of testing/synctest.
+func (h *Host) acquire(ctx context.Context, name string) (release func(), err error) {
+	for {
+		h.mu.Lock()
+		other := h.busy[name]
+		if other == nil {
+			done := make(chan struct{})
+			h.busy[name] = done
+			h.mu.Unlock()
+			return func() {
+				h.mu.Lock()
+				defer h.mu.Unlock()
+				delete(h.busy, name)
+				close(done)
+			}, nil
+		}
+		h.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// each calls f for all items, at most limit at a time, and waits for the calls.
+func each[T any](items []T, limit int, f func(T)) {
+	var running sync.WaitGroup
+	slots := make(chan struct{}, limit)
+	for _, item := range items {
+		slots <- struct{}{}
+		running.Go(func() {
+			f(item)
+			<-slots
+		})
+	}
+	running.Wait()
+}
+
+// sleep waits for d, and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

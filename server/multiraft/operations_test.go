@@ -1,0 +1,252 @@
+package multiraft
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+func TestLeaderInvitesMembers(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		a, late, added := w.nodes[0], w.nodes[2], w.nodes[3]
+		late.crash()
+		name := w.create(1, 0, 1, 2)[0]
+		late.start()
+		w.counts(late, name, 1)
+		_, err := w.replica(a, name).SubmitChange(w.ctx(),
+			core.Change{Operations: []core.Operation{{Kind: confchange.AddLearner, ID: 9, Address: added.address}}})
+		w.must(err)
+		w.counts(added, name, 1)
+	})
+}
+
+func TestMovedReplicaReturnsUnderANewID(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		name, a, d := w.create(1, 0, 1, 2)[0], w.nodes[0], w.nodes[3]
+		w.lead(a, name)
+		old := a.group(name).record
+		for range 2 {
+			w.must(d.Move(w.ctx(), name, peerOf(a.address), peerOf(d.address)))
+		}
+		w.placed(name, 1, 2, 3)
+		w.counts(d, name, 1)
+		w.await("the old replica is deleted", func() bool { return !a.hasData(name) })
+
+		a.crash()
+		a.start()
+		w.must(a.Create(w.ctx(), name, w.addresses(0, 1, 2)...))
+		_, err := a.execute(w.ctx(), &request{Kind: requestCreate, Group: name, Cluster: old.Cluster, ID: old.ID})
+		if w.refused(err, ErrInvalid); a.hasData(name) {
+			w.Fatal("the replica is back under its old ID")
+		}
+		if all, err := a.Placement(w.ctx(), d.address); err != nil || !slices.Equal(all[name], w.addresses(1, 2, 3)) {
+			w.Errorf("Placement() = %v, %v", all, err)
+		}
+
+		w.must(a.Move(w.ctx(), name, d.address, a.address))
+		w.placed(name, 0, 1, 2)
+		if w.counts(a, name, 1); a.group(name).ID != 5 {
+			w.Errorf("the replica has the ID %d, want 5", a.group(name).ID)
+		}
+	})
+}
+
+func TestStuckMoveIsRedirectedOrCanceled(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		name, a, d, e := w.create(1, 0, 1, 2)[0], w.nodes[0], w.nodes[3], w.nodes[4]
+		w.configure = func(n *node, _ string, _ *server.Config) error {
+			if n == d {
+				return errors.New("not here")
+			}
+			return nil
+		}
+		w.refused(a.Move(w.ctx(), name, a.address, d.address), ErrInvalid)
+		w.must(a.Move(w.ctx(), name, d.address, a.address))
+		w.placed(name, 0, 1, 2)
+		w.refused(a.Move(w.ctx(), name, a.address, d.address), ErrInvalid)
+		w.refused(a.Move(w.within(5*time.Second), name, w.nodes[1].address, e.address), context.DeadlineExceeded)
+		w.must(a.Move(w.ctx(), name, a.address, e.address))
+		w.placed(name, 1, 2, 4)
+	})
+}
+
+func TestDrain(t *testing.T) {
+	for _, dead := range []bool{false, true} {
+		t.Run(fmt.Sprint("dead=", dead), func(t *testing.T) {
+			simulate(t, 5, func(w *world) {
+				w.configure = func(_ *node, _ string, c *server.Config) error {
+					c.Machine.(*counter).padding, c.Limits.ChunkBytes, c.Limits.TrailingBytes = 64<<10, 4<<10, 0
+					return nil
+				}
+				// The caller has no replica of the second set.
+				names, c := slices.Concat(w.create(8, 0, 1, 2), w.create(2, 1, 2, 3)), w.nodes[2]
+				for _, name := range names {
+					for _, n := range w.nodes {
+						if s, err := n.Group(name); err == nil {
+							w.counts(n, name, 1)
+							_, err = s.Snapshot(w.ctx())
+							w.must(err)
+						}
+					}
+				}
+				if dead {
+					c.crash()
+				}
+				_ = w.nodes[1].Drain(w.within(3100*time.Millisecond), c.address, w.addresses(3, 4)...)
+				w.must(w.nodes[0].Drain(w.within(3*time.Minute), c.address, w.addresses(3, 4)...))
+				all, err := w.nodes[4].Placement(w.ctx())
+				w.must(err)
+				for _, name := range names {
+					if hosts := all[name]; len(hosts) != 3 || slices.Contains(hosts, c.address) {
+						w.Errorf("%s is on %v", name, hosts)
+					}
+				}
+				for _, n := range w.nodes[3:] {
+					if len(n.Groups()) < 5 {
+						w.Errorf("%s has only %v", n.address, n.Groups())
+					}
+					for _, name := range n.Groups() {
+						w.counts(n, name, 1)
+					}
+				}
+				if dead {
+					c.start()
+				}
+				w.await("the drained host is empty", func() bool { return !slices.ContainsFunc(names, c.hasData) })
+			})
+		})
+	}
+}
+
+func TestLostReplicasAreRebuiltOnlyOnRequest(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		names, a, c := w.create(3, 0, 1, 2), w.nodes[0], w.nodes[2]
+		for _, name := range names {
+			w.counts(c, name, 1)
+		}
+		c.crash()
+		c.wipe()
+		c.start()
+		w.must(c.Create(w.ctx(), names[0], w.addresses(0, 1, 2)...))
+		if time.Sleep(15 * time.Second); len(c.Groups()) > 0 {
+			w.Fatalf("%v have started empty under their old IDs", c.Groups())
+		}
+		for range 2 {
+			w.must(a.Drain(w.ctx(), c.address, c.address))
+		}
+		for _, name := range names {
+			w.placed(name, 0, 1, 2)
+			if w.counts(c, name, 1); c.group(name).ID != 4 {
+				w.Errorf("%s has the ID %d, want 4", name, c.group(name).ID)
+			}
+		}
+		c.machine(names[0]).broken.Store(true)
+		w.add(a, names[0])
+		w.await("it has failed", func() bool { return c.problem(names[0]) == "failed" })
+		w.must(a.Move(w.ctx(), names[0], c.address, c.address))
+		w.placed(names[0], 0, 1, 2)
+		w.counts(c, names[0], 2)
+	})
+}
+
+func TestRemovalReachesHostsThatWereDown(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		names, a, c := w.create(3, 0, 1, 2), w.nodes[0], w.nodes[2]
+		var backup bytes.Buffer
+		_, err := w.replica(a, names[0]).Backup(w.ctx(), &backup)
+		w.must(err)
+		c.crash()
+		for range 2 {
+			w.must(a.Remove(w.ctx(), names[0]))
+		}
+		c.start()
+		w.await("all have deleted it", func() bool { return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.hasData(names[0]) }) })
+		_, err = c.Group(names[0])
+		w.refused(err, ErrRemoved)
+		w.refused(c.Create(w.ctx(), names[0], w.addresses(0, 1, 2)...), ErrRemoved)
+		w.refused(c.Move(w.ctx(), names[0], a.address, c.address), ErrRemoved)
+
+		// A removal that has reached only its caller completes too, although the others have a leader.
+		w.lead(c, names[1])
+		w.must(a.remove(w.ctx(), names[1], a.group(names[1]).Cluster, nil))
+		w.await("all have deleted it", func() bool { return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.hasData(names[1]) }) })
+		w.counts(c, names[2], 1)
+
+		// A backup brings the name back.
+		_, err = server.Restore(a.dataDir(names[0]), 99, core.Member{ID: 1, Address: a.address}, &backup)
+		w.must(err)
+		w.must(a.Resume(w.ctx(), names[0]))
+		w.counts(a, names[0], 1)
+		w.must(c.Move(w.ctx(), names[0], a.address, c.address))
+		w.counts(c, names[0], 1)
+	})
+}
+
+// TestCrashAtEveryChange cuts a host's power before each change to its directories during an operation, and repeats that.
+func TestCrashAtEveryChange(t *testing.T) {
+	const name = "g0-00"
+	move := func(w *world, ctx context.Context) error {
+		return w.nodes[0].Move(ctx, name, w.nodes[0].address, w.nodes[2].address)
+	}
+	moved := func(w *world) {
+		w.placed(name, 1, 2)
+		w.counts(w.nodes[2], name, 1)
+		w.await("the old replica is deleted", func() bool { return !w.nodes[0].hasData(name) })
+	}
+	for _, test := range []struct {
+		name      string
+		victim    int
+		operation func(*world, context.Context) error
+		check     func(*world)
+	}{
+		{"create", 1, func(w *world, ctx context.Context) error { return w.nodes[0].Create(ctx, "new", w.addresses(0, 1)...) },
+			func(w *world) { w.counts(w.nodes[1], "new", 0) }},
+		{"source", 0, move, moved},
+		{"target", 2, move, moved},
+		{"remove", 0, func(w *world, ctx context.Context) error { return w.nodes[0].Remove(ctx, name) }, func(w *world) {
+			if w.nodes[0].hasData(name) || w.nodes[1].hasData(name) {
+				w.Error("data remains")
+			}
+		}},
+	} {
+		for change, crashed := 1, true; crashed && !t.Failed(); change++ {
+			crashed = false
+			t.Run(fmt.Sprint(test.name, change), func(t *testing.T) {
+				simulate(t, 3, func(w *world) {
+					w.create(1, 0, 1)
+					n, cut := w.nodes[test.victim], make(chan struct{})
+					ctx, cancel := context.WithCancel(w.ctx())
+					defer cancel()
+					n.disk.Trap(change, func() {
+						n.cutPower()
+						close(cut)
+						cancel()
+					})
+					err := test.operation(w, ctx)
+					n.disk.Trap(0, nil)
+					select {
+					case <-cut:
+						crashed = true
+						n.crash()
+						n.start()
+						err = test.operation(w, w.ctx())
+					default:
+						if change == 1 {
+							t.Error("the operation has changed no directory")
+						}
+					}
+					w.must(err)
+					test.check(w)
+				})
+			})
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package multiraft
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Status summarizes a host. For the details of one group, call Status on its replica.
+type Status struct {
+	// Groups counts this host's replicas, Running those that run, and Leading those that lead.
+	Groups  int `json:"groups"`
+	Running int `json:"running"`
+	Leading int `json:"leading"`
+	// Commands counts the commands that this host has committed as a leader, and JournalSyncs the fsyncs that its groups have
+	// shared, since it started.
+	Commands     uint64 `json:"commands"`
+	JournalSyncs uint64 `json:"journal_syncs"`
+	// JournalBypassed is set while the journal is full or has failed, and each group syncs its own log.
+	JournalBypassed bool `json:"journal_bypassed"`
+	// Links describes the connections to other hosts, in the order of their addresses.
+	Links []Link `json:"links"`
+	// Attention lists the groups that have a problem, in the order of their names.
+	Attention []Problem `json:"attention"`
+}
+
+// Link describes the connection to another host.
+type Link struct {
+	Address   string        `json:"address"`
+	Connected bool          `json:"connected"`
+	RoundTrip time.Duration `json:"round_trip_ns"`
+	// Error is why the host cannot be reached.
+	Error string `json:"error,omitempty"`
+}
+
+// Problem is the most serious problem of one group, as this host sees it.
+type Problem struct {
+	Group string `json:"group"`
+	// Kind is "failed", "stopped", "stalled" (the replica or its state machine does not keep up), "diverged", "disk_full",
+	// "no_leader", "refusing_writes" or "member_down". Only the leader reports the last two.
+	Kind   string `json:"kind"`
+	Detail string `json:"detail"`
+}
+
+var problemKinds = []string{"failed", "stopped", "stalled", "diverged", "disk_full", "no_leader", "refusing_writes", "member_down"}
+
+// statusTimeout is how long a replica may take to report.
+const statusTimeout = 2 * time.Second
+
+// Status returns the host's status. It does not contact other hosts. A replica that does not report within two seconds, or
+// before ctx is done, counts as stalled.
+func (h *Host) Status(ctx context.Context) Status {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	j := h.journal.Status()
+	s := Status{JournalSyncs: j.Syncs, JournalBypassed: j.Bypassed, Links: []Link{}, Attention: []Problem{}}
+	for _, k := range h.mux.Links() {
+		link := Link{Address: k.Address, Connected: k.Connected, RoundTrip: k.RoundTrip}
+		if k.Err != nil {
+			link.Error = k.Err.Error()
+		}
+		s.Links = append(s.Links, link)
+	}
+	h.mu.RLock()
+	s.Commands = h.commands
+	for _, g := range h.groups {
+		if g.run != nil {
+			s.Commands += g.run.Measures().Commits.Read().Count
+		}
+	}
+	h.mu.RUnlock()
+	var mu sync.Mutex
+	each(slices.DeleteFunc(h.all(), func(g group) bool { return !g.hasReplica() }), GroupsMax, func(g group) {
+		kind, detail := g.problem(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		if s.Groups++; g.runs() {
+			if s.Running++; g.run.seat.Replica.View().Leader == g.ID {
+				s.Leading++
+			}
+		}
+		if kind != "" {
+			s.Attention = append(s.Attention, Problem{g.name, kind, detail})
+		}
+	})
+	slices.SortFunc(s.Attention, func(a, b Problem) int { return cmp.Compare(a.Group, b.Group) })
+	return s
+}
+
+func (g *group) problem(ctx context.Context) (kind, detail string) {
+	if err := g.failure(); err != nil {
+		return "failed", err.Error()
+	} else if !g.runs() {
+		return "stopped", "the replica is stopped, or still starting"
+	}
+	st, err := g.run.Status(ctx)
+	switch {
+	case err != nil:
+		return "stalled", "the replica does not report: " + err.Error()
+	case st.Divergence.Alarm:
+		return "diverged", fmt.Sprintf("the replicas' states differ at entry %d", st.Divergence.Index)
+	case g.run.seat.Unfit.Load():
+		return "stalled", fmt.Sprintf("the state machine has applied %d of %d committed entries", st.Applied, st.Commit)
+	case st.Disk.Full:
+		return "disk_full", "the replica waits for disk space or file descriptors"
+	case g.run.seat.Replica.View().Leader == 0:
+		return "no_leader", "the replica is not in contact with a leader"
+	case st.RefusingWrites > 0:
+		return "refusing_writes", "the log is full, or the disk has stalled"
+	}
+	for _, k := range st.Links {
+		if st.Role == core.RoleLeader && k.State != server.LinkConnected {
+			return "member_down", fmt.Sprintf("replica %d at %s: %s", k.Peer, k.Address, cmp.Or(k.Refused, "connecting"))
+		}
+	}
+	return "", ""
+}
+
+// namedMax bounds the groups that the metrics name.
+const namedMax = 20
+
+// WriteMetrics writes the status in the text format of Prometheus. The number of series does not grow with the groups:
+// seaworthy_group_problem names at most 20, those with the most serious problems.
+func (s *Status) WriteMetrics(w io.Writer) error {
+	var b bytes.Buffer
+	head := func(name, kind, help string) {
+		fmt.Fprintf(&b, "# HELP seaworthy_%s %s\n# TYPE seaworthy_%[1]s %[3]s\n", name, help, kind)
+	}
+	plain := func(name, kind, help string, value uint64) {
+		head(name, kind, help)
+		fmt.Fprintf(&b, "seaworthy_%s %d\n", name, value)
+	}
+	number := map[bool]uint64{true: 1}
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+	quote := func(label string) string { return `"` + escape.Replace(strings.ToValidUTF8(label, "?")) + `"` }
+
+	plain("groups", "gauge", "Replicas on this host.", uint64(s.Groups))
+	plain("groups_running", "gauge", "Replicas that run.", uint64(s.Running))
+	plain("groups_leading", "gauge", "Replicas that lead.", uint64(s.Leading))
+	plain("host_commands_total", "counter", "Commands committed by this host's leaders.", s.Commands)
+	plain("journal_syncs_total", "counter", "Fsyncs of the journal.", s.JournalSyncs)
+	plain("journal_bypassed", "gauge", "1 while each group syncs its own log.", number[s.JournalBypassed])
+	head("host_connected", "gauge", "1 if another host is connected.")
+	for _, k := range s.Links {
+		fmt.Fprintf(&b, "seaworthy_host_connected{host=%s} %d\n", quote(k.Address), number[k.Connected])
+	}
+	head("host_round_trip_seconds", "gauge", "Round-trip time to another host.")
+	for _, k := range s.Links {
+		fmt.Fprintf(&b, "seaworthy_host_round_trip_seconds{host=%s} %g\n", quote(k.Address), k.RoundTrip.Seconds())
+	}
+	head("groups_with_problem", "gauge", "Groups that need attention.")
+	var worst []Problem
+	for _, kind := range problemKinds {
+		these := slices.DeleteFunc(slices.Clone(s.Attention), func(p Problem) bool { return p.Kind != kind })
+		fmt.Fprintf(&b, "seaworthy_groups_with_problem{kind=%s} %d\n", quote(kind), len(these))
+		worst = append(worst, these...)
+	}
+	head("group_problem", "gauge", "1 for each of the first 20 groups that need attention.")
+	for _, p := range worst[:min(len(worst), namedMax)] {
+		fmt.Fprintf(&b, "seaworthy_group_problem{group=%s,kind=%s} 1\n", quote(p.Group), quote(p.Kind))
+	}
+	_, err := w.Write(b.Bytes())
+	return err
+}
