@@ -57,7 +57,7 @@ func (c *cluster) operate(ctx context.Context, l load) (f figures) {
 	return f
 }
 
-// failOver stops the leader without a handover, and returns the time until another one has acknowledged a write.
+// failOver stops the leader without a leadership transfer, and returns the time until another one has acknowledged a write.
 func (c *cluster) failOver(ctx context.Context) (time.Duration, error) {
 	old, begin := c.leader, time.Now()
 	c.members = slices.DeleteFunc(c.members, func(m member) bool { return m == old })

@@ -187,7 +187,7 @@ Each cluster has three replicas. All were measured in rotation, in one run of %[
   bandwidth applies to each direction of each proxy. These figures are medians of at most three rounds, without the bare log and
   dragonboat-pebble.
 - A join lasts from the request to add a member without a vote until it has applied a later write. Under writes, it must also be less
-  than 100 ms and a round trip behind. A failover lasts from the leader's stop, without a handover, to the next acknowledged write. It
+  than 100 ms and a round trip behind. A failover lasts from the leader's stop, without a leadership transfer, to the next acknowledged write. It
   mostly reflects the election timeout, which is 300 ms for seaworthy and 1 s for the others.
 - "CPU µs" is the CPU time per request of the three replicas and the clients. "CPU of others" is the share of the machine that other
   processes and kernel threads used meanwhile.
