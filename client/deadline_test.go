@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,6 +29,10 @@ func TestCallsWithADeadlineSurviveAHungReplica(t *testing.T) {
 		"Put": func(ctx context.Context, c *Client) error { _, err := c.Put(ctx, "k", nil); return err },
 		"POST": func(ctx context.Context, c *Client) error {
 			_, err := c.Call(ctx, http.MethodPost, "/v1/members", nil)
+			return err
+		},
+		"the waiting query of a service": func(ctx context.Context, c *Client) error {
+			_, err := c.cluster.Poll(ctx, 5*time.Second, "/v1/call/q", url.Values{}, nil)
 			return err
 		},
 		"Backup": func(ctx context.Context, c *Client) error { _, err := c.Backup(ctx, io.Discard); return err },

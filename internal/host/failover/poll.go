@@ -14,13 +14,25 @@ import (
 // the request, so it reports a 400 or a 404 only if all have refused.
 func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, params url.Values, body []byte) (Answer, error) {
 	timeout := attemptTimeoutMin
+	var others overlap
+	defer others.abandon()
 	for backoff := BackoffMin; ; backoff = min(2*backoff, BackoffMax) {
 		var foreign error
 		answered, lacking := 0, 0
 		for _, at := range c.addressOrder() {
 			wait := min(wait, max(c.patience(ctx, wait), silenceMin))
 			params.Set("wait", wait.String())
-			a, err := c.attempt(ctx, wait+timeout, nil, at, http.MethodPost, path+"?"+params.Encode(), body)
+			target, limit := path+"?"+params.Encode(), wait+timeout
+			overdue := wait + c.patience(ctx, 2*timeout)/2
+			r, ended := others.try(ctx, at, overdue, func(ctx context.Context, at string) result {
+				a, err := c.attempt(ctx, limit, nil, at, http.MethodPost, target, body)
+				return result{Answer: a, at: at, err: err}
+			})
+			if !ended {
+				c.avoid(at)
+				continue
+			}
+			a, at, err := r.Answer, r.at, r.err
 			switch refused, _ := errors.AsType[*Error](err); {
 			case err == nil:
 				return a, nil
@@ -46,6 +58,9 @@ func (c *Client) Poll(ctx context.Context, wait time.Duration, path string, para
 				answered++
 			}
 			c.avoid(at)
+		}
+		if len(others.open) > 0 {
+			continue // the next round waits for them
 		}
 		if foreign != nil && answered == 0 {
 			return Answer{}, foreign
