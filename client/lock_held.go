@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,12 +175,9 @@ func (l *Lock) checkDeadline() {
 
 func (l *Lock) expire() {
 	l.mu.Lock()
-	cause := errLockLate
-	if l.failure != nil {
-		cause = fmt.Errorf("%w: %w", cause, l.failure)
-	}
+	cause := cmp.Or(l.failure, errPaused) // a process that runs has ended an attempt by now
 	l.mu.Unlock()
-	l.cancel(cause)
+	l.cancel(fmt.Errorf("%w: it could not be renewed in time: %w", ErrLockLost, cause))
 }
 
-var errLockLate = fmt.Errorf("%w: it could not be renewed in time", ErrLockLost)
+var errPaused = errors.New("this process was stopped, suspended or short of CPU")
