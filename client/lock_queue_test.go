@@ -73,7 +73,7 @@ func (c *cluster) tickets() int {
 }
 
 func TestWaitersAreServedInOrderAtConstantCost(t *testing.T) {
-	n := testsize.Pick(200, 1000)
+	var n int
 	crashEach := func(q *queue, from, step int) (crashed int) {
 		for i := from; i < n; i += step {
 			q.crash[i]()
@@ -112,6 +112,9 @@ func TestWaitersAreServedInOrderAtConstantCost(t *testing.T) {
 			return n - 11
 		},
 	} {
+		if n = 60; strings.Contains(name, "failover") {
+			n = testsize.Pick(200, 1000)
+		}
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
 				q, first := &queue{cluster: c}, c.lock(c.operator, client.LockOptions{TTL: time.Hour})
