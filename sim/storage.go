@@ -51,6 +51,7 @@ type shadowedStorage struct {
 	tries          int              // counts starts that failed because the disk was full
 	snapshotBuffer []byte           // reused for the copy of each saved snapshot
 	ioBudget       simdisk.IOBudget // of the current process
+	shortened      bool             // a write since the last sync has removed entries from the end of the log
 	pendingPowerLoss
 }
 
@@ -302,6 +303,7 @@ func (t *shadowedStorage) Append(wr *replica.Write) error {
 		return t.fail("the storage does not accept write %d: %v", wr.Seq, err)
 	}
 	t.ioBudget.Note(wr)
+	t.shortened = t.shortened || wr.Truncate != 0 || wr.Reset
 	return nil
 }
 
@@ -314,8 +316,25 @@ func (t *shadowedStorage) Sync(upto uint64) error {
 		excessIO, leftovers := t.ioBudget.Check(t.log, t.own.(*wal.Log), t.memory)
 		t.h.failIf(PropertyDiskWork, excessIO)
 		t.h.failIf(PropertyLeftovers, leftovers)
+		if t.shortened && t.h.w.scenario.Journal && !t.h.w.options.ChecksOff {
+			t.tryRestart()
+		}
 	}
+	t.shortened = false
 	return nil
+}
+
+// tryRestart checks what a restart would find now. A journal keeps the entries that its log has removed, but only until
+// the next write, and real restarts seldom come in between.
+func (t *shadowedStorage) tryRestart() {
+	found, err := t.log.On(t.log.Files.Durable()).Open()
+	if err != nil {
+		_ = t.fail("after entries were removed and that was synced, the storage would not open: %v", err)
+	} else if _, _, ok := simdisk.Survivors(t.memory, &found.State); !ok {
+		want, _ := simdisk.AfterPowerLoss(t.memory, 0, 0)
+		_ = t.fail("after entries were removed and that was synced, the storage would open with %s%s; want %s",
+			simdisk.StateText(&found.State), simdisk.RepairsText(found.Repairs), simdisk.StateText(&want))
+	}
 }
 
 // failSync calls Sync while every fsync fails, and reports whether the storage returns an error. A storage that does
