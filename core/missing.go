@@ -66,7 +66,7 @@ func (r *Raft) noteMissing(m *Message, out *Ready) (outdated bool) {
 		p.BecomeMissing(r.nextAfter(a.Hint), r.log.lastIndex())
 		r.releaseSending(out)
 		out.Events = append(out.Events, Event{EventEntriesMissing, p.ID})
-	case p.Missing && !a.Missing:
+	case p.Missing && !a.Missing && a.Match > 0: // the answers to an older term and to TimeoutNow never have the flag
 		p.Missing = false
 		r.leaderCommit(out) // its entries count again
 	}

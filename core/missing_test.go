@@ -209,6 +209,37 @@ func TestLeaderSaysWhenNothingIsMissing(t *testing.T) {
 	}
 }
 
+// The answers to a message of an older term and to TimeoutNow do not say whether entries are missing. A leader that took
+// one for the end of the loss would never tell the replica that nothing is missing.
+func TestBareAnswerDoesNotEndALoss(t *testing.T) {
+	for _, bare := range []AppendEntriesResponse{{Reject: true}, {Unfit: true}} {
+		c := newTestCluster(t, 3)
+		l := c.elect()
+		x := l%3 + 1
+		c.run(3)
+		var answer Message
+		c.cut = func(m *Message) bool {
+			if m.From == x && m.Kind == KindAppendEntriesResponse {
+				answer = m.Clone()
+			}
+			return m.To == x && len(m.AppendEntries.Entries) > 0
+		}
+		c.propose(l, 1, 2)
+		c.tear(x, 1, true)
+		c.run(4)
+		if !answer.AppendEntriesResponse.Missing {
+			t.Fatalf("the replica answers %+v", answer)
+		}
+		answer.AppendEntriesResponse = bare
+		c.step(l, Input{Kind: InputMessage, Message: &answer})
+		c.cut = nil
+		c.propose(l, 3)
+		if c.run(20); c.replicas[x].missing != (EntryID{}) {
+			t.Errorf("after the answer %+v, the replica stays at %+v", bare, c.replicas[x].Status())
+		}
+	}
+}
+
 // No change may leave the decision to a replica with missing entries: it counts only after something was committed
 // without it, and nothing would be.
 func TestChangeDoesNotRelyOnMissingEntries(t *testing.T) {
