@@ -84,6 +84,7 @@ replica, wal, internal/audit, internal/system < server/internal/transport < serv
 core < server/internal/verdict < server
 replica < server/internal/patience < server
 core < server/internal/revision < server
+server/internal/revision, server/internal/datadir, server/internal/transport < server/internal/intro < server
 recording, internal/system < server/internal/recorder < server
 vfs, internal/resources < server/internal/shortage < server
 core, vfs/osfs < server/internal/backupfile < server

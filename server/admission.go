@@ -2,49 +2,21 @@ package server
 
 import (
 	"crypto/tls"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"maps"
 	"net"
-	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/buildinfo"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/internal/revision"
+	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // This file has the handler's part of a handshake: what this replica tells its peers, and which of them it admits.
 
-// introduction is what replicas of protocol 2 exchange after their hellos. Unknown fields are ignored, so later builds
-// can add some. Its text is JSON.
-type introduction struct {
-	Build string `json:"build"`
-	// Supported is the highest cluster version that the sender's state machine supports, and Required the lowest that
-	// its peers must support. See replica.Versioned.
-	Supported uint32 `json:"supported"`
-	Required  uint32 `json:"required"`
-	// VersionMax is Config.ClusterVersionMax. A leader that ignores it still stops at the version of its own build.
-	VersionMax uint32         `json:"version_max,omitempty"`
-	Revision   revision.Offer `json:"revision,omitzero"`
-	// Empty is set while the sender has neither a term nor an entry.
-	Empty bool `json:"empty,omitempty"`
-	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.
-	Lives map[core.ReplicaID]string `json:"lives,omitempty"`
-	// Recovery is the latest one that the sender has made, or has learned of from a peer.
-	Recovery datadir.Recovery `json:"recovery,omitzero"`
-	// Tick is Config.Tick, from protocol 3 on.
-	Tick time.Duration `json:"tick_ns,omitempty"`
-	// Moves are the new peer addresses of members, including the sender, that the sender's membership lacks.
-	Moves map[core.ReplicaID]string `json:"moves,omitempty"`
-	// Leader is the leader that the sender knows, if any, and LeaderAt its peer address in the sender's membership.
-	Leader   core.ReplicaID `json:"leader,omitempty"`
-	LeaderAt string         `json:"leader_at,omitempty"`
-}
+type introduction = intro.Text
 
 func (s *Server) introduction(to core.ReplicaID) *introduction {
 	members := s.membership.Load()
@@ -56,46 +28,6 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick, VersionMax: s.Tuning().ClusterVersionMax,
 		Revision: s.versions.revision.Offer(),
 		Moves:    s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
-}
-
-// introductionOf returns the peer's introduction, or the stand-in for a peer of protocol 1, which sends none.
-func introductionOf(h *transport.Handshake) (*introduction, error) {
-	if h.Introduction == nil {
-		return &introduction{Supported: 1, Required: 1}, nil
-	}
-	i := &introduction{}
-	if json.Unmarshal(h.Introduction, i) != nil {
-		return nil, transport.ErrIntroduction
-	}
-	return i, nil
-}
-
-// conflict returns why replicas with these introductions cannot work together, or "".
-func (ours *introduction) conflict(theirs *introduction) string {
-	switch {
-	case theirs.Supported < ours.Required:
-		return fmt.Sprintf("the cluster needs version %d, and its build supports only %d; upgrade it",
-			ours.Required, theirs.Supported)
-	case ours.Supported < theirs.Required:
-		return fmt.Sprintf("the cluster needs version %d, and this build supports only %d; upgrade this replica",
-			theirs.Required, ours.Supported)
-	case theirs.Tick != 0 && theirs.Tick != ours.Tick:
-		return fmt.Sprintf("its tick is %v, and this replica's is %v; timeouts and times to live need the same tick everywhere",
-			theirs.Tick, ours.Tick)
-	}
-	return ours.Revision.Conflict(theirs.Revision)
-}
-
-// foundersOf returns transport.Hello.Founders.
-func foundersOf(c *core.Configuration) uint32 {
-	if len(c.Voters) == 0 {
-		return 0
-	}
-	var b []byte
-	for _, id := range c.Voters {
-		b = binary.LittleEndian.AppendUint64(b, uint64(id))
-	}
-	return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) | 1
 }
 
 // Greet implements transport.Handler.
@@ -143,29 +75,29 @@ func (s peerHandler) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 // Admit implements transport.Handler. Both sides reach the same verdict on the introductions.
 func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error) {
 	peer := h.Hello.From
-	intro, err := introductionOf(h)
+	theirs, err := intro.Of(h)
 	if err != nil {
 		return b, err
 	}
-	if what := s.introduction(peer).conflict(intro); what != "" {
+	if what := s.introduction(peer).Conflict(theirs); what != "" {
 		return b, &HelloError{Peer: peer, What: what}
 	}
-	switch adopted, err := s.dir.Follow(intro.Recovery); {
+	switch adopted, err := s.dir.Follow(theirs.Recovery); {
 	case errors.Is(err, datadir.ErrRival):
 		return b, &HelloError{Peer: peer, What: err.Error()}
 	case err != nil:
 		return b, err
 	case adopted && !s.empty.Load():
 		s.logger.Warn("this replica follows a recovery from the loss of quorum, and discards any later entries of the old "+
-			"history, even committed ones", "peer", peer, "after", intro.Recovery.After, "committed", s.committed.Load())
+			"history, even committed ones", "peer", peer, "after", theirs.Recovery.After, "committed", s.committed.Load())
 	}
-	if err := s.dir.LearnPeers(intro.Lives, transport.LinksMax); err != nil {
+	if err := s.dir.LearnPeers(theirs.Lives, transport.LinksMax); err != nil {
 		s.logger.Warn("cannot record the data directories that a peer knows", "peer", peer, "error", err)
 	}
-	s.addresses.learn(peer, s.config.ID, intro.Moves, s.membership.Load())
-	s.addresses.learnLeader(intro.Leader, intro.LeaderAt, s.membership.Load())
-	return transport.Build{Name: intro.Build, Supported: intro.Supported, VersionMax: intro.VersionMax,
-		Revision: intro.Revision.Supported}, nil
+	s.addresses.learn(peer, s.config.ID, theirs.Moves, s.membership.Load())
+	s.addresses.learnLeader(theirs.Leader, theirs.LeaderAt, s.membership.Load())
+	return transport.Build{Name: theirs.Build, Supported: theirs.Supported, VersionMax: theirs.VersionMax,
+		Revision: theirs.Revision.Supported}, nil
 }
 
 func (s *Server) otherFounders(h *transport.Hello) bool {

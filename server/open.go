@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
+	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
@@ -64,7 +65,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	}
 	s.resumed = options
 	founders := s.storage.Founding()
-	s.founders = foundersOf(&founders)
+	s.founders = intro.Founders(&founders)
 	if isNew {
 		// This marks the directory as used. If the log is missing later, the replica has lost its votes.
 		return r, s.dir.Update(func(i *datadir.Identity) { i.Address = c.Address })

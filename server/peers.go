@@ -7,6 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/intro"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -55,8 +56,8 @@ func (s peerHandler) Standing(peer core.ReplicaID, b *transport.Build) (outdated
 func (s peerHandler) Report(e transport.Event) {
 	switch e.Kind {
 	case transport.Heard:
-		if intro, err := introductionOf(e.Handshake); err == nil { // otherwise Admit fails
-			s.checkOwnLife(e.Handshake.Hello, intro, e.Handshake.Conn, e.Handshake.Expected)
+		if theirs, err := intro.Of(e.Handshake); err == nil { // otherwise Admit fails
+			s.checkOwnLife(e.Handshake.Hello, theirs, e.Handshake.Conn, e.Handshake.Expected)
 		}
 	case transport.Refused:
 		s.checkOwnLife(e.Handshake.Hello, &introduction{Empty: true}, e.Handshake.Conn, true)

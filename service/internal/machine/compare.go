@@ -21,8 +21,9 @@ import (
 // It allows what the type itself asks for: omitempty makes an empty value nil, an interface receives the types of JSON,
 // and a struct's own methods decide what belongs to it. A time keeps its instant and its offset.
 type comparison struct {
-	result    bool        // clients in other languages can read its large integers
-	path, why string      // of the difference
+	result    bool   // clients in other languages can read its large integers
+	path, why string // of the difference
+	depth     int
 	spelling  [][2]string // each json.RawMessage as it was decoded and as it was sent
 }
 
@@ -36,10 +37,13 @@ func (c *comparison) require(same bool, why string) {
 
 // within compares the parts at a step of the path. back is invalid inside an interface.
 func (c *comparison) within(step func() string, sent, back reflect.Value) {
-	if c.why == "" {
-		if c.compare(sent, back); c.why != "" {
+	// A promoted MarshalJSON can hide a cycle from encoding/json.
+	if c.require(c.depth < depthMax, "is too deep"); c.why == "" {
+		c.depth++
+		if c.compare(sent, back); c.why != "" && c.depth < 20 {
 			c.path = step() + c.path
 		}
+		c.depth--
 	}
 }
 
