@@ -57,8 +57,8 @@ func (l *loop) reportFitness(m *core.Message) {
 	}
 }
 
-// declines reports whether m must be ignored, because of a repair or because it asks an unfit replica to take over. The
+// declines reports whether m must be ignored, because of a repair, a tie, or because it asks an unfit replica to take over. The
 // leader learns of the latter from the next response.
 func (l *loop) declines(m *core.Message) bool {
-	return l.fitness.unfit && m.Kind == core.KindTimeoutNow || l.s.comparison.repair.drops(m)
+	return l.fitness.unfit && m.Kind == core.KindTimeoutNow || l.s.comparison.repair.drops(m) || l.s.seat.Yields(m, l.electionTimeout)
 }

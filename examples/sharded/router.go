@@ -52,9 +52,8 @@ func (r *router) handler() http.Handler {
 		_ = json.NewEncoder(w).Encode(r.host.Status(q.Context()))
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, q *http.Request) {
-		status := r.host.Status(q.Context())
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-		_ = status.WriteMetrics(w)
+		_ = r.host.Status(q.Context()).WriteMetrics(w)
 	})
 	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, q *http.Request) {
 		if err := r.host.Drain(q.Context(), q.FormValue("from"), q.Form["to"]...); err != nil {

@@ -55,6 +55,20 @@ func TestGroupsShareSocketsAndSurviveRestarts(t *testing.T) {
 	})
 }
 
+func TestHostRestartsAtANewAddress(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		names, n := w.create(3, 0, 1, 2), w.nodes[2]
+		w.counts(n, names[0], 1)
+		n.stop()
+		n.address = "host9:1 text9"
+		n.start()
+		w.await("the members have the new address", func() bool {
+			all, err := w.nodes[0].Placement(w.ctx())
+			return err == nil && !slices.ContainsFunc(names, func(name string) bool { return !slices.Equal(all[name], w.addresses(0, 1, 2)) })
+		})
+	})
+}
+
 func TestHeartbeatsSharePackets(t *testing.T) {
 	simulate(t, 3, func(w *world) {
 		w.create(40, 0, 1, 2)
@@ -393,6 +407,32 @@ func TestGoldenDirectory(t *testing.T) {
 		got := fmt.Sprint(n.Groups(), n.problem("running"), n.problem("stopped"))
 		if want := fmt.Sprint([]string{"new", "running", "stopped"}, "failed", "stopped"); got != want {
 			w.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
+
+// The hosts tick within a round trip of each other, so about a sixth of the groups have two equal timeouts.
+func TestFailoverTakesOneElection(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		const timeout = 600 * time.Millisecond
+		w.configure = func(_ *node, _ string, c *server.Config) error {
+			c.Tick, c.ElectionTicks, c.HeartbeatTicks = timeout/6, 6, 1
+			return nil
+		}
+		names := w.create(40, 0, 1, 2)
+		terms := map[string]core.Term{}
+		for _, name := range names {
+			w.lead(w.nodes[0], name)
+			terms[name] = w.status(w.nodes[0], name).Term
+		}
+		w.network.Delay(1, 15*time.Millisecond)
+		time.Sleep(timeout)
+		w.nodes[0].crash()
+		time.Sleep(2*timeout + timeout/3)
+		for _, name := range names {
+			if st := w.status(w.nodes[1], name); st.Leader < 2 || st.Term != terms[name]+1 {
+				w.Errorf("%s has the leader %d in term %d, after term %d", name, st.Leader, st.Term, terms[name])
+			}
 		}
 	})
 }

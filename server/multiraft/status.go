@@ -130,7 +130,7 @@ const namedMax = 20
 
 // WriteMetrics writes the status in the text format of Prometheus. The number of series does not grow with the groups:
 // seaworthy_group_problem names at most 20, those with the most serious problems.
-func (s *Status) WriteMetrics(w io.Writer) error {
+func (s Status) WriteMetrics(w io.Writer) error {
 	var b bytes.Buffer
 	head := func(name, kind, help string) {
 		fmt.Fprintf(&b, "# HELP seaworthy_%s %s\n# TYPE seaworthy_%[1]s %[3]s\n", name, help, kind)

@@ -22,6 +22,8 @@ type Seat struct {
 	Replica Replica
 	// Unfit is set while the state machine is stuck, far behind or wrong.
 	Unfit atomic.Bool
+
+	tie tie
 }
 
 // Accept implements net.Listener, but is not used: the host passes streams to Replica.Take.
@@ -175,9 +177,13 @@ func (s *Seat) AwaitSave(stop <-chan struct{}) (done func()) {
 	}
 }
 
-// Withholds reports whether m is a chunk of a snapshot that must wait for its turn. The core sends it again.
+// Withholds sees each message that the replica sends. It reports whether m is a chunk of a snapshot that must wait for its turn;
+// the core sends it again.
 func (s *Seat) Withholds(m *core.Message) bool {
-	if s == nil || m.Kind != core.KindInstallSnapshot {
+	if s == nil {
+		return false
+	}
+	if s.tie.noteSent(m); m.Kind != core.KindInstallSnapshot {
 		return false
 	}
 	c, b, now := m.InstallSnapshot, s.Budgets, time.Now()
