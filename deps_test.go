@@ -111,9 +111,9 @@ kvserver/internal/riotapi < kvserver
 kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 core < internal/audit < server
-internal/system, wal < internal/verify/serversim/hardware < internal/verify/serversim
+internal/system, internal/journal/tailstore, wal < internal/verify/serversim/hardware < internal/verify/serversim
 core/digest < internal/verify/serversim/streams < internal/verify/serversim
-internal/verify/serversim/plan, server < internal/verify/serversim
+internal/verify/serversim/plan, server/multiraft < internal/verify/serversim
 internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/serversim/toolchain, internal/cmdline, linearizability < server/servertest

@@ -89,7 +89,7 @@ func huntServerBug(ctx context.Context, bug *bugbank.Bug, tmp string, base uint6
 	hunting, stop := context.WithCancel(ctx)
 	defer stop()
 	s, err := campaign.Run(hunting, campaign.Options{Base: base, FailuresMax: 1,
-		Execute: func(seed uint64) *campaign.Outcome { return r.Run(plan.New(seed)).Outcome() },
+		Execute: func(seed uint64) *campaign.Outcome { return r.Run(plan.Draw(seed)).Outcome() },
 		Each: func(*campaign.Outcome) {
 			if r.CPU() > cpu {
 				stop()

@@ -21,6 +21,7 @@ type serverHunt struct {
 	*program
 	options campaign.Options
 	twice   bool
+	groups  bool
 	runs    int
 
 	runner *runner.Runner
@@ -68,13 +69,14 @@ and the same Go release.`,
 	huntFlags(cmd, o, &shard)
 	f := cmd.Flags()
 	f.BoolVar(&h.twice, "twice", false, "run every seed twice")
+	f.BoolVar(&h.groups, "groups", false, groupsUsage)
 	f.IntVar(&h.runs, "shrink", serverShrinkRuns, "`number` of runs to spend on shrinking each kind of failure")
 	f.BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
 	return cmd
 }
 
 func (h *serverHunt) execute(seed uint64) *campaign.Outcome {
-	run := h.runner.Run(plan.New(seed))
+	run := h.runner.Run(drawPlan(seed, h.groups))
 	twice := h.runner.Inexact == nil && (h.twice || seed%20 == 0)
 	if twice {
 		h.runner.Repeat(run)
@@ -93,6 +95,9 @@ func (h *serverHunt) run(ctx context.Context, r *runner.Runner) error {
 	o, line := h.options, newStatusLine(h.stderr, h.json)
 	var broken error
 	h.runner, o.Execute, o.Executor = r, h.execute, r.Identity
+	if h.groups { // shards must agree on it
+		o.Executor += " and --groups"
+	}
 	o.Each = func(out *campaign.Outcome) {
 		line.clear()
 		broken = errors.Join(broken, h.report(out))

@@ -20,10 +20,19 @@ const serverShrinkRuns = 100
 
 const timelineUsage = "print the steps and the replicas' logs"
 
+const groupsUsage = "give every seed a plan with several groups on each machine, instead of one seed in eight"
+
+func drawPlan(seed uint64, groups bool) *plan.Plan {
+	if groups {
+		return plan.NewGroups(seed)
+	}
+	return plan.Draw(seed)
+}
+
 func (p *program) serverRun() *cobra.Command {
 	var seed uint64
 	var out string
-	var timeline bool
+	var timeline, groups bool
 	cmd := &cobra.Command{
 		Use:     "run",
 		Short:   "Run one seed of the whole server",
@@ -31,7 +40,7 @@ func (p *program) serverRun() *cobra.Command {
 		Args:    noArguments("--seed"),
 		RunE: func(*cobra.Command, []string) error {
 			return p.withRunner(func(_ context.Context, r *runner.Runner) error {
-				run := r.Run(plan.New(seed))
+				run := r.Run(drawPlan(seed, groups))
 				outcome := run.Outcome()
 				if outcome.Failed() {
 					saveServerRun(run, outcome, serverFolder(out, seed))
@@ -41,6 +50,7 @@ func (p *program) serverRun() *cobra.Command {
 		},
 	}
 	cmd.Flags().Uint64Var(&seed, "seed", 1, "the `seed`")
+	cmd.Flags().BoolVar(&groups, "groups", false, groupsUsage)
 	cmd.Flags().StringVar(&out, "out", outDir, "`directory` for the output of a failing seed")
 	cmd.Flags().BoolVar(&timeline, "timeline", false, timelineUsage)
 	return cmd
@@ -117,6 +127,9 @@ func serverReplayCommand(dir string) string {
 // saveServerRun writes a failing run to dir, unless that is empty, and notes in its outcome how to repeat it.
 func saveServerRun(run *runner.Run, out *campaign.Outcome, dir string) {
 	out.Command = fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", out.Seed)
+	if run.Plan.Groups > 0 {
+		out.Command += " --groups"
+	}
 	if dir == "" {
 		return
 	}

@@ -61,7 +61,7 @@ func token(generation int) string { return fmt.Sprintf("token-%d-of-the-simulati
 
 // newCredentials returns nil unless the plan is secure and the workload supports that.
 func (w *World) newCredentials() *credentials {
-	if _, ok := w.workload.(Guarded); !ok || !w.Plan.Secure {
+	if _, ok := w.workload.(Guarded); !ok && w.fleet == nil || !w.Plan.Secure {
 		return nil
 	}
 	c := &credentials{clients: 1, flaws: map[*node]flaw{}, hosts: map[core.ReplicaID][]string{},

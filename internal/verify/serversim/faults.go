@@ -57,6 +57,8 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 	switch s.Kind {
 	case plan.Crash:
 		end.add(n.down(kill))
+	case plan.Restart: // of a host; that of a single replica is a procedure
+		end.add(n.down(shutDown))
 	case plan.PowerLoss:
 		if s.Variant%2 == 0 || s.On != "" {
 			end.add(n.down(powerOff))

@@ -83,7 +83,9 @@ func (n *node) supervise() {
 					n.process = p
 				}
 			})
-			if p != nil {
+			if p != nil && w.fleet != nil {
+				p.judgeExit(w.fleet.runHost(p))
+			} else if p != nil {
 				p.judgeExit(p.run(func(*server.Config) {}))
 			}
 		}
@@ -111,7 +113,7 @@ func (n *node) down(how ending) (release func()) {
 	p, release := n.hold()
 	switch {
 	case p == nil:
-	case how == shutDown && p.started.Load():
+	case how == shutDown && (p.started.Load() || p.host.Load() != nil):
 		p.terminate()
 		select {
 		case <-p.dead.Done():
@@ -163,6 +165,7 @@ type Process struct {
 	trail            *audit.Trail
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
 	started          atomic.Bool
+	host             atomic.Pointer[host] // set instead of started, in a plan with Groups
 	dead, terminated context.Context
 	die, terminate   context.CancelFunc
 }

@@ -17,10 +17,13 @@ import (
 // The rules in this file look inside a replica. They fire at the mistake itself, whereas a client would notice it only
 // if a fault followed at once.
 
-// observer checks the claims of one process, and announces its moments. It implements audit.Observer.
+// observer checks the claims of one start of a replica, and announces its moments. It implements audit.Observer.
 type observer struct {
-	p   *Process
-	led core.Term // the latest term in which the process has led
+	p       *Process
+	cluster string // or group
+	id      core.ReplicaID
+	keeps   func(hardware.Promise) error
+	led     core.Term // the latest term in which the process has led
 }
 
 // acknowledger is a replica in one term.
@@ -32,10 +35,8 @@ type acknowledger struct {
 
 // audit has the process audited, until end is called. By then its replica must be closed.
 func (p *Process) audit() (end func()) {
-	p.system.Observe(func(e hardware.LogEvent) {
-		p.reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced}[e])
-	})
-	o := &observer{p: p}
+	p.announceLogEvents()
+	o := &observer{p: p, cluster: p.Cluster.Name, id: p.node.id, keeps: p.system.Keeps}
 	trail, forget := audit.Begin(p.config.Dir, o)
 	if p.trail = trail; p.world.Plan.Dense && p.world.Plan.Tight {
 		trail.Shrink = 13 // from megabytes to kilobytes
@@ -46,6 +47,12 @@ func (p *Process) audit() (end func()) {
 			o.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
 		}
 	}
+}
+
+func (p *Process) announceLogEvents() {
+	p.system.Observe(func(e hardware.LogEvent) {
+		p.reach([...]plan.Moment{hardware.Written: plan.LogWritten, hardware.Synced: plan.LogSynced}[e])
+	})
 }
 
 // Broken also counts after a kill, because the replica then sees nothing worse than failing disks and connections.
@@ -75,7 +82,7 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 	case m.Kind == core.KindInstallSnapshot, m.Kind == core.KindInstallSnapshotResponse:
 		moment = plan.Chunk
 	}
-	if err := o.p.system.Keeps(promise); err != nil {
+	if err := o.keeps(promise); err != nil {
 		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o.p, m, err))
 	}
 	o.acknowledge(m.Term, acknowledged.Index)
@@ -83,7 +90,7 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 }
 
 func (o *observer) Persisted(term core.Term, last core.EntryID) {
-	if err := o.p.system.Keeps(hardware.Promise{Entry: last}); err != nil {
+	if err := o.keeps(hardware.Promise{Entry: last}); err != nil {
 		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v counts entry %v as durable, but %v", o.p, last, err))
 	}
 	o.acknowledge(term, last.Index)
@@ -91,7 +98,7 @@ func (o *observer) Persisted(term core.Term, last core.EntryID) {
 
 // acknowledge records a claim that has been checked against the disk.
 func (o *observer) acknowledge(term core.Term, index core.Index) {
-	if w, who := o.p.world, (acknowledger{o.p.Cluster.Name, o.p.node.id, term}); index > 0 {
+	if w, who := o.p.world, (acknowledger{o.cluster, o.id, term}); index > 0 {
 		w.locked(func() { w.acknowledged[who] = max(w.acknowledged[who], index) })
 	}
 }
@@ -100,7 +107,7 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 	w, durable := o.p.world, 0
 	w.locked(func() {
 		for _, id := range voters {
-			if w.acknowledged[acknowledger{o.p.Cluster.Name, id, entry.Term}] >= entry.Index {
+			if w.acknowledged[acknowledger{o.cluster, id, entry.Term}] >= entry.Index {
 				durable++
 			}
 		}

@@ -26,7 +26,8 @@ type World struct {
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
-	workload    Workload
+	workload    Workload // nil if there is a fleet
+	fleet       *fleet   // nil unless the plan has Groups
 	admin       Administrator
 	credentials *credentials // nil unless the run is secure
 	network     *streams.Network
@@ -71,7 +72,8 @@ func ClientAddress(slot int) string { return fmt.Sprintf("10.0.0.%d:8000", slot+
 
 var runs atomic.Uint64
 
-// Run executes a valid plan, and writes each step, violation and log line of a replica to timeline.
+// Run executes a valid plan, and writes each step, violation and log line of a replica to timeline. A plan with
+// Groups has its own workload, and does not call newWorkload.
 func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) (result plan.Result) {
 	audit.Enable()
 	seedRuntime(p.Seed)
@@ -96,7 +98,11 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		w.network = streams.New(network)
 		w.context, w.cancel = context.WithCancel(context.Background())
 		w.Host = w.network.NewHost(clientSite, "client")
-		w.workload = newWorkload(w)
+		if p.Groups > 0 {
+			w.fleet = &fleet{World: w}
+		} else {
+			w.workload = newWorkload(w)
+		}
 		w.credentials = w.newCredentials()
 		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
 			w.admin = direct{}
@@ -117,13 +123,20 @@ func (w *World) run() {
 	if Exact {
 		w.Go(w.lookWhileBlocked)
 	}
-	if c := w.found(); c != nil {
+	if w.fleet != nil {
+		w.fleet.run()
+	} else if c := w.found(); c != nil {
 		w.execute(c)
 	}
 	simulated := w.Now()
 	w.cancel()
 	w.tearDown()
-	requests := w.workload.Check()
+	var requests plan.Requests
+	if w.fleet != nil {
+		w.locked(func() { requests = w.fleet.requests })
+	} else {
+		requests = w.workload.Check()
+	}
 	writes, hash := w.network.Traffic()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -148,17 +161,7 @@ func (w *World) execute(first *Cluster) {
 			procedures = append(procedures, s)
 			continue
 		}
-		w.locked(func() { w.health.planned++ })
-		faults.Go(func() {
-			defer w.locked(func() { w.health.planned-- })
-			switch {
-			case !Sleep(w.context, s.At):
-			case s.On != "":
-				w.strike(s)
-			default:
-				w.inject(s, w.current().target(s.Target))
-			}
-		})
+		w.schedule(&faults, s)
 	}
 	operator := make(chan struct{})
 	w.Go(func() {
@@ -181,6 +184,21 @@ func (w *World) execute(first *Cluster) {
 		w.Logf("all steps have ended")
 		w.awaitRecovery()
 	}
+}
+
+// schedule injects a fault at its time, on a goroutine of faults.
+func (w *World) schedule(faults *sync.WaitGroup, s plan.Step) {
+	w.locked(func() { w.health.planned++ })
+	faults.Go(func() {
+		defer w.locked(func() { w.health.planned-- })
+		switch {
+		case !Sleep(w.context, s.At):
+		case s.On != "":
+			w.strike(s)
+		default:
+			w.inject(s, w.current().target(s.Target))
+		}
+	})
 }
 
 // Go runs f on a goroutine that must have ended by the end of the run.

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
+	"github.com/seaworthy-raft/seaworthy/internal/journal/tailstore"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
@@ -72,23 +74,45 @@ func (p *Process) Keeps(promise Promise) error {
 	if apart := p.disk.logs["/"+SnapshotsName]; apart != nil {
 		durable = system.JoinSnapshots(unlocked{durable}, unlocked{apart.Durable()})
 	}
+	kept, err := p.recoverFor(promise, durable)
+	p.synced = kept
+	return err
+}
+
+// JournalPath is the journal of a multiraft.Host, in Logs.
+const JournalPath = "/journal"
+
+// KeepsJournaled is like Keeps, for a group of a multiraft.Host. It always recovers the group's log and the journal.
+func (p *Process) KeepsJournaled(group string, promise Promise) error {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	if p.isDead() {
+		return nil
+	}
+	journal := &tailstore.Inline{Dir: p.disk.logs[JournalPath].Durable(),
+		Options: tailstore.Options{Log: wal.Options{Life: wal.Life{1}, SegmentBytes: p.disk.options.SegmentBytes}}}
+	_, err := p.recoverFor(promise, logtail.Dir{Dir: p.disk.logs["/groups/"+group+"/log"].Durable(), Journal: journal})
+	return err
+}
+
+// recoverFor recovers a copy of a log, and returns what it holds, and an error if that breaks the promise.
+func (p *Process) recoverFor(promise Promise, durable vfs.Dir) (Promise, error) {
 	opened, err := wal.New(durable, wal.Options{SegmentBytes: p.disk.options.SegmentBytes}).Open()
 	if err != nil {
-		return fmt.Errorf("the log cannot be recovered: %w", err)
+		return Promise{}, fmt.Errorf("the log cannot be recovered: %w", err)
 	}
 	s, want := &opened.State, promise.Entry
 	kept := Promise{s.HardState.Term, s.HardState.Vote, s.Snapshot.EntryID}
 	if n := len(s.Entries); n > 0 {
 		kept.Entry = s.Entries[n-1].EntryID
 	}
-	p.synced = kept
 	// A snapshot of a later term may have replaced the entry, and a corrupt log says by itself what it lacks.
 	has := want.Index <= s.Snapshot.Index || want.Term != 0 && want.Term < s.Snapshot.Term || s.HardState.Missing != core.EntryID{} ||
 		slices.ContainsFunc(s.Entries, func(e core.Entry) bool { return e.Index == want.Index && (want.Term == 0 || e.Term == want.Term) })
 	if !has || !kept.covers(Promise{Term: promise.Term, Vote: promise.Vote}) {
-		return fmt.Errorf("a power loss would leave term %d, a vote for %d, and a log that ends at %v", kept.Term, kept.Vote, kept.Entry)
+		return kept, fmt.Errorf("a power loss would leave term %d, a vote for %d, and a log that ends at %v", kept.Term, kept.Vote, kept.Entry)
 	}
-	return nil
+	return kept, nil
 }
 
 // A LogEvent is a moment in the life of a file in the log's directory.

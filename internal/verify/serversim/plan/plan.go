@@ -34,6 +34,9 @@ type Plan struct {
 	Large bool `json:"large"`
 	// Service replaces the key-value store with a program of package service.
 	Service bool `json:"service,omitempty"`
+	// Groups, if not zero, replaces the store with that many groups of package multiraft. Each has Replicas members,
+	// and there are one or two more hosts than that.
+	Groups int `json:"groups,omitempty"`
 	// Durable gives the state machine its own disk. The store then runs on bbolt.
 	Durable bool `json:"durable,omitempty"`
 	// Secure turns on TLS and tokens.
@@ -147,7 +150,7 @@ func (s Step) String() string {
 	return fmt.Sprintf("%s (variant %d) at %s for %v", s.Kind, s.Variant, target, s.For)
 }
 
-// New draws the plan of a seed. Each plan uses only a few kinds of step, so that rare combinations come up often.
+// New draws a plan for one group. Each plan uses only a few kinds of step, so that rare combinations come up often.
 func New(seed uint64) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	const ms = time.Millisecond
@@ -212,9 +215,6 @@ func (p *Plan) Check() error {
 			"for more, use the steps delay and disk-stall")
 	}
 	for i, s := range p.Steps {
-		if !slices.Contains(Faults, s.Kind) && !slices.Contains(Procedures, s.Kind) {
-			return fmt.Errorf("step %d has the unknown kind %q; the kinds are %v and %v", i+1, s.Kind, Faults, Procedures)
-		}
 		if err := s.checkAim(); err != nil {
 			return fmt.Errorf("step %d: %w", i+1, err)
 		}
@@ -222,5 +222,5 @@ func (p *Plan) Check() error {
 			return fmt.Errorf("step %d: at and for must be from 0 to 1 h, target at least -1, and variant at least 0", i+1)
 		}
 	}
-	return nil
+	return p.checkKinds()
 }

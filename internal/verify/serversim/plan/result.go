@@ -62,7 +62,7 @@ var meanings = map[Property]string{
 	Watches:          "a watch delivers every change once and in order",
 	TimeBounds:       "keys live as long as promised and then expire, and a stale read is no older than it reports",
 	MutualExclusion:  "no two clients hold a lock at once, and fencing tokens only grow",
-	Forks:            "a restored or recovered cluster keeps what it should, and reuses no index or version",
+	Forks:            "a restored or recovered cluster keeps what it should and reuses no index or version, and nothing removed returns",
 	Durability:       "no term, vote, acknowledgement or reply leaves a replica before a power loss would keep it",
 	OneAnswer:        "every request that a replica has accepted gets exactly one answer",
 	Accounting:       "a replica's counters match its queues, its frames are whole, and no work waits while its goroutines sleep",

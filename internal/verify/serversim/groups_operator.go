@@ -1,0 +1,419 @@
+package serversim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server/multiraft"
+)
+
+// operate carries out one of plan.GroupProcedures.
+func (f *fleet) operate(s plan.Step) {
+	n, live := f.nodes[max(s.Target, 0)%len(f.nodes)], f.live()
+	g := live[max(s.Target, 0)%len(live)]
+	f.Logf("%s (variant %d) for %v", s.Kind, s.Variant, s.For)
+	defer f.Logf("%s (variant %d) has ended", s.Kind, s.Variant)
+	switch s.Kind {
+	case plan.CreateGroup:
+		f.create()
+	case plan.RemoveGroup:
+		f.remove(g, nil)
+	case plan.MoveGroup:
+		f.move(g, s)
+	case plan.StopGroup:
+		f.stop(g, s)
+	case plan.StallGroup:
+		f.stall(g, s)
+	case plan.Drain:
+		f.drain(n, s)
+	case plan.LoseDisk, plan.LoseJournal:
+		f.lose(n, s)
+	}
+}
+
+// claim waits until no other procedure has a group, or any group if g is nil. changes says whether its members may change.
+func (f *fleet) claim(g *group, changes bool) (release func()) {
+	mark := func(claimed bool) {
+		for _, other := range f.groups {
+			if (g == nil || g == other) && changes {
+				other.changes++
+			}
+		}
+		if g == nil {
+			f.claimed = claimed
+		} else {
+			g.claimed = claimed
+		}
+	}
+	for done := false; !done; done = done || !Sleep(f.context, 50*time.Millisecond) {
+		f.locked(func() {
+			if done = !f.claimed && !slices.ContainsFunc(f.groups, func(o *group) bool { return o.claimed && (g == nil || g == o) }); done {
+				mark(true)
+			}
+		})
+	}
+	return func() { f.locked(func() { mark(false) }) }
+}
+
+// insist repeats a call at the given hosts until it succeeds. Some calls are given up after moments, and some are made at
+// two hosts at once.
+func (f *fleet) insist(what string, at []*node, do func(context.Context, *host) error) {
+	f.await(what, func(context.Context) error {
+		errs := make([]error, 1+f.intN(3)/2)
+		var calls sync.WaitGroup
+		for i := range errs {
+			n, timeout := at[f.intN(len(at))], 8*time.Second
+			if f.intN(3) == 0 {
+				timeout = time.Duration(f.intN(30)) * (f.Plan.Latency + f.Plan.SyncTime)
+			}
+			calls.Go(func() {
+				if h := n.host(); h == nil {
+					errs[i] = fmt.Errorf("%v is down", n)
+				} else {
+					errs[i] = h.call(what, timeout, func(ctx context.Context) error { return do(ctx, h) })
+					f.Logf("%s at %v returns %q", what, n, fmt.Sprint(errs[i]))
+				}
+			})
+		}
+		if calls.Wait(); slices.Contains(errs, nil) {
+			return nil
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// judge reports a violation if a valid call has failed for good. It returns nil if the group's removal has ended the call.
+func (f *fleet) judge(h *host, g *group, err error) error {
+	if f.read(g).removing {
+		return nil
+	}
+	for _, permanent := range []error{multiraft.ErrExists, multiraft.ErrRemoved, multiraft.ErrFull, multiraft.ErrInvalid} {
+		if errors.Is(err, permanent) && h.p.Alive() {
+			f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has refused a valid call for %v: %v", h.p, g, err))
+		}
+	}
+	return err
+}
+
+func without(nodes []*node, some ...*node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(some, n) })
+}
+
+func (f *fleet) pick(nodes []*node) *node { return nodes[f.intN(len(nodes))] }
+
+func (f *fleet) create() {
+	g := &group{founders: f.nodes, digests: []uint64{0}, applied: map[uint64]int{}, refused: map[uint64]bool{}}
+	for len(g.founders) > f.Plan.Replicas {
+		g.founders = without(g.founders, f.pick(g.founders))
+	}
+	for added := false; !added; added = added || !Sleep(f.context, 50*time.Millisecond) {
+		f.locked(func() {
+			if added = !f.claimed; added {
+				g.name, g.hosts, g.claimed, g.changes = fmt.Sprint("g", len(f.groups)), g.founders, true, 1
+				f.groups = append(f.groups, g)
+			}
+		})
+	}
+	defer f.locked(func() { g.claimed, g.changes = false, g.changes+1 })
+	f.insist(fmt.Sprintf("Create(%v, %v)", g, g.founders), f.nodes, func(ctx context.Context, h *host) error {
+		return f.judge(h, g, h.Create(ctx, g.name, addresses(g.founders)...))
+	})
+}
+
+// createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
+func (f *fleet) createAgain(h *host) {
+	for _, g := range f.all() {
+		// A founder that has lost its disk and one that has never heard of the group are a majority, and found it anew.
+		var forgettable bool
+		f.locked(func() {
+			forgettable = f.Plan.Has(plan.LoseDisk) && slices.ContainsFunc(g.founders, func(n *node) bool { return g.replicas[n.slot].ran == 0 })
+		})
+		if !forgettable {
+			_ = h.call("Create", 2*time.Second, func(ctx context.Context) error { // it may time out
+				return f.judge(h, g, h.Create(ctx, g.name, addresses(g.founders)...))
+			})
+		}
+	}
+}
+
+// remove removes a group, whatever else happens to it, unless it is the last one. first, if not nil, is asked first.
+func (f *fleet) remove(g *group, first *node) {
+	var before groupState
+	var others bool
+	f.locked(func() {
+		others = slices.ContainsFunc(f.groups, func(o *group) bool { return o != g && !o.removing })
+		before, g.removing = g.groupState, g.removing || others
+	})
+	if !others || before.removing {
+		return
+	}
+	do := func(ctx context.Context, h *host) error {
+		err := h.Remove(ctx, g.name)
+		if err != nil || !h.p.Alive() {
+			return err
+		}
+		f.locked(func() { g.removed = g.removed || before.changes%2 == 0 && g.changes == before.changes })
+		if _, err := h.Group(g.name); !errors.Is(err, multiraft.ErrRemoved) {
+			f.Fail(plan.Forks, fmt.Sprintf("%v has removed %v, and then answers %v", h.p, g, err))
+		}
+		return nil
+	}
+	if first != nil {
+		heal := f.isolate(first)
+		if h := first.host(); h != nil {
+			f.Logf("Remove(%v) at the isolated %v: %v", g, first, h.call("Remove", 4*time.Second, func(ctx context.Context) error { return do(ctx, h) }))
+			Sleep(f.context, time.Second)
+		}
+		heal()
+	}
+	f.insist(fmt.Sprintf("Remove(%v)", g), f.nodes, do)
+}
+
+// place waits until a group's members can be read, and returns them. It returns nil if the group is being removed.
+func (f *fleet) place(g *group) (hosts []*node) {
+	f.await(fmt.Sprint("reading the members of ", g), func(ctx context.Context) (err error) {
+		if h := f.pick(f.nodes).host(); f.read(g).removing {
+			hosts = nil
+		} else if err = errors.New("a host is down"); h != nil {
+			hosts, err = f.members(ctx, h, g)
+		}
+		return err
+	})
+	return hosts
+}
+
+// awaitOldMoves waits until no request of an earlier move can still arrive, and undo one in the other direction.
+func (f *fleet) awaitOldMoves(groups ...*group) {
+	if slices.ContainsFunc(groups, func(g *group) bool { return f.read(g).moved }) {
+		f.awaitLastFault()
+	}
+}
+
+func (f *fleet) move(g *group, s plan.Step) {
+	defer f.claim(g, true)()
+	f.awaitOldMoves(g)
+	hosts := f.read(g).hosts
+	from, to := f.pick(hosts), f.pick(without(f.nodes, hosts...))
+	want, at := without(f.nodes, append(without(without(f.nodes, hosts...), to), from)...), f.nodes
+	f.locked(func() { g.moved = true })
+	switch {
+	case f.Plan.Replicas < 3:
+	case s.Variant%4 == 1:
+		at = without(at, from)
+		defer f.claimDown(from)()
+	case s.Variant%6 == 2: // the target dies, and the move is canceled
+		f.awaitLastFault()
+		want, at = hosts, without(at, to)
+		if h := f.pick(at).host(); h != nil {
+			err := h.call("Move", time.Duration(f.intN(30))*(f.Plan.Latency+f.Plan.SyncTime), func(ctx context.Context) error {
+				return h.Move(ctx, g.name, from.address(), to.address())
+			})
+			f.Logf("Move(%v, %v, %v) at %v is given up: %v", g, from, to, h.p, err)
+		}
+		time.AfterFunc(s.For, to.down(kill))
+		Sleep(f.context, 100*time.Millisecond)
+		from, to = to, from
+	}
+	f.insist(fmt.Sprintf("Move(%v, %v, %v)", g, from, to), at, func(ctx context.Context, h *host) error {
+		known := f.read(g).replicas[h.p.Slot].ran != 0 && slices.Contains(hosts, h.p.node) // another host may not find the group
+		err := h.Move(ctx, g.name, from.address(), to.address())
+		if known || f.read(g).removing {
+			return f.judge(h, g, err)
+		}
+		return err
+	})
+	f.locked(func() { g.hosts = want })
+	if got := f.place(g); got != nil && !slices.Equal(got, want) {
+		f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has moved from %v to %v, and is on %v instead of %v", g, from, to, got, want))
+	}
+}
+
+// claimDown cuts a node's power until release is called. If another procedure keeps a node down, the two could wait for
+// each other, so the outage is then brief.
+func (f *fleet) claimDown(n *node) (release func()) {
+	var first bool
+	f.locked(func() { first, f.outage = !f.outage, true })
+	f.Logf("%v loses power", n)
+	up := n.down(powerOff)
+	if !first {
+		up()
+		return func() {}
+	}
+	return func() {
+		up()
+		f.locked(func() { f.outage = false })
+	}
+}
+
+func (f *fleet) drain(from *node, s plan.Step) {
+	defer f.claim(nil, true)()
+	f.awaitOldMoves(f.all()...)
+	others, at := without(f.nodes, from), f.nodes
+	if s.Variant%2 == 1 && f.Plan.Replicas >= 3 {
+		at = others
+		defer f.claimDown(from)()
+	}
+	// Drain misses a group of which it reaches no replica, so only a call that no fault has disturbed must move them all.
+	for stays := true; stays && f.context.Err() == nil; {
+		began := f.Now()
+		f.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
+			if s.Variant%4 == 0 && f.intN(2) == 0 {
+				return h.Drain(ctx, from.address())
+			}
+			return h.Drain(ctx, from.address(), addresses(others)...)
+		})
+		var calm bool
+		f.locked(func() { calm = f.health.faults == 0 && (f.health.calm == 0 || f.health.calm+3*time.Second < began) })
+		stays = false
+		for _, g := range f.live() {
+			before, got := f.read(g).hosts, f.place(g)
+			if got == nil {
+				continue
+			}
+			stays = stays || slices.Contains(got, from)
+			if calm && s.Variant%4 != 0 && stays || len(got) != len(before) || len(without(without(before, from), got...)) > 0 {
+				f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after %v was drained", g, before, got, from))
+			}
+			f.locked(func() { g.hosts, g.moved = got, g.moved || !slices.Equal(got, before) })
+		}
+	}
+}
+
+// stop stops a replica for a while. In some variants its host restarts meanwhile, or is cut off and removes the group.
+func (f *fleet) stop(g *group, s plan.Step) {
+	defer f.claim(g, false)()
+	n := f.pick(f.read(g).hosts)
+	r := &g.replicas[n.slot]
+	f.locked(func() { r.paused = true })
+	defer f.locked(func() { r.paused = false })
+	f.insist(fmt.Sprintf("Stop(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
+		select {
+		case h.resuming <- struct{}{}:
+			defer func() { <-h.resuming }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		return f.judge(h, g, h.Stop(ctx, g.name))
+	})
+	f.locked(func() { r.stopped = true })
+	switch s.Variant % 4 {
+	case 1, 2:
+		n.down(ending(f.intN(3)))()
+	case 3:
+		defer f.impair(n.slot)()
+		f.remove(g, n)
+	}
+	Sleep(f.context, s.For)
+	f.awaitAttention(n, g, "stopped", "failed")
+	f.locked(func() { r.stopped = false })
+	f.insist(fmt.Sprintf("Resume(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
+		return f.judge(h, g, h.Resume(ctx, g.name))
+	})
+}
+
+// awaitAttention waits until a host reports one of these kinds of problem for a group.
+func (f *fleet) awaitAttention(n *node, g *group, kinds ...string) {
+	f.await(fmt.Sprintf("a report of %v as %v", g, kinds), func(ctx context.Context) error {
+		var problems []multiraft.Problem
+		if h := n.host(); h != nil {
+			problems = h.Status(ctx).Attention
+		}
+		if f.read(g).removing || slices.ContainsFunc(problems, func(p multiraft.Problem) bool { return p.Group == g.name && slices.Contains(kinds, p.Kind) }) {
+			return nil
+		}
+		return fmt.Errorf("%v reports %+v", n, problems)
+	})
+}
+
+// delayBound is how long a group may take to serve while another one is stalled and no fault is in effect.
+const delayBound = time.Second
+
+// stall floods a group whose state machines are stuck or fail. Half of the variants wait for calm, and time the others.
+func (f *fleet) stall(g *group, s plan.Step) {
+	timed, halts := s.Variant%2 == 0, s.Variant%3 == 0
+	if timed {
+		defer f.claim(nil, false)()
+		f.awaitLastFault()
+		f.await("convergence", f.converged)
+	} else {
+		defer f.claim(g, false)()
+	}
+	f.Logf("%v stalls, or halts: %t", g, halts)
+	f.locked(func() { g.stalled, g.halted, g.everHalted = !halts, halts, g.everHalted || halts })
+	defer f.locked(func() { g.stalled, g.halted = false, false })
+	hosts := f.read(g).hosts
+	for range 12 {
+		if h := f.pick(hosts).host(); h != nil {
+			f.Go(func() {
+				_ = h.call("a flood", s.For, func(ctx context.Context) error { return f.submit(ctx, h, g, 32<<10) }) // it may time out
+			})
+		}
+	}
+	for end := f.Now() + s.For; f.Now() < end && Sleep(f.context, 300*time.Millisecond); {
+		for _, other := range f.live() {
+			ctx, cancel := context.WithTimeout(f.context, delayBound)
+			for err := errors.ErrUnsupported; timed && other != g && err != nil && !f.read(other).removing; {
+				if err = f.probe(ctx, other); err != nil && !Sleep(ctx, 20*time.Millisecond) {
+					f.Fail(plan.Availability, fmt.Sprintf("while only %v is stalled, %v has not served within %v: %v", g, other, delayBound, err))
+					break
+				}
+			}
+			cancel()
+		}
+	}
+	if timed && halts {
+		f.awaitAttention(hosts[0], g, "failed", "no_leader")
+	}
+}
+
+// lose takes a host's journal or its whole disk. The other replicas of its groups have what it has acknowledged.
+func (f *fleet) lose(n *node, s plan.Step) {
+	var again bool
+	if f.locked(func() { again, f.lost = f.lost, true }); again || f.Plan.Replicas < 3 {
+		return
+	}
+	defer f.claim(nil, s.Kind == plan.LoseDisk)()
+	f.await("convergence", f.converged)
+	f.Logf("%s at %v", s.Kind, n)
+	up, disk := n.down(powerOff), n.currentDisk()
+	logs := disk.Logs()
+	switch journal := logs[hardware.JournalPath]; {
+	case s.Kind == plan.LoseDisk:
+		disk.SetFiles(hardware.Files{})
+		clear(logs)
+		f.locked(func() {
+			for _, g := range f.groups {
+				g.replicas[n.slot].gone = g.replicas[n.slot].ran
+			}
+		})
+	case s.Variant%2 == 0:
+		delete(logs, hardware.JournalPath)
+	default:
+		names, _ := journal.Names()
+		name := names[f.intN(len(names))]
+		if content, _ := journal.Read(name); len(content) > 0 {
+			content[f.intN(len(content))] ^= 0x10
+			journal.Put(name, content)
+		}
+	}
+	disk.SetLogs(logs)
+	Sleep(f.context, s.For/4)
+	up()
+	for _, g := range f.live() {
+		if s.Kind == plan.LoseDisk && slices.Contains(f.read(g).hosts, n) {
+			f.insist(fmt.Sprintf("rebuilding %v", g), without(f.read(g).hosts, n), func(ctx context.Context, h *host) error {
+				if s.Variant%2 == 0 {
+					_ = h.Drain(ctx, n.address(), n.address()) // Move then finds nothing to do, unless a fault has hidden the group
+				}
+				return f.judge(h, g, h.Move(ctx, g.name, n.address(), n.address()))
+			})
+		}
+	}
+	f.await("convergence", f.converged)
+}
