@@ -73,6 +73,8 @@ type description struct {
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
 	Failed  bool           `json:"failed,omitempty"`
+	// Hosts is that of the record, unless Committed has members.
+	Hosts []string `json:"hosts,omitempty"`
 	// The rest is set only while the replica runs.
 	Runs      bool               `json:"runs,omitempty"`
 	Leader    core.ReplicaID     `json:"leader,omitempty"`
@@ -142,6 +144,10 @@ func (h *Host) acceptRequest(s *trunk.Stream) trunk.Refusal {
 		if json.NewDecoder(io.LimitReader(s, requestBytesMax)).Decode(&r) != nil {
 			return
 		}
+		h.spawn(func() { // the request ends when its caller gives up
+			_, _ = io.Copy(io.Discard, s)
+			cancel()
+		})
 		a, err := h.execute(ctx, &r)
 		if err != nil {
 			a.Error, a.Code = err.Error(), codeOf(err)
@@ -203,7 +209,7 @@ func (h *Host) checkRequest(r *request) error {
 		return err
 	}
 	own := core.Member{ID: r.ID, Address: h.config.Address}
-	if g := h.group(r.Group); g.State == "" && !slices.Contains(r.Founding, own) {
+	if g := h.group(r.Group); r.Kind == requestCheck && g.State == "" && !slices.Contains(r.Founding, own) {
 		return fmt.Errorf("%w: give each host as in its Config.Address, which at one of them is %q", ErrInvalid, own.Address)
 	}
 	return nil
@@ -234,6 +240,9 @@ func (g *group) describe() description {
 	if d.Runs {
 		v := g.run.seat.Replica.View()
 		d.Leader, d.Term, d.Committed = v.Leader, v.Term, *v.Committed
+	}
+	if len(d.Committed.Members) == 0 {
+		d.Hosts = g.Hosts
 	}
 	return d
 }

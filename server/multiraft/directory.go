@@ -47,7 +47,7 @@ type record struct {
 	ID      core.ReplicaID `json:"id"`
 	// Founding is server.Config.Founding, in stateNew.
 	Founding []core.Member `json:"founding,omitempty"`
-	// Hosts are the addresses of the members when the replica was created, or when it was deleted.
+	// Hosts are the addresses of the members when the replica was created, stopped or deleted.
 	Hosts []string `json:"hosts,omitempty"`
 }
 

@@ -235,7 +235,7 @@ func (h *Host) Stop(ctx context.Context, name string) error {
 			return fmt.Errorf("%w of group %q on this host", ErrNoReplica, name)
 		}
 		if g.State == stateRunning {
-			if g.State = stateStopped; !h.save(&g) {
+			if g.State, g.Hosts = stateStopped, g.hosts(); !h.save(&g) {
 				return g.err
 			}
 		}

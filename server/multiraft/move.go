@@ -72,19 +72,21 @@ func (h *Host) advanceMove(ctx context.Context, r *request) error {
 	if err := h.checkAddresses(r.From, r.To); err != nil {
 		return err
 	}
-	for end := time.Now().Add(requestTimeout / 2); ; {
+	for end, first := time.Now().Add(requestTimeout/2), true; ; first = false {
 		g := h.group(r.Group)
 		if !g.runs() || g.Cluster != r.Cluster {
 			return fmt.Errorf("%s no longer runs group %q", peerOf(h.config.Address), r.Group)
 		}
-		if err := h.stepMove(ctx, g.run, r.From, r.To); err != errMoving || time.Now().After(end) || !sleep(ctx, retryInterval) {
+		err := h.stepMove(ctx, g.run, r.From, r.To, first)
+		if err != errMoving || time.Now().After(end) || !sleep(ctx, retryInterval) {
 			return err
 		}
 	}
 }
 
-// stepMove derives the next step of a move from the membership alone, which is why any replica can continue it.
-func (h *Host) stepMove(ctx context.Context, r *run, from, to string) error {
+// stepMove derives the next step of a move from the membership alone, which is why any replica can continue it. Only the
+// first step of a request changes the membership: by a later one, the caller may have given up and canceled the move.
+func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool) error {
 	if err := r.Barrier(ctx); err != nil {
 		return fmt.Errorf("group %q: %w", r.name, err)
 	}
@@ -97,6 +99,12 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string) error {
 	planned := func(id core.ReplicaID) bool {
 		return slices.ContainsFunc(c.Planned, func(p confchange.Planned) bool { return p.ID == id })
 	}
+	change := func(operations ...core.Operation) error {
+		if !first {
+			return fmt.Errorf("the membership of group %q has changed meanwhile", r.name)
+		}
+		return r.change(ctx, c, operations...)
+	}
 	switch {
 	case len(sources) == 0 && len(targets) == 0:
 		return fmt.Errorf("%w: group %q has no replica on %s", ErrInvalid, r.name, from)
@@ -107,7 +115,7 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string) error {
 		_, _ = h.call(tell, from, &request{Kind: requestRetire, Group: r.name, Cluster: r.Cluster(), Committed: *c})
 		return nil
 	case !rebuilds && len(targets) > 0 && len(sources) == 1 && c.Promotes(sources[0]) && planned(targets[0]):
-		return r.change(ctx, c, core.Operation{Kind: confchange.Remove, ID: sources[0]}) // it undoes a move
+		return change(core.Operation{Kind: confchange.Remove, ID: sources[0]}) // it undoes a move
 	}
 	a, err := h.call(ctx, to, &request{Kind: requestCheck, Group: r.name, Cluster: r.Cluster()})
 	if err != nil {
@@ -144,7 +152,7 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string) error {
 			}
 		}
 	})
-	return r.change(ctx, c, append(operations, added)...)
+	return change(append(operations, added)...)
 }
 
 // change changes the membership, provided that it is still c. It returns errMoving after a success.

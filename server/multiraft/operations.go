@@ -127,8 +127,12 @@ func (h *Host) invite(ctx context.Context, r *run, host string) error {
 			return fmt.Errorf("replica %d has failed or is lost; call Resume at its host, or rebuild it with Move", id)
 		}
 	}
-	_, err := h.call(ctx, host, &request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id,
-		Hosts: addresses(r.seat.Replica.View().Latest)})
+	v := r.seat.Replica.View()
+	create := request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id, Hosts: addresses(v.Latest)}
+	if v.Committed.Index == 0 && v.Committed.Votes(id) { // the log does not tell a late founder who the members are
+		create.Founding = v.Committed.Members
+	}
+	_, err := h.call(ctx, host, &create)
 	return err
 }
 
@@ -150,15 +154,15 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 	}
 	found := true
 	err := h.retry(ctx, func(ctx context.Context) error {
-		g := h.group(name)
-		cluster, hosts := g.Cluster, g.hosts()
-		if p, ok := placements(h.survey(ctx, []string{name}, nil))[name]; ok && (!g.hasReplica() || p.cluster == cluster) {
-			cluster, hosts = p.cluster, union(p.hosts, p.holders)
+		g, replies := h.group(name), h.survey(ctx, []string{name}, nil)
+		cluster := g.Cluster
+		if p, ok := placements(replies)[name]; ok && !g.hasReplica() {
+			cluster = p.cluster
 		}
-		if found = cluster != 0; !found {
+		cluster, hosts := concerned(replies, cluster)
+		if found = cluster != 0; !found || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		hosts = slices.CompactFunc(union(hosts, nil), func(a, b string) bool { return peerOf(a) == peerOf(b) })
 		// This host's record lets a later call find the members that remain.
 		if err := h.remove(ctx, name, cluster, hosts); err != nil || len(hosts) == 0 {
 			return err
@@ -171,6 +175,33 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		return fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
 	}
 	return err
+}
+
+// concerned returns the hosts that the removal of a group must reach, given a survey of its name. If cluster is zero, it
+// takes the first one that it finds.
+func concerned(replies []reply, cluster core.ClusterID) (_ core.ClusterID, hosts []string) {
+	var latest core.Configuration
+	var removing, recorded []string
+	for _, r := range replies {
+		for _, d := range r.Groups {
+			if cluster = cmp.Or(cluster, d.Cluster); d.Cluster != cluster {
+				continue
+			}
+			if recorded = append(recorded, d.Hosts...); d.hasReplica() {
+				hosts = append(hosts, r.Address)
+			} else if d.State == stateRemoved {
+				removing = append(removing, d.Hosts...)
+			}
+			if len(latest.Members) == 0 || d.Committed.Index > latest.Index {
+				latest = d.Committed
+			}
+		}
+	}
+	members := union(addresses(&latest), removing)
+	if len(members) == 0 { // no replica that answers runs, and the others may
+		members = recorded
+	}
+	return cluster, slices.CompactFunc(union(hosts, members), func(a, b string) bool { return peerOf(a) == peerOf(b) })
 }
 
 // remove deletes this host's replica of a removed group, and keeps it from being created late.

@@ -250,3 +250,47 @@ func TestCrashAtEveryChange(t *testing.T) {
 		}
 	}
 }
+
+func TestLateFounderKnowsTheMembers(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		late := w.nodes[2]
+		late.stop()
+		name := w.create(1, 0, 1, 2)[0]
+		late.start()
+		w.counts(late, name, 1)
+		if voters := w.status(late, name).Configuration.Voters; len(voters) != 3 {
+			w.Errorf("the late founder knows the voters %v, and so cannot campaign", voters)
+		}
+	})
+}
+
+func TestAbandonedMoveStaysCanceled(t *testing.T) {
+	simulate(t, 5, func(w *world) {
+		name, a, d, caller := w.create(1, 0, 1, 2)[0], w.nodes[0], w.nodes[3], w.nodes[4]
+		proceed := make(chan struct{})
+		w.configure = func(*node, string, *server.Config) error {
+			<-proceed
+			return nil
+		}
+		ctx := w.ctx()
+		go func() { _ = caller.Move(ctx, name, a.address, d.address) }()
+		w.await("the move has begun", func() bool { return len(w.status(a, name).Configuration.Learners) > 0 })
+		caller.crash() // nobody tells the leader
+		time.AfterFunc(time.Second, func() { close(proceed) })
+		w.must(a.Move(w.ctx(), name, d.address, a.address))
+		time.Sleep(requestTimeout)
+		w.placed(name, 0, 1, 2)
+	})
+}
+
+func TestRemovalNeedsAMajorityAlsoAtAStoppedReplica(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		name, a := w.create(1, 0, 1, 2)[0], w.nodes[0]
+		w.must(a.Stop(w.ctx(), name))
+		w.nodes[1].crash()
+		w.nodes[2].crash()
+		w.refused(a.Remove(w.within(requestTimeout), name), context.DeadlineExceeded)
+		w.nodes[1].start()
+		w.must(a.Remove(w.ctx(), name))
+	})
+}
