@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -160,6 +161,7 @@ func (f *fleet) watch(h *host) {
 			case problem.Kind == "diverged":
 				f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
 			case problem.Kind != "failed" || err == nil:
+			case strings.Contains(problem.Detail, "was used before or removed"): // it must be deleted soon; see converged
 			case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !f.read(g).everHalted:
 				f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
 			default:

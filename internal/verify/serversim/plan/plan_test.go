@@ -7,10 +7,10 @@ import (
 )
 
 func TestSeedsDrawValidPlansOfEveryKind(t *testing.T) {
-	missing := slices.Concat(Faults, Procedures)
-	for seed := range uint64(200) {
-		p := New(seed)
-		if err := p.Check(); err != nil || !reflect.DeepEqual(p, New(seed)) {
+	missing := slices.Concat(Faults, Procedures, GroupProcedures)
+	for seed := range uint64(400) {
+		p := Draw(seed)
+		if err := p.Check(); err != nil || !reflect.DeepEqual(p, Draw(seed)) {
 			t.Fatalf("seed %d is invalid (%v), or draws two plans", seed, err)
 		}
 		for _, s := range p.Steps {
@@ -27,6 +27,8 @@ func TestEditedPlansAreChecked(t *testing.T) {
 		func(p *Plan) { p.Format++ },
 		func(p *Plan) { p.Replicas = 6 },
 		func(p *Plan) { p.Pause = 0 },
+		func(p *Plan) { p.Groups = -1 },
+		func(p *Plan) { p.Steps[0].Kind = Drain },
 		func(p *Plan) { p.Steps[0].Kind = "flood" },
 		func(p *Plan) { p.Steps[0].Variant = -1 },
 		func(p *Plan) { p.Steps[0].Target = -2 },

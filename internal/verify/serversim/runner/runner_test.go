@@ -109,6 +109,16 @@ func TestGoldenPlan2(t *testing.T) {
 	}
 }
 
+func TestGoldenPlanWithGroups(t *testing.T) {
+	saved, err := Load("testdata/plan-2-groups.json")
+	must(t, err)
+	want := plan.Plan{Format: 2, Seed: 42, Replicas: 3, Groups: 4, Duration: time.Second, Pause: time.Second,
+		Steps: []plan.Step{{Kind: plan.MoveGroup, Target: 2, Variant: 1}}}
+	if !reflect.DeepEqual(saved.Plan, want) {
+		t.Errorf("%+v", saved)
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
