@@ -88,7 +88,7 @@ func (f *fleet) insist(what string, at []*node, do func(context.Context, *host) 
 	})
 }
 
-// judge reports a violation if a valid call has failed for good. It returns nil if the group's removal has ended the call.
+// judge reports a violation if a valid call has failed permanently. It returns nil if the group's removal has ended the call.
 func (f *fleet) judge(h *host, g *group, err error) error {
 	if f.read(g).removing {
 		return nil
