@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
@@ -416,4 +417,26 @@ func (f *fleet) lose(n *node, s plan.Step) {
 		}
 	}
 	f.await("convergence", f.converged)
+	if s.Kind == plan.LoseJournal {
+		f.awaitRepair(n)
+	}
+}
+
+// awaitRepair waits until a host's replicas miss no entries. They serve reads earlier, but cannot yet stand in for a dead host.
+func (f *fleet) awaitRepair(n *node) {
+	f.awaitLastFault() // a crash could undo a repair that is not yet durable
+	f.await(fmt.Sprint("the repair of ", n), func(ctx context.Context) error {
+		h := n.host()
+		if h == nil {
+			return fmt.Errorf("%v is down", n)
+		}
+		for _, g := range f.live() {
+			if s, err := h.Group(g.name); err == nil {
+				if st, err := s.Status(ctx); err != nil || st.Missing != (core.EntryID{}) {
+					return fmt.Errorf("%v misses entries up to %v (%v)", g, st.Missing, err)
+				}
+			}
+		}
+		return nil
+	})
 }
