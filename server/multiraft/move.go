@@ -18,7 +18,8 @@ import (
 
 // Move moves a group's replica from one host to another, and returns when the old one has left the membership. It works on
 // any host. The group keeps serving: a new replica, with a new ID, catches up and then replaces the old one. The group needs a
-// quorum, but from may be dead; if it returns, it deletes its replica.
+// quorum, but from may be dead; if it returns, it deletes its replica. While from is dead, call Move on a host that
+// shares a group with a live member: an empty host has nobody else to ask.
 //
 // If from and to are the same, Move rebuilds a replica that has failed or whose data is lost, and leaves any other alone.
 //

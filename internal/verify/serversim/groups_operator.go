@@ -206,7 +206,7 @@ func (f *fleet) move(g *group, s plan.Step) {
 	switch {
 	case f.Plan.Replicas < 3:
 	case s.Variant%4 == 1:
-		at = without(at, from)
+		at = without(hosts, from) // an empty host cannot find the group through a dead one
 		defer f.claimDown(from)()
 	case s.Variant%6 == 2: // the target dies, and the move is canceled
 		f.awaitLastFault()
