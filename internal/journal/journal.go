@@ -38,6 +38,8 @@ const (
 const (
 	// aloneStores is the number of consecutive tails after which a log counts as the only busy one.
 	aloneStores = 8
+	// gatherRounds bounds how often a sync is put off for more tails.
+	gatherRounds = 8
 	// fullPause is how long the logs sync themselves after the journal was full. Each attempt may fill the disk briefly.
 	fullPause = time.Second
 	// tailAge bounds how long a write is only in the journal, and so what a journal that is lost takes with it.
@@ -183,7 +185,7 @@ func (j *Journal) run() {
 			continue
 		case <-j.wake:
 		}
-		runtime.Gosched() // other logs are probably about to add their tails
+		j.gather()
 		image, err := j.write(&spare)
 		if image != nil {
 			c := j.file.Compact(image)
@@ -202,6 +204,21 @@ func (j *Journal) run() {
 		if err != nil && !(full && j.pause()) {
 			return
 		}
+	}
+}
+
+// gather lets the goroutines that are ready run first, for as long as they add tails to the next batch. A busy host thus
+// has large batches even if its disk is fast, and an idle one does not wait.
+func (j *Journal) gather() {
+	for round, before := 0, -1; round < gatherRounds; round++ {
+		runtime.Gosched()
+		j.mu.Lock()
+		now := j.table.BatchBytes()
+		j.mu.Unlock()
+		if now == before {
+			return
+		}
+		before = now
 	}
 }
 

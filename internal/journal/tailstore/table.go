@@ -100,6 +100,9 @@ func (t *Table) Forget(life logtail.Life) {
 // Bytes returns the total size of the tails.
 func (t *Table) Bytes() int { return t.bytes }
 
+// BatchBytes returns the size of the next batch.
+func (t *Table) BatchBytes() int { return len(t.batch) }
+
 func (t *Table) open() []byte {
 	if len(t.batch) == 0 {
 		return append(t.batch, format)
