@@ -112,6 +112,7 @@ var arrivals = sync.Pool{New: func() any { return new(arrival) }}
 func (a *arrival) release() {
 	entries := a.message.AppendEntries.Entries
 	clear(entries)
+	transport.ReleaseChunk(&a.message)
 	a.message = core.Message{}
 	a.message.AppendEntries.Entries = entries[:0]
 	arrivals.Put(a)

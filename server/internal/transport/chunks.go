@@ -112,6 +112,17 @@ type chunkBuffer struct{ data, frame []byte }
 
 var chunkBuffers = sync.Pool{New: func() any { return new(chunkBuffer) }}
 
+// receivedChunks holds empty buffers. Allocating one for each chunk took a sixth of the processor time of a transfer.
+var receivedChunks = sync.Pool{New: func() any { return new([]byte) }}
+
+// ReleaseChunk lets Conn.DecodeMessage reuse the memory of the chunk that it has decoded into m, if any.
+func ReleaseChunk(m *core.Message) {
+	if c := m.InstallSnapshot; c != nil {
+		receivedChunks.Put(new(c.Data[:0]))
+		c.Data = nil
+	}
+}
+
 // pop returns the oldest chunk and its connection. If that is nil, the queue is empty and the caller must end.
 func (q *chunkQueue) pop() (m core.Message, over *Conn) {
 	q.mu.Lock()

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -231,7 +230,7 @@ func (t *Transport) readFrames(c *Conn) error {
 }
 
 // DecodeMessage decodes a FrameMessage into m, which then shares no memory with the frame. Only Handler.Receive may
-// call it.
+// call it. See also ReleaseChunk.
 func (c *Conn) DecodeMessage(frame []byte, m *core.Message) error {
 	if err := c.decoder.Decode(frame, m); err != nil {
 		return err
@@ -240,7 +239,7 @@ func (c *Conn) DecodeMessage(frame []byte, m *core.Message) error {
 		return fmt.Errorf("unexpected message from %d to %d on the connection of replica %d", m.From, m.To, c.link.id)
 	}
 	if i := m.InstallSnapshot; i != nil {
-		i.Data = bytes.Clone(i.Data) // frame is valid only until the next one
+		i.Data = append(*receivedChunks.Get().(*[]byte), i.Data...) // frame is valid only until the next one
 	}
 	if m.Kind == core.KindAppendEntries {
 		c.link.leading.Store(c)
