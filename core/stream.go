@@ -114,12 +114,16 @@ func (r *Raft) advanceStream(p *progress.Progress, a *InstallSnapshotResponse, o
 
 // resizeWindow ends a sample, whose last chunk was sent at the given tick.
 func (r *Raft) resizeWindow(s *progress.Stream, sent uint64) {
-	took := r.lead.ticks - sent + 1
+	took, alone := r.lead.ticks-sent+1, s.SampleBytes <= uint64(r.cfg.Limits.ChunkBytes)
 	// A chunk that was alone in flight has waited behind no other, so it also shows a round trip that has grown.
-	if s.SampleBytes <= uint64(r.cfg.Limits.ChunkBytes) || took < uint64(s.TripTicks) {
+	if alone || took < uint64(s.TripTicks) {
 		s.TripTicks = uint32(min(took, uint64(r.cfg.ElectionTicks)))
 	}
-	if sent > s.RewoundAt { // otherwise the chunks from before the rewind may still be in flight
-		s.Window = s.SampleBytes * uint64(2*s.TripTicks+r.cfg.HeartbeatTicks) / took
+	if sent <= s.RewoundAt { // the chunks from before the rewind may still be in flight
+		return
+	}
+	s.Window = s.SampleBytes * uint64(2*s.TripTicks+r.cfg.HeartbeatTicks) / took
+	if !alone && took <= uint64(s.TripTicks) { // a burst of chunks has not waited even for a tick
+		s.Window *= 2
 	}
 }
