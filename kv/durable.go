@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 )
 
@@ -58,8 +59,9 @@ type durability struct {
 }
 
 // Resume is like NewOn, but continues from the state that e has saved, and returns a store that is a replica.Persistent.
-// It reads and verifies every key to rebuild the index in memory, and writes nothing. The error wraps ErrDamaged if the
-// content is corrupt.
+// It writes nothing. Of a large store it reads only a sparse index, and the keys near those that have a deadline. Other
+// keys are verified when they or their neighbors are first used, and the machine fails if they are corrupt. The error
+// wraps ErrDamaged if what Resume has read is corrupt.
 func Resume(limits Limits, e DurableEngine) (*Machine, error) {
 	header := e.Saved()
 	if len(header) == 0 {
@@ -70,7 +72,16 @@ func Resume(limits Limits, e DurableEngine) (*Machine, error) {
 	if len(header) < headerPrefixBytes {
 		return nil, fmt.Errorf("%w: its header is truncated", ErrDamaged)
 	}
-	s := &engineRecords{engine: e, loading: true, durability: durability{durable: e, saved: true,
+	if m, err := resume(limits, e, true); !errors.Is(err, ErrDamaged) {
+		return m, err
+	}
+	return resume(limits, e, false)
+}
+
+// resume loads the leaves from their saved totals, or else from the records.
+func resume(limits Limits, e DurableEngine, fromTotals bool) (*Machine, error) {
+	header := e.Saved()
+	s := &engineRecords{engine: e, loading: true, leaves: savedLeaves{lazy: fromTotals}, durability: durability{durable: e, saved: true,
 		index: binary.LittleEndian.Uint64(header), term: binary.LittleEndian.Uint64(header[8:])}}
 	if e, ok := e.(AnchoredEngine); ok {
 		if a := e.Anchor(); len(a) == anchorBytes && bytes.HasPrefix(a, header[:headerPrefixBytes]) {
@@ -84,6 +95,9 @@ func Resume(limits Limits, e DurableEngine) (*Machine, error) {
 
 // loadRecords indexes the records that the engine already holds. The digest reveals any that are missing or stale.
 func (m *Machine) loadRecords() error {
+	if m.records.engine.leaves.lazy {
+		return m.records.loadLeaves()
+	}
 	var before []byte
 	ordered := true
 	m.records.engine.peek(nil, nil, func(r *record) bool {
@@ -152,7 +166,9 @@ func (m *Machine) Sync() error {
 	}
 	w, _ := m.snapshotHeader().writeHeader(header)
 	w.flush(true) // a buffer cannot fail
-	s.note(s.durable.Save(header.Bytes()))
+	if m.records.saveLeaves(); s.err == nil {
+		s.note(s.durable.Save(header.Bytes()))
+	}
 	s.saved, s.restored = s.err == nil, false
 	return m.Err()
 }

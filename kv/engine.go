@@ -97,6 +97,7 @@ type engineRecords struct {
 	err     error
 	loading bool // the engine already has the records that are put
 	durability
+	leaves savedLeaves
 	// Memory that is reused.
 	key, value []byte
 }

@@ -32,6 +32,8 @@ type leaf struct {
 	expiring   [clocks][]expiry // in order
 	// lineage identifies the machine that may append to the pack's open chunk. Unlike owner, it outlasts a snapshot.
 	lineage *owner
+	// With a DurableEngine: its totals have changed since the last save; its records have not been verified since Resume.
+	unsaved, unverified bool
 }
 
 func newLeaf(start, end []byte, t tally) *leaf {
@@ -185,6 +187,7 @@ func (s *records) own(p *place) *leaf {
 // link adds a new leaf, and unlink removes one. Between them, the leaves must come to cover every key again.
 func (s *records) link(l *leaf) {
 	l.owner, l.lineage = s.owner, s.lineage
+	s.noteChanged(l)
 	s.leaves.put(l, s.owner)
 	s.total.add(l.tally)
 	for clock, list := range l.expiring {
@@ -195,6 +198,7 @@ func (s *records) link(l *leaf) {
 }
 
 func (s *records) unlink(l *leaf) {
+	s.noteChanged(l)
 	s.leaves.delete(l, s.owner)
 	s.total.subtract(l.tally)
 	for clock, list := range l.expiring {
@@ -209,6 +213,7 @@ func (s *records) unlink(l *leaf) {
 func (s *records) account(l *leaf, key []byte, was, is footprint) {
 	change := is.tally
 	change.subtract(was.tally)
+	s.noteChanged(l)
 	l.add(change)
 	s.total.add(change)
 	if was.deadline == is.deadline {
@@ -334,6 +339,7 @@ func (s *records) merge(a, b *leaf) *leaf {
 	}
 	both := newLeaf(a.start, b.end, a.tally)
 	both.add(b.tally)
+	both.unverified = a.unverified || b.unverified
 	both.extend(&a.pack, a.slots, int(a.used+b.used))
 	both.extend(&b.pack, b.slots, int(b.used))
 	for clock := range clocks {

@@ -64,6 +64,7 @@ func (s *records) len() int { return s.total.n }
 // get returns the record of key, or nil.
 func (s *records) get(key []byte) *record {
 	if s.engine != nil {
+		s.verifyKey(key)
 		return s.engine.get(key)
 	}
 	p := s.locate(key)
@@ -89,6 +90,7 @@ func (s *records) put(w *record, was footprint) {
 	p := s.locate(w.key)
 	l := s.own(p)
 	if s.engine != nil {
+		s.verifyOnce(l)
 		s.engine.put(w)
 		w.value = bytes.Clone(w.value)
 	} else {
@@ -166,6 +168,7 @@ func (s *records) drop(from, end []byte) {
 // a record is valid only during its call.
 func (s *records) peek(from, end []byte, visit func(*record) bool) {
 	if s.engine != nil {
+		s.verifyRange(from, end)
 		s.engine.peek(from, end, visit)
 		return
 	}
@@ -196,7 +199,7 @@ func (s *records) visitLeaf(l *leaf, from, end []byte, now moment, reverse bool,
 	}
 	if s.engine != nil {
 		lower, upper, _ := l.clip(from, end)
-		return s.engine.scan(lower, upper, reverse, func(r *record) bool { return now.passed(r.deadline) || visit(r) })
+		return s.verifyOnce(l) && s.engine.scan(lower, upper, reverse, func(r *record) bool { return now.passed(r.deadline) || visit(r) })
 	}
 	within := l.between(from, end)
 	var r record
@@ -251,6 +254,7 @@ func (s *records) damaged(key []byte) { s.fail(fmt.Errorf("%w: key %q", ErrDamag
 func (s *records) clone() records {
 	if s.engine != nil {
 		c := newRecords()
+		s.verifyRange(nil, nil)
 		s.engine.scan(nil, nil, false, func(r *record) bool {
 			c.add(r)
 			return true

@@ -62,6 +62,9 @@ func (s *records) verify(l *leaf) error {
 	if sum != l.sum {
 		return fmt.Errorf("kv: corrupt state: the keys from %q to %q do not match their digest", l.start, l.end)
 	}
+	if l.unverified { // a leaf in memory may be shared, and must not be written
+		l.unverified = false
+	}
 	return nil
 }
 

@@ -10,7 +10,6 @@
 package bolt
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -30,6 +29,9 @@ type Engine struct {
 	name   string
 	closed chan struct{}
 	worker sync.WaitGroup
+	// verified is closed when the file has been verified in the background, with the result in damage. It may be nil.
+	verified chan struct{}
+	damage   error
 
 	mu      sync.Mutex
 	file    *file
@@ -117,10 +119,38 @@ func guarded(name string, visiting *bool, f func() error) (err error) {
 
 func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitVerification returns once bbolt may be used, or with the damage that forbids it.
+func (e *Engine) awaitVerification() error {
+	if e.verified != nil {
+		<-e.verified
+	}
+	return e.damage
+}
+
 // do runs an operation on the file, with a transaction open.
 func (e *Engine) do(visiting *bool, f func() error) error {
+	_ = e.awaitVerification() // read reports it
+	return e.read(visiting, f)
+}
+
+// read is like do, for an operation that copes with an unverified file.
+func (e *Engine) read(visiting *bool, f func() error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.err == nil && e.file.unverified != nil && isClosed(e.verified) {
+		if e.file.unverified = nil; e.damage != nil {
+			e.err = fmt.Errorf("bolt: %s: %w", e.name, e.damage)
+		}
+	}
 	if e.err != nil {
 		return e.err
 	}
@@ -149,9 +179,9 @@ func (e *Engine) commit() error {
 
 // Get implements kv.Engine.
 func (e *Engine) Get(key []byte) (value []byte, err error) {
-	err = e.do(nil, func() error {
-		value = bytes.Clone(e.file.keys.Get(e.file.spans.locate(key)))
-		return nil
+	err = e.read(nil, func() (err error) {
+		value, err = e.file.get(e.file.spans.locate(key))
+		return err
 	})
 	return value, err
 }
@@ -208,23 +238,19 @@ func (e *Engine) clear() {
 // Ascend implements kv.Engine.
 func (e *Engine) Ascend(from, end []byte, visit func(key, value []byte) bool) error {
 	visiting := false
-	return e.do(&visiting, func() error {
-		e.file.ascend(from, end, flagged(&visiting, visit))
-		return nil
-	})
+	return e.read(&visiting, func() error { return e.file.visit(from, end, false, flagged(&visiting, visit)) })
 }
 
 // Descend implements kv.Engine.
 func (e *Engine) Descend(from, end []byte, visit func(key, value []byte) bool) error {
 	visiting := false
-	return e.do(&visiting, func() error {
+	return e.read(&visiting, func() error {
 		if e.file.deleted { // until a commit there may be empty pages, which a reverse cursor mistakes for the end
 			if err := e.commit(); err != nil {
 				return err
 			}
 		}
-		e.file.descend(from, end, flagged(&visiting, visit))
-		return nil
+		return e.file.visit(from, end, true, flagged(&visiting, visit))
 	})
 }
 

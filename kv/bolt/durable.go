@@ -29,18 +29,31 @@ var _ interface {
 	kv.RangeDeleter
 } = (*Durable)(nil)
 
-// OpenDurable opens the engine in file, and creates it if it does not exist. The error wraps kv.ErrDamaged if the file is
-// corrupt. Only one process can have it open.
+// OpenDurable opens the engine in file, and creates it if it does not exist. Only one process can have it open. The error
+// wraps kv.ErrDamaged if the file is corrupt. Of a large file only the free list and the header are verified at once, and
+// the rest in the background. Reads verify what they need meanwhile, and Save waits. Damage then makes the engine fail.
 func OpenDurable(file string) (*Durable, error) {
 	f, err := recoverFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("bolt: %s: %w", file, err)
 	}
-	e := &Engine{name: file, file: f, closed: make(chan struct{}), reclaim: reclaimer{settle: settleTime}}
+	d := newDurable(file, f)
+	e := d.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if u := f.unverified; u != nil {
+		e.worker.Go(func() { e.verifyInBackground(u) })
+	}
 	e.maybeReclaim()
-	return &Durable{engine: e, header: f.header, anchor: f.anchor, largest: f.largest, pending: newPending()}, nil
+	return d, nil
+}
+
+func newDurable(name string, f *file) *Durable {
+	e := &Engine{name: name, file: f, closed: make(chan struct{}), reclaim: reclaimer{settle: settleTime}}
+	if f.unverified != nil {
+		e.verified = make(chan struct{})
+	}
+	return &Durable{engine: e, header: f.header, anchor: f.anchor, largest: f.largest, pending: newPending()}
 }
 
 // OnFull is as for an Engine.
@@ -131,8 +144,14 @@ func (d *Durable) SetAnchor(anchor []byte) { d.anchor = anchor }
 // Anchor implements kv.AnchoredEngine.
 func (d *Durable) Anchor() []byte { return d.anchor }
 
-// Unsaved implements kv.DurableEngine.
-func (d *Durable) Unsaved() int { return d.unsaved }
+// Unsaved implements kv.DurableEngine. While Save would have to wait for the verification, it reports an eighth, so that
+// more changes are held in memory first.
+func (d *Durable) Unsaved() int {
+	if e := d.engine; e.verified != nil && !isClosed(e.verified) {
+		return d.unsaved / 8
+	}
+	return d.unsaved
+}
 
 // Save implements kv.DurableEngine.
 func (d *Durable) Save(header []byte) error {
@@ -160,7 +179,7 @@ func (d *Durable) Save(header []byte) error {
 	})
 	if err == nil {
 		d.header, d.pending = header, newPending()
-		d.unsaved, d.shuffled, d.cleared = 0, false, false
+		d.unsaved, d.last, d.shuffled, d.cleared = 0, nil, false, false
 	}
 	return err
 }

@@ -20,6 +20,8 @@ type file struct {
 	db   *bbolt.DB
 	// handle belongs to db.
 	handle *os.File
+	// unverified is set until the whole file has been verified.
+	unverified *unverified
 
 	system   system.System
 	wasteMin int64 // see wasteBytesMin
@@ -231,34 +233,16 @@ func (f *file) drop(from, end []byte) {
 	f.spans = f.spans.with(from, end, f.generation)
 }
 
-func (f *file) ascend(from, end []byte, visit func(key, value []byte) bool) {
-	c := f.keys.Cursor()
-	for i, last := f.spans.find(from), f.spans.find(end); i <= last; i++ {
+// visit visits the keys of a range. In reverse it needs a transaction that has deleted nothing.
+func (f *file) visit(from, end []byte, reverse bool, visit func(key, value []byte) bool) (err error) {
+	first, last := f.spans.find(from), f.spans.find(end)
+	for n, more := 0, true; n <= last-first && more; n++ {
+		i := first + n
+		if reverse {
+			i = last - n
+		}
 		x := f.spans.extent(i, from, end)
-		for k, v := c.Seek(x.from); k != nil && bytes.Compare(k, x.end) < 0; k, v = c.Next() {
-			if !visit(k[x.prefix:], v) {
-				return
-			}
-		}
+		more, err = f.scan(x.from, x.end, reverse, func(name, value []byte) bool { return visit(name[x.prefix:], value) })
 	}
-}
-
-// descend needs a transaction that has deleted nothing.
-func (f *file) descend(from, end []byte, visit func(key, value []byte) bool) {
-	c := f.keys.Cursor()
-	for first, i := f.spans.find(from), f.spans.find(end); i >= first; i-- {
-		x := f.spans.extent(i, from, end)
-		var v []byte
-		k, _ := c.Seek(x.end)
-		if k == nil {
-			k, v = c.Last()
-		} else {
-			k, v = c.Prev()
-		}
-		for ; k != nil && bytes.Compare(k, x.from) >= 0; k, v = c.Prev() {
-			if !visit(k[x.prefix:], v) {
-				return
-			}
-		}
-	}
+	return err
 }

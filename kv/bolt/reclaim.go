@@ -50,7 +50,7 @@ func (f *file) collectable() bool {
 // hasWork reports whether a step would have anything to do.
 func (e *Engine) hasWork() bool {
 	r := &e.reclaim
-	return e.err == nil && (r.next != nil || e.file.collectable() ||
+	return e.err == nil && e.file.unverified == nil && (r.next != nil || e.file.collectable() ||
 		r.retired == nil && e.file.wasteful() || r.retired != nil && len(r.retired.views) == 0)
 }
 
@@ -168,7 +168,7 @@ func (e *Engine) copySome() error {
 	}
 	from := r.copied
 	r.copied = lastKey
-	e.file.ascend(from, lastKey, func(key, value []byte) bool {
+	_ = e.file.visit(from, lastKey, false, func(key, value []byte) bool { // a verified file has no errors
 		if r.next.due() {
 			r.copied = bytes.Clone(key)
 			return false

@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -2,11 +2,13 @@ package bolt
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -57,28 +59,33 @@ func withChecksum(b []byte) []byte {
 }
 
 // readRecord returns a copy of a record without its checksum, or nil if there is none.
-func (f *file) readRecord(name []byte) (b []byte, intact bool) {
-	b = bytes.Clone(f.keys.Get(name))
-	end := len(b) - 4
-	if end < 0 {
-		return nil, b == nil
+func (f *file) readRecord(name []byte) ([]byte, error) {
+	b, err := f.get(name)
+	if b == nil {
+		return nil, err
 	}
-	return b[:end], crc32.Checksum(b[:end], castagnoli) == binary.LittleEndian.Uint32(b[end:])
+	if end := len(b) - 4; end >= 0 && crc32.Checksum(b[:end], castagnoli) == binary.LittleEndian.Uint32(b[end:]) {
+		return b[:end], nil
+	}
+	return nil, errHeader
 }
+
+var errHeader = fmt.Errorf("%w: its header is corrupt", kv.ErrDamaged)
 
 // load reads the record, if there is one.
 func (f *file) load() error {
-	damaged := fmt.Errorf("%w: its header is corrupt", kv.ErrDamaged)
-	b, intact := f.readRecord(savedName)
-	anchor, anchorIntact := f.readRecord(anchorName)
-	if f.anchor = anchor; !intact || !anchorIntact {
-		return damaged
+	b, err := f.readRecord(savedName)
+	anchor, anchorErr := f.readRecord(anchorName)
+	if f.anchor, err = anchor, cmp.Or(err, anchorErr); err != nil {
+		return err
 	} else if b == nil {
-		if first, _ := f.keys.Cursor().First(); first != nil { // Every save writes the record with its keys.
+		first, err := f.seek(nil)
+		if first != nil { // Every save writes the record with its keys.
 			return fmt.Errorf("%w: it has keys, but no header", kv.ErrDamaged)
 		}
-		return nil
+		return err
 	}
+	intact := true
 	number := func() uint64 {
 		v, n := binary.Uvarint(b)
 		b, intact = b[max(n, 0):], intact && n > 0
@@ -91,13 +98,13 @@ func (f *file) load() error {
 	for n := number(); n > 0 && intact; n-- {
 		generation, length := number(), number()
 		if length > uint64(len(b)) {
-			return damaged
+			return errHeader
 		}
 		f.spans, b = append(f.spans, span{bytes.Clone(b[:length]), generation}), b[length:]
 		f.generation = max(f.generation, generation)
 	}
 	if f.header = b; !intact || len(f.spans) == 0 || len(f.spans[0].start) > 0 {
-		return damaged
+		return errHeader
 	}
 	return nil
 }
@@ -108,8 +115,8 @@ func (f *file) findGarbage() error {
 	for i, s := range f.spans {
 		live[s.generation] = append(live[s.generation], i)
 	}
-	c := f.keys.Cursor()
-	for k, _ := c.Seek(nil); k != nil && !bytes.Equal(k, savedName); {
+	k, err := f.seek(nil)
+	for k != nil && !bytes.Equal(k, savedName) {
 		generation, n := binary.Uvarint(k)
 		end := stored(generation, lastKey)
 		if n <= 0 || bytes.Compare(k, end) >= 0 {
@@ -122,11 +129,11 @@ func (f *file) findGarbage() error {
 			f.garbage, from = append(f.garbage, garbage{extent: extentOf(generation, from, lower)}), upper
 		}
 		f.garbage = append(f.garbage, garbage{extent: extentOf(generation, from, lastKey)})
-		if k, _ = c.Seek(end); k != nil && bytes.Compare(k, end) < 0 {
+		if k, err = f.seek(end); k != nil && bytes.Compare(k, end) < 0 {
 			return fmt.Errorf("%w: key %.40q is out of order", kv.ErrDamaged, k)
 		}
 	}
-	return nil
+	return err
 }
 
 // durableOptions syncs every commit. The free list is stored too: bbolt would rebuild it in a goroutine of its own, which
@@ -138,11 +145,11 @@ func durableOptions(mapSize int) bbolt.Options {
 // lockTimeout is how long to wait for another process to close a file.
 const lockTimeout = 200 * time.Millisecond
 
-// reopen opens an existing durable file.
-func reopen(name string) (f *file, err error) {
+// reopen opens an existing durable file. If that has at least deferFrom bytes, it may be unverified.
+func reopen(name string, deferFrom int64) (f *file, err error) {
 	f = newFile(name, true)
 	err = guarded(name, nil, func() (err error) {
-		if err := verifyFile(name); err != nil {
+		if f.unverified, err = verifyFile(name, deferFrom); err != nil {
 			return err
 		}
 		for size := mapBytes(); ; size >>= 4 {
@@ -156,6 +163,9 @@ func reopen(name string) (f *file, err error) {
 			} else if size == 0 || !errors.Is(err, syscall.ENOMEM) {
 				return openError(err)
 			}
+		}
+		if f.unverified != nil {
+			f.unverified.rest.file = f.handle // for both verifiers
 		}
 		if err := f.begin(); err != nil {
 			return err
@@ -194,11 +204,17 @@ func openError(err error) error {
 // recoverFile opens the current file of a durable engine, or creates it, and removes what a compaction has left.
 func recoverFile(name string) (*file, error) {
 	other := name + CompactSuffix
-	f, err := reopen(name)
+	f, err := reopen(name, backgroundBytesMin)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	copied, copyErr := reopen(other)
+	copied, copyErr := reopen(other, backgroundBytesMin)
+	if copied != nil && copied.unverified != nil && (f == nil || copied.saves > f.saves) { // it must not win if it is damaged
+		if copyErr = copied.release(); copyErr != nil {
+			return nil, errors.Join(copyErr, f.release())
+		}
+		copied, copyErr = reopen(other, math.MaxInt64)
+	}
 	if copyErr != nil && !errors.Is(copyErr, fs.ErrNotExist) && !errors.Is(copyErr, kv.ErrDamaged) {
 		return nil, errors.Join(copyErr, f.release())
 	}
@@ -225,7 +241,7 @@ func recoverFile(name string) (*file, error) {
 	if err := errors.Join(os.Rename(other, name), osfs.SyncDir(filepath.Dir(name))); err != nil {
 		return nil, err
 	}
-	return reopen(name)
+	return reopen(name, backgroundBytesMin)
 }
 
 // release closes a file, which may be nil, without removing it.

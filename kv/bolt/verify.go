@@ -13,13 +13,15 @@ import (
 
 // bbolt trusts the structure of its file. It frees as many pages as a header names, allocates as many IDs as the free
 // list counts, and follows a cycle forever, and none of that ends in a panic that could be recovered. It also overwrites
-// a page that is both free and in use. So the structure is verified before bbolt relies on it: all of it when a file is
-// opened, and before each commit the pages that the commit replaces. The store's own checksums cover keys and values.
+// a page that is both free and in use. So the structure is verified before bbolt relies on it: all of it once a file is
+// opened (see walk.go), and before each commit the pages that the commit replaces. The store's own checksums cover keys
+// and values.
 
-// verifyFile verifies the structure of a file that is not open. The error wraps kv.ErrDamaged if it is corrupt.
-func verifyFile(name string) (err error) {
+// verifyFile verifies the structure of a file that is not open. The error wraps kv.ErrDamaged if it is corrupt. Of a
+// file with at least deferFrom bytes, it returns what is left to verify.
+func verifyFile(name string, deferFrom int64) (u *unverified, err error) {
 	if info, err := os.Stat(name); err != nil || info.Size() == 0 { // bbolt initializes an empty file
-		return err
+		return nil, err
 	}
 	// In this mode bbolt reads only the metas. Its lock keeps writers out.
 	var handle *os.File
@@ -30,16 +32,25 @@ func verifyFile(name string) (err error) {
 	}
 	db, err := bbolt.Open(name, 0, &o)
 	if err != nil {
-		return openError(err)
+		return nil, openError(err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	return db.View(func(tx *bbolt.Tx) error {
+	err = db.View(func(tx *bbolt.Tx) error {
 		r, err := newPageReader(handle, db.Info().PageSize, tx.ID())
 		if err != nil {
 			return err
 		}
-		return (&verifier{pageReader: r, claimed: make([]uint64, r.pages/64+1)}).verify(nil)
+		v := &verifier{pageReader: r, claimed: make([]uint64, r.pages/64+1)}
+		if int64(r.pages)*r.pageSize < deferFrom || r.freeList == noFreeList { // bbolt walks a file without a free list
+			return v.verify(nil)
+		}
+		root, err := v.verifyRoot()
+		if root != 0 {
+			u = &unverified{root, v, &verifier{pageReader: r, free: slices.Clone(v.claimed)}}
+		}
+		return err
 	})
+	return u, err
 }
 
 // verifyChanged verifies the pages that the commit of the transaction will replace.
@@ -63,6 +74,9 @@ type verifier struct {
 	claimed []uint64
 	// neighbors adds the pages beside those paths, which bbolt merges after deletions.
 	neighbors bool
+	// free, if not nil, has a bit for each page that must not be in the tree.
+	free []uint64
+	stop <-chan struct{} // ends the verification with an error
 
 	levels [depthMax]level
 	last   []byte // the latest key of a leaf
@@ -79,37 +93,46 @@ const depthMax = 64
 
 // verify verifies the free list and the tree. names are in order.
 func (v *verifier) verify(names [][]byte) error {
-	if err := v.verifyFreeList(); err != nil {
+	root, err := v.verifyRoot()
+	if root == 0 {
 		return err
+	}
+	return v.verifyTree(root, 1, nil, names)
+}
+
+// verifyRoot verifies everything but the pages of the bucket of keys. It returns their root, or zero if there is none.
+func (v *verifier) verifyRoot() (id uint64, err error) {
+	if err := v.verifyFreeList(); err != nil {
+		return 0, err
 	}
 	root, err := v.claim(v.root, 0)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	buckets, err := root.elements(nil, v.pageSize)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	const initialRoot = 3 // the empty page with which bbolt initializes a file
 	if len(buckets) == 0 && root.kind == leafPage && v.root == initialRoot && v.pages == initialRoot+1 {
-		return nil
+		return 0, nil
 	}
 	if len(buckets) != 1 || buckets[0].flags != bucketFlag || buckets[0].valueLength < bucketBytes {
-		return damagedPage(root.id, "does not hold the bucket of keys")
+		return 0, damagedPage(root.id, "does not hold the bucket of keys")
 	}
 	e := buckets[0]
 	b, err := root.bytes(e.keyAt, e.keyLength+bucketBytes)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	name, id := b[:e.keyLength], native.Uint64(b[e.keyLength:])
 	switch {
 	case !bytes.Equal(name, bucket) || id != 0 && e.valueLength != bucketBytes:
-		return damagedPage(root.id, "does not hold the bucket of keys")
+		return 0, damagedPage(root.id, "does not hold the bucket of keys")
 	case id != 0:
-		return v.verifyTree(id, 1, nil, names)
+		return id, nil
 	}
-	return v.verifyInline(root, e)
+	return 0, v.verifyInline(root, e)
 }
 
 // claim reads a page into the buffer of a level, and notes that it is in use.
@@ -124,6 +147,11 @@ func (v *verifier) claim(id uint64, depth int) (*page, error) {
 	p, err := v.read(id, l.page)
 	for i := uint64(0); err == nil && v.claimed != nil && i <= uint64(p.overflow); i++ {
 		err = v.mark(id + i)
+	}
+	for i := id; err == nil && v.free != nil && i <= id+uint64(p.overflow); i++ {
+		if v.free[i/64]>>(i%64)&1 != 0 {
+			err = damagedPage(i, "is both used and free")
+		}
 	}
 	return p, err
 }
@@ -189,29 +217,37 @@ func (v *verifier) verifyInline(root *page, e element) error {
 
 // verifyTree verifies a page and what lies below it. first is the key that its parent has for it, or nil for the root.
 func (v *verifier) verifyTree(id uint64, depth int, first []byte, names [][]byte) error {
+	switch p, elements, err := v.node(id, depth, first); {
+	case err != nil:
+		return err
+	case isClosed(v.stop):
+		return fs.ErrClosed
+	case p.kind == leafPage:
+		return v.verifyLeaf(p, elements)
+	default:
+		return v.verifyBranch(p, elements, depth, names)
+	}
+}
+
+// node reads a branch or a leaf into the buffers of its level.
+func (v *verifier) node(id uint64, depth int, first []byte) (*page, []element, error) {
 	p, err := v.claim(id, depth)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	elements, err := p.elements(v.levels[depth].elements[:0], v.pageSize)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	if v.levels[depth].elements = elements; len(elements) == 0 {
-		return damagedPage(id, "is empty")
+		return nil, nil, damagedPage(id, "is empty")
 	}
 	// bbolt finds a page in its parent by this key. If they differed, a commit would leave the parent both versions.
 	key, err := p.bytes(elements[0].keyAt, elements[0].keyLength)
-	if err != nil {
-		return err
+	if err == nil && first != nil && !bytes.Equal(key, first) {
+		err = damagedPage(id, "begins with the key %.40q, and its parent expects %.40q", key, first)
 	}
-	if first != nil && !bytes.Equal(key, first) {
-		return damagedPage(id, "begins with the key %.40q, and its parent expects %.40q", key, first)
-	}
-	if p.kind == leafPage {
-		return v.verifyLeaf(p, elements)
-	}
-	return v.verifyBranch(p, elements, depth, names)
+	return p, elements, err
 }
 
 func (v *verifier) verifyBranch(p *page, elements []element, depth int, names [][]byte) error {

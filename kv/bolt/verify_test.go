@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -231,5 +232,6 @@ func TestLongFreeList(t *testing.T) {
 	if check(t, db.Close()); stats.FreePageN+stats.PendingPageN < longFreeList {
 		t.Fatalf("only %d pages are free", stats.FreePageN+stats.PendingPageN)
 	}
-	check(t, verifyFile(name))
+	_, err = verifyFile(name, math.MaxInt64)
+	check(t, err)
 }

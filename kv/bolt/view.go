@@ -28,9 +28,11 @@ const (
 
 // View implements kv.Engine.
 func (e *Engine) View() (opened kv.View, err error) {
-	err = e.do(nil, func() error {
-		if err := e.commit(); err != nil {
-			return err
+	err = e.read(nil, func() error {
+		if e.file.unverified == nil { // otherwise nothing has changed
+			if err := e.commit(); err != nil {
+				return err
+			}
 		}
 		f := e.file
 		f.generation++
@@ -67,6 +69,9 @@ type batch struct {
 
 // Ascend implements kv.View.
 func (v *view) Ascend(from, end []byte, visit func(key, value []byte) bool) error {
+	if err := v.engine.awaitVerification(); err != nil {
+		return err
+	}
 	var b batch
 	for bytes.Compare(from, end) < 0 {
 		b.bytes, b.sizes = b.bytes[:0], b.sizes[:0]

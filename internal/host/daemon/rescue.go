@@ -146,7 +146,7 @@ func (p *Program) refetch() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "refetch",
 		Short: "Prepare a replica whose state is lost or corrupt to get it from the leader",
-		Long: `refetch is for a stopped replica that cannot start because the files of its state are
+		Long: `refetch is for a stopped replica that cannot run because the files of its state are
 lost or corrupt. It renames what is left of them to DIR/` + p.StateDir + `.old, and discards the log
 that depends on them. At its next start the replica gets the state from the leader. It
 keeps its id and its votes.
