@@ -94,7 +94,7 @@ func (r *Raft) advanceStream(p *progress.Progress, a *InstallSnapshotResponse, o
 	if s.Offset == s.Size {
 		return // the follower is installing the snapshot
 	}
-	if !r.pipelinesChunks() {
+	if !r.pipelinesChunks() && (s.Window == 0 || s.Next == s.Offset) { // a window from earlier limits drains first
 		r.sendFirstChunk(p, out)
 		return
 	}

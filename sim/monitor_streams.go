@@ -119,7 +119,8 @@ func (mon *replicaMonitor) checkStreamResponse(m *core.Message, before *progress
 		}
 	case !goesOn || o.chunk != s.ID: // checkStreams judges the first, and a marker has no chunks
 	case same && a.Received == s.Size && a.Received > s.Offset: // the follower is installing it
-	case same && a.Received > s.Offset && o.end > a.Received && limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes):
+	case same && a.Received > s.Offset && o.end > a.Received &&
+		(s.Window > 0 || limits.SnapshotWindowBytes >= 2*uint64(limits.ChunkBytes)):
 		o.sentAt, o.repeats = mon.clock.Delivered, 0 // later chunks are in flight
 	case same && (a.Received > s.Offset || a.Received < s.Offset && (a.Received == 0 || s.Repeats > 0 && a.Sent >= s.RewoundAt)):
 		if !o.fresh || o.offset != a.Received {
