@@ -94,7 +94,7 @@ func TestClientStaysWithItsCluster(t *testing.T) {
 	}
 	history.Store("2-0")
 	for _, err := range c.Watch(t.Context(), WatchOptions{From: 7}) {
-		if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrCompacted) {
+		if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrCompacted) || strings.Contains(err.Error(), "too old") {
 			t.Errorf("a watch ends with %v", err)
 		}
 	}

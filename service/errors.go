@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -89,7 +90,7 @@ func (s *Service[S]) checkErrors() (errs []error) {
 		case slices.ContainsFunc(codes[:i], func(other string) bool { return standsFor(s.Errors[other], declared) }):
 			err = errors.New("another code stands for that error too")
 		case t != nil:
-			err = machine.CheckJSON(t, false)
+			err = cmp.Or(machine.CheckJSON(t, false), machine.CheckEmbedding(t))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("service: Errors[%q]: %w", code, err))

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/service/internal/machine"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
@@ -146,6 +147,9 @@ func checkJSON[A any](data []byte, argument *A) error {
 	in := json.NewDecoder(bytes.NewReader(data))
 	in.DisallowUnknownFields()
 	if err := in.Decode(argument); err != nil {
+		if bad, ok := errors.AsType[*time.ParseError](err); ok && bad.Message == "" { // it would quote Go's layout
+			return fmt.Errorf("%.64q is not a time; write it as in RFC 3339 and without escapes, such as 2030-01-31T12:00:00Z", bad.Value)
+		}
 		return err
 	}
 	if _, err := in.Token(); err != io.EOF {

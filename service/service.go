@@ -180,6 +180,9 @@ func (s *Service[S]) machine(dir string, tick time.Duration, logger *slog.Logger
 	if err != nil {
 		return nil, err
 	}
+	if err := d.CheckEmbedding(); err != nil && logger != nil {
+		logger.Warn("an argument or a result has fields that JSON loses", "error", err)
+	}
 	m.Logger = cmp.Or(logger, m.Logger)
 	return m, nil
 }
@@ -224,7 +227,7 @@ func (s *Service[S]) check() error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.streams)) {
-		err := machine.CheckJSON(s.streams[name], false)
+		err := cmp.Or(machine.CheckJSON(s.streams[name], false), machine.CheckEmbedding(s.streams[name]))
 		add(err != nil, "the stream %s: %w", name, err)
 	}
 	return errors.Join(append(errs, s.checkErrors()...)...)

@@ -77,7 +77,8 @@ func (s Stream[E]) Emit(e Entry, event E) {
 //
 // The sequence ends when the caller stops iterating, or after it yields an error: that of ctx, a *client.Error that a
 // retry cannot fix, or client.ErrCompacted if no reachable replica has the events any more. In that case, read the state
-// with [Op.Wait], and watch from its Index plus one.
+// with [Op.Wait], and watch from its Index plus one. After a restore the error also matches client.ErrOtherCluster, and
+// that takes a new client.
 func (s Stream[E]) Watch(ctx context.Context, c *Client, from uint64) iter.Seq2[Update[[]E], error] {
 	return func(yield func(Update[[]E], error) bool) {
 		err := c.follow(ctx, s.name, from, func(index uint64, data []byte) bool {

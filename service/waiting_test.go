@@ -152,13 +152,23 @@ type hiddenError struct{ text string }
 
 func (e hiddenError) Error() string { return e.text }
 
+// JSON writes a lateError as a time.
+type lateError struct {
+	time.Time
+	Place string
+}
+
+func (lateError) Error() string { return "late" }
+
 func TestMistakesInErrorsAndStreams(t *testing.T) {
 	s := &service.Service[int]{Name: "wrong", Errors: map[string]error{"a b": io.EOF, "hidden": hiddenError{}, "nil": (*TooLowError)(nil),
-		"low": &TooLowError{}, "low2": &TooLowError{}, "unknown": service.ErrUnknown}}
+		"low": &TooLowError{}, "low2": &TooLowError{}, "unknown": service.ErrUnknown, "late": lateError{}}}
+	service.Events[[]lateError](s, "delays")
 	service.Events[chan int](s, "channels")
 	_, err := s.Machine("")
 	for _, want := range []string{`"a b"]: the code must`, "text is unexported", `"nil"]: the error is nil`, `"low2"]: another code`,
-		`"unknown"]: that error describes a call`, "the stream channels"} {
+		`"unknown"]: that error describes a call`, "the stream channels", "out of snapshots too",
+		`"late"]: service_test.lateError embeds time.Time`, "the stream delays: []service_test.lateError embeds time.Time"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
@@ -320,4 +330,21 @@ func TestTimersHaveTheCurrentDate(t *testing.T) {
 		t.Errorf("the timer has the date %v, before the restart", date)
 	}
 	servicetest.Simulate(t, s, servicetest.Options[alarm]{Seeds: 1}) // a state may keep an Entry
+}
+
+func TestBadTimeIsExplained(t *testing.T) {
+	s := &service.Service[int]{Name: "calendar"}
+	service.Query(s, "year", func(_ *int, at time.Time) (int, error) { return at.Year(), nil })
+	_, addresses := servicetest.Start(t, s)
+	for argument, want := range map[string]string{`"2030-01-31"`: "RFC 3339", `"2030-02-30T00:00:00Z"`: "day out of range",
+		`"2030-01-31T00:00:00\u002b01:00"`: "without escapes"} {
+		r, err := http.Post("http://"+addresses[0]+"/v1/call/year", "application/json", strings.NewReader(argument))
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(r.Body)
+		if r.Body.Close(); r.StatusCode != http.StatusBadRequest || !strings.Contains(string(body), want) {
+			t.Errorf("%s: got %d %s, want %s", argument, r.StatusCode, body, want)
+		}
+	}
 }

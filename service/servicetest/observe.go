@@ -58,6 +58,9 @@ func newTally[S any](t *testing.T, c *calls[S]) tally {
 		counts[name] = &outcomes{rejections: map[string]int{}}
 	}
 	t.Cleanup(func() {
+		if t.Failed() { // The counts would be those of an unfinished run and of its shrinking.
+			return
+		}
 		for _, name := range slices.Sorted(maps.Keys(counts)) {
 			if all, succeeded := counts[name].all.Load(), counts[name].succeeded.Load(); succeeded > 0 {
 				t.Logf("%s has succeeded in %.1f%% of its calls", name, 100*float64(succeeded)/float64(all))

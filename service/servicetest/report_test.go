@@ -120,7 +120,9 @@ func TestMistakesAreFound(t *testing.T) {
 	for _, mistake := range []string{"string", "time", "depth", "empty", "date", "random"} {
 		fails(t, "TestJournal", mistake, "panic in Apply: unexpected "+mistake)
 	}
-	fails(t, "TestJournal", "overflow", "invariant violated: the total has overflowed")
+	if out := fails(t, "TestJournal", "overflow", "invariant violated: the total has overflowed"); strings.Contains(out, "succeeded") {
+		t.Errorf("a failed test counts its calls:\n%s", out)
+	}
 	fails(t, "TestJournal", "event", `nondeterministic Apply: the reply to add(?s:.*)"added"`)
 	fails(t, "TestJournal", "infinite", "an event of the stream added cannot be encoded")
 	fails(t, "TestJournal", "unsafe", "unsafe.Pointer in Hidden")

@@ -54,6 +54,9 @@ type Options[S any] struct {
 func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	t.Helper()
 	calls := callsOf(t, s, &o)
+	if err := calls.definition.CheckEmbedding(); err != nil {
+		t.Log("warning:", err)
+	}
 	t.Run("server", func(t *testing.T) { servertest.Simulate(t, cmp.Or(o.Seeds, 5), serverOf(t, calls)) })
 	simulateReplicas(t, calls) // not in a subtest, where simtest would not find the caller's package
 }

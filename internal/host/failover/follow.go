@@ -58,7 +58,7 @@ func (c *Client) follow(ctx context.Context, at int, path string, params url.Val
 		case errors.Is(err, ErrCompacted):
 			compacted = err // another replica may have a longer history
 		case errors.Is(err, ErrOtherCluster):
-			foreign = fmt.Errorf("%w: %w", ErrCompacted, err)
+			foreign = fmt.Errorf("%w%.0w", err, ErrCompacted) // matches both, but "too old" would mislead
 		case !errors.As(err, &refused):
 		case refused.Code == "not_found" && missing+1 < len(c.addresses): // during an upgrade, only some have the route
 			missing, ownAnswered = missing+1, true

@@ -37,6 +37,14 @@ func HasMethods(t reflect.Type) bool {
 	return k == kindOwn || m != 0
 }
 
+// WritesItself reports whether t has a method with which encoding/json writes it, and that method is not promoted.
+func WritesItself(t reflect.Type) bool {
+	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {
+		return declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSON") })
+	}
+	return declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalText") })
+}
+
 func methodsOf(t reflect.Type) methods {
 	// The names are constants, so that the linker can still drop other unused methods.
 	toJSON := declares(t, func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSON") })

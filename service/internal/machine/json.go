@@ -2,13 +2,17 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"encoding"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/seaworthy-raft/seaworthy/service/internal/exact"
 	"github.com/seaworthy-raft/seaworthy/service/internal/stablejson"
 )
 
@@ -120,6 +124,47 @@ func CheckJSON(t reflect.Type, state bool) error {
 	return stablejson.CheckType(t)
 }
 
+// CheckEmbedding returns an error if a value of type t can contain a struct that JSON writes as one of its embedded
+// fields, without the others. That is what embedding a time.Time does.
+func CheckEmbedding(t reflect.Type) error {
+	return checkEmbedding(t, t.String(), map[reflect.Type]bool{})
+}
+
+func checkEmbedding(t reflect.Type, path string, seen map[reflect.Type]bool) error {
+	if seen[t] || marshals(t, true) && exact.WritesItself(t) {
+		return nil
+	}
+	switch seen[t] = true; t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return checkEmbedding(t.Elem(), path, seen)
+	case reflect.Struct:
+		fields := fieldsOf(t)
+		for _, f := range fields {
+			info := t.Field(f.index)
+			promotes := info.Anonymous && (marshals(info.Type, true) || info.Type.Implements(jsonMarshaler) || info.Type.Implements(textMarshaler))
+			if promotes && len(fields) > 1 && marshals(t, true) {
+				return fmt.Errorf("%s embeds %s, so JSON has only that and loses the other fields; give the field a name", path, info.Type)
+			}
+			if err := checkEmbedding(info.Type, path+"."+info.Name, seen); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// CheckEmbedding applies the function of that name to arguments and results. Released services may have such types, so
+// the error is only a warning.
+func (d *Definition[S]) CheckEmbedding() error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(d.Ops)) {
+		if err := cmp.Or(CheckEmbedding(d.Ops[name].Argument), CheckEmbedding(d.Ops[name].Result)); err != nil && d.JSON {
+			errs = append(errs, fmt.Errorf("%s: %w", name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 type checker struct {
 	state bool
 	seen  map[reflect.Type]bool
@@ -163,7 +208,8 @@ func (c *checker) checkFields(t reflect.Type, path string, addressable, top bool
 		at := path + "." + info.Name
 		switch {
 		case !info.IsExported() && !f.inline:
-			return fmt.Errorf("%s is unexported, so JSON would lose it; export it or, if it is not data, tag it `json:\"-\"`", at)
+			return fmt.Errorf("%s is unexported, so JSON would lose it; export it, or send a type without it "+
+				"(the tag `json:\"-\"` would leave it out of snapshots too)", at)
 		case names[f.name]:
 			return fmt.Errorf("%s has the JSON name of another field, so both would be lost", at)
 		case c.state && f.optional && (top || info.Type.Kind() == reflect.Map):

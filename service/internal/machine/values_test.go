@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"math"
 	"math/big"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -79,6 +80,33 @@ func TestCheckArgument(t *testing.T) {
 		}
 		if (err == nil) != ok {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+type labeled struct {
+	time.Time
+	Label string
+}
+
+func (l labeled) MarshalJSON() ([]byte, error) { return json.Marshal([]string{l.String(), l.Label}) }
+
+func TestCheckEmbedding(t *testing.T) {
+	type day struct{ time.Time }
+	type wrapped struct{ posting }
+	type sum struct {
+		*big.Int
+		Unit string
+	}
+	type ledger struct{ Days map[string][]*posting }
+	for typ, want := range map[reflect.Type]string{
+		reflect.TypeFor[day](): "", reflect.TypeFor[labeled](): "", reflect.TypeFor[everything](): "",
+		reflect.TypeFor[wrapped](): "wrapped.posting embeds time.Time", reflect.TypeFor[sum](): "sum embeds *big.Int",
+		reflect.TypeFor[ledger](): "ledger.Days embeds time.Time",
+	} {
+		d := Definition[int]{JSON: true, Ops: map[string]*Op[int]{"get": {Argument: reflect.TypeFor[int](), Result: typ}}}
+		if err := d.CheckEmbedding(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %q", typ, err, want)
 		}
 	}
 }
