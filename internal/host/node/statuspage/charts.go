@@ -18,12 +18,15 @@ type chart struct {
 type line struct {
 	Name, Latest string
 	Path         string // in SVG's syntax
+	Class        string // selects the color
 }
 
 // series is one value of the samples, oldest first.
 type series struct {
 	name   string
 	values []float64
+	// alarm draws the values in red, and only where they are not zero, so that a healthy cluster shows nothing red.
+	alarm bool
 }
 
 // chartsOf adds the rates of all replicas, and takes the highest of their latencies, since quantiles cannot be added.
@@ -39,14 +42,16 @@ func chartsOf(all []*node.Status) []chart {
 			}
 		}
 		slices.Reverse(values)
-		return series{name, values}
+		return series{name: name, values: values}
 	}
 	sum := func(a, b float64) float64 { return a + b }
+	failures := combine("failures", sum, func(s *node.Sample) float64 { return s.Failures })
+	failures.alarm = true
 	return []chart{
 		draw("Requests per second", formatNumber, false,
 			combine("reads", sum, func(s *node.Sample) float64 { return s.Reads }),
 			combine("writes", sum, func(s *node.Sample) float64 { return s.Writes }),
-			combine("failures", sum, func(s *node.Sample) float64 { return s.Failures })),
+			failures),
 		draw("Read latency", formatSeconds, true,
 			combine("p99", math.Max, func(s *node.Sample) float64 { return s.ReadP99.Seconds() })),
 		draw("Write latency", formatSeconds, true,
@@ -65,9 +70,9 @@ func draw(title string, format func(float64) string, gaps bool, all ...series) c
 	}
 	top := roundUp(highest)
 	c := chart{Title: title, Top: format(top)}
-	for _, s := range all {
+	for n, s := range all {
 		var path strings.Builder
-		latest := 0.0
+		latest, gaps := 0.0, gaps || s.alarm
 		for i, value := range s.values {
 			x, y := node.SamplesMax-len(s.values)+i, 100*(1-value/top)
 			switch {
@@ -79,7 +84,11 @@ func draw(title string, format func(float64) string, gaps bool, all ...series) c
 			}
 			latest = value
 		}
-		c.Lines = append(c.Lines, line{s.name, format(latest), path.String()})
+		class := fmt.Sprint("line", n)
+		if s.alarm && path.Len() > 0 {
+			class = "critical"
+		}
+		c.Lines = append(c.Lines, line{s.name, format(latest), path.String(), class})
 	}
 	return c
 }

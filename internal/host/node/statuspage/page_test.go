@@ -97,10 +97,23 @@ func TestCharts(t *testing.T) {
 	c.Replicas[0].Activity = []node.Sample{{Reads: 10, ReadP99: time.Millisecond}, {}, {Reads: 30, ReadP99: 2 * time.Millisecond}}
 	c.Replicas[1].Activity = []node.Sample{{Reads: 10, ReadP99: 4 * time.Millisecond}}
 	charts := chartsOf(c.Replicas)
-	for i, want := range []line{{"reads", "40", "M147 80.0h0L148 100.0L149 20.0"}, {"p99", "4 ms", "M147 80.0h0M149 20.0h0"}} {
+	for i, want := range []line{{"reads", "40", "M147 80.0h0L148 100.0L149 20.0", "line0"}, {"p99", "4 ms", "M147 80.0h0M149 20.0h0", "line0"}} {
 		if got := charts[i].Lines[0]; got != want {
 			t.Errorf("%s, up to %s: %q, want %q", charts[i].Title, charts[i].Top, got, want)
 		}
+	}
+}
+
+// Failures are drawn only where some have occurred, so a healthy cluster shows nothing red.
+func TestOnlyFailuresAreRed(t *testing.T) {
+	c := healthy()
+	c.Own.Activity = []node.Sample{{Reads: 10}, {Reads: 10}, {Reads: 10}}
+	if got := chartsOf(c.Replicas)[0].Lines[2]; got.Path != "" || strings.Contains(render(t, c), `class="critical"`) {
+		t.Errorf("without failures, their line is %q", got)
+	}
+	c.Own.Activity[1].Failures = 5
+	if page := render(t, c); !strings.Contains(page, `<path class="critical" d="M148 50.0h0"/>`) {
+		t.Errorf("the page lacks the failures: %q", chartsOf(c.Replicas)[0].Lines[2])
 	}
 }
 
@@ -108,7 +121,7 @@ func TestPageShowsTheState(t *testing.T) {
 	c := healthy()
 	c.Own.Events = []server.Event{{Kind: server.EventSnapshot, Index: 48_000, Time: time.Unix(910, 0)}}
 	page := render(t, c)
-	for _, want := range []string{"Replica 1 leads", "<td>1.5 MiB<td>20 GiB", "<td>48,000<td>1 GiB<td>2,000", "<td>v2<td>1",
+	for _, want := range []string{"Replica 1 leads", "<td>1.5 MiB<td>20 GiB", "<td>48,000<td>1 GiB<td>2,000", ">v2<td>1",
 		"1m30s ago<td>A snapshot up to entry 48,000"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
