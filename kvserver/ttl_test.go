@@ -61,7 +61,7 @@ func TestKeyExpiresInAnIdleCluster(t *testing.T) {
 func TestTimesToLive(t *testing.T) {
 	t.Parallel()
 	urls, _ := start(t, 1, Options{})
-	const wrong = `400 {"code":"bad_request","message":"ttl is a time of at most 292 years, such as 30s or 1h30m","applied":"no"}`
+	const wrong = `400 {"code":"bad_request","message":"ttl must be a duration, such as 30s or 1h30m, of at most 292 years","applied":"no"}`
 	for _, c := range []struct{ request, header, want string }{
 		{"PUT /v1/kv/watch?ttl=1h", "", `200 {"version":1}`},
 		{"PUT /v1/kv/watch?ttl=1h", `If-Match: "1"`, `200 {"version":2}`},

@@ -73,7 +73,7 @@ func TestWatch(t *testing.T) {
 	} {
 		want(t, c.query, poll(c.query+fmt.Sprint("&from=", first)), c.want)
 	}
-	want(t, "from nowhere", poll("from=x"), `400 {"code":"bad_request","message":"from is the index of an entry: one more than the Index of an answer","applied":"no"}`)
+	want(t, "from nowhere", poll("from=x"), `400 {"code":"bad_request","message":"from must be a log index, such as the Index of a response plus one","applied":"no"}`)
 	want(t, "from now on", poll("wait=0s"), `200 {"changes":[],"next":N}`)
 
 	// The expired key may go before or after the transaction.

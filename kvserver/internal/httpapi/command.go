@@ -26,7 +26,7 @@ func (h *Handler) command(q *web.Request) error {
 	}
 	if q.Params.Has("ttl") {
 		if c.Op != kv.OpPut && c.Op != kv.OpPutIfAbsent && c.Op != kv.OpCompareAndSet && c.Op != kv.OpExpire {
-			return web.BadRequest("only a command that sets a key, or its deadline, has a ttl")
+			return web.BadRequest("ttl is allowed only for a command that sets a key or its deadline")
 		}
 		if c.TTL, err = h.ttlParam(q); err != nil {
 			return err
@@ -107,7 +107,7 @@ func (h *Handler) register(q *web.Request) error {
 func (h *Handler) closeSession(q *web.Request) error {
 	n, err := strconv.ParseUint(q.PathValue("session"), 10, 64)
 	if err != nil || n == 0 {
-		return web.BadRequest("a session is a number")
+		return web.BadRequest("the session must be a number")
 	}
 	return h.write(q, &kv.Command{Op: kv.OpCloseSession, Session: n})
 }

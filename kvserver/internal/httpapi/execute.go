@@ -31,7 +31,7 @@ func (h *Handler) do(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	case e == nil:
 		return &r.Reply, nil
 	case e.Code == "conflict" && c.Op == kv.OpPutIfAbsent:
-		e.Message = "there is such a key already"
+		e.Message = "the key already exists"
 	case e.Code == "conflict" && c.Op == kv.OpCompareAndSet:
 		e.Message = "the key has another version"
 	}
@@ -83,7 +83,7 @@ const never = "never"
 func (h *Handler) ttlOf(text string) (uint64, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, web.BadRequest("ttl is a time of at most 292 years, such as 30s or 1h30m")
+		return 0, web.BadRequest("ttl must be a duration, such as 30s or 1h30m, of at most 292 years")
 	}
 	return store.TicksOf(d, h.service.Server.Tick())
 }

@@ -90,7 +90,7 @@ func (h *Handler) update(q *web.Request) (err error) {
 	c := &kv.Command{Key: key(q)}
 	switch {
 	case len(q.Params) == 0:
-		return web.BadRequest("POST wants ?append, ?increment=N or ?ttl=TIME; PUT sets a value")
+		return web.BadRequest("POST requires ?append, ?increment=N or ?ttl=TIME; PUT sets a value")
 	case len(q.Params) > 1:
 		return web.BadRequest("use only one of ?append, ?increment=N and ?ttl=TIME")
 	case q.Params.Has("append"):
@@ -99,7 +99,7 @@ func (h *Handler) update(q *web.Request) (err error) {
 	case q.Params.Has("increment"):
 		c.Op = kv.OpIncrement
 		if c.Delta, err = strconv.ParseInt(q.Params.Get("increment"), 10, 64); err != nil {
-			return web.BadRequest("increment must be a number of 64 bits")
+			return web.BadRequest("increment must be a signed 64-bit integer")
 		}
 	default:
 		if c.Op = kv.OpExpire; q.Params.Get("ttl") != never {
@@ -200,7 +200,7 @@ func (h *Handler) deleteRange(q *web.Request) error {
 		return err
 	}
 	if len(c.Key)+len(c.End) == 0 && !params.Has("all") {
-		return web.BadRequest("this would delete everything; say so with ?all")
+		return web.BadRequest("this would delete all keys; add ?all to confirm")
 	}
 	return h.write(q, c)
 }

@@ -101,7 +101,7 @@ func (h api) run(q *web.Request, c *kv.Command) (*kv.Reply, error) {
 	case "0":
 		level = server.Stale
 	default:
-		return nil, web.BadRequest("qs is 0 or 1")
+		return nil, web.BadRequest("qs must be 0 or 1")
 	}
 	if err := store.SetSession(q, c); err != nil {
 		return nil, err
@@ -311,7 +311,7 @@ func (h api) query(q *web.Request) (any, error) {
 		}
 		return all, nil
 	}
-	return nil, node.NewError("not_found", "there are status, peer, leader and lrpc")
+	return nil, node.NewError("not_found", "unknown command; use status, peer, leader or lrpc")
 }
 
 // member is a member as riot identifies it. To join, it also needs ID and Client, which riot does not have.

@@ -85,7 +85,7 @@ func (h *Handler) updateMember(q *web.Request) error {
 func (h *Handler) changeMember(q *web.Request) error {
 	switch promote := q.Params.Has("promote"); {
 	case promote == q.Params.Has("demote"):
-		return web.BadRequest("POST wants ?promote or ?demote")
+		return web.BadRequest("POST requires ?promote or ?demote")
 	case promote:
 		return h.change(q, h.node.Promote)
 	}

@@ -58,7 +58,7 @@ func FromOf(q *web.Request) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(cmp.Or(last, q.Params.Get("from")), 10, 63)
 	if err != nil {
-		return 0, web.BadRequest("from is the index of an entry: one more than the Index of an answer")
+		return 0, web.BadRequest("from must be a log index, such as the Index of a response plus one")
 	}
 	if last != "" {
 		n++

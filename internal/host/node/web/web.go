@@ -161,7 +161,7 @@ func parseQuery(query string, names []string) (url.Values, error) {
 		case values[0] == "false":
 			params.Del(name)
 		default:
-			return nil, BadRequest("?" + name + " is true or false")
+			return nil, BadRequest("?" + name + " must be true or false")
 		}
 	}
 	return params, nil
@@ -176,7 +176,7 @@ func (q *Request) Session() (session, serial uint64, err error) {
 	session, err1 := strconv.ParseUint(strings.Join(sessions, ","), 10, 64)
 	serial, err2 := strconv.ParseUint(strings.Join(serials, ","), 10, 64)
 	if err1 != nil || err2 != nil || session == 0 || serial == 0 {
-		return 0, 0, BadRequest("the headers Session and Serial must both be numbers, from 1 on")
+		return 0, 0, BadRequest("the headers Session and Serial must both be positive integers")
 	}
 	return session, serial, nil
 }
