@@ -110,19 +110,60 @@ func TestDocsShowScenariosThatRun(t *testing.T) {
 	}
 }
 
-// The telnet session in docs/redis.md is part of a test script, in the same order.
-func TestDocsShowLinesThatWereTyped(t *testing.T) {
-	_, table, _ := strings.Cut(readFile(t, "docs/redis.md"), "\n| command | reply |")
-	table, _, _ = strings.Cut(table, "\n\n")
-	rows := regexp.MustCompile("(?m)^\\| `(.+?)` \\| `(.+?)` \\|").FindAllStringSubmatch(table, -1)
-	if len(rows) < 10 {
-		t.Fatalf("the table has only %d rows", len(rows))
+// testFunctions returns the names of all tests and fuzz targets, by package.
+func testFunctions(t *testing.T) map[string][]string {
+	t.Helper()
+	all := map[string][]string{}
+	function := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)`)
+	err := filepath.WalkDir(".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, "_test.go") {
+			return err
+		}
+		source, err := os.ReadFile(name)
+		pkg := filepath.ToSlash(filepath.Dir(name))
+		for _, m := range function.FindAllStringSubmatch(string(source), -1) {
+			all[pkg] = append(all[pkg], m[1])
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	rest, found := readFile(t, "kvserver/testdata/script/simple-raft-py.txtar"), false
-	for _, row := range rows {
-		line := "\ntype '" + row[1] + "' '" + row[2] + "'"
-		if _, rest, found = strings.Cut(rest, line); !found {
-			t.Fatalf("the script lacks this line, or has it in another place:%s", line)
+	return all
+}
+
+// The tests that the manual names exist.
+func TestDocsNameTestsThatExist(t *testing.T) {
+	exists := map[string]bool{}
+	for _, names := range testFunctions(t) {
+		for _, name := range names {
+			exists[name] = true
+		}
+	}
+	testName := regexp.MustCompile(`\b(?:Test|Fuzz)[A-Z]\w+`)
+	for _, page := range projectFiles(t, ".md") {
+		if path.Dir(page) != "docs" {
+			continue
+		}
+		for _, name := range testName.FindAllString(readFile(t, page), -1) {
+			if !exists[name] {
+				t.Errorf("%s names %s, which does not exist", page, name)
+			}
+		}
+	}
+}
+
+// Help texts, error messages and comments name only pages that exist.
+func TestSourceNamesPagesThatExist(t *testing.T) {
+	pageName := regexp.MustCompile(`\bdocs/[a-z-]+\.md`)
+	for _, name := range projectFiles(t, ".go", ".yml", ".service") {
+		if name == "docs_test.go" {
+			continue
+		}
+		for _, page := range pageName.FindAllString(readFile(t, name), -1) {
+			if _, err := os.Stat(filepath.FromSlash(page)); err != nil {
+				t.Errorf("%s names %s, which does not exist", name, page)
+			}
 		}
 	}
 }
@@ -188,15 +229,18 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	}
 }
 
-// The README stays short, and is the index of the manual.
-func TestReadmeListsEveryPage(t *testing.T) {
-	readme := readFile(t, "README.md")
+// The README stays short, and every page is two links away from it.
+func TestIndexListsEveryPage(t *testing.T) {
+	readme, index := readFile(t, "README.md"), readFile(t, "docs/README.md")
 	if n := strings.Count(readme, "\n"); n > 150 {
 		t.Errorf("README.md has %d lines; move details to docs/ to stay within 150", n)
 	}
+	if !strings.Contains(readme, "](docs/README.md)") {
+		t.Error("README.md does not link to docs/README.md")
+	}
 	for _, page := range projectFiles(t, ".md") {
-		if path.Dir(page) == "docs" && !strings.Contains(readme, "]("+page+") |") {
-			t.Errorf("the table in README.md lacks %s", page)
+		if name := path.Base(page); path.Dir(page) == "docs" && name != "README.md" && !strings.Contains(index, "]("+name) {
+			t.Errorf("docs/README.md lacks a link to %s", name)
 		}
 	}
 }

@@ -48,7 +48,7 @@ If the lock cannot be renewed, or kvctl is stopped, COMMAND and all its descenda
 SIGTERM a fifth of --ttl before the lock can expire, and SIGKILL a tenth before. If kvctl
 is killed, or COMMAND exits and leaves processes behind, they get SIGTERM at once and
 SIGKILL a tenth of --ttl later. The lock is released when all have exited. Only Linux
-finds every descendant; docs/locks.md has the limits of each system.
+finds every descendant; docs/http-api.md has the limits of each system.
 
 The exit code is that of COMMAND, or:
     4  cluster unavailable; COMMAND has not run
