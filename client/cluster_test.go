@@ -11,7 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
 func (p *program) server() *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"

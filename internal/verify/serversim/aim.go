@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
 // Most windows in which a fault matters last microseconds, and a fault at a random time rarely falls into one. An aimed

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
 // churn causes one election after another. In most variants the same replica wins again, so that requests and messages

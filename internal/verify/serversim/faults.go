@@ -7,7 +7,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
 // undo collects the actions that end a fault.

@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 

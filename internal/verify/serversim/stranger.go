@@ -15,7 +15,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 

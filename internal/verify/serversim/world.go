@@ -17,7 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
 // World is a run in progress.

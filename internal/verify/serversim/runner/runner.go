@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
 const workerPackage = "github.com/seaworthy-raft/seaworthy/internal/cmd/simworker"
