@@ -112,7 +112,7 @@ kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 core < internal/audit < server
 internal/system, internal/journal/tailstore, wal < internal/verify/serversim/hardware < internal/verify/serversim
-core/digest < internal/verify/streams < internal/verify/serversim
+core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/serversim
 internal/verify/serversim/plan, server/multiraft < internal/verify/serversim
 internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker

@@ -27,7 +27,7 @@ func newWAN(roundTrip time.Duration) wan {
 }
 
 func (n wan) setRoundTrip(d time.Duration) {
-	for site := range streams.Site(streams.SitesMax) {
+	for site := range streams.Site(8) {
 		n.Delay(site, d/2)
 	}
 }

@@ -96,7 +96,7 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 				break
 			}
 		}
-		for peer := range streams.Site(streams.SitesMax) {
+		for peer := range clientSite + 2 {
 			end.add(w.network.Cut(site, peer))
 			end.add(w.network.Cut(peer, site))
 		}

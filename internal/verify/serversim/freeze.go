@@ -3,11 +3,16 @@ package serversim
 import (
 	"sync"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 )
+
+// Exact reports whether the Go runtime is patched, so that runs repeat exactly.
+const Exact = kernel.Exact
 
 // execution is the state of a process that the operating system controls.
 type execution struct {
-	goroutines goroutines
+	goroutines kernel.Process
 
 	mu      sync.Mutex
 	freezes int  // in effect
@@ -46,9 +51,9 @@ func (p *Process) Froze() bool {
 
 // enter makes the calling goroutine, and all that it starts, part of the process, until leave is called.
 func (p *Process) enter() (leave func()) {
-	p.world.locked(func() { p.execution.goroutines.SetWallClock(int64(p.world.wallClocks[p.Slot])) })
+	p.world.locked(func() { p.execution.goroutines.SetWallClock(p.world.wallClocks[p.Slot]) })
 	p.execution.goroutines.Enter()
-	return (*goroutines)(nil).Enter
+	return (*kernel.Process)(nil).Enter
 }
 
 // clockJumps are the sizes of a jump of the wall clock, by variant.
@@ -62,7 +67,7 @@ func (n *node) moveWallClock(d time.Duration) {
 		w.wallClocks[n.slot] += d
 		for _, m := range append([]*node{n}, w.cluster.nodes...) { // another replica may have taken the machine over
 			if m.slot == n.slot && m.process != nil {
-				m.process.execution.goroutines.SetWallClock(int64(w.wallClocks[n.slot]))
+				m.process.execution.goroutines.SetWallClock(w.wallClocks[n.slot])
 			}
 		}
 	})

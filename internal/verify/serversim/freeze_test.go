@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 )
 
 // Run it with: go run ./cmd/simrun server test ./internal/verify/serversim
@@ -12,7 +14,7 @@ func TestProcessStopsAndHasItsOwnWallClock(t *testing.T) {
 	if !Exact {
 		t.Skip("it needs the patched runtime")
 	}
-	seedRuntime(1)
+	kernel.Start(kernel.Options{Seed: 1})
 	synctest.Test(t, func(t *testing.T) {
 		var e execution
 		var steps atomic.Int32
@@ -29,7 +31,7 @@ func TestProcessStopsAndHasItsOwnWallClock(t *testing.T) {
 		}()
 		time.Sleep(time.Second)
 		thaw := e.freeze()
-		e.goroutines.SetWallClock(int64(-time.Hour))
+		e.goroutines.SetWallClock(-time.Hour)
 		if time.Sleep(9 * time.Second); steps.Load() != 0 {
 			t.Errorf("the frozen process has made %d steps", steps.Load())
 		}

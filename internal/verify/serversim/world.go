@@ -16,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
@@ -76,7 +77,7 @@ var runs atomic.Uint64
 // Groups has its own workload, and does not call newWorkload.
 func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) (result plan.Result) {
 	audit.Enable()
-	seedRuntime(p.Seed)
+	kernel.Start(kernel.Options{Seed: p.Seed})
 	defer func() {
 		// The bubble panics if goroutines remain, which has been reported with their stacks.
 		if result.Property != "" {

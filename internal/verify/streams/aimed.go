@@ -70,14 +70,19 @@ func (n *Network) Hold(selects func(*Conn) bool) (release func()) {
 	}
 }
 
+// Stall holds back what this end sends, until release is called.
+func (c *Conn) Stall() (release func()) {
+	return c.host.n.Hold(func(open *Conn) bool { return open == c })
+}
+
 // Garble damages some of the writes that a site sends or receives on a port, until restore is called. That
 // resets the connections that have lost or gained bytes: a control frame, which is a few bytes and their checksum, can
 // pass for the header of a huge frame there, which TCP never causes.
 func (n *Network) Garble(s Site, port string) (restore func()) {
-	n.change(func() { n.garbled[s], n.garbledPort = n.garbled[s]+1, port })
+	n.change(func() { n.at(s).garbled, n.garbledPort = n.at(s).garbled+1, port })
 	return func() {
 		n.change(func() {
-			n.garbled[s]--
+			n.at(s).garbled--
 			for _, c := range n.conns {
 				if c.shifted && !c.closed && !c.reset {
 					c.sever()
@@ -92,7 +97,7 @@ func (n *Network) Garble(s Site, port string) (restore func()) {
 func (c *Conn) received(b []byte) []byte {
 	n := c.host.n
 	b = bytes.Clone(b)
-	if n.garbled[c.host.site]+n.garbled[c.peer.host.site] == 0 || len(b) == 0 || !c.OnPort(n.garbledPort) || n.random.IntN(12) > 0 {
+	if n.at(c.host.site).garbled+n.at(c.peer.host.site).garbled == 0 || len(b) == 0 || !c.OnPort(n.garbledPort) || n.random.IntN(12) > 0 {
 		return b
 	}
 	switch at := n.random.IntN(len(b)); n.random.IntN(6) {
@@ -110,8 +115,8 @@ func (c *Conn) received(b []byte) []byte {
 
 // Exhaust leaves a site without descriptors for inbound connections, which wait in the backlog until restore is called.
 func (n *Network) Exhaust(s Site) (restore func()) {
-	n.change(func() { n.exhausted[s]++ })
-	return func() { n.change(func() { n.exhausted[s]-- }) }
+	n.change(func() { n.at(s).exhausted++ })
+	return func() { n.change(func() { n.at(s).exhausted-- }) }
 }
 
 // SimulatedSocket implements system.Socket, if the host has Sockets.
@@ -120,7 +125,7 @@ func (c *Conn) SimulatedSocket() (tryWrite func([]byte) int) {
 		return nil
 	}
 	return func(b []byte) int {
-		n, _ := c.tapped(b, func(b []byte) (int, error) { return c.write(b, false) })
+		n, _ := c.TryWrite(b)
 		return n
 	}
 }

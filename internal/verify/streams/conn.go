@@ -15,22 +15,36 @@ type addr string
 func (addr) Network() string  { return "tcp" }
 func (a addr) String() string { return string(a) }
 
-type listener struct {
-	host    *Host
-	address string
-	backlog []*Conn
-	closed  bool
-	changed signal
+// Listener implements net.Listener.
+type Listener struct {
+	host     *Host
+	address  string
+	backlog  []*Conn
+	closed   bool
+	deadline time.Time
+	changed  signal
 }
 
-func (l *listener) Addr() net.Addr { return addr(l.address) }
+// Addr implements net.Listener.
+func (l *Listener) Addr() net.Addr { return addr(l.address) }
 
-func (l *listener) Accept() (net.Conn, error) {
+// SetDeadline sets the time from which Accept fails.
+func (l *Listener) SetDeadline(t time.Time) {
+	l.host.n.mu.Lock()
+	defer l.host.n.mu.Unlock()
+	l.deadline = t
+	l.changed.broadcast()
+}
+
+// Accept implements net.Listener.
+func (l *Listener) Accept() (net.Conn, error) {
 	n := l.host.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for ; !l.closed; n.wait(&l.changed, time.Time{}, nil) {
-		if len(l.backlog) > 0 && n.exhausted[l.host.site] > 0 {
+	for ; !l.closed; n.wait(&l.changed, l.deadline, nil) {
+		if passed(l.deadline) {
+			return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: addr(l.address), Err: os.ErrDeadlineExceeded}
+		} else if len(l.backlog) > 0 && n.at(l.host.site).exhausted > 0 {
 			return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: addr(l.address), Err: syscall.EMFILE}
 		} else if len(l.backlog) > 0 {
 			c := l.backlog[0]
@@ -41,14 +55,15 @@ func (l *listener) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func (l *listener) Close() error {
+// Close implements net.Listener.
+func (l *Listener) Close() error {
 	l.host.n.mu.Lock()
 	defer l.host.n.mu.Unlock()
 	l.stop()
 	return nil
 }
 
-func (l *listener) stop() {
+func (l *Listener) stop() {
 	if l.host.n.listeners[l.address] == l {
 		delete(l.host.n.listeners, l.address)
 	}
@@ -60,8 +75,8 @@ func (l *listener) stop() {
 }
 
 // connect returns the dialer's end of a new connection.
-func (l *listener) connect(from *Host) *Conn {
-	there, back, local := new(pipe), new(pipe), addr(from.Label+":1")
+func (l *Listener) connect(from *Host, local addr) *Conn {
+	there, back := new(pipe), new(pipe)
 	near := &Conn{host: from, in: back, out: there, local: local}
 	far := &Conn{host: l.host, in: there, out: back, local: addr(l.address), peer: near}
 	near.peer = far
@@ -96,12 +111,16 @@ type Conn struct {
 	readDeadline, writeDeadline time.Time
 	writes                      atomic.Int64
 	closed, reset               bool
+	readClosed, writeClosed     bool
 	vanished                    bool // in a power loss, so that the peer was not notified
 	shifted                     bool // see Garble
 }
 
 // PeerLabel returns the Label of the host at the other end.
 func (c *Conn) PeerLabel() string { return c.peer.host.Label }
+
+// Peer returns the other end.
+func (c *Conn) Peer() *Conn { return c.peer }
 
 // LocalAddr implements net.Conn.
 func (c *Conn) LocalAddr() net.Addr { return c.local }
@@ -119,7 +138,12 @@ func (c *Conn) fail(op string, err error) (int, error) {
 func passed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
 
 // Read implements net.Conn.
-func (c *Conn) Read(b []byte) (int, error) {
+func (c *Conn) Read(b []byte) (int, error) { return c.read(b, true) }
+
+// TryRead is like Read, but fails with EAGAIN instead of waiting.
+func (c *Conn) TryRead(b []byte) (int, error) { return c.read(b, false) }
+
+func (c *Conn) read(b []byte, wait bool) (int, error) {
 	n, p := c.host.n, c.in
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -130,7 +154,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 			return c.fail("read", net.ErrClosed)
 		case passed(until):
 			return c.fail("read", os.ErrDeadlineExceeded)
-		case len(p.segments) == 0 || p.holds > 0 || n.cut[c.peer.host.site][c.host.site] > 0:
+		case c.readClosed:
+			return 0, io.EOF
+		case len(p.segments) == 0 || p.holds > 0 || n.cut[path{c.peer.host.site, c.host.site}] > 0:
 		case !passed(p.segments[0].arrival):
 			if next := p.segments[0].arrival; until.IsZero() || next.Before(until) {
 				until = next
@@ -139,6 +165,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 			return c.fail("read", p.segments[0].end)
 		default:
 			return p.take(b), nil
+		}
+		if !wait {
+			return c.fail("read", syscall.EAGAIN)
 		}
 		n.wait(&p.changed, until, nil)
 	}
@@ -175,6 +204,11 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return c.tapped(b, func(b []byte) (int, error) { return c.write(b, true) })
 }
 
+// TryWrite writes as much of b as it can without waiting.
+func (c *Conn) TryWrite(b []byte) (int, error) {
+	return c.tapped(b, func(b []byte) (int, error) { return c.write(b, false) })
+}
+
 // write sends all of b if it may wait for room, and otherwise any part.
 func (c *Conn) write(b []byte, wait bool) (int, error) {
 	n := c.host.n
@@ -184,12 +218,12 @@ func (c *Conn) write(b []byte, wait bool) (int, error) {
 		switch {
 		case c.closed:
 			return c.fail("write", net.ErrClosed)
-		case c.reset:
+		case c.reset || c.writeClosed:
 			return c.fail("write", syscall.EPIPE)
 		case passed(c.writeDeadline):
 			return c.fail("write", os.ErrDeadlineExceeded)
 		}
-		if c.peer.closed && !c.out.muted && !n.off[c.peer.host.site] { // the peer's kernel responds with a reset
+		if c.peer.closed && !c.out.muted && !n.at(c.peer.host.site).off { // the peer's kernel responds with a reset
 			c.peer.send(segment{end: syscall.ECONNRESET})
 			c.reset = true
 			return len(b), nil
@@ -217,11 +251,11 @@ func (c *Conn) write(b []byte, wait bool) (int, error) {
 
 func (c *Conn) send(s segment) {
 	n, p := c.host.n, c.out
-	latency := n.latency() + max(n.delay[c.host.site], n.delay[c.peer.host.site])
+	latency := n.latency() + max(n.at(c.host.site).delay, n.at(c.peer.host.site).delay)
 	if s.arrival = time.Now().Add(latency); s.arrival.Before(p.last) {
 		s.arrival = p.last
 	}
-	if rate := max(n.slow[c.host.site], n.slow[c.peer.host.site]); rate > 0 {
+	if rate := max(n.at(c.host.site).slow, n.at(c.peer.host.site).slow); rate > 0 {
 		s.arrival = s.arrival.Add(time.Duration(len(s.data)) * time.Second / time.Duration(rate))
 	}
 	p.segments, p.bytes, p.last = append(p.segments, s), p.bytes+len(s.data), s.arrival
@@ -252,6 +286,31 @@ func (c *Conn) Close() error {
 	c.host.n.mu.Lock()
 	defer c.host.n.mu.Unlock()
 	c.close()
+	return nil
+}
+
+// CloseWrite ends the stream that this end sends. The other direction stays open.
+func (c *Conn) CloseWrite() error {
+	return c.shutDown(func() {
+		if !c.writeClosed && !c.out.muted {
+			c.send(segment{end: io.EOF})
+		}
+		c.writeClosed = true
+	})
+}
+
+// CloseRead makes reads at this end return io.EOF.
+func (c *Conn) CloseRead() error { return c.shutDown(func() { c.readClosed = true }) }
+
+func (c *Conn) shutDown(f func()) error {
+	c.host.n.mu.Lock()
+	defer c.host.n.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
+	}
+	f()
+	c.in.changed.broadcast()
+	c.out.changed.broadcast()
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -14,11 +15,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 )
 
-// A Site is a machine, from 0 to SitesMax-1. Faults apply to the paths between sites.
+// A Site is a machine, numbered from 0. Faults apply to the paths between sites.
 type Site int
 
-// SitesMax is the number of sites.
-const SitesMax = 8
+type path struct{ from, to Site }
+
+// siteFaults are the faults in effect at a site.
+type siteFaults struct {
+	off                bool
+	slow               int // bytes per second, or zero
+	delay              time.Duration
+	garbled, exhausted int
+}
 
 // Options describes the network when no fault is in effect.
 type Options struct {
@@ -35,25 +43,41 @@ type Options struct {
 type Network struct {
 	options Options
 
-	mu                 sync.Mutex
-	random             *rand.Rand
-	listeners          map[string]*listener
-	sites              map[string]Site // of the addresses that respond, if only with a refusal
-	conns              []*Conn         // the open ends, oldest first
-	cut                [SitesMax][SitesMax]int
-	off                [SitesMax]bool
-	slow               [SitesMax]int // bytes per second, or zero
-	delay              [SitesMax]time.Duration
-	garbled, exhausted [SitesMax]int
-	garbledPort        string
-	healed             signal
-	hash               uint64
-	writes             uint64
+	mu          sync.Mutex
+	random      *rand.Rand
+	listeners   map[string]*Listener
+	sites       map[string]Site // of the addresses that respond, if only with a refusal
+	conns       []*Conn         // the open ends, oldest first
+	routes      map[string]Site // by IP address
+	cut         map[path]int    // without zeros
+	faults      []*siteFaults
+	garbledPort string
+	healed      signal
+	hash        uint64
+	writes      uint64
 }
 
 // New returns a network without hosts.
 func New(o Options) *Network {
-	return &Network{options: o, random: rand.New(rand.NewPCG(o.Seed, 1)), listeners: map[string]*listener{}, sites: map[string]Site{}}
+	return &Network{options: o, random: rand.New(rand.NewPCG(o.Seed, 1)), listeners: map[string]*Listener{}, sites: map[string]Site{},
+		routes: map[string]Site{}, cut: map[path]int{}}
+}
+
+func (n *Network) at(s Site) *siteFaults {
+	for int(s) >= len(n.faults) {
+		n.faults = append(n.faults, new(siteFaults))
+	}
+	return n.faults[s]
+}
+
+// Route places all ports of an IP address at a site, so that those without a listener refuse connections.
+func (n *Network) Route(ip string, s Site) { n.change(func() { n.routes[ip] = s }) }
+
+// Conns returns the open ends of all connections, oldest first.
+func (n *Network) Conns() []*Conn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.conns)
 }
 
 // Traffic returns the number of writes so far, and a hash of their times and bytes.
@@ -79,14 +103,20 @@ func (n *Network) latency() time.Duration {
 
 // Cut holds back everything from one site to another, until heal is called.
 func (n *Network) Cut(from, to Site) (heal func()) {
-	n.change(func() { n.cut[from][to]++ })
-	return func() { n.change(func() { n.cut[from][to]-- }) }
+	n.change(func() { n.cut[path{from, to}]++ })
+	return func() {
+		n.change(func() {
+			if n.cut[path{from, to}]--; n.cut[path{from, to}] == 0 {
+				delete(n.cut, path{from, to})
+			}
+		})
+	}
 }
 
 // Throttle limits each stream from and to a site to a rate in bytes per second. Zero removes the limit.
 func (n *Network) Throttle(s Site, rate int) {
 	n.change(func() {
-		n.slow[s] = rate
+		n.at(s).slow = rate
 		for _, c := range n.conns {
 			if rate == 0 && (c.host.site == s || c.peer.host.site == s) {
 				c.in.flush()
@@ -96,7 +126,7 @@ func (n *Network) Throttle(s Site, rate int) {
 }
 
 // Delay adds to the latency of everything that a site sends or receives. Zero removes the addition.
-func (n *Network) Delay(s Site, d time.Duration) { n.change(func() { n.delay[s] = d }) }
+func (n *Network) Delay(s Site, d time.Duration) { n.change(func() { n.at(s).delay = d }) }
 
 // BlackHole makes all of a site's connections drop everything from now on, as after a firewall has lost its state.
 func (n *Network) BlackHole(s Site) {
@@ -175,12 +205,12 @@ type Host struct {
 	n         *Network
 	site      Site
 	dead      bool
-	listeners []*listener
+	listeners []*Listener
 }
 
 // NewHost starts a process at a site, and powers the site on.
 func (n *Network) NewHost(s Site, label string) *Host {
-	n.change(func() { n.off[s] = false })
+	n.change(func() { n.at(s).off = false })
 	return &Host{Label: label, n: n, site: s}
 }
 
@@ -191,7 +221,7 @@ func (h *Host) Kill(powerLoss bool) {
 		if h.dead {
 			return
 		}
-		h.dead, n.off[h.site] = true, powerLoss
+		h.dead, n.at(h.site).off = true, powerLoss
 		for _, l := range h.listeners {
 			l.stop()
 		}
@@ -217,8 +247,8 @@ func (h *Host) Open() (conns int) {
 }
 
 // Listen accepts connections at an address, which it takes over from any other listener.
-func (h *Host) Listen(address string) net.Listener {
-	l := &listener{host: h, address: address}
+func (h *Host) Listen(address string) *Listener {
+	l := &Listener{host: h, address: address}
 	h.n.change(func() {
 		if l.closed = h.dead; !h.dead {
 			h.n.listeners[address], h.n.sites[address], h.listeners = l, h.site, append(h.listeners, l)
@@ -227,11 +257,24 @@ func (h *Host) Listen(address string) net.Listener {
 	return l
 }
 
+// Listening reports whether the process listens at an address.
+func (h *Host) Listening(address string) bool {
+	h.n.mu.Lock()
+	defer h.n.mu.Unlock()
+	l := h.n.listeners[address]
+	return l != nil && l.host == h
+}
+
 // dialTimeout is how long the operating system tries to connect.
 const dialTimeout = 2 * time.Minute
 
 // Dial connects to an address. It blocks while the address is unreachable.
 func (h *Host) Dial(ctx context.Context, address string) (*Conn, error) {
+	return h.DialFrom(ctx, h.Label+":1", address)
+}
+
+// DialFrom is like Dial, with a local address for the connection.
+func (h *Host) DialFrom(ctx context.Context, local, address string) (*Conn, error) {
 	n := h.n
 	fail := func(err error) (*Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: addr(address), Err: err}
@@ -240,6 +283,10 @@ func (h *Host) Dial(ctx context.Context, address string) (*Conn, error) {
 	defer n.mu.Unlock()
 	for ready, limit := time.Now().Add(2*n.latency()), time.Now().Add(dialTimeout); ; {
 		to, known := n.sites[address]
+		if !known {
+			ip, _, _ := strings.Cut(address, ":")
+			to, known = n.routes[ip]
+		}
 		switch now := time.Now(); {
 		case h.dead:
 			return fail(net.ErrClosed)
@@ -249,12 +296,12 @@ func (h *Host) Dial(ctx context.Context, address string) (*Conn, error) {
 			return fail(syscall.ETIMEDOUT)
 		case now.Before(ready):
 			n.wait(&n.healed, ready, ctx.Done())
-		case !known || n.off[to] || n.cut[h.site][to] > 0 || n.cut[to][h.site] > 0:
+		case !known || n.at(to).off || n.cut[path{h.site, to}] > 0 || n.cut[path{to, h.site}] > 0:
 			n.wait(&n.healed, limit, ctx.Done())
 		case n.listeners[address] == nil:
 			return fail(syscall.ECONNREFUSED)
 		default:
-			return n.listeners[address].connect(h), nil
+			return n.listeners[address].connect(h, addr(local)), nil
 		}
 	}
 }

@@ -12,11 +12,14 @@ import (
 	"strings"
 )
 
-// Tag is the build tag that tells package serversim that the runtime is patched.
+// Tag is the build tag that tells package kernel that the runtime is patched.
 const Tag = "seaworthy_exact"
 
 // RunEnvironment holds the settings with which a program must run to be deterministic.
-var RunEnvironment = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=off", "GODEBUG=asyncpreemptoff=1"}
+// Outside the bubble, such a program's clock stands still, and its random numbers are the same in every run.
+var RunEnvironment = []string{"GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=off", "GODEBUG=asyncpreemptoff=1", "TZ=UTC", workerVariable + "=1"}
+
+const workerVariable = "SEAWORTHY_SIMULATION"
 
 // Toolchain runs the go command with an overlay.
 type Toolchain struct {
@@ -25,32 +28,36 @@ type Toolchain struct {
 
 	program, dir string
 	env, flags   []string
+	tags         string // those of GOFLAGS
 }
 
 // Prepare patches the runtime of the go command that is in effect in dir. It writes its files to tmp, which must outlive
 // the Toolchain. replace maps further source files to their replacements. If the runtime cannot be patched, Prepare
 // succeeds and sets Inexact.
 func Prepare(ctx context.Context, dir, tmp string, replace map[string]string) (*Toolchain, error) {
-	cmd := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE")
+	cmd := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE", "GOFLAGS", "GOOS", "GOARCH")
 	cmd.Dir = dir
 	out, err := cmd.Output()
-	var env struct{ GOROOT, GOVERSION, GOMODCACHE string }
+	var env struct{ GOROOT, GOVERSION, GOMODCACHE, GOFLAGS, GOOS, GOARCH string }
 	if err == nil {
 		err = json.Unmarshal(out, &env)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the go command is needed to build the simulation; install Go %s: %w", release[2:], err)
+		return nil, fmt.Errorf("the go command is needed to build the simulation; install Go %s: %w", releases[0][2:], err)
 	}
 	t := &Toolchain{program: "go", dir: dir, env: os.Environ()}
 	overlay := map[string]string{}
 	maps.Copy(overlay, replace)
 	version, _, _ := strings.Cut(env.GOVERSION, " ")
 	files, err := patch(version, filepath.Join(env.GOROOT, "src"))
+	if env.GOOS == "windows" || env.GOARCH == "386" || env.GOARCH == "arm" {
+		err = fmt.Errorf("%w on %s/%s: it needs a 64-bit Unix, such as WSL", ErrUnsupported, env.GOOS, env.GOARCH)
+	}
 	if t.Inexact = err; err == nil && env.GOMODCACHE != "" && strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
 		env.GOROOT, t.Inexact = t.linkRoot(env.GOROOT)
 	}
 	if t.Inexact == nil {
-		t.flags = []string{"-tags", Tag}
+		t.tags, _ = cutTags("", strings.Fields(env.GOFLAGS))
 		for name, text := range files {
 			copied := filepath.Join(tmp, strings.ReplaceAll(name, "/", "-"))
 			if err := os.WriteFile(copied, []byte(text), 0o644); err != nil {
@@ -84,9 +91,32 @@ func (t *Toolchain) linkRoot(root string) (string, error) {
 	return link, nil
 }
 
-// Command returns a go command, such as "build" or "test", with the overlay.
+// Command returns a go command, such as "build" or "test", with the overlay. It adds Tag to the build tags of args or
+// GOFLAGS.
 func (t *Toolchain) Command(ctx context.Context, verb string, args ...string) *exec.Cmd {
+	if t.Inexact == nil {
+		tags, rest := cutTags(t.tags, args)
+		args = append([]string{"-tags", strings.Join(append(strings.Fields(tags), Tag), ",")}, rest...)
+	}
 	cmd := exec.CommandContext(ctx, t.program, append(append([]string{verb}, t.flags...), args...)...)
 	cmd.Dir, cmd.Env = t.dir, t.env
 	return cmd
+}
+
+// cutTags removes the flag -tags from args. It returns the flag's last value, or otherwise tags.
+func cutTags(tags string, args []string) (_ string, rest []string) {
+	for i := 0; i < len(args); i++ {
+		switch name, value, joined := strings.Cut(args[i], "="); {
+		case name == "-args":
+			return tags, append(rest, args[i:]...)
+		case name != "-tags" && name != "--tags":
+			rest = append(rest, args[i])
+		case joined:
+			tags = value
+		case i+1 < len(args):
+			i++
+			tags = args[i]
+		}
+	}
+	return tags, rest
 }

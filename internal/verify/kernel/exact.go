@@ -1,0 +1,171 @@
+//go:build seaworthy_exact
+
+package kernel
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+	"unsafe"
+)
+
+// Exact reports whether the Go runtime is patched. If not, runs do not repeat exactly, and package net is real.
+const Exact = true
+
+type state struct {
+	frozen, killed bool
+	wallAhead      time.Duration
+}
+
+var options Options
+
+// Start begins the simulation. Call it just before the bubble starts. From then on, all real sockets are refused.
+func Start(o Options) {
+	options, waiting, stopped = o, nil, nil
+	r := &runtime.Sim
+	r.Locking, r.Waiting, r.Locked, r.Unlocked = locking, waitingFor, locked, unlocked
+	r.Woken, r.Channel, r.Gosched, r.Panic, r.WallAhead = woken, usingChannel, gosched, panicked, wallAhead
+	os.Sim.Hostname, os.Sim.Exit, os.Sim.Output = hostname, func(code int) { exit(code, "") }, output
+	os.Sim.Opened, os.Sim.Closing, os.Sim.Sync = opened, closing, syncFile
+	net.Sim.Lookup, net.Sim.Open = lookup, openSocket
+	syscall.Sim.Read, syscall.Sim.Write = rawRead, rawWrite
+	trapSystemCalls()
+	runtime.SimSeed(o.Seed)
+	r.HeapSlack, r.On = 64<<20, true
+}
+
+// Current returns the process of the calling goroutine, or nil.
+//
+//go:norace
+func Current() *Process {
+	if g := runtime.SimSelf(); g != nil {
+		return (*Process)(g.Process)
+	}
+	return nil
+}
+
+// Enter makes the calling goroutine, and all that it starts, part of p, or of no process if p is nil.
+//
+//go:norace
+func (p *Process) Enter() {
+	if g := runtime.SimSelf(); g != nil {
+		g.Process = unsafe.Pointer(p)
+		self().maybeStop()
+	}
+}
+
+// SetFrozen stops or resumes the goroutines.
+//
+//go:norace
+func (p *Process) SetFrozen(frozen bool) {
+	if p.frozen = frozen; !frozen {
+		resume()
+	}
+}
+
+// SetWallClock puts the process's wall clock ahead of the bubble's.
+//
+//go:norace
+func (p *Process) SetWallClock(ahead time.Duration) { p.wallAhead = ahead }
+
+//go:norace
+func wallAhead() int64 { return int64(Current().wallAhead) }
+
+// Kill stops the goroutines for good, and closes the sockets and files, which releases their locks.
+//
+//go:norace
+func (p *Process) Kill() {
+	p.killed = true
+	outside(func() {
+		if p.Host != nil {
+			p.Host.Kill(false)
+		}
+		closeFiles(p)
+	})
+}
+
+// Stacks returns the goroutines of p, or those of no process if p is nil, oldest first and without the caller.
+func (p *Process) Stacks() (all []Goroutine) {
+	if p != nil && p.killed {
+		return nil
+	}
+	found := map[uint64]Goroutine{}
+	runtime.SimEach(func(id uint64, handle *runtime.SimGoroutine) {
+		if g := (*goroutine)(handle.State); (*Process)(handle.Process) != p {
+		} else if g != nil && g.wants != nil {
+			found[id] = Goroutine{MutexWait: time.Since(g.waitingSince)}
+		} else {
+			found[id] = Goroutine{}
+		}
+	})
+	if len(found) == 0 {
+		return nil
+	}
+	text := make([]byte, 1<<20)
+	n := runtime.Stack(text, true)
+	for ; n == len(text); n = runtime.Stack(text, true) {
+		text = make([]byte, 4*len(text))
+	}
+	for stack := range strings.SplitSeq(string(text[:n]), "\n\n") {
+		var id uint64
+		_, _ = fmt.Sscanf(stack, "goroutine %d", &id) // no goroutine has the ID 0
+		if g, ok := found[id]; ok {
+			found[id] = Goroutine{Stack: stack, MutexWait: g.MutexWait}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(found)) {
+		all = append(all, found[id])
+	}
+	return all
+}
+
+func hostname() string {
+	if p := Current(); p != nil {
+		return p.Name
+	}
+	return ""
+}
+
+func output(b []byte) bool {
+	p := Current()
+	if p == nil || options.Output == nil {
+		return false
+	}
+	if !p.killed {
+		outside(func() { options.Output(p, b) })
+	}
+	return true
+}
+
+func panicked(value any) { exit(2, fmt.Sprintf("panic: %v\n\n%s", value, debug.Stack())) }
+
+// exit ends the caller's process. It returns if the whole program should end instead.
+func exit(code int, crash string) {
+	p := Current()
+	if p == nil || options.Exit == nil && !p.killed {
+		return
+	}
+	if !p.killed {
+		outside(func() {
+			p.Kill()
+			options.Exit(p, code, crash)
+		})
+	}
+	select {}
+}
+
+// report passes a moment of the caller's process to the simulation.
+func report(m Moment) {
+	if p := Current(); p != nil && !p.killed && options.Moment != nil {
+		var d time.Duration
+		outside(func() { d = options.Moment(p, m) })
+		time.Sleep(d)
+	}
+}

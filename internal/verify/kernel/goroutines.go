@@ -1,0 +1,227 @@
+//go:build seaworthy_exact
+
+package kernel
+
+import (
+	"runtime"
+	"time"
+	"unsafe"
+)
+
+// The functions of this file are part of the scheduler. They are hidden from the race detector, and use linked lists
+// because the runtime would report the growth of a slice.
+
+// goroutine is what the kernel knows about a goroutine.
+type goroutine struct {
+	handle *runtime.SimGoroutine
+	// held[:holds] are the mutexes that it has locked, oldest first. An RWMutex has one address for both modes.
+	held  [16]unsafe.Pointer
+	holds int
+	// wants is the mutex for which it waits.
+	wants        unsafe.Pointer
+	waitingSince time.Time
+	// outside means that it runs the simulation's code, and reprieved that it runs only because it is needed.
+	outside, reprieved bool
+	// spins counts its calls of runtime.Gosched at the time spunAt.
+	spins  int
+	spunAt time.Time
+	// raw is the connection whose RawConn has called it back.
+	raw *conn
+
+	nextWaiting, nextStopped *goroutine
+}
+
+// waiting lists the goroutines that wait for a mutex, and stopped those that are parked with their process.
+var waiting, stopped *goroutine
+
+// self returns the calling goroutine, which must be in the bubble.
+//
+//go:norace
+func self() *goroutine {
+	handle := runtime.SimSelf()
+	if handle.State == nil {
+		handle.State = unsafe.Pointer(&goroutine{handle: handle})
+	}
+	return (*goroutine)(handle.State)
+}
+
+//go:norace
+func (g *goroutine) process() *Process { return (*Process)(g.handle.Process) }
+
+// outside calls f on behalf of the simulation, and not of the caller's process.
+//
+//go:norace
+func outside(f func()) {
+	g := self()
+	p, was := g.handle.Process, g.outside
+	g.handle.Process, g.outside = nil, true
+	f()
+	g.handle.Process, g.outside = p, was
+	g.maybeStop()
+}
+
+// locking precedes the locking of a mutex. It sometimes lets other goroutines run.
+//
+//go:norace
+func locking() {
+	if g := self(); !g.outside && !runtime.SimPinned() {
+		if runtime.SimRandom()%32 == 0 {
+			runtime.SimYield()
+		}
+		g.maybePause()
+	}
+}
+
+//go:norace
+func usingChannel() {
+	if !runtime.SimPinned() {
+		self().maybePause()
+	}
+}
+
+//go:norace
+func (g *goroutine) maybePause() {
+	g.maybeStop()
+	if p := g.process(); p != nil && g.holds == 0 && options.Pause != nil {
+		var d time.Duration
+		outside(func() { d = options.Pause(p) })
+		time.Sleep(d)
+	}
+}
+
+//go:norace
+func waitingFor(mutex unsafe.Pointer) {
+	g := self()
+	g.wants, g.waitingSince, g.nextWaiting, waiting = mutex, time.Now(), waiting, g
+	resume()
+}
+
+// locked follows the locking of a mutex. It is nil when a writer, which holds an RWMutex, has outwaited its readers.
+//
+//go:norace
+func locked(mutex unsafe.Pointer) {
+	g := self()
+	if mutex != nil {
+		if g.holds == len(g.held) { // other goroutines have probably unlocked these
+			g.forget(0)
+		}
+		g.held[g.holds] = mutex
+		g.holds++
+	}
+	if g.wants != nil {
+		link := &waiting
+		for *link != g {
+			link = &(*link).nextWaiting
+		}
+		*link, g.nextWaiting, g.wants = g.nextWaiting, nil, nil
+		g.maybeStop()
+	}
+}
+
+//go:norace
+func unlocked(mutex unsafe.Pointer) {
+	g := self()
+	if i := g.find(mutex); i >= 0 {
+		g.forget(i)
+	}
+	if p := g.process(); g.reprieved || p != nil && p.killed {
+		g.maybeStop()
+	}
+}
+
+// find returns the last index of a mutex in held, or -1.
+//
+//go:norace
+func (g *goroutine) find(mutex unsafe.Pointer) int {
+	i := g.holds - 1
+	for i >= 0 && g.held[i] != mutex {
+		i--
+	}
+	return i
+}
+
+//go:norace
+func (g *goroutine) forget(i int) {
+	for g.holds--; i < g.holds; i++ {
+		g.held[i] = g.held[i+1]
+	}
+	g.held[g.holds] = nil
+}
+
+// woken is called when a goroutine of a process starts or wakes up. One that waits for a mutex must take it before it
+// stops, because it may have consumed the only wakeup for all waiters.
+//
+//go:norace
+func woken() {
+	if p := Current(); (p.frozen || p.killed) && self().wants == nil {
+		self().maybeStop()
+	}
+}
+
+// maybeStop blocks while the goroutine's process is frozen or killed, unless the goroutine is needed.
+//
+//go:norace
+func (g *goroutine) maybeStop() {
+	p := g.process()
+	for p != nil && (p.frozen || p.killed) {
+		if g.reprieved = true; runtime.SimPinned() || g.needed(chainMax) {
+			return
+		}
+		g.nextStopped, stopped = stopped, g
+		runtime.SimPark()
+	}
+	g.reprieved = false
+}
+
+// chainMax bounds the search through goroutines that wait for each other, which may be deadlocked.
+const chainMax = 3
+
+// needed reports whether a goroutine outside g's process waits for a mutex that g holds, perhaps through others.
+//
+//go:norace
+func (g *goroutine) needed(chain int) bool {
+	for w := waiting; w != nil && g.holds > 0; w = w.nextWaiting {
+		if w != g && g.find(w.wants) >= 0 && (w.process() != g.process() || chain > 0 && w.needed(chain-1)) {
+			return true
+		}
+	}
+	return false
+}
+
+// resume wakes the stopped goroutines that may continue, and forgets those that never will.
+//
+//go:norace
+func resume() {
+	for link := &stopped; *link != nil; {
+		g := *link
+		if p := g.process(); !p.frozen && !p.killed || g.needed(chainMax) {
+			*link = g.nextStopped
+			g.handle.Ready()
+		} else if p.killed && g.holds == 0 {
+			*link = g.nextStopped
+		} else {
+			link = &g.nextStopped
+		}
+	}
+}
+
+// spinsMax is the number of calls of runtime.Gosched at one instant after which a goroutine counts as spinning.
+const spinsMax = 1000
+
+// gosched replaces runtime.Gosched. A goroutine that spins sleeps for longer and longer, since simulated time would
+// otherwise never reach the end of the pause or the sync that it waits for.
+//
+//go:norace
+func gosched() {
+	g := self()
+	if time.Now().Sub(g.spunAt) != 0 {
+		g.spins = 0
+	}
+	if g.spins++; g.spins > spinsMax {
+		time.Sleep(time.Duration(min(g.spins-spinsMax, 10_000)) * time.Microsecond)
+	} else {
+		runtime.SimYield()
+	}
+	g.maybeStop()
+	g.spunAt = time.Now()
+}

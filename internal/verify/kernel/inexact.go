@@ -1,0 +1,31 @@
+//go:build !seaworthy_exact
+
+package kernel
+
+import "time"
+
+// Exact reports whether the Go runtime is patched. If not, runs do not repeat exactly, and package net is real.
+const Exact = false
+
+type state struct{}
+
+// Start begins the simulation. Call it just before the bubble starts. From then on, all real sockets are refused.
+func Start(Options) {}
+
+// Current returns the process of the calling goroutine, or nil.
+func Current() *Process { return nil }
+
+// Enter makes the calling goroutine, and all that it starts, part of p, or of no process if p is nil.
+func (p *Process) Enter() {}
+
+// SetFrozen stops or resumes the goroutines.
+func (p *Process) SetFrozen(bool) {}
+
+// SetWallClock puts the process's wall clock ahead of the bubble's.
+func (p *Process) SetWallClock(time.Duration) {}
+
+// Kill stops the goroutines for good, and closes the sockets and files, which releases their locks.
+func (p *Process) Kill() {}
+
+// Stacks returns the goroutines of p, or those of no process if p is nil, oldest first and without the caller.
+func (p *Process) Stacks() []Goroutine { return nil }

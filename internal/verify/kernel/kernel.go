@@ -1,0 +1,82 @@
+// Package kernel is the operating system of a simulation: processes that can be paused, frozen and killed, and the
+// network beneath package net. It implements the hooks that package toolchain adds to the runtime and the standard
+// library. Without that patch, it compiles but has no effect; see [Exact].
+//
+// Only one goroutine of the simulation runs at a time, until it blocks or calls a hook, so the state here has no locks.
+//
+// The goroutines of a frozen or killed process stop when they next start, wake up, lock a mutex or use a channel, even
+// if they hold mutexes. Processes share package variables, however. So while a goroutine from outside the process waits
+// for such a mutex, its holder continues until it has unlocked it.
+//
+// Files are real, but syncs are not. The heap is collected while all goroutines are blocked, and a program cannot
+// observe that: finalizers never run, and pools and weak pointers keep their values. Signals are never delivered.
+package kernel
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+)
+
+// Options configures a simulation. Each function may be nil.
+//
+// The functions that take a Process run on the goroutine concerned, but outside that process, and are not interrupted
+// unless they block. If one kills or freezes the process, the goroutine stops when it returns.
+type Options struct {
+	// Seed determines the order of goroutines and maps, and the numbers of math/rand and crypto/rand.
+	Seed uint64
+	// Lookup resolves host names other than localhost.
+	Lookup func(name string) (netip.Addr, bool)
+	// Pause precedes every lock and channel operation of a goroutine that holds no mutex. The goroutine sleeps for the
+	// time returned.
+	Pause func(*Process) time.Duration
+	// Moment reports an event. The goroutine sleeps for the time returned.
+	Moment func(*Process, Moment) time.Duration
+	// Output receives what a process writes to os.Stdout and os.Stderr. It must not keep b.
+	Output func(p *Process, b []byte)
+	// Exit reports a call of os.Exit, or a panic with its stack as crash. The process has been killed. If Exit is nil,
+	// the whole program ends instead.
+	Exit func(p *Process, code int, crash string)
+}
+
+// A Moment is an event in a process at which a fault can be aimed.
+type Moment struct {
+	Kind MomentKind
+	// Path is the name with which the file of Syncing or Synced was opened, or empty if that is unknown.
+	Path string
+	// Conn is the process's end of the connection of Dialed or Accepted.
+	Conn *streams.Conn
+}
+
+// MomentKind says what has happened.
+type MomentKind int
+
+// The kinds of moment.
+const (
+	Syncing  MomentKind = iota // a call of fsync or fdatasync begins
+	Synced                     // that call is about to return
+	Dialed                     // an outbound connection has opened
+	Accepted                   // an inbound connection has been accepted
+)
+
+// A Process is a set of goroutines with their files and sockets: one life of a machine. Its fields must not change
+// after its first use. The zero value is a process without a network.
+type Process struct {
+	// Name is the result of os.Hostname.
+	Name string
+	// IP is the machine's IPv4 address. Loopback and unspecified addresses also mean this machine.
+	IP netip.Addr
+	// Host carries the TCP connections of package net. If it is nil, they are refused.
+	Host *streams.Host
+
+	state
+}
+
+// A Goroutine describes a goroutine that has not ended.
+type Goroutine struct {
+	// Stack has the format of runtime.Stack. Its addresses and IDs differ between runs.
+	Stack string
+	// MutexWait is the simulated time for which the goroutine has been waiting for a mutex.
+	MutexWait time.Duration
+}

@@ -1,0 +1,132 @@
+package toolchain
+
+// releases are the Go releases that have been checked for other sources of nondeterminism.
+var releases = []string{"go1.26", "go1.27"}
+
+// An edit inserts code after the single occurrence of a text in a file of GOROOT/src, or replaces that text. If only
+// is set, the edit is for that release.
+type edit struct{ only, file, text, insert, replace string }
+
+var edits = []edit{
+	// Random numbers: map seeds, hash keys, math/rand, crypto/rand, the order of select cases and of simultaneous timers.
+	{file: "runtime/rand.go", text: "globalRand.state.Init(*seed)", replace: "globalRand.state.Init([32]byte{1})"},
+	{file: "runtime/rand.go", text: "func rand() uint64 {", insert: "if SimSeeded() { return SimRandom() }"},
+	{file: "runtime/select.go", text: "j := cheaprandn(uint32(norder + 1))",
+		insert: "if simulated() { j = uint32(simNext(&simState) % uint64(norder+1)) }"},
+	{file: "runtime/time.go", text: "t.rand = cheaprand()", insert: "if Sim.On { t.rand = uint32(simNext(&simState)) }"},
+	{file: "crypto/internal/sysrand/rand.go", text: "func Read(b []byte) {", insert: "if simRead(b) { return }"},
+
+	// Scheduling depends on the seed alone: not on time slices, slow system calls or goroutines outside the bubble.
+	{file: "runtime/proc.go", text: "func retake(now int64) uint32 {", insert: "if Sim.On { return 0 }"},
+	{file: "runtime/proc.go", text: "if pp.schedtick%61 == 0 &&", replace: "if !Sim.On && pp.schedtick%61 == 0 &&"},
+	{file: "runtime/proc.go", text: "func runqput(pp *p, gp *g, next bool) {",
+		insert: "if Sim.On && next { next = gp.bubble != nil && !gp.sim.exempt && simNext(&simState)%2 == 0 }"},
+	// A full run queue moves half of its goroutines elsewhere, and those outside the bubble would shift that boundary.
+	{file: "runtime/runtime2.go", text: "runq     [256]guintptr", replace: "runq     [4096]guintptr"},
+	{file: "runtime/proc.go", text: "batch *[256]guintptr", replace: "batch *[4096]guintptr"},
+	{file: "runtime/sema.go", text: "func internal_sync_nanotime() int64 {", insert: "if simulated() { return getg().bubble.now }"},
+
+	// Simulated time advances while goroutines wait for a mutex, or for a channel or WaitGroup from outside the bubble.
+	{file: "runtime/runtime2.go", text: "var isIdleInSynctest = [len(waitReasonStrings)]bool{",
+		insert: "waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true, " +
+			"waitReasonChanReceive: true, waitReasonChanSend: true, waitReasonSelect: true, waitReasonSyncWaitGroupWait: true,"},
+	{file: "sync/waitgroup.go", text: "if synctest.IsInBubble() {", replace: "if !simOn() && synctest.IsInBubble() {"},
+
+	// A goroutine belongs to the simulated process of whoever started it, or set its timer.
+	{file: "runtime/runtime2.go", text: "fipsOnlyBypass  bool", insert: "sim SimGoroutine"},
+	{file: "runtime/proc.go", text: "newg.bubble = callergp.bubble", insert: "if !parked { simInherit(newg, callergp, fn) } else { newg.sim.Process = callergp.sim.Process }"},
+	{file: "runtime/proc.go", text: "gp.bubble = nil", insert: "gp.sim = SimGoroutine{}"},
+	{file: "time/sleep.go", text: "func AfterFunc(d Duration, f func()) *Timer {", insert: "f = simBind(f)"},
+	{file: "time/time.go", text: "sec, nsec, mono := runtimeNow()", insert: "sec, nsec, mono = simNow(sec, nsec, mono)"},
+
+	// These are the places at which a goroutine can yield, pause, or stop with its process.
+	{file: "runtime/proc.go", text: "mcall(park_m)", insert: "if reason.isIdleInSynctest() && simInProcess() { Sim.Woken() }"},
+	{file: "runtime/proc.go", text: "func Gosched() {", insert: "if simulated() { Sim.Gosched(); return }"},
+	{file: "runtime/chan.go", text: "block bool, callerpc uintptr) bool {", insert: "if simInProcess() { Sim.Channel() }"},
+	{file: "runtime/chan.go", text: "block bool) (selected, received bool) {", insert: "if simInProcess() { Sim.Channel() }"},
+	{file: "runtime/chan.go", text: "func closechan(c *hchan) {", insert: "if simInProcess() { Sim.Channel() }"},
+	{file: "runtime/select.go", text: "block bool) (int, bool) {", insert: "if simInProcess() { Sim.Channel() }"},
+	{file: "sync/mutex.go", text: "m.mu.Lock()", replace: "m.simLock()"},
+	{file: "sync/mutex.go", text: "return m.mu.TryLock()", replace: "return m.mu.TryLock() && m.simLocked()"},
+	{file: "sync/mutex.go", text: "m.mu.Unlock()", insert: "m.simUnlocked()"},
+	{file: "sync/rwmutex.go", text: "func (rw *RWMutex) RLock() {", insert: "simLocking(); defer rw.w.simLocked()"},
+	{file: "sync/rwmutex.go", text: "func (rw *RWMutex) RUnlock() {", insert: "defer rw.w.simUnlocked()"},
+	{file: "sync/rwmutex.go", text: "runtime_SemacquireRWMutexR(&rw.readerSem, false, 0)",
+		replace: "rw.w.simWaiting(); runtime_SemacquireRWMutexR(&rw.readerSem, false, 0)"},
+	{file: "sync/rwmutex.go", text: "runtime_SemacquireRWMutex(&rw.writerSem, false, 0)",
+		replace: "rw.w.simWaiting(); runtime_SemacquireRWMutex(&rw.writerSem, false, 0); (*Mutex)(nil).simLocked()"},
+
+	// Heap addresses differ between runs, so they must not affect the order of a map. All of them get the same hash,
+	// which limits a map with pointer keys to one table of some 7,000 entries. Nor may the hash depend on the processor.
+	{only: "go1.26", file: "runtime/alg.go", text: "func alginit() {",
+		insert: "if true { for i := range hashkey { hashkey[i] = uintptr(bootstrapRand()) }; return }"},
+	{only: "go1.26", file: "runtime/hash64.go", text: "func memhash64Fallback(p unsafe.Pointer, seed uintptr) uintptr {",
+		insert: "if simInHeap(uintptr(r8(p))) { return mix(m5, seed) }"},
+	{only: "go1.27", file: "internal/runtime/maps/runtime_alg.go", text: "func AlgInit() {",
+		insert: "if true { for i := range hashkey { hashkey[i] = uintptr(bootstrapRand()) }; return }"},
+	{only: "go1.27", file: "internal/runtime/maps/runtime_alg.go", text: "var hashkey [4]uintptr", insert: "var SimInHeap func(uintptr) bool"},
+	{only: "go1.27", file: "runtime/proc.go", text: "maps.AlgInit()", insert: "maps.SimInHeap = simInHeap"},
+	{only: "go1.27", file: "internal/runtime/maps/runtime_hash64.go", text: "func memHash64Fallback(k uint64, seed uintptr) uintptr {",
+		insert: "if SimInHeap(uintptr(k)) { return mix(m5, seed) }"},
+	{file: "internal/runtime/maps/table.go", text: "const maxTableCapacity = 1024", replace: "const maxTableCapacity = 8192"},
+
+	// The garbage collector runs while the bubble is idle, and a program cannot observe it.
+	{file: "runtime/synctest.go", text: "gopark(synctestidle_c, nil, waitReasonSynctestRun, traceBlockSynctest, 0)", insert: "simCollect()"},
+	{file: "runtime/mgc.go", text: "func GC() {", insert: "if simulated() { simGC(); return }"},
+	{file: "runtime/mfinal.go", text: "fint *_type, ot *ptrtype) {", insert: "if Sim.On { return }"},
+	{file: "runtime/mcleanup.go", text: "func (q *cleanupQueue) enqueue(c cleanupFn) {", insert: "if Sim.On { return }"},
+	{file: "runtime/mheap.go", text: "func internal_weak_runtime_registerWeakPointer(p unsafe.Pointer) unsafe.Pointer {",
+		insert: "if simulated() { simKept = &simKeep{p, simKept} }"},
+	{file: "sync/pool.go", text: "func poolCleanup() {", insert: "if simOn() { return }"},
+
+	// The operating system: identity, exits, signals, output and files.
+	{file: "runtime/debug.go", text: "func NumCPU() int {", insert: "if Sim.Worker { return 1 }"},
+	{file: "runtime/panic.go", text: "preprintpanics(&p)", replace: "if simInProcess() { Sim.Panic(p.arg) }; preprintpanics(&p)"},
+	{file: "os/exec.go", text: "func Getpid() int {", insert: "if simWorker() { return simPID }"},
+	{file: "os/sys.go", text: "func Hostname() (name string, err error) {", insert: "if name := simHostname(); name != \"\" { return name, nil }"},
+	{file: "os/proc.go", text: "func Exit(code int) {", insert: "if Sim.Exit != nil { Sim.Exit(code) }"},
+	{file: "os/signal/signal.go", text: "func Notify(c chan<- os.Signal, sig ...os.Signal) {", insert: "if simulated() { return }"},
+	{file: "os/file_posix.go", text: "func (f *File) write(b []byte) (n int, err error) {",
+		insert: "if f.stdoutOrErr && Sim.Output != nil && Sim.Output(b) { return len(b), nil }"},
+	{file: "os/file_posix.go", text: "func (f *File) Sync() error {", insert: "if f != nil && Sim.Sync != nil && Sim.Sync(f.pfd.Sysfd) { return nil }"},
+	{file: "os/file_unix.go", text: "runtime.SetFinalizer(f.file, (*file).close)", insert: "if Sim.Opened != nil { Sim.Opened(fd, f) }"},
+	{file: "os/file_unix.go", text: "if info := file.dirinfo.Swap(nil);", replace: "if Sim.Closing != nil { Sim.Closing(file.pfd.Sysfd) }; if info := file.dirinfo.Swap(nil);"},
+	{file: "os/dir.go", text: "_, _, infos, err := f.readdir(n, readdirFileInfo)", insert: "simSort(infos, FileInfo.Name)"},
+	{file: "os/dir.go", text: "names, _, _, err = f.readdir(n, readdirName)", insert: "simSort(names, func(s string) string { return s })"},
+	{file: "os/dir.go", text: "_, dirents, _, err := f.readdir(n, readdirDirEntry)", insert: "simSort(dirents, DirEntry.Name)"},
+	{file: "syscall/syscall_linux.go", text: "func Syscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {", insert: trap},
+	{file: "syscall/syscall_linux.go", text: "func Syscall6(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err Errno) {", insert: trap},
+	{file: "syscall/syscall_linux.go", text: "func RawSyscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {", insert: trap},
+
+	// The network.
+	{file: "syscall/syscall_unix.go", text: "func Socket(domain, typ, proto int) (fd int, err error) {", insert: "if Sim.Read != nil { return -1, EPERM }"},
+	{file: "syscall/syscall_unix.go", text: "func Read(fd int, p []byte) (n int, err error) {", insert: "if fd == SimSocket && Sim.Read != nil { return Sim.Read(p) }"},
+	{file: "syscall/syscall_unix.go", text: "func Write(fd int, p []byte) (n int, err error) {", insert: "if fd == SimSocket && Sim.Write != nil { return Sim.Write(p) }"},
+	{file: "net/conf.go", text: "func (c *conf) mustUseGoResolver(r *Resolver) bool {", insert: "if Sim.Lookup != nil { return true }"},
+	{file: "net/lookup.go", text: "trace, _ := ctx.Value(nettrace.TraceKey{}).(*nettrace.Trace)", insert: "if Sim.Lookup != nil { return simLookupIP(host) }"},
+	{file: "net/lookup_unix.go", text: "lookupHost(ctx context.Context, host string) (addrs []string, err error) {",
+		insert: "if Sim.Lookup != nil { return simLookupHost(host) }"},
+	{file: "net/ipsock_posix.go", text: "syscall.RawConn) error) (fd *netFD, err error) {", insert: "if Sim.Open != nil { return simOpen(ctx, net, laddr, raddr) }"},
+	{file: "net/fd_unix.go", text: "func (fd *netFD) accept() (netfd *netFD, err error) {", insert: "if s, ok := fd.pfd.Sim.(SimSocket); ok { return simFD(fd.net)(s.Accept()) }"},
+	{file: "net/tcpsock_posix.go", text: "readFrom(r io.Reader) (int64, error) {", insert: "if c.fd.pfd.Sim != nil { return genericReadFrom(c, r) }"},
+	{file: "internal/poll/fd_unix.go", text: "Sysfd int", insert: "Sim SimSocket"},
+	socket("fd_unix.go", "Close() error {", "fd.Sim.Close()"),
+	socket("fd_unix.go", "Read(p []byte) (int, error) {", "fd.Sim.Read(p)"),
+	socket("fd_unix.go", "Write(p []byte) (int, error) {", "fd.Sim.Write(p)"),
+	socket("fd_unix.go", "RawRead(f func(uintptr) bool) error {", "fd.Sim.RawRead(f)"),
+	socket("fd_unix.go", "RawWrite(f func(uintptr) bool) error {", "fd.Sim.RawWrite(f)"),
+	socket("fd_posix.go", "RawControl(f func(uintptr)) error {", "fd.Sim.RawControl(f)"),
+	socket("fd_posix.go", "Shutdown(how int) error {", "fd.Sim.Shutdown(how)"),
+	socket("writev.go", "Writev(v *[][]byte) (int64, error) {", "simWritev(fd.Sim, v)"),
+	socket("sockopt.go", "SetsockoptInt(level, name, arg int) error {", "nil"),
+	socket("sockopt.go", "SetsockoptLinger(level, name int, l *syscall.Linger) error {", "nil"),
+	{file: "internal/poll/fd_poll_runtime.go", text: "func setDeadlineImpl(fd *FD, t time.Time, mode int) error {",
+		insert: "if fd.Sim != nil { return fd.Sim.SetDeadline(t, mode != 'w', mode != 'r') }"},
+}
+
+const trap = "if trap < uintptr(len(Sim.Traps)) && Sim.Traps[trap] != nil { return Sim.Traps[trap](a1) }"
+
+// socket returns an edit that gives a method of poll.FD another result if the socket is simulated.
+func socket(file, method, result string) edit {
+	return edit{file: "internal/poll/" + file, text: "func (fd *FD) " + method, insert: "if fd.Sim != nil { return " + result + " }"}
+}
