@@ -112,13 +112,16 @@ kvserver/internal/metrics < kvserver/internal/httpapi < kvserver
 kvserver/internal/store, kvserver/internal/metrics, internal/resp < kvserver/internal/redisapi < kvserver < cmd/kvd
 core < internal/audit < server
 internal/system, internal/journal/tailstore, wal < internal/verify/serversim/hardware < internal/verify/serversim
-core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/serversim
+core/digest < internal/verify/streams < internal/verify/kernel < internal/verify/engine < internal/verify/serversim/plan
+linearizability < internal/verify/engine
+internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/engine/runner
+internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun
 internal/verify/serversim/plan, server/multiraft < internal/verify/serversim
 internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker
 internal/verify/serversim, internal/verify/toolchain, internal/cmdline, linearizability < server/servertest
 internal/verify/serversim, kvserver, client, linearizability < internal/verify/serversim/kvload < internal/cmd/simworker
-internal/verify/serversim/plan, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/serversim/runner < cmd/simrun, cmd/bugbank
+internal/verify/serversim/plan, internal/verify/engine/runner < internal/verify/serversim/worker < cmd/simrun, cmd/bugbank
 kv, wire < client < cmd/kvctl, cmd/kvd
 core/digest < internal/session < kv
 server, internal/kvapi, internal/host/bearer, internal/strictjson < internal/host/node < internal/host/node/web, internal/host/node/metrics, kvserver/internal/store

@@ -12,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
 
 // serverLine is the result for one bug, and a line of --json.
@@ -82,7 +82,7 @@ func huntServerBug(ctx context.Context, bug *bugbank.Bug, tmp string, base uint6
 	if err != nil {
 		return line, err
 	}
-	r, err := runner.Build(ctx, tmp, replace)
+	r, err := worker.Build(ctx, tmp, replace)
 	if err != nil {
 		return line, fmt.Errorf("%s: %w", bug.ID, err)
 	}

@@ -117,7 +117,7 @@ summary.`,
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
 	p.marksFlag(root)
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(p.hunt(), p.merge(), p.one(), p.replay(), p.report(), p.shrink(), p.diff(), p.fate(), p.leases(), p.connectivity(), p.explore(), p.server(), p.check(), p.meanings())
+	root.AddCommand(p.hunt(), p.merge(), p.one(), p.replay(), p.report(), p.shrink(), p.diff(), p.fate(), p.leases(), p.connectivity(), p.explore(), p.server(), p.programCommands(), p.check(), p.meanings())
 	root.SetHelpTemplate(helpTemplate)
 	return root
 }

@@ -4,72 +4,82 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/seaworthy-raft/seaworthy/campaign"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
 func (p *program) server() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "server",
-		Short: "Simulate the whole server: its goroutines, HTTP, Redis and the Go client",
-		Long: `server runs the production code of kvd on a simulated network, disks and clocks.
+	s := new(serverSubject)
+	c := newWorkerCommands(p, "server", s)
+	cmd := c.parent()
+	cmd.Short = "Simulate the whole server: its goroutines, HTTP, Redis and the Go client"
+	cmd.Long = `server runs the production code of kvd on a simulated network, disks and clocks.
 A seed determines a plan of faults and of operator procedures, mistakes included.
 
 These commands build the simulation from source, against a Go runtime that is
 patched to schedule goroutines by the seed. The installed Go is not changed. The
 first build takes about a minute. With a Go release that cannot be patched, seeds
-still fix the plan, but runs do not repeat exactly.`,
-		Example: `  simrun server hunt --seeds 200
-  simrun server run --seed 42 --timeline | less -S
-  simrun server replay ` + outDir + `/server-seed-42
-  simrun server test ./myservice -run TestSimulated`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+still fix the plan, but runs do not repeat exactly.`
+	cmd.Example = c.examples(`hunt --seeds 200
+run --seed 42 --timeline | less -S
+replay ` + outDir + `/server-seed-42
+test ./myservice -run TestSimulated`)
+	c.hunt.Long += "\n\nThe summary says which of the server's error paths the hunt has reached; --marks\nlists them all."
+	c.hunt.Flags().BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
+	c.replay.Example = c.examples("replay " + outDir + "/server-seed-42 --timeline")
+	c.shrink.Example = c.examples("shrink " + outDir + "/server-seed-42 --runs 1000")
+	for _, sub := range []*cobra.Command{c.hunt, c.run} {
+		sub.Flags().BoolVar(&s.groups, "groups", false,
+			"give every seed a plan with several groups on each machine, instead of one seed in eight")
 	}
-	cmd.AddCommand(p.serverHunt(), p.serverRun(), p.serverReplay(), p.serverShrink(), p.serverTest())
+	cmd.AddCommand(p.serverTest())
 	return cmd
 }
 
-// withTemporaryDir calls use with a directory for a build, and a context that ends at Ctrl-C.
-func (p *program) withTemporaryDir(use func(ctx context.Context, tmp string) error) error {
-	ctx, stop := interruptible()
-	defer stop()
-	tmp, err := os.MkdirTemp("", "simrun-")
+// serverSubject is our own server.
+type serverSubject struct{ groups bool }
+
+func (s *serverSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {
+	r, err := worker.Build(ctx, tmp, nil)
+	if err == nil && s.groups { // shards must agree on it
+		r.Identity += " and --groups"
+	}
+	return r, internal(err)
+}
+
+func (s *serverSubject) draw(seed uint64) engine.Plan {
+	if s.groups {
+		return plan.NewGroups(seed)
+	}
+	return plan.Draw(seed)
+}
+
+func (s *serverSubject) load(name string) (engine.Plan, runner.Record, error) {
+	saved, err := worker.Load(name)
 	if err != nil {
-		return internal(err)
+		return nil, runner.Record{}, err
 	}
-	defer os.RemoveAll(tmp)
-	if err = use(ctx, tmp); ctx.Err() != nil {
-		p.code, err = campaign.ExitInterrupted, nil
-	}
-	return err
+	return &saved.Plan, saved.Record, nil
 }
 
-func (p *program) withRunner(use func(context.Context, *runner.Runner) error) error {
-	return p.withTemporaryDir(func(ctx context.Context, tmp string) error {
-		line := newStatusLine(p.stderr, p.json)
-		line.show("building the simulation; the first time takes about a minute")
-		r, err := runner.Build(ctx, tmp, nil)
-		line.clear()
-		if err != nil {
-			return internal(err)
-		}
-		p.warnIfInexact(r.Inexact)
-		return use(ctx, r)
-	})
-}
+func (s *serverSubject) folder(seed uint64) string { return fmt.Sprint("server-seed-", seed) }
 
-func (p *program) warnIfInexact(reason error) {
-	if reason != nil {
-		fmt.Fprintf(p.stderr, "simrun: runs will not repeat exactly: %v\n", reason)
+func (s *serverSubject) runCommand(drawn engine.Plan) string {
+	p := drawn.(*plan.Plan)
+	command := fmt.Sprint(cmdline.Program("simrun"), " server run --seed ", p.Seed)
+	if p.Groups > 0 {
+		command += " --groups"
 	}
+	return command
 }
 
 func (p *program) serverTest() *cobra.Command {

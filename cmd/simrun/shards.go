@@ -47,7 +47,7 @@ func (p *program) merge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "merge DIR...",
 		Short: "Combine the results of a sharded hunt",
-		Long: `merge reads the checkpoints that hunt --shard or server hunt --shard wrote. Each DIR
+		Long: `merge reads the checkpoints that any hunt with --shard has written. Each DIR
 is the --out of a hunt or the directory of a single shard. merge prints the summary,
 the failures and the trace hash that one process would have produced for all the
 seeds. Like hunt, it also shrinks the first run of each kind of failure, for at most
@@ -74,8 +74,8 @@ merge shards from different hunts, or from builds that may differ.`,
 			if err != nil {
 				return err
 			}
-			if s.Executor != "" { // server hunt has shrunk its own failures
-				return internal(p.serverResult(s))
+			if s.Executor != "" { // such a hunt has shrunk its own failures
+				return internal(p.workerResult(s))
 			}
 			if p.json {
 				for _, o := range s.Failed {

@@ -123,7 +123,7 @@ func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
 		again = "run its plan again, with the whole timeline (the order of goroutines will differ, so it may pass)"
 	}
 	t.Errorf("seed %d violates %s: %s\n%s\n\nthe timeline ends with:\n%s\nto %s:\n%s", seed, r.Property,
-		r.Property.Meaning(), r.Detail, strings.Join(lines, ""), again, repeatCommand(pattern, seed))
+		p.Meaning(r.Property), r.Detail, strings.Join(lines, ""), again, repeatCommand(pattern, seed))
 }
 
 func repeatCommand(pattern string, seed uint64) string {

@@ -3,9 +3,7 @@ package servertest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -139,44 +137,6 @@ func (l *workload) Settled(*serversim.Cluster) error { return nil }
 func (l *workload) Check() plan.Requests {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.Model == nil {
-		return l.counts
-	}
-	checker := linearizability.NewChecker(l.Model)
-	switch result, err := checker.Whole(&l.history, linearizability.WholeStepsMax); {
-	case err != nil:
-		l.world.Fail(plan.Linearizability, "the model cannot check the history: "+err.Error())
-	case result.Verdict == linearizability.Unknown:
-		l.counts.Unchecked = true
-	case result.Verdict == linearizability.Illegal:
-		l.world.Fail(plan.Linearizability, l.explain(checker))
-	}
+	l.counts.Unchecked = l.Model != nil && !l.world.CheckHistory("the requests", l.Model, &l.history)
 	return l.counts
-}
-
-const explainedMax = 16
-
-// explain lists the requests whose answers contradict each other.
-func (l *workload) explain(checker *linearizability.Checker) string {
-	c, err := checker.Contradiction(&l.history, linearizability.WholeStepsMax)
-	if err != nil {
-		return "no order of the requests explains their replies"
-	}
-	lines := []string{"no order of the requests explains the marked reply:"}
-	if earlier := len(c.Ops) - explainedMax; earlier > 0 {
-		c.Ops, lines = c.Ops[earlier:], append(lines, fmt.Sprintf("  (%d earlier requests)", earlier))
-	}
-	for _, id := range c.Ops {
-		op := l.history.Op(id)
-		text := fmt.Sprintf("%q -> %q", op.Input, op.Output)
-		if d, ok := l.Model.(linearizability.Describer); ok {
-			text = d.Describe(op.Input, op.Output)
-		}
-		if id == c.Last {
-			text += "  <--"
-		}
-		lines = append(lines, fmt.Sprintf("  from %.3f to %.3f s: %s", time.Duration(op.Call.Nanos).Seconds(),
-			time.Duration(op.Return.Nanos).Seconds(), text))
-	}
-	return strings.Join(lines, "\n")
 }

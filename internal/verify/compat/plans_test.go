@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"testing"
 
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
 
 // releasedPlan has the fields of plan.json in format 1, apart from the format itself.
@@ -45,7 +45,7 @@ func TestServerPlans(t *testing.T) {
 			t.Fatalf("no plans (%v)", err)
 		}
 		for _, dir := range dirs {
-			loaded, err := runner.Load(f.extract(t, dir))
+			loaded, err := worker.Load(f.extract(t, dir))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -61,6 +61,27 @@ func (p *Process) Enter() {
 	}
 }
 
+// Outside calls f on behalf of the simulation: f belongs to no process, and is not interrupted unless it blocks.
+func Outside(f func()) {
+	if runtime.SimSelf() == nil {
+		f()
+	} else {
+		outside(f)
+	}
+}
+
+// MutexWait returns the longest time for which a goroutine of p has been waiting for a mutex.
+//
+//go:norace
+func (p *Process) MutexWait() (longest time.Duration) {
+	for g := waiting; g != nil; g = g.nextWaiting {
+		if g.process() == p {
+			longest = max(longest, time.Since(g.waitingSince))
+		}
+	}
+	return longest
+}
+
 // SetFrozen stops or resumes the goroutines.
 //
 //go:norace
@@ -78,7 +99,7 @@ func (p *Process) SetWallClock(ahead time.Duration) { p.wallAhead = ahead }
 //go:norace
 func wallAhead() int64 { return int64(Current().wallAhead) }
 
-// Kill stops the goroutines for good, and closes the sockets and files, which releases their locks.
+// Kill stops the goroutines permanently, and closes the sockets and files, which releases their locks.
 //
 //go:norace
 func (p *Process) Kill() {

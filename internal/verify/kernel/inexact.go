@@ -18,13 +18,19 @@ func Current() *Process { return nil }
 // Enter makes the calling goroutine, and all that it starts, part of p, or of no process if p is nil.
 func (p *Process) Enter() {}
 
+// Outside calls f on behalf of the simulation: f belongs to no process, and is not interrupted unless it blocks.
+func Outside(f func()) { f() }
+
+// MutexWait returns the longest time for which a goroutine of p has been waiting for a mutex.
+func (p *Process) MutexWait() time.Duration { return 0 }
+
 // SetFrozen stops or resumes the goroutines.
 func (p *Process) SetFrozen(bool) {}
 
 // SetWallClock puts the process's wall clock ahead of the bubble's.
 func (p *Process) SetWallClock(time.Duration) {}
 
-// Kill stops the goroutines for good, and closes the sockets and files, which releases their locks.
+// Kill stops the goroutines permanently, and closes the sockets and files, which releases their locks.
 func (p *Process) Kill() {}
 
 // Stacks returns the goroutines of p, or those of no process if p is nil, oldest first and without the caller.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -29,15 +30,15 @@ func (c *Cluster) backUp(n *node, s plan.Step) {
 	if _, local := w.admin.(direct); !local && s.Variant%4 == 3 {
 		n.silenceBackup()
 	}
-	n.starveBackup(diskTrouble(w.intN(int(diskTroubles))), s.For, w.intN(2) == 0)
+	n.starveBackup(diskTrouble(w.IntN(int(diskTroubles))), s.For, w.IntN(2) == 0)
 	// A follower that is harmed recovers with the leader's next snapshot, so the leader's turn comes last.
 	if w.await("convergence between backups", c.converged) {
 		c.target(plan.Leader).starveBackup(nearlyFull, s.For, false)
 	}
-	if w.intN(8) > 0 { // the replica's own retry finds nothing new
-		Sleep(w.context, 1500*time.Millisecond)
+	if w.IntN(8) > 0 { // the replica's own retry finds nothing new
+		Sleep(w.Context(), 1500*time.Millisecond)
 	}
-	if w.intN(3) == 0 {
+	if w.IntN(3) == 0 {
 		c.overfillLog()
 	}
 	if !c.fillLog() || !w.await("convergence after a failed backup", c.converged) {
@@ -114,7 +115,7 @@ func (p *Process) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
 
 // peek returns the status of a process, unless that takes time, as it does if the process is frozen.
 func (p *Process) peek() (server.Status, error) {
-	ctx, cancel := context.WithTimeout(p.world.context, time.Microsecond)
+	ctx, cancel := context.WithTimeout(p.world.Context(), time.Microsecond)
 	defer cancel()
 	return p.Server.Status(ctx)
 }
@@ -149,7 +150,7 @@ func (c *calls) await(what string) {
 // writeOnce tries to append a small entry.
 func (p *Process) writeOnce() {
 	w := p.world
-	ctx, cancel := context.WithTimeout(w.context, attemptTimeout)
+	ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
 	defer cancel()
 	if store, ok := w.workload.(Store); ok {
 		_ = store.Fill(ctx, p, 1)
@@ -166,10 +167,10 @@ func (n *node) overlapBackups(write, unruly bool) {
 		return
 	}
 	all := w.newCalls()
-	soon := func() time.Duration { return time.Duration(w.intN(int(4*w.Plan.SyncTime+2*w.Plan.Latency) + 1)) }
+	soon := func() time.Duration { return time.Duration(w.IntN(int(4*w.Plan.SyncTime+2*w.Plan.Latency) + 1)) }
 	start := func(after time.Duration) {
-		ctx, cancel := context.WithCancel(w.context)
-		f, how, nth := new(backupFile), w.intN(4), w.intN(2)
+		ctx, cancel := context.WithCancel(w.Context())
+		f, how, nth := new(backupFile), w.IntN(4), w.IntN(2)
 		switch {
 		case !unruly:
 		case how == 0:
@@ -222,14 +223,14 @@ func (n *node) trouble(t diskTrouble) (end func()) {
 	w, disk := n.cluster.world, n.currentDisk()
 	w.Logf("the disk of %v %s", n, [...]string{"has no room for snapshots", "is full", "is full, also for overwrites",
 		"cannot open files", "is about to fail"}[t])
-	ends := undo{w.impair(n.slot), func() { w.Logf("the disk of %v is healthy", n) }}
+	ends := engine.Undo{w.impair(n.slot), func() { w.Logf("the disk of %v is healthy", n) }}
 	if t == ioError {
-		disk.FailAfter(1 + w.intN(4))
-		ends.add(func() { disk.FailAfter(0) })
+		disk.FailAfter(1 + w.IntN(4))
+		ends.Add(func() { disk.FailAfter(0) })
 	} else {
-		ends.add(disk.Begin([...]hardware.Shortage{hardware.NearlyFull, hardware.Full, hardware.FullCopyOnWrite, hardware.NoDescriptors}[t]))
+		ends.Add(disk.Begin([...]hardware.Shortage{hardware.NearlyFull, hardware.Full, hardware.FullCopyOnWrite, hardware.NoDescriptors}[t]))
 	}
-	return ends.run
+	return ends.Run
 }
 
 // starveBackup takes a backup while the disk cannot hold its snapshot. Often a snapshot precedes it, which for a
@@ -242,21 +243,21 @@ func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool
 	for range 2 { // a snapshot without data omits the last entry
 		p.writeOnce()
 	}
-	if w.intN(6) > 0 {
+	if w.IntN(6) > 0 {
 		w.attempt(n, func(ctx context.Context, p *Process) error {
 			return errors.Join(p.Server.Barrier(ctx), takeSnapshot(ctx, p))
 		})
 	}
 	all := w.newCalls()
 	all.start(func() {
-		Sleep(w.context, time.Microsecond)
-		_, _ = p.backUp(w.context, new(backupFile))
+		Sleep(w.Context(), time.Microsecond)
+		_, _ = p.backUp(w.Context(), new(backupFile))
 	})
 	if late {
-		Sleep(w.context, 2*w.Plan.Latency+time.Duration(w.intN(int(3*w.Plan.SyncTime)+1)))
+		Sleep(w.Context(), 2*w.Plan.Latency+time.Duration(w.IntN(int(3*w.Plan.SyncTime)+1)))
 	}
 	end := n.trouble(trouble)
-	Sleep(w.context, 100*time.Millisecond+min(length, 4*time.Second)/8)
+	Sleep(w.Context(), 100*time.Millisecond+min(length, 4*time.Second)/8)
 	end()
 	all.await(fmt.Sprint("a backup of ", n, " whose snapshot has met a disk fault"))
 }
@@ -270,16 +271,16 @@ func (n *node) delaySnapshot(s plan.Step) {
 	}
 	defer w.disturb(allSlots...)()
 	end, all := n.currentDisk().Begin(hardware.SlowSnapshots), w.newCalls()
-	all.start(func() { _, _ = p.backUp(w.context, new(backupFile)) })
+	all.start(func() { _, _ = p.backUp(w.Context(), new(backupFile)) })
 	if store, ok := w.workload.(Store); ok && s.Variant%3 != 0 {
 		all.start(func() {
-			for i := 0; i < fillEntries && store.Fill(w.context, p, fillBytes) == nil; i++ {
+			for i := 0; i < fillEntries && store.Fill(w.Context(), p, fillBytes) == nil; i++ {
 			}
 		})
 	}
-	if Sleep(w.context, 300*time.Millisecond+s.For/2); s.Variant%2 == 0 {
+	if Sleep(w.Context(), 300*time.Millisecond+s.For/2); s.Variant%2 == 0 {
 		p.interrupt()
-		Sleep(w.context, 500*time.Millisecond)
+		Sleep(w.Context(), 500*time.Millisecond)
 	}
 	end()
 	all.await(fmt.Sprint("a call during a slow snapshot of ", n))
@@ -293,11 +294,11 @@ func (n *node) silenceBackup() {
 		return
 	}
 	p.writeOnce()
-	var end undo
-	defer end.run()
-	end.add(w.impair(n.slot))
+	var end engine.Undo
+	defer end.Run()
+	end.Add(w.impair(n.slot))
 	resume := n.currentDisk().Begin(hardware.Stalled)
-	ctx, cancel := context.WithTimeout(w.context, bound)
+	ctx, cancel := context.WithTimeout(w.Context(), bound)
 	defer cancel()
 	all := w.newCalls()
 	all.start(func() {
@@ -305,8 +306,8 @@ func (n *node) silenceBackup() {
 			w.Fail(plan.Deadlines, fmt.Sprintf("a client has waited %v for a backup from %v, which is silent: %v", bound, n, err))
 		}
 	})
-	Sleep(w.context, 100*time.Millisecond)
-	end.add(w.network.Cut(streams.Site(n.slot), clientSite))
+	Sleep(w.Context(), 100*time.Millisecond)
+	end.Add(w.Network.Cut(streams.Site(n.slot), clientSite))
 	resume()
 	all.running.Wait()
 }
@@ -324,11 +325,11 @@ func (c *Cluster) overfillLog() {
 		return
 	}
 	all := w.newCalls()
-	if w.intN(2) == 0 {
+	if w.IntN(2) == 0 {
 		defer w.disturb(allSlots...)()
 		for range fillEntries {
-			all.start(func() { _ = store.Fill(w.context, p, fillBytes) })
-			Sleep(w.context, w.Plan.SyncTime/4)
+			all.start(func() { _ = store.Fill(w.Context(), p, fillBytes) })
+			Sleep(w.Context(), w.Plan.SyncTime/4)
 		}
 		all.await("a write to a full log")
 		return
@@ -366,7 +367,7 @@ func (c *Cluster) fillLog() bool {
 func (n *node) restoreDamaged(backup []byte) {
 	c, w := n.cluster, n.cluster.world
 	flipped := bytes.Clone(backup)
-	flipped[w.intN([...]int{bytes.IndexByte(backup, '\n'), len(backup)}[w.intN(2)])] ^= 1
+	flipped[w.IntN([...]int{bytes.IndexByte(backup, '\n'), len(backup)}[w.IntN(2)])] ^= 1
 	spare := &node{cluster: c, id: n.id, slot: n.slot, disk: w.newDisk()}
 	restore := func(cluster core.ClusterID, backup []byte) error {
 		_, err := spare.offline(func(p *Process) error {
@@ -375,7 +376,7 @@ func (n *node) restoreDamaged(backup []byte) {
 		})
 		return err
 	}
-	for _, damaged := range [][]byte{flipped, backup[:w.intN(len(backup))]} {
+	for _, damaged := range [][]byte{flipped, backup[:w.IntN(len(backup))]} {
 		if _, err := server.CheckBackup(bytes.NewReader(damaged)); err == nil || restore(c.id+1, damaged) == nil {
 			w.Fail(plan.Refusals, "a damaged backup has passed CheckBackup or Restore")
 		}
@@ -383,7 +384,7 @@ func (n *node) restoreDamaged(backup []byte) {
 	if restore(c.id, backup) == nil {
 		w.Fail(plan.Refusals, "a backup was restored under the ID of its own cluster")
 	}
-	if err := restore(c.id+1, backup); err != nil && w.context.Err() == nil {
+	if err := restore(c.id+1, backup); err != nil && w.Context().Err() == nil {
 		w.Fail(plan.TruthfulAnswers, "a restore has failed after others were refused: "+err.Error())
 	}
 	if restore(c.id+2, backup) == nil {

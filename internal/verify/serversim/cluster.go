@@ -161,7 +161,7 @@ func (c *Cluster) target(selector int) *node {
 	}
 	leader, term := members[0], core.Term(0)
 	for _, p := range c.Processes() {
-		if st, err := p.Server.Status(c.world.context); err == nil && st.Role == core.RoleLeader && st.Term > term {
+		if st, err := p.Server.Status(c.world.Context()); err == nil && st.Role == core.RoleLeader && st.Term > term {
 			leader, term = p.node, st.Term
 		}
 	}
@@ -172,7 +172,7 @@ func (c *Cluster) target(selector int) *node {
 func (w *World) found() *Cluster {
 	c := w.newCluster(Founded, nil, 1)
 	for slot := range Slots { // idle machines refuse connections
-		_ = w.network.NewHost(streams.Site(slot), "idle").Listen(ClientAddress(slot)).Close()
+		_ = w.Network.NewHost(streams.Site(slot), "idle").Listen(ClientAddress(slot)).Close()
 	}
 	var founders []core.Member
 	for slot := range w.Plan.Replicas {
@@ -183,7 +183,7 @@ func (w *World) found() *Cluster {
 	for _, n := range c.nodes {
 		n.founding = founders
 		n.supervise()
-		Sleep(w.context, time.Duration(w.intN(50))*time.Millisecond)
+		Sleep(w.Context(), time.Duration(w.IntN(50))*time.Millisecond)
 	}
 	if !w.await("founding the cluster", c.converged) {
 		return nil

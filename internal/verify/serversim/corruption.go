@@ -117,8 +117,8 @@ func (c *Cluster) corrupt(serving context.Context, n *node, s plan.Step) {
 	if !damage && s.Variant%12 == 11 {
 		c.dispute(n, corrupter)
 	} else if c.awaitQuarantine(i) {
-		n.checkQuarantine(w.context, corrupter)
-		watching, stop := context.WithCancel(w.context)
+		n.checkQuarantine(w.Context(), corrupter)
+		watching, stop := context.WithCancel(w.Context())
 		defer stop()
 		w.Go(func() { n.monitorQuarantine(watching, corrupter) })
 		if c.duringQuarantine(serving, n, s, damage); c.Ended() {
@@ -212,7 +212,7 @@ func (c *Cluster) dispute(first *node, corrupter Corrupter) {
 		}
 		return errors.New("states differ, and no member reports it")
 	})
-	Sleep(w.context, 3*compareInterval)
+	Sleep(w.Context(), 3*compareInterval)
 	for _, n := range c.members() { // any result is right, because the leader may be wrong too
 		w.attempt(n, repair)
 	}

@@ -55,7 +55,7 @@ func (c *Cluster) replaceDirectory(n *node, s plan.Step) {
 		start := n.down(kill)
 		setIdentity(n.currentDisk(), earlier)
 		start()
-		c.commandAtStopped(n, plan.Step{Variant: w.intN(12)})
+		c.commandAtStopped(n, plan.Step{Variant: w.IntN(12)})
 	default:
 		c.rollBack(n)
 	}
@@ -82,7 +82,7 @@ func (n *node) copyDisk() (putBack func()) {
 // its own files are back.
 func (n *node) mustRefuseDirectory(what string, change func(*hardware.Disk)) {
 	w := n.cluster.world
-	start, putBack := n.down(ending(w.intN(3))), n.copyDisk()
+	start, putBack := n.down(ending(w.IntN(3))), n.copyDisk()
 	change(n.currentDisk())
 	w.Logf("operator: %v gets %s", n, what)
 	n.setTampered(true)
@@ -145,7 +145,7 @@ func (c *Cluster) rollBack(n *node) {
 	w.Logf("operator: the disk of %v is rolled back", n)
 	w.locked(func() { n.doomed = true })
 	start()
-	Sleep(w.context, time.Second)
+	Sleep(w.Context(), time.Second)
 	if after, match := progress(); after.Term == before.Term && match > acknowledged {
 		w.Fail(plan.Refusals, fmt.Sprintf("%v has lost entries that it had acknowledged, but %v counts it again", n, leader))
 	}

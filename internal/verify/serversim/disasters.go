@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -18,7 +19,7 @@ func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
 	if backup == nil {
 		return
 	}
-	Sleep(w.context, s.For/2)
+	Sleep(w.Context(), s.For/2)
 	defer w.disturb(allSlots...)()
 	c.end()
 	next := w.newCluster(Restored, c, c.id+1)
@@ -43,10 +44,10 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 		return
 	}
 	if wipe {
-		var start undo
+		var start engine.Undo
 		others := slices.DeleteFunc(c.members(), func(m *node) bool { return m == n })
 		for _, m := range others {
-			start.add(m.down(kill))
+			start.Add(m.down(kill))
 			m.wipe()
 		}
 		heal := w.isolate(n) // for longer than an election, but for less than founders wait for their peers
@@ -54,7 +55,7 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 			heal() // a sole founder waits only briefly
 			heal = func() {}
 		}
-		start.run()
+		start.Run()
 		w.forbidLeading(900*time.Millisecond, others...)
 		heal()
 		w.forbidLeading(2*time.Second, others...)
@@ -78,7 +79,7 @@ func (c *Cluster) recoverSeveral(serving context.Context, n *node, others []*nod
 		for range 2 { // the second entry tells followers that the first is committed
 			c.atAnyMember(fmt.Sprint("a request without ", n), w.workload.Probe)
 		}
-		if len(others) > 0 && w.intN(2) == 0 {
+		if len(others) > 0 && w.IntN(2) == 0 {
 			w.attempt(others[0], takeSnapshot)
 		}
 	}
@@ -115,7 +116,7 @@ func (c *Cluster) rescue(serving context.Context, fork core.Index, survivors ...
 		}
 		nodes, voters = append(nodes, m), append(voters, n.id)
 	}
-	if all := c.members(); w.intN(4) == 0 { // a second call corrects a wrong list
+	if all := c.members(); w.IntN(4) == 0 { // a second call corrects a wrong list
 		nodes[0].command("a recovery", rescueWith(voters[0], all[len(all)-1].id))
 		if nodes[0].needsState() {
 			nodes[0].mustRefuse("a refetch after a recovery", func(p *Process) error { return server.Refetch(p.Dir()) })
@@ -162,6 +163,6 @@ func (c *Cluster) begin(serving context.Context, nodes []*node, withMistake bool
 			w.locked(func() { c.highest = max(c.highest, c.Parent.highest) })
 		}
 		c.join(max(3-len(nodes), 0), true)
-		Sleep(w.context, time.Second)
+		Sleep(w.Context(), time.Second)
 	}
 }

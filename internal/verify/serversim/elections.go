@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
@@ -12,14 +13,14 @@ import (
 // of its earlier term find it leading.
 func (c *Cluster) churn(s plan.Step) {
 	w, first := c.world, c.target(plan.Leader)
-	ctx, cancel := context.WithTimeout(w.context, min(s.For, 2*time.Second))
+	ctx, cancel := context.WithTimeout(w.Context(), min(s.For, 2*time.Second))
 	defer cancel()
 	if s.Variant%4 == 3 {
 		c.reelect(first)
 		return
 	}
 	for ctx.Err() == nil {
-		other := c.target(w.intN(60))
+		other := c.target(w.IntN(60))
 		switch s.Variant % 4 {
 		case 0:
 			c.requestTransfer(first, other)
@@ -28,18 +29,18 @@ func (c *Cluster) churn(s plan.Step) {
 			c.requestTransfer(first, other)
 			c.requestTransfer(other, first)
 		case 2: // what a third member sends to the leader arrives two terms late
-			late := streams.Site(c.target(w.intN(60)).slot)
-			release := w.network.Hold(func(conn *streams.Conn) bool {
+			late := streams.Site(c.target(w.IntN(60)).slot)
+			release := w.Network.Hold(func(conn *streams.Conn) bool {
 				from, to := conn.Sites()
 				return from == late && from != streams.Site(other.slot) && to == streams.Site(first.slot) && conn.OnPort(peerPort)
 			})
-			Sleep(ctx, time.Duration(w.intN(100))*time.Millisecond)
+			Sleep(ctx, time.Duration(w.IntN(100))*time.Millisecond)
 			c.requestTransfer(first, other)
 			c.requestTransfer(other, first)
-			Sleep(ctx, time.Duration(w.intN(30))*time.Millisecond)
+			Sleep(ctx, time.Duration(w.IntN(30))*time.Millisecond)
 			release()
 		}
-		Sleep(ctx, time.Duration(1+w.intN(80))*time.Millisecond)
+		Sleep(ctx, time.Duration(1+w.IntN(80))*time.Millisecond)
 	}
 }
 
@@ -55,25 +56,25 @@ func (c *Cluster) requestTransfer(at, to *node) {
 // reelect cuts all links until the leader has stepped down, and then restores its links first.
 func (c *Cluster) reelect(leader *node) {
 	w := c.world
-	var others undo
-	defer others.run()
+	var others engine.Undo
+	defer others.Run()
 	for from := range streams.Site(Slots) {
 		for to := range streams.Site(Slots) {
 			if int(from) != leader.slot && int(to) != leader.slot {
-				others.add(w.network.Cut(from, to))
+				others.Add(w.Network.Cut(from, to))
 			}
 		}
 	}
 	heal := w.isolate(leader)
-	Sleep(w.context, 650*time.Millisecond)
+	Sleep(w.Context(), 650*time.Millisecond)
 	heal()
-	Sleep(w.context, 500*time.Millisecond)
+	Sleep(w.Context(), 500*time.Millisecond)
 }
 
 // hold holds back about a third of the streams from and to a node: those of its peers or, in some variants, all.
 func (w *World) hold(n *node, variant int) (release func()) {
 	r, site := w.NewRandom(), streams.Site(n.slot)
-	return w.network.Hold(func(c *streams.Conn) bool {
+	return w.Network.Hold(func(c *streams.Conn) bool {
 		from, to := c.Sites()
 		return (from == site || to == site) && (variant%3 == 0 || c.OnPort(peerPort)) && r.IntN(3) == 0
 	})

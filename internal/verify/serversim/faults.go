@@ -5,42 +5,32 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
-// undo collects the actions that end a fault.
-type undo []func()
-
-func (u *undo) add(f func()) { *u = append(*u, f) }
-
-func (u *undo) run() {
-	for _, f := range *u {
-		f()
-	}
-}
-
 // inject starts a fault, and returns when it has ended.
-func (w *World) inject(s plan.Step, n *node) { w.injectAt(s, n, hit{begun: func() {}}) }
+func (w *World) inject(s plan.Step, n *node) { w.injectAt(s, n, engine.Hit{}) }
 
 // injectAt is like inject, for a fault that may have waited for its moment.
-func (w *World) injectAt(s plan.Step, n *node, at hit) {
+func (w *World) injectAt(s plan.Step, n *node, at engine.Hit) {
 	c := n.cluster
 	site, disk := streams.Site(n.slot), n.currentDisk()
 	w.Logf("%s (variant %d) at %v for %v", s.Kind, s.Variant, n, s.For)
-	var end undo
+	var end engine.Undo
 	defer n.checkIdentity()
-	defer end.run()
+	defer end.Run()
 	if s.Kind == plan.Idle {
 		defer w.beginIdle()()
-		Sleep(w.context, s.For)
+		Sleep(w.Context(), s.For)
 		return
 	}
 	if s.Kind == plan.ReadOnly {
 		w.readOnly.Add(1)
 		defer w.readOnly.Add(-1)
-		Sleep(w.context, s.For)
+		Sleep(w.Context(), s.For)
 		return
 	}
 	if s.Kind == plan.CommandsAtRunning {
@@ -52,111 +42,111 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 		return
 	}
 	if s.Kind != plan.ClockJump { // no service depends on the wall clock
-		end.add(w.impair(n.slot))
+		end.Add(w.impair(n.slot))
 	}
 	switch s.Kind {
 	case plan.Crash:
-		end.add(n.down(kill))
+		end.Add(n.down(kill))
 	case plan.Restart: // of a host; that of a single replica is a procedure
-		end.add(n.down(shutDown))
+		end.Add(n.down(shutDown))
 	case plan.PowerLoss:
 		if s.Variant%2 == 0 || s.On != "" {
-			end.add(n.down(powerOff))
+			end.Add(n.down(powerOff))
 			break
 		}
-		disk.Trap(1+w.intN(8), func() {
+		disk.Trap(1+w.IntN(8), func() {
 			w.Logf("%v loses power while it changes a directory", n)
 			if p := n.latest(); p != nil {
 				p.kill(true)
 			}
 		})
-		end.add(func() { disk.Trap(0, nil) })
+		end.Add(func() { disk.Trap(0, nil) })
 	case plan.Blackout:
-		end.add(w.impairAll())
+		end.Add(w.impairAll())
 		for _, n := range c.members() {
-			end.add(n.down(powerOff))
+			end.Add(n.down(powerOff))
 		}
 	case plan.Isolate:
 		for peer := range streams.Site(Slots) {
 			if s.Variant%4 != 0 {
-				end.add(w.network.Cut(site, peer))
+				end.Add(w.Network.Cut(site, peer))
 			}
 			if s.Variant%4 != 1 {
-				end.add(w.network.Cut(peer, site))
+				end.Add(w.Network.Cut(peer, site))
 			}
 		}
 	case plan.CutLink:
 		other := c.target(s.Variant).slot
-		end.add(w.impair(other))
-		end.add(w.network.Cut(site, streams.Site(other)))
-		end.add(w.network.Cut(streams.Site(other), site))
+		end.Add(w.impair(other))
+		end.Add(w.Network.Cut(site, streams.Site(other)))
+		end.Add(w.Network.Cut(streams.Site(other), site))
 	case plan.Freeze:
 		if p := n.latest(); p != nil && Exact {
-			if end.add(p.execution.freeze()); s.Variant%2 == 0 { // only the process stops, and its kernel still answers
+			if end.Add(p.execution.freeze()); s.Variant%2 == 0 { // only the process stops, and its kernel still answers
 				break
 			}
 		}
 		for peer := range clientSite + 2 {
-			end.add(w.network.Cut(site, peer))
-			end.add(w.network.Cut(peer, site))
+			end.Add(w.Network.Cut(site, peer))
+			end.Add(w.Network.Cut(peer, site))
 		}
-		end.add(disk.Begin(hardware.Stalled))
+		end.Add(disk.Begin(hardware.Stalled))
 	case plan.Reset:
-		end.add(w.impairAll())
-		if at.conn != nil {
-			at.conn.Break()
+		end.Add(w.impairAll())
+		if at.Conn != nil {
+			at.Conn.Break()
 			return
 		}
-		for until := time.Now().Add(s.For); time.Now().Before(until) && w.context.Err() == nil; {
-			w.network.Reset(site)
-			at.begun()
-			Sleep(w.context, time.Duration(1+w.intN(300))*time.Millisecond)
+		for until := time.Now().Add(s.For); time.Now().Before(until) && w.Context().Err() == nil; {
+			w.Network.Reset(site)
+			at.Begun()
+			Sleep(w.Context(), time.Duration(1+w.IntN(300))*time.Millisecond)
 		}
 		return
 	case plan.LoseAnswers:
-		end.add(w.impairAll())
+		end.Add(w.impairAll())
 		if s.Variant%2 == 0 {
-			end.add(w.network.Mute(site))
+			end.Add(w.Network.Mute(site))
 		}
 		w.tearing.Add(1)
-		end.add(func() { w.tearing.Add(-1) })
+		end.Add(func() { w.tearing.Add(-1) })
 	case plan.BlackHole:
-		end.add(w.impairAll())
-		w.network.BlackHole(site)
+		end.Add(w.impairAll())
+		w.Network.BlackHole(site)
 	case plan.Hold:
-		end.add(w.impairAll())
-		end.add(w.hold(n, s.Variant))
+		end.Add(w.impairAll())
+		end.Add(w.hold(n, s.Variant))
 	case plan.Garble:
-		end.add(w.impairAll())
-		end.add(w.network.Garble(site, peerPort))
+		end.Add(w.impairAll())
+		end.Add(w.Network.Garble(site, peerPort))
 	case plan.Elections:
-		end.add(w.impairAll())
+		end.Add(w.impairAll())
 		c.churn(s)
 		return
 	case plan.ClockJump:
 		jump := clockJumps[s.Variant%len(clockJumps)]
 		n.moveWallClock(jump)
-		end.add(func() { n.moveWallClock(-jump) })
+		end.Add(func() { n.moveWallClock(-jump) })
 	case plan.Delay:
-		end.add(w.impairAll())
-		w.network.Delay(site, time.Duration(1+s.Variant)*25*time.Millisecond)
-		end.add(func() { w.network.Delay(site, 0) })
+		end.Add(w.impairAll())
+		w.Network.Delay(site, time.Duration(1+s.Variant)*25*time.Millisecond)
+		end.Add(func() { w.Network.Delay(site, 0) })
 	case plan.Throttle:
-		end.add(w.impairAll())
-		w.network.Throttle(site, 4<<10<<(s.Variant%6))
-		end.add(func() { w.network.Throttle(site, 0) })
+		end.Add(w.impairAll())
+		w.Network.Throttle(site, 4<<10<<(s.Variant%6))
+		end.Add(func() { w.Network.Throttle(site, 0) })
 	case plan.DiskStall:
-		end.add(disk.Begin(hardware.Stalled))
+		end.Add(disk.Begin(hardware.Stalled))
 	case plan.DiskFull:
-		end.add(n.checkReportsFullDisk)
-		end.add(disk.Begin(hardware.Full + hardware.Shortage(s.Variant%2)))
+		end.Add(n.checkReportsFullDisk)
+		end.Add(disk.Begin(hardware.Full + hardware.Shortage(s.Variant%2)))
 		if s.Variant%4 == 0 && s.On == "" {
 			n.outgrowSegments()
 		}
 	case plan.Descriptors:
-		end.add(disk.Begin(hardware.NoDescriptors))
+		end.Add(disk.Begin(hardware.NoDescriptors))
 		if s.Variant%2 == 0 {
-			end.add(w.network.Exhaust(site))
+			end.Add(w.Network.Exhaust(site))
 		}
 	case plan.DiskError:
 		if p := n.serving(); p != nil && w.Plan.Durable && s.On == "" && s.Variant%2 == 0 {
@@ -172,25 +162,25 @@ func (w *World) injectAt(s plan.Step, n *node, at hit) {
 		if s.On != "" {
 			within = 2
 		}
-		disk.FailAfter(1 + w.intN(within))
-		end.add(func() { disk.FailAfter(0) })
+		disk.FailAfter(1 + w.IntN(within))
+		end.Add(func() { disk.FailAfter(0) })
 	case plan.SlowApply:
 		w.locked(func() { n.stuck++ })
-		end.add(func() { w.locked(func() { n.stuck-- }) })
+		end.Add(func() { w.locked(func() { n.stuck-- }) })
 	}
-	if at.begun(); Sleep(w.context, s.For) {
+	if at.Begun(); Sleep(w.Context(), s.For) {
 		w.Logf("%s at %v ends", s.Kind, n)
 	}
 }
 
 // isolate cuts a node off from its peers, until heal is called.
 func (w *World) isolate(n *node) (heal func()) {
-	var cuts undo
+	var cuts engine.Undo
 	for peer := range streams.Site(Slots) {
-		cuts.add(w.network.Cut(streams.Site(n.slot), peer))
-		cuts.add(w.network.Cut(peer, streams.Site(n.slot)))
+		cuts.Add(w.Network.Cut(streams.Site(n.slot), peer))
+		cuts.Add(w.Network.Cut(peer, streams.Site(n.slot)))
 	}
-	return cuts.run
+	return cuts.Run
 }
 
 // ReadOnly reports whether clients should only read.
@@ -227,7 +217,7 @@ func (n *node) checkReportsFullDisk() {
 	if p == nil || p.spared.Swap(false) || p.system.RefusedFor() < time.Second {
 		return
 	}
-	if st, err := p.Server.Status(w.context); err == nil && !st.Disk.Full && p.system.RefusedFor() >= time.Second {
+	if st, err := p.Server.Status(w.Context()); err == nil && !st.Disk.Full && p.system.RefusedFor() >= time.Second {
 		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has lacked disk space for %v, and does not report it", n, p.system.RefusedFor()))
 	}
 }

@@ -56,7 +56,7 @@ func (n *node) host() *host {
 // run runs the plan.
 func (f *fleet) run() {
 	c := f.newCluster(Founded, nil, 1)
-	for slot := range min(f.Plan.Replicas+1+f.intN(2), Slots) {
+	for slot := range min(f.Plan.Replicas+1+f.IntN(2), Slots) {
 		c.nodes = append(c.nodes, c.newNode(slot))
 	}
 	f.locked(func() { f.cluster, f.nodes = c, c.nodes })
@@ -69,7 +69,7 @@ func (f *fleet) run() {
 	}
 	steps.Wait()
 	f.await("founding the groups", f.converged)
-	serving, stopClients := context.WithCancel(f.context)
+	serving, stopClients := context.WithCancel(f.Context())
 	defer stopClients()
 	f.Go(func() { f.sendRequests(serving) })
 	for _, s := range f.Plan.Steps {
@@ -78,17 +78,17 @@ func (f *fleet) run() {
 			continue
 		}
 		steps.Go(func() {
-			if Sleep(f.context, s.At) {
+			if Sleep(f.Context(), s.At) {
 				f.operate(s)
 			}
 		})
 	}
-	Sleep(f.context, f.Plan.Duration)
+	Sleep(f.Context(), f.Plan.Duration)
 	steps.Wait()
 	stopClients()
 	f.Logf("all steps have ended")
 	f.await("convergence", f.converged)
-	f.network.ExpireHalfOpen()
+	f.Network.ExpireHalfOpen()
 	f.await("settling", f.settled)
 }
 
@@ -116,7 +116,7 @@ func (f *fleet) runHost(p *Process) (err error) {
 	case <-p.dead.Done():
 	case <-p.terminated.Done():
 		p.reach(plan.Shutdown)
-		ctx, cancel := context.WithTimeout(p.dead, time.Duration(min(f.intN(4), 1))*drainTime)
+		ctx, cancel := context.WithTimeout(p.dead, time.Duration(min(f.IntN(4), 1))*drainTime)
 		defer cancel()
 		late := time.AfterFunc(drainTime+1100*time.Millisecond, func() {
 			if p.Alive() && !p.Froze() {
@@ -263,7 +263,7 @@ func (f *fleet) settled(ctx context.Context) error {
 			f.Fail(plan.Refusals, fmt.Sprintf("%v answers the creation of %v with other founders with %v", hosts[0], g, err))
 		}
 	}
-	got, err := f.nodes[f.intN(len(f.nodes))].host().Placement(ctx, addresses(f.nodes)...)
+	got, err := f.nodes[f.IntN(len(f.nodes))].host().Placement(ctx, addresses(f.nodes)...)
 	if err != nil || !maps.EqualFunc(got, want, slices.Equal) {
 		return fmt.Errorf("the placement is %v (%v), want %v", got, err, want)
 	}

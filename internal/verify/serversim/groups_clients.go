@@ -106,7 +106,7 @@ func (h *host) call(what string, timeout time.Duration, do func(context.Context)
 // probe returns nil once it has written and read through one of a group's hosts.
 func (f *fleet) probe(ctx context.Context, g *group) error {
 	hosts := f.read(g).hosts
-	h := hosts[f.intN(len(hosts))].host()
+	h := hosts[f.IntN(len(hosts))].host()
 	if h == nil {
 		return fmt.Errorf("a host of %v is down", g)
 	}
@@ -185,7 +185,7 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 	}
 	// Each check of a promise recovers the log and the journal, so only a sample is checked.
 	o := &observer{p: p, cluster: name, id: c.ID, keeps: func(promise hardware.Promise) error {
-		if promise.Vote == 0 && (promise.Entry.Index == 0 || f.intN(16) != 0) {
+		if promise.Vote == 0 && (promise.Entry.Index == 0 || f.IntN(16) != 0) {
 			return nil
 		}
 		return p.system.KeepsJournaled(name, promise)

@@ -52,7 +52,7 @@ func (f *fleet) claim(g *group, changes bool) (release func()) {
 			g.claimed = claimed
 		}
 	}
-	for done := false; !done; done = done || !Sleep(f.context, 50*time.Millisecond) {
+	for done := false; !done; done = done || !Sleep(f.Context(), 50*time.Millisecond) {
 		f.locked(func() {
 			if done = !f.claimed && !slices.ContainsFunc(f.groups, func(o *group) bool { return o.claimed && (g == nil || g == o) }); done {
 				mark(true)
@@ -66,12 +66,12 @@ func (f *fleet) claim(g *group, changes bool) (release func()) {
 // two hosts at once.
 func (f *fleet) insist(what string, at []*node, do func(context.Context, *host) error) {
 	f.await(what, func(context.Context) error {
-		errs := make([]error, 1+f.intN(3)/2)
+		errs := make([]error, 1+f.IntN(3)/2)
 		var calls sync.WaitGroup
 		for i := range errs {
-			n, timeout := at[f.intN(len(at))], 8*time.Second
-			if f.intN(3) == 0 {
-				timeout = time.Duration(f.intN(30)) * (f.Plan.Latency + f.Plan.SyncTime)
+			n, timeout := at[f.IntN(len(at))], 8*time.Second
+			if f.IntN(3) == 0 {
+				timeout = time.Duration(f.IntN(30)) * (f.Plan.Latency + f.Plan.SyncTime)
 			}
 			calls.Go(func() {
 				if h := n.host(); h == nil {
@@ -106,14 +106,14 @@ func without(nodes []*node, some ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(some, n) })
 }
 
-func (f *fleet) pick(nodes []*node) *node { return nodes[f.intN(len(nodes))] }
+func (f *fleet) pick(nodes []*node) *node { return nodes[f.IntN(len(nodes))] }
 
 func (f *fleet) create() {
 	g := &group{founders: f.nodes, digests: []uint64{0}, applied: map[uint64]int{}, refused: map[uint64]bool{}}
 	for len(g.founders) > f.Plan.Replicas {
 		g.founders = without(g.founders, f.pick(g.founders))
 	}
-	for added := false; !added; added = added || !Sleep(f.context, 50*time.Millisecond) {
+	for added := false; !added; added = added || !Sleep(f.Context(), 50*time.Millisecond) {
 		f.locked(func() {
 			if added = !f.claimed; added {
 				g.name, g.hosts, g.claimed, g.changes = fmt.Sprint("g", len(f.groups)), g.founders, true, 1
@@ -169,7 +169,7 @@ func (f *fleet) remove(g *group, first *node) {
 		heal := f.isolate(first)
 		if h := first.host(); h != nil {
 			f.Logf("Remove(%v) at the isolated %v: %v", g, first, h.call("Remove", 4*time.Second, func(ctx context.Context) error { return do(ctx, h) }))
-			Sleep(f.context, time.Second)
+			Sleep(f.Context(), time.Second)
 		}
 		heal()
 	}
@@ -212,13 +212,13 @@ func (f *fleet) move(g *group, s plan.Step) {
 		f.awaitLastFault()
 		want, at = hosts, without(at, to)
 		if h := f.pick(at).host(); h != nil {
-			err := h.call("Move", time.Duration(f.intN(30))*(f.Plan.Latency+f.Plan.SyncTime), func(ctx context.Context) error {
+			err := h.call("Move", time.Duration(f.IntN(30))*(f.Plan.Latency+f.Plan.SyncTime), func(ctx context.Context) error {
 				return h.Move(ctx, g.name, from.address(), to.address())
 			})
 			f.Logf("Move(%v, %v, %v) at %v is given up: %v", g, from, to, h.p, err)
 		}
 		time.AfterFunc(s.For, to.down(kill))
-		Sleep(f.context, 100*time.Millisecond)
+		Sleep(f.Context(), 100*time.Millisecond)
 		from, to = to, from
 	}
 	f.insist(fmt.Sprintf("Move(%v, %v, %v)", g, from, to), at, func(ctx context.Context, h *host) error {
@@ -261,10 +261,10 @@ func (f *fleet) drain(from *node, s plan.Step) {
 		defer f.claimDown(from)()
 	}
 	// Drain misses a group of which it reaches no replica, so only a call that no fault has disturbed must move them all.
-	for stays := true; stays && f.context.Err() == nil; {
+	for stays := true; stays && f.Context().Err() == nil; {
 		began := f.Now()
 		f.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
-			if s.Variant%4 == 0 && f.intN(2) == 0 {
+			if s.Variant%4 == 0 && f.IntN(2) == 0 {
 				return h.Drain(ctx, from.address())
 			}
 			return h.Drain(ctx, from.address(), addresses(others)...)
@@ -305,12 +305,12 @@ func (f *fleet) stop(g *group, s plan.Step) {
 	f.locked(func() { r.stopped = true })
 	switch s.Variant % 4 {
 	case 1, 2:
-		n.down(ending(f.intN(3)))()
+		n.down(ending(f.IntN(3)))()
 	case 3:
 		defer f.impair(n.slot)()
 		f.remove(g, n)
 	}
-	Sleep(f.context, s.For)
+	Sleep(f.Context(), s.For)
 	f.awaitAttention(n, g, "stopped", "failed")
 	f.locked(func() { r.stopped = false })
 	f.insist(fmt.Sprintf("Resume(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
@@ -356,9 +356,9 @@ func (f *fleet) stall(g *group, s plan.Step) {
 			})
 		}
 	}
-	for end := f.Now() + s.For; f.Now() < end && Sleep(f.context, 300*time.Millisecond); {
+	for end := f.Now() + s.For; f.Now() < end && Sleep(f.Context(), 300*time.Millisecond); {
 		for _, other := range f.live() {
-			ctx, cancel := context.WithTimeout(f.context, delayBound)
+			ctx, cancel := context.WithTimeout(f.Context(), delayBound)
 			for err := errors.ErrUnsupported; timed && other != g && err != nil && !f.read(other).removing; {
 				if err = f.probe(ctx, other); err != nil && !Sleep(ctx, 20*time.Millisecond) {
 					f.Fail(plan.Availability, fmt.Sprintf("while only %v is stalled, %v has not served within %v: %v", g, other, delayBound, err))
@@ -397,14 +397,14 @@ func (f *fleet) lose(n *node, s plan.Step) {
 		delete(logs, hardware.JournalPath)
 	default:
 		names, _ := journal.Names()
-		name := names[f.intN(len(names))]
+		name := names[f.IntN(len(names))]
 		if content, _ := journal.Read(name); len(content) > 0 {
-			content[f.intN(len(content))] ^= 0x10
+			content[f.IntN(len(content))] ^= 0x10
 			journal.Put(name, content)
 		}
 	}
 	disk.SetLogs(logs)
-	Sleep(f.context, s.For/4)
+	Sleep(f.Context(), s.For/4)
 	up()
 	for _, g := range f.live() {
 		if s.Kind == plan.LoseDisk && slices.Contains(f.read(g).hosts, n) {

@@ -57,11 +57,11 @@ func (n *node) awaitStillness() {
 		if p == nil {
 			return
 		}
-		st, err := p.Server.Status(w.context)
+		st, err := p.Server.Status(w.Context())
 		if err != nil || st.Last.Index == last {
 			return
 		}
 		last = st.Last.Index
-		Sleep(w.context, time.Second)
+		Sleep(w.Context(), time.Second)
 	}
 }

@@ -35,7 +35,7 @@ func (c *Cluster) rotate(s plan.Step) {
 		for slot := range Slots {
 			for _, change := range changes {
 				all.locked(func() { change(&all.machines[slot]) })
-				Sleep(w.context, time.Duration(w.intN(int(s.For/(8*Slots))+1)))
+				Sleep(w.Context(), time.Duration(w.IntN(int(s.For/(8*Slots))+1)))
 			}
 		}
 	}
@@ -89,8 +89,8 @@ func (c *Cluster) useBadCredentials(n *node, s plan.Step) {
 
 // intrude sends a write and an administrative request to a member, with an invalid token or none.
 func (c *Cluster) intrude(token string) {
-	w, n := c.world, c.target(c.world.intN(Slots))
-	ctx, cancel := context.WithTimeout(w.context, attemptTimeout)
+	w, n := c.world, c.target(c.world.IntN(Slots))
+	ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
 	defer cancel()
 	write := w.workload.(Guarded).Forbidden(c)
 	fail := func(request, answer string) {
@@ -99,9 +99,9 @@ func (c *Cluster) intrude(token string) {
 	transport := c.NewTransport().Transport
 	defer transport.CloseIdleConnections()
 	admin := [...]Write{{Method: http.MethodGet, Path: "/v1/backup"}, {Method: http.MethodDelete, Path: fmt.Sprint("/v1/members/", n.id)}}
-	for _, r := range []Write{write, admin[w.intN(len(admin))]} {
+	for _, r := range []Write{write, admin[w.IntN(len(admin))]} {
 		q, _ := http.NewRequestWithContext(ctx, r.Method, "http://"+ClientAddress(n.slot)+r.Path, strings.NewReader(r.Body))
-		if token != "" && w.intN(2) == 0 {
+		if token != "" && w.IntN(2) == 0 {
 			q.SetBasicAuth("", token)
 		} else if token != "" {
 			q.Header.Set("Authorization", "Bearer "+token)
@@ -151,9 +151,9 @@ func (c *Cluster) startImpostor(n *node, f flaw, d time.Duration) {
 	w.Logf("operator: %v gets %s", n, f)
 	start()
 	connected := func(k server.LinkStatus) bool { return k.State == server.LinkConnected }
-	for until := w.Now() + min(d, 3*time.Second) + time.Second; w.Now() < until && Sleep(w.context, 50*time.Millisecond); {
+	for until := w.Now() + min(d, 3*time.Second) + time.Second; w.Now() < until && Sleep(w.Context(), 50*time.Millisecond); {
 		if p := n.serving(); p != nil {
-			if st, err := p.Server.Status(w.context); err == nil && (st.Leader != 0 || slices.ContainsFunc(st.Links, connected)) {
+			if st, err := p.Server.Status(w.Context()); err == nil && (st.Leader != 0 || slices.ContainsFunc(st.Links, connected)) {
 				w.Fail(plan.Authentication, fmt.Sprintf("%v has %s, but follows replica %d and has the links %+v", n, f, st.Leader, st.Links))
 			}
 		}

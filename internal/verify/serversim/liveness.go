@@ -44,10 +44,10 @@ func (w *World) impair(slots ...int) (restore func()) {
 
 // awaitLastFault waits until no fault is in effect or still to come, and connections have had time to recover.
 func (w *World) awaitLastFault() {
-	for remain := true; remain && Sleep(w.context, restartDelay); {
+	for remain := true; remain && Sleep(w.Context(), restartDelay); {
 		w.locked(func() { remain = w.health.planned > 0 })
 	}
-	Sleep(w.context, time.Second)
+	Sleep(w.Context(), time.Second)
 }
 
 var allSlots = []int{0, 1, 2, 3, 4, 5}
@@ -91,9 +91,9 @@ func (w *World) monitorAvailability(ctx context.Context) {
 		if healthy == nil || w.ReadOnly() {
 			continue
 		}
-		n := healthy[w.intN(len(healthy))]
+		n := healthy[w.IntN(len(healthy))]
 		for err := w.probe(n); err != nil && slices.Contains(w.healthySince(began), n) &&
-			Sleep(w.context, restartDelay); err = w.probe(n) {
+			Sleep(w.Context(), restartDelay); err = w.probe(n) {
 			if w.Now()-began > availabilityBound {
 				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
 					"and its majority %v: %v", n, began.Seconds(), w.healthySince(began), err))
@@ -107,15 +107,15 @@ func (w *World) probe(n *node) error {
 	if p == nil {
 		return fmt.Errorf("%v is down", n)
 	}
-	ctx, cancel := context.WithTimeout(w.context, availabilityBound) // a request that hangs is a failure too
+	ctx, cancel := context.WithTimeout(w.Context(), availabilityBound) // a request that hangs is a failure too
 	defer cancel()
 	return w.workload.Probe(ctx, p)
 }
 
 // await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
 func (w *World) await(what string, attempt func(context.Context) error) bool {
-	for began := w.Now(); w.context.Err() == nil; Sleep(w.context, restartDelay) {
-		ctx, cancel := context.WithTimeout(w.context, attemptTimeout)
+	for began := w.Now(); w.Context().Err() == nil; Sleep(w.Context(), restartDelay) {
+		ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
 		err := attempt(ctx)
 		cancel()
 		if err == nil {
@@ -181,7 +181,7 @@ func (w *World) awaitRecovery() {
 	if ok {
 		c.knock()
 	}
-	w.network.ExpireHalfOpen()
+	w.Network.ExpireHalfOpen()
 	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
 }
 

@@ -46,10 +46,10 @@ func (n *node) wipe() {
 
 // forbidLeading waits, and reports a violation if one of the nodes, which have started on empty disks, leads meanwhile.
 func (w *World) forbidLeading(d time.Duration, nodes ...*node) {
-	for until := w.Now() + d; w.Now() < until && Sleep(w.context, 20*time.Millisecond); {
+	for until := w.Now() + d; w.Now() < until && Sleep(w.Context(), 20*time.Millisecond); {
 		for _, n := range nodes {
 			if p := n.serving(); p != nil {
-				if st, err := p.Server.Status(w.context); err == nil && st.Role == core.RoleLeader {
+				if st, err := p.Server.Status(w.Context()); err == nil && st.Role == core.RoleLeader {
 					w.Fail(plan.Refusals, fmt.Sprintf("%v has started on an empty disk, and leads a second cluster", n))
 				}
 			}
@@ -155,7 +155,7 @@ func (c *Cluster) hostSecondCluster(n *node, s plan.Step) {
 	second := &node{cluster: other, id: n.id, slot: n.slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
 	second.founding = []core.Member{second.member()}
 	second.supervise()
-	Sleep(w.context, s.For+time.Second)
+	Sleep(w.Context(), s.For+time.Second)
 	second.retire(kill)
 }
 

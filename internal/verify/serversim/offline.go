@@ -63,15 +63,15 @@ func (n *node) command(what string, command func(*Process) error) (accepted bool
 // Offline commands and the first start of a new history are too brief for planned faults to strike them.
 func (n *node) maybeInterrupt() (cancel func()) {
 	w, disk := n.cluster.world, n.currentDisk()
-	switch w.intN(5) {
+	switch w.IntN(5) {
 	case 0:
-		disk.Trap(1+w.intN(8), func() {
+		disk.Trap(1+w.IntN(8), func() {
 			w.Logf("%v loses power while it changes a directory", n)
 			n.latest().kill(true)
 		})
 		return func() { disk.Trap(0, nil) }
 	case 1:
-		disk.FailAfter(1 + w.intN(30))
+		disk.FailAfter(1 + w.IntN(30))
 		return func() { disk.FailAfter(0) }
 	}
 	return func() {}
@@ -97,10 +97,10 @@ func (c *Cluster) commandAtStopped(n *node, s plan.Step) {
 	if !w.await("convergence before an offline command", c.converged) {
 		return
 	}
-	if w.intN(2) == 0 {
+	if w.IntN(2) == 0 {
 		w.attempt(n, takeSnapshot)
 	}
-	start := n.down(ending(w.intN(3)))
+	start := n.down(ending(w.IntN(3)))
 	// A state machine's own files may be removed once a command has said that the log does not need them.
 	var spare bool
 	switch s.Variant % 6 {
@@ -208,7 +208,7 @@ func (n *node) commandsAtRunning() {
 		if intruder == nil || !running.Alive() {
 			return
 		}
-		unmount, stop := system.Mount(dir, intruder), context.AfterFunc(w.context, func() { intruder.Kill(false) })
+		unmount, stop := system.Mount(dir, intruder), context.AfterFunc(w.Context(), func() { intruder.Kill(false) })
 		err := c.command(dir)
 		stop()
 		unmount()

@@ -32,13 +32,13 @@ func (c *Cluster) overload(s plan.Step) {
 		return
 	}
 	leader, term := c.agreedLeader()
-	Sleep(w.context, settledFor)
+	Sleep(w.Context(), settledFor)
 	if _, now := c.agreedLeader(); leader == nil || now != term {
 		return
 	}
 	var writers sync.WaitGroup
 	defer writers.Wait()
-	writing, stop := context.WithCancel(w.context)
+	writing, stop := context.WithCancel(w.Context())
 	defer stop()
 	writers.Go(func() { // without new entries, no leader can tell whether the other disks still work
 		for p := leader.serving(); p != nil && Sleep(writing, 80*time.Millisecond); {
@@ -46,7 +46,7 @@ func (c *Cluster) overload(s plan.Step) {
 		}
 	})
 	c.stopAll(s)
-	if _, now := c.agreedLeader(); now != term && w.context.Err() == nil {
+	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
 	if s.Variant%4 != 0 || len(c.members()) < 3 {
@@ -54,7 +54,7 @@ func (c *Cluster) overload(s plan.Step) {
 	}
 	defer w.impair(leader.slot)()
 	defer leader.currentDisk().Begin(hardware.Stalled)()
-	for began := w.Now(); Sleep(w.context, restartDelay) && c.target(plan.Leader) == leader; {
+	for began := w.Now(); Sleep(w.Context(), restartDelay) && c.target(plan.Leader) == leader; {
 		if w.Now()-began > replacementBound {
 			w.Fail(plan.StableLeadership, fmt.Sprintf("%v still leads, although only its disk has stalled", leader))
 		}
@@ -74,13 +74,13 @@ func (c *Cluster) stopAll(s plan.Step) {
 				all = append(all, n.currentDisk().Begin(hardware.Stalled))
 			}
 		}
-		Sleep(w.context, min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
+		Sleep(w.Context(), min(300*time.Millisecond+s.For/2, 1500*time.Millisecond))
 		w.NewRandom().Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for _, resume := range all {
 			resume()
-			Sleep(w.context, time.Duration(w.intN(15))*time.Millisecond)
+			Sleep(w.Context(), time.Duration(w.IntN(15))*time.Millisecond)
 		}
-		Sleep(w.context, time.Duration(300+w.intN(400))*time.Millisecond)
+		Sleep(w.Context(), time.Duration(300+w.IntN(400))*time.Millisecond)
 	}
 }
 
@@ -92,7 +92,7 @@ func (c *Cluster) agreedLeader() (leader *node, term core.Term) {
 		if p == nil || p.Quarantined() {
 			return nil, 0
 		}
-		st, err := p.Server.Status(c.world.context)
+		st, err := p.Server.Status(c.world.Context())
 		if err != nil || st.Leader != leader.id || term != 0 && st.Term != term {
 			return nil, 0
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -27,7 +28,7 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 			c.resign(n, s)
 		}
 		defer n.down(shutDown)()
-		Sleep(w.context, s.For/4)
+		Sleep(w.Context(), s.For/4)
 	case plan.Transfer:
 		if s.Variant%4 == 3 {
 			c.transferToAnyone(n)
@@ -96,7 +97,7 @@ func (w *World) perform(serving context.Context, s plan.Step) {
 
 // anyAdmin returns the service's administrative API, or sometimes the server's own.
 func (w *World) anyAdmin() Administrator {
-	if w.intN(4) == 0 {
+	if w.IntN(4) == 0 {
 		return direct{}
 	}
 	return w.admin
@@ -113,7 +114,7 @@ func (w *World) attempt(n *node, request func(context.Context, *Process) error) 
 func (c *Cluster) transfer(at, to *node) {
 	w := c.world
 	request := func(ctx context.Context, p *Process) error { return w.anyAdmin().Transfer(ctx, p, to.id) }
-	if w.attempt(at, request); w.intN(2) == 0 {
+	if w.attempt(at, request); w.IntN(2) == 0 {
 		return
 	}
 	w.await(fmt.Sprint("a transfer to ", to), func(ctx context.Context) error {
@@ -131,7 +132,7 @@ func (c *Cluster) atAnyMember(what string, request func(context.Context, *Proces
 		if len(all) == 0 {
 			return errors.New("all members are down")
 		}
-		p := all[c.world.intN(len(all))]
+		p := all[c.world.IntN(len(all))]
 		if err := request(ctx, p); err != nil {
 			return fmt.Errorf("at %v: %w", p, err)
 		}
@@ -153,7 +154,7 @@ func reflects(c *core.Configuration, op core.Operation) bool {
 func (c *Cluster) change(kind confchange.OperationKind, m core.Member) bool {
 	op := core.Operation{Kind: kind, ID: m.ID, Address: m.Address}
 	what := fmt.Sprintf("the change %v %d", kind, m.ID)
-	possible := c.world.intN(4) == 0 && c.interruptChange(op) // some attempt may have taken effect
+	possible := c.world.IntN(4) == 0 && c.interruptChange(op) // some attempt may have taken effect
 	ok := c.atAnyMember(what, func(ctx context.Context, p *Process) error {
 		err := c.world.anyAdmin().Change(ctx, p, op)
 		if possible = possible || err == nil || errors.Is(err, server.ErrUnknown); !possible {
@@ -177,12 +178,12 @@ func (c *Cluster) interruptChange(op core.Operation) (possible bool) {
 	defer w.impair(p.Slot)()
 	all := w.newCalls()
 	all.start(func() {
-		Sleep(w.context, time.Duration(w.intN(int(2*w.Plan.Latency+w.Plan.SyncTime)+1)))
+		Sleep(w.Context(), time.Duration(w.IntN(int(2*w.Plan.Latency+w.Plan.SyncTime)+1)))
 		p.interrupt()
 	})
 	p.Bounded("a change", attemptTimeout, func(ctx context.Context) {
 		err := p.Server.Change(ctx, core.Change{Operations: []core.Operation{op}})
-		if possible = err == nil || errors.Is(err, server.ErrUnknown); !possible && Sleep(w.context, 2*w.Plan.Latency) {
+		if possible = err == nil || errors.Is(err, server.ErrUnknown); !possible && Sleep(w.Context(), 2*w.Plan.Latency) {
 			c.checkNoEffect(op, fmt.Sprintf("%v has refused a change while it closed (%v)", p, err))
 		}
 	})
@@ -193,7 +194,7 @@ func (c *Cluster) interruptChange(op core.Operation) (possible bool) {
 // checkNoEffect reports a violation if a member's log has a change that was refused.
 func (c *Cluster) checkNoEffect(op core.Operation, refusal string) {
 	for _, p := range c.Processes() {
-		if st, err := p.Server.Status(c.world.context); err == nil && reflects(&st.Configuration, op) {
+		if st, err := p.Server.Status(c.world.Context()); err == nil && reflects(&st.Configuration, op) {
 			c.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%s, but the change is in the log of %v", refusal, p))
 		}
 	}
@@ -245,9 +246,9 @@ func (c *Cluster) expel(n *node) {
 	}
 	w.locked(func() { c.nodes = slices.DeleteFunc(c.nodes, func(m *node) bool { return m == n }) })
 	w.await("the removal", c.converged)
-	if w.intN(2) == 0 { // it restarts, and dials members that know it as removed
+	if w.IntN(2) == 0 { // it restarts, and dials members that know it as removed
 		n.down(kill)()
-		Sleep(w.context, 300*time.Millisecond)
+		Sleep(w.Context(), 300*time.Millisecond)
 	}
 	n.retire(kill)
 }
@@ -265,24 +266,24 @@ func (c *Cluster) addIdleLearner() {
 func (c *Cluster) catchUp(n *node, s plan.Step) {
 	w := c.world
 	defer w.disturb(n.slot)()
-	var back undo
+	var back engine.Undo
 	if s.Variant%2 == 0 {
-		back.add(n.down(kill))
+		back.Add(n.down(kill))
 	} else { // its clients stay
-		back.add(w.isolate(n))
-		w.network.BlackHole(streams.Site(n.slot))
+		back.Add(w.isolate(n))
+		w.Network.BlackHole(streams.Site(n.slot))
 	}
-	Sleep(w.context, 1500*time.Millisecond)
+	Sleep(w.Context(), 1500*time.Millisecond)
 	for _, other := range c.members() {
 		if other != n {
 			w.attempt(other, takeSnapshot)
 		}
 	}
-	if back.run(); s.Variant%2 == 0 {
-		Sleep(w.context, restartDelay+6*w.Plan.SyncTime) // it opens its log
+	if back.Run(); s.Variant%2 == 0 {
+		Sleep(w.Context(), restartDelay+6*w.Plan.SyncTime) // it opens its log
 	}
 	kinds := [...]plan.Kind{plan.DiskFull, plan.SlowApply, plan.PowerLoss, plan.Throttle, plan.DiskFull, plan.Reset, plan.Descriptors}
-	w.inject(plan.Step{Kind: kinds[w.intN(len(kinds))], For: min(s.For, 2*time.Second) + time.Second, Variant: w.intN(12)}, n)
+	w.inject(plan.Step{Kind: kinds[w.IntN(len(kinds))], For: min(s.For, 2*time.Second) + time.Second, Variant: w.IntN(12)}, n)
 }
 
 func takeSnapshot(ctx context.Context, p *Process) error {
@@ -319,11 +320,11 @@ func (c *Cluster) move(n *node, s plan.Step) {
 			return
 		}
 	}
-	var start undo
+	var start engine.Undo
 	var flags []core.Member
 	for _, n := range moving {
-		start.add(n.down(ending(s.Variant % 3)))
-		w.network.Abandon(n.peerAddress)
+		start.Add(n.down(ending(s.Variant % 3)))
+		w.Network.Abandon(n.peerAddress)
 		address := w.newPeerAddress()
 		w.locked(func() { n.peerAddress = address })
 		flags = append(flags, n.member())
@@ -335,8 +336,8 @@ func (c *Cluster) move(n *node, s plan.Step) {
 			}
 		})
 	}
-	Sleep(w.context, min(s.For/4, time.Second))
-	start.run()
+	Sleep(w.Context(), min(s.For/4, time.Second))
+	start.Run()
 	w.await("the move", func(ctx context.Context) error {
 		for _, p := range c.Processes() {
 			for i := 0; locate && i < len(flags); i++ {

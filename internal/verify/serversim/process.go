@@ -75,7 +75,7 @@ const restartDelay = 100 * time.Millisecond
 func (n *node) supervise() {
 	w := n.cluster.world
 	w.supervisors.Go(func() {
-		for retired := false; !retired && w.context.Err() == nil; Sleep(w.context, restartDelay) {
+		for retired := false; !retired && w.Context().Err() == nil; Sleep(w.Context(), restartDelay) {
 			var p *Process
 			w.locked(func() {
 				if retired = n.retired; !retired && n.holds == 0 {
@@ -118,7 +118,7 @@ func (n *node) down(how ending) (release func()) {
 		select {
 		case <-p.dead.Done():
 			p.kill(false) // the goroutine that ends it may not have reached its disk yet
-		case <-p.world.context.Done():
+		case <-p.world.Context().Done():
 		}
 	default:
 		p.kill(how == powerOff)
@@ -179,9 +179,9 @@ func (n *node) boot() *Process {
 	w.starts++
 	dir := filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
 	p := &Process{Cluster: n.cluster, Slot: n.slot, world: w, node: n, peerAddress: n.peerAddress, disk: n.disk,
-		Host: w.network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
+		Host: w.Network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
 	p.dead, p.die = context.WithCancel(context.Background())
-	p.terminated, p.terminate = context.WithCancel(w.context)
+	p.terminated, p.terminate = context.WithCancel(w.Context())
 	p.Logger, p.Host.Sockets = p.logger(), w.Plan.Seed%4 != 0
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
@@ -281,7 +281,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	case <-p.dead.Done():
 	case <-p.Server.Done():
 		err = p.unlessKilled(p.Server.Err())
-		Sleep(p.dead, time.Duration(w.intN(30))*time.Millisecond) // requests still arrive until the process exits
+		Sleep(p.dead, time.Duration(w.IntN(30))*time.Millisecond) // requests still arrive until the process exits
 	case <-p.terminated.Done():
 		p.shutDown(stop)
 		return nil
@@ -320,7 +320,7 @@ func (p *Process) shutDown(stop func(context.Context)) {
 	ctx, cancel := context.WithTimeout(p.dead, drainTime)
 	defer cancel()
 	// Without the patched runtime, a second Close that waits for the first would stop the bubble's clock.
-	abrupt, limit := (p.abrupt.Load() || w.intN(4) == 0) && Exact, drainTime+1100*time.Millisecond
+	abrupt, limit := (p.abrupt.Load() || w.IntN(4) == 0) && Exact, drainTime+1100*time.Millisecond
 	if abrupt { // each call of Shutdown has its own grace period
 		limit += time.Second
 	}
@@ -359,7 +359,7 @@ func (p *Process) closeDuringShortage() {
 	w := p.world
 	shortages := []hardware.Shortage{hardware.FullCopyOnWrite, hardware.NoDescriptors, hardware.Full}
 	at := slices.IndexFunc(shortages, p.disk.Has)
-	if at < 0 || !Exact || w.Plan.Secure || w.intN(4) == 0 { // closing a TLS connection can wait for the network
+	if at < 0 || !Exact || w.Plan.Secure || w.IntN(4) == 0 { // closing a TLS connection can wait for the network
 		return
 	}
 	defer p.disk.Begin(shortages[at])()

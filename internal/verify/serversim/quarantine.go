@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -56,12 +57,12 @@ func (p *Process) serves(ctx context.Context) string {
 // is read, so only a diverged one meets the procedures that need all members.
 func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step, damaged bool) {
 	w, healthy := c.world, c.others(n)[0]
-	if w.intN(4) != 0 { // the error reaches the disk
+	if w.IntN(4) != 0 { // the error reaches the disk
 		w.attempt(n, takeSnapshot)
 	}
 	episodes := []func(){
-		func() { Sleep(w.context, min(s.For, time.Second)) },
-		func() { n.restartQuarantined(ending(w.intN(3))) },
+		func() { Sleep(w.Context(), min(s.For, time.Second)) },
+		func() { n.restartQuarantined(ending(w.IntN(3))) },
 		func() { c.repairWithoutQuorum(n) },
 	}
 	if !damaged {
@@ -71,18 +72,18 @@ func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step
 			func() { c.join(1, true) },
 			func() {
 				if c.join(1, true); len(c.members()) > 3 {
-					c.remove(n, w.intN(2) == 0)
+					c.remove(n, w.IntN(2) == 0)
 				}
 			},
 			func() { c.restore(serving, healthy, s) },
-			func() { c.recoverSeveral(serving, healthy, []*node{n}[:w.intN(2)], false) },
+			func() { c.recoverSeveral(serving, healthy, []*node{n}[:w.IntN(2)], false) },
 		)
 	}
-	episodes[w.intN(len(episodes))]()
-	if w.intN(2) == 0 && !c.Ended() && slices.Contains(c.members(), n) {
+	episodes[w.IntN(len(episodes))]()
+	if w.IntN(2) == 0 && !c.Ended() && slices.Contains(c.members(), n) {
 		w.Logf("operator: %v restarts without the comparison", n)
 		n.reconfigure(func(c *server.Config) { c.CompareInterval = 0 })
-		n.restartQuarantined(ending(w.intN(3)))
+		n.restartQuarantined(ending(w.IntN(3)))
 	}
 }
 
@@ -91,10 +92,10 @@ func (n *node) restartQuarantined(how ending) {
 	w := n.cluster.world
 	start := n.down(how)
 	if voters := []core.ReplicaID{n.id, n.cluster.others(n)[0].id}; n.isMarked() {
-		n.mustRefuse("a recovery from a diverged state", rescueWith(voters[:1+w.intN(2)]...))
+		n.mustRefuse("a recovery from a diverged state", rescueWith(voters[:1+w.IntN(2)]...))
 	}
 	start()
-	Sleep(w.context, time.Second)
+	Sleep(w.Context(), time.Second)
 }
 
 // repairWithoutQuorum asks for repairs while the cluster needs the node for its quorum, and for two at once.
@@ -105,7 +106,7 @@ func (c *Cluster) repairWithoutQuorum(n *node) {
 	for _, other := range others[:len(others)/2] {
 		defer other.down(kill)()
 	}
-	Sleep(w.context, time.Second)
+	Sleep(w.Context(), time.Second)
 	var both sync.WaitGroup
 	both.Go(func() { w.attempt(n, repair) })
 	w.attempt(n, repair)
@@ -119,17 +120,17 @@ func (c *Cluster) leadAsLastResort(n *node) {
 	defer w.disturb(allSlots...)()
 	others := c.others(n)
 	behind := others[:len(others)/2]
-	var back undo
+	var back engine.Undo
 	for _, other := range behind {
-		back.add(other.down(kill))
+		back.Add(other.down(kill))
 	}
-	Sleep(w.context, 2*time.Second)
+	Sleep(w.Context(), 2*time.Second)
 	w.attempt(n, takeSnapshot)
 	for _, other := range others {
 		if !slices.Contains(behind, other) {
 			defer other.down(kill)()
 		}
 	}
-	back.run()
-	Sleep(w.context, 3*time.Second)
+	back.Run()
+	Sleep(w.Context(), 3*time.Second)
 }

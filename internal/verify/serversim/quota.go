@@ -27,7 +27,7 @@ func (c *Cluster) fillQuota(s plan.Step) {
 		}
 	}
 	w.Logf("operator: the quota is full")
-	Sleep(w.context, s.For/2)
+	Sleep(w.Context(), s.For/2)
 	c.atAnyMember("a write after deletes", func(ctx context.Context, p *Process) error {
 		if err := store.Shrink(ctx, p); err != nil {
 			return err

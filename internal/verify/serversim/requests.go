@@ -51,7 +51,7 @@ func (c *Cluster) sendInvalid(n *node) {
 	}
 	for _, bad := range c.invalidChanges(&st.Configuration) {
 		expect(bad.what, bad.reason, func(ctx context.Context) error {
-			if w.intN(3) == 0 {
+			if w.IntN(3) == 0 {
 				return p.Server.Change(ctx, bad.Change)
 			}
 			_, err := p.Server.SubmitChange(ctx, bad.Change)
@@ -64,7 +64,7 @@ func (c *Cluster) sendInvalid(n *node) {
 		_, err := p.Server.SubmitTransfer(ctx, stranger)
 		return err
 	})
-	if w.intN(3) == 0 {
+	if w.IntN(3) == 0 {
 		expect("an oversized command", core.RefusedTooLarge, func(ctx context.Context) error {
 			_, err := p.Server.Submit(ctx, make([]byte, p.config.Limits.EntryBytes+1))
 			return err
@@ -82,14 +82,14 @@ type invalidChange struct {
 }
 
 func (c *Cluster) invalidChanges(now *core.Configuration) []invalidChange {
-	voter, stranger, free := now.Voters[c.world.intN(len(now.Voters))], now.HighestID()+50, c.world.newPeerAddress()
+	voter, stranger, free := now.Voters[c.world.IntN(len(now.Voters))], now.HighestID()+50, c.world.newPeerAddress()
 	change := func(ops ...core.Operation) core.Change { return core.Change{Operations: ops} }
 	add := func(id core.ReplicaID, address string) core.Operation {
 		return core.Operation{Kind: confchange.AddLearner, ID: id, Address: address}
 	}
 	var everyone, crowd []core.Operation
 	now.Each(func(id core.ReplicaID) { everyone = append(everyone, core.Operation{Kind: confchange.Remove, ID: id}) })
-	for i := range core.ReplicaID([...]int{80, 300}[c.world.intN(2)]) {
+	for i := range core.ReplicaID([...]int{80, 300}[c.world.IntN(2)]) {
 		crowd = append(crowd, add(stranger+i, ""))
 	}
 	moved := core.EntryID{Index: 1 << 60, Term: 1}
@@ -167,7 +167,7 @@ func (p *Process) checkConfigs() {
 func (c *Cluster) foundWrongly(beside *node) {
 	w := c.world
 	n := w.newCluster(Unrelated, nil, c.id+2000).newNode(beside.slot)
-	forbidden := w.intN(2) == 0
+	forbidden := w.IntN(2) == 0
 	n.founding = []core.Member{n.member()}
 	want := server.ErrDirectory
 	if !forbidden {
@@ -176,7 +176,7 @@ func (c *Cluster) foundWrongly(beside *node) {
 	var p *Process
 	w.locked(func() { p = n.boot() })
 	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
-	if err := p.run(func(c *server.Config) { c.ForbidFounding = forbidden }); !errors.Is(err, want) && w.context.Err() == nil {
+	if err := p.run(func(c *server.Config) { c.ForbidFounding = forbidden }); !errors.Is(err, want) && w.Context().Err() == nil {
 		w.Fail(plan.Refusals, fmt.Sprintf("a start with the founders %v, and founding forbidden: %t, has returned %v", n.founding, forbidden, err))
 	}
 }

@@ -25,7 +25,7 @@ func (c *Cluster) resign(n *node, s plan.Step) {
 		return
 	}
 	w.attempt(n, func(ctx context.Context, at *Process) error { return w.admin.Transfer(ctx, at, n.id) })
-	Sleep(w.context, s.For/4)
+	Sleep(w.Context(), s.For/4)
 	if st, err := p.peek(); err == nil && st.Role == core.RoleLeader && st.Term > before.Term {
 		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has resigned in term %d, and leads in term %d", n, before.Term, st.Term))
 	}
@@ -64,7 +64,7 @@ func (c *Cluster) demote(n *node, s plan.Step) {
 			c.change(kind, core.Member{ID: n.id})
 		}
 		if kind == confchange.Demote && w.await("the demotion", func(ctx context.Context) error { return c.reflectsEverywhere(ctx, op) }) {
-			Sleep(w.context, s.For/4)
+			Sleep(w.Context(), s.For/4)
 		}
 	}
 	w.await("the promotion", c.converged)

@@ -120,7 +120,7 @@ func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
 
 func (o *observer) Stopping() {
 	if w := o.p.world; w.Plan.Dense && Exact {
-		Sleep(o.p.dead, time.Duration(w.intN(2)*w.intN(400))*time.Millisecond)
+		Sleep(o.p.dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
 	}
 }
 
@@ -148,7 +148,7 @@ func (p *Process) callWhileClosing() {
 			call(ctx)
 		})
 	}
-	for range w.intN(8) {
+	for range w.IntN(8) {
 		runtime.Gosched()
 	}
 }
@@ -166,7 +166,7 @@ func (w *World) lookWhileBlocked() {
 	if w.Plan.Large || w.Plan.Dense { // reusing memory is much cheaper than faulting in new pages
 		collect /= 4
 	}
-	for collected := w.Now(); Sleep(w.context, lookInterval); {
+	for collected := w.Now(); Sleep(w.Context(), lookInterval); {
 		synctest.Wait()
 		if w.Now()-collected >= collect {
 			runtime.GC()

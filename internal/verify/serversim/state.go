@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
@@ -72,7 +73,7 @@ func (w *World) scratchDir() string {
 	defer w.mu.Unlock()
 	if w.scratch == "" {
 		var err error
-		if w.scratch, err = os.MkdirTemp(cmp.Or(os.Getenv(plan.ScratchVariable), plan.ScratchRoot()), "serversim"); err != nil {
+		if w.scratch, err = os.MkdirTemp(cmp.Or(os.Getenv(engine.ScratchVariable), plan.ScratchRoot()), "serversim"); err != nil {
 			panic(fmt.Sprint("the simulation needs a temporary directory: ", err))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/wire"
@@ -161,7 +162,7 @@ func (s *stranger) ghosts(n *node) (visits []visit) {
 		}
 	}
 	if p := n.serving(); p != nil {
-		ctx, cancel := context.WithTimeout(w.context, 100*time.Millisecond)
+		ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
 		defer cancel()
 		st, err := p.Server.Status(ctx)
 		for id := core.ReplicaID(1); err == nil && id < 10; id++ {
@@ -187,7 +188,7 @@ func (w *World) sendStrangers(n *node, s plan.Step) {
 	r.Shuffle(len(visits), func(i, j int) { visits[i], visits[j] = visits[j], visits[i] })
 	for _, v := range visits {
 		w.Go(func() { w.visit(n, address, v) })
-		Sleep(w.context, min(s.For, time.Second)/time.Duration(len(visits)))
+		Sleep(w.Context(), min(s.For, time.Second)/time.Duration(len(visits)))
 	}
 }
 
@@ -209,7 +210,7 @@ func (c *Cluster) knock() {
 
 // dialNode connects to a node's address. It returns nil if that fails, or if another cluster has the address.
 func (w *World) dialNode(n *node, address string) *streams.Conn {
-	ctx, cancel := context.WithTimeout(w.context, 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(w.Context(), 100*time.Millisecond)
 	defer cancel()
 	conn, err := w.Host.Dial(ctx, address)
 	if err == nil && conn.PeerLabel() != n.cluster.Name {
@@ -226,7 +227,7 @@ func (w *World) visit(n *node, address string, v visit) {
 		return
 	}
 	defer conn.Close()
-	defer context.AfterFunc(w.context, func() { _ = conn.Close() })()
+	defer context.AfterFunc(w.Context(), func() { _ = conn.Close() })()
 	patience := 1500 * time.Millisecond // less than a silent connection may stay
 	if v.incomplete {
 		patience = 6 * time.Second
@@ -253,13 +254,13 @@ func (w *World) crowd(n *node, address string, d time.Duration) {
 	for range count {
 		w.Go(func() { conns <- w.dialNode(n, address) })
 	}
-	var leave undo
+	var leave engine.Undo
 	for range count {
 		if conn := <-conns; conn != nil {
-			leave.add(func() { _ = conn.Close() })
+			leave.Add(func() { _ = conn.Close() })
 		}
 	}
-	Sleep(w.context, min(d, time.Second))
-	leave.run()
-	w.network.Reset(streams.Site(n.slot))
+	Sleep(w.Context(), min(d, time.Second))
+	leave.Run()
+	w.Network.Reset(streams.Site(n.slot))
 }

@@ -77,10 +77,10 @@ func (c *Cluster) replaceState(n *node, s plan.Step) {
 	}
 	defer w.disturb(n.slot)()
 	wrong, what := c.otherState(n, s)
-	if w.intN(3) != 0 {
+	if w.IntN(3) != 0 {
 		w.attempt(n, takeSnapshot)
 	}
-	start, disk := n.down(ending(w.intN(3))), n.currentDisk()
+	start, disk := n.down(ending(w.IntN(3))), n.currentDisk()
 	own := disk.State()
 	corrupter, _ := w.workload.(Corrupter)
 	if s.Kind == plan.DamagedState && corrupter != nil {
@@ -92,14 +92,14 @@ func (c *Cluster) replaceState(n *node, s plan.Step) {
 	}
 	w.Logf("operator: %v gets %s", n, what)
 	disk.SetState(wrong)
-	if n.setTampered(true); w.intN(4) == 0 { // it must not put a wrong state into the log
+	if n.setTampered(true); w.IntN(4) == 0 { // it must not put a wrong state into the log
 		n.command("a detach", detach)
 	}
 	start, started := n.runTampered(start, min(s.For, time.Second)+time.Second)
 	if n.isMarked() {
 		n.mustRefuse("a recovery from another cluster's state", rescueWith(n.id))
 	}
-	if disk.SetState(own); w.intN(2) == 0 && !started {
+	if disk.SetState(own); w.IntN(2) == 0 && !started {
 		n.refetch()
 	}
 	// A refused start has changed nothing. A replica that has run may have moved beyond its own files.
@@ -120,8 +120,8 @@ func (n *node) runTampered(start func(), d time.Duration) (restart func(), start
 	var before, after int
 	w.locked(func() { before = n.successes })
 	start()
-	for until := w.Now() + d; w.Now() < until && Sleep(w.context, restartDelay/2); {
-		ctx, cancel := context.WithTimeout(w.context, until-w.Now())
+	for until := w.Now() + d; w.Now() < until && Sleep(w.Context(), restartDelay/2); {
+		ctx, cancel := context.WithTimeout(w.Context(), until-w.Now())
 		_ = n.isDurable(ctx) // it need not become ready
 		if cancel(); n.refusal() != nil {
 			break
@@ -143,7 +143,7 @@ func (c *Cluster) otherState(n *node, s plan.Step) (hardware.Files, string) {
 		return nil, "no state"
 	case v <= 2:
 		earlier := n.savedState()
-		Sleep(w.context, time.Second)
+		Sleep(w.Context(), time.Second)
 		return earlier, "its state from an earlier time"
 	case v <= 4:
 		other = c.others(n)[0]
@@ -171,7 +171,7 @@ func (c *Cluster) hostRival(n *node, variant int) *node {
 	if len(others) == 0 {
 		return nil
 	}
-	other, margin := others[0], core.Index(w.intN(60))
+	other, margin := others[0], core.Index(w.IntN(60))
 	other.supervise()
 	last := func(ctx context.Context, n *node) (index core.Index) {
 		_ = n.whileServing(func(ctx context.Context, p *Process) error {
@@ -185,7 +185,7 @@ func (c *Cluster) hostRival(n *node, variant int) *node {
 	w.await(fmt.Sprint("requests at ", other), func(ctx context.Context) error {
 		target := min(last(ctx, n), entriesMax) + margin
 		err := w.probe(other)
-		for i := 0; err == nil && i < entriesMax && last(w.context, other)+10 < target; i++ {
+		for i := 0; err == nil && i < entriesMax && last(w.Context(), other)+10 < target; i++ {
 			err = w.probe(other)
 		}
 		return err

@@ -65,7 +65,7 @@ func (n *node) restoreFrom(backup []byte) bool {
 	}) {
 		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused an intact backup", n))
 	}
-	return w.context.Err() == nil
+	return w.Context().Err() == nil
 }
 
 // restoreEach restores a backup on several machines, and starts them with all of them as founders, as etcd is restored.

@@ -43,7 +43,7 @@ func (c *Cluster) upgrade(s plan.Step) {
 	members := c.members()
 	if first := members[s.Variant%len(members)]; len(members) > 1 && s.Variant%3 == 0 { // a trial, which is rolled back
 		for _, current := range []bool{true, false} {
-			first.install(current, ending(w.intN(3)))
+			first.install(current, ending(w.IntN(3)))
 			w.await("convergence during a trial of the current build", c.converged)
 		}
 	}
@@ -56,18 +56,18 @@ func (c *Cluster) upgrade(s plan.Step) {
 			w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although only %d of %d members support it",
 				v.Cluster, i, len(members)))
 		}
-		members[(i+s.Variant+1)%len(members)].install(true, ending(w.intN(3)))
+		members[(i+s.Variant+1)%len(members)].install(true, ending(w.IntN(3)))
 		if !w.await("convergence during an upgrade", c.converged) {
 			return
 		}
-		Sleep(w.context, min(s.For/8, 500*time.Millisecond))
+		Sleep(w.Context(), min(s.For/8, 500*time.Millisecond))
 	}
 	if s.Variant%4 < 2 {
-		c.endDeferral(holder, members[w.intN(len(members))])
+		c.endDeferral(holder, members[w.IntN(len(members))])
 	}
 	if c.version().Cluster > old { // an idle learner prevents that
 		if s.Variant%2 == 0 {
-			members[w.intN(len(members))].startOldBuild()
+			members[w.IntN(len(members))].startOldBuild()
 		} else {
 			c.joinWithOldBuild()
 		}
@@ -83,7 +83,7 @@ func (c *Cluster) upgrade(s plan.Step) {
 // that another can be rolled back, and that the version rises when a reload lifts the limit.
 func (c *Cluster) endDeferral(holder, other *node) {
 	w, old := c.world, c.world.Plan.OldVersion
-	Sleep(w.context, time.Second)
+	Sleep(w.Context(), time.Second)
 	if v := c.version(); v.Cluster > old {
 		w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although %v allows only %d", v.Cluster, holder, old))
 	}
@@ -166,7 +166,7 @@ func (c *Cluster) joinWithOldBuild() {
 	if !c.change(confchange.AddVoter, n.member()) {
 		return
 	}
-	Sleep(w.context, time.Second)
+	Sleep(w.Context(), time.Second)
 	n.install(true, shutDown)
 	w.locked(func() { c.nodes = append(c.nodes, n) })
 	w.await("the promotion of an upgraded member", c.converged)

@@ -10,19 +10,18 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 )
 
 // World is a run in progress.
 type World struct {
+	*engine.World
 	Plan *plan.Plan
 	// Host is the clients' access to the network.
 	Host *streams.Host
@@ -31,31 +30,21 @@ type World struct {
 	fleet       *fleet   // nil unless the plan has Groups
 	admin       Administrator
 	credentials *credentials // nil unless the run is secure
-	network     *streams.Network
-	root        string // of the data directories
-	began       time.Time
-	// context is canceled at the first violation, and at the end.
-	context context.Context
-	cancel  context.CancelFunc
+	root        string       // of the data directories
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	readOnly            atomic.Int32
 	tearing             atomic.Int32 // reasons for answers to break off
-	aiming              atomic.Int32 // at least len(aims)
 
 	mu        sync.Mutex // never held while waiting
-	random    *rand.Rand
-	timeline  io.Writer
-	result    plan.Result
-	cluster   *Cluster // the current one
+	cluster   *Cluster   // the current one
 	clusters  int
 	starts    int
 	addresses int
 	scratch   string // see scratchDir
 	health    health
 
-	hellos       [Slots][]byte // the latest that each slot has sent in the clear
-	aims         []*aim
+	hellos       [Slots][]byte        // the latest that each slot has sent in the clear
 	wallClocks   [Slots]time.Duration // how far ahead they are
 	acknowledged map[acknowledger]core.Index
 	idle         idleness
@@ -75,30 +64,18 @@ var runs atomic.Uint64
 
 // Run executes a valid plan, and writes each step, violation and log line of a replica to timeline. A plan with
 // Groups has its own workload, and does not call newWorkload.
-func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) (result plan.Result) {
+func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) plan.Result {
 	audit.Enable()
-	kernel.Start(kernel.Options{Seed: p.Seed})
-	defer func() {
-		// The bubble panics if goroutines remain, which has been reported with their stacks.
-		if result.Property != "" {
-			_ = recover()
+	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
+	network := streams.Options{Delay: p.Latency, Tap: w.tap}
+	if Exact {
+		if network.BufferBytes = 64 << 10; p.Dense && p.Tight {
+			network.BufferBytes = 1 << 10
 		}
-	}()
-	root := fmt.Sprintf("/serversim/%d", runs.Add(1))
-	synctest.Test(t, func(*testing.T) {
-		time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))) // a restore needs a plausible date
-		network := streams.Options{Seed: p.Seed, Delay: p.Latency}
-		if Exact {
-			if network.BufferBytes = 64 << 10; p.Dense && p.Tight {
-				network.BufferBytes = 1 << 10
-			}
-		}
-		w := &World{Plan: p, acknowledged: map[acknowledger]core.Index{}, root: root, began: time.Now(), timeline: timeline,
-			random: rand.New(rand.NewPCG(p.Seed, 3))}
-		network.Tap = w.tap
-		w.network = streams.New(network)
-		w.context, w.cancel = context.WithCancel(context.Background())
-		w.Host = w.network.NewHost(clientSite, "client")
+	}
+	return engine.Run(t, engine.Config{Seed: p.Seed, Network: network, Timeline: timeline}, func(e *engine.World) plan.Requests {
+		w.World, w.acknowledged = e, map[acknowledger]core.Index{}
+		w.Host = w.Network.NewHost(clientSite, "client")
 		if p.Groups > 0 {
 			w.fleet = &fleet{World: w}
 		} else {
@@ -112,15 +89,11 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		if p.Options.RetainSnapshots > 0 { // they are real files within the data directory
 			w.root = filepath.Join(w.scratchDir(), "data")
 		}
-		w.run()
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		result = w.result
+		return w.run()
 	})
-	return result
 }
 
-func (w *World) run() {
+func (w *World) run() (requests plan.Requests) {
 	if Exact {
 		w.Go(w.lookWhileBlocked)
 	}
@@ -129,25 +102,19 @@ func (w *World) run() {
 	} else if c := w.found(); c != nil {
 		w.execute(c)
 	}
-	simulated := w.Now()
-	w.cancel()
+	w.End()
 	w.tearDown()
-	var requests plan.Requests
 	if w.fleet != nil {
 		w.locked(func() { requests = w.fleet.requests })
 	} else {
 		requests = w.workload.Check()
 	}
-	writes, hash := w.network.Traffic()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	r := &w.result
-	r.Requests, r.Simulated, r.Exact, r.Writes, r.Hash = requests, simulated, Exact, writes, digest.Finish(digest.Word(r.Hash, hash))
+	return requests
 }
 
 // execute runs the clients and the steps, and then checks that the cluster recovers.
 func (w *World) execute(first *Cluster) {
-	serving, stopClients := context.WithCancel(w.context)
+	serving, stopClients := context.WithCancel(w.Context())
 	defer stopClients()
 	w.workload.Clients(serving, first)
 	var monitor sync.WaitGroup
@@ -168,20 +135,20 @@ func (w *World) execute(first *Cluster) {
 	w.Go(func() {
 		defer close(operator)
 		for _, s := range procedures {
-			if Sleep(w.context, time.Until(zero.Add(s.At))) {
+			if Sleep(w.Context(), time.Until(zero.Add(s.At))) {
 				w.perform(serving, s)
 			}
 		}
 	})
 	faults.Wait()
-	Sleep(w.context, time.Until(zero.Add(w.Plan.Duration)))
+	Sleep(w.Context(), time.Until(zero.Add(w.Plan.Duration)))
 	select {
 	case <-operator: // each of its waits is bounded
-	case <-w.context.Done():
+	case <-w.Context().Done():
 	}
 	stopClients()
 	monitor.Wait()
-	if w.context.Err() == nil {
+	if w.Context().Err() == nil {
 		w.Logf("all steps have ended")
 		w.awaitRecovery()
 	}
@@ -192,31 +159,14 @@ func (w *World) schedule(faults *sync.WaitGroup, s plan.Step) {
 	w.locked(func() { w.health.planned++ })
 	faults.Go(func() {
 		defer w.locked(func() { w.health.planned-- })
-		switch {
-		case !Sleep(w.context, s.At):
-		case s.On != "":
+		if Sleep(w.Context(), s.At) {
 			w.strike(s)
-		default:
-			w.inject(s, w.current().target(s.Target))
 		}
 	})
 }
 
 // Go runs f on a goroutine that must have ended by the end of the run.
 func (w *World) Go(f func()) { w.others.Go(f) }
-
-// Context returns a context that is done after a violation, and at the end of the run.
-func (w *World) Context() context.Context { return w.context }
-
-// Now returns the simulated time since the run began.
-func (w *World) Now() time.Duration { return time.Since(w.began) }
-
-// NewRandom returns a seeded generator for one goroutine.
-func (w *World) NewRandom() *rand.Rand {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return rand.New(rand.NewPCG(w.random.Uint64(), 4))
-}
 
 // Pause draws the time between two requests of a client. Procedures and late faults can prolong a run well beyond its
 // duration, and clients then slow down, to keep it cheap.
@@ -226,26 +176,6 @@ func (w *World) Pause(r *rand.Rand) time.Duration {
 		mean = max(mean, 500*time.Millisecond)
 	}
 	return time.Duration(r.Int64N(int64(2 * mean)))
-}
-
-func (w *World) intN(n int) int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.random.IntN(n)
-}
-
-// Fail reports a violation, and ends the run. Only the first one counts.
-func (w *World) Fail(p plan.Property, detail string) {
-	w.mu.Lock()
-	first := w.result.Property == ""
-	if first {
-		w.result.Property, w.result.Detail = p, detail
-	}
-	w.mu.Unlock()
-	if first {
-		w.write("VIOLATION", string(p), false) // the detail may hold addresses, which the hash must not cover
-		w.cancel()
-	}
 }
 
 // Bounded calls f with a timeout, and reports a violation if f returns after it.
@@ -259,7 +189,7 @@ func (p *Process) Bounded(what string, timeout time.Duration, f func(context.Con
 }
 
 func (w *World) bounded(what string, timeout time.Duration, f func(context.Context), excused func() bool) {
-	ctx, cancel := context.WithTimeout(w.context, timeout)
+	ctx, cancel := context.WithTimeout(w.Context(), timeout)
 	defer cancel()
 	late := time.AfterFunc(timeout+100*time.Millisecond, func() {
 		if !excused() {
@@ -271,12 +201,4 @@ func (w *World) bounded(what string, timeout time.Duration, f func(context.Conte
 }
 
 // Sleep waits for d, and reports whether ctx is still not done.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-	return ctx.Err() == nil
-}
+func Sleep(ctx context.Context, d time.Duration) bool { return engine.Sleep(ctx, d) }

@@ -13,5 +13,6 @@
 //  3. Compare the two releases for new sources of nondeterminism: cheaprand, nanotime and the run queues in proc.go,
 //     select.go, chan.go, sema.go, time.go and synctest.go of package runtime; the hash functions of maps; new ways to
 //     a socket in package net, and to entropy in package crypto.
-//  4. Run the tests of package kernel and "simrun server hunt --twice" with the new release, and change it in CI.
+//  4. Run the tests of packages kernel and progsim, and "simrun server hunt --twice", with the new release. Change it in
+//     CI and in docs/simulating-programs.md.
 package toolchain

@@ -5,12 +5,13 @@ import (
 	"testing"
 	"time"
 
+	simulation "github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
 func TestStoreOnItsOwnDisk(t *testing.T) {
 	scratch := t.TempDir()
-	t.Setenv(plan.ScratchVariable, scratch)
+	t.Setenv(simulation.ScratchVariable, scratch)
 	p := planWith(
 		plan.Step{At: 300 * time.Millisecond, Kind: plan.Snapshot},
 		plan.Step{At: 600 * time.Millisecond, Kind: plan.Blackout, For: 100 * time.Millisecond},

@@ -1,14 +1,15 @@
 package plan
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 )
 
 // A Moment is an event at a replica that a fault can wait for; see Step.On.
-type Moment string
+type Moment = engine.Moment
 
 // The moments. Those of messages come just before the message leaves.
 const (
@@ -36,28 +37,15 @@ var (
 
 // Frequent reports whether a moment comes all the time. A step with the target Leader waits for such a moment at the
 // leader, and for another one at any member.
-func (m Moment) Frequent() bool { return slices.Contains(frequentMoments, m) }
+func Frequent(m Moment) bool { return slices.Contains(frequentMoments, m) }
 
 // Has reports whether the plan has a step of a kind.
 func (p *Plan) Has(k Kind) bool {
 	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Kind == k })
 }
 
-func (s *Step) checkAim() error {
-	switch {
-	case s.On == "":
-	case !slices.Contains(moments, s.On):
-		return fmt.Errorf("the moment %q is unknown; the moments are %v", s.On, moments)
-	case !slices.Contains(aimable, s.Kind):
-		return fmt.Errorf("%s cannot wait for a moment; these kinds can: %v", s.Kind, aimable)
-	case s.Count < 0 || s.After < 0 || s.After > time.Hour:
-		return fmt.Errorf("count must be at least 0, and after from 0 to 1 h")
-	}
-	return nil
-}
-
 // aimAt makes a step wait for a moment.
-func (s *Step) aimAt(r *rand.Rand, p *Plan, m Moment) {
+func aimAt(s *Step, r *rand.Rand, p *Plan, m Moment) {
 	s.On, s.Count = m, 1+r.IntN(3)
 	switch m {
 	case PeerByte, ClientByte:
@@ -67,7 +55,7 @@ func (s *Step) aimAt(r *rand.Rand, p *Plan, m Moment) {
 	case Shutdown, Elected, TimeoutNow:
 		s.Count = 1
 	}
-	if !m.Frequent() {
+	if !Frequent(m) {
 		s.Target = Leader
 	}
 	if r.IntN(3) == 0 { // the message is on its way, or its answer is
@@ -99,7 +87,7 @@ func drawAims(r *rand.Rand, p *Plan) {
 		if rare := momentsAfter(s); rare != nil && r.IntN(3) == 0 {
 			next := Step{At: max(s.At-time.Millisecond, 0), For: millis(r, 20, 700), Variant: r.IntN(12),
 				Kind: pick(r, PowerLoss, PowerLoss, Crash, Isolate, Freeze, Reset, Hold, DiskStall, DiskFull, DiskError, SlowApply)}
-			if next.aimAt(r, p, pick(r, rare...)); next.On == Shutdown { // it meets backpressure
+			if aimAt(&next, r, p, pick(r, rare...)); next.On == Shutdown { // it meets backpressure
 				next.Kind, next.For = pick(r, DiskStall, SlowApply, Hold, Isolate, Throttle, DiskFull, DiskError), millis(r, 200, 2500)
 				if next.For > 1350*time.Millisecond && (next.Kind == DiskStall || next.Kind == SlowApply) {
 					next.For += time.Second // the longer half outlasts the shutdown's timeout and its grace period
@@ -107,7 +95,7 @@ func drawAims(r *rand.Rand, p *Plan) {
 			}
 			p.Steps = append(p.Steps, next)
 		} else if slices.Contains(aimable, s.Kind) && r.IntN(3) == 0 {
-			p.Steps[i].aimAt(r, p, pick(r, frequentMoments...))
+			aimAt(&p.Steps[i], r, p, pick(r, frequentMoments...))
 		}
 	}
 }

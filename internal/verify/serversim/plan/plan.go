@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 )
 
 // Format is the version of a plan's JSON encoding. Format 2 only adds fields and kinds, so a plan in format 1 is read
@@ -53,26 +55,13 @@ type Plan struct {
 }
 
 // Step is a fault or an operator's procedure. Procedures run one at a time, so they may begin later than At.
-type Step struct {
-	At   time.Duration `json:"at"`
-	Kind Kind          `json:"kind"`
-	// Target selects a member, modulo their number. Leader selects whichever leads at the time.
-	Target int           `json:"target"`
-	For    time.Duration `json:"for"`
-	// Variant selects among the forms that the kind can take.
-	Variant int `json:"variant"`
-	// On, if set, makes a fault wait from At for the Count-th occurrence of a moment, and then for After. The fault is
-	// dropped if the moment does not come within two seconds.
-	On    Moment        `json:"on,omitempty"`
-	Count int           `json:"count,omitempty"`
-	After time.Duration `json:"after,omitempty"`
-}
+type Step = engine.Step
 
-// Leader is a Step's Target.
-const Leader = -1
+// Leader is the Target that selects whichever member leads at the time.
+const Leader = engine.Active
 
 // Kind is a type of step.
-type Kind string
+type Kind = engine.Kind
 
 // Faults.
 const (
@@ -138,16 +127,31 @@ var (
 		Corrupt, WrongState, DamagedState, WrongDirectory, WrongMembers, CommandAtStopped, RestoreEach, RecoverSeveral, Overload}
 )
 
-// String describes the step without its time.
-func (s Step) String() string {
-	target := "the leader"
-	if s.Target != Leader {
-		target = fmt.Sprint("target ", s.Target)
+// Describe implements engine.Plan.
+func (p *Plan) Describe(s Step) string { return s.Text("the leader") }
+
+// Schedule implements engine.Plan.
+func (p *Plan) Schedule() (uint64, []Step) { return p.Seed, p.Steps }
+
+// WithSchedule implements engine.Plan.
+func (p *Plan) WithSchedule(seed uint64, steps []Step) engine.Plan {
+	q := *p
+	q.Seed, q.Steps = seed, steps
+	return &q
+}
+
+// Simpler implements engine.Plan.
+func (p *Plan) Simpler() (plans []engine.Plan) {
+	add := func(applies bool, change func(*Plan)) {
+		if q := *p; applies {
+			change(&q)
+			plans = append(plans, &q)
+		}
 	}
-	if s.On != "" {
-		target += fmt.Sprintf(", %v after %s %d,", s.After, s.On, s.Count)
-	}
-	return fmt.Sprintf("%s (variant %d) at %s for %v", s.Kind, s.Variant, target, s.For)
+	add(p.Large, func(q *Plan) { q.Large = false })
+	add(p.Tight, func(q *Plan) { q.Tight = false })
+	add(p.Replicas > 3, func(q *Plan) { q.Replicas = 3 })
+	return plans
 }
 
 // New draws a plan for one group. Each plan uses only a few kinds of step, so that rare combinations come up often.
@@ -215,11 +219,10 @@ func (p *Plan) Check() error {
 			"for more, use the steps delay and disk-stall")
 	}
 	for i, s := range p.Steps {
-		if err := s.checkAim(); err != nil {
+		if err := s.Check(moments); err != nil {
 			return fmt.Errorf("step %d: %w", i+1, err)
-		}
-		if !within(s.At, 0) || !within(s.For, 0) || s.Target < Leader || s.Variant < 0 {
-			return fmt.Errorf("step %d: at and for must be from 0 to 1 h, target at least -1, and variant at least 0", i+1)
+		} else if s.On != "" && !slices.Contains(aimable, s.Kind) {
+			return fmt.Errorf("step %d: %s cannot wait for a moment; these kinds can: %v", i+1, s.Kind, aimable)
 		}
 	}
 	return p.checkKinds()

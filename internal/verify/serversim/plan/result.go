@@ -1,37 +1,17 @@
 package plan
 
-import "time"
+import "github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 
-// Result is the outcome of a run.
-type Result struct {
-	// Property is the one that the run violated first, or "" if it passed. Detail is the evidence.
-	Property Property `json:"property,omitempty"`
-	Detail   string   `json:"detail,omitempty"`
-	// Simulated is the length of the run.
-	Simulated time.Duration `json:"simulated"`
-	// Hash covers every byte written to the network, with its time, and every line of the timeline.
-	Hash uint64 `json:"hash"`
-	// Exact reports whether the same plan yields the same hash.
-	Exact  bool   `json:"exact"`
-	Writes uint64 `json:"network_writes"`
-	Requests
-}
-
-// Requests counts the clients' requests.
-type Requests struct {
-	Operations   int `json:"operations"`
-	Acknowledged int `json:"acknowledged"`
-	Unknown      int `json:"unknown"`
-	// Unchecked is set if the search for a linearization gave up, so that the replies prove nothing.
-	Unchecked bool `json:"unchecked,omitempty"`
-}
-
-// Property is something that every run must satisfy.
-type Property string
+// The engine's types for the outcome of a run.
+type (
+	Result   = engine.Result
+	Requests = engine.Requests
+	Property = engine.Property
+)
 
 // The properties; see Meaning.
 const (
-	Linearizability  Property = "Linearizability"
+	Linearizability  Property = engine.Linearizability
 	Agreement        Property = "Agreement"
 	TruthfulAnswers  Property = "Truthful Answers"
 	ExactlyOnce      Property = "Exactly Once"
@@ -42,16 +22,16 @@ const (
 	Durability       Property = "Durable Before Sent"
 	OneAnswer        Property = "One Answer"
 	Accounting       Property = "Accounting"
-	Deadlines        Property = "Deadlines"
+	Deadlines        Property = engine.Deadlines
 	Refusals         Property = "Refused Mistakes"
 	Authentication   Property = "Authentication"
 	NoHalt           Property = "No Halt"
-	NoLeak           Property = "No Leak"
-	NoCrash          Property = "No Crash"
-	Determinism      Property = "Determinism"
-	Availability     Property = "Availability"
+	NoLeak           Property = engine.NoLeak
+	NoCrash          Property = engine.NoCrash
+	Determinism      Property = engine.Determinism
+	Availability     Property = engine.Availability
 	StableLeadership Property = "Stable Leadership"
-	Recovery         Property = "Recovery"
+	Recovery         Property = engine.Recovery
 )
 
 var meanings = map[Property]string{
@@ -78,8 +58,5 @@ var meanings = map[Property]string{
 	Recovery:         "after the faults end, all procedures complete, and all members serve and converge",
 }
 
-// Meaning says what the property requires.
-func (p Property) Meaning() string { return meanings[p] }
-
-// Liveness reports whether the property is about progress rather than safety.
-func (p Property) Liveness() bool { return p == Availability || p == Recovery || p == Deadlines }
+// Meaning implements engine.Plan.
+func (p *Plan) Meaning(property Property) string { return meanings[property] }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/output"
 	"github.com/seaworthy-raft/seaworthy/internal/strictjson"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 )
 
 // The files of a failure directory.
@@ -23,34 +24,41 @@ const (
 // planKiBMax allows thousands of steps.
 const planKiBMax = 1024
 
-// Saved is the content of plan.json.
-type Saved struct {
-	plan.Plan
+// Record holds the fields of plan.json that follow those of the plan.
+type Record struct {
 	// Property and Hash are those of the saved run. Hash has 16 hexadecimal digits.
-	Property plan.Property  `json:"property,omitempty"`
-	Hash     string         `json:"hash,omitempty"`
-	Code     *campaign.Code `json:"code,omitempty"`
+	Property engine.Property `json:"property,omitempty"`
+	Hash     string          `json:"hash,omitempty"`
+	Code     *campaign.Code  `json:"code,omitempty"`
 }
 
 // Save writes a run's plan and timeline to a directory, and returns its name. That is dir, unless dir holds anything
 // but the same run.
 func (r *Run) Save(dir string) (string, error) {
 	code, hash := campaign.ThisCode(), fmt.Sprintf("%016x", r.Hash)
-	if earlier, err := Load(dir); err == nil && r.Exact && earlier.Hash == hash {
+	plan, _ := json.Marshal(r.Plan) // both have only numbers and strings
+	record, _ := json.Marshal(Record{r.Property, hash, &code})
+	var text bytes.Buffer
+	if err := json.Indent(&text, fmt.Appendf(nil, "%s,%s\n", plan[:len(plan)-1], record[1:]), "", "  "); err != nil {
+		return "", err
+	}
+	if earlier, _ := os.ReadFile(filepath.Join(dir, planName)); r.Exact && bytes.Equal(earlier, text.Bytes()) {
 		return dir, nil
 	}
 	dir, err := output.NewDir(dir)
 	if err != nil {
 		return "", err
 	}
-	text, err := json.MarshalIndent(Saved{*r.Plan, r.Property, hash, &code}, "", "  ")
-	timeline := fmt.Appendf(nil, "%s: %s\n%s\n\n%s", r.Property, r.Property.Meaning(), r.Detail, r.Timeline)
-	return dir, errors.Join(err, os.WriteFile(filepath.Join(dir, planName), append(text, '\n'), 0o644),
+	timeline := fmt.Appendf(nil, "%s: %s\n%s\n\n%s", r.Property, r.Plan.Meaning(r.Property), r.Detail, r.Timeline)
+	return dir, errors.Join(os.WriteFile(filepath.Join(dir, planName), text.Bytes(), 0o644),
 		os.WriteFile(filepath.Join(dir, TimelineName), timeline, 0o644))
 }
 
-// Load reads and validates a plan, given its file or its directory.
-func Load(name string) (*Saved, error) {
+// Load reads and validates plan.json, given the file or its directory. Saved is a struct that embeds a plan and a Record.
+func Load[Saved any, P interface {
+	*Saved
+	engine.Plan
+}](name string) (*Saved, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {
 		name = filepath.Join(name, planName)
 	}
@@ -58,12 +66,12 @@ func Load(name string) (*Saved, error) {
 	if err != nil {
 		return nil, err
 	}
-	var s Saved
-	if err = strictjson.Unmarshal(text, &s); err == nil {
-		err = s.Check()
+	saved := new(Saved)
+	if err = strictjson.Unmarshal(text, saved); err == nil {
+		err = P(saved).Check()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a valid plan: %w", name, err)
 	}
-	return &s, nil
+	return saved, nil
 }

@@ -1,4 +1,4 @@
-package runner
+package worker
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
@@ -36,8 +37,9 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 		}
 	}
 	small := r.Shrink(t.Context(), failed, 30)
-	if small.Property != failed.Property || len(small.Plan.Steps) >= len(failed.Plan.Steps) {
-		t.Fatalf("%d steps shrink to %d, which violate %q", len(failed.Plan.Steps), len(small.Plan.Steps), small.Property)
+	_, before := failed.Plan.Schedule()
+	if _, after := small.Plan.Schedule(); small.Property != failed.Property || len(after) >= len(before) {
+		t.Fatalf("%d steps shrink to %d, which violate %q", len(before), len(after), small.Property)
 	}
 	dir, err := small.Save(t.TempDir() + "/run")
 	must(t, err)
@@ -56,7 +58,7 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 func TestSaveKeepsAnotherRun(t *testing.T) {
 	dir := t.TempDir() + "/run"
 	save := func(hash uint64) string {
-		name, err := (&Run{Plan: plan.New(1), Result: plan.Result{Hash: hash, Exact: true}}).Save(dir)
+		name, err := (&runner.Run{Plan: plan.New(1), Result: plan.Result{Hash: hash, Exact: true}}).Save(dir)
 		must(t, err)
 		return name
 	}

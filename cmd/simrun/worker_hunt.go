@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -12,16 +11,15 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
 
-// serverHunt holds the options and the state of simrun server hunt.
-type serverHunt struct {
-	*program
+// workerHunt holds the options and the state of a hunt with workers.
+type workerHunt struct {
+	*workerCommands
 	options campaign.Options
 	twice   bool
-	groups  bool
 	runs    int
 
 	runner *runner.Runner
@@ -31,58 +29,53 @@ type serverHunt struct {
 	dirs   []string        // of those
 }
 
-func (p *program) serverHunt() *cobra.Command {
-	h := &serverHunt{program: p, shown: map[string]bool{}}
+func (c *workerCommands) huntCommand() *cobra.Command {
+	h := &workerHunt{workerCommands: c, shown: map[string]bool{}}
 	o := &h.options
 	var shard string
 	cmd := &cobra.Command{
 		Use:   "hunt",
-		Short: "Search many seeds of the whole server for a failure, on all cores",
+		Short: "Search many seeds for a failure, on all cores",
 		Long: `hunt runs consecutive seeds, each in its own process. Without --seeds and --for it
 runs until it is interrupted. One seed in twenty is run twice, to check that runs
 repeat. Each failing seed gets a directory with its plan, and a timeline with the
-replicas' logs. At the end, hunt shrinks the first run of each kind of failure.
+machines' logs. At the end, hunt shrinks the first run of each kind of failure.
 
-The summary says which of the runtime's error paths the hunt has reached; --marks
-lists them all. Without a terminal, hunt prints its progress every 30 seconds.
+Without a terminal, hunt prints its progress every 30 seconds.
 
 --shard works as for simrun hunt: it runs a part of --seeds and can resume, and
 simrun merge combines the parts. All shards need the same source, at the same path,
 and the same Go release.`,
-		Example: "  simrun server hunt --seeds 2000\n  simrun server hunt --base 1000000 --for 10m\n  simrun server hunt --seeds 300 --twice\n" +
-			"  simrun server hunt --seeds 100000 --shard 3/8",
-		Args: noArguments("--seeds"),
+		Example: c.examples("hunt --seeds 2000\nhunt --base 1000000 --for 10m\nhunt --seeds 300 --twice\nhunt --seeds 100000 --shard 3/8"),
+		Args:    noArguments("--seeds"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkHuntFlags(cmd, o, shard); err != nil {
 				return err
 			}
 			var err error
-			if o.Shard, err = p.shardOf(shard); err != nil {
+			if o.Shard, err = c.shardOf(shard); err != nil {
 				return err
 			}
 			if err := errors.Join(o.Check(), campaign.CheckDir(o.Dir)); err != nil {
 				return err
 			}
-			return p.withRunner(h.run)
+			return c.withRunner(h.search)
 		},
 	}
 	huntFlags(cmd, o, &shard)
 	f := cmd.Flags()
 	f.BoolVar(&h.twice, "twice", false, "run every seed twice")
-	f.BoolVar(&h.groups, "groups", false, groupsUsage)
-	f.IntVar(&h.runs, "shrink", serverShrinkRuns, "`number` of runs to spend on shrinking each kind of failure")
-	f.BoolVar(&p.marks, "marks", false, "print how many seeds have reached each error path")
+	f.IntVar(&h.runs, "shrink", workerShrinkRuns, "`number` of runs to spend on shrinking each kind of failure")
 	return cmd
 }
 
-func (h *serverHunt) execute(seed uint64) *campaign.Outcome {
-	run := h.runner.Run(drawPlan(seed, h.groups))
-	twice := h.runner.Inexact == nil && (h.twice || seed%20 == 0)
-	if twice {
+func (h *workerHunt) execute(seed uint64) *campaign.Outcome {
+	run := h.runner.Run(h.subject.draw(seed))
+	if h.runner.Inexact == nil && (h.twice || seed%20 == 0) {
 		h.runner.Repeat(run)
 	}
 	out := run.Outcome()
-	if out.Twice = twice; out.Failed() {
+	if out.Failed() {
 		h.failed.Store(seed, run)
 	}
 	return out
@@ -91,13 +84,10 @@ func (h *serverHunt) execute(seed uint64) *campaign.Outcome {
 // progressInterval is the time between two lines of progress where there is no terminal.
 const progressInterval = 30 * time.Second
 
-func (h *serverHunt) run(ctx context.Context, r *runner.Runner) error {
+func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	o, line := h.options, newStatusLine(h.stderr, h.json)
 	var broken error
 	h.runner, o.Execute, o.Executor = r, h.execute, r.Identity
-	if h.groups { // shards must agree on it
-		o.Executor += " and --groups"
-	}
 	o.Each = func(out *campaign.Outcome) {
 		line.clear()
 		broken = errors.Join(broken, h.report(out))
@@ -120,20 +110,20 @@ func (h *serverHunt) run(ctx context.Context, r *runner.Runner) error {
 		return err
 	}
 	for i, run := range h.firsts {
-		if h.runs > 0 && run.Property != plan.Determinism && ctx.Err() == nil {
-			broken = errors.Join(broken, h.shrinkServerRun(ctx, r, run, h.dirs[i], h.runs))
+		if h.runs > 0 && run.Property != engine.Determinism && run.Property != engine.ValidTest && ctx.Err() == nil {
+			broken = errors.Join(broken, h.shrinkRun(ctx, r, run, h.dirs[i], h.runs))
 		}
 	}
-	return internal(errors.Join(broken, s.NotSaved, h.serverResult(s)))
+	return internal(errors.Join(broken, s.NotSaved, h.workerResult(s)))
 }
 
-func (h *serverHunt) report(out *campaign.Outcome) error {
+func (h *workerHunt) report(out *campaign.Outcome) error {
 	if value, failed := h.failed.LoadAndDelete(out.Seed); failed {
 		run := value.(*runner.Run)
-		saveServerRun(run, out, serverFolder(h.options.Dir, out.Seed))
+		h.save(run, out, h.folder(h.options.Dir, out.Seed))
 		if kind := out.Property(); !h.shown[kind] {
 			h.shown[kind], h.firsts, h.dirs = true, append(h.firsts, run), append(h.dirs, out.Folder)
-			return h.printServerRun(out)
+			return h.print(out)
 		}
 	}
 	if h.json {
@@ -144,11 +134,4 @@ func (h *serverHunt) report(out *campaign.Outcome) error {
 		return err
 	}
 	return nil
-}
-
-func serverFolder(out string, seed uint64) string {
-	if out == "" {
-		return ""
-	}
-	return filepath.Join(out, fmt.Sprint("server-seed-", seed))
 }

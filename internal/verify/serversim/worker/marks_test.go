@@ -1,4 +1,4 @@
-package runner
+package worker
 
 import (
 	"io/fs"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
 
 func TestMarksMatchWhatTheServerLogs(t *testing.T) {
@@ -21,7 +23,7 @@ func TestMarksMatchWhatTheServerLogs(t *testing.T) {
 			text, err := os.ReadFile(name)
 			source += string(text)
 			for _, message := range logged.FindAllStringSubmatch(string(text), -1) {
-				if !slices.ContainsFunc(Marks, func(m Mark) bool { return strings.Contains(message[1], m.Text) }) {
+				if !slices.ContainsFunc(Marks, func(m runner.Mark) bool { return strings.Contains(message[1], m.Text) }) {
 					t.Errorf("%s logs %q; add a mark for it to marks.go", name, message[1])
 				}
 			}
@@ -32,9 +34,5 @@ func TestMarksMatchWhatTheServerLogs(t *testing.T) {
 		if !strings.Contains(source, m.Text) {
 			t.Errorf("nothing logs %q, the text of the mark %s", m.Text, m.Name)
 		}
-	}
-	run := Run{Timeline: []byte(`   1.250  A2     level=ERROR msg="cannot save a snapshot; the log grows"` + "\n")}
-	if got := run.reached(); !slices.Equal(got, []string{"save-failed"}) {
-		t.Errorf("a failed save reaches %v", got)
 	}
 }

@@ -7,11 +7,13 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/runner"
+	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
 
-// serverSummaryLine is the last line of simrun server hunt --json. Its fields are those of campaign.SummaryLine.
-type serverSummaryLine struct {
+// workerSummaryLine is the last line of a hunt with workers and --json. Its fields are those of campaign.SummaryLine.
+type workerSummaryLine struct {
 	Type             string                  `json:"type"`
 	Base             uint64                  `json:"base"`
 	Seeds            uint64                  `json:"seeds"`
@@ -26,22 +28,28 @@ type serverSummaryLine struct {
 	Interrupted      bool                    `json:"interrupted"`
 	ExitCode         int                     `json:"exit_code"`
 	MarkSeeds        map[string]uint64       `json:"mark_seeds"`
+	Unchecked        uint64                  `json:"seeds_unchecked,omitempty"`
 	Missing          []uint64                `json:"missing_shards,omitempty"`
 	Unfinished       []uint64                `json:"unfinished_shards,omitempty"`
 }
 
-// serverResult prints the summary of a hunt of the whole server, or of its merged shards, and sets the exit code.
-func (p *program) serverResult(s *campaign.Summary) error {
+// workerResult prints the summary of a hunt with workers, or of its merged shards, and sets the exit code.
+func (p *program) workerResult(s *campaign.Summary) error {
 	p.code = s.ExitCode()
+	parent, what, marks := "server", "the whole server", worker.Marks
+	if strings.HasPrefix(s.Executor, progtest.IdentityPrefix) {
+		what, _, _ = strings.Cut(s.Executor, " of ")
+		parent, marks = "program", nil
+	}
 	for _, out := range s.Failed { // a checkpoint does not keep the command
 		if out.Folder != "" {
-			out.Command = serverReplayCommand(out.Folder)
+			out.Command = workerReplayCommand(parent, out.Folder)
 		}
 	}
 	l, seeds := s.Line(), map[string]uint64{}
 	var table strings.Builder
 	var missing []string
-	for _, m := range runner.Marks {
+	for _, m := range marks {
 		if seeds[m.Name] = s.Reached[m.Name]; seeds[m.Name] == 0 {
 			missing = append(missing, m.Name)
 		}
@@ -50,9 +58,9 @@ func (p *program) serverResult(s *campaign.Summary) error {
 		}
 	}
 	if p.json {
-		return campaign.WriteLine(p.stdout, serverSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
+		return campaign.WriteLine(p.stdout, workerSummaryLine{l.Type, l.Base, l.Seeds, l.Failures, l.Failed, l.Twice, l.Operations,
 			l.SimulatedSeconds, s.CPU.Seconds(), l.TraceHash, !strings.HasPrefix(s.Executor, runner.InexactPrefix), l.Interrupted,
-			l.ExitCode, seeds, s.Missing, s.Unfinished})
+			l.ExitCode, seeds, s.Reached[runner.Unchecked], s.Missing, s.Unfinished})
 	}
 	verdict := "all passed"
 	if s.Failures > 0 {
@@ -64,20 +72,26 @@ func (p *program) serverResult(s *campaign.Summary) error {
 	case s.Interrupted:
 		verdict += ", interrupted"
 	}
-	coverage := fmt.Sprintf("%d of %d error paths reached", len(runner.Marks)-len(missing), len(runner.Marks))
-	if shown := min(len(missing), 4); shown > 0 {
-		if coverage += "; missing " + strings.Join(missing[:shown], ", "); shown < len(missing) {
-			coverage += fmt.Sprintf(" and %d more", len(missing)-shown)
+	var notes string
+	if len(marks) > 0 {
+		notes = fmt.Sprintf("  coverage     %d of %d error paths reached", len(marks)-len(missing), len(marks))
+		if shown := min(len(missing), 4); shown > 0 {
+			if notes += "; missing " + strings.Join(missing[:shown], ", "); shown < len(missing) {
+				notes += fmt.Sprintf(" and %d more", len(missing)-shown)
+			}
 		}
+		notes += "\n"
 	}
-	_, err := fmt.Fprintf(p.stdout, `%s%s seeds of the whole server from %d: %s
-  simulated    %v in %v of CPU, with %s faults and procedures
+	if n := s.Reached[runner.Unchecked]; n > 0 {
+		notes += fmt.Sprintf("  unchecked    %s seeds, with a history that was too hard to check for linearizability\n", humanize.Comma(n))
+	}
+	_, err := fmt.Fprintf(p.stdout, `%s%s seeds of %s from %d: %s
+  simulated    %v in %v of CPU, with %s steps
   requests     %s; %s acknowledged, %s with unknown outcome
-  coverage     %s
-  run twice    %s seeds
+%s  run twice    %s seeds
   trace hash   %s
-%s`, &table, humanize.Comma(s.Seeds), s.Base, verdict, time.Duration(s.SimulatedNanos).Round(time.Second), s.CPU.Round(time.Second),
+%s`, &table, humanize.Comma(s.Seeds), what, s.Base, verdict, time.Duration(s.SimulatedNanos).Round(time.Second), s.CPU.Round(time.Second),
 		humanize.Comma(s.Steps), humanize.Comma(s.Operations), humanize.Comma(s.Acknowledged), humanize.Comma(s.UnknownOps),
-		coverage, humanize.Comma(s.Twice), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(p.stdout)))
+		notes, humanize.Comma(s.Twice), l.TraceHash, campaign.GroupsText(l.Failed, styleFor(p.stdout)))
 	return err
 }

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	progtest "github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+)
+
+func (p *program) programCommands() *cobra.Command {
+	c := newWorkerCommands(p, "program", new(programSubject))
+	cmd := c.parent()
+	cmd.Short = "Simulate your own Go program, from a test that calls progsim.Run"
+	cmd.Long = `program runs the seeds of a test that calls progsim.Run. Use it within that test's
+module. PACKAGE defaults to the current directory, and --test to its only test.
+
+These commands build the test against a Go runtime that is patched to schedule
+goroutines by the seed, and to simulate TCP. The installed Go is not changed. The
+first build takes about a minute. See docs/simulating-programs.md.`
+	cmd.Example = c.examples(`hunt ./cluster --test TestCluster --for 10m
+run ./cluster --test TestCluster --seed 42 --timeline | less -S
+replay ` + outDir + `/TestCluster-seed-42
+shrink ` + outDir + `/TestCluster-seed-42`)
+	c.hunt.Use, c.run.Use = "hunt [PACKAGE]", "run [PACKAGE]"
+	c.hunt.Example = c.examples("hunt --seeds 200 --twice\nhunt ./cluster --test TestCluster --seeds 100000 --shard 3/8")
+	c.replay.Example = c.examples("replay " + outDir + "/TestCluster-seed-42 --timeline\nreplay " +
+		outDir + "/TestCluster-seed-42 --test TestWithFix")
+	c.shrink.Example = c.examples("shrink " + outDir + "/TestCluster-seed-42 --runs 1000")
+	s := c.subject.(*programSubject)
+	for _, sub := range []*cobra.Command{c.hunt, c.run} {
+		sub.Flags().StringVar(&s.test.Name, "test", "", "the full `name` of the test or subtest")
+		sub.Args = cobra.MaximumNArgs(1)
+		sub.PreRun = func(_ *cobra.Command, args []string) { s.test.Package = append(args, ".")[0] }
+	}
+	c.replay.Flags().StringVar(&s.test.Name, "test", "", "run the plan with the test of this `name` instead")
+	for _, sub := range cmd.Commands() {
+		sub.Flags().StringVar(&s.tags, "tags", "", "build `tags`, as for go test")
+	}
+	return cmd
+}
+
+// programSubject is a test that calls progsim.Run.
+type programSubject struct {
+	test progtest.Test
+	tags string
+}
+
+func (s *programSubject) build(ctx context.Context, tmp string) (*runner.Runner, error) {
+	if s.tags != "" {
+		return s.test.Build(ctx, tmp, "-tags", s.tags)
+	}
+	return s.test.Build(ctx, tmp)
+}
+
+func (s *programSubject) draw(seed uint64) engine.Plan { return s.test.Draw(seed) }
+
+func (s *programSubject) load(name string) (engine.Plan, runner.Record, error) {
+	saved, err := progtest.Load(name)
+	if err != nil {
+		return nil, runner.Record{}, err
+	}
+	saved.Name = cmp.Or(s.test.Name, saved.Name)
+	s.test = saved.Test
+	return &saved.Plan, saved.Record, nil
+}
+
+var notInFolder = regexp.MustCompile(`[^\pL\pN_.=-]`)
+
+func (s *programSubject) folder(seed uint64) string {
+	return fmt.Sprint(notInFolder.ReplaceAllString(s.test.Name, "-"), "-seed-", seed)
+}
+
+func (s *programSubject) runCommand(p engine.Plan) string {
+	seed, _ := p.Schedule()
+	return s.test.RunCommand(seed)
+}

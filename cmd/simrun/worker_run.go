@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+)
+
+// workerShrinkRuns is the default budget for shrinking a plan.
+const workerShrinkRuns = 100
+
+const timelineUsage = "print the steps and the machines' logs"
+
+func (c *workerCommands) runCommand() *cobra.Command {
+	var seed uint64
+	var out string
+	var timeline bool
+	cmd := &cobra.Command{
+		Use:     "run",
+		Short:   "Run one seed",
+		Example: c.examples("run --seed 42 --timeline"),
+		Args:    noArguments("--seed"),
+		RunE: func(*cobra.Command, []string) error {
+			return c.withRunner(func(_ context.Context, r *runner.Runner) error {
+				run := r.Run(c.subject.draw(seed))
+				outcome := run.Outcome()
+				if outcome.Failed() {
+					c.save(run, outcome, c.folder(out, seed))
+				}
+				return c.finish(run, outcome, timeline)
+			})
+		},
+	}
+	cmd.Flags().Uint64Var(&seed, "seed", 1, "the `seed`")
+	cmd.Flags().StringVar(&out, "out", outDir, "`directory` for the output of a failing seed")
+	cmd.Flags().BoolVar(&timeline, "timeline", false, timelineUsage)
+	return cmd
+}
+
+func (c *workerCommands) replayCommand() *cobra.Command {
+	var timeline bool
+	cmd := &cobra.Command{
+		Use:   "replay DIRECTORY|PLAN",
+		Short: "Repeat a saved run, or run an edited plan",
+		Long: `replay runs a plan.json on the current source. With unchanged source and the same Go
+release, the run repeats exactly. Any change to the code also changes the order of
+goroutines, so a replay that passes with another hash proves little, and exits
+with code 7: hunt again. Remove "hash" from a plan that you have edited.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			plan, saved, err := c.subject.load(args[0])
+			if err != nil {
+				return err
+			}
+			return c.withRunner(func(_ context.Context, r *runner.Runner) error {
+				run := r.Run(plan)
+				outcome := run.Outcome()
+				outcome.Command = workerReplayCommand(c.name, args[0])
+				if hash := fmt.Sprintf("%016x", run.Hash); saved.Hash != "" && hash != saved.Hash {
+					outcome.Drift = fmt.Sprintf("the run has the hash %s, but the saved one had %s", hash, saved.Hash)
+					if fmt.Fprintln(c.stderr, "simrun:", outcome.Drift); !outcome.Failed() {
+						outcome.ExitCode = campaign.ExitDrift
+					}
+				}
+				return c.finish(run, outcome, timeline)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&timeline, "timeline", false, timelineUsage)
+	return cmd
+}
+
+func (c *workerCommands) shrinkCommand() *cobra.Command {
+	var runs int
+	cmd := &cobra.Command{
+		Use:   "shrink DIRECTORY|PLAN",
+		Short: "Reduce the fault schedule of a failing run",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			plan, _, err := c.subject.load(args[0])
+			if err != nil {
+				return err
+			}
+			dir := args[0]
+			if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+				dir = filepath.Dir(dir)
+			}
+			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
+				run := r.Run(plan)
+				if run.Property == "" {
+					return errors.New("the plan passes with this code, so there is nothing to shrink")
+				}
+				c.code = run.Outcome().ExitCode
+				return internal(c.shrinkRun(ctx, r, run, dir, runs))
+			})
+		},
+	}
+	cmd.Flags().IntVar(&runs, "runs", 5*workerShrinkRuns, "the largest `number` of runs to try")
+	return cmd
+}
+
+func workerReplayCommand(parent, dir string) string {
+	return cmdline.Program("simrun") + " " + parent + " replay " + cmdline.Quote(dir)
+}
+
+// folder returns the directory of a failing seed below out, or "" if out is.
+func (c *workerCommands) folder(out string, seed uint64) string {
+	if out == "" {
+		return ""
+	}
+	return filepath.Join(out, c.subject.folder(seed))
+}
+
+// save writes a failing run to dir, unless that is empty, and notes in its outcome how to repeat it.
+func (c *workerCommands) save(run *runner.Run, out *campaign.Outcome, dir string) {
+	out.Command = c.subject.runCommand(run.Plan)
+	if dir == "" || run.Property == engine.ValidTest {
+		return
+	}
+	if dir, err := run.Save(dir); err != nil {
+		out.NotWritten = []string{err.Error()}
+	} else {
+		out.Folder, out.Command = dir, workerReplayCommand(c.name, dir)
+	}
+}
+
+func (c *workerCommands) finish(run *runner.Run, out *campaign.Outcome, timeline bool) error {
+	c.code = out.ExitCode
+	if w := c.stdout; timeline {
+		if c.json {
+			w = c.stderr
+		}
+		if _, err := w.Write(run.Timeline); err != nil {
+			return internal(err)
+		}
+	}
+	return internal(c.print(out))
+}
+
+func (c *workerCommands) print(out *campaign.Outcome) error {
+	switch {
+	case c.json:
+		return campaign.WriteLine(c.stdout, out.Line())
+	case out.Failure != nil:
+		return out.WriteText(c.stdout, styleFor(c.stdout))
+	}
+	_, err := fmt.Fprintf(c.stdout, "seed %d  passed: %d requests, trace hash %016x\n", out.Seed, out.Operations, out.TraceHash)
+	return err
+}
+
+// shrinkRun shrinks a run, saves the result below dir, and prints its steps.
+func (c *workerCommands) shrinkRun(ctx context.Context, r *runner.Runner, run *runner.Run, dir string, runs int) error {
+	if dir == "" {
+		return nil
+	}
+	seed, before := run.Plan.Schedule()
+	line := newStatusLine(c.stderr, c.json)
+	line.show(fmt.Sprintf("shrinking seed %d", seed))
+	small := r.Shrink(ctx, run, runs)
+	line.clear()
+	out := small.Outcome()
+	c.save(small, out, filepath.Join(dir, campaign.SmallName))
+	if c.json {
+		l := out.Line()
+		l.Type = "small"
+		return campaign.WriteLine(c.stdout, l)
+	}
+	_, steps := small.Plan.Schedule()
+	text := fmt.Sprintf("seed %d violates %s with %d of its %d steps:\n", seed, run.Property, len(steps), len(before))
+	for _, s := range steps {
+		text += fmt.Sprintf("  at %v: %s\n", s.At, small.Plan.Describe(s))
+	}
+	if out.Folder == "" {
+		return fmt.Errorf("the shrunk run was not saved: %s", out.NotWritten[0])
+	}
+	_, err := fmt.Fprintf(c.stdout, "%s  the logs are in %s\n  %s\n", text, filepath.Join(out.Folder, runner.TimelineName), out.Command)
+	return err
+}

@@ -1,0 +1,49 @@
+package engine
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+)
+
+// CheckHistory reports a violation unless a history is linearizable. what names its operations, such as "the requests".
+// The result is false if the search gave up.
+func (w *World) CheckHistory(what string, model linearizability.Model, h *linearizability.History) (checked bool) {
+	checker := linearizability.NewChecker(model)
+	result, err := checker.Whole(h, linearizability.WholeStepsMax)
+	if err != nil {
+		w.Fail(Linearizability, fmt.Sprintf("the model cannot check %s: %v", what, err))
+	} else if result.Verdict == linearizability.Illegal {
+		w.Fail(Linearizability, "no order of "+what+" explains "+contradiction(checker, model, h))
+	}
+	return err != nil || result.Verdict != linearizability.Unknown
+}
+
+const explainedMax = 16
+
+// contradiction lists the requests whose replies contradict each other.
+func contradiction(checker *linearizability.Checker, model linearizability.Model, h *linearizability.History) string {
+	c, err := checker.Contradiction(h, linearizability.WholeStepsMax)
+	if err != nil {
+		return "their replies"
+	}
+	lines := []string{"the marked reply:"}
+	if earlier := len(c.Ops) - explainedMax; earlier > 0 {
+		c.Ops, lines = c.Ops[earlier:], append(lines, fmt.Sprintf("  (%d earlier requests)", earlier))
+	}
+	for _, id := range c.Ops {
+		op := h.Op(id)
+		text := fmt.Sprintf("%q -> %q", op.Input, op.Output)
+		if d, ok := model.(linearizability.Describer); ok {
+			text = d.Describe(op.Input, op.Output)
+		}
+		if id == c.Last {
+			text += "  <--"
+		}
+		lines = append(lines, fmt.Sprintf("  from %.3f to %.3f s: %s", time.Duration(op.Call.Nanos).Seconds(),
+			time.Duration(op.Return.Nanos).Seconds(), text))
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,49 @@
+package engine
+
+import "time"
+
+// Result is the outcome of a run.
+type Result struct {
+	// Property is the one that the run violated first, or "" if it passed. Detail is the evidence.
+	Property Property `json:"property,omitempty"`
+	Detail   string   `json:"detail,omitempty"`
+	// Simulated is the length of the run.
+	Simulated time.Duration `json:"simulated"`
+	// Hash covers every byte written to the network, with its time, and every line of the timeline.
+	Hash uint64 `json:"hash"`
+	// Exact reports whether the same plan yields the same hash.
+	Exact  bool   `json:"exact"`
+	Writes uint64 `json:"network_writes"`
+	Requests
+}
+
+// Requests counts the clients' requests.
+type Requests struct {
+	Operations   int `json:"operations"`
+	Acknowledged int `json:"acknowledged"`
+	Unknown      int `json:"unknown"`
+	// Unchecked is set if the search for a linearization gave up, so that the replies prove nothing.
+	Unchecked bool `json:"unchecked,omitempty"`
+}
+
+// Property is something that every run must satisfy.
+type Property string
+
+// The properties that have a verdict of their own, or that several simulations check. All others are safety properties.
+const (
+	Linearizability Property = "Linearizability"
+	NoCrash         Property = "No Crash"
+	NoLeak          Property = "No Leak"
+	NoDeadlock      Property = "No Deadlock"
+	Deadlines       Property = "Deadlines"
+	Availability    Property = "Availability"
+	Recovery        Property = "Recovery"
+	Determinism     Property = "Determinism"
+	// ValidTest is violated by a test that cannot be simulated, whatever the seed.
+	ValidTest Property = "Valid Test"
+)
+
+// Liveness reports whether the property is about progress rather than safety.
+func (p Property) Liveness() bool {
+	return p == Availability || p == Recovery || p == Deadlines || p == NoDeadlock
+}

@@ -1,0 +1,152 @@
+// Package runner builds a worker program of package engine, and runs plans with it, one process each. It connects the
+// runs to package campaign, writes failure directories, and shrinks plans.
+package runner
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+)
+
+// InexactPrefix marks the Identity of a worker whose runs do not repeat exactly.
+const InexactPrefix = "an inexact build of "
+
+// Runner runs plans. It is safe for concurrent use, once its fields are set.
+type Runner struct {
+	// Inexact is the reason why runs do not repeat exactly, or nil.
+	Inexact error
+	// Identity names the worker by its digest. It begins with InexactPrefix if Inexact is set.
+	Identity string
+	// Program is the worker. It starts in Dir, with Args.
+	Program, Dir string
+	Args         []string
+	// ScratchRoot holds the directories for real files. It defaults to os.TempDir.
+	ScratchRoot string
+	// Marks are the coverage marks that outcomes report.
+	Marks []Mark
+
+	cpu atomic.Int64
+}
+
+// A Mark is a coverage mark. A run reaches it if its timeline has the text, so a program needs no instrumentation.
+type Mark struct{ Name, Text string }
+
+// Build builds a worker into tmp, which must outlive the Runner. what names the worker, verb is "build" or "test", and
+// args are the other arguments of the go command.
+func Build(ctx context.Context, tools *toolchain.Toolchain, tmp, what, verb string, args ...string) (*Runner, error) {
+	r := &Runner{Inexact: tools.Inexact, Program: filepath.Join(tmp, "simworker.exe")}
+	args = append([]string{"-buildvcs=false", "-o", r.Program}, args...)
+	out, err := tools.Command(ctx, verb, args...).CombinedOutput()
+	var binary []byte
+	if err == nil {
+		binary, err = os.ReadFile(r.Program)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("building %s: %w\n%s", what, err, bytes.TrimSpace(out))
+	}
+	if r.Identity = fmt.Sprintf("%s with digest %.8x", what, sha256.Sum256(binary)); r.Inexact != nil {
+		r.Identity = InexactPrefix + r.Identity
+	}
+	return r, nil
+}
+
+// CPU returns the CPU time of all runs so far.
+func (r *Runner) CPU() time.Duration { return time.Duration(r.cpu.Load()) }
+
+// Run is a finished run.
+type Run struct {
+	Plan engine.Plan
+	engine.Result
+	// Timeline has the steps and the machines' logs. In it and in Detail, control characters are escaped.
+	Timeline []byte
+	// Reached names the marks that the run has reached.
+	Reached []string
+	// CPU includes that of a repetition, and Twice reports whether there was one.
+	CPU   time.Duration
+	Twice bool
+}
+
+// runTimeout is the real time after which a run counts as hung. A run usually takes a few seconds at most.
+const runTimeout = 3 * time.Minute
+
+// Run runs a plan. A crash of the worker is a violation of engine.NoCrash.
+func (r *Runner) Run(p engine.Plan) *Run { return r.run(p) }
+
+var testFraming = regexp.MustCompile(`\A(=== .*\n)*`)
+
+func (r *Runner) run(p engine.Plan, env ...string) *Run {
+	input, _ := json.Marshal(p) // a plan has only numbers and strings
+	ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, r.Program, r.Args...)
+	var stdout, stderr bytes.Buffer
+	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = r.Dir, bytes.NewReader(input), &stdout, &stderr
+	if cmd.Env = append(cmd.Environ(), env...); r.Inexact == nil {
+		cmd.Env = append(cmd.Env, toolchain.RunEnvironment...)
+	}
+	isolate(cmd)
+	scratch, err := os.MkdirTemp(r.ScratchRoot, "simworker")
+	if err == nil {
+		defer os.RemoveAll(scratch)
+		cmd.Env = append(cmd.Env, engine.ScratchVariable+"="+scratch)
+		err = cmd.Run()
+	}
+	run := &Run{Plan: p}
+	if s := cmd.ProcessState; s != nil {
+		run.CPU = s.UserTime() + s.SystemTime()
+		r.cpu.Add(int64(run.CPU))
+	}
+	out := stdout.Bytes()
+	out = out[len(testFraming.Find(out)):]
+	end := bytes.LastIndexByte(bytes.TrimRight(out, "\n"), '\n') + 1
+	if ctx.Err() != nil {
+		err = fmt.Errorf("the run has not ended within %v of real time; a goroutine may loop without blocking", runTimeout)
+	}
+	switch {
+	case err != nil:
+		detail := cmp.Or(stderr.String(), string(out[max(0, len(out)-2000):]))
+		run.Result = engine.Result{Property: engine.NoCrash, Detail: fmt.Sprintf("%v\n%s", err, detail), Exact: r.Inexact == nil}
+		out = append(out, stderr.Bytes()...)
+	case json.Unmarshal(out[end:], &run.Result) != nil:
+		run.Result = engine.Result{Property: engine.ValidTest, Detail: "the test has ended without a simulation:\n" + string(out)}
+	default:
+		out = out[:end]
+	}
+	run.Timeline, run.Detail = []byte(printable(string(out))), printable(run.Detail)
+	for _, m := range r.Marks {
+		if bytes.Contains(run.Timeline, []byte(m.Text)) {
+			run.Reached = append(run.Reached, m.Name)
+		}
+	}
+	return run
+}
+
+// printable escapes the control characters that a terminal would interpret.
+func printable(text string) string {
+	var b strings.Builder
+	for {
+		i := strings.IndexFunc(text, func(c rune) bool { return unicode.IsControl(c) && c != '\n' && c != '\t' })
+		if i < 0 {
+			return b.String() + text
+		}
+		c, size := utf8.DecodeRuneInString(text[i:])
+		b.WriteString(text[:i] + strings.Trim(strconv.QuoteRune(c), "'"))
+		text = text[i+size:]
+	}
+}

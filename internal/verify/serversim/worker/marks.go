@@ -1,0 +1,47 @@
+package worker
+
+import "github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+
+// Marks are the coverage marks for the error paths of the runtime. A test requires one for each warning and error that
+// package server logs.
+var Marks = []runner.Mark{
+	{Name: "halted", Text: "the replica has failed"},
+	{Name: "io-error", Text: "input/output error"},
+	{Name: "directory-refused", Text: "the data directory is refused"},
+	{Name: "foreign-state", Text: "belong to different histories"},
+	{Name: "state-lost", Text: "has lost state that the log no longer holds"},
+	{Name: "log-disk-full", Text: "the disk is full; writes wait"},
+	{Name: "no-descriptors", Text: "too many open files; the log waits"},
+	{Name: "save-disk-full", Text: "the disk is too full to save a snapshot"},
+	{Name: "receive-disk-full", Text: "the disk is too full for the leader's snapshot"},
+	{Name: "save-failed", Text: "cannot save a snapshot"},
+	{Name: "writes-refused", Text: "this replica refuses writes"},
+	{Name: "follower-needs-snapshot", Text: "a follower lags by more than the log in memory"},
+	{Name: "unfit-leader", Text: "transferred leadership, because"},
+	{Name: "diverged", Text: "this replica's state has diverged"},
+	{Name: "peer-diverged", Text: "a peer's state has diverged"},
+	{Name: "disputed", Text: "no majority tells which is right"},
+	{Name: "state-corrupt", Text: "this replica's state is corrupt"},
+	{Name: "quarantine-ended", Text: "this replica's state agrees again"},
+	{Name: "mark-not-written", Text: "cannot record the result of the comparison"},
+	{Name: "forked", Text: "a new history begins"},
+	{Name: "recovery-followed", Text: "this replica follows a recovery"},
+	{Name: "member-overridden", Text: "given for a member differs from the membership"},
+	{Name: "founders-overridden", Text: "some of the given founders are not members"},
+	{Name: "superseded-not-written", Text: "cannot mark the data directory as superseded"},
+	{Name: "identity-not-written", Text: "cannot write the identity file"},
+	{Name: "peers-not-written", Text: "cannot record the data directories that a peer knows"},
+	{Name: "peer-unreachable", Text: "cannot reach a peer"},
+	{Name: "host-unreachable", Text: "cannot reach a host"},
+	{Name: "group-not-started", Text: "cannot start a replica"},
+	{Name: "refused-by-peer", Text: "a peer has refused this replica"},
+	{Name: "peer-refused", Text: "a connection was refused"},
+	{Name: "accept-failed", Text: "cannot accept a connection"},
+	{Name: "invalid-message", Text: "invalid message from a peer"},
+	{Name: "peer-too-distant", Text: "the round trip to a peer is too long"},
+	{Name: "clock-drift", Text: "clock drift exceeds LeaseDriftPPM"},
+	{Name: "address-ignored", Text: "ignoring this replica's new address"},
+	{Name: "machine-panicked", Text: "the state machine has panicked"},
+	{Name: "recording-stopped", Text: "recording stopped: "},
+	{Name: "backup-not-retained", Text: "cannot retain a snapshot as a backup file"},
+}

@@ -1,0 +1,61 @@
+// Package worker builds the worker program of the whole-server simulation for package runner, and loads saved plans.
+package worker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+)
+
+const workerPackage = "github.com/seaworthy-raft/seaworthy/internal/cmd/simworker"
+
+// Build builds the worker into tmp, which must outlive the Runner. replace maps source files to their replacements.
+func Build(ctx context.Context, tmp string, replace map[string]string) (*runner.Runner, error) {
+	dir, err := sourceDir(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tools, err := toolchain.Prepare(ctx, dir, tmp, replace)
+	if err != nil {
+		return nil, err
+	}
+	const link = "-ldflags=-w -X testing.testBinary=1" // only a test binary may seed crypto/rand
+	r, err := runner.Build(ctx, tools, tmp, "the server", "build", link, workerPackage)
+	if err == nil {
+		r.ScratchRoot, r.Marks = plan.ScratchRoot(), Marks
+	}
+	return r, err
+}
+
+// sourceDir returns a directory in which the go command finds this module: the current one if it is within a checkout,
+// or else the one that this program was built from.
+func sourceDir(ctx context.Context) (string, error) {
+	_, self, _, _ := runtime.Caller(0)
+	for _, dir := range []string{".", filepath.Dir(self)} {
+		cmd := exec.CommandContext(ctx, "go", "list", "-find", "-f", "{{.Module.Main}}", workerPackage)
+		cmd.Dir = dir
+		if out, err := cmd.Output(); errors.Is(err, exec.ErrNotFound) {
+			return "", fmt.Errorf("the simulation of the server is built from source, which needs Go: %w", err)
+		} else if string(bytes.TrimSpace(out)) == "true" {
+			return dir, nil
+		}
+	}
+	return "", errors.New("the simulation of the server is built from source; run this command in a checkout of seaworthy")
+}
+
+// Saved is the content of plan.json.
+type Saved struct {
+	plan.Plan
+	runner.Record
+}
+
+// Load reads and validates a plan, given its file or its directory.
+func Load(name string) (*Saved, error) { return runner.Load[Saved](name) }

@@ -1,0 +1,279 @@
+package progsim
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+)
+
+// aimTime is how long a step waits for its moment.
+const aimTime = 5 * time.Second
+
+// injectFaults executes the plan's steps, and reports whether the run continues. A step has no effect before its time,
+// so the shrinker can remove those after a violation without changing the run.
+func (w *World) injectFaults() bool {
+	e, zero := w.engine, time.Now()
+	var faults sync.WaitGroup
+	for _, s := range w.plan.Steps {
+		if engine.Sleep(e.Context(), time.Until(zero.Add(s.At))) && !slices.Contains(w.without, s.Kind) {
+			faults.Go(func() { e.Strike(s, engine.AnySite, aimTime, func(h engine.Hit) { w.inject(s, h) }) })
+		}
+	}
+	engine.Sleep(e.Context(), time.Until(zero.Add(w.plan.Duration)))
+	faults.Wait()
+	e.Network.ExpireHalfOpen()
+	e.Logf("all faults have ended")
+	close(w.calm)
+	return w.running()
+}
+
+func (w *World) isCalm() bool {
+	select {
+	case <-w.calm:
+		return true
+	default:
+		return false
+	}
+}
+
+// inject starts a fault, and returns when it has ended.
+func (w *World) inject(s engine.Step, at engine.Hit) {
+	e, all := w.engine, w.machines[1:]
+	m, conn := w.machines[at.Site], at.Conn
+	if s.On != "" {
+		e.Logf("%s has reached the moment %s", m.name, s.On)
+	}
+	if s.Target != engine.Active {
+		m, conn = all[s.Target%len(all)], nil
+	} else if s.On == "" {
+		m = slices.MaxFunc(all, func(a, b *machine) int { return a.activity() - b.activity() })
+	}
+	var end engine.Undo
+	var what string
+	switch s.Kind {
+	case program.Partition:
+		what = w.partition(m, s.Variant, &end)
+	case program.Delay:
+		d := 10 * time.Millisecond << (s.Variant % 6)
+		what = "of " + d.String() + " at " + m.name
+		e.Network.Delay(m.site, d)
+		end.Add(func() { e.Network.Delay(m.site, 0) })
+	case program.Stall:
+		what = w.stall(m, conn, s.Variant, &end)
+	case program.Reset:
+		if conn != nil {
+			e.Logf("reset of the new connection of %s", m.name)
+			conn.Break()
+		} else {
+			e.Logf("reset of about half of the connections of %s", m.name)
+			e.Network.Reset(m.site)
+		}
+		return
+	case program.Kill, program.Restart:
+		var victims []*machine
+		victims, what = w.oneOrAll(m, s.Variant%12 >= 10)
+		w.takeDown(victims, s, at, &end)
+	case program.Freeze:
+		if what = "of " + m.name; m.current != nil {
+			m.current.freeze(1)
+			b := m.current
+			end.Add(func() { b.freeze(-1) })
+		}
+	case program.Pause:
+		var victims []*machine
+		victims, what = w.oneOrAll(m, s.Variant%2 == 0)
+		for _, m := range victims {
+			m.pausing = append(m.pausing, s.Variant)
+			end.Add(func() {
+				i := slices.Index(m.pausing, s.Variant)
+				m.pausing = slices.Delete(m.pausing, i, i+1)
+			})
+		}
+	case program.SlowDisk:
+		if until := time.Now().Add(s.For); s.Variant%2 == 1 {
+			what = "at " + m.name
+			m.slowDisks++
+			end.Add(func() { m.slowDisks-- })
+		} else if what = "that stalls the syncs of " + m.name; until.After(m.diskStalled) {
+			m.diskStalled = until
+		}
+	}
+	e.Logf("%s %s for %v", s.Kind, what, s.For)
+	at.Begun()
+	engine.Sleep(e.Context(), s.For)
+	e.Logf("%s %s ends", s.Kind, what)
+	end.Run()
+}
+
+func (w *World) oneOrAll(m *machine, all bool) (_ []*machine, what string) {
+	if all {
+		return w.machines[1:], "of all machines"
+	}
+	return []*machine{m}, "of " + m.name
+}
+
+// partition cuts m, perhaps together with further machines, off from some or all of the others.
+func (w *World) partition(m *machine, variant int, end *engine.Undo) (what string) {
+	near, far := []*machine{m}, slices.DeleteFunc(slices.Clone(w.machines[1:]), func(o *machine) bool { return o == m })
+	w.engine.NewRandom().Shuffle(len(far), func(i, j int) { far[i], far[j] = far[j], far[i] })
+	out, in := true, true
+	switch variant % 6 {
+	case 2:
+		in = false
+	case 3:
+		out = false
+	case 4:
+		far = far[:min(len(far), 1)]
+	case 5:
+		near, far = append(near, far[:len(far)/2]...), far[len(far)/2:]
+	}
+	for _, a := range near {
+		for _, b := range far {
+			if out {
+				end.Add(w.engine.Network.Cut(a.site, b.site))
+			}
+			if in {
+				end.Add(w.engine.Network.Cut(b.site, a.site))
+			}
+		}
+	}
+	switch {
+	case !in:
+		return "from " + names(near) + " to " + names(far)
+	case !out:
+		return "from " + names(far) + " to " + names(near)
+	}
+	return "between " + names(near) + " and " + names(far)
+}
+
+func names(machines []*machine) string {
+	var all []string
+	for _, m := range machines {
+		all = append(all, m.name)
+	}
+	return "{" + strings.Join(all, " ") + "}"
+}
+
+// stall holds back one direction of conn if that is set, and otherwise a part of m's streams. New connections work.
+func (w *World) stall(m *machine, conn *streams.Conn, variant int, end *engine.Undo) (what string) {
+	if conn != nil {
+		if variant%2 == 1 {
+			conn = conn.Peer()
+		}
+		end.Add(conn.Stall())
+		return "of the new connection from " + conn.LocalAddr().String() + " to " + conn.RemoteAddr().String()
+	}
+	r, quarters := w.engine.NewRandom(), 1+variant%3
+	end.Add(w.engine.Network.Hold(func(c *streams.Conn) bool {
+		from, to := c.Sites()
+		return (from == m.site || to == m.site) && r.IntN(4) < quarters
+	}))
+	return "of some streams from and to " + m.name
+}
+
+// shutdownGrace is how long a restart waits for the graceful shutdown before it kills the process.
+const shutdownGrace = 10 * time.Second
+
+// takeDown kills the machines or, for a restart, first shuts them down.
+func (w *World) takeDown(machines []*machine, s engine.Step, at engine.Hit, end *engine.Undo) {
+	var stopping []*boot
+	for _, m := range machines {
+		m.downs++
+		end.Add(m.up)
+		if b := m.current; s.Kind == program.Restart && b != nil && len(b.stops) > 0 {
+			stopping = append(stopping, b)
+			b.stop()
+		} else {
+			m.kill(s.Kind == program.Kill && s.Variant%2 == 1)
+		}
+	}
+	deadline := time.Now().Add(shutdownGrace)
+	for _, b := range stopping {
+		for at.Begun(); !b.stopped && b.current == b && time.Now().Before(deadline); {
+			time.Sleep(10 * time.Millisecond)
+		}
+		b.kill(false)
+	}
+}
+
+func (b *boot) freeze(change int) {
+	b.freezes += change
+	b.process.SetFrozen(b.freezes > 0)
+}
+
+// tap counts the writes between machines. It is a streams.Tap.
+func (w *World) tap(c *streams.Conn, _ []byte) (int, func()) {
+	if from, to := c.Sites(); to != 0 && to != from {
+		m := w.machines[from]
+		m.writes = m.activity() + 1
+	}
+	return 0, nil
+}
+
+// activity measures how much the machine has lately sent to the others. In most protocols, the leader sends the most.
+func (m *machine) activity() int {
+	epoch := m.world.engine.Now() / (250 * time.Millisecond)
+	m.writes, m.epoch = m.writes>>(epoch-m.epoch), epoch
+	return m.writes
+}
+
+// rareShare is the inverse of the share of all syncs below which a place in the code syncs rarely.
+const rareShare = 16
+
+// moment implements kernel.Options.Moment.
+func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
+	e, b := w.engine, w.bootOf(p)
+	if b.site == 0 {
+		return 0
+	} else if k.Conn != nil {
+		e.Reach(program.Connected, b.site, k.Conn)
+		return 0
+	}
+	here, moment, rare := here(), program.Synced, program.RareSynced
+	if k.Kind == kernel.Syncing {
+		moment, rare = program.Syncing, program.RareSyncing
+	}
+	w.syncs[here]++
+	if w.allSyncs++; w.syncs[here] <= 2 || w.syncs[here]*2*rareShare < w.allSyncs { // each sync has two moments
+		e.Reach(rare, b.site, nil)
+	}
+	if e.Reach(moment, b.site, nil); k.Kind == kernel.Synced {
+		return 0
+	}
+	d := w.plan.SyncTime/2 + w.below(w.plan.SyncTime)
+	if b.slowDisks > 0 {
+		d += w.below(300 * time.Millisecond)
+	}
+	return max(d, time.Until(b.diskStalled))
+}
+
+// pauseScales are the forms of the fault program.Pause. Longer pauses are rarer.
+var pauseScales = [...]struct {
+	longest time.Duration
+	oneIn   int
+}{{10 * time.Millisecond, 1}, {200 * time.Millisecond, 3}, {4 * time.Second, 12}}
+
+// pause implements kernel.Options.Pause. The chance of a pause falls with the number of visits to its place, so that
+// code that runs once per election gets about as many pauses as code that runs for every message.
+func (w *World) pause(p *kernel.Process) time.Duration {
+	b := w.bootOf(p)
+	if b == nil || len(b.pausing) == 0 {
+		return 0
+	}
+	here, scale := here(), pauseScales[b.pausing[len(b.pausing)-1]/2%len(pauseScales)]
+	w.pauses[here]++
+	if w.engine.IntN(scale.oneIn*(1+w.pauses[here])) > 0 {
+		return 0
+	}
+	d := w.below(scale.longest >> w.engine.IntN(8)).Round(time.Microsecond)
+	if d >= time.Millisecond {
+		w.engine.Logf("a goroutine of %s pauses for %v in %s", b.name, d, caller())
+	}
+	return d
+}

@@ -1,0 +1,211 @@
+package progsim
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+)
+
+// A machine has a name, an address and a directory, and at most one process at a time.
+type machine struct {
+	world *World
+	name  string
+	site  streams.Site
+	ip    netip.Addr
+	main  func(dir string) error
+
+	current      *boot // nil while the machine is down
+	downs        int   // the reasons for which it is down
+	checksMax    int   // the most checks that one boot has added
+	calmFailures int   // the errors that main has returned after the faults
+
+	pausing     []int // the variants of the pause faults in effect
+	slowDisks   int
+	diskStalled time.Time // until then
+	writes      int       // to other machines, halved in each epoch
+	epoch       time.Duration
+}
+
+// A boot is one life of a machine's process.
+type boot struct {
+	*machine
+	process kernel.Process
+	began   time.Time
+	// context is canceled when a shutdown begins.
+	context context.Context
+	cancel  context.CancelFunc
+
+	returned          bool // from main
+	stopping, stopped bool
+	freezes           int
+	calls             int // of Repeat and Eventually, in flight
+	checks            []*recovery
+	stops             []func()
+	unfinished        []byte // the last line of output
+}
+
+// add adds a machine that is down.
+func (w *World) add(name string, main func(string) error) *machine {
+	m := &machine{world: w, name: name, site: streams.Site(len(w.machines)), main: main, downs: 1}
+	if m.ip = netip.AddrFrom4([4]byte{10, 0, 0, byte(m.site)}); m.site == 0 {
+		m.ip = netip.AddrFrom4([4]byte{10, 0, 1, 1})
+	}
+	w.machines = append(w.machines, m)
+	w.engine.Network.Route(m.ip.String(), m.site)
+	return m
+}
+
+func (w *World) lookup(name string) (netip.Addr, bool) {
+	for _, m := range w.machines {
+		if strings.EqualFold(m.name, name) {
+			return m.ip, true
+		}
+	}
+	return netip.Addr{}, false
+}
+
+// bootOf returns the boot of a process that has not been killed, or nil.
+func (w *World) bootOf(p *kernel.Process) *boot {
+	for _, m := range w.machines {
+		if m.current != nil && &m.current.process == p {
+			return m.current
+		}
+	}
+	return nil
+}
+
+// up removes one reason for the machine to be down, and boots it if that was the last.
+func (m *machine) up() {
+	kernel.Outside(func() {
+		w := m.world
+		if m.downs--; m.downs > 0 || !w.running() {
+			return
+		}
+		dir := filepath.Join("machines", m.name)
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			panic(fmt.Sprint("the simulation needs a temporary directory: ", err))
+		}
+		b := &boot{machine: m, began: time.Now(),
+			process: kernel.Process{Name: m.name, IP: m.ip, Host: w.engine.Network.NewHost(m.site, m.name)}}
+		b.context, b.cancel = context.WithCancel(w.engine.Context())
+		m.current = b
+		w.engine.Logf("%s boots at %v", m.name, m.ip)
+		b.spawn(func() {
+			err := m.main(dir)
+			if b.returned = true; err != nil && !b.stopping {
+				b.failed(err.Error())
+			}
+		})
+	})
+}
+
+// calmFailuresMax is the number of errors of a main function, after the faults, that fail the run.
+const calmFailuresMax = 3
+
+// failed restarts a machine whose main function has returned an error, as a supervisor would.
+func (b *boot) failed(reason string) {
+	kernel.Outside(func() {
+		w := b.world
+		w.engine.Logf("the main function of %s has returned: %s", b.name, reason)
+		if w.isCalm() {
+			b.calmFailures++
+		}
+		if b.calmFailures == calmFailuresMax || w.recovered {
+			w.engine.Fail(engine.NoCrash, fmt.Sprintf("after the faults, the main function of %s returns: %s", b.name, reason))
+		}
+		b.downs++
+		b.kill(false)
+		time.AfterFunc(time.Second, b.up)
+	})
+}
+
+// spawn runs the test's code on a goroutine of the process.
+func (b *boot) spawn(f func()) {
+	go func() {
+		defer kernel.Outside(b.world.checkTest) // f may call t.Fatal
+		b.process.Enter()
+		f()
+	}()
+}
+
+// call makes a call of Repeat or Eventually.
+func (b *boot) call(f func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(b.context, callTimeout)
+	defer cancel()
+	b.calls++
+	defer func() { b.calls-- }()
+	return f(ctx)
+}
+
+// stop begins the graceful shutdown, unless it has begun.
+func (b *boot) stop() {
+	if b.stopping {
+		return
+	}
+	b.stopping = true
+	b.world.engine.Logf("%s shuts down", b.name)
+	b.cancel()
+	b.spawn(func() {
+		for _, stop := range slices.Backward(b.stops) {
+			stop()
+		}
+		b.stopped = true
+	})
+}
+
+// kill ends the machine's process, if it has one. With vanish, its peers are not notified.
+func (m *machine) kill(vanish bool) {
+	kernel.Outside(func() {
+		if b := m.current; b != nil {
+			b.flush()
+			b.process.Host.Kill(vanish)
+			b.process.Kill()
+			m.current = nil
+		}
+	})
+}
+
+// exit implements kernel.Options.Exit.
+func (w *World) exit(p *kernel.Process, code int, crash string) {
+	b := w.bootOf(p)
+	if b == nil { // a fault has killed it meanwhile
+		return
+	}
+	switch b.flush(); {
+	case crash != "":
+		w.engine.Fail(engine.NoCrash, fmt.Sprintf("%s has crashed: %s", p.Name, crashText(crash)))
+	case b.stopping:
+		b.stopped, b.calls = true, 0
+	default:
+		w.engine.Fail(engine.NoCrash, fmt.Sprintf("%s has exited with code %d; the end of the timeline may say why", p.Name, code))
+	}
+}
+
+// output implements kernel.Options.Output.
+func (w *World) output(p *kernel.Process, text []byte) {
+	b := w.bootOf(p)
+	for line := range bytes.Lines(text) {
+		if b.unfinished = append(b.unfinished, line...); bytes.HasSuffix(line, []byte("\n")) {
+			b.flush()
+		}
+	}
+}
+
+func (b *boot) flush() {
+	if line := bytes.TrimRight(b.unfinished, "\r\n"); len(line) > 0 {
+		b.log(string(line))
+	}
+	b.unfinished = b.unfinished[:0]
+}
+
+func (m *machine) log(text string) { kernel.Outside(func() { m.world.engine.Log(m.name, text) }) }

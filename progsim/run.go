@@ -1,0 +1,124 @@
+package progsim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+)
+
+// seedVariable selects a single seed.
+const seedVariable = "SEAWORTHY_PROGRAM_SEED"
+
+// simulated holds the tests that have called Run.
+var simulated sync.Map
+
+// Run simulates seeds 1 to seeds, and fails the test at the first violation. In each run, setup adds the machines, the
+// workload and the checks. Faults begin when it returns, and last for 10 to about 50 simulated seconds. The environment
+// variable SEAWORTHY_PROGRAM_SEED selects one seed, and logs its whole timeline.
+//
+// Run builds the test's package again, against a patched copy of the Go runtime, and starts the test in a new process
+// for each seed. Code before Run therefore runs in each of those processes, and code after it in none. A test or
+// subtest can call Run once. Run skips the test if the Go release or the platform cannot be patched.
+func Run(t *testing.T, seeds int, setup func(w *World)) {
+	t.Helper()
+	if kernel.Exact && os.Getenv(engine.ScratchVariable) != "" {
+		p := new(program.Plan)
+		engine.Serve(p, func() engine.Result { return simulate(t, p, setup) })
+	}
+	if _, again := simulated.LoadOrStore(t, true); again || seeds < 1 || setup == nil {
+		t.Fatal("progsim.Run needs at least one seed, a setup function, and a test or subtest of its own")
+	}
+	o := campaign.Options{Base: 1, Seeds: uint64(seeds), FailuresMax: 1}
+	selected := os.Getenv(seedVariable)
+	if selected != "" {
+		seed, err := strconv.ParseUint(selected, 10, 64)
+		if err != nil {
+			t.Fatalf("%s=%q: want the number of a seed", seedVariable, selected)
+		}
+		o.Base, o.Seeds = seed, 1
+	}
+	test := program.Test{Package: ".", Name: t.Name()}
+	r, err := test.Build(t.Context(), t.TempDir(), buildTags()...)
+	if errors.Is(err, toolchain.ErrUnsupported) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	var shown sync.Map // from a seed to its *runner.Run
+	o.Execute = func(seed uint64) *campaign.Outcome {
+		run := r.Run(test.Draw(seed))
+		if seed%20 == 1 {
+			r.Repeat(run)
+		}
+		if run.Property != "" || selected != "" {
+			shown.Store(seed, run)
+		}
+		return run.Outcome()
+	}
+	o.Each = func(out *campaign.Outcome) {
+		if run, ok := shown.Load(out.Seed); ok {
+			report(t, test, run.(*runner.Run), selected != "")
+		}
+	}
+	s, err := campaign.Run(context.Background(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%d seeds, %d calls, of which %d succeeded; trace hash %016x", s.Seeds, s.Operations, s.Acknowledged, s.TraceHash())
+	if n := s.Reached[runner.Unchecked]; n > 0 {
+		t.Logf("in %d seeds, a history was too hard to check; use more objects, or ErrRefused where it applies", n)
+	}
+}
+
+// buildTags returns the flag for the build tags of this program, if it has any.
+func buildTags() []string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "-tags" {
+				return []string{"-tags", s.Value}
+			}
+		}
+	}
+	return nil
+}
+
+// shownLines is how much of the evidence and of the timeline a failure shows, unless its seed was selected.
+const shownLines = 40
+
+func report(t *testing.T, test program.Test, run *runner.Run, whole bool) {
+	detail, timeline := strings.SplitAfter(run.Detail, "\n"), strings.SplitAfter(string(run.Timeline), "\n")
+	if !whole {
+		if timeline = timeline[max(0, len(timeline)-shownLines):]; len(detail) > shownLines {
+			detail = append(detail[:shownLines], fmt.Sprintf("(%d more lines)", len(detail)-shownLines))
+		}
+	}
+	fmt.Fprintf(t.Output(), "the timeline ends with:\n%s", strings.Join(timeline, ""))
+	if run.Property == "" {
+		return
+	}
+	seed, _ := run.Plan.Schedule()
+	fmt.Fprintf(t.Output(), `
+seed %d violates %s: %s
+%s
+
+to repeat it with the whole timeline, or to save it for shrinking:
+  %s=%d go test %s -run %s
+  %s
+`, seed, run.Property, run.Plan.Meaning(run.Property), strings.TrimSpace(strings.Join(detail, "")),
+		seedVariable, seed, cmdline.Quote(test.Package), cmdline.Quote(test.Pattern()), test.RunCommand(seed))
+	t.Fail()
+}

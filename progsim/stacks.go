@@ -1,0 +1,113 @@
+package progsim
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/core/digest"
+)
+
+// A place identifies a call stack within one run.
+type place uint64
+
+func here() place {
+	var pcs [32]uintptr
+	var hash uint64
+	for _, pc := range pcs[:runtime.Callers(2, pcs[:])] {
+		hash = digest.Word(hash, uint64(pc))
+	}
+	return place(hash | 1<<63) // never a heap address, for which the patched runtime has only one hash
+}
+
+// plumbing matches the functions of the simulation, and the standard ones through which a program reaches it.
+var plumbing = regexp.MustCompile(`^((runtime|runtime/debug|sync|time|context|os|io|bufio|net|internal/.*)\.|` +
+	`github\.com/seaworthy-raft/seaworthy/(progsim\.|internal/verify/(kernel|streams|engine)\.))`)
+
+// caller names the innermost function of the program on the current stack.
+func caller() string {
+	var pcs [48]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs[:])])
+	for {
+		f, more := frames.Next()
+		if !plumbing.MatchString(f.Function) {
+			return fmt.Sprintf("%s at %s:%d", path.Base(f.Function), path.Base(f.File), f.Line)
+		} else if !more {
+			return "the simulation's own code"
+		}
+	}
+}
+
+var (
+	stackState = regexp.MustCompile(`^goroutine [^\[]*\[([^,(\]]*)`)
+	stackFrame = regexp.MustCompile(`(?m)^(created by \S+|\S+?)(?:\([^()]*\)| in goroutine \d+)?\n\t(.*:\d+)`)
+)
+
+// frames returns the program's part of a stack from runtime.Stack, without the addresses that differ between runs.
+func frames(stack string) string {
+	var b strings.Builder
+	for _, m := range stackFrame.FindAllStringSubmatch(stack, -1) {
+		name, created := strings.CutPrefix(m[1], "created by ")
+		if plumbing.MatchString(name) || name == "panic" {
+			continue
+		} else if name = path.Base(name); created {
+			name = "created by " + name
+		}
+		fmt.Fprintf(&b, "    %s at %s\n", name, path.Base(m[2]))
+	}
+	return b.String()
+}
+
+// crashText shortens the stack of a panic.
+func crashText(crash string) string {
+	if i := strings.LastIndex(crash, "\n\ngoroutine "); i >= 0 {
+		return crash[:i] + "\n" + frames(crash[i:])
+	}
+	return crash
+}
+
+// stacks describes the goroutines of machines, each distinct stack once. Those that wait for a mutex come first, and
+// then the calls of Repeat and Eventually.
+func (w *World) stacks(machines ...*machine) string {
+	type group struct {
+		state, frames string
+		rank, count   int
+		on            []*machine
+	}
+	var groups []*group
+	for _, m := range machines {
+		if m.current == nil {
+			continue
+		}
+		for _, goroutine := range m.current.process.Stacks() {
+			g := &group{state: "running", frames: frames(goroutine.Stack), rank: 2}
+			if state := stackState.FindStringSubmatch(goroutine.Stack); state != nil {
+				g.state = strings.TrimSpace(state[1])
+			}
+			if goroutine.MutexWait > 0 {
+				g.rank = 0
+			} else if strings.Contains(goroutine.Stack, "progsim.(*boot).call(") {
+				g.rank = 1
+			}
+			if i := slices.IndexFunc(groups, func(o *group) bool { return o.state == g.state && o.frames == g.frames }); i >= 0 {
+				g = groups[i]
+			} else if g.frames != "" {
+				groups = append(groups, g)
+			}
+			if g.count++; !slices.Contains(g.on, m) {
+				g.on = append(g.on, m)
+			}
+		}
+	}
+	// A stack that few machines have is more likely to be the unusual one.
+	slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Or(a.rank-b.rank, len(a.on)-len(b.on)) })
+	var b strings.Builder
+	for _, g := range groups {
+		fmt.Fprintf(&b, "%d in %s on %s:\n%s", g.count, g.state, names(g.on), g.frames)
+	}
+	return b.String()
+}

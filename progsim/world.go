@@ -1,0 +1,251 @@
+package progsim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/linearizability"
+)
+
+// World is one run. Its methods can be called in setup, and on any goroutine that a machine or setup has started.
+//
+// Repeat, Eventually and OnShutdown apply to the caller's machine, until that is killed or restarts. setup runs on the
+// machine "client", which is never killed, frozen or partitioned.
+//
+// Goroutines switch only where they block, lock a mutex or use a channel. Variables that the test shares between
+// machines, such as a map of the commands applied, therefore need no mutex.
+type World struct {
+	// For that reason, these fields need no lock either, provided that they change within kernel.Outside.
+	engine   *engine.World
+	t        *testing.T
+	plan     *program.Plan
+	machines []*machine // by site; the client is the first
+	without  []engine.Kind
+	objects  []*subject
+	requests engine.Requests
+
+	// calm is closed when the faults have ended.
+	calm      chan struct{}
+	recovered bool
+	// pauses and syncs count the visits to each place in the code.
+	pauses, syncs map[place]int
+	allSyncs      int
+}
+
+// A subject is an object of Call, with its history.
+type subject struct {
+	name    string
+	model   linearizability.Model
+	history linearizability.History
+}
+
+// simulate executes a plan in a worker process.
+func simulate(t *testing.T, p *program.Plan, setup func(*World)) engine.Result {
+	if t.Name() != p.Name {
+		return engine.Result{Property: engine.ValidTest, Detail: "name the subtest that calls progsim.Run, such as " + t.Name()}
+	}
+	w := &World{t: t, plan: p, pauses: map[place]int{}, syncs: map[place]int{}}
+	c := engine.Config{Seed: p.Seed, Timeline: os.Stdout,
+		Kernel:  kernel.Options{Lookup: w.lookup, Pause: w.pause, Moment: w.moment, Output: w.output, Exit: w.exit},
+		Network: streams.Options{Delay: p.Latency, BufferBytes: 256 << 10, Tap: w.tap}}
+	return engine.Run(t, c, func(e *engine.World) engine.Requests {
+		w.engine, w.calm = e, make(chan struct{})
+		if w.setUp(setup) && w.injectFaults() && w.awaitRecovery() && w.shutDown() {
+			w.checkHistories()
+		}
+		w.checkTest()
+		e.End()
+		return w.requests
+	})
+}
+
+// setUp runs setup on the client, and reports whether the run continues.
+func (w *World) setUp(setup func(*World)) bool {
+	done := false
+	w.add("client", func(string) error {
+		setup(w)
+		done = true
+		return nil
+	}).up()
+	if !w.await(func() bool { return done }) {
+		w.engine.Fail(engine.NoDeadlock, fmt.Sprintf("setup has not returned within %v\n%s", patience, w.stacks(w.machines...)))
+	} else if len(w.machines) == 1 {
+		w.misuse("setup must add a machine")
+	}
+	return w.running()
+}
+
+func (w *World) running() bool { return w.engine.Context().Err() == nil }
+
+func (w *World) misuse(format string, args ...any) {
+	w.Failf(string(engine.ValidTest), format, args...)
+}
+
+var hostName = regexp.MustCompile(`^[a-z][a-z0-9.-]{0,62}$`)
+
+const machinesMax = 250
+
+// Machine adds a machine. Its host name resolves to 10.0.0.N, where N counts the calls from 1. The machine boots within
+// 100 simulated milliseconds, and again after each kill. Every boot calls main with the machine's directory, whose files
+// survive kills. main may block or return nil, and the goroutines that it has started keep running.
+//
+// If main returns an error, the machine restarts a second later, and the run fails if that continues after the faults.
+// A panic or os.Exit fails it at once. What the machine writes to os.Stdout and os.Stderr goes to the timeline.
+func (w *World) Machine(name string, main func(dir string) error) {
+	kernel.Outside(func() {
+		switch _, taken := w.lookup(name); {
+		case !hostName.MatchString(name) || name == "localhost" || main == nil:
+			w.misuse("Machine(%q) needs a main function, and a host name in lower case, such as node1", name)
+		case taken:
+			w.misuse("there already is a machine %q", name)
+		case len(w.machines) > machinesMax:
+			w.misuse("there can be at most %d machines", machinesMax)
+		default:
+			time.AfterFunc(w.below(100*time.Millisecond)+1, w.add(name, main).up)
+		}
+	})
+}
+
+// callTimeout is the timeout of the contexts that Repeat and Eventually pass.
+const callTimeout = 5 * time.Second
+
+// Repeat calls f until the faults have ended, one call at a time, after random pauses with the given mean. ctx has a
+// timeout of 5 seconds. Errors are expected; they are counted, and logged when they change. The run fails if a call has
+// not returned 2 minutes after the faults.
+func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
+	w.onCaller("Repeat", f != nil, func(b *boot) {
+		if pause < time.Microsecond || pause > time.Hour {
+			w.misuse("the pause of Repeat must be from 1 µs to 1 h, and is %v", pause)
+			return
+		}
+		r, logged := w.engine.NewRandom(), ""
+		b.spawn(func() {
+			for engine.Sleep(b.context, time.Duration(r.Int64N(int64(2*pause)))) && !w.isCalm() {
+				w.requests.Operations++
+				if err := b.call(f); err == nil {
+					w.requests.Acknowledged++
+					logged = ""
+				} else if text := err.Error(); text != logged {
+					logged = text
+					b.log("a call of Repeat has failed: " + text)
+				}
+			}
+		})
+	})
+}
+
+// Eventually adds a check of recovery. After the faults, all checks are called repeatedly, until the latest call of each
+// has returned nil. ctx has a timeout of 5 seconds. The run fails if that takes more than 2 minutes.
+func (w *World) Eventually(what string, check func(ctx context.Context) error) {
+	w.onCaller("Eventually", check != nil, func(b *boot) {
+		c := &recovery{what: what, err: errNoResult}
+		b.checks = append(b.checks, c)
+		b.checksMax = max(b.checksMax, len(b.checks))
+		b.spawn(func() {
+			select {
+			case <-w.calm:
+			case <-b.context.Done():
+			}
+			for engine.Sleep(b.context, 200*time.Millisecond) && !w.recovered {
+				c.err = b.call(check)
+			}
+		})
+	})
+}
+
+// OnShutdown adds a step to the graceful shutdown of the caller's machine. The steps run in reverse order, at some
+// restarts and at the end of the run. The run fails if any goroutine of the machine remains 2 minutes after that last
+// shutdown. Once a shutdown has begun, main may return an error.
+func (w *World) OnShutdown(stop func()) {
+	w.onCaller("OnShutdown", stop != nil, func(b *boot) { b.stops = append(b.stops, stop) })
+}
+
+// ErrRefused marks an error of a call that has certainly had no effect; see [World.Call].
+var ErrRefused = errors.New("the call had no effect")
+
+// Call records an operation on an object, such as a key, and returns the error of send. At the end of the run, each
+// object's history must be linearizable against the model of its first call.
+//
+// An error means that the operation may still take effect, unless it matches ErrRefused. Each such operation can double
+// the cost of the check, so a failed read should return ErrRefused too. Histories that are too hard to check are counted.
+func (w *World) Call(object string, model linearizability.Model, input []byte, send func() (output []byte, err error)) error {
+	var h *linearizability.History
+	var id linearizability.OpID
+	w.onCaller("Call", model != nil && send != nil, func(b *boot) {
+		i := slices.IndexFunc(w.objects, func(o *subject) bool { return o.name == object })
+		if i < 0 {
+			i, w.objects = len(w.objects), append(w.objects, &subject{name: object, model: model})
+		}
+		h = &w.objects[i].history
+		id = h.Call(int(b.site), uint64(w.engine.Now()), input)
+		w.requests.Unknown++
+	})
+	if h == nil {
+		return ErrRefused
+	}
+	output, err := send()
+	refused := errors.Is(err, ErrRefused)
+	kernel.Outside(func() {
+		switch now := uint64(w.engine.Now()); {
+		case err == nil:
+			h.Return(id, now, append([]byte{}, output...))
+		case refused:
+			h.Refuse(id, now)
+		default:
+			h.GiveUp(id, now)
+			return
+		}
+		w.requests.Unknown--
+	})
+	return err
+}
+
+// Failf reports a violation of a property that the test names, such as "Agreement", and ends the run. It returns, and
+// only the first violation counts. Hunts group and shrink failures by their property.
+func (w *World) Failf(property, format string, args ...any) {
+	detail := fmt.Sprintf(format, args...)
+	if !propertyName.MatchString(property) {
+		property, detail = string(engine.ValidTest), fmt.Sprintf("Failf needs the name of a property first, and has %q", property)
+	}
+	kernel.Outside(func() { w.engine.Fail(engine.Property(property), detail) })
+}
+
+var propertyName = regexp.MustCompile(`^[^%\pC]+$`)
+
+// Without turns kinds of fault off, for a program that is not meant to survive them. Call it in setup. The kinds are
+// partition, delay, stall, reset, kill, restart, freeze, pause and slow-disk.
+func (w *World) Without(faults ...string) {
+	for _, name := range faults {
+		if err := program.CheckFault(engine.Kind(name)); err != nil {
+			w.misuse("Without: %v", err)
+		}
+		w.without = append(w.without, engine.Kind(name))
+	}
+}
+
+// onCaller calls f outside the caller's machine, with that machine's current boot.
+func (w *World) onCaller(method string, valid bool, f func(*boot)) {
+	p := kernel.Current()
+	kernel.Outside(func() {
+		if b := w.bootOf(p); p == nil || !valid {
+			w.misuse("%s must be called in setup or on a machine, and without nil arguments", method)
+		} else if b != nil {
+			f(b)
+		}
+	})
+}
+
+// below returns a random duration that is less than d, or zero.
+func (w *World) below(d time.Duration) time.Duration {
+	return time.Duration(w.engine.IntN(max(int(d), 1)))
+}
