@@ -7,15 +7,18 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"net/http"
 	"os"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -57,6 +60,44 @@ var (
 // A program needs nothing but its service.
 func Example() {
 	Service.Main()
+}
+
+// This example runs a cluster of one replica inside another program, and calls it.
+func ExampleService_Run() {
+	dir, err := os.MkdirTemp("", "bank")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	peers, clients := unusedAddress(), unusedAddress()
+	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() {
+		Service.Run(ctx, []string{"start", "--id", "1", "--dir", dir, "--member", "1=" + peers + "," + clients}, io.Discard, io.Discard)
+	})
+
+	c, err := service.NewClient(client.Config{Addresses: []string{clients}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	fmt.Println(Pay.Call(ctx, c, Payment{From: "mint", To: "ada", Amount: 5}))
+	fmt.Println(Pay.Call(ctx, c, Payment{From: "ada", To: "bob", Amount: 7}))
+	fmt.Println(Balance.Call(ctx, c, "ada"))
+	// Output:
+	// 999995 <nil>
+	// 0 insufficient funds: ada has 5
+	// 5 <nil>
+}
+
+func unusedAddress() string {
+	address, err := loopback.Free()
+	if err != nil {
+		log.Fatal(err)
+	}
+	return address
 }
 
 func ExampleOp_Call() {

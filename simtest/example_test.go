@@ -1,6 +1,7 @@
 package simtest_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/simtest"
@@ -21,4 +22,11 @@ func ExampleFuzzSchedule() {
 		simtest.FuzzSchedule(f, simtest.Config{})
 	}
 	// Output:
+}
+
+// Format follows pointers and sorts maps, so equal states give equal replies at every replica.
+func ExampleFormat() {
+	type ship struct{ Crew int }
+	fmt.Printf("%s\n", simtest.Format(map[string]*ship{"Gjoa": {7}, "Fram": {13}}))
+	// Output: {"Fram": {Crew: 13}, "Gjoa": {Crew: 7}}
 }
