@@ -1,24 +1,36 @@
-# make check never modifies files; make fix does. .ci/run runs the targets in this file.
+# make check never modifies files that git tracks; make fix does. .ci/run and the workflows in .github run the targets in
+# this file.
 
 GO ?= go
-# Pinned, so that a new release does not turn an old commit red.
-STATICCHECK = honnef.co/go/tools/cmd/staticcheck@v0.8.2
+# The tools are pinned, so that a new release does not turn an old commit red.
+STATICCHECK_VERSION = v0.8.2
+STATICCHECK = $(CURDIR)/.cache/staticcheck-$(STATICCHECK_VERSION)/staticcheck
+GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.10.0
+ACTIONLINT  = github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+LINT = $(GO) vet ./... && "$(STATICCHECK)" ./...
 
 SEEDS    ?= 20000
 BASE     ?= 1
 FUZZTIME ?= 30s
+PACKAGES ?= ./...
 
-.PHONY: adapter sqlite modules states all check fix test race fuzz nemesis kills hunt server-coverage bench profile speed peers clusters groups performance clients clients-libraries damage damage-page syncs bugs ablation stopping situations arch scale openapi wine
+.PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples campaign vuln actionlint \
+	release tags fuzz nemesis kills hunt server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
+	situations bench profile speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
+	damage-page syncs
 
 all: check test
 
+staticcheck:
+	@[ -x "$(STATICCHECK)" ] || \
+		GOBIN="$$(dirname "$(STATICCHECK)")" $(GO) install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
+
 # The quick checks: format, vet, staticcheck, the import table and the determinism
 # rules, the released API (testdata/api), and every patch of the bug bank.
-check:
+check: staticcheck
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then \
 		echo "not formatted (make fix):"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) run $(STATICCHECK) ./...
+	$(LINT)
 	$(GO) test .
 	$(GO) run ./internal/cmd/apicheck
 	$(GO) run ./cmd/bugbank check
@@ -26,29 +38,73 @@ check:
 fix:
 	gofmt -w .
 	$(GO) mod tidy
-	cd adapter && $(GO) mod tidy
+	cd adapter && $(GO) mod tidy && $(GO) mod tidy -modfile=today.mod
 
 test:
-	$(GO) test ./...
+	$(GO) test $(PACKAGES)
 
-# The adapters for other Raft libraries are a separate module, which ./... does not include.
-adapter:
-	cd adapter && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./... && $(GO) test ./...
+# Example: make race PACKAGES='./server/... ./client'
+race:
+	$(GO) test -race -short -timeout 60m $(PACKAGES)
+
+# Test, with the newer Go release, what depends on encoding/json or on the patched runtime, and that replicas of both
+# releases agree on replies, digests and snapshots.
+NEWER_GO = GOTOOLCHAIN=go1.27.3 $(GO)
+newer-go:
+	@if ! $(NEWER_GO) version; then echo "that release cannot be fetched; the tests with it are skipped"; exit; fi; set -ex; \
+	$(NEWER_GO) test ./internal/strictjson ./service/internal/stablejson ./service/internal/machine ./sim/scenario \
+		./linearizability/recorded; \
+	$(NEWER_GO) test -run 'Golden|Format|Ambiguous|StoreAgrees' ./kv ./service ./internal/verify/compat; \
+	$(NEWER_GO) test -run 'TestPatched|TestRegisters' ./internal/verify/kernel ./progsim; \
+	$(NEWER_GO) run ./cmd/simrun server hunt --seeds 10 --twice --shrink 0
+
+# The adapters are a separate module, which ./... does not include. Test them with the oldest versions of the other Raft
+# libraries (go.mod) and with today's (today.mod). The last command also tests that users can install all modules.
+# Unlike ./..., the pattern work includes the directories that go.mod ignores.
+adapter: staticcheck
+	cd adapter && $(GO) mod tidy -diff && $(GO) test ./hashicorp/...
+	cd adapter && export GOFLAGS="$$GOFLAGS -modfile=today.mod" && $(GO) vet work && "$(STATICCHECK)" work && $(GO) test work
 
 # The SQLite example is a separate module, and needs a C compiler.
-sqlite:
-	cd examples/sqlite && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./... && $(GO) test ./...
+sqlite: staticcheck
+	cd examples/sqlite && $(LINT) && $(GO) test ./...
 
-# Check the remaining modules: the benchmarks, and the validation of the Kubernetes manifests.
-modules:
-	@set -e; for file in $$(find bench deploy -name go.mod -not -path '*/node_modules/*' | sort); do \
-		echo "$${file%/*}"; (cd "$${file%/*}" && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...); \
-	done
-	cd bench/etcd && $(GO) vet -modfile=v37.mod -tags=v37 .
+# Run vet and staticcheck on every module that has no target of its own.
+MODULES = $(filter-out . ./adapter ./examples/sqlite ./kvserver/openapitest, $(patsubst %/go.mod,%,$(sort \
+	$(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print))))
+modules: staticcheck
+	@set -e; for dir in $(MODULES); do echo "$$dir"; (cd "$$dir" && $(LINT)); done
+	cd bench/etcd && export GOFLAGS="$$GOFLAGS -modfile=v37.mod -tags=v37" && $(LINT)
 
-# The simulator is single-threaded, so the race detector matters only for campaign and the code around it.
-race:
-	$(GO) test -race -short -timeout 40m ./...
+# Simulate unchanged programs on other Raft libraries. Example: make progsim-examples PEERS='dragonboat etcd'
+PEERS ?= $(notdir $(wildcard examples/peers/hashicorp))
+progsim-examples:
+	@set -e; for peer in $(PEERS); do $(GO) test -C examples/peers/$$peer ./...; done
+
+# A short run of each tool: the two simulators, the model checker, and faults on real processes, the second time with
+# rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.
+campaign:
+	$(GO) run ./cmd/simrun hunt --seeds 500
+	$(GO) run ./cmd/simrun server hunt --seeds 90
+	$(GO) run ./cmd/simrun server hunt --seeds 10 --base 91 --twice
+	$(GO) run ./cmd/simrun explore
+	$(GO) run ./cmd/nemesis --for 1m --quiet
+	$(GO) run ./cmd/nemesis --for 1m --engine bbolt --other 3456f39 --quiet
+
+# Look for known vulnerabilities in the code that the library and the programs call. It needs the network.
+vuln:
+	$(GO) run $(GOVULNCHECK) ./...
+
+actionlint:
+	$(GO) run $(ACTIONLINT) .github/workflows/*.yml deploy/github/hunt.yml
+
+# make release VERSION=v0.3.0; see docs/releases.md.
+release:
+	.ci/release $(VERSION)
+
+# Create the tags of earlier releases in a clone that lacks them.
+tags:
+	.ci/tag
 
 # Run each fuzz target for FUZZTIME.
 fuzz:
@@ -70,6 +126,10 @@ kills:
 # make hunt SEEDS=2000 BASE=1000000
 hunt:
 	$(GO) run ./cmd/simrun hunt --seeds $(SEEDS) --base $(BASE)
+
+server-hunt: SEEDS = 2000
+server-hunt:
+	$(GO) run ./cmd/simrun server hunt --seeds $(SEEDS) --base $(BASE)
 
 # Hunt in the whole server, and print the functions that are never called and the share of statements executed. Each
 # directory in COVERED counts together with its internal packages. To see lines: go tool cover -html .cache/server.cover
@@ -98,18 +158,18 @@ arch:
 	hash() { "$$@" hunt --seeds 20 --out "$$dir" --json | tail -n 1 | grep -o '"trace_hash":"[0-9a-f]*"'; }; \
 	$(GO) build -o $$dir/native ./cmd/simrun; \
 	GOARCH=386 $(GO) build -o $$dir/386 ./cmd/simrun; \
-	GOARCH=arm64 $(GO) build -o $$dir/arm64 ./cmd/simrun; \
 	want=$$(hash $$dir/native); echo "native      $$want"; \
 	same() { name=$$1; shift; got=$$(hash "$$@"); echo "$$name $$got"; [ "$$got" = "$$want" ]; }; \
 	same "one worker " env GOMAXPROCS=1 $$dir/native; \
 	if $$dir/386 --help > /dev/null 2>&1; then same "386        " $$dir/386; \
 	else echo "386         skipped: this kernel runs no 32-bit programs"; fi; \
-	if command -v qemu-aarch64-static > /dev/null; then same "arm64      " qemu-aarch64-static $$dir/arm64; \
+	if command -v qemu-aarch64-static > /dev/null; then \
+		GOARCH=arm64 $(GO) build -o $$dir/arm64 ./cmd/simrun; same "arm64      " qemu-aarch64-static $$dir/arm64; \
 	else echo "arm64       skipped: no qemu-aarch64-static (package qemu-user-static)"; fi
 
 # Generate a client from kvserver/openapi.yaml, and use every operation against kvd (in a separate module).
-openapi:
-	cd kvserver/openapitest && $(GO) generate . && $(GO) vet . && $(GO) run $(STATICCHECK) . && $(GO) test -count 1 .
+openapi: staticcheck
+	cd kvserver/openapitest && $(GO) generate . && $(LINT) && $(GO) test -count 1 .
 
 # Test the Windows build under Wine. .ci/wine lists the packages that it needs.
 wine:
@@ -134,7 +194,7 @@ CPU ?= 20s
 # With profile-guided optimization, building a bug takes longer than finding it.
 BUGBANK = GOFLAGS=-pgo=off $(GO) run ./cmd/bugbank
 
-# Hunt each bug from twenty first seeds, with and without a focus, and write the table. Takes 113 minutes on two cores.
+# Hunt each bug from twenty first seeds, with and without a focus, and write the table.
 bugs:
 	@mkdir -p .cache
 	$(BUGBANK) hunt $(ROWS) --both --json --bases $$(seq -f %.0f 1 100000 1900001 | paste -s -d, -) --cpu $(CPU) > .cache/bugs.jsonl
@@ -142,9 +202,9 @@ bugs:
 	$(BUGBANK) table .cache/bugs.jsonl --shrunk .cache/small.jsonl > docs/results/bugs.md
 	$(BUGBANK) table .cache/bugs.jsonl --known > .cache/known.txt && mv .cache/known.txt campaign
 
-# Show which bugs a hunt misses without each kind of fault. Takes 49 minutes of CPU time.
+# Show which bugs a hunt misses without each kind of fault.
 ablation:
-	$(BUGBANK) ablate $(ROWS) --cpu 3s > docs/results/ablation.md
+	$(BUGBANK) ablate $(ROWS) --cpu 3s
 
 # Show how coverage grows with the length of a hunt. Rewrites the code block in docs/results/stopping.md.
 STOPS ?= 1 10 100 800

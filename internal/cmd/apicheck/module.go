@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,7 +51,11 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 func loadModule(ctx context.Context, root string, nested ...string) (*module, error) {
 	var listing []gocmd.Package
 	for _, dir := range append([]string{"."}, nested...) {
-		listed, err := gocmd.List(ctx, filepath.Join(root, dir), []string{"GOOS=linux", "GOARCH=amd64"}, "-buildvcs=false", "./...")
+		dir, args := filepath.Join(root, dir), []string{"-buildvcs=false", "./..."}
+		if _, err := os.Stat(filepath.Join(dir, "today.mod")); err == nil { // The adapter's go.mod ignores some packages.
+			args = []string{"-buildvcs=false", "-modfile=today.mod", "work"}
+		}
+		listed, err := gocmd.List(ctx, dir, []string{"GOOS=linux", "GOARCH=amd64"}, args...)
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package fsmtest_test
+package planted
 
 import (
 	"encoding/json"
