@@ -22,3 +22,14 @@ func (s hosted) View() hosting.View {
 }
 
 func (s hosted) HasMet(id core.ReplicaID) bool { return s.dir.Identity().Met[id] != "" }
+
+// reportRefusal tells the host, if there is one, of a peer's hello that suggests that this replica is obsolete.
+func (s *Server) reportRefusal(theirs *transport.Hello) {
+	switch {
+	case s.seat == nil || theirs.Kind != transport.Refuse:
+	case theirs.Reason == transport.RefusedRemoved:
+		s.seat.Retired.Store(true)
+	case theirs.Reason == transport.RefusedCluster:
+		s.seat.Doubted.Store(true)
+	}
+}

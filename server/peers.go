@@ -56,6 +56,7 @@ func (s peerHandler) Standing(peer core.ReplicaID, b *transport.Build) (outdated
 func (s peerHandler) Report(e transport.Event) {
 	switch e.Kind {
 	case transport.Heard:
+		s.reportRefusal(e.Handshake.Hello)
 		if theirs, err := intro.Of(e.Handshake); err == nil { // otherwise Admit fails
 			s.checkOwnLife(e.Handshake.Hello, theirs, e.Handshake.Conn, e.Handshake.Expected)
 		}

@@ -38,7 +38,7 @@ const (
 	requestList   requestKind = "list"   // describe Groups, or all replicas if that is empty
 	requestCheck  requestKind = "check"  // describe Group, and fail if a replica of it cannot be created
 	requestCreate requestKind = "create" // create replica ID of Group
-	requestRemove requestKind = "remove" // Group was removed
+	requestRemove requestKind = "remove" // Group was removed; describe what is left of it
 	requestRetire requestKind = "retire" // Committed is a configuration of Group
 	requestMove   requestKind = "move"   // take the next step of moving Group's replica From To
 )
@@ -51,6 +51,8 @@ type request struct {
 	ID        core.ReplicaID     `json:"id,omitempty"`
 	Founding  []core.Member      `json:"founding,omitempty"`
 	Hosts     []string           `json:"hosts,omitempty"`
+	Voters    voters             `json:"voters,omitzero"`
+	Adopted   bool               `json:"adopted,omitempty"`
 	Committed core.Configuration `json:"committed,omitzero"`
 	From      string             `json:"from,omitempty"`
 	To        string             `json:"to,omitempty"`
@@ -73,6 +75,11 @@ type description struct {
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
 	Failed  bool           `json:"failed,omitempty"`
+	Adopted bool           `json:"adopted,omitempty"`
+	// Removed lists the groups of this name that were removed, including this one if it was.
+	Removed []core.ClusterID `json:"removed,omitempty"`
+	// Voters is left out of a list of all groups.
+	Voters voters `json:"voters,omitzero"`
 	// Hosts is that of the record, unless Committed has members.
 	Hosts []string `json:"hosts,omitempty"`
 	// The rest is set only while the replica runs.
@@ -179,12 +186,15 @@ func (h *Host) execute(ctx context.Context, r *request) (a answer, err error) {
 		}
 	case requestCreate:
 		err = h.exclusively(ctx, r.Group, func(g group) error {
-			return h.create(g, record{State: stateNew, Cluster: r.Cluster, ID: r.ID, Founding: r.Founding, Hosts: r.Hosts})
+			return h.create(g, record{State: stateNew, Cluster: r.Cluster, ID: r.ID, Founding: r.Founding, Hosts: r.Hosts,
+				Voters: r.Voters, Adopted: r.Adopted})
 		})
 	case requestRemove:
-		err = h.remove(ctx, r.Group, r.Cluster, r.Hosts)
+		err = h.remove(ctx, r)
+		g := h.group(r.Group)
+		a.Groups = []description{g.describeWithVoters()}
 	case requestRetire:
-		err = h.retire(ctx, r.Group, r.Cluster, &r.Committed)
+		err = h.exclusively(ctx, r.Group, func(g group) error { return h.retire(g, r.Cluster, &r.Committed) })
 	case requestMove:
 		err = h.advanceMove(ctx, r)
 	default:
@@ -199,7 +209,7 @@ func (h *Host) checkRequest(r *request) error {
 	if r.Cluster == 0 || r.Kind == requestCreate && r.ID == 0 || len(r.Hosts) > surveyMax {
 		err = errors.Join(err, fmt.Errorf("%w: it lacks a cluster or an ID, or lists too many hosts", ErrInvalid))
 	}
-	for _, host := range r.Hosts {
+	for _, host := range slices.Concat(r.Hosts, r.Voters.hosts()) {
 		err = errors.Join(err, checkAddress(host, false))
 	}
 	if err != nil || len(r.Founding) == 0 {
@@ -236,7 +246,8 @@ func (h *Host) checkFounders(founders []core.Member) error {
 }
 
 func (g *group) describe() description {
-	d := description{Name: g.name, State: g.State, Cluster: g.Cluster, ID: g.ID, Failed: g.failure() != nil, Runs: g.runs()}
+	d := description{Name: g.name, State: g.State, Cluster: g.Cluster, ID: g.ID, Failed: g.failure() != nil, Runs: g.runs(),
+		Adopted: g.Adopted, Removed: g.removedClusters()}
 	if d.Runs {
 		v := g.run.seat.Replica.View()
 		d.Leader, d.Term, d.Committed = v.Leader, v.Term, *v.Committed
@@ -247,9 +258,15 @@ func (g *group) describe() description {
 	return d
 }
 
+func (g *group) describeWithVoters() description {
+	d := g.describe()
+	d.Voters = g.voters()
+	return d
+}
+
 // hosts returns the addresses of a group's members, as far as this host knows them.
 func (g *group) hosts() []string {
-	if g.runs() {
+	if g.run != nil && !g.isTombstone() {
 		if v := g.run.seat.Replica.View(); len(v.Latest.Members) > 0 {
 			return union(addresses(v.Latest), addresses(v.Committed))
 		}
@@ -263,7 +280,9 @@ func (h *Host) list(names []string) (groups []description, hosts []string) {
 	known := map[string]bool{}
 	for _, g := range h.all() {
 		_, named := slices.BinarySearch(names, g.name)
-		if named || len(names) == 0 && g.hasReplica() {
+		if named {
+			groups = append(groups, g.describeWithVoters())
+		} else if len(names) == 0 && g.hasReplica() {
 			groups = append(groups, g.describe())
 		}
 		if named || g.hasReplica() {
@@ -307,11 +326,40 @@ func (h *Host) callAll(ctx context.Context, hosts []string, request func(i int) 
 		})
 	}
 	calls.Wait()
+	h.noteContacts(replies)
 	return replies
 }
 
-// survey asks this host, the given ones, and all that those know of, about the named groups or about all.
+// noteContacts remembers the other hosts that have answered. It forgets one that has not, unless all are silent.
+func (h *Host) noteContacts(replies []reply) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var answered, silent []string
+	for _, r := range replies {
+		if r.Address == "" {
+			silent = append(silent, r.host)
+		} else if r.host != peerOf(h.config.Address) {
+			answered = append(answered, r.host)
+		}
+	}
+	if len(answered) > 0 {
+		h.contacts = slices.DeleteFunc(union(h.contacts, answered), func(host string) bool { return slices.Contains(silent, host) })
+	}
+}
+
+// anyGroup reports whether a description in the replies satisfies f.
+func anyGroup(replies []reply, f func(description) bool) bool {
+	return slices.ContainsFunc(replies, func(r reply) bool { return slices.ContainsFunc(r.Groups, f) })
+}
+
+// survey asks this host, the given ones, and all that those know of, about the named groups or about all. A host
+// without replicas knows no members, and asks its contacts instead.
 func (h *Host) survey(ctx context.Context, names, hosts []string) (replies []reply) {
+	h.mu.RLock()
+	if h.replicas == 0 {
+		hosts = slices.Concat(hosts, h.contacts)
+	}
+	h.mu.RUnlock()
 	asked := map[string]bool{}
 	for hosts = append([]string{h.config.Address}, hosts...); ctx.Err() == nil; {
 		var next []string

@@ -45,10 +45,15 @@ type record struct {
 	// Cluster and ID are the replica's. After it has left, no ID up to that one may run here again.
 	Cluster core.ClusterID `json:"cluster"`
 	ID      core.ReplicaID `json:"id"`
-	// Founding is server.Config.Founding, in stateNew.
+	// Founding is server.Config.Founding, until the replica has started.
 	Founding []core.Member `json:"founding,omitempty"`
-	// Hosts are the addresses of the members when the replica was created, stopped or deleted.
-	Hosts []string `json:"hosts,omitempty"`
+	// Hosts are the addresses of the members, and Voters tells which of them vote. Both lag behind a running replica.
+	Hosts  []string `json:"hosts,omitempty"`
+	Voters voters   `json:"voters,omitzero"`
+	// Adopted is set if the group began with a backup or a data directory, and not with Create.
+	Adopted bool `json:"adopted,omitempty"`
+	// Removed lists the other groups of this name that were removed. Their replicas may still return from an outage.
+	Removed []core.ClusterID `json:"removed,omitempty"`
 }
 
 // state is where a replica is in its life.
@@ -56,6 +61,7 @@ type state string
 
 const (
 	stateNew     state = "new"     // its data directory may not exist yet
+	stateHeld    state = "held"    // it is new, and stopped by Host.Stop
 	stateRunning state = "running" // it starts with the host
 	stateStopped state = "stopped" // by Host.Stop
 	stateLeft    state = "left"    // it is no longer a member
@@ -68,6 +74,14 @@ const (
 func (r *record) hasReplica() bool { return r.State != "" && !r.isTombstone() }
 
 func (r *record) isTombstone() bool { return r.State == stateLeft || r.State == stateRemoved }
+
+// removedClusters returns the groups of this name that the host knows to be removed.
+func (r *record) removedClusters() []core.ClusterID {
+	if r.State == stateRemoved {
+		return append(slices.Clone(r.Removed), r.Cluster)
+	}
+	return r.Removed
+}
 
 // A name is a directory on every operating system, and safe in a URL, a log line and a metric's label.
 var (
@@ -164,7 +178,7 @@ func (h *Host) reload(g *group) error {
 	case err != nil:
 		return err
 	case json.Unmarshal(text, &r) != nil || r.Format != format ||
-		!slices.Contains([]state{stateNew, stateRunning, stateStopped, stateLeft, stateRemoved}, r.State):
+		!slices.Contains([]state{stateNew, stateHeld, stateRunning, stateStopped, stateLeft, stateRemoved}, r.State):
 		g.record, g.err = record{State: stateDamaged}, refusef("%s is damaged, or was written by a newer version. Run that "+
 			"version, or delete the file: the host then rebuilds it from the data directory, if there is one", path)
 		h.config.Logger.Error("cannot start a replica", "group", g.name, "error", g.err)
@@ -174,12 +188,16 @@ func (h *Host) reload(g *group) error {
 	g.record, g.err = r, nil
 	if !r.hasReplica() {
 		i, err := datadir.ReadIdentity(h.dataDir(g.name))
-		if err == nil && (i.Cluster != r.Cluster || r.State == "") {
+		if err == nil && slices.Contains(r.Removed, i.Cluster) {
+			h.publish(g)
+			return refusef("%s belongs to a group that was removed; delete it, and use Host.Restore", h.dataDir(g.name))
+		} else if err == nil && (i.Cluster != r.Cluster || r.State == "") {
 			if err := h.reserve(); err != nil {
 				return err
 			}
 			defer h.unreserve()
-			if g.record = (record{State: stateRunning, Cluster: i.Cluster, ID: i.ID}); !h.save(g) {
+			g.record = record{State: stateRunning, Cluster: i.Cluster, ID: i.ID, Adopted: true, Removed: r.removedClusters()}
+			if !h.save(g) {
 				return g.err
 			}
 		} else if err != nil && !errors.Is(err, fs.ErrNotExist) && r.State == "" {

@@ -6,7 +6,8 @@
 //
 // Call [Start] in each process, [Host.Create] for each group, and [Host.Group] to use one. [Host.Move] and [Host.Drain]
 // change where the replicas are. Those calls and [Host.Remove] can be repeated after any interruption. Each retries until
-// it succeeds, its context is done, or it fails with one of this package's errors.
+// it succeeds, its context is done, or it fails with one of this package's errors. [Host.Restore] brings a group back from
+// a backup.
 //
 // A host holds at most [GroupsMax] groups. Idle groups keep sending heartbeats, groups do not split, and no transaction
 // spans two of them. See docs/many-groups.md.
@@ -45,9 +46,9 @@ const GroupsMax = 1000
 var (
 	// ErrNoReplica means that the host has no running replica of the group.
 	ErrNoReplica = errors.New("multiraft: no replica")
-	// ErrExists means that the name belongs to a group that was founded on other hosts, or restored from a backup.
+	// ErrExists means that the name belongs to a group that was founded on other hosts, or is in the way of a restore.
 	ErrExists = errors.New("multiraft: another group has this name")
-	// ErrRemoved means that the group was removed. Its name cannot be created again.
+	// ErrRemoved means that the group was removed. Its name cannot be created again, only restored.
 	ErrRemoved = errors.New("multiraft: the group was removed")
 	// ErrFull means that a host holds GroupsMax groups, or has too few file descriptors for another one.
 	ErrFull = errors.New("multiraft: the host is full")
@@ -141,6 +142,7 @@ type Host struct {
 	groups   map[string]group
 	replicas int                      // groups that count for GroupsMax, including those being created
 	commands uint64                   // committed by replicas that have stopped; see Status.Commands
+	contacts []string                 // the other hosts that have answered a request; see survey
 	busy     map[string]chan struct{} // the groups that an operation holds; closed when it ends
 }
 
@@ -153,6 +155,9 @@ const syncingMax = 32
 // An error that matches server.ErrDirectory is permanent.
 func Start(c Config) (*Host, error) {
 	if err := c.check(); err != nil {
+		if c.Listener != nil {
+			_ = c.Listener.Close()
+		}
 		return nil, err
 	}
 	h := &Host{dialsTCP: c.Dial == nil, system: system.At(c.Dir), epoch: time.Now(), closed: make(chan struct{}),
@@ -231,20 +236,26 @@ func (h *Host) Groups() (names []string) {
 // and the replica may still stop.
 func (h *Host) Stop(ctx context.Context, name string) error {
 	return h.exclusively(ctx, name, func(g group) error {
-		if !g.hasReplica() {
-			return fmt.Errorf("%w of group %q on this host", ErrNoReplica, name)
+		switch g.State {
+		case stateNew:
+			g.State = stateHeld
+		case stateRunning, stateStopped:
+			g.State = stateStopped
+		case stateHeld:
+		case stateDamaged:
+			return g.err
+		default:
+			return fmt.Errorf("%w of group %q on this host: %w", ErrNoReplica, name, g.whyNotRunning())
 		}
-		if g.State == stateRunning {
-			if g.State, g.Hosts = stateStopped, g.hosts(); !h.save(&g) {
-				return g.err
-			}
+		if g.noteMembers(); !h.save(&g) {
+			return g.err
 		}
 		return h.stop(&g, true)
 	})
 }
 
 // Resume starts a replica that is stopped or has failed, and does nothing to one that runs. It also takes in a data
-// directory that was put into Dir/groups, such as one from server.Restore.
+// directory that was put into Dir/groups, such as that of a single server.
 func (h *Host) Resume(ctx context.Context, name string) error {
 	return h.exclusively(ctx, name, func(g group) error {
 		if g.runs() {
@@ -255,7 +266,7 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 			return err
 		}
 		if !g.hasReplica() {
-			return fmt.Errorf("%w of group %q on this host", ErrNoReplica, name)
+			return fmt.Errorf("%w of group %q on this host: %w", ErrNoReplica, name, g.whyNotRunning())
 		}
 		return h.start(&g)
 	})

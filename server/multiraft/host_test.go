@@ -144,6 +144,12 @@ func TestDirectoryIsGuarded(t *testing.T) {
 		if _, err := Start(second); err == nil {
 			w.Fatal("a second host has started in one directory")
 		}
+		second.Listener, second.Configure = n.socket.Listen("other:2"), nil
+		if _, err := Start(second); err == nil {
+			w.Fatal("a host has started without Configure")
+		} else if _, err := n.socket.Dial(w.ctx(), "other:2"); err == nil {
+			w.Fatal("a refused Start has left its listener open")
+		}
 		n.stop()
 		c := n.boot()
 		c.Cluster++
@@ -162,6 +168,7 @@ func TestDirectoryIsGuarded(t *testing.T) {
 				w.Errorf("%s has the problem %q", name, kind)
 			}
 		}
+		w.refused(n.Stop(w.ctx(), names[1]), server.ErrDirectory) // it cannot be recorded
 		w.counts(n, names[2], 1)
 		w.must(n.process.RemoveAll(filepath.Join(groups, names[1]+recordSuffix)))
 		w.must(n.Resume(w.ctx(), names[1]))

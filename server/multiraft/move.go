@@ -18,10 +18,10 @@ import (
 
 // Move moves a group's replica from one host to another, and returns when the old one has left the membership. It works on
 // any host. The group keeps serving: a new replica, with a new ID, catches up and then replaces the old one. The group needs a
-// quorum, but from may be dead; if it returns, it deletes its replica. While from is dead, call Move on a host that
-// shares a group with a live member: an empty host has nobody else to ask.
+// quorum, but from may be dead; if it returns, it deletes its replica. Move finds the group as [Host.Placement] does.
 //
 // If from and to are the same, Move rebuilds a replica that has failed or whose data is lost, and leaves any other alone.
+// If to is a member and from is not, the move counts as complete.
 //
 // A move continues when its caller gives up. Repeat the call to wait for it, give another target to redirect it, or swap from
 // and to to cancel it.
@@ -122,7 +122,7 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool
 	if err != nil {
 		return err
 	} else if peerOf(a.Address) != peerOf(to) {
-		return fmt.Errorf("%w: the host at %s has the address %q; give that", ErrInvalid, to, a.Address)
+		return errAlias(to, a.Address)
 	}
 	if len(targets) > 0 {
 		target := targets[len(targets)-1]
@@ -154,6 +154,10 @@ func (h *Host) stepMove(ctx context.Context, r *run, from, to string, first bool
 		}
 	})
 	return change(append(operations, added)...)
+}
+
+func errAlias(given, actual string) error {
+	return fmt.Errorf("%w: the host at %s has the address %q; give that", ErrInvalid, given, actual)
 }
 
 // change changes the membership, provided that it is still c. It returns errMoving after a success.
@@ -199,6 +203,9 @@ func (d *drain) pass(ctx context.Context) error {
 	load := map[string]int{} // the number of replicas of each target that answers
 	var silent []string
 	for _, r := range replies {
+		if r.host == d.from && r.err == nil && peerOf(r.Address) != d.from { // no group lists it under this name
+			return errAlias(d.from, r.Address)
+		}
 		wanted := len(d.to) == 0 && len(r.Groups) > 0 || hasHost(d.to, r.host)
 		if r.err != nil {
 			silent = append(silent, r.host)
@@ -267,7 +274,8 @@ func (d *drain) chooseTarget(name string, p *placement, load map[string]int, sil
 	if len(missed) > 0 {
 		return "", fmt.Errorf("no answer from its possible targets %v", missed)
 	}
-	return "", fmt.Errorf("%w: every target already has a replica of group %q; add a host", ErrInvalid, name)
+	return "", fmt.Errorf("%w: every target already has a replica of group %q; start another host, and give it as a target",
+		ErrInvalid, name)
 }
 
 // summarize names the groups that have an error, and wraps the first one's.

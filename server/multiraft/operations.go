@@ -37,32 +37,59 @@ func (h *Host) retry(ctx context.Context, attempt func(context.Context) error) e
 // Config.Address. Create returns once a majority of them have their replicas, without waiting for an election. The others
 // get theirs from the leader.
 //
-// Create succeeds if the group was founded on the same hosts before, wherever its replicas are now, so every process can call
-// it at every start. After [ErrFull] or [ErrInvalid] the group may exist on some hosts: repeat the call, or remove the group.
+// Create succeeds if the group was founded on the same hosts before, or was restored, wherever its replicas are now. So every
+// process can call it at every start, but must expect [ErrRemoved] from a removal until this host can find the restored group,
+// as [Host.Placement] does. After [ErrFull] or [ErrInvalid] the group may exist on some hosts: repeat the call, or
+// remove the group.
 func (h *Host) Create(ctx context.Context, name string, hosts ...string) error {
 	hosts = slices.Sorted(slices.Values(hosts))
 	// Groups of one name with other founders must never mix.
 	cluster := digest.Bytes(uint64(h.config.Cluster), []byte(name))
-	var founding []core.Member
-	for i, host := range hosts {
-		founding = append(founding, core.Member{ID: core.ReplicaID(i + 1), Address: host})
+	founding := numbered(hosts)
+	for _, host := range hosts {
 		cluster = digest.Bytes(cluster, []byte(" "+peerOf(host)))
 	}
 	if err := errors.Join(checkName(name), h.checkFounders(founding)); err != nil {
 		return err
 	}
-	r := request{Group: name, Cluster: core.ClusterID(digest.Finish(cluster) | 1), Founding: founding, Hosts: hosts}
-	return h.retry(ctx, func(ctx context.Context) error { return h.found(ctx, r) })
+	r := request{Group: name, Cluster: core.ClusterID(digest.Finish(cluster) | 1), Founding: founding, Hosts: hosts,
+		Voters: voters{Sets: []voterSet{{Hosts: hosts}}}}
+	return h.retry(ctx, func(ctx context.Context) error {
+		err := h.found(ctx, r)
+		// The founders may all have been replaced, or may remember only the group that a restored one has succeeded.
+		silent := err != nil && codeOf(err) == "" && !hasHost(hosts, h.config.Address)
+		if (silent || errors.Is(err, ErrRemoved) || errors.Is(err, ErrExists)) && h.livesElsewhere(ctx, &r) {
+			return nil
+		}
+		return err
+	})
+}
+
+// numbered returns a member for each host, with IDs from 1.
+func numbered(hosts []string) (members []core.Member) {
+	for i, host := range hosts {
+		members = append(members, core.Member{ID: core.ReplicaID(i + 1), Address: host})
+	}
+	return members
+}
+
+// establishes reports whether d shows that the group of this request must not be founded. Once a group has held an election,
+// a founder without a replica may have lost it. Only the leader can tell; see invite.
+func (r *request) establishes(d description) bool {
+	return d.State != stateRemoved && (d.Adopted || d.Cluster == r.Cluster && (d.Term > 0 || d.ID > core.ReplicaID(len(r.Hosts)) ||
+		d.State == stateLeft || d.State == stateStopped || d.State == stateRunning && d.Failed))
+}
+
+// livesElsewhere reports whether the group of a request is established on any host, founder or not.
+func (h *Host) livesElsewhere(ctx context.Context, r *request) bool {
+	replies := h.survey(ctx, []string{r.Group}, r.Hosts)
+	p := placements(replies)[r.Group]
+	return p != nil && anyGroup(replies, func(d description) bool { return d.Cluster == p.cluster && r.establishes(d) })
 }
 
 func (h *Host) found(ctx context.Context, r request) error {
-	// Once a group has held an election, a founder without a replica may have lost it. Only the leader can tell; see invite.
-	established := func(d description) bool {
-		return d.Cluster == r.Cluster && d.State != stateRemoved && (d.Term > 0 || d.ID > core.ReplicaID(len(r.Hosts)) ||
-			d.State == stateLeft || d.State == stateStopped || d.State == stateRunning && d.Failed)
-	}
 	starting := func(d description) bool { return d.State == stateRunning && !d.Runs }
-	if g := h.group(r.Group); established(g.describe()) {
+	if g := h.group(r.Group); r.establishes(g.describe()) {
 		return nil
 	} else if err := h.mayCreate(&g, r.Cluster, 0, true); err != nil {
 		return err
@@ -80,12 +107,12 @@ func (h *Host) found(ctx context.Context, r request) error {
 		})
 		cancel()
 		removed := slices.ContainsFunc(replies, func(p reply) bool { return errors.Is(p.err, ErrRemoved) })
-		if !removed && slices.ContainsFunc(replies, func(p reply) bool { return slices.ContainsFunc(p.Groups, established) }) {
+		if !removed && anyGroup(replies, r.establishes) {
 			return nil
 		}
 		if err := checkMajority(replies); err != nil {
 			return err
-		} else if slices.ContainsFunc(replies, func(p reply) bool { return slices.ContainsFunc(p.Groups, starting) }) {
+		} else if anyGroup(replies, starting) {
 			return fmt.Errorf("a replica of group %q is still starting", r.Group)
 		}
 	}
@@ -128,7 +155,8 @@ func (h *Host) invite(ctx context.Context, r *run, host string) error {
 		}
 	}
 	v := r.seat.Replica.View()
-	create := request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id, Hosts: addresses(v.Latest)}
+	create := request{Kind: requestCreate, Group: r.name, Cluster: r.Cluster(), ID: id, Hosts: addresses(v.Latest),
+		Voters: votersOf(v.Committed, v.Latest), Adopted: h.group(r.name).Adopted}
 	if v.Committed.Index == 0 && v.Committed.Votes(id) { // the log does not tell a late founder who the members are
 		create.Founding = v.Committed.Members
 	}
@@ -146,84 +174,18 @@ func membersAt(c *core.Configuration, host string) (ids []core.ReplicaID) {
 	return ids
 }
 
-// Remove deletes a group and its data on all hosts, permanently. It returns once a majority of the members' hosts have done so;
-// the others follow when they hear of it. Remove returns [ErrNoReplica] if no host that it can reach knows the group.
-func (h *Host) Remove(ctx context.Context, name string) error {
-	if err := checkName(name); err != nil {
-		return err
-	}
-	found := true
-	err := h.retry(ctx, func(ctx context.Context) error {
-		g, replies := h.group(name), h.survey(ctx, []string{name}, nil)
-		cluster := g.Cluster
-		if p, ok := placements(replies)[name]; ok && !g.hasReplica() {
-			cluster = p.cluster
-		}
-		cluster, hosts := concerned(replies, cluster)
-		if found = cluster != 0; !found || ctx.Err() != nil {
-			return ctx.Err()
-		}
-		// This host's record lets a later call find the members that remain.
-		if err := h.remove(ctx, name, cluster, hosts); err != nil || len(hosts) == 0 {
-			return err
-		}
-		return checkMajority(h.callAll(ctx, hosts, func(int) *request {
-			return &request{Kind: requestRemove, Group: name, Cluster: cluster, Hosts: hosts}
-		}))
-	})
-	if err == nil && !found {
-		return fmt.Errorf("%w of group %q on any host that this one can reach", ErrNoReplica, name)
-	}
-	return err
+// isRetiredBy reports whether a committed configuration has removed the replica. The group then no longer needs its votes.
+func (g *group) isRetiredBy(cluster core.ClusterID, committed *core.Configuration) bool {
+	return g.hasReplica() && g.Cluster == cluster && committed.Check() == nil && committed.Retired(g.ID)
 }
 
-// concerned returns the hosts that the removal of a group must reach, given a survey of its name. If cluster is zero, it
-// takes the first one that it finds.
-func concerned(replies []reply, cluster core.ClusterID) (_ core.ClusterID, hosts []string) {
-	var latest core.Configuration
-	var removing, recorded []string
-	for _, r := range replies {
-		for _, d := range r.Groups {
-			if cluster = cmp.Or(cluster, d.Cluster); d.Cluster != cluster {
-				continue
-			}
-			if recorded = append(recorded, d.Hosts...); d.hasReplica() {
-				hosts = append(hosts, r.Address)
-			} else if d.State == stateRemoved {
-				removing = append(removing, d.Hosts...)
-			}
-			if len(latest.Members) == 0 || d.Committed.Index > latest.Index {
-				latest = d.Committed
-			}
-		}
+// retire deletes a replica if a committed configuration has removed it.
+func (h *Host) retire(g group, cluster core.ClusterID, committed *core.Configuration) error {
+	if !g.isRetiredBy(cluster, committed) {
+		return nil
 	}
-	members := union(addresses(&latest), removing)
-	if len(members) == 0 { // no replica that answers runs, and the others may
-		members = recorded
-	}
-	return cluster, slices.CompactFunc(union(hosts, members), func(a, b string) bool { return peerOf(a) == peerOf(b) })
-}
-
-// remove deletes this host's replica of a removed group, and keeps it from being created late.
-func (h *Host) remove(ctx context.Context, name string, cluster core.ClusterID, hosts []string) error {
-	return h.exclusively(ctx, name, func(g group) error {
-		if g.State == "" {
-			g.Cluster = cluster
-		} else if g.Cluster != cluster {
-			return nil
-		}
-		return h.erase(&g, stateRemoved, hosts)
-	})
-}
-
-// retire deletes this host's replica if a committed configuration has removed it. The group then no longer needs its votes.
-func (h *Host) retire(ctx context.Context, name string, cluster core.ClusterID, committed *core.Configuration) error {
-	return h.exclusively(ctx, name, func(g group) error {
-		if !g.hasReplica() || g.Cluster != cluster || committed.Check() != nil || !committed.Retired(g.ID) {
-			return nil
-		}
-		return h.erase(&g, stateLeft, addresses(committed))
-	})
+	g.Voters = g.Voters.merge(votersOf(committed, committed))
+	return h.erase(&g, stateLeft, addresses(committed))
 }
 
 // placement is where a survey has found one group.
@@ -237,15 +199,15 @@ type placement struct {
 
 // placements merges the replies to a survey. It leaves out the groups that were removed.
 func placements(replies []reply) map[string]*placement {
-	all, removed := map[string]*placement{}, map[core.ClusterID]bool{}
+	all, removed := map[string]*placement{}, map[string][]core.ClusterID{}
 	for _, r := range replies {
 		for _, d := range r.Groups {
-			removed[d.Cluster] = removed[d.Cluster] || d.State == stateRemoved
+			removed[d.Name] = append(removed[d.Name], d.Removed...)
 		}
 	}
 	for _, r := range replies {
 		for _, d := range r.Groups {
-			if !d.hasReplica() || removed[d.Cluster] || checkName(d.Name) != nil || d.Cluster == 0 {
+			if !d.hasReplica() || slices.Contains(removed[d.Name], d.Cluster) || checkName(d.Name) != nil || d.Cluster == 0 {
 				continue
 			}
 			p := cmp.Or(all[d.Name], &placement{cluster: d.Cluster})
@@ -271,6 +233,8 @@ func placements(replies []reply) map[string]*placement {
 // Placement returns the addresses of the members of every group, as in their hosts' Config.Address. It asks this host, the
 // given ones, and all that share a group with a host that it has asked. It skips hosts that do not answer within three
 // seconds, and so misses a group of which it reaches no replica. Placement is for routing: cache its result.
+//
+// A host without replicas also asks those that have answered any of its calls since it started, such as [Host.Create].
 func (h *Host) Placement(ctx context.Context, hosts ...string) (map[string][]string, error) {
 	if err := h.checkAddresses(hosts...); err != nil {
 		return nil, err

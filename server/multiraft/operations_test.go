@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -176,11 +179,11 @@ func TestRemovalReachesHostsThatWereDown(t *testing.T) {
 
 		// A removal that has reached only its caller completes too, although the others have a leader.
 		w.lead(c, names[1])
-		w.must(a.remove(w.ctx(), names[1], a.group(names[1]).Cluster, nil))
+		w.must(a.remove(w.ctx(), &request{Group: names[1], Cluster: a.group(names[1]).Cluster}))
 		w.await("all have deleted it", func() bool { return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.hasData(names[1]) }) })
 		w.counts(c, names[2], 1)
 
-		// A backup brings the name back.
+		// A data directory brings the name back.
 		_, err = server.Restore(a.dataDir(names[0]), 99, core.Member{ID: 1, Address: a.address}, &backup)
 		w.must(err)
 		w.must(a.Resume(w.ctx(), names[0]))
@@ -211,6 +214,13 @@ func TestCrashAtEveryChange(t *testing.T) {
 			func(w *world) { w.counts(w.nodes[1], "new", 0) }},
 		{"source", 0, move, moved},
 		{"target", 2, move, moved},
+		{"restore", 0, func(w *world, ctx context.Context) error {
+			if err := w.nodes[0].Remove(ctx, "copy"); err != nil && !errors.Is(err, ErrNoReplica) {
+				return err
+			}
+			w.counts(w.nodes[1], name, 1)
+			return w.nodes[0].Restore(ctx, "copy", bytes.NewReader(w.backup(w.nodes[1], name)), w.addresses(0, 2)...)
+		}, func(w *world) { w.counts(w.nodes[2], "copy", 1) }},
 		{"remove", 0, func(w *world, ctx context.Context) error { return w.nodes[0].Remove(ctx, name) }, func(w *world) {
 			if w.nodes[0].hasData(name) || w.nodes[1].hasData(name) {
 				w.Error("data remains")
@@ -292,5 +302,161 @@ func TestRemovalNeedsAMajorityAlsoAtAStoppedReplica(t *testing.T) {
 		w.refused(a.Remove(w.within(requestTimeout), name), context.DeadlineExceeded)
 		w.nodes[1].start()
 		w.must(a.Remove(w.ctx(), name))
+	})
+}
+
+func TestStopOfAReplicaThatNeverStarted(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		a, c := w.nodes[0], w.nodes[2]
+		var broken atomic.Bool
+		broken.Store(true)
+		w.configure = func(n *node, _ string, config *server.Config) error {
+			if n == c && broken.Load() {
+				config.Storage = func(core.Configuration) (replica.Storage, error) { return nil, errors.New("no storage") }
+			}
+			return nil
+		}
+		name := w.create(1, 0, 1, 2)[0]
+		w.must(c.Stop(w.ctx(), name))
+		broken.Store(false)
+		for range 2 {
+			w.must(c.Create(w.ctx(), name, w.addresses(0, 1, 2)...))
+			time.Sleep(5 * time.Second)
+			_, err := c.Group(name)
+			w.refused(err, ErrNoReplica)
+			c.crash()
+			c.start()
+		}
+		w.add(a, name)
+		w.must(c.Resume(w.ctx(), name))
+		w.counts(c, name, 2)
+		if voters := w.status(c, name).Configuration.Voters; len(voters) != 3 {
+			w.Errorf("the founder knows the voters %v", voters)
+		}
+	})
+}
+
+// replaceTwo moves a group from the nodes 0, 1 and 2 to 2, 3 and 4. The first two are down during their moves, and stay down.
+func (w *world) replaceTwo(name string) {
+	for i := range 2 {
+		w.counts(w.nodes[i], name, 1)
+		w.nodes[i].crash()
+		w.must(w.nodes[2].Move(w.ctx(), name, w.nodes[i].address, w.nodes[3+i].address))
+	}
+}
+
+func TestRemovalCountsOnlyVoters(t *testing.T) {
+	t.Run("former members make no majority", func(t *testing.T) {
+		simulate(t, 5, func(w *world) {
+			name := w.create(1, 0, 1, 2)[0]
+			w.replaceTwo(name)
+			w.must(w.nodes[2].Stop(w.ctx(), name))
+			w.nodes[3].crash()
+			w.nodes[4].crash()
+			w.nodes[0].start()
+			w.nodes[1].start()
+			w.refused(w.nodes[2].Remove(w.within(requestTimeout), name), context.DeadlineExceeded)
+			w.nodes[3].start()
+			w.must(w.nodes[2].Remove(w.ctx(), name))
+		})
+	})
+	t.Run("former members are not needed", func(t *testing.T) {
+		simulate(t, 5, func(w *world) {
+			name, c := w.create(1, 0, 1, 2)[0], w.nodes[2]
+			w.replaceTwo(name)
+			time.Sleep(2 * roundInterval)
+			for _, n := range w.nodes[2:] {
+				n.crash()
+			}
+			w.configure = func(*node, string, *server.Config) error { return errors.New("only the records are left") }
+			c.start()
+			w.nodes[3].start()
+			w.must(c.Remove(w.ctx(), name))
+		})
+	})
+	t.Run("a majority reveals later voters", func(t *testing.T) {
+		set := func(index core.Index, hosts ...string) voters { return voters{index, []voterSet{{index, hosts}}} }
+		r := &request{Cluster: 1, Voters: set(1, "a", "b", "c")}
+		removed := func(host string, v voters) reply {
+			return reply{host: host, answer: answer{Groups: []description{{Cluster: 1, Voters: v}}}}
+		}
+		replies := []reply{removed("a", r.Voters), removed("b", set(5, "b", "c", "d"))}
+		if checkRemoved(r, replies) == nil {
+			t.Error("c and d are a quorum")
+		}
+		if err := checkRemoved(r, append(replies, removed("d", voters{}))); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestMovedReplicaNeedsNoAttention(t *testing.T) {
+	for _, empty := range []bool{false, true} {
+		simulate(t, 4, func(w *world) {
+			a, c := w.nodes[0], w.nodes[2]
+			const name = "g0-00"
+			if empty {
+				w.configure = func(n *node, _ string, config *server.Config) error {
+					if n == c {
+						config.Storage = func(core.Configuration) (replica.Storage, error) { return nil, errors.New("no storage") }
+					}
+					return nil
+				}
+			}
+			if w.create(1, 0, 1, 2); !empty {
+				w.counts(c, name, 1)
+			}
+			c.crash()
+			w.must(a.Move(w.ctx(), name, c.address, w.nodes[3].address))
+			w.configure = nil
+			c.start()
+			time.Sleep(500 * time.Millisecond) // until it has met a peer
+			w.await("it is deleted", func() bool {
+				if kind := c.problem(name); kind != "" {
+					w.Fatalf("empty=%t: it has the problem %q", empty, kind)
+				}
+				return !c.hasData(name)
+			})
+		})
+	}
+}
+
+func TestReplacementHostDrainsADeadOne(t *testing.T) {
+	simulate(t, 4, func(w *world) {
+		name, c, d := w.create(1, 0, 1, 2)[0], w.nodes[2], w.nodes[3]
+		c.crash()
+		w.must(d.Create(w.ctx(), name, w.addresses(0, 1, 2)...))
+		w.must(d.Drain(w.ctx(), c.address, d.address))
+		w.placed(name, 0, 1, 3)
+		_, err := d.Placement(w.ctx(), c.address)
+		w.must(err)
+		if links := d.Status(w.ctx()).Links; len(links) != 2 || !links[0].Connected || !links[1].Connected {
+			w.Errorf("the links are %+v", links)
+		}
+	})
+}
+
+func TestDrainRefusesAnotherNameOfAHost(t *testing.T) {
+	simulate(t, 2, func(w *world) {
+		a, b := w.nodes[0], w.nodes[1]
+		w.create(1, 0)
+		b.stop()
+		config := b.boot()
+		dial := config.Dial
+		config.Dial = func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, peerOf(a.address)) }
+		var err error
+		b.Host, err = Start(config)
+		w.must(err)
+		w.refused(b.Drain(w.ctx(), "alias:1", b.address), ErrInvalid)
+	})
+}
+
+func TestCreateFindsAGroupWhoseFoundersAreGone(t *testing.T) {
+	simulate(t, 3, func(w *world) {
+		name, a, b, c := w.create(1, 0)[0], w.nodes[0], w.nodes[1], w.nodes[2]
+		w.must(c.Create(w.ctx(), "shared", b.address, c.address))
+		w.must(a.Move(w.ctx(), name, a.address, b.address))
+		a.crash()
+		w.must(c.Create(w.ctx(), name, a.address))
 	})
 }

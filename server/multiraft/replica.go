@@ -7,8 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"net"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -23,8 +23,9 @@ import (
 type group struct {
 	name string
 	record
-	run *run  // or nil
-	err error // why the replica has failed, once run is nil
+	run     *run  // or nil
+	err     error // why the replica has failed, once run is nil
+	retired bool  // see isLeaving, once run is nil
 }
 
 // run is a replica from its start until it is closed.
@@ -34,8 +35,6 @@ type run struct {
 	id      core.ReplicaID
 	seat    hosting.Seat
 	machine io.Closer // or nil
-	// doubted is set when a peer says that the group was removed.
-	doubted atomic.Bool
 
 	mu       sync.Mutex
 	refusals map[string]int // by a host, since it last accepted a stream
@@ -61,11 +60,23 @@ func (g *group) failure() error {
 	return g.err
 }
 
+// isLeaving reports whether the replica has heard that it is no longer a member. A review then deletes it.
+func (g *group) isLeaving() bool {
+	if g.run == nil {
+		return g.retired
+	}
+	v := g.run.seat.Replica.View()
+	return v.Committed.Retired(g.ID) || g.run.seat.Retired.Load() && (v.Leader == 0 || !g.runs())
+}
+
+// noteMembers brings the record up to date with the replica.
+func (g *group) noteMembers() { g.Hosts, g.Voters = g.hosts(), g.voters() }
+
 func (g *group) whyNotRunning() error {
 	switch {
 	case g.State == stateRemoved:
 		return ErrRemoved
-	case !g.hasReplica():
+	case !g.hasReplica() || g.isLeaving():
 		return errors.New("Placement tells which hosts have one")
 	case g.failure() != nil:
 		return g.failure()
@@ -130,9 +141,9 @@ func (h *Host) mayCreate(g *group, cluster core.ClusterID, id core.ReplicaID, fo
 	switch at := peerOf(h.config.Address); {
 	case g.State == stateDamaged:
 		return fmt.Errorf("%w: %s: %w", ErrInvalid, at, g.err)
-	case g.State == stateRemoved && (founder || g.Cluster == cluster):
-		return fmt.Errorf("%w: %s remembers a group %q; choose another name", ErrRemoved, at, g.name)
-	case g.State != "" && g.Cluster != cluster && (founder || g.hasReplica()):
+	case g.State == stateRemoved && founder || slices.Contains(g.removedClusters(), cluster):
+		return fmt.Errorf("%w: %s remembers a group %q; choose another name, or restore a backup", ErrRemoved, at, g.name)
+	case g.ID != 0 && g.Cluster != cluster && (founder || g.hasReplica()):
 		return fmt.Errorf("%w: %q at %s", ErrExists, g.name, at)
 	case g.Cluster != cluster || id == 0:
 	case id < g.ID || id == g.ID && g.isTombstone():
@@ -167,7 +178,8 @@ func (h *Host) create(g group, r record) error {
 	if err := h.reserve(); err != nil {
 		return err
 	}
-	g.record, g.err = r, nil
+	r.Removed = g.removedClusters()
+	g.record, g.err, g.retired = r, nil, false
 	c, err := h.configure(&g)
 	saved := err == nil && h.save(&g)
 	if h.unreserve(); err != nil {
@@ -213,7 +225,8 @@ func closeMachine(c *server.Config) error {
 
 // start starts the replica that a record describes.
 func (h *Host) start(g *group) error {
-	if _, err := datadir.ReadIdentity(h.dataDir(g.name)); errors.Is(err, fs.ErrNotExist) && g.State != stateNew {
+	isNew := g.State == stateNew || g.State == stateHeld
+	if _, err := datadir.ReadIdentity(h.dataDir(g.name)); errors.Is(err, fs.ErrNotExist) && !isNew {
 		return h.fail(g, refusef("%s is gone, and with it the replica's votes. Put it back, or rebuild the replica with "+
 			"Move from this host to itself", h.dataDir(g.name)))
 	}
@@ -264,7 +277,7 @@ func (h *Host) launch(g *group, c *server.Config) (err error) {
 		_ = h.stop(g, false)
 		return h.fail(g, err)
 	}
-	g.err = nil
+	g.err, g.retired = nil, false
 	h.publish(g)
 	close(started)
 	return nil
@@ -294,6 +307,8 @@ func (h *Host) stop(g *group, graceful bool) error {
 	if r.machine != nil {
 		err = errors.Join(err, r.machine.Close())
 	}
+	g.noteMembers()
+	g.retired = g.isLeaving()
 	h.mu.Lock()
 	g.run, g.err = nil, r.Err()
 	h.groups[g.name] = *g
@@ -308,7 +323,7 @@ func (h *Host) stop(g *group, graceful bool) error {
 // erase deletes a replica permanently, and leaves a record in the given state. hosts, if any, are where the group continues.
 func (h *Host) erase(g *group, why state, hosts []string) error {
 	if !g.isTombstone() || g.State == stateLeft && why == stateRemoved {
-		if len(hosts) > 0 {
+		if g.noteMembers(); len(hosts) > 0 {
 			g.Hosts = hosts
 		}
 		if g.State, g.Founding = why, nil; !h.save(g) {
@@ -331,7 +346,7 @@ func (h *Host) dial(ctx context.Context, r *run, address string) (net.Conn, erro
 	s, err := h.mux.Open(ctx, address, r.name, hostPatience)
 	if errors.Is(err, trunk.RefusedAbsent) || errors.Is(err, trunk.RefusedRemoved) {
 		if errors.Is(err, trunk.RefusedRemoved) {
-			r.doubted.Store(true)
+			r.seat.Doubted.Store(true)
 		}
 		if r.seat.Replica.View().Leader == r.id {
 			if failed := h.invite(ctx, r, address); failed != nil {

@@ -27,9 +27,11 @@ type Status struct {
 	JournalSyncs uint64 `json:"journal_syncs"`
 	// JournalBypassed is set while the journal is full or has failed, and each group syncs its own log.
 	JournalBypassed bool `json:"journal_bypassed"`
-	// Links describes the connections to other hosts, in the order of their addresses.
+	// Links describes the connections to other hosts, in the order of their addresses. It leaves out a host that is down and
+	// shares no group with this one, unless this one has no groups.
 	Links []Link `json:"links"`
-	// Attention lists the groups that have a problem, in the order of their names.
+	// Attention lists the groups that have a problem, in the order of their names. It leaves out a replica that
+	// has been moved away, and is about to be deleted.
 	Attention []Problem `json:"attention"`
 }
 
@@ -63,7 +65,11 @@ func (h *Host) Status(ctx context.Context) Status {
 	defer cancel()
 	j := h.journal.Status()
 	s := Status{JournalSyncs: j.Syncs, JournalBypassed: j.Bypassed, Links: []Link{}, Attention: []Problem{}}
+	_, members := h.list(nil)
 	for _, k := range h.mux.Links() {
+		if !k.Connected && len(members) > 0 && !slices.Contains(members, k.Address) { // such as a founder that was replaced
+			continue
+		}
 		link := Link{Address: k.Address, Connected: k.Connected, RoundTrip: k.RoundTrip}
 		if k.Err != nil {
 			link.Error = k.Err.Error()
@@ -81,6 +87,9 @@ func (h *Host) Status(ctx context.Context) Status {
 	var mu sync.Mutex
 	each(slices.DeleteFunc(h.all(), func(g group) bool { return !g.hasReplica() }), GroupsMax, func(g group) {
 		kind, detail := g.problem(ctx)
+		if now := h.group(g.name); !now.hasReplica() || now.isLeaving() {
+			kind = ""
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		if s.Groups++; g.runs() {

@@ -40,10 +40,17 @@ func (h *Host) steward() {
 	for round := 1; sleep(h.context, roundInterval-time.Since(h.epoch)%roundInterval); round++ {
 		var led []*run
 		var doubtful []string
+		leaving := false
 		for _, g := range h.all() {
 			var v hosting.View
 			if g.runs() && g.run.seat.Replica.CheckConns() {
 				v = g.run.seat.Replica.View()
+			}
+			if v.Committed != nil && v.Committed.Index > g.Voters.Committed {
+				h.try(g.name, h.recordMembers)
+			}
+			if g.hasReplica() && g.isLeaving() {
+				leaving = true
 			}
 			switch {
 			case g.run != nil && !g.runs(): // it holds descriptors, and its state machine
@@ -54,14 +61,14 @@ func (h *Host) steward() {
 					return h.stop(&g, false)
 				})
 			case !g.hasReplica():
-			case v.Leader == 0 || g.run.doubted.Load() || v.Committed.Retired(g.ID):
+			case v.Leader == 0 || g.run.seat.Doubted.Load() || g.isLeaving():
 				doubtful = append(doubtful, g.name)
 			case v.Leader == g.ID:
 				led = append(led, g.run)
 			}
 		}
 		h.leading.Store(uint32(len(led)))
-		if round%reviewRounds == 0 && len(doubtful) > 0 {
+		if (round%reviewRounds == 0 || leaving) && len(doubtful) > 0 {
 			background(&reviewing, func() { h.review(doubtful) })
 		}
 		if round%spreadRounds == 0 && len(led) > 1 && !h.leaving.Load() {
@@ -80,36 +87,40 @@ func (h *Host) try(name string, f func(group) error) {
 	}
 }
 
-// review asks the other hosts about replicas that have lost their groups, and deletes those that are no longer members. Nobody
-// sends the log to a replica that was removed while it was down.
+// recordMembers updates a group's record, which stands in for the replica if that later fails to start.
+func (h *Host) recordMembers(g group) error {
+	if g.noteMembers(); g.runs() && !h.save(&g) {
+		return g.err
+	}
+	return nil
+}
+
+// review asks the other hosts about replicas that have lost their groups, and deletes those that are no longer members. No
+// leader sends the log to a replica that was removed while it was down.
 func (h *Host) review(names []string) {
 	var hosts []string
 	for _, name := range names {
 		g := h.group(name)
 		if hosts = append(hosts, g.Hosts...); g.run != nil {
-			g.run.doubted.Store(false)
+			g.run.seat.Doubted.Store(false)
 		}
 	}
 	for _, r := range h.survey(h.context, names, hosts) {
 		for _, d := range r.Groups {
 			switch g := h.group(d.Name); {
-			case !g.hasReplica() || g.Cluster != d.Cluster:
-			case d.State == stateRemoved:
-				h.try(d.Name, func(g group) error { return h.eraseIf(g, &d, stateRemoved, nil) })
-			case d.Committed.Check() == nil && d.Committed.Retired(g.ID):
-				d.ID = g.ID
-				h.try(d.Name, func(g group) error { return h.eraseIf(g, &d, stateLeft, addresses(&d.Committed)) })
+			case !g.hasReplica():
+			case slices.Contains(d.Removed, g.Cluster):
+				h.try(d.Name, func(now group) error {
+					if !now.hasReplica() || now.Cluster != g.Cluster {
+						return nil
+					}
+					return h.erase(&now, stateRemoved, nil)
+				})
+			case g.isRetiredBy(d.Cluster, &d.Committed):
+				h.try(d.Name, func(g group) error { return h.retire(g, d.Cluster, &d.Committed) })
 			}
 		}
 	}
-}
-
-// eraseIf erases a replica, provided that it is still the one about which a review has learned.
-func (h *Host) eraseIf(g group, d *description, why state, hosts []string) error {
-	if !g.hasReplica() || g.Cluster != d.Cluster || why == stateLeft && g.ID != d.ID {
-		return nil
-	}
-	return h.erase(&g, why, hosts)
 }
 
 // spreadLeaders transfers leadership to hosts that lead at least two groups fewer than this one. It leaves groups with

@@ -65,7 +65,7 @@ func (f *fleet) run() {
 		n.supervise()
 	}
 	for range f.Plan.Groups {
-		steps.Go(f.create)
+		steps.Go(func() { f.create(false) })
 	}
 	steps.Wait()
 	f.await("founding the groups", f.converged)
@@ -161,7 +161,8 @@ func (f *fleet) watch(h *host) {
 			case problem.Kind == "diverged":
 				f.Fail(plan.Agreement, fmt.Sprintf("%v reports %+v", p, problem))
 			case problem.Kind != "failed" || err == nil:
-			case strings.Contains(problem.Detail, "was used before or removed"): // it must be deleted soon; see converged
+			case strings.Contains(problem.Detail, "under a new id. To use this directory"): // a restart has preceded its deletion
+			case strings.Contains(problem.Detail, "the plan refuses"):
 			case errors.Is(err, server.ErrDirectory) || !p.system.Faulted() && !f.read(g).everHalted:
 				f.Fail(plan.NoHalt, fmt.Sprintf("%v reports %+v", p, problem))
 			default:
@@ -259,6 +260,14 @@ func (f *fleet) settled(ctx context.Context) error {
 		hosts := f.read(g).hosts
 		if err := f.probe(ctx, g); err != nil {
 			return err
+		} else if g.original != nil {
+			at := hosts
+			if f.Plan.Replicas >= 3 { // a sole founder may know no host of the restored group
+				at = g.founders
+			}
+			if err := f.pick(at).host().Create(ctx, g.name, addresses(g.founders)...); err != nil {
+				return fmt.Errorf("the creation of the restored %v: %w", g, err)
+			}
 		} else if err := hosts[0].host().Create(ctx, g.name, addresses(f.nodes)...); !errors.Is(err, multiraft.ErrExists) {
 			f.Fail(plan.Refusals, fmt.Sprintf("%v answers the creation of %v with other founders with %v", hosts[0], g, err))
 		}

@@ -2,6 +2,7 @@ package serversim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -22,6 +24,7 @@ import (
 type group struct {
 	name     string
 	founders []*node
+	original *group // whose backup it was restored from, or nil
 	// The world's lock guards the following fields.
 	groupState
 	digests []uint64        // of the state after each number of writes
@@ -34,14 +37,17 @@ type groupState struct {
 	hosts    []*node // where the operator has put it, in the order of their slots; replaced, never modified
 	replicas [Slots]struct {
 		ran, gone core.ReplicaID // the latest that has applied a write there, and the latest that its host has deleted
+		opened    core.ReplicaID // the latest that was configured there
 		paused    bool           // the operator is going to resume it
 		stopped   bool           // Stop has succeeded
 	}
-	floor   int  // the highest position in any answer
-	claimed bool // by a procedure
-	changes int  // counts the beginnings and ends of the procedures that may change its members
-	moved   bool
-	// removing is set before the first call of Remove, and removed after one that no change of members has overlapped.
+	cluster     core.ClusterID // zero until it has a replica, or its restore has succeeded
+	restored    *group         // takes its name, from the first call of Restore
+	unstartable *node          // where its replica fails to start
+	floor       int            // the highest position in any answer
+	claimed     bool           // by a procedure
+	moved       bool
+	// removing is set before the first call of Remove, and removed after one has succeeded.
 	removing, removed           bool
 	stalled, halted, everHalted bool
 }
@@ -116,9 +122,18 @@ func (f *fleet) probe(ctx context.Context, g *group) error {
 	return nil
 }
 
+// replica returns the host's replica of g, and not that of another group with its name.
+func (f *fleet) replica(h *host, g *group) (*server.Server, error) {
+	s, err := h.Group(g.name)
+	if err == nil && s.Cluster() != f.read(g).cluster {
+		return nil, fmt.Errorf("%v has another group with the name %v", h.p, g)
+	}
+	return s, err
+}
+
 // submit sends a unique write with that much padding, and checks the answer.
 func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) error {
-	s, err := h.Group(g.name)
+	s, err := f.replica(h, g)
 	if err != nil {
 		return err
 	}
@@ -146,7 +161,7 @@ func (f *fleet) submit(ctx context.Context, h *host, g *group, padding int) erro
 }
 
 func (f *fleet) query(ctx context.Context, h *host, g *group, level server.Level) error {
-	s, err := h.Group(g.name)
+	s, err := f.replica(h, g)
 	if err != nil {
 		return err
 	}
@@ -180,11 +195,24 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 		f.Fail(plan.Refusals, fmt.Sprintf("%v starts a replica of %q, which nobody has created", p, name))
 		return errors.New("no such group")
 	}
-	if r := f.read(g).replicas[p.Slot]; p.Alive() && (c.ID <= r.gone || c.ID < r.ran || r.stopped && c.ID == r.ran) {
-		f.Fail(plan.Forks, fmt.Sprintf("%v starts replica %d of %v, which was deleted or stopped there: %+v", p, c.ID, g, r))
+	f.locked(func() {
+		g = cmp.Or(g.original, g)
+		if g.cluster = cmp.Or(g.cluster, c.Cluster); g.cluster != c.Cluster {
+			g = cmp.Or(g.restored, g) // it also stands for the attempts that were given up, to which no client writes
+		}
+	})
+	if now := f.read(g); p.Alive() && now.cluster == c.Cluster {
+		if r := now.replicas[p.Slot]; c.ID <= r.gone || c.ID < r.ran || r.stopped && c.ID == r.opened {
+			f.Fail(plan.Forks, fmt.Sprintf("%v starts replica %d of %v, which was deleted or stopped there: %+v", p, c.ID, g, r))
+		}
+		if f.locked(func() { g.replicas[p.Slot].opened = c.ID }); now.unstartable == p.node {
+			c.Storage = func(core.Configuration) (replica.Storage, error) {
+				return nil, errors.New("the plan refuses this start")
+			}
+		}
 	}
 	// Each check of a promise recovers the log and the journal, so only a sample is checked.
-	o := &observer{p: p, cluster: name, id: c.ID, keeps: func(promise hardware.Promise) error {
+	o := &observer{p: p, cluster: fmt.Sprint(name, " ", c.Cluster), id: c.ID, keeps: func(promise hardware.Promise) error {
 		if promise.Vote == 0 && (promise.Entry.Index == 0 || f.IntN(16) != 0) {
 			return nil
 		}
@@ -269,6 +297,11 @@ func (m *sequence) Restore(r io.Reader) error {
 	b, err := io.ReadAll(r)
 	if err == nil {
 		m.writes, m.digest = binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
+		m.f.locked(func() {
+			if g := m.g; len(g.digests) == 0 { // a restored group continues from its backup
+				g.digests = slices.Clone(g.original.digests[:min(int(m.writes)+1, len(g.original.digests))])
+			}
+		})
 		m.check()
 	}
 	return err

@@ -1,6 +1,7 @@
 package serversim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
@@ -22,9 +24,13 @@ func (f *fleet) operate(s plan.Step) {
 	defer f.Logf("%s (variant %d) has ended", s.Kind, s.Variant)
 	switch s.Kind {
 	case plan.CreateGroup:
-		f.create()
+		f.create(s.Variant%3 == 0 && f.Plan.Replicas >= 3)
 	case plan.RemoveGroup:
-		f.remove(g, nil)
+		if s.Variant%2 == 0 && g.original == nil {
+			f.restore(g)
+		} else {
+			f.remove(g, nil)
+		}
 	case plan.MoveGroup:
 		f.move(g, s)
 	case plan.StopGroup:
@@ -38,14 +44,9 @@ func (f *fleet) operate(s plan.Step) {
 	}
 }
 
-// claim waits until no other procedure has a group, or any group if g is nil. changes says whether its members may change.
-func (f *fleet) claim(g *group, changes bool) (release func()) {
+// claim waits until no other procedure has a group, or any group if g is nil.
+func (f *fleet) claim(g *group) (release func()) {
 	mark := func(claimed bool) {
-		for _, other := range f.groups {
-			if (g == nil || g == other) && changes {
-				other.changes++
-			}
-		}
 		if g == nil {
 			f.claimed = claimed
 		} else {
@@ -108,23 +109,34 @@ func without(nodes []*node, some ...*node) []*node {
 
 func (f *fleet) pick(nodes []*node) *node { return nodes[f.IntN(len(nodes))] }
 
-func (f *fleet) create() {
+// create creates a group. If hold is set, one founder's replica fails to start, and is stopped before it ever has.
+func (f *fleet) create(hold bool) {
 	g := &group{founders: f.nodes, digests: []uint64{0}, applied: map[uint64]int{}, refused: map[uint64]bool{}}
 	for len(g.founders) > f.Plan.Replicas {
 		g.founders = without(g.founders, f.pick(g.founders))
 	}
+	var held *node
+	if hold {
+		held = f.pick(g.founders)
+	}
 	for added := false; !added; added = added || !Sleep(f.Context(), 50*time.Millisecond) {
 		f.locked(func() {
 			if added = !f.claimed; added {
-				g.name, g.hosts, g.claimed, g.changes = fmt.Sprint("g", len(f.groups)), g.founders, true, 1
+				g.name, g.hosts, g.claimed, g.unstartable = fmt.Sprint("g", len(f.groups)), g.founders, true, held
 				f.groups = append(f.groups, g)
 			}
 		})
 	}
-	defer f.locked(func() { g.claimed, g.changes = false, g.changes+1 })
+	defer f.locked(func() { g.claimed = false })
 	f.insist(fmt.Sprintf("Create(%v, %v)", g, g.founders), f.nodes, func(ctx context.Context, h *host) error {
 		return f.judge(h, g, h.Create(ctx, g.name, addresses(g.founders)...))
 	})
+	if hold {
+		f.pause(g, held, func() {
+			f.locked(func() { g.unstartable = nil })
+			held.down(ending(f.IntN(3)))()
+		})
+	}
 }
 
 // createAgain repeats the creation of every group, as a program may at each start. That must not revive any replica.
@@ -137,14 +149,19 @@ func (f *fleet) createAgain(h *host) {
 		})
 		if !forgettable {
 			_ = h.call("Create", 2*time.Second, func(ctx context.Context) error { // it may time out
-				return f.judge(h, g, h.Create(ctx, g.name, addresses(g.founders)...))
+				err := h.Create(ctx, g.name, addresses(g.founders)...)
+				if g.original != nil { // this host may reach only those that remember the removal
+					return err
+				}
+				return f.judge(h, g, err)
 			})
 		}
 	}
 }
 
-// remove removes a group, whatever else happens to it, unless it is the last one. first, if not nil, is asked first.
-func (f *fleet) remove(g *group, first *node) {
+// remove removes a group, whatever else happens to it, unless it is the last one or is already being removed. first, if not
+// nil, is asked first.
+func (f *fleet) remove(g *group, first *node) (removed bool) {
 	var before groupState
 	var others bool
 	f.locked(func() {
@@ -152,15 +169,15 @@ func (f *fleet) remove(g *group, first *node) {
 		before, g.removing = g.groupState, g.removing || others
 	})
 	if !others || before.removing {
-		return
+		return false
 	}
 	do := func(ctx context.Context, h *host) error {
 		err := h.Remove(ctx, g.name)
 		if err != nil || !h.p.Alive() {
 			return err
 		}
-		f.locked(func() { g.removed = g.removed || before.changes%2 == 0 && g.changes == before.changes })
-		if _, err := h.Group(g.name); !errors.Is(err, multiraft.ErrRemoved) {
+		f.locked(func() { g.removed = true })
+		if _, err := h.Group(g.name); !errors.Is(err, multiraft.ErrRemoved) && g.original == nil {
 			f.Fail(plan.Forks, fmt.Sprintf("%v has removed %v, and then answers %v", h.p, g, err))
 		}
 		return nil
@@ -174,6 +191,64 @@ func (f *fleet) remove(g *group, first *node) {
 		heal()
 	}
 	f.insist(fmt.Sprintf("Remove(%v)", g), f.nodes, do)
+	return true
+}
+
+// restore takes a backup of a group, removes the group while one of its hosts may be down, and restores it under its name.
+func (f *fleet) restore(old *group) {
+	defer f.claim(nil)()
+	before := f.read(old)
+	var backup []byte
+	f.insist(fmt.Sprintf("Backup(%v)", old), before.hosts, func(ctx context.Context, h *host) error {
+		s, err := f.replica(h, old)
+		var b bytes.Buffer
+		if f.read(old).removing {
+			return nil
+		} else if err == nil {
+			_, err = s.Backup(ctx, &b)
+		}
+		if err == nil {
+			f.locked(func() { backup = b.Bytes() })
+		}
+		return err
+	})
+	absent := f.pick(f.nodes)
+	if f.Plan.Replicas >= 3 {
+		time.AfterFunc(time.Duration(1+f.IntN(4))*time.Second, absent.down(kill))
+	}
+	if !f.remove(old, nil) {
+		return
+	}
+	g := &group{name: old.name, founders: old.founders, original: old, applied: map[uint64]int{}, refused: map[uint64]bool{}}
+	for g.hosts, g.floor = without(f.nodes, absent), before.floor; len(g.hosts) > f.Plan.Replicas; {
+		g.hosts = without(g.hosts, f.pick(g.hosts))
+	}
+	f.locked(func() { old.restored = g })
+	n, attempts := f.pick(g.hosts), 0
+	f.await(fmt.Sprintf("Restore(%v, %v)", g, g.hosts), func(context.Context) error {
+		h, timeout := n.host(), 10*time.Second
+		if h == nil {
+			return fmt.Errorf("%v is down", n)
+		} else if attempts++; attempts == 1 && f.IntN(2) == 0 {
+			timeout = time.Duration(f.IntN(100)) * (f.Plan.Latency + f.Plan.SyncTime)
+		}
+		var s *server.Server
+		err := h.call("Restore", timeout, func(ctx context.Context) (err error) {
+			if attempts > 1 {
+				if err = h.Remove(ctx, g.name); err != nil && !errors.Is(err, multiraft.ErrNoReplica) {
+					return err
+				}
+			}
+			if err = h.Restore(ctx, g.name, bytes.NewReader(backup), addresses(g.hosts)...); err == nil {
+				s, err = h.Group(g.name)
+			}
+			return err
+		})
+		if f.Logf("Restore(%v) at %v returns %q", g, n, fmt.Sprint(err)); err == nil {
+			f.locked(func() { g.cluster, f.groups[slices.Index(f.groups, old)] = s.Cluster(), g })
+		}
+		return err
+	})
 }
 
 // place waits until a group's members can be read, and returns them. It returns nil if the group is being removed.
@@ -197,7 +272,10 @@ func (f *fleet) awaitOldMoves(groups ...*group) {
 }
 
 func (f *fleet) move(g *group, s plan.Step) {
-	defer f.claim(g, true)()
+	defer f.claim(g)()
+	if f.read(g).restored != nil { // its name now belongs to another group
+		return
+	}
 	f.awaitOldMoves(g)
 	hosts := f.read(g).hosts
 	from, to := f.pick(hosts), f.pick(without(f.nodes, hosts...))
@@ -253,7 +331,7 @@ func (f *fleet) claimDown(n *node) (release func()) {
 }
 
 func (f *fleet) drain(from *node, s plan.Step) {
-	defer f.claim(nil, true)()
+	defer f.claim(nil)()
 	f.awaitOldMoves(f.all()...)
 	others, at := without(f.nodes, from), f.nodes
 	if s.Variant%2 == 1 && f.Plan.Replicas >= 3 {
@@ -288,8 +366,26 @@ func (f *fleet) drain(from *node, s plan.Step) {
 
 // stop stops a replica for a while. In some variants its host restarts meanwhile, or is cut off and removes the group.
 func (f *fleet) stop(g *group, s plan.Step) {
-	defer f.claim(g, false)()
-	n := f.pick(f.read(g).hosts)
+	defer f.claim(g)()
+	if f.read(g).restored != nil { // its name now belongs to another group
+		return
+	}
+	n, heal := f.pick(f.read(g).hosts), func() {}
+	f.pause(g, n, func() {
+		switch s.Variant % 4 {
+		case 1, 2:
+			n.down(ending(f.IntN(3)))()
+		case 3:
+			heal = f.impair(n.slot)
+			f.remove(g, n)
+		}
+		Sleep(f.Context(), s.For)
+	})
+	heal()
+}
+
+// pause stops a group's replica at a node, calls meanwhile, and resumes the replica.
+func (f *fleet) pause(g *group, n *node, meanwhile func()) {
 	r := &g.replicas[n.slot]
 	f.locked(func() { r.paused = true })
 	defer f.locked(func() { r.paused = false })
@@ -303,14 +399,7 @@ func (f *fleet) stop(g *group, s plan.Step) {
 		return f.judge(h, g, h.Stop(ctx, g.name))
 	})
 	f.locked(func() { r.stopped = true })
-	switch s.Variant % 4 {
-	case 1, 2:
-		n.down(ending(f.IntN(3)))()
-	case 3:
-		defer f.impair(n.slot)()
-		f.remove(g, n)
-	}
-	Sleep(f.Context(), s.For)
+	meanwhile()
 	f.awaitAttention(n, g, "stopped", "failed")
 	f.locked(func() { r.stopped = false })
 	f.insist(fmt.Sprintf("Resume(%v)", g), []*node{n}, func(ctx context.Context, h *host) error {
@@ -339,11 +428,14 @@ const delayBound = time.Second
 func (f *fleet) stall(g *group, s plan.Step) {
 	timed, halts := s.Variant%2 == 0, s.Variant%3 == 0
 	if timed {
-		defer f.claim(nil, false)()
+		defer f.claim(nil)()
 		f.awaitLastFault()
 		f.await("convergence", f.converged)
 	} else {
-		defer f.claim(g, false)()
+		defer f.claim(g)()
+	}
+	if f.read(g).restored != nil { // its name now belongs to another group
+		return
 	}
 	f.Logf("%v stalls, or halts: %t", g, halts)
 	f.locked(func() { g.stalled, g.halted, g.everHalted = !halts, halts, g.everHalted || halts })
@@ -379,7 +471,7 @@ func (f *fleet) lose(n *node, s plan.Step) {
 	if f.locked(func() { again, f.lost = f.lost, true }); again || f.Plan.Replicas < 3 {
 		return
 	}
-	defer f.claim(nil, s.Kind == plan.LoseDisk)()
+	defer f.claim(nil)()
 	f.await("convergence", f.converged)
 	f.Logf("%s at %v", s.Kind, n)
 	up, disk := n.down(powerOff), n.currentDisk()

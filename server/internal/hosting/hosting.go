@@ -22,6 +22,9 @@ type Seat struct {
 	Replica Replica
 	// Unfit is set while the state machine is stuck, far behind or wrong.
 	Unfit atomic.Bool
+	// Retired is set once a peer has refused the replica as a former member. Doubted is set when a peer's host has removed
+	// the group, or has another one of that name. The host verifies both before it deletes anything.
+	Retired, Doubted atomic.Bool
 
 	tie tie
 }

@@ -12,8 +12,8 @@ import (
 // The procedures of a plan with Groups. They overlap, unless they concern the same group. Target selects a group, or for
 // the last three a host.
 const (
-	CreateGroup Kind = "create-group"
-	RemoveGroup Kind = "remove-group"
+	CreateGroup Kind = "create-group" // in some variants a founder cannot start, and is stopped
+	RemoveGroup Kind = "remove-group" // in some variants it is then restored from a backup
 	MoveGroup   Kind = "move-group"   // in some variants from a dead host, or canceled
 	StopGroup   Kind = "stop-group"   // one replica, until it is resumed
 	StallGroup  Kind = "stall-group"  // its state machines are stuck while it is flooded, or they fail
