@@ -206,15 +206,14 @@ bugs:
 ablation:
 	$(BUGBANK) ablate $(ROWS) --cpu 3s
 
-# Show how coverage grows with the length of a hunt. Rewrites the code block in docs/results/stopping.md.
+# Show how coverage grows with the length of a hunt.
 STOPS ?= 1 10 100 800
 stopping:
 	@mkdir -p .cache
 	$(GO) build -o .cache ./cmd/simrun
-	@set -e; { sed '/^```/q' docs/results/stopping.md; for seeds in $(STOPS); do \
+	@set -e; for seeds in $(STOPS); do \
 		.cache/simrun hunt --seeds $$seeds > .cache/hunt.txt; grep -E '^([0-9]|  (coverage|mark pairs|known bugs) )' .cache/hunt.txt; \
-	done; echo '```'; } > .cache/stopping.md
-	mv .cache/stopping.md docs/results
+	done
 
 # List the situations that rough runs often reach; a hunt branches at all others. Takes a minute, and is needed when
 # TestFewRunsAreRare fails.

@@ -15,7 +15,7 @@ func ablate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ablate [BUG...]",
 		Short: "Remove one kind of fault at a time and show which bugs are then missed",
-		Example: `  bugbank ablate > docs/results/ablation.md
+		Example: `  bugbank ablate > ablation.md
   bugbank ablate B021 S2 --cpu 5s`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return withHuntableBugs(names, o.CPU, func(bugs []*bugbank.Bug, tmp string) error {

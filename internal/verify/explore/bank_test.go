@@ -78,7 +78,7 @@ func TestFamousBugsAreFoundByTheirConsequences(t *testing.T) {
 	}
 }
 
-// TestBank prints the table of bugs in docs/results/model-checking.md. It fails if a control has a violation.
+// TestBank prints a table of the scopes that find the bugs of -bank. It fails if a control has a violation.
 func TestBank(t *testing.T) {
 	if *bank == "" {
 		t.Skip("without -bank")
