@@ -76,12 +76,27 @@ func startHashicorp(p place) (_ replica, err error) {
 	}
 	// Without a cache, or with the usual one of 512 entries, a leader with a thousand clients reads the entries to send
 	// from its files, and takes three times as long.
-	cache, err := raft.NewLogCache(16<<10, r.log)
+	cache, err := raft.NewLogCache(16<<10, compactedLog{r.log})
 	if err != nil {
 		return nil, err
 	}
 	r.raft, err = raft.NewRaft(config, r.machine, cache, r.log, snapshots, r.transport)
 	return r, err
+}
+
+// compactedLog hides compacted entries. raft-wal still returns those of its last segment, and a new member would
+// receive them instead of the snapshot.
+type compactedLog struct{ *wal.WAL }
+
+func (l compactedLog) GetLog(index uint64, entry *raft.Log) error {
+	first, err := l.FirstIndex()
+	if err != nil {
+		return err
+	}
+	if index < first {
+		return raft.ErrLogNotFound
+	}
+	return l.WAL.GetLog(index, entry)
 }
 
 func (r *hashicorpReplica) leads() bool { return r.raft.State() == raft.Leader }

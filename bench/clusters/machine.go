@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 )
 
 // A command is a key followed by a value. A query is a key.
@@ -77,7 +78,11 @@ func (t table) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
+// restores counts the snapshots that the replicas in this process have restored.
+var restores atomic.Int64
+
 func (t table) restore(r io.Reader) error {
+	restores.Add(1)
 	_, err := io.ReadFull(r, t.values)
 	return err
 }

@@ -90,12 +90,15 @@ func (c *cluster) join(ctx context.Context, l load) (time.Duration, error) {
 		defer stop()
 		writing.Go(func() { c.runAsync(writes, l, &window{time.Now(), 0, operationTime}, 0) })
 	}
-	begin := time.Now()
+	begin, restored := time.Now(), restores.Load()
 	if err := leader.addLearner(ctx, p); err != nil {
 		return 0, fmt.Errorf("adding a member: %w", err)
 	}
 	for {
 		behind, err := c.awaitMarker(ctx, m.(reconfigurable))
+		if err == nil && l.Operation == joinFromSnapshot && restores.Load() == restored {
+			err = errors.New("the new member has caught up without a snapshot")
+		}
 		if err != nil || l.Rate == 0 || behind < steadyTime+c.network.RoundTrip {
 			return time.Since(begin), err
 		}
