@@ -648,6 +648,8 @@ components:
         version: {type: integer, format: int64, description: The version of the key whose condition does not hold.}
         value: {$ref: "#/components/schemas/Text"}
         oldest: {type: integer, format: int64, description: "The oldest index that can be watched, for compacted."}
+        reason: {type: string, description: "The code of a service's own error. The key-value store does not set it."}
+        fields: {description: "The fields of a service's own error. The key-value store does not set them."}
     Written:
       type: object
       required: [version]
