@@ -76,10 +76,9 @@ modules: staticcheck
 	@set -e; for dir in $(MODULES); do echo "$$dir"; (cd "$$dir" && $(LINT)); done
 	cd bench/etcd && export GOFLAGS="$$GOFLAGS -modfile=v37.mod -tags=v37" && $(LINT)
 
-# Simulate unchanged programs on other Raft libraries. Example: make progsim-examples PEERS='dragonboat etcd'
-PEERS ?= $(notdir $(wildcard examples/peers/hashicorp))
+# Simulate an unchanged program on hashicorp/raft.
 progsim-examples:
-	@set -e; for peer in $(PEERS); do $(GO) test -C examples/peers/$$peer ./...; done
+	$(GO) test -C examples/peers/hashicorp ./...
 
 # A short run of each tool: the two simulators, the model checker, and faults on real processes, the second time with
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.

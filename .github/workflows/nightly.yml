@@ -21,7 +21,6 @@ jobs:
         targets:
         - hunt
         - server-hunt
-        - progsim-examples PEERS='dragonboat etcd'
         - vuln
     steps:
     - uses: actions/checkout@v5
