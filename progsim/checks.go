@@ -121,7 +121,7 @@ func (w *World) checkHistories() {
 			w.engine.Logf("the history of %q is too hard to check", o.name)
 			w.requests.Unchecked = true
 		}
-		time.Sleep(1) // garbage is collected only while all goroutines are blocked
+		time.Sleep(time.Nanosecond) // garbage is collected only while all goroutines are blocked
 	}
 }
 

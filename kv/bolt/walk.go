@@ -88,8 +88,8 @@ func (f *file) scan(from, end []byte, reverse bool, visit func(name, value []byt
 		}}, u.root, 1, nil, nil)
 	case reverse:
 		c := f.keys.Cursor()
-		k, v := c.Seek(end)
-		if k == nil {
+		var k, v []byte
+		if after, _ := c.Seek(end); after == nil {
 			k, v = c.Last()
 		} else {
 			k, v = c.Prev()

@@ -7,7 +7,10 @@ import "time"
 // Exact reports whether the Go runtime is patched. If not, runs do not repeat exactly, and package net is real.
 const Exact = false
 
+// state is empty, because only the patched runtime tracks processes.
 type state struct{}
+
+var _ = Process{state: state{}}
 
 // Start begins the simulation. Call it just before the bubble starts. From then on, all real sockets are refused.
 func Start(Options) {}

@@ -142,7 +142,10 @@ func (c *Contest) contendWithoutQueue(ctx context.Context) error {
 		return err
 	}
 	defer cl.Close()
-	for key := []byte(c.NativeKey()); c.Pause(ctx) && c.Pause(ctx); {
+	for key := []byte(c.NativeKey()); c.Pause(ctx); {
+		if !c.Pause(ctx) { // it tries half as often as those that queue
+			break
+		}
 		value, sent := fmt.Appendf(nil, "%016x%016x ", rand.Uint64(), rand.Uint64()), c.Now()
 		limited, cancel := context.WithTimeout(ctx, c.TTL)
 		r, err := cl.DoFor(limited, &kv.Command{Op: kv.OpCompareAndSet, Key: key, Value: value}, c.TTL)

@@ -56,7 +56,7 @@ func TestTransfersTakeTurns(t *testing.T) {
 		for _, to := range []core.ReplicaID{2, 3, 10} {
 			expect(false, to, 1, 3)
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		expect(false, 12, 0, 3)
 		expect(true, 1, 0, 3)
 	})

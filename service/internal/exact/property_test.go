@@ -38,6 +38,9 @@ type (
 	}
 )
 
+// The test reaches these fields only by reflection.
+var _ = tree{value: 0, children: nil, next: nil}
+
 var (
 	keyTypes = []reflect.Type{reflect.TypeFor[bool](), reflect.TypeFor[int8](), reflect.TypeFor[int](), reflect.TypeFor[uint16](),
 		reflect.TypeFor[uint64](), reflect.TypeFor[byte](), reflect.TypeFor[float32](), reflect.TypeFor[float64](),
