@@ -8,6 +8,10 @@ STATICCHECK = $(CURDIR)/.cache/staticcheck-$(STATICCHECK_VERSION)/staticcheck
 GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.10.0
 ACTIONLINT  = github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 LINT = $(GO) vet ./... && "$(STATICCHECK)" ./...
+# $(call modfile,NAME) makes the rest of a recipe line use NAME.mod and NAME.sum. staticcheck fails with -modfile in
+# GOFLAGS, so this uses an overlay.
+modfile = echo '{"Replace": {"go.mod": "$(1).mod", "go.sum": "$(1).sum"}}' > "$(CURDIR)/.cache/$(1).json" && \
+	export GOFLAGS="$$GOFLAGS '-overlay=$(CURDIR)/.cache/$(1).json'"
 
 SEEDS    ?= 20000
 BASE     ?= 1
@@ -63,7 +67,8 @@ newer-go:
 # Unlike ./..., the pattern work includes the directories that go.mod ignores.
 adapter: staticcheck
 	cd adapter && $(GO) mod tidy -diff && $(GO) test ./hashicorp/...
-	cd adapter && export GOFLAGS="$$GOFLAGS -modfile=today.mod" && $(GO) vet work && "$(STATICCHECK)" work && $(GO) test work
+	cd adapter && $(call modfile,today) && $(GO) vet work && "$(STATICCHECK)" work
+	cd adapter && GOFLAGS="$$GOFLAGS -modfile=today.mod" $(GO) test work
 
 # The SQLite example is a separate module, and needs a C compiler.
 sqlite: staticcheck
@@ -74,7 +79,7 @@ MODULES = $(filter-out . ./adapter ./examples/sqlite ./kvserver/openapitest, $(p
 	$(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print))))
 modules: staticcheck
 	@set -e; for dir in $(MODULES); do echo "$$dir"; (cd "$$dir" && $(LINT)); done
-	cd bench/etcd && export GOFLAGS="$$GOFLAGS -modfile=v37.mod -tags=v37" && $(LINT)
+	cd bench/etcd && $(call modfile,v37) && GOFLAGS="$$GOFLAGS -tags=v37" && $(LINT)
 
 # Simulate an unchanged program on hashicorp/raft.
 progsim-examples:
