@@ -79,7 +79,7 @@ MODULES = $(filter-out . ./adapter ./examples/sqlite ./kvserver/openapitest, $(p
 	$(shell find . \( -name '.?*' -o -name node_modules -o -name testdata \) -prune -o -name go.mod -print))))
 modules: staticcheck
 	@set -e; for dir in $(MODULES); do echo "$$dir"; (cd "$$dir" && $(LINT)); done
-	cd bench/etcd && $(call modfile,v37) && GOFLAGS="$$GOFLAGS -tags=v37" && $(LINT)
+	cd bench/etcd && $(call modfile,v37) && GOFLAGS="$$GOFLAGS -tags=v37" && $(GO) vet . && "$(STATICCHECK)" .
 
 # Simulate an unchanged program on hashicorp/raft.
 progsim-examples:
