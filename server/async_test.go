@@ -155,8 +155,8 @@ func TestCloseIsNoticedWhoeverHoldsTheTurn(t *testing.T) {
 		s.inbox.now.nudged = true
 		borrowed := s.inbox.claimAndUnlock()
 		time.Sleep(time.Second) // the timer fires
-		if !borrowed.iterate() || !borrowed.rest() {
-			t.Fatal("the iteration leaves work")
+		// The ticks may cause more work. Failing here would keep the turn, and so block Close forever.
+		for borrowed.iterate() && !borrowed.rest() {
 		}
 		l.stop(1)
 	})
