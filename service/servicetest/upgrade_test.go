@@ -119,15 +119,26 @@ func nextNotes(version uint32, mistake string) *service.Service[taggedNotes] {
 	if mistake == "code" {
 		code = "missing"
 	}
+	// Only a build with a new version may make a new field empty rather than nil.
+	var noLinks []string
+	if version > 1 {
+		noLinks = []string{}
+	}
 	s := &service.Service[taggedNotes]{Name: "notes", Version: version, Errors: map[string]error{code: errMissing, "no_key": errKey},
-		New: func() *taggedNotes { return &taggedNotes{All: map[string]taggedNote{}, Trash: map[string]taggedNote{}} }}
+		New: func() *taggedNotes {
+			s := &taggedNotes{All: map[string]taggedNote{}}
+			if version > 1 {
+				s.Trash = map[string]taggedNote{}
+			}
+			return s
+		}}
 	written, keys := service.Events[taggedNote](s, "written"), service.Events[string](s, "keys")
 	service.Command(s, "put", func(s *taggedNotes, e service.Entry, n taggedNote) (taggedNote, error) {
 		if n.Key == "" || n.Tag == "a" && (e.Version >= 2 || mistake == "early") {
 			return n, errKey
 		}
 		if e.Version < 2 {
-			n.Tag, n.Links, s.Edits = "", []string{}, s.Edits+1
+			n.Tag, n.Links, s.Edits = "", noLinks, s.Edits+1
 		}
 		s.All[n.Key] = n
 		if keys.Emit(e, n.Key); mistake != "silent" {
