@@ -24,7 +24,7 @@ func TestTheSummaryComparesWithTheBestPeerOfEachColumn(t *testing.T) {
 	if err := replaceTable(path, r.summary()); err != nil {
 		t.Fatal(err)
 	}
-	want := "before\n\n" + head + "| writes, one process, 256 clients | 300 | 2.00 | 0.75 | 0.50 | 2.00 | 2.00 |\n\nafter\n"
+	want := "before\n\n" + head + "| writes, one process, 256 clients | 2.00 | 0.75 | 0.50 | 2.00 | 2.00 |\n\nafter\n"
 	if got, _ := os.ReadFile(path); string(got) != want {
 		t.Errorf("the page is\n%s\nwant\n%s", got, want)
 	}

@@ -43,7 +43,7 @@ func (r *run) details() rows {
 // summary returns seaworthy's figures divided by the bare log's, and by the best that any other library has in that
 // column.
 func (r *run) summary() rows {
-	all := rows{{"load", "requests/s", "÷ best peer", "÷ bare log", "p50 ÷ best peer", "p50 ÷ bare log", "p99 ÷ best peer"}}
+	all := rows{{"load", "requests/s ÷ best peer", "÷ bare log", "p50 ÷ best peer", "p50 ÷ bare log", "p99 ÷ best peer"}}
 	for _, s := range r.setups {
 		for _, l := range s.Loads {
 			title := s.title(l)
@@ -59,7 +59,7 @@ func (r *run) summary() rows {
 						P99: min(cmp.Or(best.P99, f.P99), f.P99)}
 				}
 			}
-			all = append(all, []string{title, rate(ours), ratio(ours.PerSecond, best.PerSecond), ratio(ours.PerSecond, limit.PerSecond),
+			all = append(all, []string{title, ratio(ours.PerSecond, best.PerSecond), ratio(ours.PerSecond, limit.PerSecond),
 				ratio(ours.P50, best.P50), ratio(ours.P50, limit.P50), ratio(ours.P99, best.P99)})
 		}
 	}
