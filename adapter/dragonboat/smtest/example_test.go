@@ -20,6 +20,16 @@ func TestStateMachine(t *testing.T) {
 	})
 }
 
+// Here counter is an ordinary IStateMachine, and the commands are those that the program passes to SyncPropose.
+func ExampleRun() {
+	_ = func(t *testing.T) { // func TestStateMachine(t *testing.T)
+		smtest.Run(t, smtest.Spec[*counter]{
+			New:     func() *counter { return &counter{} },
+			Command: func(r *rand.Rand) []byte { return []byte{byte(r.IntN(10))} },
+		})
+	}
+}
+
 // counter is an ordinary IStateMachine, which adds the first byte of each command.
 type counter struct{ sum uint64 }
 

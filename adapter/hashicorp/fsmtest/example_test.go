@@ -20,6 +20,15 @@ func TestFSM(t *testing.T) {
 	}})
 }
 
+// Here store is an ordinary raft.FSM, and the commands are those that the program passes to Raft.Apply.
+func ExampleRun() {
+	_ = func(t *testing.T) { // func TestFSM(t *testing.T)
+		fsmtest.Run(t, fsmtest.Spec[*store]{New: newStore, Command: func(r *rand.Rand) []byte {
+			return fmt.Appendf(nil, `{"op":"add","key":"k%d"}`, r.IntN(10))
+		}})
+	}
+}
+
 // store is an ordinary FSM, which knows nothing of seaworthy.
 type store struct {
 	mu     sync.Mutex
