@@ -137,6 +137,12 @@ func TestPrograms(t *testing.T) {
 	t.Run("fatal", func(t *testing.T) {
 		progsim.Run(t, 1, alone(func(*progsim.World) error { t.Fatal("oops"); return nil }))
 	})
+	t.Run("pointer", func(t *testing.T) {
+		progsim.Run(t, 1, alone(func(*progsim.World) error {
+			fmt.Printf("peer=%v id=%#x\n", new(int), 0x123456789)
+			return nil
+		}))
+	})
 	t.Run("observers", func(t *testing.T) { progsim.Run(t, 1, observers) })
 }
 
@@ -179,6 +185,11 @@ func TestDefectsAreFound(t *testing.T) {
 	})
 	t.Run("t.Fatal", func(t *testing.T) {
 		if run := hunt("fatal", 1, false); run.Property != "Assertions" || !bytes.Contains(run.Timeline, []byte("oops")) {
+			t.Errorf("got %q:\n%s", run.Property, run.Timeline)
+		}
+	})
+	t.Run("logged pointers are masked", func(t *testing.T) {
+		if run := hunt("pointer", 1, true); !bytes.Contains(run.Timeline, []byte("peer=0xPOINTER id=0x123456789\n")) {
 			t.Errorf("got %q:\n%s", run.Property, run.Timeline)
 		}
 	})

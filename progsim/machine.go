@@ -208,4 +208,6 @@ func (b *boot) flush() {
 	b.unfinished = b.unfinished[:0]
 }
 
-func (m *machine) log(text string) { kernel.Outside(func() { m.world.engine.Log(m.name, text) }) }
+func (m *machine) log(text string) {
+	kernel.Outside(func() { m.world.engine.Log(m.name, m.world.withoutPointers(text)) })
+}

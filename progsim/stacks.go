@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"reflect"
 	"regexp"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core/digest"
@@ -60,6 +62,22 @@ func frames(stack string) string {
 		fmt.Fprintf(&b, "    %s at %s\n", name, path.Base(m[2]))
 	}
 	return b.String()
+}
+
+var hexNumber = regexp.MustCompile(`\b0x[0-9a-f]{9,12}\b`)
+
+// heapSpan exceeds the memory of a run.
+const heapSpan = 1 << 34
+
+// withoutPointers masks the heap addresses in a log line, because they differ between runs. Other numbers remain.
+func (w *World) withoutPointers(line string) string {
+	heap := uint64(reflect.ValueOf(w).Pointer())
+	return hexNumber.ReplaceAllStringFunc(line, func(number string) string {
+		if n, _ := strconv.ParseUint(number, 0, 64); max(n, heap)-min(n, heap) < heapSpan { // the pattern makes it valid
+			return "0xPOINTER"
+		}
+		return number
+	})
 }
 
 // crashText shortens the stack of a panic.

@@ -100,7 +100,8 @@ const machinesMax = 250
 // survive kills. main may block or return nil, and the goroutines that it has started keep running.
 //
 // If main returns an error, the machine restarts a second later, and the run fails if that continues after the faults.
-// A panic or os.Exit fails it at once. What the machine writes to os.Stdout and os.Stderr goes to the timeline.
+// A panic or os.Exit fails it at once. What the machine writes to os.Stdout and os.Stderr goes to the timeline,
+// with pointers masked.
 func (w *World) Machine(name string, main func(dir string) error) {
 	kernel.Outside(func() {
 		switch _, taken := w.lookup(name); {
