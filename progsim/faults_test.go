@@ -29,12 +29,17 @@ func observers(w *progsim.World) {
 		}
 		return err
 	}
-	booted := false
+	var paths []string
 	w.Machine("a", func(dir string) error {
-		if booted {
+		if _, err := os.Stat(filepath.Join(dir, "file")); err == nil {
 			fmt.Println("symptom: boot")
 		}
-		booted = true
+		for _, earlier := range paths {
+			if _, err := os.Stat(filepath.Join(earlier, "file")); err != nil || earlier == dir {
+				w.Failf("Paths", "%s follows %s: %v", dir, earlier, err)
+			}
+		}
+		paths = append(paths, dir)
 		w.OnShutdown(func() { fmt.Println("symptom: shutdown") })
 		file, err := os.Create(filepath.Join(dir, "file"))
 		w.Repeat(10*time.Millisecond, func(context.Context) error { return timed("sync", file.Sync) })

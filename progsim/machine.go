@@ -25,9 +25,10 @@ type machine struct {
 	main  func(dir string) error
 
 	current      *boot // nil while the machine is down
-	downs        int   // the reasons for which it is down
-	checksMax    int   // the most checks that one boot has added
-	calmFailures int   // the errors that main has returned after the faults
+	boots        int
+	downs        int // the reasons for which it is down
+	checksMax    int // the most checks that one boot has added
+	calmFailures int // the errors that main has returned after the faults
 
 	pausing     []int // the variants of the pause faults in effect
 	slowDisks   int
@@ -91,8 +92,8 @@ func (m *machine) up() {
 		if m.downs--; m.downs > 0 || !w.running() {
 			return
 		}
-		dir := filepath.Join("machines", m.name)
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		dir, err := m.nextPath()
+		if err != nil {
 			panic(fmt.Sprint("the simulation needs a temporary directory: ", err))
 		}
 		b := &boot{machine: m, began: time.Now(),
@@ -107,6 +108,18 @@ func (m *machine) up() {
 			}
 		})
 	})
+}
+
+// nextPath returns a new path to the machine's directory; the earlier ones stay valid. Libraries such as Pebble list the
+// paths that they have locked in a package variable, which survives a kill. The link is a parent of the directory, since
+// filepath.Walk and os.RemoveAll would not follow it otherwise.
+func (m *machine) nextPath() (string, error) {
+	m.boots++
+	link := fmt.Sprint("boot", m.boots)
+	if err := os.Symlink("machines", link); err != nil && !os.IsExist(err) {
+		return "", err
+	}
+	return filepath.Join(link, m.name), os.MkdirAll(filepath.Join("machines", m.name), 0o700)
 }
 
 // calmFailuresMax is the number of errors of a main function, after the faults, that fail the run.

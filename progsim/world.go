@@ -97,7 +97,8 @@ const machinesMax = 250
 
 // Machine adds a machine. Its host name resolves to 10.0.0.N, where N counts the calls from 1. The machine boots within
 // 100 simulated milliseconds, and again after each kill. Every boot calls main with the machine's directory, whose files
-// survive kills. main may block or return nil, and the goroutines that it has started keep running.
+// survive kills. Each boot gets a new path to it, and earlier paths stay valid. main may block or return nil, and the
+// goroutines that it has started keep running.
 //
 // If main returns an error, the machine restarts a second later, and the run fails if that continues after the faults.
 // A panic or os.Exit fails it at once. What the machine writes to os.Stdout and os.Stderr goes to the timeline,
