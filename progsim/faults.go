@@ -253,11 +253,11 @@ func (w *World) moment(p *kernel.Process, k kernel.Moment) time.Duration {
 	return max(d, time.Until(b.diskStalled))
 }
 
-// pauseScales are the forms of the fault program.Pause. Longer pauses are rarer.
+// pauseScales are the forms of the fault program.Pause. Longer pauses are rarer. Each form has its own range of lengths.
 var pauseScales = [...]struct {
-	longest time.Duration
-	oneIn   int
-}{{10 * time.Millisecond, 1}, {200 * time.Millisecond, 3}, {4 * time.Second, 12}}
+	longest         time.Duration
+	halvings, oneIn int
+}{{10 * time.Millisecond, 7, 1}, {200 * time.Millisecond, 3, 3}, {4 * time.Second, 2, 12}}
 
 // pause implements kernel.Options.Pause. The chance of a pause falls with the number of visits to its place, so that
 // code that runs once per election gets about as many pauses as code that runs for every message.
@@ -266,12 +266,13 @@ func (w *World) pause(p *kernel.Process) time.Duration {
 	if b == nil || len(b.pausing) == 0 {
 		return 0
 	}
-	here, scale := here(), pauseScales[b.pausing[len(b.pausing)-1]/2%len(pauseScales)]
+	form := b.pausing[len(b.pausing)-1] / 2 % len(pauseScales)
+	here, scale := here()+place(form), pauseScales[form] // short pauses must not use up the chances of long ones
 	w.pauses[here]++
 	if w.engine.IntN(scale.oneIn*(1+w.pauses[here])) > 0 {
 		return 0
 	}
-	d := w.below(scale.longest >> w.engine.IntN(8)).Round(time.Microsecond)
+	d := w.below(scale.longest >> w.engine.IntN(scale.halvings+1)).Round(time.Microsecond)
 	if d >= time.Millisecond {
 		w.engine.Logf("a goroutine of %s pauses for %v in %s", b.name, d, caller())
 	}

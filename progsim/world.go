@@ -124,6 +124,8 @@ const callTimeout = 5 * time.Second
 // Repeat calls f until the faults have ended, one call at a time, after random pauses with the given mean. ctx has a
 // timeout of 5 seconds. Errors are expected; they are counted, and logged when they change. The run fails if a call has
 // not returned 2 minutes after the faults.
+//
+//go:noinline
 func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 	w.onCaller("Repeat", f != nil, func(b *boot) {
 		if pause < time.Microsecond || pause > time.Hour {
@@ -148,6 +150,8 @@ func (w *World) Repeat(pause time.Duration, f func(ctx context.Context) error) {
 
 // Eventually adds a check of recovery. After the faults, all checks are called repeatedly, until the latest call of each
 // has returned nil. ctx has a timeout of 5 seconds. The run fails if that takes more than 2 minutes.
+//
+//go:noinline
 func (w *World) Eventually(what string, check func(ctx context.Context) error) {
 	w.onCaller("Eventually", check != nil, func(b *boot) {
 		c := &recovery{what: what, err: errNoResult}
