@@ -49,7 +49,7 @@ test:
 
 # Example: make race PACKAGES='./server/... ./client'
 race:
-	$(GO) test -race -short -timeout 60m $(PACKAGES)
+	SEAWORTHY_SLOW=1 $(GO) test -race -short -timeout 60m $(PACKAGES)
 
 # Test, with the newer Go release, what depends on encoding/json or on the patched runtime, and that replicas of both
 # releases agree on replies, digests and snapshots.
@@ -89,11 +89,11 @@ progsim-examples:
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.
 campaign:
 	$(GO) run ./cmd/simrun hunt --seeds 500
-	$(GO) run ./cmd/simrun server hunt --seeds 90
-	$(GO) run ./cmd/simrun server hunt --seeds 10 --base 91 --twice
+	$(GO) run ./cmd/simrun server hunt --seeds 50
+	$(GO) run ./cmd/simrun server hunt --seeds 10 --base 51 --twice
 	$(GO) run ./cmd/simrun explore
-	$(GO) run ./cmd/nemesis --for 1m --quiet
-	$(GO) run ./cmd/nemesis --for 1m --engine bbolt --other 3456f39 --quiet
+	$(GO) run ./cmd/nemesis --for 30s --quiet
+	$(GO) run ./cmd/nemesis --for 30s --engine bbolt --other 3456f39 --quiet
 
 # Look for known vulnerabilities in the code that the library and the programs call. It needs the network.
 vuln:

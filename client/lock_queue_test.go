@@ -73,6 +73,7 @@ func (c *cluster) tickets() int {
 }
 
 func TestWaitersAreServedInOrderAtConstantCost(t *testing.T) {
+	testsize.Slow(t)
 	var n int
 	crashEach := func(q *queue, from, step int) (crashed int) {
 		for i := from; i < n; i += step {

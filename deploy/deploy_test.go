@@ -78,9 +78,7 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 
 // Three replicas in separate network namespaces survive the death of the leader, and a partition.
 func TestNamespaces(t *testing.T) {
-	if testing.Short() || !testsize.Full() {
-		t.Skip("it builds static programs and runs a cluster; set SEAWORTHY_FULL=1")
-	}
+	testsize.VerySlow(t)
 	for _, program := range []string{"bash", "ip", "unshare"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)

@@ -49,6 +49,7 @@ type operation struct {
 // Clients of all protocols write through all replicas, while answers are lost and leaders change. Every answer must
 // tell the truth about its effect, when it is given and at the end.
 func TestEveryAnswerIsTrue(t *testing.T) {
+	testsize.Slow(t)
 	for seed := *modelBase; seed < *modelBase+uint64(*modelSeeds); seed++ {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			c := startFaulty(t)

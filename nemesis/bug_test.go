@@ -16,9 +16,7 @@ import (
 // With the planted bug, two of four replicas count as a majority. Both halves then accept writes, and those of one half
 // are lost. The clients notice that, and replaying the processes' recordings shows which committed entry was lost.
 func TestRecordedBug(t *testing.T) {
-	if testing.Short() || !testsize.Full() {
-		t.Skip("it builds kvd and simrun with a bug; set SEAWORTHY_FULL=1. TestJudgeFindsAStaleRead covers the check")
-	}
+	testsize.VerySlow(t)
 	bank, err := bugbank.Open("..", filepath.Join("..", "testdata", "bugs"))
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ const connectionKiB = 16
 // Many idle connections (10,000 at full size), and a tenth as many that send a request byte by byte, take little memory
 // and do not lock other clients out. The test logs the effect on latency.
 func TestCrowd(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	program := build(t)
 	idle := testsize.Pick(2000, 10_000)

@@ -17,6 +17,7 @@ import (
 // When the leader's disk fills up, another replica takes over and writes continue. Once space is freed, the replica
 // catches up.
 func TestFullDisk(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	program, dir := build(t), t.TempDir()
 	at := disk(dir, 0)
@@ -62,6 +63,7 @@ var behind = flag.Int("behind", testsize.Pick(10, 100), "how many MiB a replica 
 
 // A replica that has missed many writes catches up, and no process exceeds its memory limits.
 func TestFarBehind(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -288,6 +288,7 @@ func injectStep(ctx context.Context, c *Cluster, cl *client.Client, f sim.Step) 
 // The same commands and faults give the same outcome in the simulator and on real processes. With several clients, both
 // outcomes must be those of some interleaving.
 func TestSimulationAndProcesses(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+time.Duration(*programs)*10*time.Second)

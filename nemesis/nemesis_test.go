@@ -97,6 +97,7 @@ func TestKilledReplicas(t *testing.T) {
 
 // The same holds with the bbolt engine, from whose file a replica resumes.
 func TestKilledReplicasWithStoresInFiles(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	runFaults(t, Options{Faults: []string{"kill"}, Most: (*kills + 1) / 2, Engine: "bbolt"})
 }
@@ -104,6 +105,7 @@ func TestKilledReplicasWithStoresInFiles(t *testing.T) {
 // No fault is visible to clients, except as latency. The quick size injects only a leadership transfer, a
 // rotation of the secrets and the three kinds of data loss.
 func TestEveryFault(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	o := Options{Most: len(faults) + len(systemFaults), Rate: 500}
 	if !testsize.Full() {

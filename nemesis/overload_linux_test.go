@@ -24,6 +24,7 @@ const crowdSize = 64
 // Under 10× overload, memory stays bounded. With -overload, which needs an otherwise idle machine, the test also checks
 // that throughput holds, the leader stays, and no write has an unknown outcome.
 func TestOverload(t *testing.T) {
+	testsize.Slow(t)
 	c, cl := start(t, build(t), t.TempDir(), 3)
 	quiet, lasts := *overload > 0, max(*overload, testsize.Pick(400*time.Millisecond, 2*time.Second))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute+3*lasts)

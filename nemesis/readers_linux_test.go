@@ -14,6 +14,7 @@ import (
 
 // Clients that request the largest values and never read them take bounded memory, and other clients are still served.
 func TestSlowReaders(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	get := kv.AppendCommand(nil, &kv.Command{Op: kv.OpGet, Key: []byte("cargo 0")})
 	for _, c := range []struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 	"github.com/seaworthy-raft/seaworthy/progsim"
 )
@@ -147,6 +148,7 @@ func TestPrograms(t *testing.T) {
 }
 
 func TestDefectsAreFound(t *testing.T) {
+	testsize.Slow(t)
 	test := program.Test{Package: ".", Name: "TestPrograms"}
 	r, err := test.Build(t.Context(), t.TempDir())
 	if errors.Is(err, toolchain.ErrUnsupported) {

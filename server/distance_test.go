@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -155,6 +156,7 @@ func (l *lab) sentTo(from *Server, id core.ReplicaID) uint64 {
 
 // With one chunk in flight, the snapshot would take ten seconds.
 func TestDistantMemberJoinsUnderLoad(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip, size = 50 * time.Millisecond, 48 << 20
 	inLab(t, func(l *lab) {
 		n := newWAN(roundTrip)
@@ -171,6 +173,7 @@ func TestDistantMemberJoinsUnderLoad(t *testing.T) {
 }
 
 func TestDistantFollowerCatchesUpFromTheLog(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip = 50 * time.Millisecond
 	inLab(t, func(l *lab) {
 		n := newWAN(roundTrip)

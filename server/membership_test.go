@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func joining(c *Config) { c.Founding, c.Address = nil, fmt.Sprint(c.ID) }
@@ -64,6 +65,7 @@ func (l *lab) wantAddresses(want ...string) {
 }
 
 func TestReplicasMove(t *testing.T) {
+	testsize.Slow(t)
 	for name, to := range map[string][]string{
 		"all": {"a", "b", "c"}, "one": {"1", "b", "3"}, "to each other's addresses": {"2", "3", "1"}, "for clients": {"1 x", "2 y", "3"},
 	} {

@@ -53,9 +53,7 @@ func TestRecordings(t *testing.T) {
 // A long recording replays too: a replica that was down installs a snapshot, follows, and sees a leader change. At full
 // size it receives more than 100,000 inputs.
 func TestLongRecording(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes some seconds")
-	}
+	testsize.VerySlow(t)
 	c := newCluster(t, 3)
 	l := c.heldLeader()
 	total := testsize.Pick[uint64](20_000, 100_000)

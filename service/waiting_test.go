@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 	"github.com/seaworthy-raft/seaworthy/service/servicetest"
 )
@@ -215,6 +216,7 @@ func startCounter(t *testing.T) *counter {
 }
 
 func TestWaitingClientsAddNoEntries(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	const clients = 1000
 	c, ctx := startCounter(t), t.Context()
@@ -309,6 +311,7 @@ func (a *alarm) Fire(e service.Entry)       { a.At, a.Fired = 0, e }
 
 // Log time pauses while a cluster is down, but the date does not.
 func TestTimersHaveTheCurrentDate(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	s := &service.Service[alarm]{Name: "alarm"}
 	set := service.Command(s, "set", func(a *alarm, e service.Entry, after time.Duration) (struct{}, error) {

@@ -26,6 +26,7 @@ func eventful() Scenario {
 
 // Every moment and every reaction changes some run, and correct code survives it.
 func TestReflexes(t *testing.T) {
+	testsize.Slow(t)
 	var all []Reflex
 	for _, on := range plan.MomentNames[1:] {
 		all = append(all, Reflex{On: on, Do: "time-out", Percent: 50})

@@ -14,6 +14,7 @@ import (
 // Runs reach interesting states: leaders change, snapshots are installed, unsynced writes are lost, and clients stay
 // busy.
 func TestRunsGetSomewhere(t *testing.T) {
+	testsize.Slow(t)
 	seeds := testsize.Pick[uint64](20, 60)
 	if testing.Short() {
 		seeds = 20

@@ -186,6 +186,7 @@ var replay = regexp.MustCompile(`SEAWORTHY_REPLAY=\S+`)
 func commands(n int) string { return fmt.Sprintf(`commands:\n(\s+\d+\. .*\n){%d}\s+[a-z]`, n) }
 
 func TestReportsOfMachine(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	for mistake, patterns := range map[string][]string{
 		"panic":      {`panic in Apply: no\\x1b\[2J way\n\s+simtest_test.\(\*table\).makeMistake at `, commands(2)},

@@ -106,9 +106,7 @@ var sampleRows = []string{"B015", "B218", "B114", "B228", "C5"}
 
 // The sample bugs are found within their seed budgets, and each failure can be replayed.
 func TestBugsAreFound(t *testing.T) {
-	if testing.Short() || !testsize.Full() {
-		t.Skip("builds simrun six times; set SEAWORTHY_FULL=1 to run it (TestHuntAll does the same with a stub)")
-	}
+	testsize.VerySlow(t)
 	b := openBank(t)
 	unmutated, err := BuildUnmutated(t.Context(), root, t.TempDir())
 	if err != nil {

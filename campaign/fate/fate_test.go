@@ -11,6 +11,7 @@ import (
 
 // Runs that branch off before the critical decision fail less often than those that branch off after it.
 func TestRunIsLostOnce(t *testing.T) {
+	testsize.Slow(t)
 	o := Options{Run: sim.Options{Workload: faulty.Counter}}
 	if !testsize.Full() { // Drawn scenarios have more replicas and clients, and take longer.
 		s := sim.Plain()

@@ -118,9 +118,7 @@ func main() { s, err := Judge(2, 4, nil); println(s, err != nil) }
 
 // All of the code can be instrumented, and a hunt without an active mutant passes and records its coverage.
 func TestBranches(t *testing.T) {
-	if testing.Short() || !testsize.Full() {
-		t.Skip("builds simrun; set SEAWORTHY_FULL=1 to run it (TestMutatedCodeRuns builds a small program)")
-	}
+	testsize.VerySlow(t)
 	ctx := context.Background()
 	s, err := Mutate(ctx, "../..", t.TempDir())
 	if err != nil {

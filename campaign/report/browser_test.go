@@ -63,9 +63,7 @@ var seenText = regexp.MustCompile(`(?s)<pre id="seen">(.*?)</pre>`)
 
 // TestInABrowser: everything that needs scripts works, with the keyboard alone, on a phone and on a projector.
 func TestInABrowser(t *testing.T) {
-	if !testsize.Full() {
-		t.Skip("starts a browser; set SEAWORTHY_FULL=1 to run it")
-	}
+	testsize.VerySlow(t)
 	i := slices.IndexFunc(browsers, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
 	if i < 0 {
 		t.Skipf("there is none of %s: install Chromium to try out the page", strings.Join(browsers, ", "))

@@ -213,6 +213,7 @@ var scripts = regexp.MustCompile(`(?s)<script.*?</script>`)
 // The essential content needs no JavaScript, the same run gives the same bytes, and the page loads no external
 // resources.
 func TestWithoutScripts(t *testing.T) {
+	testsize.Slow(t)
 	for _, p := range pages {
 		t.Run(p.name, func(t *testing.T) {
 			page := explain(t, p.options(), p.verdict)

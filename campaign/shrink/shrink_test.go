@@ -26,6 +26,7 @@ func failing(t *testing.T) *sim.Result {
 
 // A run with thousands of decisions shrinks to a few and fails in the same way, with any number of workers.
 func TestFewDecisionsAreLeft(t *testing.T) {
+	testsize.Slow(t)
 	big := failing(t)
 	o := Options{Run: sim.Options{Seed: big.Seed, Workload: faulty.Counter}, Runs: testsize.Pick(250, 800), Workers: 1}
 	small := Run(t.Context(), big, o)

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 const asKvctl = "kvctl-under-test"
@@ -85,6 +87,7 @@ esac
 `
 
 func TestNoDescendantOutlivesTheLock(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	c, script := startCluster(t, 1), filepath.Join(t.TempDir(), "job")
 	syscall.ForkLock.RLock() // a process that inherits the open file would make it busy

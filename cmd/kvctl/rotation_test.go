@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver"
 	"github.com/seaworthy-raft/seaworthy/server/servertest"
@@ -26,6 +27,7 @@ import (
 
 // A holder, a standby and a watch follow --token-file and --tls-ca. A holder that cannot says why.
 func TestLongCommandsFollowARotation(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	var token atomic.Pointer[string]
 	var certificate atomic.Pointer[tls.Certificate]

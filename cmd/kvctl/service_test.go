@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -31,6 +32,7 @@ func newTally(skew *atomic.Int64) (*service.Service[tally], service.Op[int, int]
 
 // The cluster commands work with any service: a diverged replica is reported and repaired, and a backup is restored.
 func TestAdministerAService(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	var members, at []string

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // site stands in for the machines of docs/operating.md. Their addresses and directories are mapped to this machine.
@@ -104,6 +105,7 @@ func (s *site) fillDisk1(mounted bool) {
 
 // Each procedure runs on a cluster of three with one key. Afterwards the voters must be as expected, and have that key.
 func TestProcedures(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("it builds and runs programs")

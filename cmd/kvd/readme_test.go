@@ -16,9 +16,7 @@ import (
 // The commands in the README's section about a local cluster work as printed. Their output matches the comments, except
 // for numbers.
 func TestReadme(t *testing.T) {
-	if testing.Short() || !testsize.Full() {
-		t.Skip("it builds programs and needs fixed ports; set SEAWORTHY_FULL=1. TestDevCluster covers kvd dev")
-	}
+	testsize.VerySlow(t)
 	for _, tool := range []string{"sh", "curl"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)

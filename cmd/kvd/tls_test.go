@@ -21,6 +21,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -64,6 +65,7 @@ func (w *logBuffer) String() string {
 // refused with that reason, and the replica connects without a restart once it is replaced. No log contains a token or
 // a value.
 func TestTLS(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	ca, valid := testca.New(), x509.Certificate{}
 	all := []secrets.Files{secretFiles(t, ca, ca.Issue(valid)), secretFiles(t, ca, ca.Issue(valid)),

@@ -13,9 +13,7 @@ import (
 
 // A binary that runs outside the checkout, and is not in PATH, prints a replay command that works there.
 func TestInstalledBinary(t *testing.T) {
-	if !testsize.Full() {
-		t.Skip("builds simrun; set SEAWORTHY_FULL=1 to run it (package cmdline tests the commands that it prints)")
-	}
+	testsize.VerySlow(t)
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "go bin", "simrun")
 	if out, err := exec.Command("go", "build", "-pgo=off", "-o", binary, ".").CombinedOutput(); err != nil {

@@ -40,9 +40,7 @@ func TestFixed(t *testing.T) { simulate(t, 1000) }
 
 // A test in a module outside the checkout is hunted in shards, merged, shrunk and replayed.
 func TestProgramCommands(t *testing.T) {
-	if !testsize.Full() {
-		t.Skip("it links a worker for each command; set SEAWORTHY_FULL=1")
-	}
+	testsize.VerySlow(t)
 	root, err := filepath.Abs("../..")
 	sums, _ := os.ReadFile(filepath.Join(root, "go.sum"))
 	if err != nil || sums == nil {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/loopback"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/procs"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
@@ -49,6 +50,7 @@ func fetch(ctx context.Context, method, url string) (string, bool) {
 }
 
 func TestSumsAreExactThroughKillsAndANewHost(t *testing.T) {
+	testsize.Slow(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(120+10**kills)*time.Second)
 	defer cancel()
 	var addresses, urls []string

@@ -156,6 +156,7 @@ func (s *specimen) with(at int, b ...byte) []byte {
 }
 
 func TestEveryDamageIsRefusedOrHarmless(t *testing.T) {
+	testsize.Slow(t)
 	for name, keys := range map[string]int{"inline": 2, "three levels": 48} {
 		t.Run(name, func(t *testing.T) {
 			r := &trial{specimen: newSpecimen(t, keys), t: t, name: filepath.Join(t.TempDir(), "keys")}

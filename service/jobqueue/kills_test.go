@@ -134,6 +134,7 @@ func (w *workers) run(ctx context.Context, c *service.Client) error {
 // The queue runs as three processes with TLS, and a fourth joins halfway. No command is lost or repeated, although
 // replicas are killed while commands are in flight, and every second victim is the leader.
 func TestCountsSurviveKills(t *testing.T) {
+	testsize.Slow(t)
 	kills := testsize.Pick(4, 50)
 	all, config := newCluster(t)
 	running := all[:3]

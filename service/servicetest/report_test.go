@@ -117,6 +117,7 @@ func TestJournal(t *testing.T) {
 }
 
 func TestMistakesAreFound(t *testing.T) {
+	testsize.Slow(t)
 	for _, mistake := range []string{"string", "time", "depth", "empty", "date", "random"} {
 		fails(t, "TestJournal", mistake, "panic in Apply: unexpected "+mistake)
 	}

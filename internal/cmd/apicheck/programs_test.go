@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/respclient"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // variantVariable makes the test binary act as a cobra program, with the change that its value names.
@@ -54,6 +55,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestCommandLineChanges(t *testing.T) {
+	testsize.Slow(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

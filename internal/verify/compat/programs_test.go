@@ -92,6 +92,7 @@ func scanWithKVD(t *testing.T, kvd, dir, restore, engine string) kv.Reply {
 var engines = []string{"btree", "bbolt"}
 
 func TestKVD(t *testing.T) {
+	testsize.Slow(t)
 	kvd := build(t, "cmd/kvd")
 	backups := func(t *testing.T, f fixture) {
 		for _, engine := range engines {
@@ -128,6 +129,7 @@ func TestKVD(t *testing.T) {
 }
 
 func TestSimrun(t *testing.T) {
+	testsize.Slow(t)
 	simrun := build(t, "cmd/simrun")
 	forEachRelease(t, ".", func(t *testing.T, f fixture) {
 		t.Run("recordings", func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // post sends a request to a service, without the Go client, so that its routes and headers are tested too.
@@ -45,6 +47,7 @@ func inSession(session, serial uint64) [][2]string {
 }
 
 func TestService(t *testing.T) {
+	testsize.Slow(t)
 	type counts struct{ Pushed, Waiting, Leased, Done int }
 	type lease struct {
 		Job struct {

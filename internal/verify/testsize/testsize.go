@@ -1,8 +1,13 @@
-// Package testsize chooses how much work a test does. By default tests run with few seeds and small sizes, so that
-// go test ./... is quick. SEAWORTHY_FULL=1 restores the full sizes, as .ci/run does.
+// Package testsize chooses how much work the tests do. By default they use few seeds and small sizes, and the slowest
+// are skipped, so that go test ./... is quick. SEAWORTHY_SLOW=1 runs every test, as .ci/run does. SEAWORTHY_FULL=1 also
+// restores the full sizes, as a release does.
 package testsize
 
-import "os"
+import (
+	"flag"
+	"os"
+	"testing"
+)
 
 // Full reports whether tests run at full size.
 func Full() bool { return os.Getenv("SEAWORTHY_FULL") != "" }
@@ -13,4 +18,23 @@ func Pick[T any](quick, full T) T {
 		return full
 	}
 	return quick
+}
+
+// Slow skips a test that takes several seconds even at its smallest size, unless every test is to run or -run has
+// selected it.
+func Slow(t testing.TB) {
+	t.Helper()
+	if !Full() && os.Getenv("SEAWORTHY_SLOW") == "" && flag.Lookup("test.run").Value.String() == "" {
+		t.Skip("this test is slow; SEAWORTHY_SLOW=1 runs it")
+	}
+}
+
+// VerySlow is Slow for a test that -short also skips, such as one that builds variants of the programs. Such a test
+// would add much time and no coverage to a run with the race detector.
+func VerySlow(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("this test is too slow for -short")
+	}
+	Slow(t)
 }

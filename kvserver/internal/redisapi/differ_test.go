@@ -192,6 +192,7 @@ func sorted(reply string) string {
 // Replies match those of a real redis-server byte for byte: for single commands and pipelines from two alternating
 // clients, with MULTI and WATCH, in RESP2 and RESP3.
 func TestRedisAgainstRealOne(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	address := realRedis(t)
 	ours, _, _ := startRedis(t, 1, store.Options{})

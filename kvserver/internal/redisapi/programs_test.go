@@ -26,6 +26,7 @@ var (
 // prelude hides the wording of errors and the sign of NaN, sameReply allows for the last digits of some functions, and
 // the grammar avoids the others.
 func TestGeneratedScriptsAgainstRealRedis(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	real := testkit.DialRedis(t, realRedis(t))
 	addresses, _, _ := startRedis(t, 1, store.Options{})

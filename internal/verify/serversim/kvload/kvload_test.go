@@ -32,6 +32,7 @@ func mustPass(t *testing.T, p *plan.Plan) string {
 }
 
 func TestEveryKindOfStep(t *testing.T) {
+	testsize.Slow(t)
 	for _, kind := range slices.Concat(plan.Faults, plan.Procedures) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()

@@ -16,9 +16,7 @@ import (
 
 // A planted bug is found, shrunk, saved and replayed with the same hash.
 func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
-	if !testsize.Full() {
-		t.Skip("it rebuilds the standard library; set SEAWORTHY_FULL=1")
-	}
+	testsize.VerySlow(t)
 	bank, err := bugbank.Open("../../../..", "../../../../"+bugbank.ProcessesDir)
 	must(t, err)
 	bug, err := bank.Bug("R3")
