@@ -8,7 +8,8 @@ import (
 )
 
 // knownText has one line per bug in the bank: its ID, the number of unfocused hunts that found it, and the total number
-// of seeds that all its hunts ran. bugbank table --known generates it.
+// of seeds that all its hunts ran. bugbank table --known generates it. It is not renewed with each change to the
+// simulator, so docs/simulator.md names the release that was measured.
 //
 //go:embed known.txt
 var knownText string
@@ -30,5 +31,5 @@ func knownFound(seeds uint64) (found float64, all int) {
 
 func (s *Summary) knownText() string {
 	found, all := knownFound(s.Seeds)
-	return fmt.Sprintf("a hunt of this length finds about %.0f of the %d bugs in the bug bank", found, all)
+	return fmt.Sprintf("at recorded rates, this many seeds find about %.0f of the %d bugs in the bug bank", found, all)
 }
