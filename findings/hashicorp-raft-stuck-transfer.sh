@@ -40,7 +40,8 @@ simulate() { ./simrun program "$@" > log 2>&1 || case $? in 1 | 3 | 7) ;; *) cat
 changed() { echo "this has changed: $1"; exit 1; }
 
 first=${1:-1} base=${1:-1}
-until found=$(grep -rls 'fails on .: leadership transfer in progress' simrun-out | sort -t- -k4n | head -1) && [ -n "$found" ]; do
+until found=$(grep -rls 'fails on .: leadership transfer in progress' simrun-out | sort -t- -k4n | head -1) &&
+	[ -n "$found" ]; do
 	[ $((base - first)) -lt 1000 ] || changed "1000 seeds do not show it"
 	simulate hunt --base "$base" --seeds 25 --failures 25 --shrink 0
 	base=$((base + 25))
