@@ -139,11 +139,21 @@ func (t *tap) Applied(index uint64) {
 		t.pending[i].index = index
 	}
 	if t.process.Alive() {
+		t.checkUncommitted(index)
 		t.compare(index)
 	}
 	t.applied, t.pending = index, nil
 	t.process.AwaitApply()
 	t.next.Applied(index)
+}
+
+// checkUncommitted reports a violation if a persistent store applies an entry that its last batch claims to include. A
+// crash between the two would lose that entry, but faults rarely strike in so short a time.
+func (t *tap) checkUncommitted(index uint64) {
+	if committed, _, ok := t.machine.Applied(); ok && index <= committed {
+		t.load.world.Fail(plan.Agreement, fmt.Sprintf("%v applies entry %d after it has committed a batch up to entry %d",
+			t.process, index, committed))
+	}
 }
 
 func (t *tap) compare(index uint64) {
