@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
 )
 
 // patience is how long the run waits for recovery, for calls, for a shutdown, and for goroutines to end. It exceeds the
@@ -25,7 +26,7 @@ var errNoResult = errors.New("the check has not returned")
 func (w *World) await(done func() bool) bool {
 	deadline := time.Now().Add(patience)
 	for pause := time.Millisecond; engine.Sleep(w.engine.Context(), pause) && !done(); pause = min(2*pause, 100*time.Millisecond) {
-		if time.Now().After(deadline) {
+		if kernel.Unblock(); time.Now().After(deadline) {
 			return false
 		}
 	}

@@ -33,7 +33,7 @@ func Start(o Options) {
 	r.Locking, r.Waiting, r.Locked, r.Unlocked = locking, waitingFor, locked, unlocked
 	r.Woken, r.Channel, r.Gosched, r.Panic, r.WallAhead = woken, usingChannel, gosched, panicked, wallAhead
 	os.Sim.Hostname, os.Sim.Exit, os.Sim.Output = hostname, func(code int) { exit(code, "") }, output
-	os.Sim.Opened, os.Sim.Closing, os.Sim.Sync = opened, closing, syncFile
+	os.Sim.Opened, os.Sim.Closing, os.Sim.Sync, os.Sim.ReadOnly = opened, closing, syncFile, readOnly
 	net.Sim.Lookup, net.Sim.Open = lookup, openSocket
 	syscall.Sim.Read, syscall.Sim.Write = rawRead, rawWrite
 	trapSystemCalls()

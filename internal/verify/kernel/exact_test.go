@@ -291,6 +291,59 @@ func TestStoppedGoroutinesOnlyReleaseSharedMutexes(t *testing.T) {
 	})
 }
 
+func TestKilledProcessesChangeNoFiles(t *testing.T) {
+	dir := t.TempDir()
+	old, created := filepath.Join(dir, "old"), filepath.Join(dir, "new")
+	simulate(t, Options{}, func(t *testing.T, _ *streams.Network, a, b *Process) {
+		var shared sync.Mutex
+		var errs []error
+		a.spawn(func() {
+			shared.Lock()
+			defer shared.Unlock()
+			_ = os.WriteFile(old, []byte("data"), 0o600)
+			time.Sleep(time.Minute)
+			errs = []error{os.WriteFile(old, nil, 0o600), os.Truncate(old, 0), os.Link(old, created), os.Symlink(old, created),
+				os.Mkdir(created, 0o700), os.Rename(old, created), os.Remove(old), os.RemoveAll(dir)}
+		})
+		time.Sleep(time.Second)
+		a.Kill()
+		b.Enter()
+		shared.Lock()
+		if data, _ := os.ReadFile(old); string(data) != "data" || len(errs) == 0 || len(must(os.ReadDir(dir))) != 1 {
+			t.Errorf("the file has %q after changes with the errors %v", data, errs)
+		}
+	})
+}
+
+// A Prometheus registry waits for a new goroutine in this way.
+func TestUnblockFreesMutexesOfKilledProcesses(t *testing.T) {
+	simulate(t, Options{}, func(t *testing.T, _ *streams.Network, a, b *Process) {
+		var shared sync.Mutex
+		var locked, continued atomic.Bool
+		a.spawn(func() {
+			go func() { time.Sleep(time.Minute); continued.Store(true) }()
+			done := make(chan struct{})
+			go func() { time.Sleep(time.Minute); close(done) }()
+			shared.Lock()
+			<-done
+			shared.Unlock()
+			continued.Store(true)
+		})
+		time.Sleep(time.Second)
+		a.Kill()
+		b.spawn(func() { shared.Lock(); locked.Store(true) })
+		time.Sleep(time.Hour)
+		before := locked.Load()
+		for range 3 {
+			Unblock()
+			time.Sleep(time.Second)
+		}
+		if before || !locked.Load() || continued.Load() {
+			t.Errorf("locked before: %v, and after: %v; the killed process has continued: %v", before, locked.Load(), continued.Load())
+		}
+	})
+}
+
 func TestExitsEndOnlyTheirProcess(t *testing.T) {
 	exits := map[string]string{}
 	record := func(p *Process, code int, crash string) { exits[p.Name] += fmt.Sprint(code, " ", crash) }
@@ -304,11 +357,18 @@ func TestExitsEndOnlyTheirProcess(t *testing.T) {
 }
 
 func TestSpinningLetsTimePass(t *testing.T) {
-	simulate(t, Options{}, func(*testing.T, *streams.Network, *Process, *Process) {
+	simulate(t, Options{}, func(_ *testing.T, _ *streams.Network, a, _ *Process) {
 		var done atomic.Bool
 		time.AfterFunc(10*time.Second, func() { done.Store(true) })
 		for !done.Load() {
 			runtime.Gosched()
+		}
+		a.Enter()
+		var mu sync.Mutex
+		time.AfterFunc(100*time.Millisecond, func() { done.Store(false) })
+		for retry := true; retry; mu.Unlock() {
+			mu.Lock()
+			retry = done.Load()
 		}
 	})
 }

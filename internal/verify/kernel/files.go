@@ -28,6 +28,15 @@ func closing(fd int) {
 	}
 }
 
+// readOnly reports whether the caller must not change files. A goroutine of a killed process may continue until it has
+// unlocked a shared mutex, and by then the files belong to the next boot.
+//
+//go:norace
+func readOnly() bool {
+	p := Current()
+	return p != nil && p.killed
+}
+
 // closeFiles unlocks and closes the files of a process. Closing alone would not release the lock of a file that is
 // mapped into memory, or that a stopped goroutine is using.
 //

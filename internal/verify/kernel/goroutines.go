@@ -22,9 +22,16 @@ type goroutine struct {
 	waitingSince time.Time
 	// outside means that it runs the simulation's code, and reprieved that it runs only because it is needed.
 	outside, reprieved bool
+	// parked means that it has stopped with its process.
+	parked bool
+	// helps is the goroutine of its killed process that may be waiting for it; see Unblock.
+	helps *goroutine
 	// spins counts its calls of runtime.Gosched at the time spunAt.
 	spins  int
 	spunAt time.Time
+	// locks counts its locks, and countedAt is the time at which that count was last a multiple of busyLocks.
+	locks     int
+	countedAt time.Time
 	// raw is the connection whose RawConn has called it back.
 	raw *conn
 
@@ -69,6 +76,24 @@ func locking() {
 			runtime.SimYield()
 		}
 		g.maybePause()
+		g.countLock()
+	}
+}
+
+// A goroutine of a process that locks busyLocks times at one instant sleeps for busyTime. It may be retrying until
+// something arrives, as gRPC does on a broken connection, and simulated time would otherwise never advance.
+const (
+	busyLocks = 50_000
+	busyTime  = 20 * time.Millisecond
+)
+
+//go:norace
+func (g *goroutine) countLock() {
+	if g.locks++; g.locks%busyLocks == 0 && g.process() != nil {
+		if time.Now().Equal(g.countedAt) {
+			time.Sleep(busyTime)
+		}
+		g.countedAt = time.Now()
 	}
 }
 
@@ -168,6 +193,7 @@ func (g *goroutine) maybeStop() {
 			return
 		}
 		g.nextStopped, stopped = stopped, g
+		g.parked = true
 		runtime.SimPark()
 	}
 	g.reprieved = false
@@ -185,7 +211,46 @@ func (g *goroutine) needed(chain int) bool {
 			return true
 		}
 	}
-	return false
+	return g.helps != nil && chain > 0 && g.helps.needed(chain-1)
+}
+
+// Unblock helps a goroutine of a killed process that is blocked while another process has waited a second for its mutex.
+// It may be waiting for a stopped goroutine, most likely one that it has just started. Each call therefore lets one more
+// goroutine of that process continue, newest first, until the mutex is unlocked.
+//
+//go:norace
+func Unblock() {
+	for w := waiting; w != nil; w = w.nextWaiting {
+		if p := w.process(); p != nil && p.killed || time.Since(w.waitingSince) < time.Second {
+			continue
+		}
+		holder := newest(func(g *goroutine) bool { return g.process().killed && g.find(w.wants) >= 0 })
+		if holder == nil {
+			continue
+		}
+		resume() // afterwards, a parked goroutine of that process is in the list only if it holds a mutex
+		helper := newest(func(g *goroutine) bool { return g.process() == holder.process() && g.parked && g.helps != holder })
+		if helper != nil {
+			if helper.helps = holder; helper.holds == 0 {
+				helper.nextStopped, stopped = stopped, helper
+			}
+			resume()
+			return
+		}
+	}
+}
+
+// newest returns the goroutine that has started last among those of processes that meet a condition, or nil.
+//
+//go:norace
+func newest(meets func(*goroutine) bool) (found *goroutine) {
+	var highest uint64
+	runtime.SimEach(func(id uint64, handle *runtime.SimGoroutine) {
+		if g := (*goroutine)(handle.State); g != nil && handle.Process != nil && id > highest && meets(g) {
+			found, highest = g, id
+		}
+	})
+	return found
 }
 
 // resume wakes the stopped goroutines that may continue, and forgets those that never will.
@@ -195,7 +260,7 @@ func resume() {
 	for link := &stopped; *link != nil; {
 		g := *link
 		if p := g.process(); !p.frozen && !p.killed || g.needed(chainMax) {
-			*link = g.nextStopped
+			*link, g.parked = g.nextStopped, false
 			g.handle.Ready()
 		} else if p.killed && g.holds == 0 {
 			*link = g.nextStopped

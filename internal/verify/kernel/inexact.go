@@ -38,3 +38,6 @@ func (p *Process) Kill() {}
 
 // Stacks returns the goroutines of p, or those of no process if p is nil, oldest first and without the caller.
 func (p *Process) Stacks() []Goroutine { return nil }
+
+// Unblock helps a goroutine of a killed process that is blocked while another process has waited a second for its mutex.
+func Unblock() {}

@@ -6,7 +6,8 @@
 //
 // The goroutines of a frozen or killed process stop when they next start, wake up, lock a mutex or use a channel, even
 // if they hold mutexes. Processes share package variables, however. So while a goroutine from outside the process waits
-// for such a mutex, its holder continues until it has unlocked it.
+// for such a mutex, its holder continues until it has unlocked it. If its process has been killed, it cannot change files
+// through the functions of package os. If it waits for another goroutine of that process, see [Unblock].
 //
 // Files are real, but syncs are not. The heap is collected while all goroutines are blocked, and a program cannot
 // observe that: finalizers never run, and pools and weak pointers keep their values. Signals are never delivered.

@@ -267,7 +267,10 @@ var Sim struct {
 	Sync     func(fd int) bool
 	Opened   func(fd int, f *File)
 	Closing  func(fd int)
+	ReadOnly func() bool
 }
+
+func simReadOnly() bool { return Sim.ReadOnly != nil && Sim.ReadOnly() }
 
 // simPID is above every real ID, so that a signal sent to it reaches no process.
 const simPID = 1<<22 + 1

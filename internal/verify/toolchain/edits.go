@@ -91,6 +91,15 @@ var edits = []edit{
 	{file: "os/file_posix.go", text: "func (f *File) Sync() error {", insert: "if f != nil && Sim.Sync != nil && Sim.Sync(f.pfd.Sysfd) { return nil }"},
 	{file: "os/file_unix.go", text: "runtime.SetFinalizer(f.file, (*file).close)", insert: "if Sim.Opened != nil { Sim.Opened(fd, f) }"},
 	{file: "os/file_unix.go", text: "if info := file.dirinfo.Swap(nil);", replace: "if Sim.Closing != nil { Sim.Closing(file.pfd.Sysfd) }; if info := file.dirinfo.Swap(nil);"},
+	{file: "os/file.go", text: "func OpenFile(name string, flag int, perm FileMode) (*File, error) {",
+		insert: "if flag&(O_WRONLY|O_RDWR|O_CREATE|O_TRUNC) != 0 && simReadOnly() { return nil, ErrPermission }"},
+	change("file.go", "Mkdir(name string, perm FileMode)"),
+	change("file.go", "Rename(oldpath, newpath string)"),
+	change("file_unix.go", "Truncate(name string, size int64)"),
+	change("file_unix.go", "Remove(name string)"),
+	change("file_unix.go", "Link(oldname, newname string)"),
+	change("file_unix.go", "Symlink(oldname, newname string)"),
+	change("path.go", "RemoveAll(path string)"),
 	{file: "os/dir.go", text: "_, _, infos, err := f.readdir(n, readdirFileInfo)", insert: "simSort(infos, FileInfo.Name)"},
 	{file: "os/dir.go", text: "names, _, _, err = f.readdir(n, readdirName)", insert: "simSort(names, func(s string) string { return s })"},
 	{file: "os/dir.go", text: "_, dirents, _, err := f.readdir(n, readdirDirEntry)", insert: "simSort(dirents, DirEntry.Name)"},
@@ -125,6 +134,11 @@ var edits = []edit{
 }
 
 const trap = "if trap < uintptr(len(Sim.Traps)) && Sim.Traps[trap] != nil { return Sim.Traps[trap](a1) }"
+
+// change returns an edit that makes a function of package os fail if its caller may not change files.
+func change(file, function string) edit {
+	return edit{file: "os/" + file, text: "func " + function + " error {", insert: "if simReadOnly() { return ErrPermission }"}
+}
 
 // socket returns an edit that gives a method of poll.FD another result if the socket is simulated.
 func socket(file, method, result string) edit {
