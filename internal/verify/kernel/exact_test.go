@@ -324,6 +324,11 @@ func TestUnblockFreesMutexesOfKilledProcesses(t *testing.T) {
 			go func() { time.Sleep(time.Minute); continued.Store(true) }()
 			done := make(chan struct{})
 			go func() { time.Sleep(time.Minute); close(done) }()
+			go func() {
+				for range time.Tick(time.Second) {
+					go func() {}()
+				}
+			}()
 			shared.Lock()
 			<-done
 			shared.Unlock()
@@ -334,9 +339,9 @@ func TestUnblockFreesMutexesOfKilledProcesses(t *testing.T) {
 		b.spawn(func() { shared.Lock(); locked.Store(true) })
 		time.Sleep(time.Hour)
 		before := locked.Load()
-		for range 3 {
+		for range 5 {
 			Unblock()
-			time.Sleep(time.Second)
+			time.Sleep(2 * time.Second)
 		}
 		if before || !locked.Load() || continued.Load() {
 			t.Errorf("locked before: %v, and after: %v; the killed process has continued: %v", before, locked.Load(), continued.Load())

@@ -26,6 +26,8 @@ type goroutine struct {
 	parked bool
 	// helps is the goroutine of its killed process that may be waiting for it; see Unblock.
 	helps *goroutine
+	// lastHelper is the ID of the goroutine that has last begun to help it, or zero.
+	lastHelper uint64
 	// spins counts its calls of runtime.Gosched at the time spunAt.
 	spins  int
 	spunAt time.Time
@@ -224,33 +226,35 @@ func Unblock() {
 		if p := w.process(); p != nil && p.killed || time.Since(w.waitingSince) < time.Second {
 			continue
 		}
-		holder := newest(func(g *goroutine) bool { return g.process().killed && g.find(w.wants) >= 0 })
+		holder, _ := newest(0, func(g *goroutine) bool { return g.process().killed && g.find(w.wants) >= 0 })
 		if holder == nil {
 			continue
 		}
 		resume() // afterwards, a parked goroutine of that process is in the list only if it holds a mutex
-		helper := newest(func(g *goroutine) bool { return g.process() == holder.process() && g.parked && g.helps != holder })
-		if helper != nil {
-			if helper.helps = holder; helper.holds == 0 {
+		// Helpers may start goroutines without end, so the search only moves on to older ones.
+		helper, id := newest(holder.lastHelper, func(g *goroutine) bool { return g.process() == holder.process() && g != holder })
+		if holder.lastHelper = id; helper != nil {
+			if helper.helps = holder; helper.parked && helper.holds == 0 {
 				helper.nextStopped, stopped = stopped, helper
 			}
 			resume()
-			return
 		}
+		return
 	}
 }
 
-// newest returns the goroutine that has started last among those of processes that meet a condition, or nil.
+// newest returns the goroutine of a process that has started last among those that meet a condition, and its ID. If
+// below is not zero, it only considers lower IDs. Without a match, it returns nil and zero.
 //
 //go:norace
-func newest(meets func(*goroutine) bool) (found *goroutine) {
-	var highest uint64
+func newest(below uint64, meets func(*goroutine) bool) (found *goroutine, highest uint64) {
 	runtime.SimEach(func(id uint64, handle *runtime.SimGoroutine) {
-		if g := (*goroutine)(handle.State); g != nil && handle.Process != nil && id > highest && meets(g) {
+		g := (*goroutine)(handle.State)
+		if g != nil && handle.Process != nil && id > highest && (below == 0 || id < below) && meets(g) {
 			found, highest = g, id
 		}
 	})
-	return found
+	return found, highest
 }
 
 // resume wakes the stopped goroutines that may continue, and forgets those that never will.
