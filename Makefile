@@ -18,8 +18,8 @@ BASE     ?= 1
 FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
-.PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples campaign vuln actionlint \
-	release tags fuzz nemesis kills hunt server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
+.PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
+	vuln actionlint release tags fuzz nemesis kills hunt server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	situations bench profile speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs
 
@@ -84,6 +84,11 @@ modules: staticcheck
 # Simulate an unchanged program on hashicorp/raft.
 progsim-examples:
 	$(GO) test -C examples/peers/hashicorp ./...
+
+# The same for dragonboat and an embedded etcd, which take minutes to build.
+progsim-peers:
+	$(GO) test -C examples/peers/dragonboat ./...
+	$(GO) test -C examples/peers/etcd ./...
 
 # A short run of each tool: the two simulators, the model checker, and faults on real processes, the second time with
 # rolling upgrades from v0.2.0. A failure leaves its files in simrun-out or nemesis-out.

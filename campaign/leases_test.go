@@ -15,6 +15,7 @@ import (
 
 // Leases hold within their bound and fail far beyond it. ReadIndex never fails.
 func TestLeasesBreakBeyondTheirBound(t *testing.T) {
+	testsize.Slow(t)
 	x := Leases{BoundPPM: 100_000, Drifts: []uint64{100_000, 2_000_000}, Seeds: testsize.Pick(2, 6)}
 	s, err := x.Run(t.Context())
 	if err != nil {

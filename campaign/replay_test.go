@@ -10,6 +10,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -130,6 +131,7 @@ func recorded(t *testing.T, limit uint64) (*Repro, func() sim.Workload) {
 
 // A replay's exit code shows whether the recorded failure still occurs, or is ExitDrift if the replay cannot show that.
 func TestReplayExitCodes(t *testing.T) {
+	testsize.Slow(t)
 	repro, workload := recorded(t, 20)
 	fixed := func() sim.Workload { return theirs{1 << 40} }
 	other := *repro

@@ -220,6 +220,7 @@ func TestReleasedAndNewClientsExcludeEachOther(t *testing.T) {
 }
 
 func TestFullStoreStopsNoHandover(t *testing.T) {
+	testsize.Slow(t)
 	const quota, reserve = 10_000, 1 << 20
 	for name, c := range map[string]struct {
 		options kvserver.Options

@@ -120,6 +120,7 @@ var composeDefault = regexp.MustCompile(`\$\{\w+:-(\w+)\}`)
 
 // kvd and kvctl accept every setting that the deployment files use.
 func TestSettings(t *testing.T) {
+	testsize.Slow(t)
 	programs := build(t)
 	kvd, kvctl := filepath.Join(programs, "kvd"), filepath.Join(programs, "kvctl")
 

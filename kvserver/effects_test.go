@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -220,6 +221,7 @@ func serve(t *testing.T, c server.Config) (string, *server.Server) {
 
 // While the cluster version cannot rise, absent keys are still checked, and a reused serial does no harm.
 func TestChecksBeforeTheUpgrade(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	var members []core.Member
 	var peers []net.Listener

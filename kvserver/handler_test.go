@@ -17,6 +17,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -254,6 +255,7 @@ func TestPage(t *testing.T) {
 
 // Every replica samples the requests of its clients, and the others can ask for them.
 func TestActivity(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	urls, _ := start(t, 2, Options{})
 	wantPrefix(t, "the write", testkit.Ask(t, urls[1], "PUT /v1/kv/ship", nil, ""), "200")

@@ -10,6 +10,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/client"
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -70,6 +71,7 @@ func TestMemoryLimit(t *testing.T) {
 
 // While the cluster version cannot rise, the quota is estimated, and absolute times become relative.
 func TestQuotaAndAbsoluteTimesBeforeTheUpgrade(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	var members []core.Member
 	var peers []net.Listener

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testleader"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -40,6 +41,7 @@ type session struct {
 //	end ROLE             stop the leader, or a follower
 //	settle               wait until replica 1 has applied the last step of a membership change
 func TestOtherPeoplesSessions(t *testing.T) {
+	testsize.Slow(t)
 	commands := map[string]func(*testscript.TestScript, bool, []string){}
 	for name, do := range map[string]func(*session, *testscript.TestScript, []string){
 		"curl": (*session).curl, "is": (*session).is, "telnet": (*session).telnet, "type": (*session).typeLine, "end": (*session).end,

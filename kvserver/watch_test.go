@@ -119,6 +119,7 @@ func addressesOf(urls []string) (at []string) {
 
 // Watchers of a counter see every value once and in order, although leaders are stopped while it is incremented.
 func TestWatchWhileLeadersGo(t *testing.T) {
+	testsize.Slow(t)
 	before := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, before) })
 	urls, servers := startUnheld(t, 5, Options{})

@@ -91,6 +91,7 @@ func makeFirstLead(ctx context.Context, t *testing.T, cl *client.Client) {
 // Replicas are killed at random moments, and restarted. No acknowledged write is lost, every increment is applied once,
 // and the cluster fails over.
 func TestKilledReplicas(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	runFaults(t, Options{Faults: []string{"kill"}, Most: *kills})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/verdict"
 )
@@ -421,6 +422,7 @@ func TestComparisonIsOptIn(t *testing.T) {
 }
 
 func TestSlowDigestSkipsCheckpoints(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	inLab(t, func(l *lab) {
 		leader := l.startLedBy1(comparing, func(c *Config) {

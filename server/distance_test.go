@@ -192,6 +192,7 @@ func TestDistantFollowerCatchesUpFromTheLog(t *testing.T) {
 // Replica 2 is down, so each read needs up to two responses from the follower that is receiving a snapshot. If that one
 // cannot dial the leader, there is no express lane, and heartbeats wait behind the window.
 func TestSnapshotFillsASlowLinkButDelaysLittle(t *testing.T) {
+	testsize.Slow(t)
 	const roundTrip, rate, size = 50 * time.Millisecond, 4 << 20, 16 << 20
 	const chunkTrip, heartbeat = roundTrip + time.Second*(256<<10)/rate, 50 * time.Millisecond
 	for dials, delayMax := range map[bool]time.Duration{true: roundTrip + time.Millisecond, false: 2*chunkTrip + heartbeat} {

@@ -18,6 +18,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
@@ -44,6 +45,7 @@ func (l *lab) backupOf(s *Server) []byte {
 }
 
 func TestEveryUseOfADirectoryAgainstEveryMark(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	errNotEmpty := errors.New("needs an empty directory")
 	for _, markers := range []bool{false, true} {

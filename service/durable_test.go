@@ -62,6 +62,7 @@ func newFileSum(executed *atomic.Int64) *service.Service[fileSum] {
 }
 
 func TestSimulateDurable(t *testing.T) {
+	testsize.Slow(t)
 	servicetest.Simulate(t, newFileSum(new(atomic.Int64)), servicetest.Options[fileSum]{Seeds: testsize.Pick(2, 10)})
 }
 

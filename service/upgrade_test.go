@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 	"github.com/seaworthy-raft/seaworthy/service/servicetest"
 )
@@ -66,6 +67,7 @@ func TestBankUpgrade(t *testing.T) {
 
 // A new build takes over the data and raises the version, and the old build then refuses to start.
 func TestOldBuildIsRefused(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	l := newLone(t)
 	stop := l.start(Service.Run)

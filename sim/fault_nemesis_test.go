@@ -11,6 +11,7 @@ import (
 
 // Each kind of fault occurs when it is enabled alone, is survivable, and is undone at the end.
 func TestEachFaultAlone(t *testing.T) {
+	testsize.Slow(t)
 	for kind := range FaultCount {
 		t.Run(kind.String(), func(t *testing.T) {
 			happened := uint64(0)

@@ -80,6 +80,7 @@ func TestPowerLossBetweenFiles(t *testing.T) {
 
 // Rough runs are short, and still get something done.
 func TestRoughRunsGetSomewhere(t *testing.T) {
+	testsize.Slow(t)
 	seeds := testsize.Pick(20, 200)
 	var leaders, installs, acknowledged, steps int
 	for seed := range seeds {
@@ -98,6 +99,7 @@ func TestRoughRunsGetSomewhere(t *testing.T) {
 
 // Rough runs reach the states that their aims are for.
 func TestRoughRunsReachTheirAims(t *testing.T) {
+	testsize.Slow(t)
 	missing := []check.Mark{check.MarkSnapshotInterrupted, check.MarkChunkRepeated, check.MarkChunkStray,
 		check.MarkStateAhead}
 	persistent := false

@@ -103,6 +103,7 @@ func newJournal() replica.StateMachine {
 }
 
 func TestPersistentMachine(t *testing.T) {
+	testsize.Slow(t)
 	for name, w := range map[string]sim.Workload{
 		"on its own disk": journalWorkload{counterWorkload{newJournal}, noBug}, "on the model": counterWorkload{newJournal},
 	} {

@@ -12,6 +12,7 @@ import (
 // When the leader's disk stalls permanently, another replica leads within an election timeout, clients are answered,
 // and leadership stays there.
 func TestStalledLeaderIsReplacedInTime(t *testing.T) {
+	testsize.Slow(t)
 	seeds := testsize.Pick(6, 200)
 	if testing.Short() {
 		seeds = min(seeds, 12)

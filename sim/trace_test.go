@@ -29,6 +29,7 @@ type journey struct {
 // becomes of it, and when it arrives. Every fault says whom it hits, and each
 // that lasts ends. And to listen changes nothing.
 func TestTraceTellsEverything(t *testing.T) {
+	testsize.Slow(t)
 	kinds := map[sim.TraceKind]int{}
 	reasons := map[string]int{}
 	faults := map[string]int{}

@@ -50,6 +50,7 @@ func TestFailureIsMadeSmaller(t *testing.T) {
 
 // A shrunk fuzzer run has fewer decisions, and its directory records the limits that are needed to replay it.
 func TestFailureOfAFuzzerIsMadeSmaller(t *testing.T) {
+	testsize.Slow(t)
 	c := Config{Workload: faulty.Counter}
 	for seed := range uint64(1000) {
 		failed := sim.Run(c.fuzzOptions(choice.NewRecording(seed)))

@@ -21,6 +21,7 @@ jobs:
         targets:
         - hunt
         - server-hunt
+        - progsim-peers
         - vuln
     steps:
     - uses: actions/checkout@v5

@@ -68,6 +68,7 @@ func (e exact) Invariants() []sim.Invariant {
 // If a failure depends on the timing of everything, the shrinker does not spend its attempts on single decisions. It
 // keeps them for simpler scenarios.
 func TestFragileRunLeavesAttempts(t *testing.T) {
+	testsize.Slow(t)
 	scenario, first := sim.Plain(), new(uint64)
 	scenario.FaultNanos, scenario.SnapshotBytes = 3e9, 1<<30 // the counter has a bug in its snapshots
 	o := Options{Run: sim.Options{Scenario: &scenario, Workload: func() sim.Workload { return exact{faulty.Counter(), first} }}, Runs: 300}

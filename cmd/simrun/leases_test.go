@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // This is testdata/script/leases.txtar with only the smallest and the largest drift.
 func TestLeasesOutput(t *testing.T) {
+	testsize.Slow(t)
 	x := campaign.DefaultLeases()
 	x.Seeds, x.Drifts = 1, []uint64{0, 2_000_000}
 	for json, want := range map[bool]string{

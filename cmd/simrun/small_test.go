@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 // hopeless is a scenario in which correct code fails: its links are too slow for any election.
@@ -37,6 +38,7 @@ func write(t *testing.T, name, text string) string {
 
 // An earlier shrunk run is reused only if it is complete, derives from the same run, and had enough attempts.
 func TestSmallRunStays(t *testing.T) {
+	testsize.Slow(t)
 	dir := t.TempDir()
 	hunt := func(what, scenario, attempts string, stays bool) {
 		t.Helper()

@@ -73,6 +73,7 @@ func contentOf(t *testing.T, e kv.Ranger) map[string]string {
 
 // Views, deleted ranges and the steps of collections and compactions all commit between two saves.
 func TestCrashLeavesTheLastSave(t *testing.T) {
+	testsize.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	key := func() []byte { return fmt.Appendf(nil, "%02d", random.IntN(60)) }
 	d := openDurable(t, filepath.Join(t.TempDir(), "keys"))

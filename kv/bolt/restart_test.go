@@ -104,6 +104,7 @@ func readAll(d *Durable, keys [][]byte) (found []string, err error) {
 
 // Each read must be right or fail, although the rest of the file has not been looked at.
 func TestReadsOfAnUnverifiedFile(t *testing.T) {
+	testsize.Slow(t)
 	s, name := newSpecimen(t, 48), filepath.Join(t.TempDir(), "keys")
 	check(t, os.WriteFile(name, s.data, 0o600))
 	d := openDurable(t, name)

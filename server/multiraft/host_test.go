@@ -22,6 +22,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
@@ -362,6 +363,7 @@ func TestMetricsDoNotGrowWithGroups(t *testing.T) {
 
 // TestTLS uses real sockets and files.
 func TestTLS(t *testing.T) {
+	testsize.Slow(t)
 	w, ca := &world{T: t}, testca.New()
 	start := func(name string) *Host {
 		pair := ca.Issue(x509.Certificate{DNSNames: []string{name}})

@@ -159,6 +159,7 @@ type everything struct {
 
 // A service that keeps, returns and emits whatever it accepts is correct.
 func TestNoFalseAlarm(t *testing.T) {
+	testsize.Slow(t)
 	type kept struct{ Last [2]everything }
 	s := &service.Service[kept]{Name: "echo"}
 	events := service.Events[everything](s, "events")

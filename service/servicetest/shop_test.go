@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -135,6 +136,7 @@ func successRates(t *testing.T, s *service.Service[shop], own []Generator) (rate
 }
 
 func TestGeneratorsFindIDs(t *testing.T) {
+	testsize.Slow(t)
 	s, own := newShop()
 	rates, log := successRates(t, s, nil)
 	for name, rate := range rates {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/service"
 )
 
@@ -186,6 +187,7 @@ func TestAllowedChangesWithoutAVersion(t *testing.T) {
 }
 
 func TestForbiddenChanges(t *testing.T) {
+	testsize.Slow(t)
 	for mistake, want := range map[string]string{
 		"since":  `lacks the command "pin".*Since\(2\)`,
 		"early":  `(?s)Builds Agree.*the old build replies.*no_key`,

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 const libSource = `package lib
@@ -104,6 +106,7 @@ func wantProblem(t *testing.T, err error, want string) {
 }
 
 func TestSourceChanges(t *testing.T) {
+	testsize.Slow(t)
 	baseline := t.TempDir()
 	if err := check(baseline, true, sourceSections(loadFiles(t, nil))); err != nil {
 		t.Fatal(err)

@@ -83,6 +83,7 @@ func combinations(t *testing.T, scope Scope, plain Plain) (map[uint64]bool, uint
 }
 
 func TestReductionsReachTheSameStates(t *testing.T) {
+	testsize.Slow(t)
 	scopes := []Scope{
 		{Name: "elections", Start: "cluster 3", Bounds: Bounds{Terms: 1, Commands: 1}},
 		{Name: "terms", Start: "cluster 2", Bounds: Bounds{Terms: 2, Commands: 1}},
@@ -125,6 +126,7 @@ func TestReductionsReachTheSameStates(t *testing.T) {
 
 // The path to any state, written as a script, leads to that state without the search's tables.
 func TestPathsRunAsScripts(t *testing.T) {
+	testsize.Slow(t)
 	kinds := map[inputKind]bool{}
 	lagging := Scope{Name: "lagging", Start: "cluster 1", Bounds: Bounds{Commands: 2, Restarts: 1}, LateMachines: ids{1}}
 	for _, scope := range append(Standing(false), lagging) {

@@ -11,11 +11,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
 // TestPatched builds the tests of exact_test.go with the patch, and runs each in a process of its own.
 func TestPatched(t *testing.T) {
+	testsize.Slow(t)
 	tools, err := toolchain.Prepare(t.Context(), ".", t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)

@@ -20,8 +20,7 @@ func Pick[T any](quick, full T) T {
 	return quick
 }
 
-// Slow skips a test that takes several seconds even at its smallest size, unless every test is to run or -run has
-// selected it.
+// Slow skips a test that takes seconds even at its smallest size, unless every test is to run or -run has selected it.
 func Slow(t testing.TB) {
 	t.Helper()
 	if !Full() && os.Getenv("SEAWORTHY_SLOW") == "" && flag.Lookup("test.run").Value.String() == "" {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/testkit"
@@ -67,6 +68,7 @@ func TestUploadsAreBounded(t *testing.T) {
 
 // A client that stops sending loses its memory to one that waits for it, and every request returns its memory.
 func TestStalledUploadGivesWay(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	h := newHandler(t, nil)
 	server := httptest.NewServer(h)

@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
 // A long poll that outlasts the server's timeouts still reports its error, with HTTP/1 and HTTP/2.
 func TestLateErrorOfALongPoll(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	const timeout = 300 * time.Millisecond
 	for _, http2 := range []bool{false, true} {

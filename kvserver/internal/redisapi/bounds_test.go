@@ -295,6 +295,7 @@ func TestRedisClientThatDoesNotRead(t *testing.T) {
 
 // Every replica accepts writes, also during a failover. Without a quorum, commands are refused.
 func TestRedisWithoutLeader(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	addresses, _, servers := startRedis(t, 3, store.Options{})
 	for i, a := range addresses {

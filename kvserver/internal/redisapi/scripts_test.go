@@ -141,6 +141,7 @@ func TestScriptsInPipeline(t *testing.T) {
 
 // Clients at all replicas add to one key by reading and writing it. Each gets a different number, and no error.
 func TestScriptsOnOneKey(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	addresses, apis, servers := startRedis(t, 3, store.Options{})
 	awaitUpgrade(servers)
@@ -189,6 +190,7 @@ func TestScriptsOnOneKey(t *testing.T) {
 // While long scripts occupy all their interpreters, and another one waits for its turn, brief scripts on the same key
 // are served.
 func TestLongScriptsBlockNobody(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	addresses, apis, _ := startRedis(t, 1, store.Options{})
 	long := &apis[0].scripts.long
@@ -209,6 +211,7 @@ func TestLongScriptsBlockNobody(t *testing.T) {
 
 // Plain writes at the other replicas yield to a script that keeps losing against them.
 func TestPlainWritesDoNotStarveScripts(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	addresses, _, servers := startRedis(t, 3, store.Options{})
 	awaitUpgrade(servers)
@@ -307,6 +310,7 @@ func TestScriptCacheEvictsLeastRecentlyUsed(t *testing.T) {
 }
 
 func TestManyKeys(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	addresses, _, servers := startRedis(t, 1, store.Options{})
 	awaitUpgrade(servers)

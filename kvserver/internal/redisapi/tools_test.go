@@ -12,6 +12,7 @@ import (
 
 // Unmodified redis-cli and redis-benchmark work against every replica.
 func TestRedisTools(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	for _, tool := range []string{"redis-cli", "redis-benchmark"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 )
 
 func TestFaultsWaitForTheirMoments(t *testing.T) {
+	testsize.Slow(t)
 	const at = 500 * time.Millisecond
 	for moment, cause := range map[plan.Moment]plan.Kind{plan.LogWritten: "", plan.LogSynced: "", plan.Reply: "", plan.PeerByte: "",
 		plan.ClientByte: "", plan.Handshake: plan.Restart, plan.Shutdown: plan.Restart, plan.Campaign: plan.Crash, plan.Vote: plan.Crash,

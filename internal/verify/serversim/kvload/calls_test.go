@@ -9,11 +9,13 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/kv"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
 func TestStepsThatNeedSettings(t *testing.T) {
+	testsize.Slow(t)
 	for _, c := range []struct {
 		kind    plan.Kind
 		variant int

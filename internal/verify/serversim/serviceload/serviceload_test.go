@@ -36,6 +36,7 @@ func mustPass(t *testing.T, p *plan.Plan) string {
 
 // These runs do not repeat exactly, but they let the race detector see a service under faults.
 func TestSeeds(t *testing.T) {
+	testsize.Slow(t)
 	for seed := range testsize.Pick[uint64](3, 15) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
