@@ -151,6 +151,7 @@ func TestLostReplicasAreRebuiltOnlyOnRequest(t *testing.T) {
 				w.Errorf("%s has the ID %d, want 4", name, c.group(name).ID)
 			}
 		}
+		w.lead(a, names[0]) // if the failing replica led, the next write would have an unknown outcome
 		c.machine(names[0]).broken.Store(true)
 		w.add(a, names[0])
 		w.await("it has failed", func() bool { return c.problem(names[0]) == "failed" })
