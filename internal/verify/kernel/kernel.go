@@ -6,8 +6,9 @@
 //
 // The goroutines of a frozen or killed process stop when they next start, wake up, lock a mutex or use a channel, even
 // if they hold mutexes. Processes share package variables, however. So while a goroutine from outside the process waits
-// for such a mutex, its holder continues until it has unlocked it. If its process has been killed, it cannot change files
-// through the functions of package os. If it waits for another goroutine of that process, see [Unblock].
+// for such a mutex, its holder continues until it has unlocked it. If its process has been killed, package os refuses to
+// create, rename, truncate or remove files for it, or to open them for writing; os.Root, changes of metadata and direct
+// system calls are not covered. If it waits for another goroutine of that process, see [Unblock].
 //
 // Files are real, but syncs are not. The heap is collected while all goroutines are blocked, and a program cannot
 // observe that: finalizers never run, and pools and weak pointers keep their values. Signals are never delivered.
