@@ -90,8 +90,7 @@ vfs, internal/resources < server/internal/shortage < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest
-core < server/internal/hosting < server/internal/transport
-server/internal/histogram < server
+internal/audit, internal/journal, internal/system < internal/hosting < server/internal/transport
 core < server/internal/trunk < server/multiraft
 server < server/multiraft < examples/sharded
 internal/verify/loopback < cmd/kvd, kvserver, nemesis

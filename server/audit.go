@@ -23,7 +23,7 @@ type auditor struct {
 }
 
 func newAuditor(s *Server) *auditor {
-	t := audit.At(s.config.Dir)
+	t := s.config.env.Audit
 	if t == nil {
 		return nil
 	}
@@ -179,13 +179,14 @@ func (a *auditor) unsaved() bool {
 	return err == nil && text(file) != before && text(a.s.dir.Identity()) == before
 }
 
-// registerBudgets lets a simulation check that an idle replica holds no memory for requests. Close undoes it.
+// registerBudgets lets a simulation check that an idle replica holds no memory for requests.
 func (s *Server) registerBudgets() {
-	audit.Register(s, "stale reads", func() bool { return s.machine.readBytes.Load() != 0 })
-	audit.Register(s, "the inbox", func() bool {
+	trail := s.config.env.Audit
+	trail.Register("stale reads", func() bool { return s.machine.readBytes.Load() != 0 })
+	trail.Register("the inbox", func() bool {
 		s.inbox.mu.Lock()
 		defer s.inbox.mu.Unlock()
 		return s.inbox.requestBytes != 0 || s.inbox.proposalBytes != 0
 	})
-	audit.Register(s, "forwarded requests", s.peers.Forwarding)
+	trail.Register("forwarded requests", s.peers.Forwarding)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -102,6 +103,8 @@ type Config struct {
 	Record string
 	// Logger receives operational messages. The default discards them.
 	Logger *slog.Logger
+
+	env hosting.Env
 }
 
 // Check validates the configuration, and returns all of its problems as one error. [Start] calls it.
@@ -116,7 +119,7 @@ func (c *Config) Check() error {
 	add(c.Cluster == 0, "no Cluster")
 	add(c.Dir == "", "no Dir")
 	add(c.Machine == nil, "no Machine")
-	add(c.Listener == nil, "no Listener")
+	add(c.Listener == nil && c.env.Seat == nil, "no Listener")
 	add(c.Tick < 0, "Tick is negative")
 	add(c.CompareInterval < 0, "CompareInterval is negative")
 	add(c.SegmentBytes != 0 && (c.SegmentBytes < 64<<10 || c.SegmentBytes > 4<<30), "SegmentBytes is not between 64 KiB and 4 GiB")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
@@ -22,11 +23,12 @@ type lab struct {
 	net     *pipes
 	dir     string
 	servers map[core.ReplicaID]*Server
+	journal *journal.Journal // or nil
 }
 
 func inLab(t *testing.T, f func(*lab)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{t, &pipes{listeners: map[string]*pipeListener{}}, t.TempDir(), map[core.ReplicaID]*Server{}}
+		l := &lab{t, &pipes{listeners: map[string]*pipeListener{}}, t.TempDir(), map[core.ReplicaID]*Server{}, nil}
 		t.Cleanup(system.Mount(l.dir, steadySystem{}))
 		defer func() {
 			for id := range l.servers {
@@ -51,6 +53,7 @@ func (l *lab) config(id core.ReplicaID, changes ...func(*Config)) Config {
 	address := fmt.Sprint(id)
 	c := Config{ID: id, Cluster: 1, Dir: l.dirOf(id), Founding: founders(1, 2, 3), Machine: kv.New(kv.DefaultLimits()),
 		Listener: l.net.listen(address), Dial: l.net.dial(address), Logger: slog.New(slog.NewTextHandler(l.t.Output(), nil))}
+	c.env.Journal = l.journal
 	for _, change := range changes {
 		change(&c)
 	}

@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 

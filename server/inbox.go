@@ -4,8 +4,8 @@ import (
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/replica"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 // inboxBytes bounds the messages that wait for the loop. Beyond it, connections are not read. It also bounds the

@@ -15,14 +15,12 @@ import (
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// withJournal opens the journal of the lab, and attaches the directories of replicas 1 to 3.
+// withJournal opens the journal of the lab, which the replicas use from their next start until a crash.
 func (l *lab) withJournal() *journal.Journal {
 	j, err := journal.Open(filepath.Join(l.dir, "journal"), slog.New(slog.NewTextHandler(l.t.Output(), nil)))
 	l.must(err)
 	l.t.Cleanup(func() { l.must(j.Close()) })
-	for id := range core.ReplicaID(3) {
-		l.t.Cleanup(j.Attach(l.dirOf(id + 1)))
-	}
+	l.journal = j
 	return j
 }
 
@@ -33,6 +31,7 @@ func (l *lab) crash(ids ...core.ReplicaID) {
 	l.must(os.CopyFS(dir, os.DirFS(l.dir)))
 	l.stop(ids...)
 	l.dir = dir
+	l.journal = nil
 }
 
 func inJournalLab(t *testing.T, f func(*lab)) {
@@ -80,7 +79,7 @@ func TestJournaledDirectoryIsOrdinaryOnlyAfterACleanStop(t *testing.T) {
 		j := l.withJournal()
 		l.start(1, foundedBy(1))
 		l.stop(1)
-		j.Attach(l.dirOf(1))()
+		l.journal = nil
 		l.must(j.Close())
 		if text := identity(); !strings.Contains(text, `"format": 2`) {
 			t.Errorf("earlier builds cannot return to %s", text)

@@ -5,16 +5,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/histogram"
 )
-
-// Times is a histogram of durations. The zero value is ready to use, and it is safe for concurrent use. Its method
-// Add(took, things) records samples of equal duration, and Read returns the current counts.
-type Times = histogram.Times
-
-// TimesRead is a copy of the counts of a [Times]. Count is the number of durations, Total their sum, and Counts holds one
-// count per bucket, not cumulative. The upper bounds are 2^-20 s, 2^(-20+1/4) s and so on; the last bucket is above 64 s.
-type TimesRead = histogram.TimesRead
 
 // Measures holds a replica's latency histograms and counters, accumulated since it started. They are safe for
 // concurrent use.

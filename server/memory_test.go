@@ -14,6 +14,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/kv"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // pipes is an in-memory network, for tests that run on the simulated clock of testing/synctest.
@@ -194,7 +195,7 @@ func TestDeadConnection(t *testing.T) {
 		if err != nil || reply.Status != kv.StatusOK {
 			t.Errorf("%v, %v", reply.Status, err)
 		}
-		if s := before.Status(); s.State != LinkConnected {
+		if s := before.Status(); s.State != transport.LinkConnected {
 			t.Errorf("the link is %s", s.State)
 		}
 	})

@@ -25,7 +25,7 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 	s.versions.revision.Require(identity.Revision)
 	s.files = &shortage.Dir{Dir: s.dir.Files(), Shortages: &s.shortages, Closed: s.closed, ErrClosed: ErrClosed}
 	storage := &datadir.StorageOptions{Files: s.files, Founding: c.founding(), SegmentBytes: c.SegmentBytes, Own: c.Storage,
-		Logger: s.logger}
+		Journal: c.env.Journal, Logger: s.logger}
 	options, err := s.resume(isNew) // no snapshot interval: disk requests the snapshots
 	if err != nil {
 		return nil, err

@@ -11,26 +11,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
-// HelloError reports a refused handshake between this replica and its field Peer, for example because they belong to
-// different clusters. What is the cause and the remedy, and Theirs is set if it was the peer that refused.
-type HelloError = transport.HelloError
-
-// LinkStatus describes the connection to a peer: its address and state, the round-trip time, the messages sent and
-// lost, the last error, the drift of the peer's clock, and its build.
-type LinkStatus = transport.LinkStatus
-
-// LinkState is the state of the connection to a peer.
-type LinkState = transport.LinkState
-
-// The states of a link.
-const (
-	LinkIdle      = transport.LinkIdle      // the peer's address is unknown
-	LinkDialing   = transport.LinkDialing   // a connection attempt is in progress
-	LinkConnected = transport.LinkConnected // messages are being sent
-	LinkBackoff   = transport.LinkBackoff   // the last attempt failed; waiting to retry
-	LinkClosed    = transport.LinkClosed    // the server is closed
-)
-
 // Caller reads the start of the handshake from an inbound peer connection. It returns the ID of the replica that
 // dialed, and the bytes that it has read. It is meant for proxies between replicas, which must pass those bytes on.
 func Caller(r io.Reader) (id core.ReplicaID, bytes []byte, err error) { return transport.Caller(r) }

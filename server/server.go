@@ -11,11 +11,10 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server/internal/recorder"
 	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
@@ -89,21 +88,23 @@ func Start(c Config) (_ *Server, err error) {
 	}
 	dialsTCP := c.Dial == nil
 	c.setDefaults()
+	c.env.System = system.At(c.Dir)
 	s := &Server{
 		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1),
-		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(system.At(c.Dir)),
+		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(c.env.System),
 		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
 	}
 	s.context, s.stop = context.WithCancel(context.Background())
 	_ = s.Tune(c.Tuning()) // Check has accepted it
 	s.shortages.Logger = s.logger
 	s.addresses.init(c.Founding)
-	s.seat, _ = c.Listener.(*hosting.Seat)
+	s.seat = c.env.Seat
 	s.inbox.seat = s.seat
 	s.inbox.init(c.Limits.UnappliedBytes)
 	s.inbox.auditor = newAuditor(s)
 	s.peers = transport.New(s.context, transport.Config{Listener: c.Listener, Dial: c.Dial, Uptime: s.uptime, Tick: c.Tick, Seat: s.seat,
-		DriftPPM: c.LeaseDriftPPM, QueueBytes: s.inbox.auditor.bound(queueBytes), Logger: s.logger}, peerHandler{s})
+		DriftPPM: c.LeaseDriftPPM, QueueBytes: s.inbox.auditor.bound(queueBytes), Logger: s.logger,
+		PublicError: helloErrorOf}, peerHandler{s})
 	s.disk.queue.init()
 	s.machine.queue.init()
 	s.versions.init(c.Machine)
@@ -111,7 +112,7 @@ func Start(c Config) (_ *Server, err error) {
 
 	l := &loop{s: s, tick: c.Tick, retention: retention{bytesMax: s.Tuning().LogMemoryBytes}}
 	if l.replica, err = s.open(l); err != nil {
-		_ = c.Listener.Close()
+		s.closeListener()
 		if s.storage != nil {
 			_ = s.storage.Close()
 		}
@@ -131,7 +132,7 @@ func Start(c Config) (_ *Server, err error) {
 	s.disk.s, s.machine.s, s.machine.applied = s, s, max(st.Applied, l.replica.Ahead())
 	s.disk.gate.DiskFree = func() int64 { return system.At(c.snapshotDir()).DiskFree(c.snapshotDir()) }
 	s.files.Started.Store(true)
-	l.clock = startClock(system.At(c.Dir))
+	l.clock = startClock(c.env.System)
 	l.clock.start = s.seat.Align(l.clock.start, c.Tick)
 	s.registerBudgets()
 	s.running.Go(s.disk.run)
@@ -267,7 +268,7 @@ func (s *Server) Close() (err error) {
 		close(s.closed)
 		<-s.done
 		s.stop()
-		_ = s.config.Listener.Close()
+		s.closeListener()
 		s.disk.queue.close()
 		s.machine.queue.close()
 		if s.recorder != nil {
@@ -276,7 +277,6 @@ func (s *Server) Close() (err error) {
 		s.peers.Wait()
 		s.running.Wait()
 		s.observers.close()
-		audit.Forget(s)
 		err = errors.Join(s.storage.Close(), s.dir.Close())
 	})
 	return err

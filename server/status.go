@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
 // Status is one replica's view of itself and its cluster.
@@ -68,8 +69,8 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	members := s.membership.Load()
 	for _, link := range s.peers.Status() {
-		if members.has(link.Peer) || link.State == LinkConnected && !members.retired(link.Peer) {
-			st.Links = append(st.Links, link)
+		if members.has(link.Peer) || link.State == transport.LinkConnected && !members.retired(link.Peer) {
+			st.Links = append(st.Links, linkStatusOf(link))
 		}
 	}
 	return st, nil

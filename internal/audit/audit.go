@@ -1,45 +1,32 @@
 // Package audit lets a simulation look inside a replica: at its memory budgets, at what it declares durable, and at the
-// answers that are outstanding. Outside a simulation, Register does nothing and At returns nil.
+// answers that are outstanding. A replica gets its [Trail] in its hosting.Env. Outside a simulation that is nil.
 package audit
 
-import (
-	"slices"
-	"sync"
-	"sync/atomic"
-)
-
-// An Owner is a *server.Server, which this package cannot import.
-type Owner interface{ Done() <-chan struct{} }
+import "slices"
 
 type budget struct {
 	name string
 	held func() bool
 }
 
-var (
-	enabled atomic.Bool
-	mu      sync.Mutex
-	budgets = map[Owner][]budget{}
-	tight   sync.Map // from an Owner to the size of its budgets
-)
-
-// Enable makes Register keep its arguments, until Forget.
-func Enable() { enabled.Store(true) }
-
-// Register adds a budget of a replica. held reports whether any of it is in use, and must be safe for concurrent use.
-func Register(o Owner, name string, held func() bool) {
-	if enabled.Load() {
-		mu.Lock()
-		defer mu.Unlock()
-		budgets[o] = append(budgets[o], budget{name, held})
+// Register adds a budget of the replica, unless t is nil. held reports whether any of it is in use, and must be safe for
+// concurrent use.
+func (t *Trail) Register(name string, held func() bool) {
+	if t == nil {
+		return
 	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.budgets = append(t.budgets, budget{name, held})
 }
 
-// Held returns the names of a replica's budgets that are in use.
-func Held(o Owner) (names []string) {
-	mu.Lock()
-	all := slices.Clone(budgets[o])
-	mu.Unlock()
+// Held returns the names of the replica's budgets that are in use.
+func (t *Trail) Held() (names []string) {
+	t.mu.Lock()
+	all := slices.Clone(t.budgets)
+	t.mu.Unlock()
+
 	for _, b := range all {
 		if b.held() {
 			names = append(names, b.name)
@@ -48,21 +35,10 @@ func Held(o Owner) (names []string) {
 	return names
 }
 
-// Tighten makes Bound return at most the given size for a replica.
-func Tighten(o Owner, bytes int64) { tight.Store(o, bytes) }
-
-// Bound returns the size of a budget, which a simulation may have lowered.
-func Bound(o Owner, bytes int64) int64 {
-	if lower, ok := tight.Load(o); ok {
-		return min(bytes, lower.(int64))
+// Bound returns the size of a budget, which a simulation may have lowered. t may be nil.
+func (t *Trail) Bound(bytes int64) int64 {
+	if t == nil || t.Shrink == 0 {
+		return bytes
 	}
-	return bytes
-}
-
-// Forget drops a replica's budgets.
-func Forget(o Owner) {
-	mu.Lock()
-	defer mu.Unlock()
-	delete(budgets, o)
-	tight.Delete(o)
+	return min(bytes, 4<<10)
 }

@@ -52,6 +52,7 @@ type Trail struct {
 	Shrink uint
 
 	mu      sync.Mutex
+	budgets []budget
 	tickets Ticket
 	open    map[Ticket]accepted
 }
@@ -64,20 +65,9 @@ type accepted struct {
 	at   time.Time
 }
 
-var trails sync.Map // from a data directory to its *Trail
-
-// Begin has the replica that starts in dir audited, until end is called.
-func Begin(dir string, o Observer) (t *Trail, end func()) {
-	t = &Trail{Observer: o, open: map[Ticket]accepted{}}
-	trails.Store(dir, t)
-	return t, func() { trails.Delete(dir) }
-}
-
-// At returns the audit of the replica in dir, or nil.
-func At(dir string) *Trail {
-	t, _ := trails.Load(dir)
-	trail, _ := t.(*Trail)
-	return trail
+// NewTrail returns the audit for one start of a replica.
+func NewTrail(o Observer) *Trail {
+	return &Trail{Observer: o, open: map[Ticket]accepted{}}
 }
 
 // Require reports a violation of a rule unless ok is true. want says what should hold.

@@ -16,10 +16,7 @@ func (r *recorder) Broken(rule Rule, _ string) { r.broken = append(r.broken, rul
 func TestEveryRequestNeedsOneAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := new(recorder)
-		trail, end := Begin("dir", r)
-		if At("dir") != trail || At("other") != nil {
-			t.Error("the trail is not at its directory alone")
-		}
+		trail := NewTrail(r)
 		old := trail.Accept("old")
 		time.Sleep(time.Minute)
 		recent := trail.Accept("recent")
@@ -34,9 +31,6 @@ func TestEveryRequestNeedsOneAnswer(t *testing.T) {
 		}
 		if trail.Answer(old); len(r.broken) != 1 || r.broken[0] != OneAnswer {
 			t.Errorf("a second answer is reported as %v", r.broken)
-		}
-		if end(); At("dir") != nil {
-			t.Error("the trail has outlived its end")
 		}
 	})
 }

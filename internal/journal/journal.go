@@ -271,15 +271,6 @@ func (j *Journal) bypass(on bool) {
 	}
 }
 
-var attached sync.Map // from the cleaned path of a data directory to its *Journal
-
-// Attach makes a server that starts in the data directory path use the journal, until detach is called. A server that
-// has started keeps using it.
-func (j *Journal) Attach(path string) (detach func()) {
-	attached.Store(filepath.Clean(path), j)
-	return func() { attached.CompareAndDelete(filepath.Clean(path), j) }
-}
-
 // Remove deletes the data directory of a stopped replica, and then what the journal holds for it.
 func (j *Journal) Remove(path string) error {
 	life, known, err := lifeOf(filepath.Join(path, "log"))

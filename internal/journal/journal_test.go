@@ -133,11 +133,10 @@ var lives atomic.Uint64
 
 func (h *host) group(name string) *group {
 	path := filepath.Join(h.root, name)
-	defer h.Attach(path)()
 	dir := must(system.OpenLog(filepath.Join(path, "log")))
 	var life wal.Life
 	copy(life[:], fmt.Sprint(lives.Add(1)))
-	g := &group{Log: At(path).NewLog(dir, wal.Options{New: true, Life: life, Background: Background})}
+	g := &group{Log: h.NewLog(dir, wal.Options{New: true, Life: life, Background: Background})}
 	g.opened = must(g.Open())
 	if entries := g.opened.State.Entries; len(entries) > 0 {
 		g.last = entries[len(entries)-1]

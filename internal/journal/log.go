@@ -3,7 +3,6 @@ package journal
 import (
 	"math/bits"
 	"math/rand/v2"
-	"path/filepath"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/journal/logtail"
@@ -11,13 +10,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/vfs"
 	"github.com/seaworthy-raft/seaworthy/wal"
 )
-
-// At returns the journal to which the data directory path is attached, or nil.
-func At(path string) *Journal {
-	found, _ := attached.Load(filepath.Clean(path))
-	j, _ := found.(*Journal)
-	return j
-}
 
 // A Log is a wal.Log that uses a journal. It must be closed, even if it was never opened.
 type Log struct {

@@ -31,10 +31,10 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/address"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server/internal/membercheck"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
 )

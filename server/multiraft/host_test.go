@@ -21,10 +21,10 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testca"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/testsize"
 	"github.com/seaworthy-raft/seaworthy/server"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 func TestGroupsShareSocketsAndSurviveRestarts(t *testing.T) {

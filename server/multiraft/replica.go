@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
 	"github.com/seaworthy-raft/seaworthy/server"
 	"github.com/seaworthy-raft/seaworthy/server/internal/datadir"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server/internal/trunk"
 )
 
@@ -250,8 +250,12 @@ func (h *Host) launch(g *group, c *server.Config) (err error) {
 	r := &run{name: g.name, id: g.ID, refusals: map[string]int{}}
 	r.machine, _ = c.Machine.(io.Closer)
 	r.seat.Budgets, r.seat.Epoch = h.budgets, h.epoch
+	env := hosting.EnvOf(c)
+	env.Seat = &r.seat
+	env.Journal = h.journal
 	started := make(chan struct{})
-	c.Listener, c.Dial = &r.seat, func(ctx context.Context, address string) (net.Conn, error) {
+	c.Listener = nil
+	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		select {
 		case <-started:
 			return h.dial(ctx, r, address)
@@ -263,10 +267,9 @@ func (h *Host) launch(g *group, c *server.Config) (err error) {
 	h.budgets.Divide(h.replicas)
 	h.mu.Unlock()
 	h.syncing <- struct{}{}
-	detach := h.journal.Attach(c.Dir)
 	r.Server, err = server.Start(*c)
-	detach()
-	if <-h.syncing; err != nil {
+	<-h.syncing
+	if err != nil {
 		close(started)
 		return h.fail(g, errors.Join(err, closeMachine(c)))
 	}

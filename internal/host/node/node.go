@@ -20,8 +20,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/host/bearer"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
@@ -87,9 +87,10 @@ func New(s *server.Server, o Options) *Node {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	v.uploads.bytes = semaphore.NewWeighted(UploadsBytesMax)
 	v.longUploads.bytes = semaphore.NewWeighted(LongUploadsBytesMax)
-	audit.Register(s, "replies", inUse(v.Replies, RepliesBytesMax))
-	audit.Register(s, "uploads", inUse(v.uploads.bytes, UploadsBytesMax))
-	audit.Register(s, "long uploads", inUse(v.longUploads.bytes, LongUploadsBytesMax))
+	trail := hosting.EnvOf(s).Audit
+	trail.Register("replies", inUse(v.Replies, RepliesBytesMax))
+	trail.Register("uploads", inUse(v.uploads.bytes, UploadsBytesMax))
+	trail.Register("long uploads", inUse(v.longUploads.bytes, LongUploadsBytesMax))
 	if o.TLS != nil || o.DialTLS != nil {
 		v.scheme = "https"
 	}

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -247,7 +247,7 @@ func (f *fleet) settled(ctx context.Context) error {
 			s, err := n.host().Group(g.name)
 			if err != nil {
 				return err
-			} else if held := audit.Held(s); len(held) > 0 {
+			} else if held := hosting.EnvOf(s).Audit.Held(); len(held) > 0 {
 				return fmt.Errorf("%v at %v still holds memory for %v", g, n, held)
 			}
 			if st, _ := s.Status(ctx); st.Leader == st.ID && slices.ContainsFunc(hosts, func(m *node) bool { return leading[m.slot]+2 <= leading[n.slot] }) {

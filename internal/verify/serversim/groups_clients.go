@@ -14,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -219,7 +220,8 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 		return p.system.KeepsJournaled(name, promise)
 	}}
 	m := &sequence{f: f, h: h, g: g, id: c.ID}
-	m.trail, m.endAudit = audit.Begin(c.Dir, o)
+	m.trail = audit.NewTrail(o)
+	hosting.EnvOf(c).Audit = m.trail
 	h.machines.Add(1)
 	c.Machine, c.SnapshotBytes, c.Limits, c.LeaseDriftPPM = m, f.Plan.SnapshotBytes, limits(f.Plan.Tight), ClockDriftPPM
 	if c.CompareInterval = time.Second; f.Plan.Tight {
@@ -230,12 +232,11 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 
 // sequence is the state machine of a replica. It compares each of its states with the group's model.
 type sequence struct {
-	f        *fleet
-	h        *host
-	g        *group
-	id       core.ReplicaID
-	trail    *audit.Trail
-	endAudit func()
+	f     *fleet
+	h     *host
+	g     *group
+	id    core.ReplicaID
+	trail *audit.Trail
 
 	writes, digest uint64
 }
@@ -316,7 +317,6 @@ func (m *sequence) Err() error {
 }
 
 func (m *sequence) Close() error {
-	m.endAudit()
 	m.h.machines.Add(-1)
 	if err := m.trail.Unanswered(0); err != nil {
 		m.trail.Broken(audit.OneAnswer, fmt.Sprintf("%v is closed, but %v", m.g, err))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -233,7 +232,7 @@ func (c *Cluster) idleEverywhere(ctx context.Context) error {
 	Sleep(ctx, lookInterval) // otherwise the attempts keep step with the replicas' own periodic reads
 	for _, p := range c.Processes() {
 		st, err := p.Server.Status(ctx)
-		switch held := audit.Held(p.Server); {
+		switch held := p.trail.Held(); {
 		case err != nil:
 			return err
 		case p.trail.Unanswered(answerBound) != nil:

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -190,6 +191,7 @@ func (n *node) commandsAtRunning() {
 		}},
 		{"a second start", func(dir string) error {
 			config := running.config
+			hosting.EnvOf(&config).Audit = nil
 			config.Dir, config.Machine, config.Listener = dir, emptyMachine{}, w.Host.Listen(w.newPeerAddress())
 			defer config.Listener.Close()
 			s, err := server.Start(config)

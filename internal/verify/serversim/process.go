@@ -272,9 +272,6 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 	w.Go(func() { p.watchAlarms(events) })
 	reported := p.Server.Events(p.dead)
 	w.Go(func() { p.checkReports(reported) })
-	if p.trail.Shrink > 0 {
-		audit.Tighten(p.Server, 4<<10)
-	}
 	stop := serve()
 	p.started.Store(true)
 	select {

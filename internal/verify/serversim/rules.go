@@ -9,6 +9,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
@@ -37,12 +38,12 @@ type acknowledger struct {
 func (p *Process) audit() (end func()) {
 	p.announceLogEvents()
 	o := &observer{p: p, cluster: p.Cluster.Name, id: p.node.id, keeps: p.system.Keeps}
-	trail, forget := audit.Begin(p.config.Dir, o)
+	trail := audit.NewTrail(o)
+	hosting.EnvOf(&p.config).Audit = trail
 	if p.trail = trail; p.world.Plan.Dense && p.world.Plan.Tight {
 		trail.Shrink = 13 // from megabytes to kilobytes
 	}
 	return func() {
-		forget()
 		if err := trail.Unanswered(0); err != nil && p.Server != nil {
 			o.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
 		}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
@@ -65,7 +64,6 @@ var runs atomic.Uint64
 // Run executes a valid plan, and writes each step, violation and log line of a replica to timeline. A plan with
 // Groups has its own workload, and does not call newWorkload.
 func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline io.Writer) plan.Result {
-	audit.Enable()
 	w := &World{Plan: p, root: fmt.Sprintf("/serversim/%d", runs.Add(1))}
 	network := streams.Options{Delay: p.Latency, Tap: w.tap}
 	if Exact {

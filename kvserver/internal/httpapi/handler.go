@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/metrics"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
@@ -31,7 +31,8 @@ func New(s *store.Service, m *metrics.Metrics, profile bool, others ...web.Route
 	h := &Handler{service: s, watches: newWatches(), byKey: map[string]http.Handler{},
 		Handler: admin.New(s.Node, m, profile, "openapi.yaml lists the routes")}
 	h.Match = h.matchKey
-	audit.Register(s.Server, "transactions and watches", func() bool { return h.txns.leaked() || len(h.watches.large) > 0 })
+	trail := hosting.EnvOf(s.Server).Audit
+	trail.Register("transactions and watches", func() bool { return h.txns.leaked() || len(h.watches.large) > 0 })
 	h.routes = append(h.ownRoutes(), others...)
 	for _, r := range h.routes {
 		if strings.HasSuffix(r.Pattern, "/kv/{key}") {

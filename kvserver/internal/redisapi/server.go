@@ -14,8 +14,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/kvserver/internal/store"
 )
 
@@ -56,9 +56,11 @@ func New(s *store.Service) *Server {
 	r := &Server{service: s, commands: commandTable(), started: time.Now(), conns: map[*clientConn]bool{},
 		retrying: make(chan struct{}, 1)}
 	r.metrics.server, r.metrics.since = r, r.started
-	r.budget.Max, r.timeout = audit.Bound(s.Server, budgetBytes), commandTimeout
+	trail := hosting.EnvOf(s.Server).Audit
+	r.budget.Max = trail.Bound(budgetBytes)
+	r.timeout = commandTimeout
 	r.scripts.init()
-	audit.Register(s.Server, "Redis clients", func() bool { return r.budget.Used() != 0 })
+	trail.Register("Redis clients", func() bool { return r.budget.Used() != 0 })
 	r.context, r.stop = context.WithCancel(context.Background())
 	return r
 }

@@ -1,13 +1,10 @@
 package datadir
 
-import (
-	"github.com/seaworthy-raft/seaworthy/internal/journal"
-	"github.com/seaworthy-raft/seaworthy/replica"
-)
+import "github.com/seaworthy-raft/seaworthy/replica"
 
-// journaledLog returns the write-ahead log, unopened. It uses the journal to which the directory is attached, if any.
+// journaledLog returns the write-ahead log, unopened. It uses the journal of the options, if there is one.
 func (d *Dir) journaledLog(o *StorageOptions) (Storage, error) {
-	j := journal.At(d.path)
+	j := o.Journal
 	switch {
 	case j == nil && !d.identity.Journal:
 		return d.newLog(o), nil

@@ -30,6 +30,8 @@ type Storage interface {
 type StorageOptions struct {
 	// Files is Dir.Files, or a wrapper of it.
 	Files vfs.Dir
+	// Journal, if not nil, is shared with the other logs of a host.
+	Journal *journal.Journal
 	// Founding is the initial configuration of a new directory.
 	Founding core.Configuration
 	// SegmentBytes and Own are Config.SegmentBytes and Config.Storage.

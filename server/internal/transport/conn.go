@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/wire"
 )
 
@@ -285,7 +285,7 @@ func (t *Transport) continueConn(c *Conn) {
 	case t.context.Err() != nil:
 	case errors.As(err, &refused):
 		if c.link.noteFailure(err) {
-			t.logger.Warn("a peer has refused this replica", "peer", c.link.id, "error", err)
+			t.logger.Warn("a peer has refused this replica", "peer", c.link.id, "error", t.public(err))
 		}
 	default:
 		t.logger.Info("peer connection closed", "peer", c.link.id, "error", err)

@@ -6,8 +6,8 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 // directWriter writes to a socket without ever waiting for it. It is not safe for concurrent use.

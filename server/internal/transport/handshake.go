@@ -71,7 +71,7 @@ func (t *Transport) take(c net.Conn) bool {
 		<-t.handshakes
 		if err != nil {
 			_ = c.Close()
-			t.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", err)
+			t.logger.Warn("a connection was refused", "from", c.RemoteAddr(), "error", t.public(err))
 			return
 		}
 		t.serveConn(admitted)

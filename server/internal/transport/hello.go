@@ -142,6 +142,14 @@ func (e *HelloError) Error() string {
 	return fmt.Sprintf("replica %d is refused: %s", e.Peer, e.What)
 }
 
+// public returns err as the logger should see it.
+func (t *Transport) public(err error) error {
+	if refusal, ok := err.(*HelloError); ok && t.config.PublicError != nil {
+		return t.config.PublicError(refusal)
+	}
+	return err
+}
+
 // explain describes why refuser has refused the other replica.
 func (r Refusal) explain(refuser, refused *Hello) string {
 	switch r {

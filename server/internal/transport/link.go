@@ -153,7 +153,7 @@ func (k *Link) connect(ctx context.Context) (*Conn, error) {
 	}
 	k.set(LinkBackoff)
 	if k.noteFailure(err) && ctx.Err() == nil && !k.t.reportedByHost(err) {
-		k.t.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", err)
+		k.t.logger.Warn("cannot reach a peer", "peer", k.id, "address", address, "error", k.t.public(err))
 	}
 	return nil, err
 }
@@ -320,28 +320,19 @@ func (k *Link) handleEcho(boot core.Boot, m clockSample) {
 	}
 }
 
-// LinkStatus describes the connection to a peer.
+// LinkStatus describes the connection to a peer. server.LinkStatus documents the fields.
 type LinkStatus struct {
-	Peer      core.ReplicaID `json:"peer"`
-	Address   string         `json:"address"`
-	State     LinkState      `json:"state"`
-	RoundTrip time.Duration  `json:"round_trip_ns"`
-	// ElectionTicksWanted is set if the round trip is too long for the election timeout. Raise ElectionTicks to this value
-	// on all replicas.
-	ElectionTicksWanted uint32 `json:"election_ticks_wanted,omitempty"`
-	// Lost counts the batches of messages that were dropped because there was no connection or the send queue was full.
-	Lost uint64 `json:"lost"`
-	// Sent counts the bytes of the messages that were not dropped.
-	Sent uint64 `json:"sent_bytes"`
-	// Refused is the error of the last failed connection attempt. It is empty while the link is connected.
-	Refused string `json:"refused,omitempty"`
-	// ClockPPM is a lower bound on the drift between the peer's clock and this replica's over the last one to two
-	// minutes, in parts per million.
-	ClockPPM int `json:"clock_ppm,omitempty"`
-	// Build and SupportedVersion are the peer's build and the highest cluster version that it supports, as of the
-	// latest handshake. Build is empty if the peer speaks only version 1 of the peer protocol.
-	Build            string `json:"build,omitempty"`
-	SupportedVersion uint32 `json:"supported_version,omitempty"`
+	Peer                core.ReplicaID
+	Address             string
+	State               LinkState
+	RoundTrip           time.Duration
+	ElectionTicksWanted uint32
+	Lost                uint64
+	Sent                uint64
+	Refused             string
+	ClockPPM            int
+	Build               string
+	SupportedVersion    uint32
 }
 
 // Status describes the link.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/resources"
-	"github.com/seaworthy-raft/seaworthy/server/internal/hosting"
 )
 
 // Handler is the owner of a Transport. Its methods are called concurrently.
@@ -82,6 +82,8 @@ type Config struct {
 	// QueueBytes bounds the send queue of one peer. Beyond it messages are dropped. One flush may exceed it.
 	QueueBytes int
 	Logger     *slog.Logger
+	// PublicError, if not nil, converts a refusal for Logger, whose handler may look for a server.HelloError.
+	PublicError func(*HelloError) error
 	// Seat is nil unless the replica is one of many in a host; see shared.go.
 	Seat *hosting.Seat
 }

@@ -1,5 +1,4 @@
-// Package histogram counts durations in the buckets of a Prometheus native histogram.
-package histogram
+package server
 
 import (
 	"math"

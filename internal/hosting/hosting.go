@@ -1,5 +1,6 @@
-// Package hosting is what a replica shares with the others in a multiraft.Host: budgets, a time base and connections. The
-// host passes a [Seat] as Config.Listener. A replica that runs alone has a nil Seat, whose methods change nothing.
+// Package hosting declares the environment of a server, [Env], and what a replica shares with the others in a
+// multiraft.Host: budgets, a time base and connections. A replica that runs alone has a nil [Seat], whose methods change
+// nothing.
 package hosting
 
 import (
@@ -28,11 +29,6 @@ type Seat struct {
 
 	tie tie
 }
-
-// Accept implements net.Listener, but is not used: the host passes streams to Replica.Take.
-func (*Seat) Accept() (net.Conn, error) { return nil, net.ErrClosed }
-func (*Seat) Close() error              { return nil }
-func (*Seat) Addr() net.Addr            { return &net.TCPAddr{} }
 
 // Replica shows the host a replica without waiting for its event loop.
 type Replica interface {
