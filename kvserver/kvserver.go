@@ -23,11 +23,15 @@ import (
 // Options configures the HTTP and Redis APIs of a replica. The zero value is valid.
 type Options struct {
 	// Token returns the token that clients must currently present: as "Authorization: Bearer TOKEN", or with AUTH. Only
-	// /livez and /readyz are served without it. If Token and Tokens are nil, every client may do everything.
+	// /livez and /readyz are served without it. If Token and Tokens are nil, clients need no token.
 	Token func() string
 	// Tokens replaces Token for a cluster that rotates its token: a client may present any of the returned ones.
 	// Requests to other replicas try them in order.
 	Tokens func() []string
+	// AdminTokens, if not nil, returns the only tokens that may change the members or the leader, take snapshots and
+	// backups, repair a replica and read profiles. They also grant all that a client's token does. A token that is
+	// empty, or is a client's token too, is not an admin token.
+	AdminTokens func() []string
 	// Hosts lists further names by which HTTP clients may address a replica that requires no token, over loopback and
 	// without TLS. IP addresses, localhost and the members' names are always allowed, and "*" allows any name. Others
 	// are refused, because a web site can point its own name at 127.0.0.1.
@@ -82,7 +86,7 @@ func (o *Options) secrets() node.SecretsFunc {
 
 func (o *Options) service(s *server.Server) *store.Service {
 	options := store.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS, DialTLS: o.DialTLS, Logger: o.Logger,
-		Secrets: o.secrets(), QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
+		AdminTokens: o.AdminTokens, Secrets: o.secrets(), QuotaBytes: o.QuotaBytes, MemoryBytes: o.MemoryBytes}
 	if token := o.Token; token != nil && o.Tokens == nil {
 		options.Tokens = func() []string { return []string{token()} }
 	}

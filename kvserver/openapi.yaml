@@ -11,6 +11,9 @@ info:
     cluster in the headers Seaworthy-Cluster and Seaworthy-History. If a request repeats them, any other cluster refuses
     it with other_cluster. With the header "Forward: no", a follower redirects a write to the leader (307). Since these
     four request headers apply to all routes, the operations do not list them.
+
+    If the replica has an admin token, it refuses any other token with forbidden (403) for changes of the members or the
+    leader, snapshots, repairs and backups.
 servers:
   - {url: "http://127.0.0.1:8001", description: The first replica of kvd dev}
 security:
@@ -641,7 +644,7 @@ components:
       type: object
       required: [code, message, applied]
       properties:
-        code: {type: string, enum: [bad_request, unauthorized, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, quota_exceeded, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, diverged, busy, no_leader, not_leader, stopped, unknown, timeout]}
+        code: {type: string, enum: [bad_request, unauthorized, forbidden, cross_origin, no_txn, failed, not_found, conflict, not_a_number, overflow, too_large, quota_exceeded, compacted, session_unknown, serial_old, serial_reused, wrong_method, refused, id_used, other_cluster, removed, diverged, busy, no_leader, not_leader, stopped, unknown, timeout]}
         message: {type: string}
         applied: {type: string, enum: ["no", unknown], description: "no: the request had no effect and never will. unknown: it may have taken effect, or may do so later."}
         leader: {type: string, description: "The leader's client address, for not_leader."}
@@ -801,6 +804,7 @@ components:
         tick_ns: {type: integer, format: int64, description: The unit of log time.}
         refusing_writes_ns: {type: integer, format: int64, description: How long this leader has been refusing writes because its log is full or its disk has stalled.}
         digest_ns: {type: integer, format: int64, description: How long commands wait for each digest of the state.}
+        admin_token: {type: boolean, description: "The replica requires an admin token for administration."}
         secrets_invalid: {type: boolean, description: "A TLS or token file is invalid; the replica's log says why."}
         certificate_expiry: {type: string, format: date-time, description: "When the replica's certificate or its CA expires, whichever is earlier."}
         disk: {$ref: "#/components/schemas/Disk"}

@@ -101,6 +101,8 @@ func explain(err error) string {
 		return text + "; delete keys, or raise kvd's --quota-bytes or its memory"
 	case refused != nil && refused.Status == http.StatusUnauthorized:
 		return text + "; give a current token with --token-file"
+	case refused != nil && refused.Code == "forbidden":
+		return text + "; give that file to kvctl with --token-file"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return text + "; give a current CA with --tls-ca"
 	case refused != nil && strings.Contains(refused.Message, "HTTP request to an HTTPS server"):
@@ -185,7 +187,7 @@ Exit codes:
 	f.StringVar(&p.at, "at", at, "client `addresses` of replicas, separated by commas (KVCTL_AT)")
 	f.StringVar(&p.ca, "tls-ca", os.Getenv("KVCTL_TLS_CA"),
 		"use TLS, and trust the CA certificate in this `file` (KVCTL_TLS_CA)")
-	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the cluster's bearer token (KVCTL_TOKEN_FILE)")
+	f.StringVar(&p.token, "token-file", os.Getenv("KVCTL_TOKEN_FILE"), "`file` with the cluster's bearer token, or its admin token (KVCTL_TOKEN_FILE)")
 	f.DurationVar(&p.timeout, "timeout", 10*time.Second, "how long to retry each request")
 	f.BoolVar(&p.json, "json", false, "print JSON, one object per line")
 	root.AddCommand(append(p.commands(), p.watch(), p.serviceCall(), p.shell(), p.lock())...)

@@ -67,6 +67,7 @@ func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
 func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Frontend, error) {
 	o, access := s.options, setup.Options()
 	o.Tokens, o.Hosts, o.DialTLS, o.Logger, o.Profile = access.Tokens, access.Hosts, access.DialTLS, setup.Logger, setup.Profile
+	o.AdminTokens = access.AdminTokens
 	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(setup.Secrets.Status()) }
 	running, stop := context.WithCancel(context.Background())
 	waitWhenFull(running, s.Closer, setup.Logger)

@@ -54,13 +54,18 @@ func (a *Setup) Options() node.Options {
 	if a.Secrets.Tokens() != nil {
 		o.Tokens = a.Secrets.Tokens
 	}
+	if a.Secrets.AdminTokens() != nil {
+		o.AdminTokens = a.Secrets.AdminTokens
+	}
 	if a.Secrets.HasTLS() {
 		o.DialTLS = a.Secrets.Dial
 	}
 	return o
 }
 
-// client returns a short-lived client of other replicas.
+// client returns a short-lived client that administers other replicas. It falls back to the clients' tokens, for a
+// replica that has no admin token yet.
 func (a *Setup) client(addresses ...string) (*failover.Client, error) {
-	return failover.New(failover.Config{Addresses: addresses, TLS: a.Secrets.TLS(), Tokens: a.Secrets.Tokens})
+	tokens := func() []string { return slices.Concat(a.Secrets.AdminTokens(), a.Secrets.Tokens()) }
+	return failover.New(failover.Config{Addresses: addresses, TLS: a.Secrets.TLS(), Tokens: tokens})
 }

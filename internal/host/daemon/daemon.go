@@ -72,6 +72,8 @@ type Frontend struct {
 	Redis RedisServer
 	// Drain, if not nil, ends the requests that would never end by themselves. It is called when a shutdown begins.
 	Drain func()
+	// Wait, if not nil, follows Drain. It waits for the work that neither server knows of, until its context is done.
+	Wait func(context.Context) error
 	// Stop, if not nil, is called before the replica is closed.
 	Stop func()
 	// Limit, if not nil, adjusts a reloaded configuration as App.Open has adjusted the first.

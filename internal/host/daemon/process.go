@@ -176,7 +176,11 @@ func (p *Process) resign(ctx context.Context) error {
 
 // Drain stops accepting clients, and waits for their requests until ctx is done.
 func (p *Process) Drain(ctx context.Context) error {
-	return errors.Join(p.HTTP.Shutdown(ctx), p.frontend.Redis.Shutdown(ctx))
+	err := errors.Join(p.HTTP.Shutdown(ctx), p.frontend.Redis.Shutdown(ctx))
+	if p.frontend.Wait != nil {
+		err = errors.Join(err, p.frontend.Wait(ctx))
+	}
+	return err
 }
 
 // abort stops the process after err, and returns the cause. A failing replica answers requests with server.ErrClosed

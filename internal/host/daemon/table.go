@@ -62,6 +62,8 @@ func (o *startOptions) define(f *pflag.FlagSet) {
 	row(f, text, &o.files.Key, "tls-key", "", "`file` with the certificate's private key", reloads)
 	row(f, text, &o.files.CA, "tls-ca", "", "`file` with the certificates of the CAs that sign those of the replicas", reloads, oneFile)
 	row(f, text, &o.files.Token, "token-file", "", "`file` with the bearer tokens that clients may present, one on each line", reloads, oneFile)
+	row(f, text, &o.files.AdminToken, "admin-token-file", "",
+		"`file` with the tokens that may administer the cluster (default: every client may)", reloads, oneFile, yields)
 	row(f, texts, &o.allowedHosts, "allow-host", nil, "also serve this host `name` on loopback without a token, as behind a proxy; repeatable")
 	row(f, text, &c.Record, "record", "", "record all Raft inputs in this `directory`, for simrun replay; uses up to 3 GiB")
 	row(f, text, &o.join, "join", "", "join the running cluster at these client `addresses`, separated by commas", commaList)

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 )
@@ -33,6 +34,8 @@ func (c *Sessions) Once(ctx context.Context, register func(context.Context) (uin
 		s.serial++
 		o, err := send(s.id, s.serial)
 		switch {
+		case usedElsewhere(err):
+			return UnknownIf(o.Uncertain, err) // without the session, in which later commands would fail too
 		case err != nil:
 			c.releaseSession(s) // safe: a delayed copy of this command will have an old serial
 			return UnknownIf(o.Uncertain, err)
@@ -44,6 +47,12 @@ func (c *Sessions) Once(ctx context.Context, register func(context.Context) (uin
 		c.releaseSession(s)
 		return nil
 	}
+}
+
+// usedElsewhere reports whether an error shows that another client has sent commands in the session.
+func usedElsewhere(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Code == "serial_old" || e.Code == "serial_reused")
 }
 
 // acquireSession returns an idle session, or opens a new one.

@@ -39,6 +39,7 @@ func (e *Error) Error() string { return e.Message }
 var Codes = map[string]int{
 	"bad_request":     http.StatusBadRequest,
 	"unauthorized":    http.StatusUnauthorized,
+	"forbidden":       http.StatusForbidden,
 	"cross_origin":    http.StatusForbidden,
 	"no_txn":          http.StatusNotFound,
 	"failed":          http.StatusInternalServerError,

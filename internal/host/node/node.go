@@ -8,8 +8,6 @@ package node
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -41,12 +39,13 @@ type SecretsFunc func() (certificate, ca time.Time, valid bool)
 
 // Options configures a Node. kvserver.Options describes the fields.
 type Options struct {
-	Tokens  func() []string
-	Hosts   []string
-	TLS     *tls.Config
-	DialTLS func(ctx context.Context, address string) (net.Conn, error)
-	Logger  *slog.Logger
-	Secrets SecretsFunc // may be nil
+	Tokens      func() []string
+	AdminTokens func() []string
+	Hosts       []string
+	TLS         *tls.Config
+	DialTLS     func(ctx context.Context, address string) (net.Conn, error)
+	Logger      *slog.Logger
+	Secrets     SecretsFunc // may be nil
 }
 
 // Node serves clients through one replica.
@@ -59,13 +58,14 @@ type Node struct {
 	// Store, if the state machine is a key-value store, reports its size for the status. Set it before serving.
 	Store func(context.Context) (keys, bytes, quota uint64)
 
-	tokens    func() []string // nil: none is required
-	secrets   SecretsFunc
-	scheme    string
-	peers     *http.Client      // to the client addresses of other replicas
-	transport *bearer.Transport // of peers
-	identity  atomic.Pointer[Identity]
-	activity  activity
+	tokens      func() []string // nil: none is required
+	adminTokens func() []string // nil: every client may administer the cluster
+	secrets     SecretsFunc
+	scheme      string
+	peers       *http.Client      // to the client addresses of other replicas
+	transport   *bearer.Transport // of peers
+	identity    atomic.Pointer[Identity]
+	activity    activity
 
 	uploads, longUploads uploadBudget
 }
@@ -73,7 +73,7 @@ type Node struct {
 // New returns the node of a running replica.
 func New(s *server.Server, o Options) *Node {
 	v := &Node{Server: s, Logger: o.Logger, Replies: semaphore.NewWeighted(RepliesBytesMax),
-		Hosts: o.Hosts, tokens: o.Tokens, secrets: o.Secrets, scheme: "http"}
+		Hosts: o.Hosts, tokens: o.Tokens, adminTokens: o.AdminTokens, secrets: o.Secrets, scheme: "http"}
 	v.transport = &bearer.Transport{Tokens: o.Tokens,
 		Transport: &http.Transport{MaxIdleConnsPerHost: 1024, IdleConnTimeout: time.Minute, TLSClientConfig: o.TLS}}
 	if o.DialTLS != nil {
@@ -105,22 +105,6 @@ func (s *Node) Scheme() string { return s.scheme }
 
 // Close releases idle connections to other replicas.
 func (s *Node) Close() { s.peers.CloseIdleConnections() }
-
-// NeedsToken reports whether clients must authenticate.
-func (s *Node) NeedsToken() bool { return s.tokens != nil }
-
-// Accepts reports, in constant time, whether a client that presents this token is authenticated.
-func (s *Node) Accepts(token []byte) bool {
-	if s.tokens == nil {
-		return true
-	}
-	got, matches := sha256.Sum256(token), 0
-	for _, valid := range s.tokens() {
-		want := sha256.Sum256([]byte(valid))
-		matches |= subtle.ConstantTimeCompare(got[:], want[:])
-	}
-	return matches == 1
-}
 
 // Barrier returns when this replica has applied everything that was acknowledged before. It waits for a leader.
 func (s *Node) Barrier(ctx context.Context) error {

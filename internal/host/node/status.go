@@ -59,6 +59,8 @@ type Status struct {
 	// its CA expires, whichever is earlier; it is zero without TLS.
 	SecretsInvalid    bool      `json:"secrets_invalid,omitempty"`
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`
+	// AdminToken is set if the replica requires an admin token for administration.
+	AdminToken bool `json:"admin_token,omitempty"`
 
 	// Divergence is the result of comparing the replicas' states. It is zero before the first comparison.
 	Divergence server.Divergence `json:"divergence,omitzero"`
@@ -137,7 +139,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		}
 	}
 	return &Status{
-		Address: peers, Client: clients,
+		Address: peers, Client: clients, AdminToken: s.NeedsAdminToken(),
 		Replica: st.ID, Role: role, Term: st.Term, Leader: st.Leader, Commit: st.Commit, Applied: st.Applied,
 		Last: st.Last.Index, Snapshot: st.Snapshot.Index, Missing: st.Missing != (core.EntryID{}),
 		Peers: st.Links, Followers: st.Followers, Events: st.Events,

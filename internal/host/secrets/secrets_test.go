@@ -40,7 +40,7 @@ func open(t *testing.T, pair, ca *testca.Pair) *replica {
 		write(t, name, text)
 		return name
 	}
-	files := Files{in("r.crt", pair.CertPEM), in("r.key", pair.KeyPEM), in("ca.crt", ca.CertPEM), in("token", []byte("old\n"))}
+	files := Files{in("r.crt", pair.CertPEM), in("r.key", pair.KeyPEM), in("ca.crt", ca.CertPEM), in("token", []byte("old\n")), ""}
 	r := &replica{t: t}
 	var err error
 	if r.Store, err = Open(files, []string{"127.0.0.1"}, slog.New(slog.NewTextHandler(&r.log, nil))); err != nil {
@@ -228,4 +228,37 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("bundle %d does not have both CAs: %v", i, err)
 		}
 	}
+}
+
+func TestAdminTokens(t *testing.T) {
+	files := Files{Token: filepath.Join(t.TempDir(), "token"), AdminToken: filepath.Join(t.TempDir(), "admin")}
+	logger := slog.New(slog.DiscardHandler)
+	write(t, files.Token, []byte("sesame"))
+	for _, invalid := range []string{"", "root\nsesame"} {
+		write(t, files.AdminToken, []byte(invalid))
+		if _, err := Open(files, nil, logger); err == nil || strings.Contains(err.Error(), "sesame") {
+			t.Errorf("the admin tokens %q: %v", invalid, err)
+		}
+	}
+
+	write(t, files.AdminToken, []byte("root"))
+	s, err := Open(files, nil, logger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reload := func(mistake string, files Files) {
+		t.Helper()
+		if err := s.Reload(files); err == nil || !slices.Equal(s.AdminTokens(), []string{"next"}) {
+			t.Errorf("after %s, the admin tokens are %q: %v", mistake, s.AdminTokens(), err)
+		}
+	}
+	write(t, files.Token, nil)
+	write(t, files.AdminToken, []byte("next"))
+	reload("emptying the other file", files)
+
+	write(t, files.Token, []byte("sesame"))
+	reload("dropping the setting", Files{Token: files.Token})
+
+	write(t, files.AdminToken, nil)
+	reload("emptying the file", files)
 }

@@ -13,14 +13,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 )
 
 // Files names the files of a replica's secrets. An empty name means that the replica has no such secret.
-type Files struct{ Cert, Key, CA, Token string }
+type Files struct{ Cert, Key, CA, Token, AdminToken string }
 
 // Store holds a replica's certificate, the CAs that it trusts and the tokens that it accepts, and keeps them up to date
 // with their files. A file that cannot be used never replaces a secret that works. Its methods are safe for concurrent
@@ -29,15 +28,15 @@ type Store struct {
 	hosts  []string
 	logger *slog.Logger
 	now    func() time.Time
-	tokens atomic.Pointer[[]string]
 
-	mu                   sync.Mutex
-	files                Files
-	cert, key, ca, token file
-	identity             *identity // nil without TLS
-	verified             time.Time // when the TLS files were last examined
-	tlsErr, tokenErr     error
-	lastProblem, logged  string // at the previous poll; in the log
+	mu                  sync.Mutex
+	files               Files
+	cert, key, ca       file
+	token, adminToken   tokenFile
+	identity            *identity // nil without TLS
+	verified            time.Time // when the TLS files were last examined
+	tlsErr, tokenErr    error
+	lastProblem, logged string // at the previous poll; in the log
 }
 
 // file is the result of the latest read of a file.
@@ -86,12 +85,10 @@ func (s *Store) HasTLS() bool {
 }
 
 // Tokens returns the valid tokens, or nil if none is required. The caller must not modify them.
-func (s *Store) Tokens() []string {
-	if tokens := s.tokens.Load(); tokens != nil {
-		return *tokens
-	}
-	return nil
-}
+func (s *Store) Tokens() []string { return s.token.current() }
+
+// AdminTokens is like Tokens for the admin tokens. It returns nil if clients may administer the cluster.
+func (s *Store) AdminTokens() []string { return s.adminToken.current() }
 
 // Listen returns a listener that uses TLS, or l itself if the replica does not. Peers must present a certificate, and
 // clients need none.
@@ -166,11 +163,13 @@ func (s *Store) Reload(files Files) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
-	given := func(f Files) [4]bool { return [4]bool{f.Cert != "", f.Key != "", f.CA != "", f.Token != ""} }
+	given := func(f Files) [5]bool {
+		return [5]bool{f.Cert != "", f.Key != "", f.CA != "", f.Token != "", f.AdminToken != ""}
+	}
 	if given(files) == given(s.files) {
 		s.files = files
 	} else {
-		err = errors.New("TLS and the token cannot be enabled or disabled without a restart")
+		err = errors.New("TLS and tokens cannot be enabled or disabled without a restart")
 	}
 	s.verified = time.Time{}
 	s.refreshTLS()
@@ -224,25 +223,6 @@ func (s *Store) problem() string {
 		return err.Error()
 	}
 	return ""
-}
-
-// refreshTokens reads the token file. Unless forced, it waits until two reads in a row agree, because the start of a
-// half-written token would be a weak one.
-func (s *Store) refreshTokens(force bool) {
-	if s.files.Token == "" || s.token.read(s.files.Token) && !force {
-		return
-	}
-	tokens, err := parseTokens(s.files.Token, s.token.text)
-	previous := s.Tokens()
-	if s.tokenErr = cmp.Or(s.token.err, err); s.tokenErr != nil && previous != nil {
-		s.tokenErr = fmt.Errorf("keeping the previous tokens: %w", s.tokenErr)
-	}
-	if s.tokenErr != nil || slices.Equal(tokens, previous) {
-		return
-	}
-	if s.tokens.Store(&tokens); previous != nil {
-		s.logger.Info("tokens reloaded", "count", len(tokens))
-	}
 }
 
 // verifyInterval is how often unchanged TLS files are verified again: certificates become valid and expire.

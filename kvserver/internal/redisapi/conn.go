@@ -47,6 +47,7 @@ type clientConn struct {
 	id     int64
 
 	authenticated bool
+	token         string // the admin token, if it has authenticated with one
 	name          string
 	library       [2]string // its name and version
 	hasDeadline   bool      // a read deadline is set

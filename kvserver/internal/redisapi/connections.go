@@ -59,6 +59,7 @@ func (c *clientConn) quit(_ [][]byte) {
 func (c *clientConn) reset(_ [][]byte) {
 	c.discardTxn()
 	c.manual, c.name, c.out.V3 = false, "", false
+	c.token = ""
 	c.setAuthenticated(!c.server.service.NeedsToken())
 	c.out.Status("RESET")
 }
@@ -72,14 +73,23 @@ func (c *clientConn) authenticate(args [][]byte) {
 	switch {
 	case len(args) > 3:
 		c.out.Error(errSyntax)
-	case len(args) == 2 && !c.server.service.NeedsToken():
+	case len(args) == 2 && !c.server.service.NeedsToken() && !c.server.service.NeedsAdminToken():
 		c.out.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 	case !c.allow("default", args[len(args)-1]) || len(args) == 3 && string(args[1]) != "default":
 		c.out.Error(errPassword)
 	default:
+		c.token = c.adminToken(args[len(args)-1])
 		c.setAuthenticated(true)
 		c.out.Status("OK")
 	}
+}
+
+// adminToken returns a password if it is an admin token, and otherwise "".
+func (c *clientConn) adminToken(password []byte) string {
+	if !c.server.service.NeedsAdminToken() || c.server.service.CheckAdmin(password) != nil {
+		return ""
+	}
+	return string(password)
 }
 
 const errPassword = "WRONGPASS invalid username-password pair or user is disabled."
@@ -110,6 +120,7 @@ func (c *clientConn) hello(args [][]byte) {
 		}
 	}
 	known, name := c.authenticated, c.name
+	token := c.token
 	for i := 2; i < len(args); i++ {
 		switch option := strings.ToLower(string(args[i])); {
 		case option == "auth" && i+2 < len(args):
@@ -117,6 +128,7 @@ func (c *clientConn) hello(args [][]byte) {
 				c.out.Error(errPassword)
 				return
 			}
+			token = c.adminToken(args[i+2])
 			known, i = true, i+2
 		case option == "setname" && i+1 < len(args):
 			if name = string(args[i+1]); !validName(args[i+1]) {
@@ -133,6 +145,7 @@ func (c *clientConn) hello(args [][]byte) {
 		c.out.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 		return
 	}
+	c.token = token
 	c.setAuthenticated(true)
 	c.name, c.out.V3 = name, version == 3
 	out := &c.out

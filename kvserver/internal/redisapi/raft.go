@@ -44,8 +44,18 @@ func (c *clientConn) noCluster(_ [][]byte) {
 	c.out.Error("ERR This instance has cluster support disabled")
 }
 
-// administer replies with the outcome of a call of the service.
+// administer is like respond, for a call that needs an admin token. It checks the token each time, because a connection
+// may outlive it.
 func administer[T any](c *clientConn, limit time.Duration, call func(context.Context, node.Caller) (T, error)) {
+	if err := c.server.service.CheckAdmin([]byte(c.token)); err != nil {
+		c.out.Error("NOPERM " + err.Error())
+		return
+	}
+	respond(c, limit, call)
+}
+
+// respond replies with the outcome of a call of the service.
+func respond[T any](c *clientConn, limit time.Duration, call func(context.Context, node.Caller) (T, error)) {
 	ctx, cancel := context.WithTimeout(c.server.context, limit)
 	defer cancel()
 	answer, err := call(ctx, node.Caller{Address: c.conn.RemoteAddr().String()})
@@ -67,7 +77,7 @@ func administer[T any](c *clientConn, limit time.Duration, call func(context.Con
 // report returns a command that reports this replica's view.
 func report[T any](view func(*store.Service, context.Context) (T, error)) func(*clientConn, [][]byte) {
 	return func(c *clientConn, _ [][]byte) {
-		administer(c, node.RequestTime, func(ctx context.Context, _ node.Caller) (T, error) { return view(c.server.service, ctx) })
+		respond(c, node.RequestTime, func(ctx context.Context, _ node.Caller) (T, error) { return view(c.server.service, ctx) })
 	}
 }
 

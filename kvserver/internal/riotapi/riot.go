@@ -38,8 +38,8 @@ func Routes(s *store.Service) []web.Route {
 		bucketRoute("POST /riot/bucket/{bucket}/key/{key}", web.Body, h.bucketSet),
 		bucketRoute("DELETE /riot/bucket/{bucket}/key/{key}", 0, h.bucketDelete),
 		adminRoute("GET /admin/{command}", web.Local|web.AnyParams, h.query),
-		adminRoute("POST /admin/join", web.Body, h.join),
-		adminRoute("DELETE /admin/remove", web.Body, h.remove),
+		adminRoute("POST /admin/join", web.Admin|web.Body, h.join),
+		adminRoute("DELETE /admin/remove", web.Admin|web.Body, h.remove),
 	}
 }
 

@@ -21,13 +21,14 @@ import (
 
 // Options are those of package kvserver that concern all protocols.
 type Options struct {
-	Tokens  func() []string
-	Hosts   []string
-	TLS     *tls.Config
-	DialTLS func(ctx context.Context, address string) (net.Conn, error)
-	Logger  *slog.Logger
-	Changes *Changes
-	Secrets node.SecretsFunc // may be nil
+	Tokens      func() []string
+	AdminTokens func() []string
+	Hosts       []string
+	TLS         *tls.Config
+	DialTLS     func(ctx context.Context, address string) (net.Conn, error)
+	Logger      *slog.Logger
+	Changes     *Changes
+	Secrets     node.SecretsFunc // may be nil
 
 	QuotaBytes, MemoryBytes uint64
 	// Now is the wall clock; nil means time.Now.
@@ -48,7 +49,7 @@ type Service struct {
 // New returns the service of a replica whose state machine is a kv.Machine.
 func New(s *server.Server, o Options) *Service {
 	v := &Service{Changes: o.Changes, Node: node.New(s, node.Options{Tokens: o.Tokens, Hosts: o.Hosts, TLS: o.TLS,
-		DialTLS: o.DialTLS, Logger: o.Logger, Secrets: o.Secrets})}
+		DialTLS: o.DialTLS, Logger: o.Logger, Secrets: o.Secrets, AdminTokens: o.AdminTokens})}
 	v.Store = func(ctx context.Context) (keys, bytes, quota uint64) {
 		u := v.Usage(ctx)
 		return uint64(u.Keys), u.Bytes, v.Quota()

@@ -41,9 +41,9 @@ func New(s *node.Node, m *metrics.Metrics, profile bool, manual string) *Handler
 	}
 	h.mux.Handle("GET /metrics", m.Handler())
 	if profile {
-		h.mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		h.mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		h.mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+		h.mux.Handle("GET /debug/pprof/", h.adminOnly(pprof.Index))
+		h.mux.Handle("GET /debug/pprof/profile", h.adminOnly(pprof.Profile))
+		h.mux.Handle("GET /debug/pprof/trace", h.adminOnly(pprof.Trace))
 	}
 	h.mux.HandleFunc("/", h.noRoute)
 	s.StartSampling()
@@ -53,7 +53,7 @@ func New(s *node.Node, m *metrics.Metrics, profile bool, manual string) *Handler
 // Handle adds a route, as http.ServeMux.Handle does.
 func (h *Handler) Handle(pattern string, next http.Handler) { h.mux.Handle(pattern, next) }
 
-// Routes returns the routes that administer the cluster.
+// Routes returns the routes that monitor and administer the cluster.
 func (h *Handler) Routes() []web.Route {
 	route := func(pattern string, serve func(*web.Request) error, traits web.Traits, params ...string) web.Route {
 		return web.Route{Pattern: pattern, Serve: serve, Traits: traits, Params: params}
@@ -62,15 +62,15 @@ func (h *Handler) Routes() []web.Route {
 		route("GET /v1/status", h.status, web.Local, "activity"),
 		route("GET /v1/cluster", h.cluster, web.Local, "activity"),
 		route("GET /v1/leader", h.leader, web.Local),
-		route("POST /v1/leader", h.transfer, 0, "to"),
+		route("POST /v1/leader", h.transfer, web.Admin, "to"),
 		route("GET /v1/members", h.members, web.Local),
-		route("POST /v1/members", h.addMember, web.Body|web.Session),
-		route("POST /v1/members/{id}", h.changeMember, 0, "promote", "demote"),
-		route("PUT /v1/members/{id}", h.updateMember, web.Body),
-		route("DELETE /v1/members/{id}", h.removeMember, web.Session),
-		route("POST /v1/snapshot", h.snapshot, web.Local|web.Lasting),
-		route("POST /v1/members/{id}/repair", h.repair, web.Local|web.Lasting),
-		route("GET /v1/backup", h.backup, web.Lasting),
+		route("POST /v1/members", h.addMember, web.Admin|web.Body|web.Session),
+		route("POST /v1/members/{id}", h.changeMember, web.Admin, "promote", "demote"),
+		route("PUT /v1/members/{id}", h.updateMember, web.Admin|web.Body),
+		route("DELETE /v1/members/{id}", h.removeMember, web.Admin|web.Session),
+		route("POST /v1/snapshot", h.snapshot, web.Admin|web.Local|web.Lasting),
+		route("POST /v1/members/{id}/repair", h.repair, web.Admin|web.Local|web.Lasting),
+		route("GET /v1/backup", h.backup, web.Admin|web.Lasting),
 		route("GET /v1/events", h.events, web.Local),
 		route("GET /{$}", h.page, web.Local|web.AnyParams),
 		route("GET /livez", h.live, web.Local|web.AnyParams),
@@ -145,11 +145,32 @@ func (h *Handler) authenticated(q *http.Request) bool {
 	if !h.node.NeedsToken() || q.URL.Path == "/livez" || q.URL.Path == "/readyz" {
 		return true
 	}
+	token, ok := tokenOf(q)
+	return ok && h.node.Accepts(token)
+}
+
+// adminOnly refuses the requests of clients that may not administer the cluster.
+func (h *Handler) adminOnly(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, q *http.Request) {
+		token, _ := tokenOf(q)
+		if err := h.node.CheckAdmin(token); err != nil {
+			web.WriteError(w, err)
+			return
+		}
+		next(w, q)
+	}
+}
+
+// tokenOf returns the token that a request presents, if it presents one.
+func tokenOf(q *http.Request) (_ []byte, ok bool) {
 	if _, password, ok := q.BasicAuth(); ok { // lets a browser prompt for the token
-		return h.node.Accepts([]byte(password))
+		return []byte(password), true
 	}
 	scheme, token, _ := strings.Cut(q.Header.Get("Authorization"), " ")
-	return strings.EqualFold(scheme, "Bearer") && h.node.Accepts([]byte(token))
+	if !strings.EqualFold(scheme, "Bearer") {
+		return nil, false
+	}
+	return []byte(token), true
 }
 
 // noRoute distinguishes a wrong method from a wrong path.
@@ -173,7 +194,11 @@ func (h *Handler) noRoute(w http.ResponseWriter, q *http.Request) {
 
 // Serve returns the handler of a route, with Observe around it.
 func (h *Handler) Serve(r web.Route) http.Handler {
-	return h.Observe(r.Pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.Run(h.node, w, q) }))
+	run := http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.Run(h.node, w, q) })
+	if r.Traits&web.Admin != 0 {
+		run = h.adminOnly(run)
+	}
+	return h.Observe(r.Pattern, run)
 }
 
 // Observe measures and logs the requests of a route.

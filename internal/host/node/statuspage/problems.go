@@ -198,6 +198,9 @@ func checkQuota(p *problems, name string, s *node.Status) {
 }
 
 func (c *Cluster) checkSecrets(p *problems, name string, s *node.Status) {
+	if !s.AdminToken && slices.ContainsFunc(c.Replicas, func(o *node.Status) bool { return o.AdminToken }) {
+		p.add(warning, name, "has no --admin-token-file, so every client can administer the cluster through it.")
+	}
 	if s.SecretsInvalid {
 		p.add(warning, name, "has an invalid TLS or token file. Its log says why. Repair the file before the next restart.")
 	}

@@ -44,6 +44,8 @@ const (
 	AnyParams
 	// Lasting: it sets its own time limit.
 	Lasting
+	// Admin: it administers the cluster, so package admin requires an admin token if the replica has one.
+	Admin
 )
 
 // Request is a request whose inputs the route has declared.
