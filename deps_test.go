@@ -136,6 +136,7 @@ core/digest, service/internal/stablejson < service/internal/exact < service/inte
 internal/host/node, internal/resp < service/internal/redis < service
 internal/host/daemon, internal/host/node/admin, client < service < service/jobqueue, cmd/kvctl
 internal/host/openapi < service
+server, internal/host/failover < service/internal/worker < service < examples/outbox
 service, simtest, server/servertest < service/servicetest
 internal/resp < kvserver/internal/lua < kvserver/internal/redisapi
 internal/verify/respclient < internal/verify/serversim, internal/verify/lockload, kvserver/internal/testkit, internal/cmd/apicheck
@@ -167,7 +168,7 @@ var foreign = map[string][]string{
 	"go.etcd.io/bbolt":                      {"kv/bolt"},
 	"go.uber.org/goleak":                    {"server", "kvserver"},
 	"go.yaml.in/yaml/v3":                    {"kvserver", "internal/cmd/apicheck"},
-	"golang.org/x/sync":                     {"examples/sharded", "kvserver/internal/store", "internal/host/node"},
+	"golang.org/x/sync":                     {"examples/sharded", "service", "kvserver/internal/store", "internal/host/node"},
 }
 
 // kvForModels are the files of kv whose names linearizability may use: the models are

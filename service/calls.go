@@ -204,6 +204,9 @@ func (r *Replica) serveRoute(route web.Route, w http.ResponseWriter, q *http.Req
 	if conn, ok := q.Context().Value(connKey{}).(http.ResponseWriter); ok && route.Traits&web.Lasting != 0 {
 		w = lastingWriter{w, conn}
 	}
+	if isMounted(q) {
+		route.Fail = func(q *web.Request, err error) { failMounted(q.W, q.Request, err) }
+	}
 	route.Run(r.node, w, q)
 }
 
@@ -270,7 +273,7 @@ func (r *Replica) serveCall(q *web.Request) (err error) {
 	if result.Level == server.Stale {
 		head.Set("Age-Ms", strconv.FormatInt(int64((result.Age-1)/time.Millisecond)+1, 10))
 	}
-	if _, leader := server.SplitAddress(result.Forwarded); leader != "" {
+	if _, leader := server.SplitAddress(result.Forwarded); leader != "" && !isMounted(q.Request) {
 		head.Set("Leader", leader)
 	}
 	if !changed {

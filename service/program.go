@@ -195,7 +195,7 @@ func (i instance[S]) Serve(running *server.Server, setup *daemon.Setup) (daemon.
 	r.waiting.feed.Store(i.feed)
 	clients := redis.New(r.node, r.dispatchRedis)
 	clients.Closed = r.redisClosed
-	return daemon.Frontend{HTTP: r.admin, Redis: clients, Drain: r.drain, Stop: func() {
+	return daemon.Frontend{HTTP: r.admin, Redis: clients, Drain: r.drain, Wait: r.awaitTasks, Stop: func() {
 		r.drain()
 		r.node.Close()
 	}}, nil
@@ -215,5 +215,10 @@ func (s *Service[S]) serve(ctx context.Context, running *server.Server, l net.Li
 	r.drain()
 	defer serving.Wait()
 	_ = web.Close() // the listener may have failed already
+
+	// A worker must not use a test that has ended. One that never returns is logged, and found as a leak.
+	ctx, cancel := context.WithTimeout(context.Background(), node.RequestTime)
+	defer cancel()
+	_ = r.awaitTasks(ctx)
 	return nil
 }

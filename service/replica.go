@@ -4,14 +4,15 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
@@ -20,8 +21,8 @@ import (
 	"github.com/seaworthy-raft/seaworthy/service/internal/redis"
 )
 
-// Replica is a running replica, as [Service].Setup sees it. Call Use, Handle, HandleRedis and OnRedisClose only from
-// Setup.
+// Replica is a running replica, as [Service].Setup sees it. Call Use, Handle, HandleRedis, OnRedisClose and Worker only
+// from Setup.
 type Replica struct {
 	node        *node.Node
 	admin       *admin.Handler
@@ -30,14 +31,18 @@ type Replica struct {
 	ops         map[string]signature
 	contentType string
 	client      *Client
-	stopping    chan struct{} // closed by drain
+	setUp       chan struct{}   // closed when Setup has succeeded
+	stopping    <-chan struct{} // closed by drain
 	drain       func()
+	tasks       *semaphore.Weighted // has a unit for each worker and each request to mounted; see awaitTasks
+	workers     map[string]func(context.Context) error
 	waiting     waiting
 	revisionDue atomic.Pointer[time.Time] // see awaitRevision
 
 	mux         *http.ServeMux // the routes that are subject to middleware
 	middleware  []func(http.Handler) http.Handler
-	pipeline    http.Handler // mux within middleware
+	pipeline    http.Handler   // mux within middleware
+	mounted     *http.ServeMux // the routes of Handler
 	redis       map[string]RedisFunc
 	redisClosed []func(ctx context.Context, conn uint64)
 }
@@ -45,8 +50,14 @@ type Replica struct {
 func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile bool) (*Replica, error) {
 	r := &Replica{node: node.New(running, o), metrics: metrics.New(running), ops: map[string]signature{},
 		contentType: jsonType, mux: http.NewServeMux(), redis: map[string]RedisFunc{}}
-	r.stopping = make(chan struct{})
-	r.drain = sync.OnceFunc(func() { close(r.stopping) })
+	serving, drain := context.WithCancel(context.Background())
+	r.stopping = serving.Done()
+	r.drain = drain
+	r.setUp = make(chan struct{})
+	r.tasks = semaphore.NewWeighted(tasksMax)
+	r.workers = map[string]func(context.Context) error{}
+	r.mounted = http.NewServeMux()
+
 	r.calls = metrics.Latencies("call_duration_seconds", "Latency of commands and queries, by operation, by the code of "+
 		"their error or ok, and by the reason of a rejection.", "operation", "code", "reason")
 	r.metrics.Registry.MustRegister(r.calls)
@@ -63,10 +74,12 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 	r.client = &Client{transport: &local{replica: r}}
 	for _, route := range append(r.routes(), s.describeRoute()) {
 		r.Handle(route.Pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { r.serveRoute(route, w, q) }))
+		r.mounted.Handle(route.Pattern, r.entry(route.Pattern))
 	}
 	r.mux.HandleFunc("POST "+redisPath+"{name}", r.serveRedis)
 	if s.Setup != nil {
 		if err := s.Setup(r); err != nil {
+			r.drain()
 			return nil, fmt.Errorf("service: Setup: %w", err)
 		}
 	}
@@ -74,7 +87,22 @@ func (s *Service[S]) newReplica(running *server.Server, o node.Options, profile 
 	for _, wrap := range slices.Backward(r.middleware) {
 		r.pipeline = wrap(r.pipeline)
 	}
+
+	close(r.setUp)
+	r.startWorkers(serving)
 	return r, nil
+}
+
+// tasksMax is the size of Replica.tasks, which only counts and is no limit.
+const tasksMax = math.MaxInt64
+
+// awaitTasks waits for the workers and for the requests to Handler, until ctx is done.
+func (r *Replica) awaitTasks(ctx context.Context) error {
+	if err := r.tasks.Acquire(ctx, tasksMax); err != nil {
+		return err
+	}
+	r.tasks.Release(tasksMax)
+	return nil
 }
 
 // Use adds middleware around commands, queries, streams, sessions, your own routes and Redis commands. The first one
@@ -89,6 +117,11 @@ func (r *Replica) Use(middleware func(http.Handler) http.Handler) {
 // /v1/ and /redis/ are reserved.
 func (r *Replica) Handle(pattern string, handler http.Handler) {
 	r.mux.Handle(pattern, handler)
+	r.admin.Handle(pattern, r.entry(pattern))
+}
+
+// entry returns a handler that measures the requests of a route, and passes them to the middleware.
+func (r *Replica) entry(pattern string) http.Handler {
 	entry := http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if len(r.middleware) > 0 {
 			q = q.WithContext(context.WithValue(q.Context(), connKey{}, w))
@@ -96,13 +129,13 @@ func (r *Replica) Handle(pattern string, handler http.Handler) {
 		r.pipeline.ServeHTTP(w, q)
 	})
 	prompt, lasting := r.admin.Observe(pattern, entry), r.admin.Observe(pattern+"?wait", entry)
-	r.admin.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if waits(q) { // its duration is no latency
 			lasting.ServeHTTP(w, q)
 		} else {
 			prompt.ServeHTTP(w, q)
 		}
-	}))
+	})
 }
 
 // HandleRedis adds a command for the clients of --listen-redis. Its name is not case-sensitive. HandleRedis panics if

@@ -1,0 +1,158 @@
+package service_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/admin"
+	"github.com/seaworthy-raft/seaworthy/internal/host/node/web"
+	"github.com/seaworthy-raft/seaworthy/service"
+)
+
+// serve returns the status and body of a handler's response. header holds names and values in turn.
+func serve(h http.Handler, request, body string, header ...string) string {
+	method, path, _ := strings.Cut(request, " ")
+	q := httptest.NewRequest(method, path, strings.NewReader(body))
+	for i := 0; i < len(header); i += 2 {
+		q.Header.Set(header[i], header[i+1])
+	}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, q)
+	return fmt.Sprint(w.Code, " ", w.Body)
+}
+
+func TestHandler(t *testing.T) {
+	t.Parallel()
+	replicas := make(chan *service.Replica, 1)
+	early := make(chan string, 1)
+	s := *House
+	s.Setup = func(r *service.Replica) error {
+		go func() { early <- serve(r.Handler(), "GET /v1/call/secret", "") }()
+		r.Handle("GET /own", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		r.Use(func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+				if q.URL.Path == "/v1/call/secret" {
+					http.Error(w, "denied", http.StatusForbidden)
+					return
+				}
+				next.ServeHTTP(w, q)
+			})
+		})
+		replicas <- r
+		return nil
+	}
+	stop := newLone(t).start(s.Run, "--profile")
+	r := <-replicas
+	if got := <-early; got != "403 denied\n" {
+		t.Errorf("a request during Setup has missed the middleware: %s", got)
+	}
+
+	want := func(want, request, body string, header ...string) {
+		t.Helper()
+		if got := serve(r.Handler(), request, body, header...); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %.200s, want %s", request, got, want)
+		}
+	}
+	events := []string{"Accept", "text/event-stream"}
+	want(`200 {"lot":"vase"`, "POST /v1/call/place", `{"lot":"vase","amount":5}`, "Origin", "https://shop.example")
+	want(`422 {"code":"rejected"`, "POST /v1/call/place", `{"lot":"vase","amount":5}`)
+	want(`200 {"entries":[{"index"`, "GET /v1/streams/bids?from=1", "")
+	want(`200 {"session"`, "POST /v1/sessions", "")
+	want("410", "GET /v1/streams/bids?from=1000", "", events...)
+	want("404", "GET /v1/streams/none", "", events...)
+
+	absent := []string{"GET /own", "GET /metrics", "GET /debug/pprof/", "POST /redis/ping", "GET /v1/call/../backup",
+		"GET /v1/call/%2e%2e%2fbackup", "GET /v1//call/leading"}
+	for _, route := range new(admin.Handler).Routes() {
+		absent = append(absent, strings.TrimSuffix(route.Pattern, "{$}"))
+	}
+	for _, request := range absent {
+		want("404", request, "", "Authorization", "Bearer "+token)
+	}
+
+	buffered := http.TimeoutHandler(r.Handler(), time.Hour, "")
+	if got := serve(buffered, "GET /v1/streams/bids", "", events...); !strings.Contains(got, "cannot flush") {
+		t.Errorf("a stream through middleware that buffers: %s", got)
+	}
+
+	// A caller that uses the session of the replica's own client costs that client one call at most.
+	must(Place.Call(t.Context(), r.Client(), Offer{Lot: "urn", Amount: 1}))
+	for session := range 20 {
+		serve(r.Handler(), "POST /v1/call/place", "", "Session", fmt.Sprint(session), "Serial", "1000")
+	}
+	if _, err := Place.Call(t.Context(), r.Client(), Offer{Lot: "urn", Amount: 2}); !errors.Is(err, service.ErrUnknown) {
+		t.Errorf("a call in a session that another client has used: %v", err)
+	}
+	must(Place.Call(t.Context(), r.Client(), Offer{Lot: "urn", Amount: 3}))
+
+	stop()
+	want(`503 {"code":"stopped"`, "POST /v1/call/place", "", events...)
+	want("200 retry: 1000\nunavailable: stopped\n", "GET /v1/streams/bids", "", events...)
+}
+
+func TestAdminToken(t *testing.T) {
+	t.Parallel()
+	l := newLone(t)
+	file := filepath.Join(l.dir, "admin-token")
+	if err := os.WriteFile(file, []byte("root"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l.start(Service.Run, "--admin-token-file", file)
+
+	const root = "Authorization: Bearer root"
+	for _, route := range new(admin.Handler).Routes() {
+		if route.Traits&web.Admin != 0 || !strings.HasPrefix(route.Pattern, "GET") {
+			l.want(`403 {"code":"forbidden"`, route.Pattern, "")
+			l.want("400", route.Pattern+"?unknown", "", root)
+		}
+	}
+	l.want("200 0", "GET /v1/call/balance", "")
+	l.want("200 0", "GET /v1/call/balance", "", root)
+	l.want(`"admin_token":true`, "GET /v1/status", "")
+	if got := l.redis("AUTH "+token, "RAFT SNAPSHOT", "CALL ../snapshot"); strings.Count(got, "-ERR") != 2 {
+		t.Errorf("a Redis client has tried to administer the cluster: %s", got)
+	}
+
+	newLone(t).start(func(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+		for i := range args {
+			args[i] = strings.NewReplacer("--id=1", "--id=2", "--member=1", "--member=2").Replace(args[i])
+		}
+		return Service.Run(ctx, args, stdout, stderr)
+	}, "--admin-token-file", file, "--join", l.web)
+}
+
+func TestShutdownWaitsForWorker(t *testing.T) {
+	t.Parallel()
+	result := make(chan error, 1)
+	s := *Service
+	s.Setup = func(r *service.Replica) error {
+		r.Worker("payer", func(ctx context.Context) error {
+			<-r.Stopping()
+			<-ctx.Done()
+			time.Sleep(100 * time.Millisecond)
+			_, err := Pay.Call(context.WithoutCancel(ctx), r.Client(), Payment{From: "mint", To: "ada", Amount: 1})
+			result <- err
+			return err
+		})
+		return nil
+	}
+
+	l := newLone(t)
+	stop := l.start(s.Run)
+	eventually(t, "the start of the worker", func() bool {
+		return strings.Contains(l.ask("GET /metrics", ""), `seaworthy_worker_running{worker="payer"} 1`)
+	})
+	stop()
+	if err := <-result; err != nil {
+		t.Errorf("the worker's last command: %v", err)
+	}
+}
