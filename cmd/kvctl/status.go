@@ -36,6 +36,7 @@ type replica struct {
 	Supported uint32 `json:"supported_version"`
 
 	Divergence     server.Divergence   `json:"divergence"`
+	AdminToken     bool                `json:"admin_token"`
 	RefusingWrites time.Duration       `json:"refusing_writes_ns"`
 	Peers          []server.LinkStatus `json:"peers"`
 }
@@ -119,6 +120,9 @@ func printNotes(w io.Writer, all []replica) {
 		if r.RefusingWrites > 0 {
 			fmt.Fprintf(w, "warning: replica %d has been refusing writes for %v; its log says why\n", r.Replica,
 				r.RefusingWrites.Round(time.Second))
+		}
+		if !r.AdminToken && slices.ContainsFunc(answering, func(o replica) bool { return o.AdminToken }) {
+			fmt.Fprintf(w, "warning: replica %d has no --admin-token-file, so every client can administer the cluster\n", r.Replica)
 		}
 		for _, k := range r.Peers {
 			if k.ElectionTicksWanted > 0 {

@@ -70,3 +70,11 @@ func (w *World) clientTokens() []string {
 	}
 	return []string{token(w.credentials.clientGeneration())}
 }
+
+// AdminTokens returns the operator's current token, or nil if the run has none.
+func (w *World) AdminTokens() []string {
+	if w.credentials == nil || !w.credentials.admin {
+		return w.clientTokens()
+	}
+	return []string{adminToken(w.credentials.clientGeneration())}
+}

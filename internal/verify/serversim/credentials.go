@@ -26,6 +26,7 @@ import (
 // runtime, a secure run therefore has only tokens.
 type credentials struct {
 	cas       []*testca.Pair // by generation; nil without TLS
+	admin     bool           // administration has tokens of its own
 	clientTLS *tls.Config    // trusts all of them; for plain HTTP and Redis clients
 
 	mu       sync.Mutex
@@ -59,6 +60,8 @@ type certificate struct {
 
 func token(generation int) string { return fmt.Sprintf("token-%d-of-the-simulation", generation) }
 
+func adminToken(generation int) string { return "admin-" + token(generation) }
+
 // newCredentials returns nil unless the plan is secure and the workload supports that.
 func (w *World) newCredentials() *credentials {
 	if _, ok := w.workload.(Guarded); !ok && w.fleet == nil || !w.Plan.Secure {
@@ -66,6 +69,7 @@ func (w *World) newCredentials() *credentials {
 	}
 	c := &credentials{clients: 1, flaws: map[*node]flaw{}, hosts: map[core.ReplicaID][]string{},
 		issued: map[certificate]*testca.Pair{}}
+	c.admin = w.Plan.Seed%2 == 1
 	for slot := range c.machines {
 		c.machines[slot] = installed{1, 1, 1, 1}
 	}
@@ -111,9 +115,12 @@ func (f secretFiles) ReadFile(path string) (content []byte, err error) {
 		return c.pair(f.p, m.key).KeyPEM, nil
 	}
 	for generation := m.oldest; generation <= m.newest; generation++ {
-		if filepath.Base(path) == "ca.crt" {
+		switch filepath.Base(path) {
+		case "ca.crt":
 			content = append(content, c.cas[generation].CertPEM...)
-		} else {
+		case "admin-token":
+			content = fmt.Appendln(content, adminToken(generation))
+		default:
 			content = fmt.Appendln(content, token(generation))
 		}
 	}
@@ -158,6 +165,9 @@ func (p *Process) openSecrets() {
 	}
 	dir := p.config.Dir + "-secrets"
 	files := secrets.Files{Token: filepath.Join(dir, "token")}
+	if c.admin {
+		files.AdminToken = filepath.Join(dir, "admin-token")
+	}
 	if c.cas != nil {
 		files.Cert, files.Key, files.CA = filepath.Join(dir, "replica.crt"), filepath.Join(dir, "replica.key"), filepath.Join(dir, "ca.crt")
 	}

@@ -51,6 +51,8 @@ func (c *Cluster) rotate(s plan.Step) {
 	}
 	w.Logf("operator: the secrets are rotated")
 	c.intrude(token(old))
+	c.intrude(adminToken(old))
+	c.administerAsClient()
 	if n := c.target(s.Target); s.Variant%2 == 0 && len(c.members()) > 1 { // open connections are not authenticated again
 		c.startImpostor(n, rotatedOut, s.For/2)
 	}
@@ -67,6 +69,9 @@ func (c *Cluster) acceptsOnly(tokens ...string) func(context.Context) error {
 			if problem := p.Secrets.Status().Problem; problem != nil || !slices.Equal(p.Secrets.Tokens(), tokens) {
 				return fmt.Errorf("%v accepts the tokens %q; the problem with its files: %v", n, p.Secrets.Tokens(), problem)
 			}
+			if admin := p.Secrets.AdminTokens(); admin != nil && !slices.EqualFunc(admin, tokens, strings.HasSuffix) {
+				return fmt.Errorf("%v accepts the admin tokens %q", n, admin)
+			}
 		}
 		return nil
 	}
@@ -81,6 +86,7 @@ func (c *Cluster) useBadCredentials(n *node, s plan.Step) {
 	generation := all.clientGeneration()
 	valid := token(generation)
 	c.intrude("")
+	c.administerAsClient()
 	c.intrude([...]string{token(generation - 1), valid[:len(valid)-1], valid + "0"}[s.Variant%3])
 	if flaws := [...]flaw{rotatedOut, expired, otherHost, noCertificate, noTLS}; len(c.members()) > 1 {
 		c.startImpostor(n, flaws[s.Variant%len(flaws)], s.For)
@@ -129,6 +135,46 @@ func (c *Cluster) intrude(token string) {
 		} else if !strings.HasPrefix(reply, "-WRONGPASS") && !strings.HasPrefix(reply, "-NOAUTH") {
 			fail(command, reply)
 		}
+	}
+}
+
+// administerAsClient sends administrative requests with a client's valid token, if the run has an admin token.
+func (c *Cluster) administerAsClient() {
+	w := c.world
+	if !w.credentials.admin {
+		return
+	}
+	n := c.target(w.IntN(Slots))
+	ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+	defer cancel()
+
+	transport := c.NewTransport()
+	defer transport.CloseIdleConnections()
+	member := fmt.Sprint("/v1/members/", n.id)
+	for _, request := range []string{"GET /v1/backup", "POST /v1/snapshot", "POST /v1/leader", "POST /v1/members",
+		"PUT " + member, "POST " + member + "?demote", "POST " + member + "/repair", "DELETE " + member} {
+		method, path, _ := strings.Cut(request, " ")
+		q, _ := http.NewRequestWithContext(ctx, method, "http://"+ClientAddress(n.slot)+path, nil)
+		transport.Authorize(q)
+		response, err := transport.RoundTrip(q)
+		if err != nil {
+			return
+		}
+		_ = response.Body.Close()
+		if response.StatusCode != http.StatusForbidden && response.StatusCode != http.StatusUnauthorized {
+			w.Fail(plan.Authentication, fmt.Sprintf("%v has answered a client's %s with %s", n, request, response.Status))
+		}
+	}
+
+	conn, err := c.DialRedis(ctx, n.slot)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(attemptTimeout))
+	_, _ = fmt.Fprint(conn, "RAFT SNAPSHOT\r\n") // the read fails too
+	if reply, err := bufio.NewReader(conn).ReadString('\n'); err == nil && reply[0] != '-' {
+		w.Fail(plan.Authentication, fmt.Sprintf("%v has answered a client's RAFT SNAPSHOT with %q", n, reply))
 	}
 }
 

@@ -13,6 +13,9 @@ func secure(p *serversim.Process, o kvserver.Options) kvserver.Options {
 	if p.Secrets.Tokens() != nil {
 		o.Tokens = p.Secrets.Tokens
 	}
+	if p.Secrets.AdminTokens() != nil {
+		o.AdminTokens = p.Secrets.AdminTokens
+	}
 	if p.Secrets.HasTLS() {
 		o.DialTLS = p.DialTLS
 	}

@@ -2,6 +2,7 @@ package serviceload
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -78,6 +79,7 @@ type tap struct {
 	process    *serversim.Process
 	history    *history
 	local      *service.Client // set once the process serves
+	mounted    http.Handler    // likewise
 	setupFails bool
 
 	busy, closed    atomic.Bool

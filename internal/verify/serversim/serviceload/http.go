@@ -82,7 +82,7 @@ func (u *user) httpRequest() {
 		r.order.Note = r.order.Note[:min(len(r.order.Note), 1<<10)]
 		u.finish(r, u.result(u.Send(ctx, slot, http.MethodPost, "/own/"+name, "", "Argument", string(u.encode(r.order)))))
 	}
-	switch u.Random.IntN(12) {
+	switch u.Random.IntN(14) {
 	case 0, 1:
 		u.httpWrite(ctx, slot, u.newVariedWrite(), "/v1/call/append")
 	case 2:
@@ -101,6 +101,8 @@ func (u *user) httpRequest() {
 		default:
 			own(r, pick(u.Random, "linearizable", "lease"))
 		}
+	case 8, 9:
+		u.useApplication(ctx, slot)
 	case 7:
 		if u.Random.IntN(6) == 0 {
 			u.submitMalformed(ctx)

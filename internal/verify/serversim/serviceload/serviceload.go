@@ -33,6 +33,7 @@ type workload struct {
 	ownSnapshots bool
 	codec        service.Codec // nil: JSON
 	lazy         bool          // Fire makes only one of the changes that are due
+	hasWorker    bool
 	// ops are the clients' handles. The service lacks missing, and garbled has the wrong type of result.
 	ops     operations
 	missing service.Op[Order, Receipt]
@@ -45,6 +46,7 @@ type workload struct {
 	writes    []*request // by number, from 1
 	reads     []*request
 	watchers  []*watcher
+	working   []*serversim.Process // those whose worker runs
 }
 
 // New returns the workload for one run.
@@ -55,6 +57,7 @@ func New(w *serversim.World) serversim.Workload {
 	if r.IntN(4) == 0 {
 		l.codec = taggedCodec{}
 	}
+	l.hasWorker = r.IntN(2) == 0 // its steady barriers could hide a replica that waits for traffic
 	l.ops = define(&service.Service[Ledger]{Version: latestVersion, Codec: l.codec})
 	other := &service.Service[Ledger]{Codec: l.codec}
 	l.missing = service.Command(other, "missing", func(*Ledger, service.Entry, Order) (Receipt, error) { return Receipt{}, nil })
@@ -84,6 +87,10 @@ func complete[S any, P state[S]](t *tap, s *service.Service[S]) program {
 			return fmt.Errorf("--slot is %d, or the replica has another server", *slot)
 		}
 		t.local = r.Client()
+		t.mounted = r.Handler()
+		if t.load.hasWorker {
+			r.Worker("only", t.work)
+		}
 		if t.setupFails {
 			return cmp.Or(checkMisuse(r), errSetup)
 		}
@@ -127,7 +134,7 @@ func (l *workload) Launch(p *serversim.Process) (replica.StateMachine, func() fu
 		if setup.Secrets = p.Secrets; l.world.Plan.Has(plan.WrongFlags) {
 			t.failSetup(instance, setup)
 		}
-		process, err := daemon.Serve(p.Server, instance, setup, p.Host.Listen(clients), p.Host.Listen(redis))
+		process, err := daemon.Serve(p.Server, application{instance, t}, setup, p.Host.Listen(clients), p.Host.Listen(redis))
 		if err != nil {
 			l.world.Fail(plan.NoHalt, fmt.Sprintf("%v cannot serve: %v", p, err))
 			return func(context.Context) {}
@@ -190,6 +197,9 @@ func (l *workload) Settled(c *serversim.Cluster) error {
 	defer l.mu.Unlock()
 	if h.tip.pending {
 		return fmt.Errorf("a timer that is due at %v has not fired; the last change is %v", h.tip.due, h.tip)
+	}
+	if l.hasWorker && len(l.workingIn(c)) == 0 {
+		return errors.New("no replica runs the worker")
 	}
 	return l.watchersSettled(h)
 }

@@ -117,7 +117,7 @@ func TestViolationsAreReported(t *testing.T) {
 		"repeating": {faulty{wrap: func(m versioned) replica.StateMachine { return repeating{m} }},
 			[]plan.Property{plan.ExactlyOnce, plan.TruthfulAnswers}},
 		"caching": {faulty{wrap: func(m versioned) replica.StateMachine { return caching{m, map[string][]byte{}} }},
-			[]plan.Property{plan.Linearizability, plan.TimeBounds, plan.Watches}},
+			[]plan.Property{plan.Linearizability, plan.TimeBounds, plan.Watches, plan.Recovery}},
 		"untimed": {faulty{wrap: func(m versioned) replica.StateMachine { return untimed{m} }}, []plan.Property{plan.Recovery}},
 		"open":    {faulty{open: true}, []plan.Property{plan.Authentication}},
 	} {
@@ -142,5 +142,23 @@ func TestSnapshotsAcrossALibraryUpgrade(t *testing.T) {
 		if !strings.Contains(timeline, want) {
 			t.Errorf("the timeline lacks %q", want)
 		}
+	}
+}
+
+func TestWorkerMovesWithTheLeader(t *testing.T) {
+	p := planWith(plan.Transfer, plan.Isolate)
+	p.Duration = 10 * time.Second
+	p.Pause = 500 * time.Millisecond
+	p.Steps[0].At = 4 * time.Second
+	p.Steps[1].At = 8 * time.Second
+
+	var timeline bytes.Buffer
+	r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload {
+		l := New(w).(*workload)
+		l.hasWorker = true
+		return l
+	}, &timeline)
+	if r.Property != "" || strings.Count(timeline.String(), "the worker starts") < 2 {
+		t.Errorf("%+v\n%s", r, &timeline)
 	}
 }

@@ -20,7 +20,9 @@ type Operator struct{ World *serversim.World }
 
 // WithClient calls f with a Go client of one process.
 func (o Operator) WithClient(p *serversim.Process, f func(*client.Client) error) error {
-	c, err := client.New(client.Config(o.World.ClientConfig(p.Cluster.Dial, serversim.ClientAddress(p.Slot))))
+	config := o.World.ClientConfig(p.Cluster.Dial, serversim.ClientAddress(p.Slot))
+	config.Tokens = o.World.AdminTokens
+	c, err := client.New(client.Config(config))
 	if err != nil {
 		return err
 	}
@@ -42,6 +44,7 @@ func (o Operator) Change(ctx context.Context, p *serversim.Process, op core.Oper
 		method, path, body = http.MethodPost, "/v1/members", fmt.Sprintf(`{"id":%d,"address":%q,"client":%q}`, op.ID, peers, clients)
 	}
 	c := New(o.World, p.Cluster, "the operator")
+	c.transport.Tokens = o.World.AdminTokens
 	defer c.Disconnect()
 	switch outcome, answer := caller.OfHTTP(c.Send(ctx, p.Slot, method, path, body)); outcome {
 	case caller.Refused:
