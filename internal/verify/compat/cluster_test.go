@@ -46,23 +46,37 @@ func onBolt(t *testing.T, dir string) *kv.Machine {
 	return m
 }
 
-// startCluster starts the members on their data directories, and maps their recorded addresses to new listeners.
-func startCluster(t *testing.T, f fixture, members []member, open engine) []*server.Server {
-	listeners := map[string]net.Listener{}
-	for _, m := range members {
+// substitutes maps recorded addresses to new listeners.
+type substitutes map[string]net.Listener
+
+func listenFor(t *testing.T, addresses []string) substitutes {
+	listeners := substitutes{}
+	for _, address := range addresses {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
-		listeners[m.Address] = l
+		listeners[address] = l
 	}
-	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		l := listeners[address]
-		if l == nil {
-			return nil, fmt.Errorf("%s is not a member", address)
-		}
-		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+	return listeners
+}
+
+func (s substitutes) dial(ctx context.Context, address string) (net.Conn, error) {
+	l := s[address]
+	if l == nil {
+		return nil, fmt.Errorf("%s is not a member", address)
 	}
+	return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+}
+
+// startCluster starts the members on their data directories.
+func startCluster(t *testing.T, f fixture, members []member, open engine) []*server.Server {
+	var addresses []string
+	for _, m := range members {
+		addresses = append(addresses, m.Address)
+	}
+	listeners := listenFor(t, addresses)
+
 	var replicas []*server.Server
 	for _, m := range members {
 		dir := fmt.Sprint("replica-", m.ID)
@@ -73,7 +87,7 @@ func startCluster(t *testing.T, f fixture, members []member, open engine) []*ser
 			Dir:      copied,
 			Machine:  open(t, copied),
 			Listener: listeners[m.Address],
-			Dial:     dial,
+			Dial:     listeners.dial,
 		})
 		if err != nil {
 			t.Fatalf("%s: %v", dir, err)

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,18 +60,21 @@ func (f fixture) sub(t *testing.T, dir string) fixture {
 	return fixture{sub}
 }
 
-// firstRelease had neither the bbolt engine's own file, nor package service, nor plans.
-const firstRelease = "582866d"
+// lacking lists the directories whose features a release did not have.
+var lacking = map[string][]string{
+	"582866d": {"bbolt", "service", "plans", "programs", "hosts", "separate"},
+	"3456f39": {"programs", "hosts", "separate"},
+}
 
 // forEachRelease runs test on the directory dir of each release's archive.
 func forEachRelease(t *testing.T, dir string, test func(*testing.T, fixture)) {
 	archives, err := filepath.Glob(filepath.Join("testdata", "*.zip"))
-	if err != nil || len(archives) < 2 {
+	if err != nil || len(archives) < 3 {
 		t.Fatalf("testdata has only the archives %v (%v)", archives, err)
 	}
 	for _, name := range archives {
 		release := strings.TrimSuffix(filepath.Base(name), ".zip")
-		if release == firstRelease && dir != "." {
+		if slices.Contains(lacking[release], dir) {
 			continue
 		}
 		t.Run(path.Join(release, dir), func(t *testing.T) {

@@ -78,9 +78,9 @@ func (p *process) client(t *testing.T) *client.Client {
 }
 
 // scanWithKVD starts kvd as the only replica of the cluster "restored", reads all keys, and kills it.
-func scanWithKVD(t *testing.T, kvd, dir, restore, engine string) kv.Reply {
+func scanWithKVD(t *testing.T, kvd, dir, restore, engine string, flags ...string) kv.Reply {
 	t.Helper()
-	p := startAlone(t, kvd, dir, restore, "--cluster", "restored", "--engine", engine)
+	p := startAlone(t, kvd, dir, restore, append(flags, "--cluster", "restored", "--engine", engine)...)
 	defer p.kill()
 	result, err := p.client(t).Read(p.running, &kv.Command{Op: kv.OpScan}, client.ReadOptions{})
 	if err != nil {
@@ -105,6 +105,12 @@ func TestKVD(t *testing.T) {
 			})
 		}
 	}
+	forEachRelease(t, "separate", func(t *testing.T, f fixture) {
+		dir, snapshots := f.extract(t, "data"), f.extract(t, "snapshots")
+		for range 2 {
+			f.checkKeys(t, scanWithKVD(t, kvd, dir, "", "btree", "--snapshot-dir", snapshots))
+		}
+	})
 	if testsize.Full() {
 		forEachRelease(t, ".", backups)
 		forEachRelease(t, "bbolt", backups)
@@ -149,9 +155,11 @@ func TestSimrun(t *testing.T) {
 			}
 		})
 		t.Run("failure", func(t *testing.T) {
+			// The decisions lead to the same failure. The trace hash covers every byte that today's core sends, so it
+			// changes with the protocol's rules.
 			type result struct {
 				Verdict, Property string
-				TraceHash         string `json:"trace_hash"`
+				Steps             uint64
 			}
 			const exitSafety = 1
 			dir, want := f.extract(t, "failure/seed-1"), decode[result](t, f, "failure/seed-1/repro.json")[0]

@@ -153,6 +153,18 @@ stop 1 TERM
 cd ..
 
 "$bin/saveplans" plans
+"$bin/saveprograms" programs
+"$bin/savehosts" hosts $((port + 1))
+
+# A sole voter has a snapshot in a directory of its own, and has the keys of keys.json only with the entries after it.
+mkdir separate
+cp keys.json separate
+cp -r restored separate/data
+alone kvd separate/data --cluster restored --snapshot-dir separate/snapshots
+lone put churn/in-the-snapshot value
+lone snapshot
+lone del --prefix churn/
+stop 1 KILL
 
 # A leader whose clock stops while it is partitioned violates its lease.
 cat >"$work/lease.json" <<'END'
