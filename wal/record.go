@@ -146,6 +146,14 @@ func (m *image) last() position {
 	return m.base
 }
 
+// holds reports whether id is the log's base or one of its entries.
+func (m *image) holds(id core.EntryID) bool {
+	if id.Index <= m.base.Index || id.Index > m.last().Index {
+		return id == m.base.EntryID
+	}
+	return m.trail.at(int(id.Index-m.base.Index-1)).EntryID == id
+}
+
 // end returns the last entry that the log or the latest snapshot contains.
 func (m *image) end() core.EntryID {
 	if last := m.last().EntryID; last.UpToDate(m.latest.EntryID) {

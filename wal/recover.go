@@ -394,6 +394,11 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 			l.markMissing(missing, replica.Repair{Kind: replica.RepairSnapshot, File: snapshotName(m.latest.file),
 				What: fmt.Sprintf("the snapshot at %v cannot be read", m.latest.EntryID)})
 			l.corruptSnapshot = m.latest.file
+			if !m.holds(m.latest.EntryID) {
+				// The snapshot came from a leader and was about to replace this log. The commit index describes the
+				// snapshot, and says nothing about these entries, which may never have been committed.
+				l.state.hard.Commit = min(l.state.hard.Commit, m.base.Index)
+			}
 			m.latest, lost = stored{Snapshot: core.Snapshot{Configuration: l.founding}}, true
 		}
 	}

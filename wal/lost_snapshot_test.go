@@ -1,0 +1,33 @@
+package wal
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/replica/storagetest"
+)
+
+// A power loss can keep the commit index of an installed snapshot, but not the reset of the log. If the snapshot is
+// then corrupt, that commit index must not be applied to the old log, whether the log is shorter or longer.
+func TestCommitIndexOfALostSnapshot(t *testing.T) {
+	for _, entries := range []int{3, 8} {
+		w := newWorkload()
+		s := core.Snapshot{EntryID: core.EntryID{Term: 4, Index: 5}, Digest: 1, Configuration: storagetest.Founding}
+		all(t, w.begin,
+			func() error { return w.write(replica.Write{Entries: w.entries(entries, 10)}) },
+			func() error { return w.log.SaveSnapshot(&s, strings.NewReader("state")) },
+			func() error { return w.write(replica.Write{PublishSet: true, Publish: s}) },
+			w.sync,
+			func() error { return w.log.vote(&core.HardState{Term: 5, Commit: s.Index}) },
+			func() error { return w.log.syncState() },
+			func() error { return w.log.write(snapshotName(w.log.image.latest.file), []byte("corrupt")) })
+
+		for start := range 2 {
+			if got := w.open(t).State.HardState; got.Commit != 0 || got.Missing != s.EntryID {
+				t.Errorf("%d entries, start %d: %+v, want nothing committed and %v missing", entries, start, got, s.EntryID)
+			}
+		}
+	}
+}
