@@ -238,7 +238,7 @@ func (l *loop) sendDigests() {
 func (l *loop) judgeMembers() {
 	c, members := &l.s.comparison, l.s.membership.Load()
 	out := c.judge.Step(&verdict.Input{Now: l.now, Latest: &members.latest, Committed: &members.committed,
-		Snapshot: l.replica.Core().Snapshot()})
+		Commit: l.seen.Commit, Snapshot: l.replica.Core().Snapshot()})
 	if out.Stopped {
 		l.s.markDiverged()
 	}

@@ -40,6 +40,8 @@ type Input struct {
 	Now time.Duration
 	// Latest and Committed are the configurations. Members of either are judged, and the committed voters decide.
 	Latest, Committed *core.Configuration
+	// Commit is this replica's commit index. Later checkpoints are not judged yet, because their voters are unknown.
+	Commit core.Index
 	// Snapshot is this replica's latest one.
 	Snapshot core.Snapshot
 }
@@ -133,7 +135,7 @@ func (j *Judge) judgeMembers(in *Input, out *Output) {
 	})
 	own := j.standings.of(j.self)
 	for _, s := range j.standings {
-		v, index := j.standings.judge(s, own, in.Committed.Joint(), in.Now-j.interval/2)
+		v, index := j.standings.judge(s, own, in.Committed.Joint(), in.Commit, in.Now-j.interval/2)
 		if v == Unknown || index < s.index || v == Disputed && s.verdict == Diverged {
 			continue
 		}

@@ -17,7 +17,7 @@ func step(j *Judge, now time.Duration, index core.Index, digests ...uint64) Outp
 			j.Add(core.ReplicaID(i+1), index, sum, now)
 		}
 	}
-	return j.Step(&Input{Now: now, Latest: &three, Committed: &three})
+	return j.Step(&Input{Now: now, Latest: &three, Committed: &three, Commit: 100})
 }
 
 func wantOutput(t *testing.T, when string, got, want Output) {
@@ -58,7 +58,7 @@ func TestQuarantineEndsOnlyWithATrustedSnapshot(t *testing.T) {
 	agrees := []Change{{1, Agrees, 20}}
 	j := NewJudge(1, time.Second, 10)
 	wantOutput(t, "without a snapshot", step(&j, 0, 20, 7, 7), Output{News: agrees, NeedsSnapshot: 20})
-	in := Input{Latest: &three, Committed: &three}
+	in := Input{Latest: &three, Committed: &three, Commit: 100}
 	in.Snapshot.Index, in.Snapshot.Size = 19, 1
 	wantOutput(t, "with an earlier one", j.Step(&in), Output{NeedsSnapshot: 20})
 	in.Snapshot.Index = 20
@@ -79,7 +79,7 @@ func TestSoleVoterStaysStopped(t *testing.T) {
 	j, alone := NewJudge(1, time.Second, 10), core.Configuration{Voters: []core.ReplicaID{1}}
 	j.Restore(true)
 	j.Add(1, 20, 7, 0)
-	if out := j.Step(&Input{Latest: &alone, Committed: &alone}); out.Resumed != 0 || !j.Summary().Stopped {
+	if out := j.Step(&Input{Latest: &alone, Committed: &alone, Commit: 100}); out.Resumed != 0 || !j.Summary().Stopped {
 		t.Errorf("the decisions are %+v", out)
 	}
 }
@@ -91,4 +91,15 @@ func TestDamageWithdrawsTheLatestDigest(t *testing.T) {
 		t.Errorf("the peers are sent %+v", sent)
 	}
 	wantOutput(t, "after the damage", step(&j, 0, 0), Output{News: []Change{{1, Diverged, 10}}, Stopped: true})
+}
+
+// A new member replays the log from a time when replica 1 was the only voter. Replica 1 has since diverged.
+func TestOutdatedVotersDecideNothing(t *testing.T) {
+	alone := core.Configuration{Voters: []core.ReplicaID{1}}
+	j := NewJudge(4, time.Second, 0)
+	j.Add(1, 60, 8, 0)
+	j.Add(2, 60, 7, 0)
+	j.Add(3, 60, 7, 0)
+	wantOutput(t, "while it catches up", j.Step(&Input{Latest: &three, Committed: &alone, Commit: 20}), Output{})
+	wantOutput(t, "afterwards", step(&j, time.Second, 0), Output{News: []Change{{1, Diverged, 60}}})
 }

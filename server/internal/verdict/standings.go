@@ -98,8 +98,13 @@ func (all standings) agreed(index core.Index, voters quorum.Joint) (digest uint6
 // judge returns the verdict on a member at the latest checkpoint that allows one. own is this replica's standing. A
 // difference that has no quorum counts only if it was known at the time settled, because the other members' digests may
 // still be on their way.
-func (all standings) judge(s, own *standing, voters quorum.Joint, settled time.Duration) (Verdict, core.Index) {
+func (all standings) judge(s, own *standing, voters quorum.Joint, commit core.Index,
+	settled time.Duration) (Verdict, core.Index) {
 	for _, theirs := range slices.Backward(s.samples) {
+		if theirs.Index > commit {
+			// A replica that is catching up has an outdated configuration, whose quorum may be a minority by now.
+			continue
+		}
 		digest, found := all.agreed(theirs.Index, voters)
 		switch ours := own.at(theirs.Index); {
 		case found && theirs.Digest == digest:
