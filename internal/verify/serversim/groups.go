@@ -225,6 +225,19 @@ func (f *fleet) members(ctx context.Context, h *host, g *group) (hosts []*node, 
 	return hosts, err
 }
 
+// slowDiskTimeouts is the number of election timeouts for which an idle replica may decline leadership after a slow
+// write. The core estimates a write at ten timeouts at most, halves the estimate every twenty, and accepts half of one.
+const slowDiskTimeouts = 5 * 20
+
+// unfitDelay returns how long the leader s may have to wait until its followers accept leadership.
+func unfitDelay(ctx context.Context, s *server.Server) time.Duration {
+	settings, err := s.Settings(ctx)
+	if err != nil {
+		return 0
+	}
+	return slowDiskTimeouts * time.Duration(settings.ElectionTicks) * s.Tick()
+}
+
 // settled returns nil if all groups accept writes, their leaders are spread, and the hosts report exactly that.
 func (f *fleet) settled(ctx context.Context) error {
 	Sleep(ctx, 300*time.Millisecond) // spreading takes seconds
@@ -251,7 +264,8 @@ func (f *fleet) settled(ctx context.Context) error {
 				return fmt.Errorf("%v at %v still holds memory for %v", g, n, held)
 			}
 			if st, _ := s.Status(ctx); st.Leader == st.ID && slices.ContainsFunc(hosts, func(m *node) bool { return leading[m.slot]+2 <= leading[n.slot] }) {
-				return fmt.Errorf("the hosts lead %v groups, and %v keeps %v, which is on %v", leading[:len(f.nodes)], n, g, hosts)
+				err := fmt.Errorf("the hosts lead %v groups, and %v keeps %v, which is on %v", leading[:len(f.nodes)], n, g, hosts)
+				return delayedError{err, unfitDelay(ctx, s)}
 			}
 		}
 		want[g.name] = slices.Sorted(slices.Values(addresses(hosts)))

@@ -111,8 +111,15 @@ func (w *World) probe(n *node) error {
 	return w.workload.Probe(ctx, p)
 }
 
+// A delayedError reports a condition that one of the product's timers may keep up for delay after the last fault.
+type delayedError struct {
+	error
+	delay time.Duration
+}
+
 // await retries until attempt succeeds, and reports whether it has. Faults extend the time that this may take.
 func (w *World) await(what string, attempt func(context.Context) error) bool {
+	bound := recoveryBound
 	for began := w.Now(); w.Context().Err() == nil; Sleep(w.Context(), restartDelay) {
 		ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
 		err := attempt(ctx)
@@ -122,7 +129,10 @@ func (w *World) await(what string, attempt func(context.Context) error) bool {
 		}
 		var h health
 		w.locked(func() { h = w.health })
-		if h.faults == 0 && w.Now()-max(began, h.calm) > recoveryBound || w.Now()-began > 10*recoveryBound {
+		if d, ok := errors.AsType[delayedError](err); ok {
+			bound = max(bound, recoveryBound+d.delay)
+		}
+		if h.faults == 0 && w.Now()-max(began, h.calm) > bound || w.Now()-began > 10*bound {
 			w.Fail(plan.Recovery, fmt.Sprintf("%s has not succeeded since %.3f s: %v", what, began.Seconds(), err))
 		}
 	}
