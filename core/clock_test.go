@@ -31,3 +31,28 @@ func TestLogTimeDoesNotOutrunTheClocks(t *testing.T) {
 		t.Errorf("log time %d, and %d after %d ticks", written, now, passed)
 	}
 }
+
+// The replicas tick one after the other, and leadership always moves to the one that ticks next.
+func TestLeaderChangesGainNoLogTime(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	before := c.replicas[l].log.lastTime()
+
+	const rounds = 10
+	for i := range uint64(3 * rounds) {
+		next := l%3 + 1
+		c.step(l, Input{Kind: InputTransfer, Tag: 2*i + 1, Target: next})
+		c.deliver()
+		l = c.leader()
+		if l != next {
+			t.Fatalf("replica %d leads, want %d", l, next)
+		}
+		c.tick(l, 1)
+		c.propose(l, 2*i+2)
+		c.deliver()
+	}
+
+	if passed := c.replicas[l].log.lastTime() - before; passed > rounds {
+		t.Errorf("log time has advanced by %d ticks, and every clock by %d", passed, rounds)
+	}
+}

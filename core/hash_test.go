@@ -13,6 +13,7 @@ var follows = []string{
 	".appendedFrom", ".cfg.Jitter", ".lead.reads.index", // the latter while no round is out
 	".log.baseBytes", ".log.end", ".log.entries", // the chain of digests covers all entries
 	".cfg.IgnoresPeerDisks", // from the version of a recording
+	".cfg.RulesOfV03",       // likewise
 	".lead.peers[].Stream.Size", ".lead.peers[].Window",
 }
 

@@ -464,6 +464,10 @@ func (h *hasher) leaderPart(r *Raft) {
 			h.word(uint64(last))
 			h.word(bytes)
 		})
+		if messages, bytes := p.Window.Withheld(); messages != 0 || bytes != 0 { // both are zero with RulesOfV03
+			h.word(uint64(messages))
+			h.word(bytes)
+		}
 		h.entryID(p.Stream.ID)
 		h.word(p.Stream.Offset)
 		h.word(p.Stream.Checksum)

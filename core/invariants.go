@@ -44,7 +44,7 @@ var invariants = [...]struct {
 		return r.durableTerm > r.term || r.durableTerm == r.term && r.durableVote != 0 && r.durableVote != r.vote
 	}},
 	{"log time does not run ahead of the clock", func(r *Raft) bool {
-		return r.log.lastTime() > r.clock
+		return r.log.lastTime() > r.clock+1 // see discountPartialTick
 	}},
 	{"a leader names itself as leader, voted for itself, and its term is durable", func(r *Raft) bool {
 		return r.role == RoleLeader && (r.leader != r.cfg.ID || r.vote != r.cfg.ID || r.durableTerm != r.term)

@@ -35,6 +35,7 @@ type leaderState struct {
 func (r *Raft) becomeLeader(out *Ready) {
 	r.becomeFollower(out)
 	r.role, r.leader = RoleLeader, r.cfg.ID
+	r.discountPartialTick()
 	if r.transfer.active() {
 		r.endTransfer(r.cfg.ID, out)
 	}
@@ -45,6 +46,15 @@ func (r *Raft) becomeLeader(out *Ready) {
 		self.Match = r.log.persistedIndex
 	}
 	r.replicate(out)
+}
+
+// discountPartialTick sets a new leader's clock back by one tick. The clock continues from the time of the last entry,
+// and its first tick may have come an instant after that entry. If that counted as a whole tick, log time could gain one
+// with every change of leader, and keys would expire early.
+func (r *Raft) discountPartialTick() {
+	if r.log.lastIndex() > 0 && !r.cfg.RulesOfV03 {
+		r.clock = max(r.clock, r.log.lastTime(), 1) - 1
+	}
 }
 
 // addPeer adds id to the peers if it is missing, and keeps them sorted.
@@ -155,7 +165,7 @@ func (r *Raft) handlePropose(proposals []Proposal, out *Ready) {
 
 // leaderAppend appends a new entry, with its EntryID, its log time and its chained digest.
 func (r *Raft) leaderAppend(kind EntryKind, data []byte) EntryID {
-	e := r.log.appendNew(r.term, kind, min(r.clock, timeMax), data)
+	e := r.log.appendNew(r.term, kind, min(max(r.clock, r.log.lastTime()), timeMax), data)
 	r.noteAppended(e)
 	return e.EntryID
 }

@@ -92,6 +92,9 @@ type Config struct {
 	// IgnoresPeerDisks makes a leader judge its disk without comparing it with those of its peers, as earlier releases did.
 	// It exists so that their recordings can be replayed.
 	IgnoresPeerDisks bool `json:",omitempty"`
+	// RulesOfV03 makes a leader retransmit entries, retain snapshots and continue log time as v0.3.0 and earlier
+	// releases did. It exists so that their recordings can be replayed, and must not be set otherwise.
+	RulesOfV03 bool `json:",omitempty"`
 }
 
 // State is the stored state from which a replica starts. After a restart, it is whatever storage recovered. On the
@@ -184,7 +187,8 @@ type Raft struct {
 
 	role   Role
 	leader ReplicaID // zero: unknown
-	// clock is the current log time: the timestamp of the last appended entry plus the ticks since then.
+	// clock is the current log time: the timestamp of the last appended entry plus the ticks since then. A new leader
+	// counts one tick fewer; see discountPartialTick.
 	clock uint64
 	// ticks is the time since startup.
 	ticks uint64

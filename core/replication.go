@@ -127,7 +127,7 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 	if a.Reject {
 		// Send even if the rejection is stale: it may be the peer's first message since a restart, and then nothing is
 		// in flight to it.
-		p.Refused(a.Prev, r.nextAfter(a.Hint))
+		r.noteRejection(p, a)
 		r.sendEntries(p, out)
 		return
 	}
@@ -137,6 +137,8 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 		switch {
 		case p.Agreed(a.Prev):
 			p.StreamOn()
+		case a.Match < p.Next-1 && !r.cfg.RulesOfV03:
+			// This acknowledges an append from before the probe, and must not reopen the window.
 		case p.Probed(a.Match, news):
 			p.BecomeReplicate()
 		}
@@ -153,6 +155,17 @@ func (r *Raft) noteMatch(p *progress.Progress, a *AppendEntriesResponse, out *Re
 	}
 	r.releaseSending(out)
 	r.sendEntries(p, out)
+}
+
+// noteRejection goes back to probing p, unless the rejection is stale.
+func (r *Raft) noteRejection(p *progress.Progress, a *AppendEntriesResponse) {
+	if p.State == progress.Replicate && a.Prev > p.Match && !r.cfg.RulesOfV03 {
+		if a.Prev >= p.Next {
+			return // the append was sent before the leader last went back
+		}
+		p.Window.BackOff()
+	}
+	p.Refused(a.Prev, r.nextAfter(a.Hint))
 }
 
 // resumeWaiters continues what has waited for p's log to catch up: a transfer to p, its

@@ -49,8 +49,9 @@ type start struct {
 	State   core.State  `json:"state"`
 }
 
-// Version 1 had no times. Up to version 2, cores behaved as with Config.IgnoresPeerDisks.
-const version = 3
+// Version 1 had no times. Up to version 2, cores behaved as with Config.IgnoresPeerDisks, and up to version 3 as with
+// Config.RulesOfV03.
+const version = 4
 
 // AppendStart appends the first frame of a recording, which holds the arguments of core.New. machine identifies the
 // current boot of the machine; timestamps are compared only between recordings with the same value.

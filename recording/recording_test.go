@@ -51,13 +51,34 @@ func TestVersionsHaveTheirOwnRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b = bytes.Replace(b, []byte(`"version":3`), []byte(`"version":`+version), 1)
+		b = bytes.Replace(b, []byte(`"version":4`), []byte(`"version":`+version), 1)
 		for _, in := range []core.Input{{Kind: core.InputTick, Ticks: 1}, {Kind: core.InputPersisted, Persisted: core.Persisted{Term: 1, Vote: 1}},
 			{Kind: core.InputTick, Ticks: 50}} {
 			b = AppendInput(b, &in)
 		}
 		if r, err := Replay(bytes.NewReader(b), nil); err != nil || r.Hash != want || r.Status.Role != core.RoleLeader {
 			t.Errorf("version %s: a %v with the hash %#x, %v", version, r.Status.Role, r.Hash, err)
+		}
+	}
+}
+
+// From version 4 on, a new leader discounts one tick of log time.
+func TestLogTimeOfEarlierVersions(t *testing.T) {
+	for version, want := range map[string]uint64{"3": 11, "4": 10} {
+		config := core.Config{ID: 1, Cluster: 1, Boot: 1, ElectionTicks: 10, HeartbeatTicks: 2, Limits: core.DefaultLimits()}
+		entry := core.Entry{EntryID: core.EntryID{Term: 1, Index: 1}, Kind: core.EntryNoop, Time: 10}
+		entry.Digest = entry.Chain(0)
+		b, err := AppendStart(nil, "", &config, &core.State{
+			HardState: core.HardState{Term: 1}, Snapshot: core.Snapshot{Configuration: founding}, Entries: []core.Entry{entry},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b = bytes.Replace(b, []byte(`"version":4`), []byte(`"version":`+version), 1)
+		b = AppendInput(b, &core.Input{Kind: core.InputTick, Ticks: 1})
+		b = AppendInput(b, &core.Input{Kind: core.InputPersisted, Persisted: core.Persisted{Term: 2, Vote: 1}})
+		if r, err := Replay(bytes.NewReader(b), nil); err != nil || r.Status.Clock != want {
+			t.Errorf("version %s: log time %d, %v; want %d", version, r.Status.Clock, err, want)
 		}
 	}
 }

@@ -58,6 +58,7 @@ func replay(r io.Reader, each func(*Step) error, timed func(machine string, nano
 		return result, ErrMalformed
 	}
 	s.Config.IgnoresPeerDisks = s.Config.IgnoresPeerDisks || s.Version < 3
+	s.Config.RulesOfV03 = s.Config.RulesOfV03 || s.Version < 4
 	raft, err := core.New(s.Config, s.State)
 	if err != nil {
 		return result, err

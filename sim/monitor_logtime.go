@@ -9,8 +9,6 @@ import (
 
 // Log time is a state machine's only clock, so a guarantee such as "this key lives for a minute" is only as good as log
 // time. It must never run faster than the fastest clock in the cluster, whichever replica leads.
-//
-// A new leader may gain one tick, because its ticks are not aligned with those of its predecessor.
 
 // logTime compares the log times of committed entries with the clock time that has passed between them.
 type logTime struct {
@@ -37,7 +35,7 @@ func (cm *clusterMonitor) clockChanged(leap uint64) {
 
 // logTimeBound returns how far log time may have advanced since the start, in nanoseconds.
 func (cm *clusterMonitor) logTimeBound() uint64 {
-	return cm.logTime.fastest.Read(cm.now) + uint64(cm.result.LeaderChanges)*cm.scenario.TickNanos
+	return cm.logTime.fastest.Read(cm.now)
 }
 
 // checkLogTime checks an entry that is applied for the first time. allowed is the result of logTimeBound when the entry
@@ -45,9 +43,6 @@ func (cm *clusterMonitor) logTimeBound() uint64 {
 func (cm *clusterMonitor) checkLogTime(h *host, e *core.Entry, allowed uint64) {
 	l, tick := &cm.logTime, cm.scenario.TickNanos
 	now := cm.logTimeBound()
-	if e.Term > h.role.term {
-		now += tick // the replica was elected in this very event, which has not been counted yet
-	}
 	if early := int64(e.Time*tick) - int64(now); l.known && early > l.least+int64(tick) {
 		cm.failAt(Safety, h.index, PropertyLogTime, fmt.Sprintf(
 			"entry %v has log time %d, which is %d ticks more than any clock has gone since an earlier entry was proposed",

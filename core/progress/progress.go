@@ -208,13 +208,24 @@ func (p *Progress) Refused(prev, next ids.Index) bool {
 
 // Window bounds the appends in flight to one follower, by count and by bytes. It is a ring buffer that holds the last
 // index and the size of each append.
+//
+// A follower rejects every append after a lost one, so one loss wastes all that is in flight. BackOff therefore
+// withholds half as much capacity as was wasted, and each acknowledged append gives its own share back. However lossy
+// the link, the waste is at most twice the window plus twice what is acknowledged, and messagesMin appends per loss.
 type Window struct {
 	messagesMax uint32
 	bytesMax    uint64
 	bytes       uint64
 	ring        []flight // grows on demand
 	first, size uint32
+
+	withheldMessages uint32
+	withheldBytes    uint64
 }
+
+// messagesMin is the number of appends that may be in flight however many were lost. With fewer, a loss would often be
+// noticed only at the next heartbeat.
+const messagesMin = 4
 
 type flight struct {
 	last  ids.Index
@@ -230,10 +241,15 @@ func NewWindow(messages uint32, bytes uint64) Window {
 // acknowledged.
 func (w *Window) Resize(messages uint32, bytes uint64) {
 	w.messagesMax, w.bytesMax = messages, bytes
+	w.withheldMessages = min(w.withheldMessages, messages)
+	w.withheldBytes = min(w.withheldBytes, bytes)
 }
 
 // Full reports whether nothing more may be sent.
 func (w *Window) Full() bool {
+	if w.size >= messagesMin && (w.size >= w.messagesMax-w.withheldMessages || w.bytes >= w.bytesMax-w.withheldBytes) {
+		return true
+	}
 	return w.size >= w.messagesMax || w.size > 0 && w.bytes >= w.bytesMax
 }
 
@@ -269,21 +285,38 @@ func (w *Window) Add(last ids.Index, bytes uint64) {
 // Free removes the appends that end at or before match.
 func (w *Window) Free(match ids.Index) {
 	for w.size > 0 && w.ring[w.first].last <= match {
+		w.withheldMessages -= min(w.withheldMessages, 1)
+		w.withheldBytes -= min(w.withheldBytes, w.ring[w.first].bytes)
 		w.bytes -= w.ring[w.first].bytes
 		w.first = (w.first + 1) % uint32(len(w.ring))
 		w.size--
 	}
 }
 
-// Reset empties the window.
+// BackOff reduces the capacity, because the appends in flight must be sent again. Call it before Reset.
+func (w *Window) BackOff() {
+	if w.size <= messagesMin {
+		return
+	}
+	w.withheldMessages += min((w.size+1)/2, w.messagesMax-w.withheldMessages)
+	w.withheldBytes += min((w.bytes+1)/2, w.bytesMax-w.withheldBytes)
+}
+
+// Withheld returns the capacity that BackOff has taken, and that acknowledgements have not yet given back.
+func (w *Window) Withheld() (messages uint32, bytes uint64) {
+	return w.withheldMessages, w.withheldBytes
+}
+
+// Reset empties the window. Capacity that is withheld stays so.
 func (w *Window) Reset() { w.first, w.size, w.bytes = 0, 0, 0 }
 
 // Clone returns a copy that shares nothing with w.
 func (w *Window) Clone() Window {
-	if w.size == 0 {
-		return NewWindow(w.messagesMax, w.bytesMax)
-	}
 	c := *w
+	if w.size == 0 {
+		c.ring, c.first = nil, 0
+		return c
+	}
 	c.ring = append([]flight(nil), w.ring...)
 	return c
 }

@@ -105,6 +105,9 @@ func (c *Checker) startedLeading(i int, st *core.Status) {
 	r.electedAt, r.sentTick = st.Clock, 0
 	r.following = c.record(i).members
 	c.led = max(c.led, st.Term)
+	for k := range r.sendings.to {
+		r.sendings.to[k].retransmissions = retransmissions{}
+	}
 }
 
 // stickiness decides when a replica may vote, given its last contact with a leader.

@@ -130,6 +130,9 @@ func (c *Checker) checkAppendEntries(i int, m *core.Message) *violation {
 	if v := c.checkMember(i, m); v != nil {
 		return v
 	}
+	if v := c.checkRetransmission(i, m); v != nil {
+		return v
+	}
 	if v := c.checkEntriesOnce(i, m); v != nil {
 		return v
 	}

@@ -60,6 +60,8 @@ var (
 		"A replica keeps its latest snapshot, and others only while a peer is receiving them or it is being restored from them."}
 	PropertySentOnce = Property{"Sent Once",
 		"A leader sends parts of a snapshot again only if the peer does not hold them, and less and less often; of its entries no more are sent again than are new."}
+	PropertyRetransmission = Property{"Bounded Retransmission",
+		"However lossy a link is, the appends that a leader wastes are at most two windows, plus a few for each acknowledged append and each heartbeat."}
 	PropertySnapshotWindow = Property{"Snapshot Window",
 		"The chunks in flight to a peer stay within Limits.SnapshotWindowBytes, or are a single chunk."}
 	PropertyWritesHaveNews = Property{"Writes Have News",

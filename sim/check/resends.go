@@ -18,11 +18,14 @@ type sending struct {
 	last          core.Index
 	news, repeats uint64
 
+	retransmissions retransmissions
+
 	// A snapshot.
 	snapshot keptSnapshot
 	offset   uint64 // of the last chunk
+	end      uint64 // of the last chunk
 	times    uint32 // how often it was sent
-	again    bool   // it was no further than the previous chunk
+	again    bool   // it repeated bytes of the previous chunk, or earlier ones
 	at       uint64 // when, in ticks of the leadership
 	held     uint64 // bytes that the leader knows the peer to have; those in flight begin there
 	asks     bool   // the last chunk was empty: a query, after an overdue response, for how much has arrived
@@ -52,12 +55,14 @@ func (c *Checker) noteHolds(i int, m *core.Message) {
 	to := &s.to[k]
 	switch m.Kind {
 	case core.KindAppendEntriesResponse:
+		to.retransmissions.noteResponse(m.Boot, m.AppendEntriesResponse.Match)
 		// A peer that needed a snapshot until now gets the entries after its durable log.
 		if a := &m.AppendEntriesResponse; s.streams>>k&1 == 0 && !a.Reject && !a.Missing && !a.Lost &&
 			a.Prev == to.prev {
 			s.from, s.matches, s.stream = k, a.Prev, core.InstallSnapshotResponse{}
 		}
 	case core.KindInstallSnapshotResponse:
+		to.retransmissions.noteResponse(m.Boot, m.InstallSnapshotResponse.Match)
 		if c.precedesLoss(i, m) {
 			return
 		}
@@ -119,7 +124,9 @@ func (c *Checker) checkChunkOnce(i int, m *core.Message) *violation {
 	next := old
 	next.snapshot, next.offset, next.asks = keeps(&chunk.Snapshot), chunk.Offset, chunk.Length == 0
 	next.times, next.at, next.held = 1, now, chunk.Offset
-	next.again = s.streams>>k&1 != 0 && old.snapshot == next.snapshot && next.offset <= old.offset
+	next.end = chunk.Offset + uint64(chunk.Length)
+	// After a change of the chunk size, a late response may acknowledge a part of a chunk, whose rest is then repeated.
+	next.again = s.streams>>k&1 != 0 && old.snapshot == next.snapshot && next.offset < max(old.end, old.offset+1)
 	answered := s.from == k && holdsPart(&s.stream, next.snapshot)
 	goesOn := s.streams>>k&1 != 0 && old.snapshot == next.snapshot
 	if goesOn && next.offset > old.offset {

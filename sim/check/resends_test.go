@@ -33,6 +33,15 @@ func (w *fakeWorld) sendKnown() {
 
 var brokenRepeats = []breakage{
 	{
+		name: "a storm of appends", property: PropertyRetransmission, replica: 0, values: []string{"wasted"},
+		breaks: func(w *fakeWorld) {
+			w.cores[0].limits.InflightMessages = 4
+			for range 2*4 + wasteFree + 2 {
+				w.send(w.one(0, 1, 3))
+			}
+		},
+	},
+	{
 		name: "more chunks than the window holds", property: PropertySnapshotWindow, replica: 0, values: []string{"120 bytes", "is 100"},
 		breaks: func(w *fakeWorld) {
 			w.cores[0].limits.SnapshotWindowBytes = 100
@@ -103,5 +112,19 @@ func TestWhatMayBeSentAgain(t *testing.T) {
 
 	w.born = w.cores[0].st.Clock + 1
 	w.streaming(1, 0)
+	w.silent()
+}
+
+// A late response acknowledges a part of the chunk in flight. The rest is repeated when it is overdue, and the peer
+// answers that it has started over. The leader must believe that.
+func TestRewindAfterAPartlyAcknowledgedChunk(t *testing.T) {
+	w := settled(t, 3)
+	w.streaming(0, 0)
+	w.holds(40)
+	w.streaming(1, 40)
+	w.holds(50)
+	w.streaming(6, 50)
+	w.holds(10)
+	w.streaming(1, 10)
 	w.silent()
 }

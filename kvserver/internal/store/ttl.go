@@ -11,8 +11,7 @@ import (
 
 // Clients give a time to live as a duration, and the store counts ticks. A key must never expire early, so the duration
 // is rounded up, and slackTicks are added: one because the tick in which the command gets its log time has already
-// begun, and one because the next leader's ticks are not aligned with this leader's. Each further change of leader can
-// make a key expire up to one tick early.
+// begun, and one because the clock that reports the remaining time may be a tick behind the last entry.
 const slackTicks = 2
 
 // TicksOf returns the TTL, in ticks, of a key that must live for at least d.

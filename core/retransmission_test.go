@@ -1,0 +1,80 @@
+package core
+
+import (
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+)
+
+func TestRetransmissionIsBounded(t *testing.T) {
+	const entries = 2000
+	for name, limit := range map[string]func(*Limits){
+		"by messages": func(l *Limits) { l.InflightMessages = 512 },
+		"by bytes":    func(l *Limits) { l.InflightMessages, l.InflightBytes = 4096, 16<<10 },
+	} {
+		limits := testLimits()
+		limits.MessageBytes = 1
+		limit(&limits)
+		c := newTestCluster(t, 3)
+		for _, id := range c.ids {
+			c.start(id, c.replicas[id].disk, 1, limits)
+		}
+		l := c.elect()
+		peer := c.replicas[l].peer(l%3 + 1)
+
+		sent, rng := 0, splitmix(1)
+		c.cut = func(m *Message) bool {
+			if m.To != peer.ID || len(m.AppendEntries.Entries) == 0 {
+				return false
+			}
+			sent++
+			return rng.below(10) == 0
+		}
+		replicate := func() {
+			for i := range uint64(entries) {
+				c.propose(l, i+1)
+			}
+			c.runWhile(func() bool { return peer.Match < c.replicas[l].log.lastIndex() })
+		}
+		replicate()
+		if sent > 4*entries {
+			t.Errorf("%s: %d entries took %d appends", name, entries, sent)
+		}
+
+		c.cut = nil
+		replicate()
+		if messages, bytes := peer.Window.Withheld(); messages != 0 || bytes != 0 {
+			t.Errorf("%s: on a sound link, the window still lacks %d appends and %d bytes", name, messages, bytes)
+		}
+	}
+}
+
+// A leader keeps one older snapshot for a transfer. When its receiver restarts, that place is free at once.
+func TestTransferSurvivesSnapshotsAfterARestart(t *testing.T) {
+	c := newTestCluster(t, 3)
+	l := c.elect()
+	peer := c.replicas[l].peer(l%3 + 1)
+	snapshot := func() {
+		c.propose(l, 1)
+		c.deliver()
+		c.snapshot(l)
+	}
+	c.isolate(peer.ID)
+	snapshot()
+	c.cut = func(m *Message) bool { return m.Kind == KindInstallSnapshot }
+	c.runWhile(func() bool { return peer.State != progress.Snapshot })
+	snapshot()
+	c.propose(l, 1)
+	c.deliver()
+
+	// The restarted follower answers a chunk of the older snapshot, and is sent the latest one.
+	c.step(l, Input{Kind: InputMessage, Message: &Message{
+		Kind: KindInstallSnapshotResponse, Cluster: 7, From: peer.ID, To: l, Term: c.replicas[l].term, Boot: 2,
+		InstallSnapshotResponse: InstallSnapshotResponse{Snapshot: peer.Stream.ID, Checksum: peer.Stream.Checksum},
+	}})
+	want := c.replicas[l].snapshot.EntryID
+	c.snapshot(l)
+	if peer.Stream.ID != want {
+		t.Errorf("the leader sends the snapshot up to %v, want it to finish that up to %v", peer.Stream.ID, want)
+	}
+}
