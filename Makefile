@@ -19,7 +19,7 @@ FUZZTIME ?= 30s
 PACKAGES ?= ./...
 
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
-	vuln actionlint release tags fuzz nemesis kills hunt server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
+	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	situations bench profile speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
 	damage-page syncs
 
@@ -107,7 +107,7 @@ vuln:
 actionlint:
 	$(GO) run $(ACTIONLINT) .github/workflows/*.yml deploy/github/hunt.yml
 
-# make release VERSION=v0.3.0; see docs/releases.md.
+# make release VERSION=v0.4.0; see docs/releases.md.
 release:
 	.ci/release $(VERSION)
 
@@ -135,6 +135,14 @@ kills:
 # make hunt SEEDS=2000 BASE=1000000
 hunt:
 	$(GO) run ./cmd/simrun hunt --seeds $(SEEDS) --base $(BASE)
+
+# Hunt the core and the server, for SOAK each, from seeds that no earlier soak has used. BASE=... repeats a soak.
+SOAK ?= 15m
+soak: BASE := $(shell date +%s)000
+soak:
+	@echo "soak: the core and the server begin with seed $(BASE); to repeat: make soak BASE=$(BASE)"
+	$(GO) run ./cmd/simrun hunt --base $(BASE) --for $(SOAK)
+	$(GO) run ./cmd/simrun server hunt --base $(BASE) --for $(SOAK)
 
 server-hunt: SEEDS = 2000
 server-hunt:

@@ -57,6 +57,7 @@ sim/internal/simdisk, sim/check, linearizability < sim/internal/trial < sim
 campaign/pool < campaign
 sim < campaign/report < campaign
 sim < campaign < simtest, cmd/simrun
+internal/grace < campaign
 sim < campaign/shrink < campaign
 sim < internal/verify/faulty < campaign/shrink, campaign/fate, simtest
 campaign/shrink, campaign/pool < campaign/fate < cmd/simrun

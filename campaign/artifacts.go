@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/campaign/report"
 	"github.com/seaworthy-raft/seaworthy/internal/choice"
@@ -23,7 +24,7 @@ import (
 //	scenario.json the whole run as a scenario; only for a shrunk run or a short run of a given scenario
 //	history.json  the clients' requests and answers
 //	report.html   a page that explains the run
-//	trace.jsonl   every event, one JSON object per line
+//	trace.jsonl   the events, one JSON object per line; of a long run only the last ones
 const (
 	summaryName  = "summary.txt"
 	scenarioName = "scenario.json"
@@ -137,19 +138,37 @@ func WriteArtifacts(out *Outcome, so *sim.Options, dir string) {
 	o.record(out, so, dir)
 }
 
-// record repeats the run that so describes and writes its files to dir. It executes the run twice: first to collect
-// everything but the trace, and then to write the trace. The trace comes last because it may fill the disk.
+// record repeats the run that so describes and writes its files to dir. It executes the run three times: for the tape,
+// for the report, and for the trace. The tape comes first because it is quick and suffices for a replay, and the trace
+// last because it may fill the disk. If so.Stop or the budget ends a run, the files that need it are left out.
 func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
-	events := report.NewRecorder(out.Failure)
-	so.Trace, so.KeepHistory = events.Add, true
+	began := time.Now()
+	so.Trace, so.KeepHistory = nil, true
 	r := o.simulate(so)
-	if again := OutcomeOf(r, so.Focus); out.Verdict != nondeterminism {
-		if what := out.differs(again); what != "" {
-			out.becomeNondeterministic(what)
-		}
+	if r.Abandoned {
+		o.recordSummary(out, r, dir)
+		return
+	}
+	out.compare(r)
+
+	replay := *so
+	replay.KeepHistory = false
+	replay.Stop = stopAfter(explainTime+explainFactor*time.Since(began), so.Stop)
+	trace := func(each func(*sim.TraceEvent)) *sim.Result {
+		replay.Source, replay.Trace = choice.Replay(r.Tape), each
+		return o.simulate(&replay)
 	}
 
-	out.setTimeline(events)
+	events, count := report.NewRecorder(out.Failure), 0
+	traced := trace(func(e *sim.TraceEvent) {
+		count++
+		events.Add(e)
+	})
+	if !traced.Abandoned {
+		out.compare(traced)
+		out.setTimeline(events)
+	}
+
 	if err := output.CheckRunDir(dir); err != nil {
 		out.NotWritten = []string{err.Error()}
 		return
@@ -188,16 +207,37 @@ func (o *Options) record(out *Outcome, so *sim.Options, dir string) {
 	if has {
 		f.write(historyName, func(w io.Writer) error { return r.History.Write(w, r.Model) })
 	}
-	f.write(reportName, func(w io.Writer) error { return explain(w, out, r, events, repro.Code, nil) })
+	f.write(reportName, func(w io.Writer) error {
+		if traced.Abandoned {
+			return errOutOfTime
+		}
+		return explain(w, out, r, events, repro.Code, nil)
+	})
 	f.write(traceName, func(w io.Writer) error {
-		again := *so
-		again.KeepHistory, again.Source = false, choice.Replay(r.Tape)
 		lines := newTraceLines(w)
-		again.Trace = lines.add
-		o.simulate(&again)
+		lines.skip = count - traceEventsMax
+		if traced.Abandoned || trace(lines.add).Abandoned {
+			return errOutOfTime
+		}
 		return lines.flush()
 	})
 	out.NotWritten = f.failed
+}
+
+// recordSummary saves a failure whose tape there was no time to record. The summary has the command that runs the seed
+// again. It gets a directory of its own, because it must not be mixed with the files of an earlier run.
+func (o *Options) recordSummary(out *Outcome, begun *sim.Result, dir string) {
+	dir, err := output.NewDir(dir)
+	if err != nil {
+		out.NotWritten = []string{err.Error()}
+		return
+	}
+	f := folder{dir: dir, create: o.create}
+	f.write(summaryName, func(w io.Writer) error {
+		_, err := io.WriteString(w, summaryFileText(out, begun, ThisCode(), nil))
+		return err
+	})
+	out.NotWritten = append(f.failed, "all but "+filepath.Join(dir, summaryName)+": interrupted")
 }
 
 // folder writes files into a directory, each completely or not at all.
@@ -224,6 +264,7 @@ func (f *folder) tryWrite(name string, content func(io.Writer) error) (err error
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
 		return err
 	}
+	essential := name == reproName
 	name = filepath.Join(f.dir, name)
 	part := name + ".part"
 	file, err := f.create(part)
@@ -243,15 +284,19 @@ func (f *folder) tryWrite(name string, content func(io.Writer) error) (err error
 			_ = os.Remove(part)
 		}
 	}()
-	return content(file)
+	if essential {
+		return content(file)
+	}
+	return content(&limitedWriter{file, fileBytesMax})
 }
 
 // traceLines writes events as JSON lines. After the first error it writes nothing more;
 // flush returns that error.
 type traceLines struct {
-	buf *bufio.Writer
-	enc *json.Encoder
-	err error
+	buf  *bufio.Writer
+	enc  *json.Encoder
+	err  error
+	skip int // the number of events that are still to be left out
 }
 
 func newTraceLines(w io.Writer) *traceLines {
@@ -261,7 +306,9 @@ func newTraceLines(w io.Writer) *traceLines {
 }
 
 func (l *traceLines) add(e *sim.TraceEvent) {
-	if l.err == nil {
+	if l.skip > 0 {
+		l.skip--
+	} else if l.err == nil {
 		l.err = l.enc.Encode(e)
 	}
 }

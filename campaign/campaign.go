@@ -11,6 +11,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/campaign/pool"
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/grace"
 	"github.com/seaworthy-raft/seaworthy/internal/humanize"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/sim"
@@ -70,12 +71,17 @@ type Options struct {
 	// test or with another state machine.
 	Command func(seed uint64) string
 
+	// Found, if not nil, is called with a failing outcome before its directory is written, which may take a while. Each
+	// follows on the same goroutine.
+	Found func(*Outcome)
 	// Each, if not nil, is called with every outcome, in seed order, on the goroutine that called Run.
 	Each func(*Outcome)
 	// GoesOn, if not nil, is called when a shard resumes from a checkpoint, with the results so far.
 	GoesOn func(*Summary)
 	// Progress, if not nil, is called a few times a second on the same goroutine.
 	Progress func(*Summary)
+
+	stop func() bool // sim.Options.Stop
 
 	// Tests replace simulate, which defaults to sim.Run, and create, which defaults to os.Create.
 	simulate func(*sim.Options) *sim.Result
@@ -192,9 +198,27 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 	if o.Progress != nil {
 		p.Tick = func() { o.Progress(s) }
 	}
-	run := func(n uint64) *Outcome { return o.runSeed(o.Shard.seed(o.Base, done+n)) }
+
+	// An interrupt ends the runs at once, and leaves the failures that were found some time to be saved.
+	running, endRuns := context.WithCancel(ctx)
+	defer endRuns()
+	workers := o
+	workers.stop = func() bool { return running.Err() != nil }
+	o.stop = grace.Over(ctx, graceInterrupted)
+
+	run := func(n uint64) *Outcome { return workers.runSeed(o.Shard.seed(o.Base, done+n)) }
+	gap := false // an earlier seed was abandoned
 	s.Interrupted = pool.Run(ctx, p, run, func(_ uint64, out *Outcome) (more bool) {
+		// Beyond a gap only failures matter. A shard finds them again, because it resumes at the gap.
+		gap = gap || out.abandoned
+		if out.abandoned || gap && (!out.Failed() || kept != nil) {
+			return true
+		}
+
 		if out.Failed() && !out.misused() && o.Dir != "" && o.Execute == nil {
+			if o.Found != nil {
+				o.Found(out)
+			}
 			o.leaveFolder(out) // The workers keep running meanwhile.
 		}
 		s.add(out)
@@ -205,8 +229,13 @@ func Run(ctx context.Context, o Options) (*Summary, error) {
 			kept.add(out, s)
 		}
 		// Deciding here, in seed order, makes the summary end with the same seed on every machine.
-		return s.Failures < o.FailuresMax && !s.misused()
+		more = s.Failures < o.FailuresMax && !s.misused()
+		if !more {
+			endRuns()
+		}
+		return more
 	})
+	s.Interrupted = s.Interrupted || gap
 	if kept != nil && !s.misused() {
 		s.NotSaved = kept.save(s)
 	}
@@ -236,19 +265,22 @@ func (o *Options) runSeed(seed uint64) *Outcome {
 	if o.Command != nil {
 		first.Command = o.Command(seed)
 	}
-	if runsTwice(seed) {
-		second := OutcomeOf(o.simulate(o.again(first)), first.Focus)
-		first.Twice = true
-		if what := first.differs(second); what != "" {
-			first.becomeNondeterministic(what)
-		}
+	if !runsTwice(seed) || first.abandoned {
+		return first
 	}
+	second := o.simulate(o.again(first))
+	if second.Abandoned {
+		first.abandoned = !first.Failed()
+		return first
+	}
+	first.Twice = true
+	first.compare(second)
 	return first
 }
 
 func (o *Options) simOptions(seed uint64) *sim.Options {
 	return &sim.Options{Seed: seed, Focus: o.focusOf(seed), Scenario: o.Scenario, Workload: o.Workload, Disk: o.Disk,
-		Host: o.Host, OnCall: o.OnCall}
+		Host: o.Host, OnCall: o.OnCall, Stop: o.stop}
 }
 
 // again returns the options that repeat the run that out describes.

@@ -50,8 +50,9 @@ func Tell(out *Outcome, so *sim.Options) {
 func (o *Options) addTimeline(out *Outcome, so *sim.Options) {
 	events := report.NewRecorder(out.Failure)
 	so.Trace = events.Add
-	o.simulate(so)
-	out.setTimeline(events)
+	if !o.simulate(so).Abandoned {
+		out.setTimeline(events)
+	}
 }
 
 // explain writes the report for a run with outcome o and result r. events must have recorded the whole run.

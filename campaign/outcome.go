@@ -58,6 +58,8 @@ type Outcome struct {
 	TraceHash uint64
 	sim.Tally
 	others branchTotals
+	// abandoned means that an interrupt has ended the seed before it had a verdict.
+	abandoned bool
 }
 
 // Failed reports whether the run has a nonzero exit code.
@@ -72,6 +74,7 @@ func OutcomeOf(r *sim.Result, focus string) *Outcome {
 	o := &Outcome{
 		Seed: r.Seed, Focus: focus, Verdict: r.Verdict.String(), ExitCode: r.Verdict.ExitCode(),
 		Failure: r.Failure, TraceHash: r.TraceHash, Tally: r.Tally, Unasked: r.Unasked,
+		abandoned: r.Abandoned,
 	}
 	if r.Drift != nil {
 		o.Drift = r.Drift.String()
@@ -94,6 +97,13 @@ func (o *Outcome) differs(p *Outcome) string {
 		return "their counts"
 	}
 	return ""
+}
+
+// compare changes the verdict to nondeterminism if a repetition of the run has had another result.
+func (o *Outcome) compare(again *sim.Result) {
+	if what := o.differs(OutcomeOf(again, o.Focus)); what != "" && o.Verdict != nondeterminism {
+		o.becomeNondeterministic(what)
+	}
 }
 
 // becomeNondeterministic replaces the verdict, because a result means nothing if the same seed can give another.

@@ -24,6 +24,8 @@ type Single struct {
 	Folder string
 	// Until is the step before which to stop; 0 means to run to the end.
 	Until uint64
+	// Stop, if not nil, may end the run earlier; see sim.Options.Stop.
+	Stop func() bool
 	// Scenario, if not nil, is run in place of one drawn from the seed.
 	Scenario *sim.Scenario
 	// Workload drives a state machine other than kv; nil means kv.
@@ -75,7 +77,7 @@ type SingleOutcome struct {
 	Loose bool
 	// Watched reports whether every event was shown.
 	Watched bool
-	// Stopped reports whether the run ended early, at Until, so that its verdict covers
+	// Stopped reports whether the run ended early, at Until or by Stop, so that its verdict covers
 	// only its beginning.
 	Stopped bool
 	// Fate, if the caller sets it, is included in the report that Explain writes.
@@ -84,7 +86,7 @@ type SingleOutcome struct {
 
 // Run executes the run. An error means that nothing was run.
 func (s *Single) Run() (*SingleOutcome, error) {
-	o := Options{Focus: s.Focus, Scenario: s.Scenario, Workload: s.Workload, Disk: s.Disk, Host: s.Host, Dir: s.Dir}
+	o := Options{Focus: s.Focus, Scenario: s.Scenario, Workload: s.Workload, Disk: s.Disk, Host: s.Host, Dir: s.Dir, stop: s.Stop}
 	o.setDefaults()
 	if err := CheckDir(o.Dir); err != nil {
 		return nil, err
@@ -116,13 +118,14 @@ func (s *Single) Run() (*SingleOutcome, error) {
 		}
 	}
 	so.Until = s.Until
+	so.Stop = s.Stop
 	so.Trace = s.Trace
 	r := o.simulate(so)
 	out := &SingleOutcome{Outcome: OutcomeOf(r, so.Focus), Result: r, Repro: s.Repro, Watched: s.Trace != nil}
 	out.Loose = s.Repro != nil && !s.Repro.ScenarioGiven && so.Scenario != nil
 	out.Forks = so.Forks
 	out.Command, out.Folder = s.Command, s.Folder
-	out.Stopped = s.Until != 0 && r.Steps+1 >= s.Until
+	out.Stopped = r.Abandoned || s.Until != 0 && r.Steps+1 >= s.Until
 	switch {
 	case s.Repro != nil:
 		if !out.Stopped && !out.Repeated() && ThisCode().exact(s.Repro.Code) {

@@ -85,6 +85,9 @@ func (o *Options) search(seed uint64) *Outcome {
 		r := o.simulate(so)
 		out := OutcomeOf(r, so.Focus)
 		out.Forks = so.Forks
+		if out.abandoned {
+			return out
+		}
 		switch {
 		case own == nil:
 			own = out

@@ -157,7 +157,7 @@ func nanosText(n uint64) string {
 var contents = map[string]string{
 	reproName:    "the seed, code version, scenario and recorded decisions, for simrun replay",
 	scenarioName: "the same run without a seed: for simrun run --scenario, or to keep as a test",
-	traceName:    "every event, one per line",
+	traceName:    "the events, one per line; of a long run, the last 200,000",
 	historyName:  "the clients' requests and answers, for simrun check",
 	reportName:   "the full report, to open in a browser",
 }

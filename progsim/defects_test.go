@@ -201,7 +201,7 @@ func TestDefectsAreFound(t *testing.T) {
 		}
 	})
 	t.Run("shrink, save and replay", func(t *testing.T) {
-		small := r.Shrink(t.Context(), hunt("lost-update", 200, false), 60)
+		small := r.Shrink(t.Context(), hunt("lost-update", 200, false), 60, nil)
 		dir, err := small.Save(t.TempDir() + "/run")
 		if err != nil {
 			t.Fatal(err)

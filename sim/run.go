@@ -53,6 +53,8 @@ type Options struct {
 	OnCall func(Call)
 	// Until, if not zero, stops the run before the step with this number.
 	Until uint64
+	// Stop, if not nil, is called every few hundred steps. If it returns true, the run stops as it would at Until.
+	Stop func() bool
 	// ChecksOff disables the checks, to measure their cost. The run ends with the fault phase.
 	ChecksOff bool
 	// ClientsOnly checks nothing but the clients' history, as a black-box test would. The run ends with the fault
@@ -115,6 +117,8 @@ type Result struct {
 	Scenario Scenario
 	Verdict  Verdict
 	Failure  *Failure // nil if the run passed
+	// Abandoned means that Options.Stop has ended the run, so that Verdict covers only its beginning.
+	Abandoned bool
 
 	TraceHash uint64
 	Tally
@@ -309,7 +313,7 @@ func (w *world) startHosts() {
 	}
 }
 
-// over reports whether the run has failed or has reached Options.Until.
+// over reports whether the run has failed or was stopped.
 func (w *world) over() bool { return w.failure != nil || w.stopped() }
 
 func (w *world) enter(p phase) {

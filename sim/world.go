@@ -108,6 +108,9 @@ func (w *world) step() bool {
 	if w.livelock.count(w.now) > eventsPerSecondMax {
 		w.fail(Liveness, PropertyLivelock, "more than 1,000,000 events within a simulated second")
 	}
+	if w.steps%budgetIntervalSteps == 0 {
+		w.checkBudget()
+	}
 	if e.kind >= eventWake {
 		w.dispatch(&e)
 	} else {
@@ -166,9 +169,9 @@ func (w *world) runUntil(until uint64) {
 	}
 }
 
-// stopped reports whether the run has reached Options.Until.
+// stopped reports whether the run has reached Options.Until, or Options.Stop has ended it.
 func (w *world) stopped() bool {
-	return w.options.Until != 0 && w.steps+1 >= w.options.Until
+	return w.result.Abandoned || w.options.Until != 0 && w.steps+1 >= w.options.Until
 }
 
 // fail records a violation. Only the first one is kept, because later ones may be its consequences.
@@ -275,26 +278,6 @@ func (w *world) fault(k FaultKind) { w.result.Faults[k]++ }
 // stream returns the decision stream with that name.
 func (w *world) stream(name string, a, b int) choice.Stream {
 	return w.source.Stream(name, uint64(a), uint64(b))
-}
-
-// livelock checks that virtual time advances. A cluster that generates ever more events within one second is stuck,
-// however busy it looks.
-type livelock struct {
-	second uint64
-	events uint64
-}
-
-// eventsPerSecondMax is far above what any scenario needs, and far below what
-// would make a run hang.
-const eventsPerSecondMax = 1_000_000
-
-// count counts an event, and returns the number of events in the current second.
-func (l *livelock) count(now uint64) uint64 {
-	if now >= l.second {
-		l.second, l.events = now+1e9, 0
-	}
-	l.events++
-	return l.events
 }
 
 // bitOf returns the bit of a replica in a set of positions.

@@ -19,6 +19,7 @@ const (
 	looksMax       = 16_000    // changes of the state of replicas
 	notesMax       = 20_000    // spans of roles, faults and pauses in the whole run
 	commitsMax     = 100_000   // changes of the commit index of a replica in the whole run
+	inFlightMax    = 2_000     // messages whose arrival is linked to their departure, which takes a linear search
 	termsOfLogsMax = 64        // changes of term within one log that are shown
 )
 
@@ -261,6 +262,7 @@ func (r *Recorder) keep(e *sim.TraceEvent) {
 			k.answers = int(e.Field("operation")) + 1
 		}
 	}
+	r.sent = r.sent[max(0, len(r.sent)-inFlightMax):]
 	k.text = clip(k.text, textMax)
 	if r.events = append(r.events, k); len(r.events) > 2*eventsMax {
 		r.forget(len(r.events) - eventsMax)

@@ -150,6 +150,7 @@ func (s *shrinker) hasBudget() bool {
 func (s *shrinker) run(a *attempt) *sim.Result {
 	o := s.Run
 	o.Focus, o.Scenario, o.Until = "", &a.scenario, 2*s.best.Steps+1000
+	o.Stop = func() bool { return s.ctx.Err() != nil }
 	if a.tape != nil {
 		o.Source = choice.Replay(a.tape)
 	} else {
@@ -168,7 +169,7 @@ func SizeText(r *sim.Result) string {
 
 // Same reports whether r fails in the same way as failed.
 func Same(failed, r *sim.Result) bool {
-	return Fingerprint(r.Verdict.String(), r.Failure) == Fingerprint(failed.Verdict.String(), failed.Failure)
+	return !r.Abandoned && Fingerprint(r.Verdict.String(), r.Failure) == Fingerprint(failed.Verdict.String(), failed.Failure)
 }
 
 // Fingerprint returns what failures of one kind have in common: the verdict, the property, and the call that panicked, if one did.

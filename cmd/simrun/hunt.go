@@ -25,7 +25,8 @@ seeds, the counts and the trace hash do not depend on the number of workers; onl
 the timings do, and how many seeds fit into --for.
 
 Each failing seed gets a directory under --out. At the end, even if --for has
-expired, hunt shrinks the first run of each kind of failure (see simrun shrink).
+expired, hunt shrinks the first run of each kind of failure (see simrun shrink),
+for at most 20 seconds per 1,000 attempts. Ctrl-C ends any phase within seconds.
 A shard leaves the shrinking to simrun merge.
 
 --shard 3/8 runs the third of eight parts of --seeds and checkpoints its results
@@ -123,6 +124,7 @@ func (p *program) marksFlag(cmd *cobra.Command) {
 
 // campaign runs a campaign and prints its results.
 func (p *program) campaign(o campaign.Options) error {
+	limitMemory(o.Jobs)
 	ctx, stop := interruptible()
 	defer stop()
 
@@ -144,9 +146,16 @@ func (p *program) campaign(o campaign.Options) error {
 			broken = out.WriteText(p.stdout, style)
 		}
 	}
-	if line.on {
-		o.Progress = func(s *campaign.Summary) { line.show(s.ProgressText(styleFor(p.stderr))) }
-	} else if !p.json {
+	o.Found = func(out *campaign.Outcome) {
+		if !p.json {
+			line.clear()
+			fmt.Fprintf(p.stderr, "simrun: seed %d violates %s; saving the run\n", out.Seed, out.Property())
+		}
+	}
+	o.Progress = func(s *campaign.Summary) {
+		line.progress(func() string { return s.ProgressText(styleFor(p.stderr)) })
+	}
+	if !line.on && !p.json {
 		fmt.Fprintf(p.stderr, "simrun: %s\n", o.String())
 	}
 	o.GoesOn = p.resuming

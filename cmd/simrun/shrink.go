@@ -9,11 +9,13 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/shrink"
+	"github.com/seaworthy-raft/seaworthy/internal/grace"
 	"github.com/seaworthy-raft/seaworthy/sim"
 )
 
@@ -60,9 +62,10 @@ The exit code is that of the failure, also after Ctrl-C.`,
 			if r := s.Repro; r != nil && r.Property != out.Failure.Property {
 				fmt.Fprintf(p.stderr, "simrun: the recorded run violated %s, but it now violates %s; shrinking that failure instead\n", r.Property, out.Failure.Property)
 			}
+			limitMemory(0)
 			ctx, stop := interruptible()
 			defer stop()
-			small := p.shrinkRun(ctx, out, dir, runs)
+			small := p.shrinkRun(ctx, out, dir, runs, 0)
 			p.code = small.ExitCode
 			if p.json {
 				return internal(campaign.WriteLine(p.stdout, small.line()))
@@ -135,8 +138,9 @@ func (s *smallRun) line() campaign.SeedLine {
 	return l
 }
 
-// shrinkRun shrinks a failed run and writes the result to dir.
-func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int) *smallRun {
+// shrinkRun shrinks a failed run and writes the result to dir. limit, unless zero, is the time for the attempts.
+func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome, dir string, runs int,
+	limit time.Duration) *smallRun {
 	o := shrink.Options{Run: sim.Options{Seed: failed.Seed}, Runs: runs, Workers: runtime.GOMAXPROCS(0)}
 	if r := failed.Repro; r != nil { // A run found by a fuzzer has its own limits.
 		o.Run.MaxNanos, o.Run.MaxDecisions = r.MaxNanos, shrink.DecisionsLeft(r.MaxDecisions, r.Tape)
@@ -144,21 +148,33 @@ func (p *program) shrinkRun(ctx context.Context, failed *campaign.SingleOutcome,
 	made := 0
 	line := newStatusLine(p.stderr, p.json)
 	o.Progress = func(attempts int, best *sim.Result) {
-		if made = attempts; line.on {
-			line.show(fmt.Sprintf("%d/%d attempts: %s, %d steps; Ctrl-C stops and keeps this run", attempts, runs, shrink.SizeText(best), best.Steps))
-		}
+		made = attempts
+		line.progress(func() string {
+			return fmt.Sprintf("%d/%d attempts: %s, %d steps; Ctrl-C stops and keeps this run",
+				attempts, runs, shrink.SizeText(best), best.Steps)
+		})
 	}
-	small := shrink.Run(ctx, failed.Result, o)
+	limited, cancel := withLimit(ctx, limit)
+	defer cancel()
+	small := shrink.Run(limited, failed.Result, o)
 	line.clear()
+
+	stop := grace.Over(ctx, saveGrace)
 	out := &smallRun{Outcome: campaign.OutcomeOf(small, ""), interrupted: ctx.Err() != nil}
-	if out.interrupted {
-		runs, out.text = made, fmt.Sprintf("; interrupted after %d attempts; more attempts may shrink it further", made)
-		if kept, _ := keptSmall(dir, failed.Outcome); kept != nil && shrink.Bulk(kept.Result) <= shrink.Bulk(small) {
+	if limited.Err() != nil {
+		why := "out of time"
+		if out.interrupted {
+			why = "interrupted"
+		}
+		runs, out.text = made, fmt.Sprintf("; %s after %d attempts; more attempts may shrink it further", why, made)
+		if kept, _ := keptSmall(dir, failed.Outcome, stop); kept != nil && shrink.Bulk(kept.Result) <= shrink.Bulk(small) {
 			out.Outcome, out.text = kept.Outcome, "as before"+out.text
 			return out
 		}
 	}
-	campaign.WriteSmall(out.Outcome, o.Again(small), dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: runs})
+	again := o.Again(small)
+	again.Stop = stop
+	campaign.WriteSmall(out.Outcome, again, dir, campaign.Origin{TraceHash: failed.Line().TraceHash, Attempts: runs})
 	before, after := failed.Result, small
 	out.text = fmt.Sprintf("%s (was %d), %d steps (was %d), %.1f s (was %.1f)%s", shrink.SizeText(after), before.Tape.Faults(), after.Steps, before.Steps,
 		float64(after.SimulatedNanos)/1e9, float64(before.SimulatedNanos)/1e9, out.text)
@@ -202,6 +218,9 @@ func (p *program) shrinkFailures(ctx context.Context, s *campaign.Summary) error
 			continue
 		}
 		small := p.smallOf(ctx, failed)
+		if small == nil && ctx.Err() != nil {
+			continue
+		}
 		if small == nil {
 			fmt.Fprintf(p.stderr, "simrun: seed %d was not shrunk: this build does not reproduce the run in %s\n", failed.Seed, failed.Folder)
 			continue
@@ -217,17 +236,18 @@ func (p *program) shrinkFailures(ctx context.Context, s *campaign.Summary) error
 // result that had at least as many attempts.
 func (p *program) smallOf(ctx context.Context, failed *campaign.Outcome) *smallRun {
 	dir := filepath.Join(failed.Folder, campaign.SmallName)
-	if kept, attempts := keptSmall(dir, failed); kept != nil && attempts >= p.attempts {
+	stop := grace.Over(ctx, 0)
+	if kept, attempts := keptSmall(dir, failed, stop); kept != nil && attempts >= p.attempts {
 		return &smallRun{Outcome: kept.Outcome, text: "as before; simrun shrink shrinks it again"}
 	}
-	again := failsAgain(failed.Folder)
+	again := failsAgain(failed.Folder, stop)
 	if again == nil || again.TraceHash != failed.TraceHash {
 		return nil
 	}
 	if !p.json {
 		fmt.Fprintf(p.stderr, "simrun: shrinking seed %d with up to %d attempts\n", failed.Seed, p.attempts)
 	}
-	return p.shrinkRun(ctx, again, dir, p.attempts)
+	return p.shrinkRun(ctx, again, dir, p.attempts, shrinkTime(p.attempts, huntShrinkRuns, huntShrinkTime))
 }
 
 func (p *program) printSmall(small *smallRun) error {

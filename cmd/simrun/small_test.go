@@ -62,12 +62,12 @@ func TestInterruptionKeepsTheSmallerRun(t *testing.T) {
 	fails(t, "hunt", "--seeds", "1", "--scenario", write(t, filepath.Join(dir, "s.json"), hopeless), "--out", dir, "--shrink", "20")
 	folder := filepath.Join(dir, "seed-1")
 	small := filepath.Join(folder, campaign.SmallName)
-	before := failsAgain(small)
+	before := failsAgain(small, nil)
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	p := program{stdout: io.Discard, stderr: io.Discard}
-	got := p.shrinkRun(ctx, failsAgain(folder), small, 100)
-	if after := failsAgain(small); after.TraceHash != before.TraceHash || !got.line().Interrupted {
+	got := p.shrinkRun(ctx, failsAgain(folder, nil), small, 100, 0)
+	if after := failsAgain(small, nil); after.TraceHash != before.TraceHash || !got.line().Interrupted {
 		t.Errorf("%d decisions were left, and now %d: %s", before.Result.Tape.Faults(), after.Result.Tape.Faults(), got.text)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"golang.org/x/term"
 
@@ -26,16 +27,32 @@ func styleFor(w io.Writer) campaign.Style {
 	return campaign.Style{Color: tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 }
 
-// statusLine is a progress line that is redrawn in place. It prints nothing unless the output is a terminal.
+// statusLine is a progress line that is redrawn in place. show prints nothing unless the output is a terminal.
 type statusLine struct {
-	file  *os.File
-	on    bool
-	shown bool
+	w       io.Writer
+	on      bool
+	quiet   bool
+	shown   bool
+	printed time.Time // the last line of progress without a terminal
 }
 
 func newStatusLine(w io.Writer, quiet bool) *statusLine {
-	f, tty := terminal(w)
-	return &statusLine{file: f, on: tty && !quiet && os.Getenv("TERM") != "dumb"}
+	_, tty := terminal(w)
+	return &statusLine{w: w, on: tty && !quiet && os.Getenv("TERM") != "dumb", quiet: quiet, printed: time.Now()}
+}
+
+// progressInterval is the time between two lines of progress where there is no terminal.
+const progressInterval = 30 * time.Second
+
+// progress is like show, but without a terminal it prints a line now and then.
+func (l *statusLine) progress(text func() string) {
+	switch {
+	case l.on:
+		l.show(text())
+	case !l.quiet && time.Since(l.printed) >= progressInterval:
+		l.printed = time.Now()
+		fmt.Fprintf(l.w, "simrun: %s\n", text())
+	}
 }
 
 func (l *statusLine) show(text string) {
@@ -44,13 +61,13 @@ func (l *statusLine) show(text string) {
 	}
 	// The line must not wrap, or it cannot be written over: ?7l turns wrapping
 	// off, ?7h on again.
-	fmt.Fprintf(l.file, "\r\x1b[K\x1b[?7l%s\x1b[?7h", text)
+	fmt.Fprintf(l.w, "\r\x1b[K\x1b[?7l%s\x1b[?7h", text)
 	l.shown = true
 }
 
 func (l *statusLine) clear() {
 	if l.shown {
-		fmt.Fprint(l.file, "\r\x1b[K")
+		fmt.Fprint(l.w, "\r\x1b[K")
 		l.shown = false
 	}
 }

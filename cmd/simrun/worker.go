@@ -75,6 +75,7 @@ func (c *workerCommands) withRunner(use func(context.Context, *runner.Runner) er
 		if err != nil {
 			return err
 		}
+		defer r.Close()
 		c.warnIfInexact(r.Inexact)
 		return use(ctx, r)
 	})

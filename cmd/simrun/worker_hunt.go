@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -81,9 +80,6 @@ func (h *workerHunt) execute(seed uint64) *campaign.Outcome {
 	return out
 }
 
-// progressInterval is the time between two lines of progress where there is no terminal.
-const progressInterval = 30 * time.Second
-
 func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	o, line := h.options, newStatusLine(h.stderr, h.json)
 	var broken error
@@ -95,13 +91,10 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	if !line.on && !h.json {
 		fmt.Fprintf(h.stderr, "simrun: %s\n", o.String())
 	}
-	printed := time.Now()
 	o.Progress = func(s *campaign.Summary) {
-		text := fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations))
-		if line.show(text); !line.on && !h.json && time.Since(printed) >= progressInterval {
-			printed = time.Now()
-			fmt.Fprintf(h.stderr, "simrun: %s\n", text)
-		}
+		line.progress(func() string {
+			return fmt.Sprintf("%s seeds, %d failed, %s requests", humanize.Comma(s.Seeds), s.Failures, humanize.Comma(s.Operations))
+		})
 	}
 	o.GoesOn = h.resuming
 	s, err := campaign.Run(ctx, o)
@@ -109,9 +102,16 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 	if err != nil {
 		return err
 	}
+	if s.Interrupted { // a failure may have been waiting for an earlier seed, which has not ended
+		for _, run := range h.failed.Range {
+			broken = errors.Join(broken, h.report(run.(*runner.Run).Outcome()))
+		}
+	}
 	for i, run := range h.firsts {
 		if h.runs > 0 && run.Property != engine.Determinism && run.Property != engine.ValidTest && ctx.Err() == nil {
-			broken = errors.Join(broken, h.shrinkRun(ctx, r, run, h.dirs[i], h.runs))
+			limited, cancel := withLimit(ctx, shrinkTime(h.runs, workerShrinkRuns, workerShrinkTime))
+			broken = errors.Join(broken, h.shrinkRun(limited, r, run, h.dirs[i], h.runs))
+			cancel()
 		}
 	}
 	return internal(errors.Join(broken, s.NotSaved, h.workerResult(s)))

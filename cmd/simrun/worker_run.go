@@ -30,8 +30,11 @@ func (c *workerCommands) runCommand() *cobra.Command {
 		Example: c.examples("run --seed 42 --timeline"),
 		Args:    noArguments("--seed"),
 		RunE: func(*cobra.Command, []string) error {
-			return c.withRunner(func(_ context.Context, r *runner.Runner) error {
-				run := r.Run(c.subject.draw(seed))
+			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
+				run, err := r.RunContext(ctx, c.subject.draw(seed))
+				if err != nil {
+					return err
+				}
 				outcome := run.Outcome()
 				if outcome.Failed() {
 					c.save(run, outcome, c.folder(out, seed))
@@ -61,8 +64,11 @@ with code 7: hunt again. Remove "hash" from a plan that you have edited.`,
 			if err != nil {
 				return err
 			}
-			return c.withRunner(func(_ context.Context, r *runner.Runner) error {
-				run := r.Run(plan)
+			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
+				run, err := r.RunContext(ctx, plan)
+				if err != nil {
+					return err
+				}
 				outcome := run.Outcome()
 				outcome.Command = workerReplayCommand(c.name, args[0])
 				if hash := fmt.Sprintf("%016x", run.Hash); saved.Hash != "" && hash != saved.Hash {
@@ -95,7 +101,10 @@ func (c *workerCommands) shrinkCommand() *cobra.Command {
 				dir = filepath.Dir(dir)
 			}
 			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
-				run := r.Run(plan)
+				run, err := r.RunContext(ctx, plan)
+				if err != nil {
+					return err
+				}
 				if run.Property == "" {
 					return errors.New("the plan passes with this code, so there is nothing to shrink")
 				}
@@ -165,7 +174,12 @@ func (c *workerCommands) shrinkRun(ctx context.Context, r *runner.Runner, run *r
 	seed, before := run.Plan.Schedule()
 	line := newStatusLine(c.stderr, c.json)
 	line.show(fmt.Sprintf("shrinking seed %d", seed))
-	small := r.Shrink(ctx, run, runs)
+	small := r.Shrink(ctx, run, runs, func(left int, best *runner.Run) {
+		_, steps := best.Plan.Schedule()
+		line.progress(func() string {
+			return fmt.Sprintf("shrinking seed %d: %d/%d runs, %d steps left", seed, runs-left, runs, len(steps))
+		})
+	})
 	line.clear()
 	out := small.Outcome()
 	c.save(small, out, filepath.Join(dir, campaign.SmallName))

@@ -3,6 +3,7 @@ package runner
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
@@ -16,7 +17,8 @@ func (r *Runner) Repeat(first *Run) {
 		return
 	}
 	// The cause is usually closer to the first write that differs than to the first log line.
-	a, b := r.run(first.Plan, engine.TraceVariable+"=1"), r.run(first.Plan, engine.TraceVariable+"=1")
+	a := r.run(context.Background(), first.Plan, engine.TraceVariable+"=1")
+	b := r.run(context.Background(), first.Plan, engine.TraceVariable+"=1")
 	first.CPU += a.CPU + b.CPU
 	first.Detail = fmt.Sprintf("two runs have the hashes %016x and %016x, and violate %q and %q\n%s",
 		first.Hash, second.Hash, first.Property, second.Property,

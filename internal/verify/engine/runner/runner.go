@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode"
@@ -41,7 +42,10 @@ type Runner struct {
 	// Marks are the coverage marks that outcomes report.
 	Marks []Mark
 
-	cpu atomic.Int64
+	budget  budget
+	cpu     atomic.Int64
+	closed  atomic.Bool
+	running sync.RWMutex // each run holds it for reading
 }
 
 // A Mark is a coverage mark. A run reaches it if its timeline has the text, so a program needs no instrumentation.
@@ -50,7 +54,11 @@ type Mark struct{ Name, Text string }
 // Build builds a worker into tmp, which must outlive the Runner. what names the worker, verb is "build" or "test", and
 // args are the other arguments of the go command.
 func Build(ctx context.Context, tools *toolchain.Toolchain, tmp, what, verb string, args ...string) (*Runner, error) {
-	r := &Runner{Inexact: tools.Inexact, Program: filepath.Join(tmp, "simworker.exe")}
+	limits, err := readBudget()
+	if err != nil {
+		return nil, err
+	}
+	r := &Runner{Inexact: tools.Inexact, Program: filepath.Join(tmp, "simworker.exe"), budget: limits}
 	args = append([]string{"-buildvcs=false", "-o", r.Program}, args...)
 	out, err := tools.Command(ctx, verb, args...).CombinedOutput()
 	var binary []byte
@@ -82,20 +90,37 @@ type Run struct {
 	Twice bool
 }
 
-// runTimeout is the real time after which a run counts as hung. A run usually takes a few seconds at most.
-const runTimeout = 3 * time.Minute
+// Run runs a plan. A worker that crashes or exceeds its budget violates engine.NoCrash.
+func (r *Runner) Run(p engine.Plan) *Run { return r.run(context.Background(), p) }
 
-// Run runs a plan. A crash of the worker is a violation of engine.NoCrash.
-func (r *Runner) Run(p engine.Plan) *Run { return r.run(p) }
+// RunContext is like Run, but kills the worker and returns an error if ctx is done first.
+func (r *Runner) RunContext(ctx context.Context, p engine.Plan) (*Run, error) {
+	run := r.run(ctx, p)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return run, nil
+}
+
+// Close kills the workers that still run, and waits until their files are removed. Their results mean nothing.
+func (r *Runner) Close() {
+	r.closed.Store(true)
+	r.running.Lock()
+	defer r.running.Unlock()
+}
 
 var testFraming = regexp.MustCompile(`\A(=== .*\n)*`)
 
-func (r *Runner) run(p engine.Plan, env ...string) *Run {
+func (r *Runner) run(ctx context.Context, p engine.Plan, env ...string) *Run {
+	r.running.RLock()
+	defer r.running.RUnlock()
+	if r.closed.Load() {
+		return &Run{Plan: p, Result: engine.Result{Property: engine.ValidTest, Detail: errInterrupted.Error()}}
+	}
+
 	input, _ := json.Marshal(p) // a plan has only numbers and strings
-	ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, r.Program, r.Args...)
-	var stdout, stderr bytes.Buffer
+	cmd := exec.Command(r.Program, r.Args...)
+	var stdout, stderr clippedBuffer
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = r.Dir, bytes.NewReader(input), &stdout, &stderr
 	if cmd.Env = append(cmd.Environ(), env...); r.Inexact == nil {
 		cmd.Env = append(cmd.Env, toolchain.RunEnvironment...)
@@ -105,7 +130,7 @@ func (r *Runner) run(p engine.Plan, env ...string) *Run {
 	if err == nil {
 		defer os.RemoveAll(scratch)
 		cmd.Env = append(cmd.Env, engine.ScratchVariable+"="+scratch)
-		err = cmd.Run()
+		err = supervise(cmd, scratch, r.budget, func() bool { return ctx.Err() != nil || r.closed.Load() })
 	}
 	run := &Run{Plan: p}
 	if s := cmd.ProcessState; s != nil {
@@ -115,12 +140,9 @@ func (r *Runner) run(p engine.Plan, env ...string) *Run {
 	out := stdout.Bytes()
 	out = out[len(testFraming.Find(out)):]
 	end := bytes.LastIndexByte(bytes.TrimRight(out, "\n"), '\n') + 1
-	if ctx.Err() != nil {
-		err = fmt.Errorf("the run has not ended within %v of real time; a goroutine may loop without blocking", runTimeout)
-	}
 	switch {
 	case err != nil:
-		detail := cmp.Or(stderr.String(), string(out[max(0, len(out)-2000):]))
+		detail := cmp.Or(string(stderr.Bytes()), string(out[max(0, len(out)-2000):]))
 		run.Result = engine.Result{Property: engine.NoCrash, Detail: fmt.Sprintf("%v\n%s", err, detail), Exact: r.Inexact == nil}
 		out = append(out, stderr.Bytes()...)
 	case json.Unmarshal(out[end:], &run.Result) != nil:

@@ -9,11 +9,12 @@ import (
 )
 
 // Shrink looks for a plan with fewer and shorter steps that violates the same property, with at most the given number
-// of runs. It returns the smallest run that it has found, which may be failed itself.
+// of runs. It returns the smallest run that it has found, which may be failed itself. progress, unless nil, is called
+// before each run.
 //
 // Any change to a plan changes the schedule of everything after it, and may miss a narrow window by chance. So each
 // pass over the simplifications uses another seed, once the first has stopped making progress.
-func (r *Runner) Shrink(ctx context.Context, failed *Run, runs int) *Run {
+func (r *Runner) Shrink(ctx context.Context, failed *Run, runs int, progress func(runsLeft int, best *Run)) *Run {
 	best := failed
 	var reseed uint64
 	steps := func() []engine.Step {
@@ -24,10 +25,13 @@ func (r *Runner) Shrink(ctx context.Context, failed *Run, runs int) *Run {
 		if runs <= 0 || ctx.Err() != nil {
 			return false
 		}
+		if progress != nil {
+			progress(runs, best)
+		}
 		runs--
 		seed, _ := p.Schedule()
-		run := r.Run(p.WithSchedule(seed+reseed, steps))
-		if run.Property == failed.Property {
+		run, err := r.RunContext(ctx, p.WithSchedule(seed+reseed, steps))
+		if err == nil && run.Property == failed.Property {
 			best, reseed = run, 0
 		}
 		return best == run

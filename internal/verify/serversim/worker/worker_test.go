@@ -34,7 +34,7 @@ func TestBugIsFoundShrunkAndReplayed(t *testing.T) {
 			t.Fatal("100 seeds do not find stale reads")
 		}
 	}
-	small := r.Shrink(t.Context(), failed, 30)
+	small := r.Shrink(t.Context(), failed, 30, nil)
 	_, before := failed.Plan.Schedule()
 	if _, after := small.Plan.Schedule(); small.Property != failed.Property || len(after) >= len(before) {
 		t.Fatalf("%d steps shrink to %d, which violate %q", len(before), len(after), small.Property)

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"time"
+)
+
+const (
+	// huntShrinkTime and workerShrinkTime are what a hunt spends on shrinking each kind of failure, by default.
+	huntShrinkTime   = 20 * time.Second
+	workerShrinkTime = 3 * time.Minute
+	// saveGrace is how long an interrupted command may take to save its result.
+	saveGrace = 2 * time.Second
+	// jobMemoryBytes is the soft memory limit for each concurrent run.
+	jobMemoryBytes = 512 << 20
+)
+
+// shrinkTime returns the time for a number of attempts. It grows if the user has asked for more than the usual number.
+func shrinkTime(attempts, usualAttempts int, usual time.Duration) time.Duration {
+	const attemptsMax = 1 << 30 // against overflow
+	return max(usual, usual/time.Duration(usualAttempts)*time.Duration(min(attempts, attemptsMax)))
+}
+
+// withLimit is like context.WithTimeout, but zero means no limit.
+func withLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	if limit == 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
+// limitMemory keeps gcPercent from multiplying the heap of an unusually large run. It allows for the given number of
+// jobs, or one per core if that is zero, and for one run that is being saved. GOMEMLIMIT overrides it.
+func limitMemory(jobs int) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(int64(cmp.Or(jobs, runtime.GOMAXPROCS(0))+1) * jobMemoryBytes)
+	}
+}

@@ -1,0 +1,112 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// A budget is what one run may use. A run usually takes a few seconds and a few hundred megabytes at most.
+type budget struct {
+	time  time.Duration // real time
+	bytes int64         // of resident memory, and likewise of files; measured only on Linux
+}
+
+// budgetVariable overrides budget.bytes, in MiB.
+const budgetVariable = "SEAWORTHY_WORKER_MIB"
+
+func readBudget() (budget, error) {
+	b := budget{time: 3 * time.Minute, bytes: 4 << 30}
+	if text := os.Getenv(budgetVariable); text != "" {
+		mib, err := strconv.ParseInt(text, 10, 32)
+		if err != nil || mib < 1 {
+			return b, fmt.Errorf("%s=%q: want a positive number of MiB", budgetVariable, text)
+		}
+		b.bytes = mib << 20
+	}
+	return b, nil
+}
+
+var errInterrupted = errors.New("the run was interrupted")
+
+const (
+	pollInterval = 200 * time.Millisecond
+	// stackDumpTime is how long a hung worker may take to print its stacks.
+	stackDumpTime = 10 * time.Second
+)
+
+// supervise runs a worker whose files are in scratch. It kills the worker if that exceeds the budget, or once
+// interrupted returns true, and then returns the reason.
+func supervise(cmd *exec.Cmd, scratch string, b budget, interrupted func() bool) error {
+	cmd.WaitDelay = stackDumpTime // a child of the worker may keep the output open
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	kill := func(reason error) error {
+		_ = cmd.Process.Kill() // it may have just exited
+		<-exited
+		return reason
+	}
+
+	var hung error
+	timeout, poll := time.After(b.time), time.Tick(pollInterval)
+	for {
+		select {
+		case err := <-exited:
+			if hung != nil {
+				return hung
+			}
+			return err
+		case <-timeout:
+			if hung != nil {
+				return kill(hung)
+			}
+			hung = fmt.Errorf("the run has not ended within %v of real time; a goroutine may loop without blocking", b.time)
+			timeout = time.After(stackDumpTime)
+			if cmd.Process.Signal(syscall.SIGQUIT) != nil {
+				return kill(hung)
+			}
+		case <-poll:
+			switch {
+			case interrupted():
+				return kill(errInterrupted)
+			case residentBytes(cmd.Process.Pid) > b.bytes:
+				return kill(fmt.Errorf("the run uses more than %d MiB of memory; %s raises the limit", b.bytes>>20, budgetVariable))
+			case diskBytes(scratch) > b.bytes:
+				return kill(fmt.Errorf("the run uses more than %d MiB of disk; %s raises the limit", b.bytes>>20, budgetVariable))
+			}
+		}
+	}
+}
+
+// clipBytes is how much of the beginning of a worker's output is kept, and at least how much of its end.
+const clipBytes = 16 << 20
+
+// A clippedBuffer holds the beginning and the end of what is written to it.
+type clippedBuffer struct {
+	data    []byte
+	omitted int
+}
+
+func (c *clippedBuffer) Write(b []byte) (int, error) {
+	c.data = append(c.data, b...)
+	if len(c.data) > 3*clipBytes {
+		c.omitted += len(c.data) - 2*clipBytes
+		c.data = slices.Delete(c.data, clipBytes, len(c.data)-clipBytes)
+	}
+	return len(b), nil
+}
+
+func (c *clippedBuffer) Bytes() []byte {
+	if c.omitted == 0 {
+		return c.data
+	}
+	return slices.Concat(c.data[:clipBytes], fmt.Appendf(nil, "\n(%d bytes omitted)\n", c.omitted), c.data[clipBytes:])
+}
