@@ -39,7 +39,7 @@ test ./myservice -run TestSimulated`)
 	c.shrink.Example = c.examples("shrink " + outDir + "/server-seed-42 --runs 1000")
 	for _, sub := range []*cobra.Command{c.hunt, c.run} {
 		sub.Flags().BoolVar(&s.groups, "groups", false,
-			"give every seed a plan with several groups on each machine, instead of one seed in eight")
+			"give every seed a plan with several groups on each machine")
 	}
 	cmd.AddCommand(p.serverTest())
 	return cmd

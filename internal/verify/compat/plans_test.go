@@ -8,7 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
 
-// releasedPlan has the fields of plan.json in format 1, apart from the format itself.
+// releasedPlan has the fields of plan.json in format 1, apart from the format itself and the variants, which become forms.
 type releasedPlan struct {
 	Seed          uint64 `json:"seed"`
 	Replicas      int    `json:"replicas"`
@@ -20,11 +20,10 @@ type releasedPlan struct {
 	Tight         bool   `json:"tight"`
 	Large         bool   `json:"large"`
 	Steps         []struct {
-		At      int64  `json:"at"`
-		Kind    string `json:"kind"`
-		Target  int    `json:"target"`
-		For     int64  `json:"for"`
-		Variant int    `json:"variant"`
+		At     int64  `json:"at"`
+		Kind   string `json:"kind"`
+		Target int    `json:"target"`
+		For    int64  `json:"for"`
 	} `json:"steps"`
 	Property string `json:"property"`
 	Hash     string `json:"hash"`

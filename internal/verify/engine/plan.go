@@ -25,10 +25,12 @@ type Plan interface {
 type Step struct {
 	At   time.Duration `json:"at"`
 	Kind Kind          `json:"kind"`
+	// Form names the forms of a step of the server's simulation, separated by spaces.
+	Form string `json:"form,omitempty"`
 	// Target selects a machine, modulo their number, unless it is Active.
 	Target int           `json:"target"`
 	For    time.Duration `json:"for"`
-	// Variant selects among the forms that the kind can take.
+	// Variant selects among the forms that a step of progsim can take.
 	Variant int `json:"variant"`
 	// On, if set, makes a fault wait from At for the Count-th occurrence of a moment, and then for After. The fault is
 	// dropped if the moment does not come within seconds.

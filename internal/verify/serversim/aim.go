@@ -17,21 +17,29 @@ const aimTime = 2 * time.Second
 const peerPort = ":7000"
 
 // strike injects a fault: at once, or at its moment if that comes in time.
-func (w *World) strike(s plan.Step) {
+func (w *World) strike(planned plan.Step) {
+	s := w.newStep(planned)
 	if s.On == "" {
-		w.inject(s, w.current().target(s.Target))
+		s.run()
 		return
 	}
+
 	site := engine.AnySite
 	if plan.Frequent(s.On) || s.Target != plan.Leader {
-		site = streams.Site(w.current().target(s.Target).slot)
+		site = s.site()
 	}
-	w.Strike(s, site, aimTime, func(h engine.Hit) {
-		members := w.current().members()
-		if i := slices.IndexFunc(members, func(n *node) bool { return n.slot == int(h.Site) }); i >= 0 && w.Context().Err() == nil {
-			w.Logf("%v has reached the moment %s", members[i], s.On)
-			w.injectAt(s, members[i], h)
+	w.Strike(planned, site, aimTime, func(h engine.Hit) {
+		s.cluster = w.current()
+		members := s.cluster.members()
+		i := slices.IndexFunc(members, func(n *node) bool { return n.slot == int(h.Site) })
+		if i < 0 || w.Context().Err() != nil {
+			return
 		}
+
+		s.node = members[i]
+		s.hit = h
+		w.Logf("%v has reached the moment %s", s.node, s.On)
+		s.run()
 	})
 }
 

@@ -16,18 +16,19 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// backUp takes backups of a member that overlap and fail, in most variants while no client writes. Afterwards the
+// backups takes backups of a member that overlap and fail, usually while no client writes. Afterwards the
 // cluster must accept more writes than fit in the log's memory, and a backup must succeed.
-func (c *Cluster) backUp(n *node, s plan.Step) {
+func (s *step) backups() {
+	c, n := s.cluster, s.node
 	w := c.world
-	if s.Variant%6 != 5 {
+	if s.is("while-idle") {
 		defer w.beginIdle()()
 		n.awaitStillness()
 	}
 	for round := range 3 {
 		n.overlapBackups(round > 0, round == 2)
 	}
-	if _, local := w.admin.(direct); !local && s.Variant%4 == 3 {
+	if _, local := w.admin.(direct); !local && s.is("silenced") {
 		n.silenceBackup()
 	}
 	n.starveBackup(diskTrouble(w.IntN(int(diskTroubles))), s.For, w.IntN(2) == 0)
@@ -76,18 +77,18 @@ func (f *backupFile) Write(b []byte) (int, error) {
 }
 
 // backUp calls Server.Backup, and checks a backup that it reports as complete.
-func (p *Process) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
-	w := p.world
+func (r *Replica) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
+	w := r.world
 	var committed core.Index
-	for _, member := range p.Cluster.Processes() {
+	for _, member := range replicasOf(r.set) {
 		if st, err := member.peek(); err == nil {
 			committed = max(committed, st.Commit)
 		}
 	}
-	index, err := p.Server.Backup(ctx, f)
-	w.Logf("operator: a backup of %v: index %d, error %v", p, index, err)
-	if err == nil && !p.Alive() {
-		err = fmt.Errorf("%v was killed", p)
+	index, err := r.Server.Backup(ctx, f)
+	w.Logf("operator: a backup of %v: index %d, error %v", r, index, err)
+	if err == nil && !r.Alive() {
+		err = fmt.Errorf("%v was killed", r)
 	}
 	if err != nil {
 		return nil, err
@@ -98,26 +99,24 @@ func (p *Process) backUp(ctx context.Context, f *backupFile) ([]byte, error) {
 	case f.failed:
 		err = errFileFailed
 	case err != nil:
-	case info.Last.Index != index || info.Cluster != p.Cluster.id || info.Bytes != uint64(len(snapshot)):
+	case info.Last.Index != index || info.Cluster != r.config.Cluster || info.Bytes != uint64(len(snapshot)):
 		err = fmt.Errorf("it has %d bytes of state, and is described as %+v", len(snapshot), info)
 	case index < committed:
 		err = fmt.Errorf("entry %d was committed before it began", committed)
 	default:
-		if store, ok := w.workload.(Store); ok {
-			err = store.CheckSnapshot(p.Cluster, index, bytes.NewReader(snapshot))
-		}
+		err = r.set.checkSnapshot(index, bytes.NewReader(snapshot))
 	}
 	if err != nil {
-		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has reported a complete backup up to entry %d, but: %v", p, index, err))
+		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has reported a complete backup up to entry %d, but: %v", r, index, err))
 	}
 	return f.content, err
 }
 
-// peek returns the status of a process, unless that takes time, as it does if the process is frozen.
-func (p *Process) peek() (server.Status, error) {
-	ctx, cancel := context.WithTimeout(p.world.Context(), time.Microsecond)
+// peek returns the status of a replica, unless that takes time, as it does if the process is frozen.
+func (r *Replica) peek() (server.Status, error) {
+	ctx, cancel := context.WithTimeout(r.world.Context(), time.Microsecond)
 	defer cancel()
-	return p.Server.Status(ctx)
+	return r.Server.Status(ctx)
 }
 
 // calls is a group of concurrent calls without deadlines, all of which must return.
@@ -148,14 +147,11 @@ func (c *calls) await(what string) {
 }
 
 // writeOnce tries to append a small entry.
-func (p *Process) writeOnce() {
-	w := p.world
-	ctx, cancel := context.WithTimeout(w.Context(), attemptTimeout)
+func (r *Replica) writeOnce() {
+	ctx, cancel := context.WithTimeout(r.world.Context(), attemptTimeout)
 	defer cancel()
-	if store, ok := w.workload.(Store); ok {
-		_ = store.Fill(ctx, p, 1)
-	} else {
-		_ = w.workload.Probe(ctx, p)
+	if errors.Is(r.set.fill(ctx, r, 1), errors.ErrUnsupported) {
+		_ = r.set.probe(ctx, r)
 	}
 }
 
@@ -262,28 +258,32 @@ func (n *node) starveBackup(trouble diskTrouble, length time.Duration, late bool
 	all.await(fmt.Sprint("a backup of ", n, " whose snapshot has met a disk fault"))
 }
 
-// delaySnapshot keeps the snapshot of a backup from being saved, while the state changes. In most variants the log's
-// memory runs out meanwhile, so that proposals wait. In even ones the replica is then closed.
-func (n *node) delaySnapshot(s plan.Step) {
-	w, p := n.cluster.world, n.serving()
-	if p == nil {
+// slowSnapshot keeps the snapshot of a backup from being saved, while the state changes. The log's memory may run out
+// meanwhile, so that proposals wait.
+func (s *step) slowSnapshot() {
+	w, r := s.world, s.replica()
+	if r == nil {
 		return
 	}
 	defer w.disturb(allSlots...)()
-	end, all := n.currentDisk().Begin(hardware.SlowSnapshots), w.newCalls()
-	all.start(func() { _, _ = p.backUp(w.Context(), new(backupFile)) })
-	if store, ok := w.workload.(Store); ok && s.Variant%3 != 0 {
+	end := s.node.currentDisk().Begin(hardware.SlowSnapshots)
+
+	all := w.newCalls()
+	all.start(func() { _, _ = r.backUp(w.Context(), new(backupFile)) })
+	if s.is("full-log") {
 		all.start(func() {
-			for i := 0; i < fillEntries && store.Fill(w.Context(), p, fillBytes) == nil; i++ {
+			for i := 0; i < fillEntries && s.set.fill(w.Context(), r, fillBytes) == nil; i++ {
 			}
 		})
 	}
-	if Sleep(w.Context(), 300*time.Millisecond+s.For/2); s.Variant%2 == 0 {
-		p.interrupt()
+
+	Sleep(w.Context(), 300*time.Millisecond+s.For/2)
+	if s.is("interrupted") {
+		r.process.interrupt()
 		Sleep(w.Context(), 500*time.Millisecond)
 	}
 	end()
-	all.await(fmt.Sprint("a call during a slow snapshot of ", n))
+	all.await(fmt.Sprint("a call during a slow snapshot of ", r))
 }
 
 // silenceBackup cuts a client off from the replica whose backup it waits for. The client must notice.

@@ -2,7 +2,9 @@ package serversim
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"time"
@@ -37,8 +39,7 @@ type Cluster struct {
 	// The world's lock guards the following fields.
 	nodes    []*node // the members that should be running
 	highest  core.ReplicaID
-	idle     []core.ReplicaID             // members that never start
-	leaders  map[core.Term]core.ReplicaID // as far as the members have reported them
+	idle     []core.ReplicaID // members that never start
 	ended    bool
 	incident *incident // the latest corruption
 }
@@ -153,23 +154,34 @@ func (c *Cluster) freeSlots() (free []int) {
 	return free
 }
 
-// target returns the member that a step applies to.
-func (c *Cluster) target(selector int) *node {
-	members := c.members()
-	if selector >= 0 {
-		return members[selector%len(members)]
+func (c *Cluster) target(selector int) *node { return c.world.target(c, selector) }
+
+func (c *Cluster) replicaAt(n *node) *Replica {
+	if p := n.serving(); p != nil {
+		return &p.Replica
 	}
-	leader, term := members[0], core.Term(0)
-	for _, p := range c.Processes() {
-		if st, err := p.Server.Status(c.world.Context()); err == nil && st.Role == core.RoleLeader && st.Term > term {
-			leader, term = p.node, st.Term
-		}
-	}
-	return leader
+	return nil
 }
 
-// found starts the first cluster, and returns it once every founder serves. It returns nil after a violation.
-func (w *World) found() *Cluster {
+func (c *Cluster) probe(ctx context.Context, r *Replica) error {
+	return c.world.workload.Probe(ctx, r.process)
+}
+
+func (c *Cluster) fill(ctx context.Context, r *Replica, bytes int) error {
+	if store, ok := c.world.workload.(Store); ok {
+		return store.Fill(ctx, r.process, bytes)
+	}
+	return errors.ErrUnsupported
+}
+
+func (c *Cluster) checkSnapshot(index core.Index, snapshot io.Reader) error {
+	if store, ok := c.world.workload.(Store); ok {
+		return store.CheckSnapshot(c, index, snapshot)
+	}
+	return nil
+}
+
+func (w standalone) found() bool {
 	c := w.newCluster(Founded, nil, 1)
 	for slot := range Slots { // idle machines refuse connections
 		_ = w.Network.NewHost(streams.Site(slot), "idle").Listen(ClientAddress(slot)).Close()
@@ -185,8 +197,5 @@ func (w *World) found() *Cluster {
 		n.supervise()
 		Sleep(w.Context(), time.Duration(w.IntN(50))*time.Millisecond)
 	}
-	if !w.await("founding the cluster", c.converged) {
-		return nil
-	}
-	return c
+	return w.await("founding the cluster", c.converged)
 }

@@ -91,7 +91,8 @@ const markName = "/diverged"
 func (n *node) isMarked() bool { return n.currentDisk().Files()[markName] != nil }
 
 // corrupt makes a member's state wrong. That member must be quarantined, meets other procedures, and is then repaired.
-func (c *Cluster) corrupt(serving context.Context, n *node, s plan.Step) {
+func (s *step) corrupt() {
+	c, n := s.cluster, s.node
 	w := c.world
 	corrupter, ok := w.workload.(Corrupter)
 	if !ok {
@@ -104,7 +105,7 @@ func (c *Cluster) corrupt(serving context.Context, n *node, s plan.Step) {
 		return
 	}
 	defer w.disturb(n.slot)()
-	i, damage := &incident{victim: n}, w.Plan.Durable && s.Variant%4 == 0
+	i, damage := &incident{victim: n}, w.Plan.Durable && s.is("damaged")
 	w.locked(func() { c.incident, n.wrongUntil = i, forever })
 	spoil := corrupter.Diverge
 	if damage {
@@ -114,14 +115,15 @@ func (c *Cluster) corrupt(serving context.Context, n *node, s plan.Step) {
 	if !c.spoil(n, spoil) {
 		return
 	}
-	if !damage && s.Variant%12 == 11 {
+	if s.is("disputed") {
 		c.dispute(n, corrupter)
 	} else if c.awaitQuarantine(i) {
 		n.checkQuarantine(w.Context(), corrupter)
 		watching, stop := context.WithCancel(w.Context())
 		defer stop()
 		w.Go(func() { n.monitorQuarantine(watching, corrupter) })
-		if c.duringQuarantine(serving, n, s, damage); c.Ended() {
+		c.duringQuarantine(n, s, damage)
+		if c.Ended() {
 			return
 		}
 	}
@@ -218,7 +220,7 @@ func (c *Cluster) dispute(first *node, corrupter Corrupter) {
 	}
 }
 
-func repair(ctx context.Context, p *Process) error { return p.Server.Repair(ctx) }
+func repair(ctx context.Context, p *Process) error { return p.repair(ctx) }
 
 // heal repairs the cluster as the manual says, and waits until no member reports anything.
 func (c *Cluster) heal(i *incident, corrupter Corrupter) {

@@ -16,8 +16,9 @@ import (
 // identityName is the file that says which replica owns a data directory.
 const identityName = "/replica.json"
 
-// replaceDirectory starts a member with a part of its data directory missing or replaced.
-func (c *Cluster) replaceDirectory(n *node, s plan.Step) {
+// wrongDirectory starts a member with a part of its data directory missing or replaced.
+func (s *step) wrongDirectory() {
+	c, n := s.cluster, s.node
 	w := c.world
 	if len(c.members()) < 3 {
 		c.join(2, true)
@@ -30,18 +31,18 @@ func (c *Cluster) replaceDirectory(n *node, s plan.Step) {
 	identityOf := func(owner *node) func(*hardware.Disk) {
 		return func(d *hardware.Disk) { setIdentity(d, owner.currentDisk().Files()[identityName]) }
 	}
-	switch s.Variant % 7 {
-	case 0:
+	switch {
+	case s.is("no-log"):
 		n.mustRefuseDirectory("no log", func(d *hardware.Disk) { d.SetLogs(hardware.Logs{}) })
-	case 1:
+	case s.is("peer-identity"):
 		n.mustRefuseDirectory(fmt.Sprint("the identity of ", other), identityOf(other))
-	case 2:
+	case s.is("foreign-identity"):
 		for _, stranger := range c.hostUnrelated(c.id+2000, 1, true) {
 			n.mustRefuseDirectory(fmt.Sprint("the identity of ", stranger), identityOf(stranger))
 		}
-	case 3:
+	case s.is("peer-log"):
 		n.mustRefuseDirectory(fmt.Sprint("the log of ", other), func(d *hardware.Disk) { d.SetLogs(other.currentDisk().Logs()) })
-	case 4:
+	case s.is("only-state"):
 		n.savedState()
 		if p := n.serving(); p != nil && p.resumed {
 			n.mustRefuseDirectory("only its state", func(d *hardware.Disk) {
@@ -49,14 +50,14 @@ func (c *Cluster) replaceDirectory(n *node, s plan.Step) {
 				d.SetFiles(hardware.Files{})
 			})
 		}
-	case 5: // nothing that changes in the identity file meanwhile is essential
+	case s.is("old-identity"): // nothing that changes in the identity file meanwhile is essential
 		earlier := n.currentDisk().Files()[identityName]
 		w.attempt(n, takeSnapshot)
 		start := n.down(kill)
 		setIdentity(n.currentDisk(), earlier)
 		start()
-		c.commandAtStopped(n, plan.Step{Variant: w.IntN(12)})
-	default:
+		s.then(plan.CommandAtStopped, n, 0)
+	case s.is("rollback"):
 		c.rollBack(n)
 	}
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // restore takes a backup, destroys the cluster some time later, and founds a new one from the backup.
-func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
+func (s *step) restore() {
+	c, n := s.cluster, s.node
 	w := c.world
 	backup, began := c.takeBackup()
 	if backup == nil {
@@ -27,16 +28,17 @@ func (c *Cluster) restore(serving context.Context, n *node, s plan.Step) {
 	first := next.newNode(n.slot)
 	first.id, first.peerAddress, next.highest = n.id, n.peerAddress, n.id
 	if first.restoreFrom(backup) {
-		next.begin(serving, []*node{first}, s.Variant%3 != 0)
+		next.begin([]*node{first}, s.is("with-old-flags"))
 	}
 }
 
-// recover loses all members but one, and makes that one a cluster again. In some variants the others first return with
+// recover loses all members but one, and makes that one a cluster again. In one form the others first return with
 // empty disks and their old flags, and must not found the cluster again.
-func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
+func (s *step) recover() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(allSlots...)()
-	wipe := s.Variant%2 == 0 && len(c.members()) > 1
+	wipe := s.is("others-wiped") && len(c.members()) > 1
 	if wipe { // only a reachable survivor can prevent that
 		w.awaitLastFault()
 	}
@@ -60,12 +62,22 @@ func (c *Cluster) recover(serving context.Context, n *node, s plan.Step) {
 		heal()
 		w.forbidLeading(2*time.Second, others...)
 	}
-	c.rescue(serving, 0, n)
+	c.rescue(0, n)
+}
+
+func (s *step) recoverSeveral() {
+	c := s.cluster
+	if len(c.members()) < 3 {
+		c.join(2, true)
+	}
+	survivors := byForm(s, map[string]int{"two": 2, "three": 3})
+	others := c.others(s.node)[:min(survivors-1, len(c.members())/2)]
+	c.recoverSeveral(s.node, others, s.is("behind"))
 }
 
 // recoverSeveral loses all members but n and the others, which must not be a majority without it. The recovery runs on
 // n. If older is set, n is behind the others, which must follow it nevertheless.
-func (c *Cluster) recoverSeveral(serving context.Context, n *node, others []*node, older bool) {
+func (c *Cluster) recoverSeveral(n *node, others []*node, older bool) {
 	w := c.world
 	defer w.disturb(allSlots...)()
 	if !w.await("convergence before a disaster", c.converged) {
@@ -84,7 +96,7 @@ func (c *Cluster) recoverSeveral(serving context.Context, n *node, others []*nod
 		}
 	}
 	const gap = 1000 // more than the entries in flight, and less than a recovery skips
-	c.rescue(serving, c.commitIndex()+gap, append([]*node{n}, others...)...)
+	c.rescue(c.commitIndex()+gap, append([]*node{n}, others...)...)
 }
 
 // commitIndex returns an index that covers every entry that was committed before the call.
@@ -102,7 +114,7 @@ func (c *Cluster) commitIndex() (index core.Index) {
 
 // rescue ends the cluster, and recovers the first of its survivors. For the others, the index fork separates the old
 // history from the new one.
-func (c *Cluster) rescue(serving context.Context, fork core.Index, survivors ...*node) {
+func (c *Cluster) rescue(fork core.Index, survivors ...*node) {
 	w := c.world
 	c.end()
 	next := w.newCluster(Recovered, c, c.id)
@@ -126,7 +138,7 @@ func (c *Cluster) rescue(serving context.Context, fork core.Index, survivors ...
 		w.Fail(plan.Recovery, fmt.Sprintf("%v has refused a recovery with the voters %v", nodes[0], voters))
 		return
 	}
-	next.begin(serving, nodes, false)
+	next.begin(nodes, false)
 }
 
 // ClusterAt returns the cluster whose history the process's state belongs to at an index. That is the parent for a
@@ -148,7 +160,7 @@ func (c *Cluster) end() {
 }
 
 // begin makes c the current cluster, and grows it from its first members.
-func (c *Cluster) begin(serving context.Context, nodes []*node, withMistake bool) {
+func (c *Cluster) begin(nodes []*node, withMistake bool) {
 	w := c.world
 	w.locked(func() { c.nodes, w.cluster = nodes, c })
 	cancel := nodes[0].maybeInterrupt()
@@ -157,7 +169,7 @@ func (c *Cluster) begin(serving context.Context, nodes []*node, withMistake bool
 	}
 	started := w.await("the first start of cluster "+c.Name, c.converged)
 	if cancel(); started {
-		w.workload.Clients(serving, c)
+		w.workload.Clients(w.serving, c)
 		if withMistake {
 			c.startWithOldFlags(nodes[0])
 			w.locked(func() { c.highest = max(c.highest, c.Parent.highest) })

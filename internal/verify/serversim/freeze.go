@@ -56,10 +56,6 @@ func (p *Process) enter() (leave func()) {
 	return (*kernel.Process)(nil).Enter
 }
 
-// clockJumps are the sizes of a jump of the wall clock, by variant.
-var clockJumps = [...]time.Duration{time.Hour, -time.Hour, 5 * time.Second, -5 * time.Second, 300 * time.Millisecond,
-	-300 * time.Millisecond}
-
 // moveWallClock moves the wall clock of a node's machine, for its current and later processes.
 func (n *node) moveWallClock(d time.Duration) {
 	w := n.cluster.world

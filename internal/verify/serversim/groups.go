@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
@@ -21,7 +22,7 @@ import (
 )
 
 // fleet is a run with Plan.Groups, in which each node is a machine with a multiraft.Host. This file runs the hosts,
-// groups_operator.go has the procedures, and groups_clients.go the requests and the state machine.
+// groups_operator.go has the procedures, groups_clients.go the requests, and groups_machine.go the state machine.
 type fleet struct {
 	*World
 	nodes []*node // by slot
@@ -34,13 +35,13 @@ type fleet struct {
 	requests plan.Requests
 }
 
-// host is a process that has started its multiraft.Host. It never counts as Process.started, so the checks of a single
-// server pass it by.
+// host is a process that has started its multiraft.Host.
 type host struct {
 	*multiraft.Host
 	p        *Process
-	machines atomic.Int32  // those that are open
-	resuming chan struct{} // a lock, which keeps watch from undoing a Stop
+	replicas map[*audit.Trail]*Replica // all that it has configured; the world's lock guards it
+	machines atomic.Int32              // those that are open
+	resuming chan struct{}             // a lock, which keeps watch from undoing a Stop
 }
 
 func (n *node) address() string { return n.member().Address }
@@ -53,10 +54,9 @@ func (n *node) host() *host {
 	return nil
 }
 
-// run runs the plan.
-func (f *fleet) run() {
+func (f *fleet) found() bool {
 	c := f.newCluster(Founded, nil, 1)
-	for slot := range min(f.Plan.Replicas+1+f.IntN(2), Slots) {
+	for slot := range f.Plan.Hosts() {
 		c.nodes = append(c.nodes, c.newNode(slot))
 	}
 	f.locked(func() { f.cluster, f.nodes = c, c.nodes })
@@ -68,32 +68,63 @@ func (f *fleet) run() {
 		steps.Go(func() { f.create(false) })
 	}
 	steps.Wait()
-	f.await("founding the groups", f.converged)
-	serving, stopClients := context.WithCancel(f.Context())
-	defer stopClients()
-	f.Go(func() { f.sendRequests(serving) })
-	for _, s := range f.Plan.Steps {
-		if !slices.Contains(plan.GroupProcedures, s.Kind) {
-			f.schedule(&steps, s)
+	return f.await("founding the groups", f.converged)
+}
+
+func (f *fleet) sets() (all []replicaSet) {
+	for _, g := range f.live() {
+		all = append(all, groupSet{f, g})
+	}
+	return all
+}
+
+func (f *fleet) startClients(ctx context.Context) { f.Go(func() { f.sendRequests(ctx) }) }
+
+func (f *fleet) perform(procedures []plan.Step) {
+	var steps sync.WaitGroup
+	defer steps.Wait()
+	for _, s := range procedures {
+		if slices.Contains(plan.Procedures, s.Kind) {
+			f.schedule(&steps, s, f.performShared)
 			continue
 		}
 		steps.Go(func() {
 			if Sleep(f.Context(), s.At) {
-				f.operate(s)
+				defer f.disturb(allSlots...)()
+				f.newStep(s).run()
 			}
 		})
 	}
-	Sleep(f.Context(), f.Plan.Duration)
-	steps.Wait()
-	stopClients()
-	f.Logf("all steps have ended")
+}
+
+// performShared carries out a procedure that single clusters have too. To the procedures of groups it is a fault. Those
+// may wait for it while they hold a claim, so it cannot wait for one, and is dropped if its group is busy.
+func (f *fleet) performShared(planned plan.Step) {
+	s := f.newStep(planned)
+	if plan.RowOf(s.Kind).Target == plan.Replica {
+		g := s.set.(groupSet).g
+		if !f.tryClaim(g) {
+			return
+		}
+		defer f.release(g)
+	}
+	defer f.impair(s.node.slot)()
+	s.run()
+}
+
+func (f *fleet) awaitRecovery() {
 	f.await("convergence", f.converged)
 	f.Network.ExpireHalfOpen()
 	f.await("settling", f.settled)
+	f.awaitIdle()
 }
 
-// runHost is like Process.run.
-func (f *fleet) runHost(p *Process) (err error) {
+func (f *fleet) check() (requests plan.Requests) {
+	f.locked(func() { requests = f.requests })
+	return requests
+}
+
+func (f *fleet) runProcess(p *Process) (err error) {
 	defer p.enter()()
 	defer system.Mount(p.Dir(), p.system)()
 	defer p.terminate()
@@ -101,7 +132,7 @@ func (f *fleet) runHost(p *Process) (err error) {
 	p.announceLogEvents()
 	p.openSecrets()
 	f.Logf("%v starts", p)
-	h := &host{p: p, resuming: make(chan struct{}, 1)}
+	h := &host{p: p, replicas: map[*audit.Trail]*Replica{}, resuming: make(chan struct{}, 1)}
 	h.Host, err = multiraft.Start(multiraft.Config{Cluster: p.config.Cluster, Dir: p.Dir(), Address: p.config.Address,
 		Listener: p.Secrets.Listen(p.Host.Listen(p.peerAddress), true), Dial: p.DialTLS, Logger: p.Logger,
 		LogMemoryBytes: logMemoryBytes, Configure: func(name string, c *server.Config) error { return f.configure(h, name, c) }})
@@ -179,23 +210,30 @@ func (f *fleet) watch(h *host) {
 // converged returns nil if each group serves on exactly the hosts that the operator expects, and has left all others.
 func (f *fleet) converged(ctx context.Context) error {
 	for _, g := range f.all() {
-		want := f.read(g)
-		for _, n := range f.nodes {
-			h := n.host()
-			if h == nil {
-				return fmt.Errorf("%v is down", n)
+		if err := f.groupConverged(ctx, g); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *fleet) groupConverged(ctx context.Context, g *group) error {
+	want := f.read(g)
+	for _, n := range f.nodes {
+		h := n.host()
+		if h == nil {
+			return fmt.Errorf("%v is down", n)
+		}
+		if want.removing || !slices.Contains(want.hosts, n) {
+			// A deletion that a fault has interrupted is repeated at the next start.
+			files, _ := h.p.system.ReadDir(filepath.Join(h.p.Dir(), "groups", g.name))
+			if slices.Contains(h.Groups(), g.name) || len(files) > 0 && !h.p.system.Faulted() {
+				return fmt.Errorf("%v still has a replica of %v", n, g)
 			}
-			if want.removing || !slices.Contains(want.hosts, n) {
-				// A deletion that a fault has interrupted is repeated at the next start.
-				files, _ := h.p.system.ReadDir(filepath.Join(h.p.Dir(), "groups", g.name))
-				if slices.Contains(h.Groups(), g.name) || len(files) > 0 && !h.p.system.Faulted() {
-					return fmt.Errorf("%v still has a replica of %v", n, g)
-				}
-			} else if got, err := f.members(ctx, h, g); err != nil {
-				return fmt.Errorf("%v at %v: %w", g, n, err)
-			} else if !slices.Equal(got, want.hosts) {
-				return fmt.Errorf("%v has %v on %v, want %v", n, g, got, want.hosts)
-			}
+		} else if got, err := f.members(ctx, h, g); err != nil {
+			return fmt.Errorf("%v at %v: %w", g, n, err)
+		} else if !slices.Equal(got, want.hosts) {
+			return fmt.Errorf("%v has %v on %v, want %v", n, g, got, want.hosts)
 		}
 	}
 	return nil

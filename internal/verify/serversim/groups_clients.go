@@ -1,21 +1,15 @@
 package serversim
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
-	"github.com/seaworthy-raft/seaworthy/internal/hosting"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -28,9 +22,10 @@ type group struct {
 	original *group // whose backup it was restored from, or nil
 	// The world's lock guards the following fields.
 	groupState
-	digests []uint64        // of the state after each number of writes
-	applied map[uint64]int  // the position of each write, from 1
-	refused map[uint64]bool // the writes that must never be applied
+	digests []uint64              // of the state after each number of writes
+	applied map[uint64]int        // the position of each write, from 1
+	indexes map[uint64]core.Index // of the write at each position
+	refused map[uint64]bool       // the writes that must never be applied
 }
 
 // groupState is what fleet.read copies.
@@ -51,6 +46,15 @@ type groupState struct {
 	// removing is set before the first call of Remove, and removed after one has succeeded.
 	removing, removed           bool
 	stalled, halted, everHalted bool
+}
+
+func newGroup(founders []*node) *group {
+	return &group{
+		founders: founders,
+		applied:  map[uint64]int{},
+		indexes:  map[uint64]core.Index{},
+		refused:  map[uint64]bool{},
+	}
 }
 
 func (g *group) String() string { return g.name }
@@ -86,13 +90,13 @@ func (f *fleet) sendRequests(ctx context.Context) {
 			all := f.all()
 			turn++
 			g, h, kind, size := all[turn%len(all)], f.nodes[r.IntN(len(f.nodes))].host(), r.IntN(8), r.IntN(1<<r.IntN(13))
-			if h == nil {
+			if h == nil || f.Idle() {
 				continue
 			}
 			f.Go(func() {
 				_ = h.call("a request", 2*time.Second, func(ctx context.Context) error { // any error will do
-					if levels := []server.Level{server.Linearizable, server.Lease}; kind < len(levels) {
-						return f.query(ctx, h, g, levels[kind])
+					if levels := []server.Level{server.Linearizable, server.Lease}; kind < len(levels) || f.ReadOnly() {
+						return f.query(ctx, h, g, levels[kind%len(levels)])
 					}
 					return f.submit(ctx, h, g, size)
 				})
@@ -212,114 +216,17 @@ func (f *fleet) configure(h *host, name string, c *server.Config) error {
 			}
 		}
 	}
-	// Each check of a promise recovers the log and the journal, so only a sample is checked.
-	o := &observer{p: p, cluster: fmt.Sprint(name, " ", c.Cluster), id: c.ID, keeps: func(promise hardware.Promise) error {
-		if promise.Vote == 0 && (promise.Entry.Index == 0 || f.IntN(16) != 0) {
-			return nil
-		}
-		return p.system.KeepsJournaled(name, promise)
-	}}
-	m := &sequence{f: f, h: h, g: g, id: c.ID}
-	m.trail = audit.NewTrail(o)
-	hosting.EnvOf(c).Audit = m.trail
-	h.machines.Add(1)
-	c.Machine, c.SnapshotBytes, c.Limits, c.LeaseDriftPPM = m, f.Plan.SnapshotBytes, limits(f.Plan.Tight), ClockDriftPPM
-	if c.CompareInterval = time.Second; f.Plan.Tight {
+
+	c.SnapshotBytes = f.Plan.SnapshotBytes
+	c.Limits = limits(f.Plan.Tight)
+	c.LeaseDriftPPM = ClockDriftPPM
+	c.CompareInterval = time.Second
+	if f.Plan.Tight {
 		c.Tick = 20 * time.Millisecond
 	}
-	return nil
-}
 
-// sequence is the state machine of a replica. It compares each of its states with the group's model.
-type sequence struct {
-	f     *fleet
-	h     *host
-	g     *group
-	id    core.ReplicaID
-	trail *audit.Trail
-
-	writes, digest uint64
-}
-
-func (m *sequence) Apply(_, _ uint64, command, reply []byte) []byte {
-	f, g, p := m.f, m.g, m.h.p
-	for p.AwaitApply(); f.read(g).stalled && Sleep(p.dead, 100*time.Millisecond); {
-	}
-	id := binary.LittleEndian.Uint64(command)
-	m.writes, m.digest = m.writes+1, digest.Word(m.digest, id)
-	var property plan.Property
-	f.locked(func() {
-		switch {
-		case m.writes < uint64(len(g.digests)):
-		case g.applied[id] != 0:
-			property = plan.ExactlyOnce
-		case g.refused[id]:
-			property = plan.TruthfulAnswers
-		default:
-			g.digests, g.applied[id] = append(g.digests, m.digest), int(m.writes)
-		}
-		if p.Alive() {
-			g.replicas[p.Slot].ran = m.id
-		}
-	})
-	if property != "" {
-		f.Fail(property, fmt.Sprintf("%v applies write %d to %v, which was applied or refused before", p, id, g))
-	}
-	m.check()
-	return m.Query(nil, reply)
-}
-
-func (m *sequence) check() {
-	var agrees bool
-	if m.f.locked(func() { agrees = m.writes < uint64(len(m.g.digests)) && m.g.digests[m.writes] == m.digest }); !agrees {
-		m.f.Fail(plan.Agreement, fmt.Sprintf("the first %d writes to %v differ between %v and another replica", m.writes, m.g, m.h.p))
-	}
-}
-
-func (m *sequence) Query(_, reply []byte) []byte {
-	return binary.LittleEndian.AppendUint64(reply, m.writes)
-}
-func (m *sequence) Digest() uint64 { return m.digest }
-
-// Snapshot returns the state, with enough noise for several chunks in a tight plan.
-func (m *sequence) Snapshot() io.WriterTo {
-	b := m.Query(nil, nil)
-	for word := m.digest; len(b) < 10<<10; word = digest.Finish(word + 1) {
-		b = binary.LittleEndian.AppendUint64(b, word)
-	}
-	return snapshot(b)
-}
-
-type snapshot []byte
-
-func (s snapshot) WriteTo(w io.Writer) (int64, error) { return bytes.NewReader(s).WriteTo(w) }
-
-func (m *sequence) Restore(r io.Reader) error {
-	b, err := io.ReadAll(r)
-	if err == nil {
-		m.writes, m.digest = binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])
-		m.f.locked(func() {
-			if g := m.g; len(g.digests) == 0 { // a restored group continues from its backup
-				g.digests = slices.Clone(g.original.digests[:min(int(m.writes)+1, len(g.original.digests))])
-			}
-		})
-		m.check()
-	}
-	return err
-}
-
-// Err implements replica.Fallible.
-func (m *sequence) Err() error {
-	if m.f.read(m.g).halted {
-		return errors.New("the plan halts this group")
-	}
-	return nil
-}
-
-func (m *sequence) Close() error {
-	m.h.machines.Add(-1)
-	if err := m.trail.Unanswered(0); err != nil {
-		m.trail.Broken(audit.OneAnswer, fmt.Sprintf("%v is closed, but %v", m.g, err))
-	}
-	return nil
+	m := &sequence{f: f, g: g}
+	m.r, m.closed = f.newReplica(h, g, c)
+	c.Machine = m
+	return m.load()
 }

@@ -16,51 +16,50 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server/multiraft"
 )
 
-// operate carries out one of plan.GroupProcedures.
-func (f *fleet) operate(s plan.Step) {
-	n, live := f.nodes[max(s.Target, 0)%len(f.nodes)], f.live()
-	g := live[max(s.Target, 0)%len(live)]
-	f.Logf("%s (variant %d) for %v", s.Kind, s.Variant, s.For)
-	defer f.Logf("%s (variant %d) has ended", s.Kind, s.Variant)
-	switch s.Kind {
-	case plan.CreateGroup:
-		f.create(s.Variant%3 == 0 && f.Plan.Replicas >= 3)
-	case plan.RemoveGroup:
-		if s.Variant%2 == 0 && g.original == nil {
-			f.restore(g)
-		} else {
-			f.remove(g, nil)
-		}
-	case plan.MoveGroup:
-		f.move(g, s)
-	case plan.StopGroup:
-		f.stop(g, s)
-	case plan.StallGroup:
-		f.stall(g, s)
-	case plan.Drain:
-		f.drain(n, s)
-	case plan.LoseDisk, plan.LoseJournal:
-		f.lose(n, s)
+// group returns the group that the step selects.
+func (s *step) group() *group {
+	live := s.world.fleet.live()
+	return live[max(s.Target, 0)%len(live)]
+}
+
+func (s *step) createGroup() {
+	s.world.fleet.create(s.is("failing-founder") && s.world.Plan.Replicas >= 3)
+}
+
+func (s *step) removeGroup() {
+	f, g := s.world.fleet, s.group()
+	if s.is("then-restored") && g.original == nil {
+		f.restore(g)
+	} else {
+		f.remove(g, nil)
 	}
 }
 
 // claim waits until no other procedure has a group, or any group if g is nil.
 func (f *fleet) claim(g *group) (release func()) {
-	mark := func(claimed bool) {
-		if g == nil {
-			f.claimed = claimed
-		} else {
-			g.claimed = claimed
+	for !f.tryClaim(g) && Sleep(f.Context(), 50*time.Millisecond) {
+	}
+	return func() { f.release(g) }
+}
+
+func (f *fleet) tryClaim(g *group) (free bool) {
+	conflicts := func(other *group) bool { return other.claimed && (g == nil || g == other) }
+	f.locked(func() {
+		free = !f.claimed && !slices.ContainsFunc(f.groups, conflicts)
+		if free {
+			*f.claimOf(g) = true
 		}
+	})
+	return free
+}
+
+func (f *fleet) release(g *group) { f.locked(func() { *f.claimOf(g) = false }) }
+
+func (f *fleet) claimOf(g *group) *bool {
+	if g == nil {
+		return &f.claimed
 	}
-	for done := false; !done; done = done || !Sleep(f.Context(), 50*time.Millisecond) {
-		f.locked(func() {
-			if done = !f.claimed && !slices.ContainsFunc(f.groups, func(o *group) bool { return o.claimed && (g == nil || g == o) }); done {
-				mark(true)
-			}
-		})
-	}
-	return func() { f.locked(func() { mark(false) }) }
+	return &g.claimed
 }
 
 // insist repeats a call at the given hosts until it succeeds. Some calls are given up after moments, and some are made at
@@ -111,7 +110,8 @@ func (f *fleet) pick(nodes []*node) *node { return nodes[f.IntN(len(nodes))] }
 
 // create creates a group. If hold is set, one founder's replica fails to start, and is stopped before it ever has.
 func (f *fleet) create(hold bool) {
-	g := &group{founders: f.nodes, digests: []uint64{0}, applied: map[uint64]int{}, refused: map[uint64]bool{}}
+	g := newGroup(f.nodes)
+	g.digests = []uint64{0}
 	for len(g.founders) > f.Plan.Replicas {
 		g.founders = without(g.founders, f.pick(g.founders))
 	}
@@ -219,7 +219,9 @@ func (f *fleet) restore(old *group) {
 	if !f.remove(old, nil) {
 		return
 	}
-	g := &group{name: old.name, founders: old.founders, original: old, applied: map[uint64]int{}, refused: map[uint64]bool{}}
+	g := newGroup(old.founders)
+	g.name = old.name
+	g.original = old
 	for g.hosts, g.floor = without(f.nodes, absent), before.floor; len(g.hosts) > f.Plan.Replicas; {
 		g.hosts = without(g.hosts, f.pick(g.hosts))
 	}
@@ -271,7 +273,8 @@ func (f *fleet) awaitOldMoves(groups ...*group) {
 	}
 }
 
-func (f *fleet) move(g *group, s plan.Step) {
+func (s *step) moveGroup() {
+	f, g := s.world.fleet, s.group()
 	defer f.claim(g)()
 	if f.read(g).restored != nil { // its name now belongs to another group
 		return
@@ -283,10 +286,10 @@ func (f *fleet) move(g *group, s plan.Step) {
 	f.locked(func() { g.moved = true })
 	switch {
 	case f.Plan.Replicas < 3:
-	case s.Variant%4 == 1:
+	case s.is("from-dead"):
 		at = without(hosts, from) // an empty host cannot find the group through a dead one
 		defer f.claimDown(from)()
-	case s.Variant%6 == 2: // the target dies, and the move is canceled
+	case s.is("canceled"): // the target dies, and the move is canceled
 		f.awaitLastFault()
 		want, at = hosts, without(at, to)
 		if h := f.pick(at).host(); h != nil {
@@ -330,11 +333,12 @@ func (f *fleet) claimDown(n *node) (release func()) {
 	}
 }
 
-func (f *fleet) drain(from *node, s plan.Step) {
+func (s *step) drain() {
+	f, from := s.world.fleet, s.node
 	defer f.claim(nil)()
 	f.awaitOldMoves(f.all()...)
 	others, at := without(f.nodes, from), f.nodes
-	if s.Variant%2 == 1 && f.Plan.Replicas >= 3 {
+	if s.is("dead") && f.Plan.Replicas >= 3 {
 		at = others
 		defer f.claimDown(from)()
 	}
@@ -342,7 +346,7 @@ func (f *fleet) drain(from *node, s plan.Step) {
 	for stays := true; stays && f.Context().Err() == nil; {
 		began := f.Now()
 		f.insist(fmt.Sprintf("Drain(%v)", from), at, func(ctx context.Context, h *host) error {
-			if s.Variant%4 == 0 && f.IntN(2) == 0 {
+			if s.is("without-targets") && f.IntN(2) == 0 {
 				return h.Drain(ctx, from.address())
 			}
 			return h.Drain(ctx, from.address(), addresses(others)...)
@@ -356,7 +360,7 @@ func (f *fleet) drain(from *node, s plan.Step) {
 				continue
 			}
 			stays = stays || slices.Contains(got, from)
-			if calm && s.Variant%4 != 0 && stays || len(got) != len(before) || len(without(without(before, from), got...)) > 0 {
+			if calm && !s.is("without-targets") && stays || len(got) != len(before) || len(without(without(before, from), got...)) > 0 {
 				f.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v was on %v, and is on %v after %v was drained", g, before, got, from))
 			}
 			f.locked(func() { g.hosts, g.moved = got, g.moved || !slices.Equal(got, before) })
@@ -364,18 +368,19 @@ func (f *fleet) drain(from *node, s plan.Step) {
 	}
 }
 
-// stop stops a replica for a while. In some variants its host restarts meanwhile, or is cut off and removes the group.
-func (f *fleet) stop(g *group, s plan.Step) {
+// stopGroup stops a replica for a while. In some forms its host restarts meanwhile, or is cut off and removes the group.
+func (s *step) stopGroup() {
+	f, g := s.world.fleet, s.group()
 	defer f.claim(g)()
 	if f.read(g).restored != nil { // its name now belongs to another group
 		return
 	}
 	n, heal := f.pick(f.read(g).hosts), func() {}
 	f.pause(g, n, func() {
-		switch s.Variant % 4 {
-		case 1, 2:
+		switch {
+		case s.is("across-restart"):
 			n.down(ending(f.IntN(3)))()
-		case 3:
+		case s.is("then-removed"):
 			heal = f.impair(n.slot)
 			f.remove(g, n)
 		}
@@ -424,9 +429,10 @@ func (f *fleet) awaitAttention(n *node, g *group, kinds ...string) {
 // delayBound is how long a group may take to serve while another one is stalled and no fault is in effect.
 const delayBound = time.Second
 
-// stall floods a group whose state machines are stuck or fail. Half of the variants wait for calm, and time the others.
-func (f *fleet) stall(g *group, s plan.Step) {
-	timed, halts := s.Variant%2 == 0, s.Variant%3 == 0
+// stallGroup floods a group whose state machines are stuck or fail. In calm, it times the others.
+func (s *step) stallGroup() {
+	f, g := s.world.fleet, s.group()
+	timed, halts := s.is("in-calm"), s.is("failing")
 	if timed {
 		defer f.claim(nil)()
 		f.awaitLastFault()
@@ -466,7 +472,8 @@ func (f *fleet) stall(g *group, s plan.Step) {
 }
 
 // lose takes a host's journal or its whole disk. The other replicas of its groups have what it has acknowledged.
-func (f *fleet) lose(n *node, s plan.Step) {
+func (s *step) lose() {
+	f, n := s.world.fleet, s.node
 	var again bool
 	if f.locked(func() { again, f.lost = f.lost, true }); again || f.Plan.Replicas < 3 {
 		return
@@ -485,7 +492,7 @@ func (f *fleet) lose(n *node, s plan.Step) {
 				g.replicas[n.slot].gone = g.replicas[n.slot].ran
 			}
 		})
-	case s.Variant%2 == 0:
+	case s.is("deleted"):
 		delete(logs, hardware.JournalPath)
 	default:
 		names, _ := journal.Names()
@@ -501,7 +508,7 @@ func (f *fleet) lose(n *node, s plan.Step) {
 	for _, g := range f.live() {
 		if s.Kind == plan.LoseDisk && slices.Contains(f.read(g).hosts, n) {
 			f.insist(fmt.Sprintf("rebuilding %v", g), without(f.read(g).hosts, n), func(ctx context.Context, h *host) error {
-				if s.Variant%2 == 0 {
+				if s.is("by-drain") {
 					_ = h.Drain(ctx, n.address(), n.address()) // Move then finds nothing to do, unless a fault has hidden the group
 				}
 				return f.judge(h, g, h.Move(ctx, g.name, n.address(), n.address()))

@@ -24,7 +24,8 @@ type Guarded interface {
 type Write struct{ Method, Path, Body, Redis string }
 
 // rotate replaces the CA, all certificates and the token, by the steps of docs/operating.md.
-func (c *Cluster) rotate(s plan.Step) {
+func (s *step) rotate() {
+	c := s.cluster
 	w, all := c.world, c.world.credentials
 	if all == nil {
 		return
@@ -53,7 +54,7 @@ func (c *Cluster) rotate(s plan.Step) {
 	c.intrude(token(old))
 	c.intrude(adminToken(old))
 	c.administerAsClient()
-	if n := c.target(s.Target); s.Variant%2 == 0 && len(c.members()) > 1 { // open connections are not authenticated again
+	if n := c.target(s.Target); s.is("then-old-certificate") && len(c.members()) > 1 { // open connections are not authenticated again
 		c.startImpostor(n, rotatedOut, s.For/2)
 	}
 }
@@ -77,8 +78,9 @@ func (c *Cluster) acceptsOnly(tokens ...string) func(context.Context) error {
 	}
 }
 
-// useBadCredentials lets clients and a member try to get in without valid credentials.
-func (c *Cluster) useBadCredentials(n *node, s plan.Step) {
+// badCredentials lets clients and a member try to get in without valid credentials.
+func (s *step) badCredentials() {
+	c, n := s.cluster, s.node
 	all := c.world.credentials
 	if all == nil {
 		return
@@ -87,9 +89,13 @@ func (c *Cluster) useBadCredentials(n *node, s plan.Step) {
 	valid := token(generation)
 	c.intrude("")
 	c.administerAsClient()
-	c.intrude([...]string{token(generation - 1), valid[:len(valid)-1], valid + "0"}[s.Variant%3])
-	if flaws := [...]flaw{rotatedOut, expired, otherHost, noCertificate, noTLS}; len(c.members()) > 1 {
-		c.startImpostor(n, flaws[s.Variant%len(flaws)], s.For)
+	c.intrude(byForm(s, map[string]string{
+		"old-token": token(generation - 1), "short-token": valid[:len(valid)-1], "long-token": valid + "0",
+	}))
+	if len(c.members()) > 1 {
+		flaws := map[string]flaw{"withdrawn-ca": rotatedOut, "expired": expired, "other-host": otherHost,
+			"no-certificate": noCertificate, "no-tls": noTLS}
+		c.startImpostor(n, byForm(s, flaws), s.For)
 	}
 }
 

@@ -15,11 +15,13 @@ import (
 )
 
 const (
-	// availabilityBound is how long a healthy majority may fail to serve, and recoveryBound how long anything else may
-	// take once no fault is in effect.
-	availabilityBound = 8 * time.Second
-	recoveryBound     = 20 * time.Second
-	attemptTimeout    = 2 * time.Second
+	// reconnectTime is the timeout of a handshake, which exceeds the silence after which a connection is given up.
+	reconnectTime = 5 * time.Second
+	// failoverTimeouts is the number of election timeouts in which an unfit leader steps down and another is elected.
+	failoverTimeouts = 12
+	// recoveryBound is how long anything else may take once no fault is in effect.
+	recoveryBound  = 20 * time.Second
+	attemptTimeout = 2 * time.Second
 )
 
 // health records which machines are affected by a fault or a procedure.
@@ -68,15 +70,16 @@ func (w *World) disturb(slots ...int) (restore func()) {
 }
 
 // healthySince returns the members that nothing has affected since a time, if they are a majority.
-func (w *World) healthySince(t time.Duration) (healthy []*node) {
+func (w *World) healthySince(set replicaSet, t time.Duration) (healthy []*node) {
+	members := set.members()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, n := range w.cluster.nodes {
+	for _, n := range members {
 		if w.health.impaired[n.slot] == 0 && w.health.since[n.slot] < t {
 			healthy = append(healthy, n)
 		}
 	}
-	if len(healthy) <= len(w.cluster.nodes)/2 {
+	if len(healthy) <= len(members)/2 {
 		return nil
 	}
 	return healthy
@@ -86,29 +89,47 @@ func (w *World) healthySince(t time.Duration) (healthy []*node) {
 func (w *World) monitorAvailability(ctx context.Context) {
 	for Sleep(ctx, 500*time.Millisecond) {
 		began := w.Now()
-		healthy := w.healthySince(began)
+		set := anyOf(w, w.deployment.sets())
+		healthy := w.healthySince(set, began)
 		if healthy == nil || w.ReadOnly() {
 			continue
 		}
-		n := healthy[w.IntN(len(healthy))]
-		for err := w.probe(n); err != nil && slices.Contains(w.healthySince(began), n) &&
-			Sleep(w.Context(), restartDelay); err = w.probe(n) {
-			if w.Now()-began > availabilityBound {
-				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
-					"and its majority %v: %v", n, began.Seconds(), w.healthySince(began), err))
+
+		n := anyOf(w, healthy)
+		for w.Context().Err() == nil {
+			err := w.probeIn(set, n)
+			if err == nil || !slices.Contains(w.healthySince(set, began), n) {
+				break
 			}
+			if w.Now()-began > w.availabilityBound() {
+				w.Fail(plan.Availability, fmt.Sprintf("%v has served no request since %.3f s, although no fault affects it "+
+					"and its majority %v: %v", n, began.Seconds(), w.healthySince(set, began), err))
+			}
+			Sleep(w.Context(), restartDelay)
 		}
 	}
 }
 
-func (w *World) probe(n *node) error {
-	p := n.serving()
-	if p == nil {
+// availabilityBound returns how long a healthy majority may fail to serve: the time to replace a dead connection, and to
+// replace a leader.
+func (w *World) availabilityBound() time.Duration {
+	var timeout time.Duration
+	for _, r := range w.replicas() {
+		timeout = max(timeout, r.electionTimeout())
+	}
+	return reconnectTime + failoverTimeouts*timeout
+}
+
+func (w *World) probe(n *node) error { return w.probeIn(n.cluster, n) }
+
+func (w *World) probeIn(set replicaSet, n *node) error {
+	r := set.replicaAt(n)
+	if r == nil {
 		return fmt.Errorf("%v is down", n)
 	}
-	ctx, cancel := context.WithTimeout(w.Context(), availabilityBound) // a request that hangs is a failure too
+	ctx, cancel := context.WithTimeout(w.Context(), w.availabilityBound()) // a request that hangs is a failure too
 	defer cancel()
-	return w.workload.Probe(ctx, p)
+	return set.probe(ctx, r)
 }
 
 // A delayedError reports a condition that one of the product's timers may keep up for delay after the last fault.
@@ -178,8 +199,7 @@ func (c *Cluster) converged(ctx context.Context) error {
 	return nil
 }
 
-// awaitRecovery checks the end state of a run.
-func (w *World) awaitRecovery() {
+func (w standalone) awaitRecovery() {
 	c := w.current()
 	ok := w.await("convergence", c.converged)
 	for _, n := range c.members() {
@@ -191,7 +211,15 @@ func (w *World) awaitRecovery() {
 		c.knock()
 	}
 	w.Network.ExpireHalfOpen()
-	_ = ok && w.await("the comparison of states", c.compareStates) && w.await("becoming idle", c.idleEverywhere)
+	w.awaitIdle()
+}
+
+// awaitIdle waits until all replicas of each set have the same state, and nothing left to do.
+func (w *World) awaitIdle() {
+	for _, set := range w.deployment.sets() {
+		w.await("the comparison of states", func(ctx context.Context) error { return w.compareStates(ctx, set) })
+	}
+	w.await("becoming idle", w.idleEverywhere)
 }
 
 // monitorStates compares the members' states during the run, because later writes can hide a difference.
@@ -199,70 +227,70 @@ func (w *World) monitorStates(ctx context.Context) {
 	const interval = 300 * time.Millisecond
 	for Sleep(ctx, interval) {
 		attempt, cancel := context.WithTimeout(ctx, interval)
-		_ = w.current().compareStates(attempt) // members are often at different indexes
+		_ = w.compareStates(attempt, anyOf(w, w.deployment.sets())) // members are often at different indexes
 		cancel()
 	}
 }
 
 // compareStates reports a violation if members differ at the same index. It returns an error while their indexes do.
-func (c *Cluster) compareStates(ctx context.Context) error {
+func (w *World) compareStates(ctx context.Context, set replicaSet) error {
 	var digests []uint64
 	var index core.Index
 	byBuild := map[bool]uint64{}
 	agree := true
-	for i, p := range c.Processes() {
+	for i, r := range replicasOf(set) {
 		digest := make(chan uint64, 1)
-		before, err := p.Server.Status(ctx)
-		err = errors.Join(err, p.Server.State(ctx, func(m replica.StateMachine) {
-			if !p.wrong.Load() && stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
+		before, err := r.Server.Status(ctx)
+		err = errors.Join(err, r.Server.State(ctx, func(m replica.StateMachine) {
+			if !r.wrong.Load() && stateIndex(m) <= uint64(before.Applied) { // after a power loss, a state can be ahead of the log
 				digest <- m.Digest()
 			}
 		}))
-		after, err2 := p.Server.Status(ctx)
+		after, err2 := r.Server.Status(ctx)
 		if err := errors.Join(err, err2); err != nil {
 			return err
 		}
 		if len(digest) == 0 || before.Applied != after.Last.Index || i > 0 && index != before.Applied {
-			return fmt.Errorf("%v has applied %d of %d entries, and another member %d", p, before.Applied, after.Last.Index, index)
+			return fmt.Errorf("%v has applied %d of %d entries, and another member %d", r, before.Applied, after.Last.Index, index)
 		}
 		index, digests = before.Applied, append(digests, <-digest)
 		// The default digest of a service tells nil from empty only in a build of version 1.
-		build := c.world.Plan.Service && p.Server.Version().Supported == 1
+		build := w.Plan.Service && r.Server.Version().Supported == 1
 		other, seen := byBuild[build]
 		agree, byBuild[build] = agree && (!seen || other == digests[i]), digests[i]
 	}
 	if !agree {
-		c.world.Fail(plan.Agreement, fmt.Sprintf("at index %d, the members %v have the digests %x", index, c.Processes(), digests))
+		w.Fail(plan.Agreement, fmt.Sprintf("at index %d, the members %v have the digests %x", index, replicasOf(set), digests))
 	}
 	return nil
 }
 
 // idleEverywhere returns nil if no member holds memory for requests, or reports anything amiss.
-func (c *Cluster) idleEverywhere(ctx context.Context) error {
+func (w *World) idleEverywhere(ctx context.Context) error {
 	Sleep(ctx, lookInterval) // otherwise the attempts keep step with the replicas' own periodic reads
-	for _, p := range c.Processes() {
-		st, err := p.Server.Status(ctx)
-		switch held := p.trail.Held(); {
+	for _, r := range w.replicas() {
+		st, err := r.Server.Status(ctx)
+		switch held := r.trail.Held(); {
 		case err != nil:
 			return err
-		case p.trail.Unanswered(answerBound) != nil:
-			return fmt.Errorf("at %v, %w", p, p.trail.Unanswered(answerBound))
+		case r.trail.Unanswered(answerBound) != nil:
+			return fmt.Errorf("at %v, %w", r, r.trail.Unanswered(answerBound))
 		case len(held) > 0:
-			return fmt.Errorf("%v still holds memory for %s", p, strings.Join(held, ", "))
+			return fmt.Errorf("%v still holds memory for %s", r, strings.Join(held, ", "))
 		case st.RefusingWrites > 0 || st.UnappliedBytes > 0 || st.ReadsWaiting > 0:
-			return fmt.Errorf("%v still reports a backlog: %+v", p, st)
-		case p.isMoving():
-			return fmt.Errorf("%v still reports that it is moving", p)
+			return fmt.Errorf("%v still reports a backlog: %+v", r, st)
+		case r.isMoving():
+			return fmt.Errorf("%v still reports that it is moving", r)
 		case st.Disk.Full:
-			return fmt.Errorf("%v still reports a full disk", p)
+			return fmt.Errorf("%v still reports a full disk", r)
 		case slices.ContainsFunc(st.Links, func(k server.LinkStatus) bool { return st.Configuration.Retired(k.Peer) }):
-			return fmt.Errorf("%v still reports a removed member: %+v", p, st.Links)
+			return fmt.Errorf("%v still reports a removed member: %+v", r, st.Links)
 		}
 	}
 	return nil
 }
 
-func (p *Process) isMoving() bool {
-	_, moving := p.Server.Address()
+func (r *Replica) isMoving() bool {
+	_, moving := r.Server.Address()
 	return moving
 }

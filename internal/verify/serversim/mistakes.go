@@ -17,7 +17,8 @@ import (
 )
 
 // wipe restarts a member on an empty disk with its old flags. It must do no harm, and is then replaced.
-func (c *Cluster) wipe(n *node, s plan.Step) {
+func (s *step) wipe() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(allSlots...)()
 	if len(c.members()) < 3 {
@@ -81,9 +82,10 @@ func (c *Cluster) startWithOldFlags(first *node) {
 	}
 }
 
-// abandonRemoval leaves an uncommitted removal in the log of an old leader. That replica returns when the quorum needs
+// abandonedRemoval leaves an uncommitted removal in the log of an old leader. That replica returns when the quorum needs
 // both it and the member that it believes removed.
-func (c *Cluster) abandonRemoval(s plan.Step) {
+func (s *step) abandonedRemoval() {
+	c := s.cluster
 	w := c.world
 	defer w.disturb(allSlots...)()
 	if w.awaitLastFault(); len(c.members()) < 3 || !w.await("convergence before a removal", c.converged) {
@@ -91,7 +93,7 @@ func (c *Cluster) abandonRemoval(s plan.Step) {
 	}
 	leader := c.target(plan.Leader)
 	others := slices.DeleteFunc(c.members(), func(n *node) bool { return n == leader })
-	victim := others[s.Variant%len(others)]
+	victim := anyOf(w, others)
 	heal := w.isolate(leader)
 	w.attempt(leader, func(ctx context.Context, p *Process) error {
 		return w.admin.Change(ctx, p, core.Operation{Kind: confchange.Remove, ID: victim.id})
@@ -106,8 +108,9 @@ func (c *Cluster) abandonRemoval(s plan.Step) {
 	w.await("a request with the old leader", func(context.Context) error { return w.probe(victim) })
 }
 
-// startWithWrongFlags starts a member once with flags that contradict its data directory.
-func (c *Cluster) startWithWrongFlags(n *node, s plan.Step) {
+// wrongFlags starts a member once with flags that contradict its data directory.
+func (s *step) wrongFlags() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(n.slot)()
 	if !w.await("convergence before a wrong start", c.converged) {
@@ -120,38 +123,39 @@ func (c *Cluster) startWithWrongFlags(n *node, s plan.Step) {
 		n.process = p
 	})
 	defer time.AfterFunc(time.Second, func() { p.kill(false) }).Stop()
-	what := [...]string{"tick", "ID", "cluster ID"}[s.Variant%3]
-	if w.Plan.Options.SnapshotDir && s.Variant%2 == 0 {
-		what = "snapshot directory"
-	}
+
 	err := p.run(func(config *server.Config) {
-		switch config.Founding = nil; what {
-		case "tick":
-			config.Tick = time.Millisecond
-		case "snapshot directory":
-			config.SnapshotDir = [...]string{"", config.SnapshotDir + "-other"}[s.Variant/2%2]
-		case "ID":
+		config.Founding = nil
+		switch {
+		case s.is("id"):
 			config.ID += 100
-		default:
+		case s.is("cluster"):
 			config.Cluster += 100
+		case s.is("tick"), config.SnapshotDir == "":
+			config.Tick = time.Millisecond
+		case s.is("no-snapshot-dir"):
+			config.SnapshotDir = ""
+		case s.is("other-snapshot-dir"):
+			config.SnapshotDir += "-other"
 		}
 	})
-	w.Logf("operator: a start with another %s: %v", what, err)
+	w.Logf("operator: a start with a wrong setting: %v", err)
 	if p.Server != nil && !errors.Is(err, server.ErrDirectory) {
-		w.Fail(plan.Refusals, fmt.Sprintf("%v has started on its data directory with another %s", n, what))
+		w.Fail(plan.Refusals, fmt.Sprintf("%v has started on its data directory despite %s", n, plan.Name(s.Step)))
 	}
 }
 
-// hostSecondCluster stops a member, and runs a second cluster at its addresses for a while. That cluster has the same ID in
-// some variants, as it has if an operator reuses the name.
-func (c *Cluster) hostSecondCluster(n *node, s plan.Step) {
+// secondCluster stops a member, and runs a second cluster at its addresses for a while. That cluster has the same ID in
+// one form, as it has if an operator reuses the name.
+func (s *step) secondCluster() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(n.slot)()
-	if len(c.members()) < 2 || w.Plan.Replicas < 2 && s.Variant%2 == 0 || !w.await("convergence before a second cluster", c.converged) {
+	if len(c.members()) < 2 || w.Plan.Replicas < 2 && s.is("same-id") || !w.await("convergence before a second cluster", c.converged) {
 		return
 	}
 	defer n.down(kill)()
-	other := w.newCluster(Unrelated, nil, c.id+core.ClusterID(1000*(s.Variant%2)))
+	other := w.newCluster(Unrelated, nil, c.id+byForm(s, map[string]core.ClusterID{"same-id": 0, "other-id": 1000}))
 	second := &node{cluster: other, id: n.id, slot: n.slot, disk: w.newDisk(), peerAddress: n.peerAddress, doomed: true}
 	second.founding = []core.Member{second.member()}
 	second.supervise()
@@ -159,9 +163,10 @@ func (c *Cluster) hostSecondCluster(n *node, s plan.Step) {
 	second.retire(kill)
 }
 
-// startWithWrongMembers restarts a member with founders that contradict its data directory. It must refuse them, or say
+// wrongMembers restarts a member with founders that contradict its data directory. It must refuse them, or say
 // that it does not follow them, and must work again with the right ones.
-func (c *Cluster) startWithWrongMembers(n *node, s plan.Step) {
+func (s *step) wrongMembers() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(n.slot)()
 	if !w.await("convergence before a wrong start", c.converged) || !w.await("a durable membership", n.membershipIsDurable) {
@@ -172,7 +177,7 @@ func (c *Cluster) startWithWrongMembers(n *node, s plan.Step) {
 		flags = append(flags, m.member())
 	}
 	wrong := w.newPeerAddress()
-	if at := slices.IndexFunc(flags, func(m core.Member) bool { return m.ID != n.id }); at >= 0 && s.Variant%2 == 0 {
+	if at := slices.IndexFunc(flags, func(m core.Member) bool { return m.ID != n.id }); at >= 0 && s.is("address") {
 		flags[at].Address = wrong + " " + w.newPeerAddress()
 	} else {
 		flags = append(flags, core.Member{ID: 100, Address: wrong})
@@ -180,7 +185,7 @@ func (c *Cluster) startWithWrongMembers(n *node, s plan.Step) {
 	}
 	w.Logf("operator: %v gets the members %v", n, flags)
 	said := &mentions{text: []byte(wrong)}
-	start := n.down(ending(s.Variant % 3))
+	start := n.down(s.ending())
 	n.reconfigure(func(config *server.Config) {
 		config.Founding = flags
 		config.Logger = slog.New(slog.NewMultiHandler(config.Logger.Handler(), slog.NewTextHandler(said,

@@ -66,11 +66,7 @@ func (n *node) maybeInterrupt() (cancel func()) {
 	w, disk := n.cluster.world, n.currentDisk()
 	switch w.IntN(5) {
 	case 0:
-		disk.Trap(1+w.IntN(8), func() {
-			w.Logf("%v loses power while it changes a directory", n)
-			n.latest().kill(true)
-		})
-		return func() { disk.Trap(0, nil) }
+		return n.losePowerSoon()
 	case 1:
 		disk.FailAfter(1 + w.IntN(30))
 		return func() { disk.FailAfter(0) }
@@ -92,7 +88,8 @@ func (n *node) mustRefuse(what string, command func(*Process) error) {
 }
 
 // commandAtStopped stops a member, runs an offline command there, and starts it again.
-func (c *Cluster) commandAtStopped(n *node, s plan.Step) {
+func (s *step) commandAtStopped() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(n.slot)()
 	if !w.await("convergence before an offline command", c.converged) {
@@ -104,18 +101,18 @@ func (c *Cluster) commandAtStopped(n *node, s plan.Step) {
 	start := n.down(ending(w.IntN(3)))
 	// A state machine's own files may be removed once a command has said that the log does not need them.
 	var spare bool
-	switch s.Variant % 6 {
-	case 0:
+	switch {
+	case s.is("mistaken"):
 		n.mustRefuse("a recovery without itself", rescueWith(n.id+1))
 		n.mustRefuse("a recovery with a stranger", rescueWith(n.id, n.id+100))
 		n.mustRefuse("an import", func(p *Process) error { return importInto(p.Dir(), n) })
-	case 1, 2:
+	case s.is("refetch"):
 		if len(c.members()) != 2 { // the other of two voters could not be elected alone
 			spare = n.command("a refetch", func(p *Process) error { return server.Refetch(p.Dir()) })
 		}
-	case 3, 4:
+	case s.is("detach"):
 		spare = n.command("a detach", detach)
-	default:
+	case s.is("needs-state"):
 		spare = !n.needsState()
 	}
 	if spare {
@@ -169,8 +166,9 @@ func (n *node) isDurable(ctx context.Context) error {
 
 // commandsAtRunning runs every offline command, and a second start, on the data directory of a running replica. Each
 // must be refused before it writes anything.
-func (n *node) commandsAtRunning() {
-	w, running := n.cluster.world, n.serving()
+func (s *step) commandsAtRunning() {
+	w, n := s.world, s.node
+	running := s.replica()
 	if running == nil {
 		return
 	}
@@ -206,15 +204,19 @@ func (n *node) commandsAtRunning() {
 			w.starts++
 			dir = filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
 		})
-		intruder := running.disk.Intrude(dir)
+		intruder := running.process.disk.Intrude(dir)
 		if intruder == nil || !running.Alive() {
 			return
 		}
 		unmount, stop := system.Mount(dir, intruder), context.AfterFunc(w.Context(), func() { intruder.Kill(false) })
-		err := c.command(dir)
+		err := c.command(dir + strings.TrimPrefix(running.config.Dir, running.process.Dir()))
 		stop()
 		unmount()
-		if w.Logf("operator: %s at the running %v: %v", c.what, n, err); err == nil || intruder.Changed() {
+		w.Logf("operator: %s at the running %v: %v", c.what, running, err)
+		if running.hosted() && !running.Alive() { // its host may have deleted the directory
+			return
+		}
+		if err == nil || intruder.Changed() {
 			w.Fail(plan.Refusals, fmt.Sprintf("%s at the running %v has returned %v; it has written to the directory: %t",
 				c.what, n, err, intruder.Changed()))
 		}

@@ -31,7 +31,7 @@ func (p *Process) setOptions() {
 	}
 	if o.NoLeases {
 		c.LeaseDriftPPM = 0
-	} else if p.world.Plan.Seed%8 == 1 { // replicas find too much drift; in whole ticks, a lease is as short as before
+	} else if o.ExcessDrift { // replicas find too much drift; in whole ticks, a lease is as short as before
 		c.LeaseDriftPPM = ClockDriftPPM / 2
 	}
 	if o.Record {
@@ -102,24 +102,21 @@ func (p *Process) keepsSnapshotsApart(ctx context.Context) error {
 }
 
 // tuneSnapshots changes a running replica's snapshot settings for a while. A snapshot must follow without any request.
-func (n *node) tuneSnapshots() {
-	w, p := n.cluster.world, n.serving()
-	if p == nil {
-		return
-	}
-	usual := p.Server.Tuning()
+func (r *Replica) tuneSnapshots() {
+	w := r.world
+	usual := r.Server.Tuning()
 	eager := usual
 	eager.SnapshotInterval, eager.SnapshotBytes = 300*time.Millisecond, 16<<10
-	if err := p.Server.Tune(eager); err != nil {
-		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", p, eager, err))
+	if err := r.Server.Tune(eager); err != nil {
+		w.Fail(plan.Refusals, fmt.Sprintf("%v has refused %+v: %v", r, eager, err))
 	}
-	defer p.Server.Tune(usual) // it has been in effect, so it is valid
+	defer r.Server.Tune(usual) // it has been in effect, so it is valid
 	var applied core.Index
-	w.await(fmt.Sprint("a snapshot after a reload at ", p), func(ctx context.Context) error {
-		if !p.Alive() {
+	w.await(fmt.Sprint("a snapshot after a reload at ", r), func(ctx context.Context) error {
+		if !r.Alive() || r.Server.Err() != nil {
 			return nil
 		}
-		st, err := p.Server.Status(ctx)
+		st, err := r.Server.Status(ctx)
 		if applied = cmp.Or(applied, st.Applied); err == nil && st.Snapshot.Index+1 < applied {
 			err = fmt.Errorf("it had applied entry %d, and its snapshot ends at entry %d", applied, st.Snapshot.Index)
 		}

@@ -19,12 +19,13 @@ const (
 	replacementBound = 5 * time.Second
 )
 
-// overload stops all disks or all processes, several times. In most variants it first waits until nothing else disturbs
+// overload stops all disks or all processes, several times. In most forms it first waits until nothing else disturbs
 // the cluster, and then checks that the leader is kept, and that it is replaced once only its own disk stalls.
-func (c *Cluster) overload(s plan.Step) {
+func (s *step) overload() {
+	c := s.cluster
 	w := c.world
-	if s.Variant%4 == 3 {
-		c.stopAll(s)
+	if s.is("amid-faults") {
+		s.stopAll()
 		return
 	}
 	w.awaitLastFault()
@@ -45,11 +46,11 @@ func (c *Cluster) overload(s plan.Step) {
 			writers.Go(p.writeOnce)
 		}
 	})
-	c.stopAll(s)
+	s.stopAll()
 	if _, now := c.agreedLeader(); now != term && w.Context().Err() == nil {
 		w.Fail(plan.StableLeadership, fmt.Sprintf("%v has lost term %d, although all members were equally slow", leader, term))
 	}
-	if s.Variant%4 != 0 || len(c.members()) < 3 {
+	if !s.is("then-leader-alone") || len(c.members()) < 3 {
 		return
 	}
 	defer w.impair(leader.slot)()
@@ -61,14 +62,15 @@ func (c *Cluster) overload(s plan.Step) {
 	}
 }
 
-// stopAll stalls the disks of all members or, in variants from 6 on, freezes their processes. They resume one by one.
-func (c *Cluster) stopAll(s plan.Step) {
+// stopAll stalls the disks of all members, or freezes their processes. They resume one by one.
+func (s *step) stopAll() {
+	c := s.cluster
 	w := c.world
 	defer w.impairAll()()
 	for range 2 {
 		var all []func()
 		for _, n := range c.members() {
-			if p := n.latest(); s.Variant >= 6 && p != nil && Exact {
+			if p := n.latest(); s.is("processes") && p != nil && Exact {
 				all = append(all, p.execution.freeze())
 			} else {
 				all = append(all, n.currentDisk().Begin(hardware.Stalled))

@@ -12,88 +12,42 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/streams"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// perform carries out a procedure, retrying as an operator would. serving ends the clients of any new cluster.
-func (w *World) perform(serving context.Context, s plan.Step) {
-	c := w.current()
-	n := c.target(s.Target)
-	w.Logf("operator: %s (variant %d) at %v", s.Kind, s.Variant, n)
-	switch s.Kind {
-	case plan.Restart:
-		defer w.disturb(n.slot)()
-		if s.Variant%4 == 3 {
-			c.resign(n, s)
-		}
-		defer n.down(shutDown)()
-		Sleep(w.Context(), s.For/4)
-	case plan.Transfer:
-		if s.Variant%4 == 3 {
-			c.transferToAnyone(n)
-		} else {
-			c.transfer(n, c.target(s.Variant))
-		}
-	case plan.Overload:
-		c.overload(s)
-	case plan.Demote:
-		c.demote(n, s)
-	case plan.InvalidRequests:
-		c.sendInvalid(n)
-	case plan.FillQuota:
-		c.fillQuota(s)
-	case plan.Upgrade:
-		c.upgrade(s)
-	case plan.Snapshot:
-		if w.attempt(n, takeSnapshot); s.Variant%2 == 1 { // a repair of a healthy replica must do no harm
-			w.attempt(c.target(s.Variant/2), func(ctx context.Context, p *Process) error { return p.Server.Repair(ctx) })
-		}
-	case plan.Backups:
-		c.backUp(n, s)
-	case plan.SlowSnapshot:
-		n.delaySnapshot(s)
-	case plan.Reload:
-		w.attempt(n, func(ctx context.Context, p *Process) error {
-			return p.configure(ctx, func(settings *core.Settings) {
-				settings.Limits, settings.HeartbeatTicks = limits(s.Variant%2 == 0), 3+uint32(s.Variant%4)
-			})
-		})
-		if s.Variant%3 != 0 {
-			n.tuneSnapshots()
-		}
-	case plan.Join:
-		c.join(1+s.Variant%2, s.Variant%4 < 2)
-	case plan.Remove:
-		c.remove(n, s.Variant%2 == 0)
-	case plan.IdleLearner:
-		if c.addIdleLearner(); s.Variant%2 == 0 {
-			c.join(1, true)
-		}
-	case plan.CatchUp:
-		c.catchUp(n, s)
-	case plan.AbandonedRemoval:
-		c.abandonRemoval(s)
-	case plan.Move:
-		c.move(n, s)
-	case plan.Wipe:
-		c.wipe(n, s)
-	case plan.WrongFlags:
-		c.startWithWrongFlags(n, s)
-	case plan.SecondCluster:
-		c.hostSecondCluster(n, s)
-	case plan.Rotate:
-		c.rotate(s)
-	case plan.BadCredentials:
-		c.useBadCredentials(n, s)
-	case plan.Restore:
-		c.restore(serving, n, s)
-	case plan.Recover:
-		c.recover(serving, n, s)
-	default:
-		c.performOnState(serving, n, s)
+func (s *step) restart() {
+	defer s.world.disturb(s.node.slot)()
+	if r := s.replica(); r != nil && s.is("resign-first") {
+		r.resign(s.For / 4)
+	}
+	defer s.node.down(shutDown)()
+	Sleep(s.world.Context(), s.For/4)
+}
+
+func (s *step) snapshot() {
+	s.replica().attempt((*Replica).takeSnapshot)
+	if s.is("then-repair") { // a repair of a healthy replica must do no harm
+		s.set.replicaAt(anyOf(s.world, s.set.members())).attempt((*Replica).repair)
 	}
 }
+
+func (s *step) reload() {
+	s.replica().attempt(func(r *Replica, ctx context.Context) error {
+		return r.configure(ctx, func(settings *core.Settings) {
+			settings.Limits = limits(s.is("tight"))
+			settings.HeartbeatTicks = 3 + uint32(s.world.IntN(4))
+		})
+	})
+	if r := s.replica(); r != nil && s.is("snapshots-too") {
+		r.tuneSnapshots()
+	}
+}
+
+func (s *step) join() {
+	s.cluster.join(byForm(s, map[string]int{"one": 1, "two": 2}), s.is("started-first"))
+}
+
+func (s *step) remove() { s.cluster.remove(s.node, s.is("stopped")) }
 
 // anyAdmin returns the service's administrative API, or sometimes the server's own.
 func (w *World) anyAdmin() Administrator {
@@ -103,26 +57,44 @@ func (w *World) anyAdmin() Administrator {
 	return w.admin
 }
 
-// attempt tries a request once, and records its outcome.
+// attempt is like Replica.attempt, for the process of a node.
 func (w *World) attempt(n *node, request func(context.Context, *Process) error) {
-	if p := n.serving(); p != nil {
-		p.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) { w.Logf("operator: result %v", request(ctx, p)) })
-	}
+	n.cluster.replicaAt(n).attempt(func(r *Replica, ctx context.Context) error { return request(ctx, r.process) })
 }
 
 // transfer asks a member to transfer leadership. In a cluster that nothing else disturbs, that must succeed eventually.
-func (c *Cluster) transfer(at, to *node) {
-	w := c.world
-	request := func(ctx context.Context, p *Process) error { return w.anyAdmin().Transfer(ctx, p, to.id) }
-	if w.attempt(at, request); w.IntN(2) == 0 {
+func (s *step) transfer() {
+	if s.is("to-anyone") {
+		s.replica().attempt((*Replica).transferToAnyone)
 		return
 	}
+
+	w := s.world
+	to := anyOf(w, s.set.members())
+	id := to.id
+	if r := s.set.replicaAt(to); r != nil {
+		id = r.config.ID
+	}
+	s.replica().attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, id) })
+	if w.fleet != nil || w.IntN(2) == 0 { // a host may move the leader back at once
+		return
+	}
+
 	w.await(fmt.Sprint("a transfer to ", to), func(ctx context.Context) error {
-		if p := at.serving(); p != nil && c.target(plan.Leader) != to {
-			return cmp.Or(request(ctx, p), errors.New("another member leads"))
+		if r := s.replica(); r != nil && w.target(s.set, plan.Leader) != to {
+			return cmp.Or(r.transferTo(ctx, id), errors.New("another member leads"))
 		}
 		return nil
 	})
+}
+
+// transferTo requests a transfer through any API that the replica has.
+func (r *Replica) transferTo(ctx context.Context, id core.ReplicaID) error {
+	if !r.hosted() {
+		return r.world.anyAdmin().Transfer(ctx, r.process, id)
+	}
+	_, err := r.Server.SubmitTransfer(ctx, id)
+	return err
 }
 
 // atAnyMember retries a request at random members until it succeeds.
@@ -253,43 +225,53 @@ func (c *Cluster) expel(n *node) {
 	n.retire(kill)
 }
 
-// addIdleLearner adds a voter that never starts. It must stay a learner, and block no other change.
-func (c *Cluster) addIdleLearner() {
+// idleLearner adds a voter that never starts. It must stay a learner, and block no other change.
+func (s *step) idleLearner() {
+	c := s.cluster
 	w := c.world
 	n := c.newNode(0)
 	if c.change(confchange.AddVoter, core.Member{ID: n.id, Address: n.peerAddress + " " + w.newPeerAddress()}) {
 		w.locked(func() { c.idle = append(c.idle, n.id) })
 	}
+	if s.is("then-join") {
+		c.join(1, true)
+	}
 }
 
-// catchUp keeps a member away until the others have compacted their logs, and injects a fault as it returns.
-func (c *Cluster) catchUp(n *node, s plan.Step) {
-	w := c.world
+// catchUp keeps a machine away until the others have compacted their logs, and injects a fault as it returns.
+func (s *step) catchUp() {
+	w, n := s.world, s.node
 	defer w.disturb(n.slot)()
-	var back engine.Undo
-	if s.Variant%2 == 0 {
-		back.Add(n.down(kill))
+	var back func()
+	if s.is("down") {
+		back = n.down(kill)
 	} else { // its clients stay
-		back.Add(w.isolate(n))
-		w.Network.BlackHole(streams.Site(n.slot))
+		back = w.isolate(n)
+		w.Network.BlackHole(s.site())
 	}
+
 	Sleep(w.Context(), 1500*time.Millisecond)
-	for _, other := range c.members() {
-		if other != n {
-			w.attempt(other, takeSnapshot)
+	for _, r := range w.replicas() {
+		if r.process.node != n {
+			r.attempt((*Replica).takeSnapshot)
 		}
 	}
-	if back.Run(); s.Variant%2 == 0 {
+
+	back()
+	if s.is("down") {
 		Sleep(w.Context(), restartDelay+6*w.Plan.SyncTime) // it opens its log
 	}
-	kinds := [...]plan.Kind{plan.DiskFull, plan.SlowApply, plan.PowerLoss, plan.Throttle, plan.DiskFull, plan.Reset, plan.Descriptors}
-	w.inject(plan.Step{Kind: kinds[w.IntN(len(kinds))], For: min(s.For, 2*time.Second) + time.Second, Variant: w.IntN(12)}, n)
+	s.then(w.Plan.DrawSudden(w.NewRandom()).Kind, n, min(s.For, 2*time.Second)+time.Second)
 }
 
-func takeSnapshot(ctx context.Context, p *Process) error {
-	_, err := p.Server.Snapshot(ctx)
+func takeSnapshot(ctx context.Context, p *Process) error { return p.takeSnapshot(ctx) }
+
+func (r *Replica) takeSnapshot(ctx context.Context) error {
+	_, err := r.Server.Snapshot(ctx)
 	return err
 }
+
+func (r *Replica) repair(ctx context.Context) error { return r.Server.Repair(ctx) }
 
 // membershipIsDurable returns nil if the node will know its peers' addresses after a crash.
 func (n *node) membershipIsDurable(ctx context.Context) error {
@@ -305,13 +287,15 @@ func (n *node) membershipIsDurable(ctx context.Context) error {
 }
 
 // move restarts one member, or all at once, at new peer addresses.
-func (c *Cluster) move(n *node, s plan.Step) {
+func (s *step) move() {
+	c, n := s.cluster, s.node
 	w := c.world
 	defer w.disturb(allSlots...)()
 	if !w.await("convergence before a move", c.converged) {
 		return
 	}
-	moving, all, locate := []*node{n}, s.Variant%2 == 0, s.Variant%4 == 2
+	moving := []*node{n}
+	all, locate := !s.is("one"), s.is("all-located")
 	if all {
 		moving = c.members()
 	}
@@ -323,7 +307,7 @@ func (c *Cluster) move(n *node, s plan.Step) {
 	var start engine.Undo
 	var flags []core.Member
 	for _, n := range moving {
-		start.Add(n.down(ending(s.Variant % 3)))
+		start.Add(n.down(s.ending()))
 		w.Network.Abandon(n.peerAddress)
 		address := w.newPeerAddress()
 		w.locked(func() { n.peerAddress = address })

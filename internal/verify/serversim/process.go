@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
-	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
@@ -83,10 +82,8 @@ func (n *node) supervise() {
 					n.process = p
 				}
 			})
-			if p != nil && w.fleet != nil {
-				p.judgeExit(w.fleet.runHost(p))
-			} else if p != nil {
-				p.judgeExit(p.run(func(*server.Config) {}))
+			if p != nil {
+				p.judgeExit(w.deployment.runProcess(p))
 			}
 		}
 	})
@@ -132,8 +129,10 @@ func (n *node) retire(how ending) {
 	n.cluster.world.locked(func() { n.retired = true })
 }
 
-// Process is one start of a replica.
+// Process is one start of a machine's program.
 type Process struct {
+	// Replica is the process's only replica. In a host, it has no Server.
+	Replica
 	// OnExit, if a Workload sets it in Launch, is called once the replica is closed or has failed to start.
 	OnExit func()
 
@@ -141,19 +140,15 @@ type Process struct {
 	Slot    int
 	Host    *streams.Host
 	Logger  *slog.Logger
-	// Server and Secrets are set before the Workload's serve function is called.
-	Server  *server.Server
+	// Secrets is set before the Workload's serve function is called.
 	Secrets *secrets.Store
 
-	world            *World
 	node             *node
-	config           server.Config
 	peerAddress      string
 	disk             *hardware.Disk
 	system           *hardware.Process
 	stateDir         string
 	releaseState     func()
-	wrong            atomic.Bool // see NoteState
 	abrupt           atomic.Bool // see interrupt
 	syncFails        atomic.Bool // see SyncError
 	startedMarked    bool        // as diverged
@@ -162,7 +157,6 @@ type Process struct {
 	refusal          error
 	launchErr        error
 	execution        execution
-	trail            *audit.Trail
 	spared           atomic.Bool // entries have replaced a snapshot that lacked space
 	started          atomic.Bool
 	host             atomic.Pointer[host] // set instead of started, in a plan with Groups
@@ -170,19 +164,19 @@ type Process struct {
 	die, terminate   context.CancelFunc
 }
 
-func (p *Process) String() string { return p.node.String() }
-
 // boot prepares a process. The caller holds the world's lock. Each process sees its data directory at another path, so
 // that goroutines of a killed one cannot reach the disk through its successor.
 func (n *node) boot() *Process {
 	w := n.cluster.world
 	w.starts++
 	dir := filepath.FromSlash(fmt.Sprintf("%s/%d", w.root, w.starts))
-	p := &Process{Cluster: n.cluster, Slot: n.slot, world: w, node: n, peerAddress: n.peerAddress, disk: n.disk,
+	p := &Process{Cluster: n.cluster, Slot: n.slot, node: n, peerAddress: n.peerAddress, disk: n.disk,
 		Host: w.Network.NewHost(streams.Site(n.slot), n.cluster.Name), system: n.disk.Start(dir)}
 	p.dead, p.die = context.WithCancel(context.Background())
 	p.terminated, p.terminate = context.WithCancel(w.Context())
-	p.Logger, p.Host.Sockets = p.logger(), w.Plan.Seed%4 != 0
+	p.Replica = Replica{world: w, process: p, set: n.cluster, name: n.String(), history: n.cluster.Name, open: p.dead}
+	p.Logger = p.logger()
+	p.Host.Sockets = !w.Plan.NoSockets
 	p.config = server.Config{ID: n.id, Cluster: n.cluster.id, Dir: dir, Founding: n.founding, Logger: p.Logger,
 		Address: n.peerAddress + " " + ClientAddress(n.slot), Dial: p.DialTLS, LeaseDriftPPM: ClockDriftPPM,
 		SnapshotBytes: w.Plan.SnapshotBytes, LogMemoryBytes: logMemoryBytes, Limits: limits(w.Plan.Tight),
@@ -216,9 +210,6 @@ func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 	return conn, nil
 }
 
-// Alive reports whether the process has neither exited nor been killed. Whatever it does afterwards does not count.
-func (p *Process) Alive() bool { return p.dead.Err() == nil }
-
 func (p *Process) kill(powerLoss bool) {
 	p.execution.kill()
 	p.Host.Kill(powerLoss) // first, because what a dead process does is not recorded
@@ -244,7 +235,8 @@ const drainTime = time.Second
 func (p *Process) run(change func(*server.Config)) (err error) {
 	w, c := p.world, &p.config
 	defer p.enter()()
-	defer p.audit()()
+	p.announceLogEvents()
+	defer p.audit(c)()
 	defer system.Mount(c.Dir, p.system)()
 	defer p.terminate()
 	defer p.kill(false)
@@ -268,10 +260,7 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 		return p.unlessKilled(err)
 	}
 	w.locked(func() { p.node.successes++ })
-	events := p.Server.Events(p.dead)
-	w.Go(func() { p.watchAlarms(events) })
-	reported := p.Server.Events(p.dead)
-	w.Go(func() { p.checkReports(reported) })
+	p.monitor()
 	stop := serve()
 	p.started.Store(true)
 	select {
@@ -292,12 +281,12 @@ func (p *Process) run(change func(*server.Config)) (err error) {
 }
 
 // watchAlarms reports a violation if the replica finds that states differ, unless a step has corrupted one.
-func (p *Process) watchAlarms(events <-chan server.Event) {
+func (r *Replica) watchAlarms(events <-chan server.Event) {
 	for e := range events {
 		alarm := e.Kind == server.EventDiverged || e.Kind == server.EventDisputed || e.Kind == server.EventDamaged
-		if alarm && !p.expectsAlarm(&e) {
-			p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
-				p, e.Replica, e.Kind, e.Index))
+		if alarm && !r.process.expectsAlarm(&e) {
+			r.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that the state of replica %d is %s at entry %d",
+				r, e.Replica, e.Kind, e.Index))
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (p *Process) serves(ctx context.Context) string {
 
 // duringQuarantine carries out what the operator does before the repair of n. A damaged state halts its replica when it
 // is read, so only a diverged one meets the procedures that need all members.
-func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step, damaged bool) {
+func (c *Cluster) duringQuarantine(n *node, s *step, damaged bool) {
 	w, healthy := c.world, c.others(n)[0]
 	if w.IntN(4) != 0 { // the error reaches the disk
 		w.attempt(n, takeSnapshot)
@@ -75,8 +75,8 @@ func (c *Cluster) duringQuarantine(serving context.Context, n *node, s plan.Step
 					c.remove(n, w.IntN(2) == 0)
 				}
 			},
-			func() { c.restore(serving, healthy, s) },
-			func() { c.recoverSeveral(serving, healthy, []*node{n}[:w.IntN(2)], false) },
+			func() { s.then(plan.Restore, healthy, s.For) },
+			func() { c.recoverSeveral(healthy, []*node{n}[:w.IntN(2)], false) },
 		)
 	}
 	episodes[w.IntN(len(episodes))]()

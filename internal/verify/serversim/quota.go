@@ -3,12 +3,11 @@ package serversim
 import (
 	"context"
 	"errors"
-
-	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
 // fillQuota fills the store to the brim, and keeps it full for a while. Deletes must work then, and writes afterwards.
-func (c *Cluster) fillQuota(s plan.Step) {
+func (s *step) fillQuota() {
+	c := s.cluster
 	w := c.world
 	store, ok := w.workload.(Limited)
 	if !ok || w.Plan.QuotaBytes == 0 {

@@ -2,7 +2,6 @@ package serversim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -11,9 +10,9 @@ import (
 	"github.com/seaworthy-raft/seaworthy/server"
 )
 
-// reports checks that a process's status, events and measures are consistent with each other.
+// reports checks that a replica's status, events and measures are consistent with each other.
 type reports struct {
-	*Process
+	*Replica
 	first, last server.Status
 	version     server.Version
 	events      []server.Event
@@ -27,18 +26,30 @@ type reports struct {
 	suspicion string
 }
 
-// checkReports runs until the process or its replica stops. events must be subscribed to until then.
-func (p *Process) checkReports(events <-chan server.Event) {
-	r := &reports{Process: p, connected: map[core.ReplicaID]bool{}}
-	var err error
-	if r.first, err = p.Server.Status(p.dead); err != nil {
+// checkReports runs until the replica stops. events must be subscribed to until then.
+func (r *Replica) checkReports(events <-chan server.Event) {
+	first, err := r.Server.Status(r.open)
+	if err != nil {
 		return
 	}
-	r.last, r.leader, r.term, r.snapshot, r.members = r.first, r.first.Leader, r.first.Term, r.first.Snapshot.Index, r.first.Configuration.Index
+	checker := &reports{
+		Replica:   r,
+		first:     first,
+		last:      first,
+		leader:    first.Leader,
+		term:      first.Term,
+		snapshot:  first.Snapshot.Index,
+		members:   first.Configuration.Index,
+		connected: map[core.ReplicaID]bool{},
+	}
+	checker.follow(events)
+}
+
+func (r *reports) follow(events <-chan server.Event) {
 	for _, k := range r.first.Links {
 		r.connected[k.Peer] = k.State == server.LinkConnected
 	}
-	p.noteLeader(r.term, r.leader)
+	r.noteLeader(r.term, r.leader)
 	ticker := time.NewTicker(400 * time.Millisecond)
 	defer ticker.Stop()
 	for {
@@ -49,8 +60,8 @@ func (p *Process) checkReports(events <-chan server.Event) {
 			}
 			r.note(e)
 		case <-ticker.C:
-			if wrong := r.look(events); wrong != "" && p.Alive() {
-				p.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v: %s\nits status: %+v", p, wrong, r.last))
+			if wrong := r.look(events); wrong != "" && r.Alive() {
+				r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v: %s\nits status: %+v", r, wrong, r.last))
 			}
 		}
 	}
@@ -74,7 +85,7 @@ func (r *reports) note(e server.Event) {
 // look gets the status, and returns what is wrong with it.
 func (r *reports) look(events <-chan server.Event) string {
 	before, version, known := r.last, r.version, len(r.events)
-	st, err := r.Server.Status(r.dead)
+	st, err := r.Server.Status(r.open)
 	if err != nil {
 		return ""
 	}
@@ -121,7 +132,7 @@ func (r *reports) contradiction(st *server.Status) string {
 		return fmt.Sprintf("its last event says that replica %d leads in term %d", r.leader, r.term)
 	case st.Snapshot.Index > r.snapshot || r.snapshot > st.Last.Index && st.Missing == (core.EntryID{}):
 		return fmt.Sprint("its last event says that its snapshot ends at entry ", r.snapshot)
-	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.Froze(): // a backlog arrives all at once
+	case st.Leader == 0 && st.Silence == 0 && st.Term > 0 && !r.process.Froze(): // a backlog arrives all at once
 		return "it knows no leader, but reports no silence"
 	case st.Configuration.Index != r.members:
 		return fmt.Sprint("its last event says that its membership is entry ", r.members)
@@ -144,26 +155,44 @@ func (r *reports) contradiction(st *server.Status) string {
 	return ""
 }
 
-// noteLeader records what a process knows of a term, and reports a violation if another one knows another leader.
-func (p *Process) noteLeader(term core.Term, leader core.ReplicaID) {
-	c, other := p.Cluster, leader
-	p.world.locked(func() {
-		if c.leaders == nil {
-			c.leaders = map[core.Term]core.ReplicaID{}
-		}
-		if c.leaders[term] == 0 {
-			c.leaders[term] = leader
-		} else if leader != 0 && !p.node.doomed {
-			other = c.leaders[term]
+// leadership is one term of a history.
+type leadership struct {
+	history string
+	term    core.Term
+}
+
+// noteLeader records what a replica knows of a term, and reports a violation if another one knows another leader.
+func (r *Replica) noteLeader(term core.Term, leader core.ReplicaID) {
+	if leader == 0 {
+		return
+	}
+
+	w, key := r.world, leadership{r.history, term}
+	other := leader
+	w.locked(func() {
+		if w.leaders[key] == 0 {
+			w.leaders[key] = leader
+		} else if !r.process.node.doomed {
+			other = w.leaders[key]
 		}
 	})
-	if other != leader && p.Alive() {
-		p.world.Fail(plan.Agreement, fmt.Sprintf("%v reports that replica %d leads in term %d, and so did replica %d", p, leader, term, other))
+	if other != leader && r.Alive() {
+		w.Fail(plan.Agreement, fmt.Sprintf("%v reports that replica %d leads in term %d, and so did replica %d",
+			r, leader, term, other))
 	}
 }
 
 // Leaders returns the replicas that some member has known as the leader.
-func (c *Cluster) Leaders() (all []core.ReplicaID) {
-	c.world.locked(func() { all = slices.Sorted(maps.Values(c.leaders)) })
-	return slices.DeleteFunc(slices.Compact(all), func(id core.ReplicaID) bool { return id == 0 })
+func (c *Cluster) Leaders() []core.ReplicaID { return c.world.leadersOf(c.Name) }
+
+func (w *World) leadersOf(history string) (all []core.ReplicaID) {
+	w.locked(func() {
+		for key, id := range w.leaders {
+			if key.history == history {
+				all = append(all, id)
+			}
+		}
+	})
+	slices.Sort(all)
+	return slices.Compact(all)
 }

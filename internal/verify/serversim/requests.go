@@ -21,58 +21,60 @@ func transient(err error) bool {
 		context.Canceled, context.DeadlineExceeded}, func(t error) bool { return errors.Is(err, t) })
 }
 
-// sendInvalid makes invalid calls at a member. Each must fail for the right reason, and change nothing.
-func (c *Cluster) sendInvalid(n *node) {
-	w := c.world
-	if !w.await("convergence before invalid requests", c.converged) {
+// invalidRequests makes invalid calls at a member. Each must fail for the right reason, and change nothing.
+func (s *step) invalidRequests() {
+	w := s.world
+	if !w.await("convergence before invalid requests", s.set.converged) {
 		return
 	}
-	p := n.serving()
-	if p == nil {
+	r := s.replica()
+	if r == nil {
 		return
 	}
-	st, err := p.peek()
+	st, err := r.peek()
 	if err != nil {
 		return
 	}
 	// expect makes a call that must be refused for a reason or, if that is RefusedNone, with ErrAddress.
 	expect := func(what string, reason core.RefusalReason, call func(context.Context) error) {
-		p.Bounded(what, attemptTimeout/4, func(ctx context.Context) {
+		r.Bounded(what, attemptTimeout/4, func(ctx context.Context) {
 			err := call(ctx)
 			refusal, _ := errors.AsType[*server.RefusedError](err)
 			switch {
-			case refusal != nil && refusal.Leader != 0 && refusal.Address != st.Configuration.Member(refusal.Leader).Address && p.Alive():
-				w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has answered %s with a wrong address: %v", p, what, err))
+			case refusal != nil && refusal.Leader != 0 && refusal.Address != st.Configuration.Member(refusal.Leader).Address && r.Alive():
+				w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has answered %s with a wrong address: %v", r, what, err))
 			case transient(err), reason == core.RefusedNone && errors.Is(err, server.ErrAddress), refusal != nil && refusal.Reason == reason:
 			default:
-				w.Fail(plan.Refusals, fmt.Sprintf("%v has answered %s with the error %v", p, what, err))
+				w.Fail(plan.Refusals, fmt.Sprintf("%v has answered %s with the error %v", r, what, err))
 			}
 		})
 	}
-	for _, bad := range c.invalidChanges(&st.Configuration) {
+	for _, bad := range w.invalidChanges(&st.Configuration) {
 		expect(bad.what, bad.reason, func(ctx context.Context) error {
 			if w.IntN(3) == 0 {
-				return p.Server.Change(ctx, bad.Change)
+				return r.Server.Change(ctx, bad.Change)
 			}
-			_, err := p.Server.SubmitChange(ctx, bad.Change)
+			_, err := r.Server.SubmitChange(ctx, bad.Change)
 			return err
 		})
 	}
 	stranger := st.Configuration.HighestID() + 50
-	expect("a transfer to a stranger", core.RefusedNoTarget, func(ctx context.Context) error { return p.Server.Transfer(ctx, stranger) })
+	expect("a transfer to a stranger", core.RefusedNoTarget, func(ctx context.Context) error { return r.Server.Transfer(ctx, stranger) })
 	expect("a transfer to a stranger", core.RefusedNoTarget, func(ctx context.Context) error {
-		_, err := p.Server.SubmitTransfer(ctx, stranger)
+		_, err := r.Server.SubmitTransfer(ctx, stranger)
 		return err
 	})
 	if w.IntN(3) == 0 {
 		expect("an oversized command", core.RefusedTooLarge, func(ctx context.Context) error {
-			_, err := p.Server.Submit(ctx, make([]byte, p.config.Limits.EntryBytes+1))
+			_, err := r.Server.Submit(ctx, make([]byte, r.config.Limits.EntryBytes+1))
 			return err
 		})
 	}
-	p.configureWrongly()
-	p.checkConfigs()
-	c.foundWrongly(n)
+	r.configureWrongly()
+	if !r.hosted() {
+		r.process.checkConfigs()
+		s.cluster.foundWrongly(s.node)
+	}
 }
 
 type invalidChange struct {
@@ -81,15 +83,15 @@ type invalidChange struct {
 	core.Change
 }
 
-func (c *Cluster) invalidChanges(now *core.Configuration) []invalidChange {
-	voter, stranger, free := now.Voters[c.world.IntN(len(now.Voters))], now.HighestID()+50, c.world.newPeerAddress()
+func (w *World) invalidChanges(now *core.Configuration) []invalidChange {
+	voter, stranger, free := now.Voters[w.IntN(len(now.Voters))], now.HighestID()+50, w.newPeerAddress()
 	change := func(ops ...core.Operation) core.Change { return core.Change{Operations: ops} }
 	add := func(id core.ReplicaID, address string) core.Operation {
 		return core.Operation{Kind: confchange.AddLearner, ID: id, Address: address}
 	}
 	var everyone, crowd []core.Operation
 	now.Each(func(id core.ReplicaID) { everyone = append(everyone, core.Operation{Kind: confchange.Remove, ID: id}) })
-	for i := range core.ReplicaID([...]int{80, 300}[c.world.IntN(2)]) {
+	for i := range core.ReplicaID([...]int{80, 300}[w.IntN(2)]) {
 		crowd = append(crowd, add(stranger+i, ""))
 	}
 	moved := core.EntryID{Index: 1 << 60, Term: 1}
@@ -111,29 +113,29 @@ func (c *Cluster) invalidChanges(now *core.Configuration) []invalidChange {
 	}
 }
 
-// configure changes a process's settings, and checks that they have changed if and only if Configure has succeeded.
-func (p *Process) configure(ctx context.Context, change func(*core.Settings)) error {
-	before, err := p.Server.Settings(ctx)
+// configure changes a replica's settings, and checks that they have changed if and only if Configure has succeeded.
+func (r *Replica) configure(ctx context.Context, change func(*core.Settings)) error {
+	before, err := r.Server.Settings(ctx)
 	if err != nil {
 		return err
 	}
 	want := before
 	change(&want)
-	if err = p.Server.Configure(ctx, want); transient(err) {
+	if err = r.Server.Configure(ctx, want); transient(err) {
 		return err
 	} else if err != nil {
 		want = before
 	}
-	if got, failed := p.Server.Settings(ctx); failed == nil && (got.Limits != want.Limits || got.HeartbeatTicks != want.HeartbeatTicks) {
-		p.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has the settings %+v instead of %+v, after Configure has returned %v", p, got, want, err))
+	if got, failed := r.Server.Settings(ctx); failed == nil && (got.Limits != want.Limits || got.HeartbeatTicks != want.HeartbeatTicks) {
+		r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has the settings %+v instead of %+v, after Configure has returned %v", r, got, want, err))
 	}
 	return err
 }
 
-func (p *Process) configureWrongly() {
-	p.Bounded("Configure", attemptTimeout, func(ctx context.Context) {
-		if p.configure(ctx, func(s *core.Settings) { s.HeartbeatTicks, s.Limits.Reads = s.ElectionTicks, 7 }) == nil {
-			p.world.Fail(plan.Refusals, fmt.Sprintf("%v has accepted a heartbeat interval as long as its election timeout", p))
+func (r *Replica) configureWrongly() {
+	r.Bounded("Configure", attemptTimeout, func(ctx context.Context) {
+		if r.configure(ctx, func(s *core.Settings) { s.HeartbeatTicks, s.Limits.Reads = s.ElectionTicks, 7 }) == nil {
+			r.world.Fail(plan.Refusals, fmt.Sprintf("%v has accepted a heartbeat interval as long as its election timeout", r))
 		}
 	})
 }

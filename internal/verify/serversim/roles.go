@@ -6,49 +6,50 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 )
 
-// resign makes a member resign, and then offers it leadership. It must not lead again before it restarts.
-func (c *Cluster) resign(n *node, s plan.Step) {
-	w, p := c.world, n.serving()
-	if p == nil {
-		return
-	}
+// resign makes the replica resign, offers it leadership, and waits. It must not lead again before it restarts.
+func (r *Replica) resign(wait time.Duration) {
 	var err error
-	p.Bounded("Resign", attemptTimeout, func(ctx context.Context) { err = p.Server.Resign(ctx) })
-	before, failed := p.peek()
+	r.Bounded("Resign", attemptTimeout, func(ctx context.Context) { err = r.Server.Resign(ctx) })
+	before, failed := r.peek()
 	if err != nil || failed != nil {
 		return
 	}
-	w.attempt(n, func(ctx context.Context, at *Process) error { return w.admin.Transfer(ctx, at, n.id) })
-	Sleep(w.Context(), s.For/4)
-	if st, err := p.peek(); err == nil && st.Role == core.RoleLeader && st.Term > before.Term {
-		w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has resigned in term %d, and leads in term %d", n, before.Term, st.Term))
+
+	r.attempt(func(r *Replica, ctx context.Context) error { return r.transferTo(ctx, r.config.ID) })
+	Sleep(r.world.Context(), wait)
+	if st, err := r.peek(); err == nil && st.Role == core.RoleLeader && st.Term > before.Term {
+		r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has resigned in term %d, and leads in term %d",
+			r, before.Term, st.Term))
 	}
 }
 
 // transferToAnyone lets the leader choose its successor, and checks the answer.
-func (c *Cluster) transferToAnyone(at *node) {
-	w := c.world
-	w.attempt(at, func(ctx context.Context, p *Process) error {
-		id, err := p.Server.SubmitTransfer(ctx, 0)
-		if err == nil && Sleep(ctx, 1) && !slices.Contains(c.Leaders(), id) {
-			w.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has transferred leadership to replica %d, but only %v have led", p, id, c.Leaders()))
-		}
+func (r *Replica) transferToAnyone(ctx context.Context) error {
+	id, err := r.Server.SubmitTransfer(ctx, 0)
+	if err != nil || !Sleep(ctx, 1) {
 		return err
-	})
+	}
+	if leaders := r.world.leadersOf(r.history); !slices.Contains(leaders, id) {
+		r.world.Fail(plan.TruthfulAnswers, fmt.Sprintf("%v has transferred leadership to replica %d, but only %v have led",
+			r, id, leaders))
+	}
+	return nil
 }
 
 // demote makes a voter a learner for a while.
-func (c *Cluster) demote(n *node, s plan.Step) {
+func (s *step) demote() {
+	c, n := s.cluster, s.node
 	w := c.world
 	// A late copy of either request would undo the other. The administrative API has no condition that prevents that,
 	// so it is used only when no fault can delay a request.
-	conditional := s.Variant%3 != 0
+	conditional := s.is("conditional")
 	if !conditional {
 		w.awaitLastFault()
 	}

@@ -3,6 +3,7 @@ package serversim
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"runtime"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/hardware"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server"
 )
 
 // The rules in this file look inside a replica. They fire at the mistake itself, whereas a client would notice it only
@@ -20,11 +22,8 @@ import (
 
 // observer checks the claims of one start of a replica, and announces its moments. It implements audit.Observer.
 type observer struct {
-	p       *Process
-	cluster string // or group
-	id      core.ReplicaID
-	keeps   func(hardware.Promise) error
-	led     core.Term // the latest term in which the process has led
+	*Replica
+	led core.Term // the latest term in which the process has led
 }
 
 // acknowledger is a replica in one term.
@@ -34,20 +33,32 @@ type acknowledger struct {
 	term    core.Term
 }
 
-// audit has the process audited, until end is called. By then its replica must be closed.
-func (p *Process) audit() (end func()) {
-	p.announceLogEvents()
-	o := &observer{p: p, cluster: p.Cluster.Name, id: p.node.id, keeps: p.system.Keeps}
-	trail := audit.NewTrail(o)
-	hosting.EnvOf(&p.config).Audit = trail
-	if p.trail = trail; p.world.Plan.Dense && p.world.Plan.Tight {
-		trail.Shrink = 13 // from megabytes to kilobytes
+// audit has the replica that starts with c audited, until end is called. By then it must be closed.
+func (r *Replica) audit(c *server.Config) (end func()) {
+	r.trail = audit.NewTrail(&observer{Replica: r})
+	if r.world.Plan.Dense && r.world.Plan.Tight {
+		r.trail.Shrink = 13 // from megabytes to kilobytes
 	}
+	hosting.EnvOf(c).Audit = r.trail
+
 	return func() {
-		if err := trail.Unanswered(0); err != nil && p.Server != nil {
-			o.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
+		if err := r.trail.Unanswered(0); err != nil {
+			r.trail.Broken(audit.OneAnswer, "the replica is closed, but "+err.Error())
 		}
 	}
+}
+
+// keeps returns an error if a power loss at this moment could break a promise of the replica.
+func (r *Replica) keeps(promise hardware.Promise) error {
+	if !r.hosted() {
+		return r.process.system.Keeps(promise)
+	}
+
+	// Each check recovers the log and the journal, so only a sample is checked.
+	if promise.Vote == 0 && (promise.Entry.Index == 0 || r.world.IntN(16) != 0) {
+		return nil
+	}
+	return r.process.system.KeepsJournaled(filepath.Base(r.config.Dir), promise)
 }
 
 func (p *Process) announceLogEvents() {
@@ -62,7 +73,7 @@ func (o *observer) Broken(rule audit.Rule, detail string) {
 	if rule == audit.OneAnswer {
 		property = plan.OneAnswer
 	}
-	o.p.world.Fail(property, fmt.Sprintf("at %v, %s", o.p, detail))
+	o.world.Fail(property, fmt.Sprintf("at %v, %s", o, detail))
 }
 
 func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
@@ -84,50 +95,50 @@ func (o *observer) Sending(m *core.Message, acknowledged core.EntryID) {
 		moment = plan.Chunk
 	}
 	if err := o.keeps(promise); err != nil {
-		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o.p, m, err))
+		o.world.Fail(plan.Durability, fmt.Sprintf("%v sends %v, but %v", o, m, err))
 	}
 	o.acknowledge(m.Term, acknowledged.Index)
-	o.p.reach(moment)
+	o.process.reach(moment)
 }
 
 func (o *observer) Persisted(term core.Term, last core.EntryID) {
 	if err := o.keeps(hardware.Promise{Entry: last}); err != nil {
-		o.p.world.Fail(plan.Durability, fmt.Sprintf("%v counts entry %v as durable, but %v", o.p, last, err))
+		o.world.Fail(plan.Durability, fmt.Sprintf("%v counts entry %v as durable, but %v", o, last, err))
 	}
 	o.acknowledge(term, last.Index)
 }
 
 // acknowledge records a claim that has been checked against the disk.
 func (o *observer) acknowledge(term core.Term, index core.Index) {
-	if w, who := o.p.world, (acknowledger{o.cluster, o.id, term}); index > 0 {
+	if w, who := o.world, (acknowledger{o.history, o.config.ID, term}); index > 0 {
 		w.locked(func() { w.acknowledged[who] = max(w.acknowledged[who], index) })
 	}
 }
 
 func (o *observer) Replying(entry core.EntryID, voters []core.ReplicaID) {
-	w, durable := o.p.world, 0
+	w, durable := o.world, 0
 	w.locked(func() {
 		for _, id := range voters {
-			if w.acknowledged[acknowledger{o.cluster, id, entry.Term}] >= entry.Index {
+			if w.acknowledged[acknowledger{o.history, id, entry.Term}] >= entry.Index {
 				durable++
 			}
 		}
 	})
 	if durable <= len(voters)/2 {
-		w.Fail(plan.Durability, fmt.Sprintf("%v replies to entry %v, which only %d of the voters %v have synced", o.p, entry, durable, voters))
+		w.Fail(plan.Durability, fmt.Sprintf("%v replies to entry %v, which only %d of the voters %v have synced", o, entry, durable, voters))
 	}
-	o.p.reach(plan.Reply)
+	o.process.reach(plan.Reply)
 }
 
 func (o *observer) Stopping() {
-	if w := o.p.world; w.Plan.Dense && Exact {
-		Sleep(o.p.dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
+	if w := o.world; w.Plan.Dense && Exact {
+		Sleep(o.process.dead, time.Duration(w.IntN(2)*w.IntN(400))*time.Millisecond)
 	}
 }
 
 func (o *observer) Malformed(from core.ReplicaID, err error) {
-	if w := o.p.world; from < strangerIDMin && !w.Plan.Has(plan.Garble) && o.p.Alive() {
-		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o.p, from, err))
+	if w := o.world; from < strangerIDMin && !w.Plan.Has(plan.Garble) && o.Alive() {
+		w.Fail(plan.Accounting, fmt.Sprintf("%v cannot read a frame from replica %d, although no byte was damaged: %v", o, from, err))
 	}
 }
 
@@ -168,16 +179,19 @@ func (w *World) lookWhileBlocked() {
 		collect /= 4
 	}
 	for collected := w.Now(); Sleep(w.Context(), lookInterval); {
+		replicas := w.replicas() // first, because it may start monitors
 		synctest.Wait()
 		if w.Now()-collected >= collect {
 			runtime.GC()
 			collected = w.Now()
 		}
-		if c, began := w.current(), w.Now(); c != nil {
-			for _, p := range c.Processes() {
-				if work := p.trail.Overlooked(); work != "" && p.Alive() && w.Now() == began { // a mutex may have taken time
-					w.Fail(plan.Accounting, fmt.Sprintf("at %v, all goroutines are blocked, but %s", p, work))
-				}
+		began := w.Now()
+		for _, r := range replicas {
+			if r.process.execution.frozen() {
+				continue
+			}
+			if work := r.trail.Overlooked(); work != "" && r.Alive() && w.Now() == began { // a mutex may have taken time
+				w.Fail(plan.Accounting, fmt.Sprintf("at %v, all goroutines are blocked, but %s", r, work))
 			}
 		}
 	}
@@ -187,12 +201,12 @@ func (w *World) lookWhileBlocked() {
 // clock are not drift. Pings have no checksum, so a damaged one may look like it.
 func (w *World) monitorClocks(ctx context.Context) {
 	for !w.Plan.Has(plan.Garble) && Sleep(ctx, time.Second) {
-		for _, p := range w.current().Processes() {
-			st, _ := p.Server.Status(ctx)
+		for _, r := range w.replicas() {
+			st, _ := r.Server.Status(ctx)
 			for _, k := range st.Links {
-				if k.ClockPPM > ClockDriftPPM && p.Alive() {
+				if k.ClockPPM > ClockDriftPPM && r.Alive() {
 					w.Fail(plan.TimeBounds, fmt.Sprintf("%v finds that the clock of replica %d drifts by %d ppm, but none drifts by more than %d",
-						p, k.Peer, k.ClockPPM, ClockDriftPPM))
+						r, k.Peer, k.ClockPPM, ClockDriftPPM))
 				}
 			}
 		}

@@ -99,27 +99,3 @@ func (p *Process) NoteDamage(err error) {
 		p.world.Fail(plan.NoHalt, fmt.Sprintf("%v has found its state corrupt: %v", p, err))
 	}
 }
-
-// performOnState carries out the procedures that concern a replica's state and its data directory.
-func (c *Cluster) performOnState(serving context.Context, n *node, s plan.Step) {
-	switch s.Kind {
-	case plan.Corrupt:
-		c.corrupt(serving, n, s)
-	case plan.WrongState, plan.DamagedState:
-		c.replaceState(n, s)
-	case plan.WrongDirectory:
-		c.replaceDirectory(n, s)
-	case plan.CommandAtStopped:
-		c.commandAtStopped(n, s)
-	case plan.WrongMembers:
-		c.startWithWrongMembers(n, s)
-	case plan.RestoreEach:
-		c.restoreEach()
-	case plan.RecoverSeveral:
-		if len(c.members()) < 3 {
-			c.join(2, true)
-		}
-		others := c.others(n)
-		c.recoverSeveral(serving, n, others[:min(1+s.Variant/4%2, len(c.members())/2)], s.Variant%4 != 0)
-	}
-}

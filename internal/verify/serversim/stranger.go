@@ -174,11 +174,12 @@ func (s *stranger) ghosts(n *node) (visits []visit) {
 	return visits
 }
 
-// sendStrangers has strangers visit a node. A node that only they affect still counts as healthy.
-func (w *World) sendStrangers(n *node, s plan.Step) {
+// strangers has strangers visit a node. A node that only they affect still counts as healthy.
+func (s *step) strangers() {
+	w, n := s.world, s.node
 	var address string
 	w.locked(func() { address = n.peerAddress })
-	if s.Variant%4 == 3 {
+	if s.is("crowd") {
 		w.crowd(n, address, s.For)
 		return
 	}

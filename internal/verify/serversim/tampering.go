@@ -64,7 +64,8 @@ func (p *Process) checkedBarrier(ctx context.Context) error {
 
 // replaceState starts a member with other files of its state machine. It must refuse them or serve the right state, and
 // the operator then follows the manual.
-func (c *Cluster) replaceState(n *node, s plan.Step) {
+func (s *step) replaceState() {
+	c, n := s.cluster, s.node
 	w := c.world
 	if !w.Plan.Durable {
 		return
@@ -133,26 +134,26 @@ func (n *node) runTampered(start func(), d time.Duration) (restart func(), start
 }
 
 // otherState returns files that an operator could mistake for those of n's state machine, and describes them.
-func (c *Cluster) otherState(n *node, s plan.Step) (hardware.Files, string) {
+func (c *Cluster) otherState(n *node, s *step) (hardware.Files, string) {
 	w := c.world
 	var other *node
-	switch v := s.Variant % 12; {
+	switch {
 	case s.Kind != plan.WrongState:
 		return nil, ""
-	case v == 0:
+	case s.is("lost"):
 		return nil, "no state"
-	case v <= 2:
+	case s.is("earlier"):
 		earlier := n.savedState()
 		Sleep(w.Context(), time.Second)
 		return earlier, "its state from an earlier time"
-	case v <= 4:
+	case s.is("peer"):
 		other = c.others(n)[0]
 		defer w.disturb(other.slot)()
-	case v == 5 && c.Origin == Restored:
+	case s.is("parent") && c.Origin == Restored:
 		other = c.Parent.members()[0]
 		return other.currentDisk().State(), fmt.Sprint("the state of ", other)
 	default:
-		if other = c.hostRival(n, v); other == nil {
+		if other = c.hostRival(n, s); other == nil {
 			return nil, ""
 		}
 		defer other.retire(kill)
@@ -161,13 +162,13 @@ func (c *Cluster) otherState(n *node, s plan.Step) (hardware.Files, string) {
 }
 
 // hostRival starts the only replica of another cluster, or returns nil. One that is restored from c is far ahead of it.
-// One that is founded gets about as many entries as n has, and in some variants it has c's name too.
-func (c *Cluster) hostRival(n *node, variant int) *node {
+// One that is founded gets about as many entries as n has, and may have c's name too.
+func (c *Cluster) hostRival(n *node, s *step) *node {
 	w, id := c.world, c.id+2000
-	if variant >= 9 && c.Origin == Founded {
+	if s.is("namesake") && c.Origin == Founded {
 		id = c.id
 	}
-	others := c.hostUnrelated(id, 1, variant <= 6)
+	others := c.hostUnrelated(id, 1, s.is("parent") || s.is("restored"))
 	if len(others) == 0 {
 		return nil
 	}

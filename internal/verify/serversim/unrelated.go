@@ -70,7 +70,8 @@ func (n *node) restoreFrom(backup []byte) bool {
 
 // restoreEach restores a backup on several machines, and starts them with all of them as founders, as etcd is restored.
 // That must give one cluster, or be refused.
-func (c *Cluster) restoreEach() {
+func (s *step) restoreEach() {
+	c := s.cluster
 	w := c.world
 	nodes := c.hostUnrelated(c.id+2000, 3, true)
 	for _, n := range nodes {

@@ -35,38 +35,39 @@ func (n *node) install(current bool, how ending) {
 
 // upgrade installs the current build on one member after the other. The cluster version must rise after the last one,
 // and not before, unless a member defers it. From then on, the old build must be refused.
-func (c *Cluster) upgrade(s plan.Step) {
+func (s *step) upgrade() {
+	c := s.cluster
 	w, old := c.world, c.world.Plan.OldVersion
 	if !w.await("convergence before an upgrade", c.converged) || c.version().Supported != old {
 		return
 	}
 	members := c.members()
-	if first := members[s.Variant%len(members)]; len(members) > 1 && s.Variant%3 == 0 { // a trial, which is rolled back
+	if first := anyOf(w, members); len(members) > 1 && s.is("after-trial") { // a trial, which is rolled back
 		for _, current := range []bool{true, false} {
 			first.install(current, ending(w.IntN(3)))
 			w.await("convergence during a trial of the current build", c.converged)
 		}
 	}
-	holder := members[s.Variant/4%len(members)]
-	if s.Variant%4 < 2 {
+	holder := anyOf(w, members)
+	if s.is("deferred") {
 		w.locked(func() { holder.versionMax = old })
 	}
-	for i := range members {
+	for i, next := range w.NewRandom().Perm(len(members)) {
 		if v := c.version(); v.Cluster > old {
 			w.Fail(plan.Refusals, fmt.Sprintf("the cluster version has risen to %d, although only %d of %d members support it",
 				v.Cluster, i, len(members)))
 		}
-		members[(i+s.Variant+1)%len(members)].install(true, ending(w.IntN(3)))
+		members[next].install(true, ending(w.IntN(3)))
 		if !w.await("convergence during an upgrade", c.converged) {
 			return
 		}
 		Sleep(w.Context(), min(s.For/8, 500*time.Millisecond))
 	}
-	if s.Variant%4 < 2 {
+	if s.is("deferred") {
 		c.endDeferral(holder, members[w.IntN(len(members))])
 	}
 	if c.version().Cluster > old { // an idle learner prevents that
-		if s.Variant%2 == 0 {
+		if s.is("old-member") {
 			members[w.IntN(len(members))].startOldBuild()
 		} else {
 			c.joinWithOldBuild()

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,11 +24,13 @@ type World struct {
 	// Host is the clients' access to the network.
 	Host *streams.Host
 
+	deployment  deployment
 	workload    Workload // nil if there is a fleet
 	fleet       *fleet   // nil unless the plan has Groups
 	admin       Administrator
-	credentials *credentials // nil unless the run is secure
-	root        string       // of the data directories
+	credentials *credentials    // nil unless the run is secure
+	root        string          // of the data directories
+	serving     context.Context // is done when the clients must stop
 	// supervisors run processes, and others everything else.
 	supervisors, others sync.WaitGroup
 	readOnly            atomic.Int32
@@ -46,6 +47,7 @@ type World struct {
 	hellos       [Slots][]byte        // the latest that each slot has sent in the clear
 	wallClocks   [Slots]time.Duration // how far ahead they are
 	acknowledged map[acknowledger]core.Index
+	leaders      map[leadership]core.ReplicaID // as far as the replicas have reported them
 	idle         idleness
 	upgraded     [Slots]bool // see Process.OldVersion
 }
@@ -72,12 +74,16 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 		}
 	}
 	return engine.Run(t, engine.Config{Seed: p.Seed, Network: network, Timeline: timeline}, func(e *engine.World) plan.Requests {
-		w.World, w.acknowledged = e, map[acknowledger]core.Index{}
+		w.World = e
+		w.acknowledged = map[acknowledger]core.Index{}
+		w.leaders = map[leadership]core.ReplicaID{}
 		w.Host = w.Network.NewHost(clientSite, "client")
 		if p.Groups > 0 {
 			w.fleet = &fleet{World: w}
+			w.deployment = w.fleet
 		} else {
 			w.workload = newWorkload(w)
+			w.deployment = standalone{w}
 		}
 		w.credentials = w.newCredentials()
 		if w.admin, _ = w.workload.(Administrator); w.admin == nil {
@@ -91,74 +97,67 @@ func Run(t *testing.T, p *plan.Plan, newWorkload func(*World) Workload, timeline
 	})
 }
 
-func (w *World) run() (requests plan.Requests) {
+func (w *World) run() plan.Requests {
 	if Exact {
 		w.Go(w.lookWhileBlocked)
 	}
-	if w.fleet != nil {
-		w.fleet.run()
-	} else if c := w.found(); c != nil {
-		w.execute(c)
+	if w.deployment.found() {
+		w.execute()
 	}
 	w.End()
 	w.tearDown()
-	if w.fleet != nil {
-		w.locked(func() { requests = w.fleet.requests })
-	} else {
-		requests = w.workload.Check()
-	}
-	return requests
+	return w.deployment.check()
 }
 
-// execute runs the clients and the steps, and then checks that the cluster recovers.
-func (w *World) execute(first *Cluster) {
+// execute runs the clients and the steps, and then checks that the deployment recovers.
+func (w *World) execute() {
 	serving, stopClients := context.WithCancel(w.Context())
 	defer stopClients()
-	w.workload.Clients(serving, first)
-	var monitor sync.WaitGroup
-	monitor.Go(func() { w.monitorAvailability(serving) })
-	monitor.Go(func() { w.monitorStates(serving) })
-	monitor.Go(func() { w.monitorClocks(serving) })
-	zero := time.Now()
+	w.serving = serving
+	w.deployment.startClients(serving)
+
+	var monitors sync.WaitGroup
+	monitors.Go(func() { w.monitorAvailability(serving) })
+	monitors.Go(func() { w.monitorStates(serving) })
+	monitors.Go(func() { w.monitorClocks(serving) })
+
 	var faults sync.WaitGroup
 	var procedures []plan.Step
 	for _, s := range w.Plan.Steps {
-		if slices.Contains(plan.Procedures, s.Kind) {
+		if plan.RowOf(s.Kind).Class == plan.Fault {
+			w.schedule(&faults, s, w.strike)
+		} else {
 			procedures = append(procedures, s)
-			continue
 		}
-		w.schedule(&faults, s)
 	}
 	operator := make(chan struct{})
 	w.Go(func() {
 		defer close(operator)
-		for _, s := range procedures {
-			if Sleep(w.Context(), time.Until(zero.Add(s.At))) {
-				w.perform(serving, s)
-			}
-		}
+		w.deployment.perform(procedures)
 	})
+
+	Sleep(w.Context(), w.Plan.Duration)
 	faults.Wait()
-	Sleep(w.Context(), time.Until(zero.Add(w.Plan.Duration)))
 	select {
 	case <-operator: // each of its waits is bounded
 	case <-w.Context().Done():
 	}
 	stopClients()
-	monitor.Wait()
+	monitors.Wait()
+
 	if w.Context().Err() == nil {
 		w.Logf("all steps have ended")
-		w.awaitRecovery()
+		w.deployment.awaitRecovery()
 	}
 }
 
-// schedule injects a fault at its time, on a goroutine of faults.
-func (w *World) schedule(faults *sync.WaitGroup, s plan.Step) {
+// schedule calls inject at the time of a step, on a goroutine of faults. awaitLastFault waits for it.
+func (w *World) schedule(faults *sync.WaitGroup, s plan.Step, inject func(plan.Step)) {
 	w.locked(func() { w.health.planned++ })
 	faults.Go(func() {
 		defer w.locked(func() { w.health.planned-- })
 		if Sleep(w.Context(), s.At) {
-			w.strike(s)
+			inject(s)
 		}
 	})
 }
@@ -181,9 +180,9 @@ func (w *World) Bounded(what string, timeout time.Duration, f func(context.Conte
 	w.bounded(what, timeout, f, func() bool { return false })
 }
 
-// Bounded is like [World.Bounded], for a call of the process's own methods. Those can be late if it freezes.
-func (p *Process) Bounded(what string, timeout time.Duration, f func(context.Context)) {
-	p.world.bounded(what, timeout, f, p.Froze)
+// Bounded is like [World.Bounded], for a call of the replica's own methods. Those can be late if it freezes.
+func (r *Replica) Bounded(what string, timeout time.Duration, f func(context.Context)) {
+	r.world.bounded(what, timeout, f, r.process.Froze)
 }
 
 func (w *World) bounded(what string, timeout time.Duration, f func(context.Context), excused func() bool) {

@@ -60,7 +60,10 @@ func (r *Runner) Shrink(ctx context.Context, failed *Run, runs int, progress fun
 				}
 			}
 		}
-		for slices.ContainsFunc(best.Plan.Simpler(), func(p engine.Plan) bool { return try(p, steps()) }) {
+		for slices.ContainsFunc(best.Plan.Simpler(), func(p engine.Plan) bool {
+			_, steps := p.Schedule()
+			return try(p, steps)
+		}) {
 		}
 		if idle++; best != before {
 			idle = 0

@@ -77,3 +77,10 @@ func (p *Process) Faulted() bool {
 	defer p.disk.mu.Unlock()
 	return p.faulted
 }
+
+// Peek returns a file outside the logs, or nil. No fault affects it.
+func (p *Process) Peek(path string) []byte {
+	p.disk.mu.Lock()
+	defer p.disk.mu.Unlock()
+	return p.disk.files[p.local(path)]
+}

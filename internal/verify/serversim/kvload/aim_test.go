@@ -22,7 +22,7 @@ func TestFaultsWaitForTheirMoments(t *testing.T) {
 				p.Steps = append(p.Steps, plan.Step{At: at + time.Millisecond, Kind: cause, Target: plan.Leader, For: at})
 			}
 			_, after, _ := strings.Cut(mustPass(t, p), "has reached the moment "+string(moment))
-			if !strings.Contains(after, "power-loss (variant 0)") {
+			if !strings.Contains(after, "power-loss (at-once)") {
 				t.Errorf("no power loss follows the moment:\n%s", after)
 			}
 		})

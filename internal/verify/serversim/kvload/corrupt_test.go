@@ -12,18 +12,18 @@ import (
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
-func durablePlan(kind plan.Kind, variant int) *plan.Plan {
-	p := planWith(plan.Step{At: 300 * time.Millisecond, Kind: kind, Target: 1, For: 100 * time.Millisecond, Variant: variant})
+func durablePlan(kind plan.Kind, form string) *plan.Plan {
+	p := planWith(plan.Step{At: 300 * time.Millisecond, Kind: kind, Target: 1, For: 100 * time.Millisecond, Form: form})
 	p.Durable, p.Duration = true, time.Second
 	return p
 }
 
 func TestStatesThatAreWrong(t *testing.T) {
 	for want, p := range map[string]*plan.Plan{
-		"has diverged from the majority's": durablePlan(plan.Corrupt, 1),
-		"state is corrupt":                 durablePlan(plan.Corrupt, 0),
-		"belong to different histories":    durablePlan(plan.WrongState, 6),
-		"is rolled back":                   durablePlan(plan.WrongDirectory, 6),
+		"has diverged from the majority's": durablePlan(plan.Corrupt, "diverged"),
+		"state is corrupt":                 durablePlan(plan.Corrupt, "damaged"),
+		"belong to different histories":    durablePlan(plan.WrongState, "restored"),
+		"is rolled back":                   durablePlan(plan.WrongDirectory, "rollback"),
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
@@ -56,7 +56,7 @@ func TestQuarantineIsChecked(t *testing.T) {
 		"but has served a read": func(l *workload) serversim.Workload { return talkative{l} },
 		"it still serves":       func(l *workload) serversim.Workload { return blind{l} },
 	} {
-		p := durablePlan(plan.Corrupt, 1)
+		p := durablePlan(plan.Corrupt, "diverged")
 		p.Durable, p.Steps[0].For = false, time.Second
 		var timeline bytes.Buffer
 		r := serversim.Run(t, p, func(w *serversim.World) serversim.Workload { return wrap(New(w).(*workload)) }, &timeline)

@@ -37,7 +37,7 @@ func TestEveryKindOfStep(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			timeline := mustPass(t, planWith(plan.Step{At: 500 * time.Millisecond, Kind: kind, Target: plan.Leader, For: time.Second}))
-			if !strings.Contains(timeline, string(kind)+" (variant 0)") {
+			if !strings.Contains(timeline, plan.Name(plan.Step{Kind: kind})) {
 				t.Errorf("the step is missing from the timeline:\n%s", timeline)
 			}
 		})

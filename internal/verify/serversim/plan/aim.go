@@ -30,19 +30,16 @@ const (
 var (
 	frequentMoments = []Moment{LogWritten, LogSynced, Reply, PeerByte, ClientByte}
 	moments         = append([]Moment{Handshake, Campaign, Vote, Elected, TimeoutNow, Chunk, Shutdown}, frequentMoments...)
-	// aimable are the faults that take effect at once.
-	aimable = []Kind{Crash, PowerLoss, Blackout, Isolate, CutLink, Freeze, Reset, LoseAnswers, BlackHole, Hold, Throttle,
-		DiskStall, DiskFull, DiskError, Descriptors, SlowApply}
+
+	// Values of Row.Causes.
+	afterTransfer = []Moment{Campaign, Vote, Elected, TimeoutNow}
+	afterFailure  = []Moment{Campaign, Vote, Elected, Handshake, Chunk}
+	afterAbsence  = []Moment{Chunk, Handshake}
 )
 
 // Frequent reports whether a moment comes all the time. A step with the target Leader waits for such a moment at the
 // leader, and for another one at any member.
 func Frequent(m Moment) bool { return slices.Contains(frequentMoments, m) }
-
-// Has reports whether the plan has a step of a kind.
-func (p *Plan) Has(k Kind) bool {
-	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Kind == k })
-}
 
 // aimAt makes a step wait for a moment.
 func aimAt(s *Step, r *rand.Rand, p *Plan, m Moment) {
@@ -63,43 +60,38 @@ func aimAt(s *Step, r *rand.Rand, p *Plan, m Moment) {
 	}
 }
 
-// momentsAfter returns the moments that a step brings about.
-func momentsAfter(s Step) []Moment {
-	elections := []Moment{Campaign, Vote, Elected, Elected}
-	switch s.Kind {
-	case Elections, Transfer:
-		return append(elections, TimeoutNow)
-	case Restart:
-		return []Moment{Shutdown, Shutdown, Handshake}
-	case CatchUp, Join:
-		return []Moment{Chunk, Chunk, Handshake}
-	case Crash, PowerLoss, Blackout, Isolate, Freeze:
-		return append(elections, Handshake, Chunk)
-	case Reset, Garble, Move:
-		return []Moment{Handshake}
-	}
-	return nil
-}
-
 // drawAims aims a third of the faults at frequent moments, and adds faults at the rare moments that other steps cause.
 func drawAims(r *rand.Rand, p *Plan) {
+	frequent := slices.DeleteFunc(slices.Clone(frequentMoments), func(m Moment) bool {
+		return m == ClientByte && p.Groups > 0 // clients call the hosts directly
+	})
 	for i, s := range p.Steps {
-		if rare := momentsAfter(s); rare != nil && r.IntN(3) == 0 {
-			next := Step{At: max(s.At-time.Millisecond, 0), For: millis(r, 20, 700), Variant: r.IntN(12),
-				Kind: pick(r, PowerLoss, PowerLoss, Crash, Isolate, Freeze, Reset, Hold, DiskStall, DiskFull, DiskError, SlowApply)}
-			if aimAt(&next, r, p, pick(r, rare...)); next.On == Shutdown { // it meets backpressure
-				next.Kind, next.For = pick(r, DiskStall, SlowApply, Hold, Isolate, Throttle, DiskFull, DiskError), millis(r, 200, 2500)
-				if next.For > 1350*time.Millisecond && (next.Kind == DiskStall || next.Kind == SlowApply) {
-					next.For += time.Second // the longer half outlasts the shutdown's timeout and its grace period
-				}
-			}
-			p.Steps = append(p.Steps, next)
-		} else if slices.Contains(aimable, s.Kind) && r.IntN(3) == 0 {
-			aimAt(&p.Steps[i], r, p, pick(r, frequentMoments...))
+		row := RowOf(s.Kind)
+		if row.Causes != nil && r.IntN(3) == 0 {
+			p.Steps = append(p.Steps, p.drawAimed(r, s, pick(r, row.Causes...)))
+		} else if row.Aimable && r.IntN(3) == 0 {
+			aimAt(&p.Steps[i], r, p, pick(r, frequent...))
 		}
 	}
 }
 
-func millis(r *rand.Rand, low, high int) time.Duration {
-	return time.Duration(low+r.IntN(high-low+1)) * time.Millisecond
+// drawAimed draws a brief fault that waits for a moment which another step causes.
+func (p *Plan) drawAimed(r *rand.Rand, cause Step, m Moment) Step {
+	row := p.DrawSudden(r)
+	s := Step{At: max(cause.At-ms, 0), Kind: row.Kind, Form: row.DrawForm(r), For: millis(r, 20, 700)}
+	if m == Shutdown { // half of these outlast its timeout and its grace period
+		s.For = millis(r, 200, 4000)
+	}
+	aimAt(&s, r, p, m)
+	return s
+}
+
+// DrawSudden draws a fault that takes effect at once, and that matters even if it is brief.
+func (p *Plan) DrawSudden(r *rand.Rand) *Row {
+	return weighted(r, Table, func(row *Row) int {
+		if !row.Aimable || p.weight(row) == 0 {
+			return 0
+		}
+		return row.DenseWeight
+	})
 }

@@ -7,8 +7,8 @@ import (
 )
 
 func TestSeedsDrawValidPlansOfEveryKind(t *testing.T) {
-	missing := slices.Concat(Faults, Procedures, GroupProcedures)
-	for seed := range uint64(400) {
+	missing := kinds(func(*Row) bool { return true })
+	for seed := range uint64(1000) {
 		p := Draw(seed)
 		if err := p.Check(); err != nil || !reflect.DeepEqual(p, Draw(seed)) {
 			t.Fatalf("seed %d is invalid (%v), or draws two plans", seed, err)
@@ -30,12 +30,50 @@ func TestEditedPlansAreChecked(t *testing.T) {
 		func(p *Plan) { p.Groups = -1 },
 		func(p *Plan) { p.Steps[0].Kind = Drain },
 		func(p *Plan) { p.Steps[0].Kind = "flood" },
-		func(p *Plan) { p.Steps[0].Variant = -1 },
+		func(p *Plan) { p.Steps[0].Variant = 1 },
+		func(p *Plan) { p.Steps[0].Form = "sideways" },
+		func(p *Plan) { p.Steps[0] = Step{Kind: Isolate, Form: "inbound outbound"} },
 		func(p *Plan) { p.Steps[0].Target = -2 },
 	} {
 		p := New(1)
 		if edit(p); p.Check() == nil {
 			t.Errorf("edit %d is accepted", i)
+		}
+	}
+}
+
+func TestRowsAreComplete(t *testing.T) {
+	for _, row := range Table {
+		if RowOf(row.Kind) != row || row.About == "" || (row.GroupWeight == 0) == (row.NoGroups == "") {
+			t.Errorf("%s needs its own name, a description, and either GroupWeight or NoGroups", row.Kind)
+		}
+		for i, c := range row.Forms {
+			for _, name := range c.Names() {
+				if row.choiceOf(name) != i {
+					t.Errorf("%s has the form %s twice", row.Kind, name)
+				}
+			}
+		}
+	}
+}
+
+func TestEveryVariantBecomesAValidForm(t *testing.T) {
+	for kind := range variants {
+		for variant := range 30 {
+			p := &Plan{Format: 2, Steps: Steps{{Kind: kind, Variant: variant}}}
+			p.Migrate()
+			if err := RowOf(kind).checkForm(p.Steps[0].Form); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
+
+// simrun repeats a plan with groups through the flag --groups.
+func TestGroupPlansDoNotDependOnTheFlag(t *testing.T) {
+	for seed := range uint64(50) {
+		if p := Draw(seed); p.Groups > 0 && !reflect.DeepEqual(p, NewGroups(seed)) {
+			t.Errorf("seed %d has two plans with groups", seed)
 		}
 	}
 }

@@ -57,5 +57,12 @@ type Saved struct {
 	runner.Record
 }
 
-// Load reads and validates a plan, given its file or its directory.
-func Load(name string) (*Saved, error) { return runner.Load[Saved](name) }
+// Load reads and validates a plan, given its file or its directory, and converts it to the current format.
+func Load(name string) (*Saved, error) {
+	saved, err := runner.Load[Saved](name)
+	if err != nil {
+		return nil, err
+	}
+	saved.Migrate()
+	return saved, nil
+}

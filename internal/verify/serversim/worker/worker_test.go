@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"encoding/json"
 	"os"
 	"reflect"
 	"strings"
@@ -68,9 +69,9 @@ func TestSaveKeepsAnotherRun(t *testing.T) {
 func TestGoldenPlan1(t *testing.T) {
 	saved, err := Load("testdata/plan-1.json")
 	must(t, err)
-	want := plan.Plan{Format: 1, Seed: 42, Replicas: 3, Duration: 8 * time.Second, Pause: 160 * time.Millisecond,
+	want := plan.Plan{Format: plan.Format, Seed: 42, Replicas: 3, Duration: 8 * time.Second, Pause: 160 * time.Millisecond,
 		Latency: time.Millisecond, SyncTime: 2 * time.Millisecond, SnapshotBytes: 16 << 10, Tight: true, Large: true,
-		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Variant: 1}}}
+		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Form: "within-directory-change"}}}
 	if !reflect.DeepEqual(saved.Plan, want) || saved.Property != plan.Agreement || saved.Hash != "0123456789abcdef" {
 		t.Errorf("%+v", saved)
 	}
@@ -97,12 +98,12 @@ func TestPlansAsPeopleWriteThem(t *testing.T) {
 func TestGoldenPlan2(t *testing.T) {
 	saved, err := Load("testdata/plan-2.json")
 	must(t, err)
-	want := plan.Plan{Format: 2, Seed: 42, Replicas: 3, Duration: 2500 * time.Millisecond, Pause: 40 * time.Millisecond,
+	want := plan.Plan{Format: plan.Format, Seed: 42, Replicas: 3, Duration: 2500 * time.Millisecond, Pause: 40 * time.Millisecond,
 		Latency: time.Millisecond, SyncTime: 2 * time.Millisecond, SnapshotBytes: 16 << 10, Tight: true,
 		Service: true, Durable: true, Secure: true, Dense: true, OldVersion: 1,
 		Options: plan.Options{SnapshotInterval: time.Second, LogMemoryPercent: 100, RetainSnapshots: 2, SnapshotDir: true,
 			Record: true, NoLeases: true},
-		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Variant: 1,
+		Steps: []plan.Step{{At: time.Second, Kind: plan.PowerLoss, Target: plan.Leader, For: time.Second / 2, Form: "within-directory-change",
 			On: plan.LogSynced, Count: 3, After: time.Microsecond}}}
 	if !reflect.DeepEqual(saved.Plan, want) {
 		t.Errorf("%+v", saved)
@@ -112,10 +113,26 @@ func TestGoldenPlan2(t *testing.T) {
 func TestGoldenPlanWithGroups(t *testing.T) {
 	saved, err := Load("testdata/plan-2-groups.json")
 	must(t, err)
-	want := plan.Plan{Format: 2, Seed: 42, Replicas: 3, Groups: 4, Duration: time.Second, Pause: time.Second,
-		Steps: []plan.Step{{Kind: plan.MoveGroup, Target: 2, Variant: 1}}}
+	want := plan.Plan{Format: plan.Format, Seed: 42, Replicas: 3, Groups: 4, Duration: time.Second, Pause: time.Second,
+		Steps: []plan.Step{{Kind: plan.MoveGroup, Target: 2, Form: "from-dead"}}}
 	if !reflect.DeepEqual(saved.Plan, want) {
 		t.Errorf("%+v", saved)
+	}
+}
+
+func TestGoldenPlan3(t *testing.T) {
+	saved, err := Load("testdata/plan-3.json")
+	must(t, err)
+	if got, want := saved.Describe(saved.Steps[0]), "move (all, shut-down) at the second member for 500ms"; got != want {
+		t.Errorf("the step is %q, want %q", got, want)
+	}
+
+	golden, err := os.ReadFile("testdata/plan-3.json")
+	must(t, err)
+	written, err := json.MarshalIndent(saved.Plan, "", "  ")
+	must(t, err)
+	if !bytes.Equal(written, bytes.TrimSpace(golden)) {
+		t.Errorf("the plan is written as %s", written)
 	}
 }
 

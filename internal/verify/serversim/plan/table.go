@@ -1,0 +1,369 @@
+package plan
+
+// Faults of processes and machines.
+var (
+	Crash = add(Row{
+		Kind: "crash", Class: Fault, Weight: 2, DenseWeight: 3, GroupWeight: 4,
+		About:   "The process is killed.",
+		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
+	})
+	PowerLoss = add(Row{
+		Kind: "power-loss", Class: Fault, Weight: 3, DenseWeight: 4, GroupWeight: 8,
+		About:   "The machine loses power, and with it unsynced data.",
+		Forms:   []Choice{oneOf("at-once", "within-directory-change")},
+		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
+	})
+	Blackout = add(Row{
+		Kind: "blackout", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 4,
+		About:  "All machines lose power.",
+		Target: Everything, Impairs: AllMachines, Aimable: true, Causes: afterFailure,
+	})
+	Freeze = add(Row{
+		Kind: "freeze", Class: Fault, Weight: 2, DenseWeight: 2, GroupWeight: 2,
+		About:   "The process stops for a while, or its network and disk too, as in a paused virtual machine.",
+		Forms:   []Choice{oneOf("process", "machine")},
+		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
+	})
+	ClockJump = add(Row{
+		Kind: "clock-jump", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
+		About: "The wall clock jumps, and later jumps back.",
+		Forms: []Choice{oneOf("forward", "backward"), oneOf("hour", "seconds", "milliseconds")},
+	})
+	SlowApply = add(Row{
+		Kind: "slow-apply", Class: Fault, Weight: 2, DenseWeight: 6, GroupWeight: 2,
+		About:   "The state machine is stuck.",
+		Impairs: ItsMachine, Aimable: true,
+	})
+	Elections = add(Row{
+		Kind: "elections", Class: Fault, Weight: 2, DenseWeight: 10, GroupWeight: 2,
+		About:  "One election follows another, often with the same winner.",
+		Forms:  []Choice{oneOf("rotating", "back-and-forth", "late-messages", "reelection")},
+		Target: Replica, Impairs: AllMachines, Causes: afterTransfer,
+	})
+)
+
+// Faults of the network.
+var (
+	Isolate = add(Row{
+		Kind: "isolate", Class: Fault, Weight: 3, DenseWeight: 3, GroupWeight: 3,
+		About:   "The machine is cut off from its peers. Clients still reach it.",
+		Forms:   []Choice{{{"both-ways", 2}, {"inbound", 1}, {"outbound", 1}}},
+		Impairs: ItsMachine, Aimable: true, Causes: afterFailure,
+	})
+	CutLink = add(Row{
+		Kind: "cut-link", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 2,
+		About:   "The link between two machines fails.",
+		Impairs: ItsMachine, Aimable: true,
+	})
+	Reset = add(Row{
+		Kind: "reset", Class: Fault, Weight: 2, DenseWeight: 3, GroupWeight: 2,
+		About:   "Connections are reset.",
+		Impairs: AllMachines, Aimable: true, Causes: []Moment{Handshake},
+	})
+	LoseAnswers = add(Row{
+		Kind: "lose-answers", Class: Fault, Weight: 5, DenseWeight: 3, GroupWeight: 1,
+		About:   "Answers to clients break off. A muted machine also loses all else that it sends.",
+		Forms:   []Choice{{{"torn", 3}, {"muted", 1}}},
+		Impairs: AllMachines, Aimable: true,
+	})
+	BlackHole = add(Row{
+		Kind: "black-hole", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 2,
+		About:   "The open connections drop everything forever, but new ones work.",
+		Impairs: AllMachines, Aimable: true,
+	})
+	Delay = add(Row{
+		Kind: "delay", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 2,
+		About:   "The links have a latency of up to 300 ms.",
+		Impairs: AllMachines,
+	})
+	Throttle = add(Row{
+		Kind: "throttle", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 2,
+		About:   "The links carry from 4 to 128 KiB/s.",
+		Impairs: AllMachines, Aimable: true,
+	})
+	Hold = add(Row{
+		Kind: "hold", Class: Fault, Weight: 2, DenseWeight: 5, GroupWeight: 2,
+		About:   "Some connections are held back, while others continue.",
+		Forms:   []Choice{{{"peers", 2}, {"clients-too", 1}}},
+		Impairs: AllMachines, Aimable: true,
+	})
+	Garble = add(Row{
+		Kind: "garble", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 2,
+		About:   "Bytes between peers are damaged.",
+		Impairs: AllMachines, Causes: []Moment{Handshake},
+	})
+	Strangers = add(Row{
+		Kind: "strangers", Class: Fault, Weight: 3, DenseWeight: 2, NoGroups: otherProtocol,
+		About: "Other programs connect to the peer port.",
+		Forms: []Choice{{{"bad-bytes", 3}, {"crowd", 1}}},
+	})
+)
+
+// Faults of disks.
+var (
+	DiskStall = add(Row{
+		Kind: "disk-stall", Class: Fault, Weight: 2, DenseWeight: 6, GroupWeight: 2,
+		About:   "All file operations block.",
+		Impairs: ItsMachine, Aimable: true,
+	})
+	DiskFull = add(Row{
+		Kind: "disk-full", Class: Fault, Weight: 3, DenseWeight: 9, GroupWeight: 3,
+		About:   "Files cannot grow, or cannot even be overwritten.",
+		Forms:   []Choice{oneOf("in-place", "copy-on-write"), {{"steady", 3}, {"backlog", 1}}},
+		Impairs: ItsMachine, Aimable: true,
+	})
+	DiskError = add(Row{
+		Kind: "disk-error", Class: Fault, Weight: 2, DenseWeight: 9, GroupWeight: 3,
+		About:   "A file operation fails.",
+		Forms:   []Choice{oneOf("any-call", "state-sync")},
+		Impairs: ItsMachine, Aimable: true,
+	})
+	Descriptors = add(Row{
+		Kind: "descriptors", Class: Fault, Weight: 2, DenseWeight: 3, GroupWeight: 2,
+		About:   "The process runs out of file descriptors.",
+		Forms:   []Choice{oneOf("files", "sockets-too")},
+		Impairs: ItsMachine, Aimable: true,
+	})
+)
+
+// Changes of the load.
+var (
+	ReadOnly = add(Row{
+		Kind: "read-only", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
+		About:  "Clients stop writing, so that no entry carries the time.",
+		Target: Everything,
+	})
+	Idle = add(Row{
+		Kind: "idle", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
+		About:  "Clients, probes and lock holders send nothing.",
+		Target: Everything,
+	})
+	FillQuota = add(Row{
+		Kind: "fill-quota", Class: LongProcedure, Weight: 4, NoGroups: otherState,
+		About:  "The store is filled to its quota, and emptied again.",
+		Target: Everything, StoreOnly: true, Version: currentVersion, Needs: needQuota,
+	})
+	Overload = add(Row{
+		Kind: "overload", Class: LongProcedure, Weight: 6, NoGroups: leadersMove,
+		About: "All disks or all processes stop at once. Unless other faults interfere, the leader must be kept.",
+		Forms: []Choice{
+			oneOf("disks", "processes"),
+			{{"in-calm", 2}, {"then-leader-alone", 1}, {"amid-faults", 1}},
+		},
+		Target: Everything, Late: true,
+	})
+)
+
+// Procedures of an operator who follows the manual.
+var (
+	Restart = add(Row{
+		Kind: "restart", Class: Procedure, Weight: 2, DenseWeight: 9, GroupWeight: 3,
+		About:  "The process shuts down gracefully.",
+		Forms:  []Choice{{{"shutdown", 3}, {"resign-first", 1}}},
+		Causes: []Moment{Shutdown, Handshake},
+	})
+	Transfer = add(Row{
+		Kind: "transfer", Class: Procedure, Weight: 2, DenseWeight: 2, GroupWeight: 1,
+		About:  "Leadership is transferred.",
+		Forms:  []Choice{{{"to-member", 3}, {"to-anyone", 1}}},
+		Target: Replica, Causes: afterTransfer,
+	})
+	Snapshot = add(Row{
+		Kind: "snapshot", Class: Procedure, Weight: 2, DenseWeight: 4, GroupWeight: 2,
+		About:  "A replica takes a snapshot, and a healthy one may be repaired.",
+		Forms:  []Choice{oneOf("alone", "then-repair")},
+		Target: Replica,
+	})
+	Reload = add(Row{
+		Kind: "reload", Class: Procedure, Weight: 2, DenseWeight: 2, GroupWeight: 1,
+		About:  "Limits and timeouts change.",
+		Forms:  []Choice{oneOf("loose", "tight"), {{"limits-only", 1}, {"snapshots-too", 2}}},
+		Target: Replica,
+	})
+	Backups = add(Row{
+		Kind: "backups", Class: LongProcedure, Weight: 7, NoGroups: otherState,
+		About: "Backups overlap and fail, and then writes fill the log's memory.",
+		Forms: []Choice{{{"while-idle", 5}, {"under-load", 1}}, {{"connected", 3}, {"silenced", 1}}},
+		Late:  true, Needs: needRareSnapshots,
+	})
+	SlowSnapshot = add(Row{
+		Kind: "slow-snapshot", Class: LongProcedure, Weight: 6, DenseWeight: 2, GroupWeight: 1,
+		About:  "A backup's snapshot takes long, and meets writes, a full log or a shutdown.",
+		Forms:  []Choice{{{"few-writes", 1}, {"full-log", 2}}, oneOf("finished", "interrupted")},
+		Target: Replica, Version: currentVersion, Needs: preferDurable,
+	})
+	Upgrade = add(Row{
+		Kind: "upgrade", Class: LongProcedure, Weight: 7, NoGroups: otherState,
+		About: "All members get the current build, and the old one is then refused.",
+		Forms: []Choice{
+			{{"direct", 2}, {"after-trial", 1}},
+			oneOf("immediate", "deferred"),
+			oneOf("old-member", "old-joiner"),
+		},
+		Target: Everything, Needs: needOldVersion,
+	})
+	Join = add(Row{
+		Kind: "join", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About:  "Voters are added.",
+		Forms:  []Choice{oneOf("one", "two"), oneOf("started-first", "added-first")},
+		Target: Everything, Causes: afterAbsence,
+	})
+	Remove = add(Row{
+		Kind: "remove", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About: "A member is removed.",
+		Forms: []Choice{oneOf("stopped", "running")},
+	})
+	Demote = add(Row{
+		Kind: "demote", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About: "A voter becomes a learner, and a voter again.",
+		Forms: []Choice{{{"conditional", 2}, {"unconditional", 1}}},
+	})
+	Move = add(Row{
+		Kind: "move", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About:  "Members restart at new addresses.",
+		Forms:  []Choice{{{"one", 2}, {"all", 1}, {"all-located", 1}}, ending},
+		Causes: []Moment{Handshake},
+	})
+	CatchUp = add(Row{
+		Kind: "catch-up", Class: Procedure, Weight: 3, GroupWeight: 2,
+		About:  "A machine misses the others' snapshots, and meets a fault while it catches up.",
+		Forms:  []Choice{oneOf("down", "isolated")},
+		Causes: afterAbsence,
+	})
+	Restore = add(Row{
+		Kind: "restore", Class: LongProcedure, Weight: 4, NoGroups: ownSteps,
+		About:   "A new cluster is founded from a backup, at the same addresses.",
+		Forms:   []Choice{{{"clean", 1}, {"with-old-flags", 2}}},
+		Version: historyVersion,
+	})
+	Recover = add(Row{
+		Kind: "recover", Class: LongProcedure, Weight: 4, NoGroups: ownSteps,
+		About:   "All members but one are lost, and that one is recovered.",
+		Forms:   []Choice{oneOf("others-gone", "others-wiped")},
+		Version: historyVersion,
+	})
+	RecoverSeveral = add(Row{
+		Kind: "recover-several", Class: LongProcedure, Weight: 3, NoGroups: ownSteps,
+		About:   "A majority is lost, and one of several survivors is recovered.",
+		Forms:   []Choice{oneOf("two", "three"), {{"current", 1}, {"behind", 3}}},
+		Version: currentVersion,
+	})
+	Rotate = add(Row{
+		Kind: "rotate", Class: LongProcedure, Weight: 3, NoGroups: noClientPort,
+		About:   "The CA, the certificates and the token are replaced.",
+		Forms:   []Choice{oneOf("complete", "then-old-certificate")},
+		Version: currentVersion, Needs: needTLS,
+	})
+)
+
+// An operator's mistakes.
+var (
+	InvalidRequests = add(Row{
+		Kind: "invalid-requests", Class: Procedure, Weight: 5, DenseWeight: 2, GroupWeight: 1,
+		About:  "Changes, transfers, commands and settings are invalid.",
+		Target: Replica,
+	})
+	IdleLearner = add(Row{
+		Kind: "idle-learner", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About:  "A member is added and never started.",
+		Forms:  []Choice{oneOf("alone", "then-join")},
+		Target: Everything,
+	})
+	AbandonedRemoval = add(Row{
+		Kind: "abandoned-removal", Class: Procedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About:  "A removal is requested from a leader that cannot commit it, and given up.",
+		Target: Everything,
+	})
+	Wipe = add(Row{
+		Kind: "wipe", Class: Procedure, Weight: 2, NoGroups: ownSteps,
+		About:   "A member restarts on an empty disk, and is then replaced.",
+		Version: historyVersion,
+	})
+	SecondCluster = add(Row{
+		Kind: "second-cluster", Class: Procedure, Weight: 2, NoGroups: otherProtocol,
+		About:   "A second cluster runs at a member's addresses.",
+		Forms:   []Choice{oneOf("same-id", "other-id")},
+		Version: historyVersion,
+	})
+	WrongFlags = add(Row{
+		Kind: "wrong-flags", Class: Procedure, Weight: 2, NoGroups: hostOwnsFiles,
+		About: "A member restarts with a setting that contradicts its directory.",
+		Forms: []Choice{oneOf("tick", "id", "cluster", "no-snapshot-dir", "other-snapshot-dir")},
+	})
+	WrongMembers = add(Row{
+		Kind: "wrong-members", Class: LongProcedure, Weight: 2, NoGroups: hostOwnsMembers,
+		About:   "A member restarts with founders that contradict its directory.",
+		Forms:   []Choice{oneOf("address", "stranger"), ending},
+		Version: currentVersion,
+	})
+	WrongDirectory = add(Row{
+		Kind: "wrong-directory", Class: LongProcedure, Weight: 3, NoGroups: ownSteps,
+		About: "A part of the data directory is lost, old, or another replica's.",
+		Forms: []Choice{
+			oneOf("no-log", "peer-identity", "foreign-identity", "peer-log", "only-state", "old-identity", "rollback"),
+		},
+		Version: currentVersion,
+	})
+	RestoreEach = add(Row{
+		Kind: "restore-each", Class: LongProcedure, Weight: 2, NoGroups: ownSteps,
+		About:  "A backup is restored on each machine of a new cluster.",
+		Target: Everything, Version: currentVersion,
+	})
+	CommandAtStopped = add(Row{
+		Kind: "command-at-stopped", Class: LongProcedure, Weight: 3, NoGroups: hostOwnsFiles,
+		About:   "An offline command runs at a stopped member.",
+		Forms:   []Choice{{{"mistaken", 1}, {"refetch", 2}, {"detach", 2}, {"needs-state", 1}}},
+		Version: currentVersion, Needs: preferDurable,
+	})
+	CommandsAtRunning = add(Row{
+		Kind: "commands-at-running", Class: Fault, Weight: 2, DenseWeight: 1, GroupWeight: 1,
+		About:  "All offline commands run on the directory of a running replica.",
+		Target: Replica,
+	})
+	BadCredentials = add(Row{
+		Kind: "bad-credentials", Class: LongProcedure, Weight: 3, NoGroups: noClientPort,
+		About: "Clients and a member have invalid credentials.",
+		Forms: []Choice{
+			oneOf("old-token", "short-token", "long-token"),
+			oneOf("withdrawn-ca", "expired", "other-host", "no-certificate", "no-tls"),
+		},
+		Version: currentVersion, Needs: needTLS,
+	})
+)
+
+// Damage to the state.
+var (
+	Corrupt = add(Row{
+		Kind: "corrupt", Class: LongProcedure, Weight: 8, NoGroups: otherState,
+		About:   "A state becomes wrong, meets other procedures in quarantine, and is repaired.",
+		Forms:   []Choice{{{"diverged", 8}, {"damaged", 3}, {"disputed", 1}}},
+		Version: currentVersion,
+	})
+	WrongState = add(Row{
+		Kind: "wrong-state", Class: LongProcedure, Weight: 5, NoGroups: otherState,
+		About: "A state's own files are lost, or come from another time, member or cluster.",
+		Forms: []Choice{
+			{{"lost", 1}, {"earlier", 2}, {"peer", 2}, {"parent", 1}, {"restored", 1}, {"unrelated", 2}, {"namesake", 3}},
+		},
+		Version: currentVersion, Needs: needDurable,
+	})
+	DamagedState = add(Row{
+		Kind: "damaged-state", Class: LongProcedure, Weight: 2, NoGroups: otherState,
+		About:   "A state's own files are corrupt at a start.",
+		Version: currentVersion, Needs: needDurable,
+	})
+)
+
+// ending is how a procedure stops a process.
+var ending = oneOf("killed", "powered-off", "shut-down")
+
+// Values of Row.NoGroups.
+const (
+	otherProtocol   = "hosts speak another protocol than single servers"
+	otherState      = "it needs the state machine of the store or of a service"
+	leadersMove     = "hosts move leaders by themselves"
+	hostOwnsMembers = "the host owns the membership"
+	hostOwnsFiles   = "the host owns the replica's directory and identity"
+	ownSteps        = "groups have their own steps for losing and restoring data"
+	noClientPort    = "the simulated hosts have no port for clients"
+)

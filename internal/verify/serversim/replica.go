@@ -1,0 +1,112 @@
+package serversim
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/audit"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
+	"github.com/seaworthy-raft/seaworthy/server"
+)
+
+// Replica is one start of a server.Server, alone in its process or as one group's member in a host. Monitors and
+// procedures that take a Replica work on both.
+type Replica struct {
+	// Server is set before the Workload's serve function is called.
+	Server *server.Server
+
+	world   *World
+	process *Process
+	set     replicaSet
+	name    string
+	history string // is shared by the replicas of one Raft cluster
+	config  server.Config
+	trail   *audit.Trail
+	// open is done once the process is dead, or its host has closed the replica.
+	open  context.Context
+	wrong atomic.Bool // see NoteState
+}
+
+func (r *Replica) String() string { return r.name }
+
+// Alive reports whether the replica has neither exited nor been killed. Whatever it does afterwards does not count.
+func (r *Replica) Alive() bool { return r.open.Err() == nil }
+
+// hosted reports whether a multiraft.Host runs the replica.
+func (r *Replica) hosted() bool { return r != &r.process.Replica }
+
+// monitor starts the checks that follow a replica from its start.
+func (r *Replica) monitor() {
+	alarms := r.Server.Events(r.open)
+	r.world.Go(func() { r.watchAlarms(alarms) })
+
+	reported := r.Server.Events(r.open)
+	r.world.Go(func() { r.checkReports(reported) })
+}
+
+// attempt tries a request once, and records its outcome. It does nothing if r is nil.
+func (r *Replica) attempt(request func(*Replica, context.Context) error) {
+	if r == nil {
+		return
+	}
+	r.Bounded("an operator's request", attemptTimeout, func(ctx context.Context) {
+		r.world.Logf("operator: %v answers %v", r, request(r, ctx))
+	})
+}
+
+// electionTimeout returns the least election timeout that the replica was started with.
+func (r *Replica) electionTimeout() time.Duration {
+	return r.Server.Tick() * time.Duration(cmp.Or(r.config.ElectionTicks, 30))
+}
+
+// A replicaSet is one Raft cluster with its workload: a Cluster, or one group.
+type replicaSet interface {
+	// members returns the machines that should run a replica.
+	members() []*node
+	// replicaAt returns a machine's replica if it has started, is alive and is not frozen, or nil.
+	replicaAt(*node) *Replica
+	// converged returns nil if every member serves, and has the membership that the operator expects.
+	converged(context.Context) error
+	// probe returns nil once it has written and read through a replica.
+	probe(context.Context, *Replica) error
+	// fill and checkSnapshot are as in Store. fill returns errors.ErrUnsupported if the workload is none.
+	fill(ctx context.Context, r *Replica, bytes int) error
+	checkSnapshot(index core.Index, snapshot io.Reader) error
+}
+
+// replicasOf returns the replicas that serve.
+func replicasOf(sets ...replicaSet) (all []*Replica) {
+	for _, set := range sets {
+		for _, n := range set.members() {
+			if r := set.replicaAt(n); r != nil {
+				all = append(all, r)
+			}
+		}
+	}
+	return all
+}
+
+func (w *World) replicas() []*Replica { return replicasOf(w.deployment.sets()...) }
+
+// target returns the member that a Step.Target selects.
+func (w *World) target(set replicaSet, selector int) *node {
+	members := set.members()
+	if selector != plan.Leader {
+		return members[selector%len(members)]
+	}
+
+	leader := members[0]
+	var term core.Term
+	for _, r := range replicasOf(set) {
+		st, err := r.Server.Status(w.Context())
+		if err == nil && st.Role == core.RoleLeader && st.Term > term {
+			leader = r.process.node
+			term = st.Term
+		}
+	}
+	return leader
+}
