@@ -98,6 +98,9 @@ One number, the seed, determines everything that happens in a run. A failing see
 gets a directory with a report that explains the failure, and simrun replay
 repeats the run exactly.
 
+simrun server simulates the whole server with its goroutines, and simrun program
+your own Go program. simrun explore checks every state of a small cluster.
+
 Without a command, simrun runs seeds on all cores for half a minute and prints a
 summary.`,
 		Example: `  simrun                                      run seeds for half a minute
@@ -117,9 +120,20 @@ summary.`,
 	root.PersistentFlags().BoolVar(&p.json, "json", false, "write JSON, one object per line; the last line is the result")
 	p.marksFlag(root)
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(p.hunt(), p.merge(), p.one(), p.replay(), p.report(), p.shrink(), p.diff(), p.fate(), p.leases(), p.connectivity(), p.explore(), p.server(), p.programCommands(), p.check(), p.meanings())
+	addGroup(root, "Search Commands:", p.hunt(), p.one(), p.merge(), p.server(), p.programCommands(), p.explore())
+	addGroup(root, "Debugging Commands:", p.replay(), p.shrink(), p.report(), p.diff(), p.fate())
+	addGroup(root, "Analysis Commands:", p.check(), p.leases(), p.connectivity(), p.meanings())
 	root.SetHelpTemplate(helpTemplate)
 	return root
+}
+
+// addGroup adds commands that the help lists under one title.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
 }
 
 const helpTemplate = `{{with or .Long .Short}}{{. | trimTrailingWhitespaces}}

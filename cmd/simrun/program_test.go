@@ -69,6 +69,9 @@ func TestProgramCommands(t *testing.T) {
 		{"program run --test TestShaky --seed " + shakySeed + " --out one --timeline", 1, "a boots at 10.0.0.1"},
 		{"program shrink one/TestShaky-seed-" + shakySeed, 1, "with 1 of its"},
 		{"program replay one/TestShaky-seed-" + shakySeed + "/small", 1, "boot 2"},
+		{"shrink one/TestShaky-seed-" + shakySeed + " --out smaller", 1, "with 1 of its"},
+		{"replay smaller --trace", 1, "a boots at 10.0.0.1"},
+		{"report smaller/plan.json", 1, "explained in smaller"},
 		{"program replay one/TestShaky-seed-" + shakySeed + "/small --test TestFixed", 7, "passed"},
 	} {
 		var out bytes.Buffer

@@ -25,19 +25,28 @@ what the clients saw, and every message around the failure, step by step.
 
 The directory of a failing seed already contains this page as report.html. Use
 report to write it again, or to get a page for a passing run. docs/simulator.md
-explains each section. The exit code is that of the run.`,
+explains each section. The exit code is that of the run.
+
+For a failure of simrun server or simrun program, the page shows the plan and the
+machines' logs.`,
 		Example: `  simrun report ` + outDir + `/seed-42
   simrun report 42 --out 42.html`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if name == "-" {
+				return errors.New("--out -: the page must be written to a file")
+			}
+			if c := p.plansOf(args[0]); c != nil {
+				if err := c.refuseFlags(cmd, "focus"); err != nil {
+					return err
+				}
+				return c.reportPlan(args[0], name)
+			}
 			s, err := targetWith(args[0], focus)
 			if err != nil {
 				return err
 			}
 			file := s.ReportName(outDir)
-			if name == "-" {
-				return errors.New("--out -: the page must be written to a file")
-			}
 			if name != "" {
 				file = name
 			}
@@ -51,18 +60,24 @@ explains each section. The exit code is that of the run.`,
 	return cmd
 }
 
-// explain executes a run, writes its report to the file name, and prints the outcome.
-func (p *program) explain(s *campaign.Single, name string) error {
+// reportFile resolves the name of a page, and checks that it may be written, so that a command fails before its run.
+func reportFile(name string) (string, error) {
 	if there, err := filepath.EvalSymlinks(name); err == nil {
 		name = there
 	}
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file: choose another name for the page", name)
+		return "", fmt.Errorf("%s is not a regular file: choose another name for the page", name)
 	}
-	if err := campaign.CheckDir(filepath.Dir(name)); err != nil { // Fail before the run, not after it.
-		return err
+	if err := campaign.CheckDir(filepath.Dir(name)); err != nil {
+		return "", err
 	}
-	if err := checkReportFile(name); err != nil {
+	return name, checkReportFile(name)
+}
+
+// explain executes a run, writes its report to the file name, and prints the outcome.
+func (p *program) explain(s *campaign.Single, name string) error {
+	name, err := reportFile(name)
+	if err != nil {
 		return err
 	}
 	out, err := s.Run()

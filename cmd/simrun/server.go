@@ -88,7 +88,7 @@ func (p *program) serverTest() *cobra.Command {
 		Short: "Run go test on the patched runtime, so that servertest.Simulate repeats exactly",
 		Long: `test runs go test in the current directory, against the patched Go runtime. Seeds of
 servertest.Simulate then repeat exactly. The exit code is that of go test.`,
-		Example:            "  SEAWORTHY_SERVER_SEED=42 simrun server test -run TestSimulated -v .",
+		Example:            "  SEAWORTHY_BASE=42 SEAWORTHY_SEEDS=1 simrun server test -run TestSimulated -v .",
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 && strings.Contains(" -h -help --help ", " "+args[0]+" ") {

@@ -34,13 +34,25 @@ most 1,000 decisions remain, the directory also has a scenario.json for simrun r
 
 The result depends on the number of attempts, not on the machine. Ctrl-C stops
 early and keeps the smallest run so far, which may be an earlier result in --out.
-The exit code is that of the failure, also after Ctrl-C.`,
+The exit code is that of the failure, also after Ctrl-C.
+
+A failure of simrun server or simrun program is shrunk to fewer and shorter steps,
+by default with 500 attempts.`,
 		Example: `  simrun shrink ` + outDir + `/seed-42
   simrun shrink 42 --runs 500 --out small`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if runs < 1 {
 				return fmt.Errorf("--runs %d: must be at least 1", runs)
+			}
+			if c := p.plansOf(args[0]); c != nil {
+				if err := cmp.Or(c.refuseFlags(cmd, "focus"), campaign.CheckDir(dir)); err != nil {
+					return err
+				}
+				if !cmd.Flags().Changed("runs") {
+					runs = planShrinkRuns
+				}
+				return c.shrinkPlan(args[0], dir, runs)
 			}
 			s, err := targetWith(args[0], focus)
 			if err != nil {
@@ -87,7 +99,7 @@ func targetWith(word, focus string) (*campaign.Single, error) {
 	s, err := campaign.ParseTarget(word)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, cmp.Or(checkSimulated(word), err)
 	case s.Repro == nil:
 		s.Focus = focus
 	case focus != "":

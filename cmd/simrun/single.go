@@ -116,6 +116,9 @@ recorded run. For git bisect run, turn 7 into 125 (skip):
 A run that used your own state machine or disks can only be replayed by the test
 that produced it; replay prints the command.
 
+A failure of simrun server or simrun program is replayed from its plan.json, as by
+simrun server replay. --trace then prints its timeline.
+
 FILE may also be a recording of a real replica (kvd start --record). replay feeds
 the recorded inputs to a new Raft core, which must reach the same state. Several
 recordings from one cluster are also checked against each other: they must have
@@ -130,7 +133,13 @@ committed the same log and elected at most one leader per term.`,
 			}
 			return nil
 		},
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if c := p.plansOf(args[0]); c != nil && len(args) == 1 {
+				if err := c.refuseFlags(cmd, "until", "focus"); err != nil {
+					return err
+				}
+				return c.replayPlan(args[0], w.trace)
+			}
 			args, err := withRecordings(args)
 			if err != nil {
 				return err
@@ -145,7 +154,7 @@ committed the same log and elected at most one leader per term.`,
 			if f != nil || len(args) > 1 {
 				return p.replayRecordings(args, w)
 			}
-			s, err := campaign.ParseTarget(args[0])
+			s, err := targetWith(args[0], "")
 			if err != nil {
 				return err
 			}

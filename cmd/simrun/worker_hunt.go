@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -108,9 +109,9 @@ func (h *workerHunt) search(ctx context.Context, r *runner.Runner) error {
 		}
 	}
 	for i, run := range h.firsts {
-		if h.runs > 0 && run.Property != engine.Determinism && run.Property != engine.ValidTest && ctx.Err() == nil {
+		if h.runs > 0 && h.dirs[i] != "" && run.Property != engine.Determinism && run.Property != engine.ValidTest && ctx.Err() == nil {
 			limited, cancel := withLimit(ctx, shrinkTime(h.runs, workerShrinkRuns, workerShrinkTime))
-			broken = errors.Join(broken, h.shrinkRun(limited, r, run, h.dirs[i], h.runs))
+			broken = errors.Join(broken, h.shrinkRun(limited, r, run, filepath.Join(h.dirs[i], campaign.SmallName), h.runs))
 			cancel()
 		}
 	}

@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -15,8 +15,11 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 )
 
-// workerShrinkRuns is the default budget for shrinking a plan.
-const workerShrinkRuns = 100
+// The default number of runs for shrinking a plan: during a hunt, and on request.
+const (
+	workerShrinkRuns = 100
+	planShrinkRuns   = 500
+)
 
 const timelineUsage = "print the steps and the machines' logs"
 
@@ -59,30 +62,33 @@ release, the run repeats exactly. Any change to the code also changes the order 
 goroutines, so a replay that passes with another hash proves little, and exits
 with code 7: hunt again. Remove "hash" from a plan that you have edited.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			plan, saved, err := c.subject.load(args[0])
-			if err != nil {
-				return err
-			}
-			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
-				run, err := r.RunContext(ctx, plan)
-				if err != nil {
-					return err
-				}
-				outcome := run.Outcome()
-				outcome.Command = workerReplayCommand(c.name, args[0])
-				if hash := fmt.Sprintf("%016x", run.Hash); saved.Hash != "" && hash != saved.Hash {
-					outcome.Drift = fmt.Sprintf("the run has the hash %s, but the saved one had %s", hash, saved.Hash)
-					if fmt.Fprintln(c.stderr, "simrun:", outcome.Drift); !outcome.Failed() {
-						outcome.ExitCode = campaign.ExitDrift
-					}
-				}
-				return c.finish(run, outcome, timeline)
-			})
-		},
+		RunE: func(_ *cobra.Command, args []string) error { return c.replayPlan(args[0], timeline) },
 	}
 	cmd.Flags().BoolVar(&timeline, "timeline", false, timelineUsage)
 	return cmd
+}
+
+// replayPlan runs a saved plan, and prints its outcome.
+func (c *workerCommands) replayPlan(target string, timeline bool) error {
+	plan, saved, err := c.subject.load(target)
+	if err != nil {
+		return err
+	}
+	return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
+		run, err := r.RunContext(ctx, plan)
+		if err != nil {
+			return err
+		}
+		outcome := run.Outcome()
+		outcome.Command = workerReplayCommand(c.name, target)
+		if hash := fmt.Sprintf("%016x", run.Hash); saved.Hash != "" && hash != saved.Hash {
+			outcome.Drift = fmt.Sprintf("the run has the hash %s, but the saved one had %s", hash, saved.Hash)
+			if fmt.Fprintln(c.stderr, "simrun:", outcome.Drift); !outcome.Failed() {
+				outcome.ExitCode = campaign.ExitDrift
+			}
+		}
+		return c.finish(run, outcome, timeline)
+	})
 }
 
 func (c *workerCommands) shrinkCommand() *cobra.Command {
@@ -91,30 +97,30 @@ func (c *workerCommands) shrinkCommand() *cobra.Command {
 		Use:   "shrink DIRECTORY|PLAN",
 		Short: "Reduce the fault schedule of a failing run",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			plan, _, err := c.subject.load(args[0])
-			if err != nil {
-				return err
-			}
-			dir := args[0]
-			if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-				dir = filepath.Dir(dir)
-			}
-			return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
-				run, err := r.RunContext(ctx, plan)
-				if err != nil {
-					return err
-				}
-				if run.Property == "" {
-					return errors.New("the plan passes with this code, so there is nothing to shrink")
-				}
-				c.code = run.Outcome().ExitCode
-				return internal(c.shrinkRun(ctx, r, run, dir, runs))
-			})
-		},
+		RunE:  func(_ *cobra.Command, args []string) error { return c.shrinkPlan(args[0], "", runs) },
 	}
-	cmd.Flags().IntVar(&runs, "runs", 5*workerShrinkRuns, "the largest `number` of runs to try")
+	cmd.Flags().IntVar(&runs, "runs", planShrinkRuns, "the largest `number` of runs to try")
 	return cmd
+}
+
+// shrinkPlan shrinks a saved plan into the directory out, or below its own if that is empty.
+func (c *workerCommands) shrinkPlan(target, out string, runs int) error {
+	plan, _, err := c.subject.load(target)
+	if err != nil {
+		return err
+	}
+	dir := cmp.Or(out, filepath.Join(planDir(target), campaign.SmallName))
+	return c.withRunner(func(ctx context.Context, r *runner.Runner) error {
+		run, err := r.RunContext(ctx, plan)
+		if err != nil {
+			return err
+		}
+		if run.Property == "" {
+			return errors.New("the plan passes with this code, so there is nothing to shrink")
+		}
+		c.code = run.Outcome().ExitCode
+		return internal(c.shrinkRun(ctx, r, run, dir, runs))
+	})
 }
 
 func workerReplayCommand(parent, dir string) string {
@@ -166,11 +172,8 @@ func (c *workerCommands) print(out *campaign.Outcome) error {
 	return err
 }
 
-// shrinkRun shrinks a run, saves the result below dir, and prints its steps.
+// shrinkRun shrinks a run, saves the result in dir, and prints its steps.
 func (c *workerCommands) shrinkRun(ctx context.Context, r *runner.Runner, run *runner.Run, dir string, runs int) error {
-	if dir == "" {
-		return nil
-	}
 	seed, before := run.Plan.Schedule()
 	line := newStatusLine(c.stderr, c.json)
 	line.show(fmt.Sprintf("shrinking seed %d", seed))
@@ -182,7 +185,7 @@ func (c *workerCommands) shrinkRun(ctx context.Context, r *runner.Runner, run *r
 	})
 	line.clear()
 	out := small.Outcome()
-	c.save(small, out, filepath.Join(dir, campaign.SmallName))
+	c.save(small, out, dir)
 	if c.json {
 		l := out.Line()
 		l.Type = "small"

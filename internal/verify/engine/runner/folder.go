@@ -75,3 +75,22 @@ func Load[Saved any, P interface {
 	}
 	return saved, nil
 }
+
+// Sniff reports whether name is a plan or the directory of one, and whether that plan runs a test of package progsim.
+// A file named plan.json counts even if it is malformed, so that Load can explain what is wrong.
+func Sniff(name string) (isPlan, ofTest bool) {
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		name = filepath.Join(name, planName)
+	}
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return false, false
+	}
+	var fields struct {
+		Duration json.RawMessage `json:"duration"`
+		Package  json.RawMessage `json:"package"`
+	}
+	if text, err := textfile.Read(name, planKiBMax); err == nil {
+		_ = strictjson.Peek(text, &fields) // other files have neither field
+	}
+	return fields.Duration != nil || filepath.Base(name) == planName, fields.Package != nil
+}
