@@ -116,6 +116,7 @@ core/digest < internal/verify/streams < internal/verify/kernel < internal/verify
 linearizability < internal/verify/engine
 internal/verify/engine, internal/verify/toolchain, internal/strictjson, campaign < internal/verify/engine/runner
 internal/verify/engine/runner < internal/verify/engine/program < progsim, cmd/simrun
+internal/verify/engine/program, internal/verify/testseeds < progsim, server/servertest
 internal/verify/serversim/plan, server/multiraft < internal/verify/serversim
 internal/host/secrets, internal/host/failover < internal/verify/serversim
 internal/verify/serversim, service < internal/verify/serversim/serviceload < internal/cmd/simworker

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime/debug"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +15,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/program"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/engine/runner"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/kernel"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
 )
 
@@ -28,7 +27,8 @@ var simulated sync.Map
 
 // Run simulates seeds 1 to seeds, and fails the test at the first violation. In each run, setup adds the machines, the
 // workload and the checks. Faults begin when it returns, and last for 10 to about 50 simulated seconds. The environment
-// variable SEAWORTHY_PROGRAM_SEED selects one seed, and logs its whole timeline.
+// variable SEAWORTHY_BASE sets the first seed. With SEAWORTHY_SEEDS=1, only that seed runs, and its whole timeline is
+// logged. SEAWORTHY_PROGRAM_SEED does both at once.
 //
 // Run builds the test's package again, against a patched copy of the Go runtime, and starts the test in a new process
 // for each seed. Code before Run therefore runs in each of those processes, and code after it in none. A test or
@@ -42,17 +42,13 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 	if _, again := simulated.LoadOrStore(t, true); again || seeds < 1 || setup == nil {
 		t.Fatal("progsim.Run needs at least one seed, a setup function, and a test or subtest of its own")
 	}
-	o := campaign.Options{Base: 1, Seeds: uint64(seeds), FailuresMax: 1}
-	selected := os.Getenv(seedVariable)
-	if selected != "" {
-		seed, err := strconv.ParseUint(selected, 10, 64)
-		if err != nil {
-			t.Fatalf("%s=%q: want the number of a seed", seedVariable, selected)
-		}
-		o.Base, o.Seeds = seed, 1
+	chosen, err := testseeds.Read(seeds, seedVariable)
+	if err != nil {
+		t.Fatal(err)
 	}
+	o := campaign.Options{Base: chosen.First, Seeds: chosen.Count, FailuresMax: 1}
 	test := program.Test{Package: ".", Name: t.Name()}
-	r, err := test.Build(t.Context(), t.TempDir(), buildTags()...)
+	r, err := test.Build(t.Context(), t.TempDir(), program.OwnTags()...)
 	if errors.Is(err, toolchain.ErrUnsupported) {
 		t.Skip(err)
 	} else if err != nil {
@@ -64,14 +60,14 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 		if seed%20 == 1 {
 			r.Repeat(run)
 		}
-		if run.Property != "" || selected != "" {
+		if run.Property != "" || chosen.Selected {
 			shown.Store(seed, run)
 		}
 		return run.Outcome()
 	}
 	o.Each = func(out *campaign.Outcome) {
 		if run, ok := shown.Load(out.Seed); ok {
-			report(t, test, run.(*runner.Run), selected != "")
+			report(t, test, run.(*runner.Run), chosen.Selected)
 		}
 	}
 	s, err := campaign.Run(context.Background(), o)
@@ -82,18 +78,6 @@ func Run(t *testing.T, seeds int, setup func(w *World)) {
 	if n := s.Reached[runner.Unchecked]; n > 0 {
 		t.Logf("in %d seeds, a history was too hard to check; use more objects, or ErrRefused where it applies", n)
 	}
-}
-
-// buildTags returns the flag for the build tags of this program, if it has any.
-func buildTags() []string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "-tags" {
-				return []string{"-tags", s.Value}
-			}
-		}
-	}
-	return nil
 }
 
 // shownLines is how much of the evidence and of the timeline a failure shows, unless its seed was selected.
@@ -116,9 +100,9 @@ seed %d violates %s: %s
 %s
 
 to repeat it with the whole timeline, or to save it for shrinking:
-  %s=%d go test %s -run %s
+  %s go test %s -run %s
   %s
 `, seed, run.Property, run.Plan.Meaning(run.Property), strings.TrimSpace(strings.Join(detail, "")),
-		seedVariable, seed, cmdline.Quote(test.Package), cmdline.Quote(test.Pattern()), test.RunCommand(seed))
+		testseeds.Select(seed), cmdline.Quote(test.Package), cmdline.Quote(test.Pattern()), test.RunCommand(seed))
 	t.Fail()
 }

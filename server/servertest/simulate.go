@@ -7,16 +7,14 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/seaworthy-raft/seaworthy/internal/cmdline"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
-	"github.com/seaworthy-raft/seaworthy/internal/verify/toolchain"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/testseeds"
 	"github.com/seaworthy-raft/seaworthy/linearizability"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server"
@@ -42,6 +40,12 @@ type Service struct {
 	// It must return when ctx is done, and leave no connection open. An error must match server.ErrUnknown unless the
 	// request has certainly had no effect.
 	Call func(ctx context.Context, network Network, input []byte, read bool) ([]byte, error)
+
+	// Exact makes every seed repeat exactly under go test. Simulate then builds the test's package again, against a
+	// patched copy of the Go runtime, and runs the test in a new process for each seed. The first build takes about a
+	// minute. The functions above run only in those processes, so the test cannot share variables with them. If the Go
+	// release cannot be patched, Simulate logs that and runs as without Exact.
+	Exact bool
 }
 
 // Network is how a simulated client reaches a cluster.
@@ -60,35 +64,35 @@ const seedVariable = "SEAWORTHY_SERVER_SEED"
 // of crashes, power losses, partitions, full disks, membership changes, restores and operator mistakes. Simulate checks
 // that replies are linearizable, that states converge, that the cluster recovers, and that no goroutine leaks.
 //
-// Under go test, a seed fixes the plan but not the order of goroutines, so a failure may not repeat. Under
-// "simrun server test" it repeats exactly. The environment variable SEAWORTHY_SERVER_SEED selects one seed.
-// A panic in the service ends the test binary; -v shows which seed was running.
+// A seed repeats exactly with [Service.Exact], or under "simrun server test". Otherwise it fixes the plan but not the
+// order of goroutines, and a panic in the service ends the test binary; -v shows which seed was running.
 //
-// The service must not use real sockets. Under go test, it must also not wait for the network or a timer while it holds
+// The environment variable SEAWORTHY_BASE sets the first seed. With SEAWORTHY_SEEDS=1, only that seed runs, and a
+// failure shows its whole timeline. SEAWORTHY_SERVER_SEED does both at once.
+//
+// The service must not use real sockets. In inexact runs, it must also not wait for the network or a timer while it holds
 // a mutex that another goroutine needs, because that stops the simulated clock.
 func Simulate(t *testing.T, seeds int, service Service) {
 	t.Helper()
 	if service.New == nil || service.Request == nil || (service.Serve == nil) != (service.Call == nil) || seeds < 1 {
 		t.Fatal("servertest.Simulate needs at least one seed, Service.New, Service.Request, and both or neither of Serve and Call")
 	}
-	first, last, selected := uint64(1), uint64(seeds), os.Getenv(seedVariable)
-	if selected != "" {
-		var err error
-		if first, err = strconv.ParseUint(selected, 10, 64); err != nil {
-			t.Fatalf("%s=%q: want the number of a seed", seedVariable, selected)
-		}
-		last = first
+	chosen, err := testseeds.Read(seeds, seedVariable)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if !serversim.Exact {
-		t.Log("seeds fix the faults but not the order of goroutines; simrun server test makes runs repeat exactly")
-	}
-	for seed := first; seed-first <= last-first && !t.Failed(); seed++ {
-		pattern := runPattern(t.Name())
+
+	pattern := runPattern(t.Name())
+	worker := findWorker(t, service.Exact)
+	whole := chosen.Selected && os.Getenv(workerVariable) != "brief"
+	for i := uint64(0); i < chosen.Count && !t.Failed(); i++ {
+		seed := chosen.First + i
+		repeat := repeatCommand(pattern, seed, service.Exact)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			if serversim.Exact && os.Getenv(workerVariable) == "" {
-				runAlone(t, pattern, seed)
+			if worker != "" {
+				runAlone(t, worker, pattern, seed, whole, repeat)
 			} else {
-				runSeed(t, pattern, seed, &service)
+				runSeed(t, seed, &service, whole, repeat)
 			}
 		})
 	}
@@ -102,7 +106,7 @@ func runPattern(name string) string {
 // timelineLines is how much of the timeline a failure shows, unless its seed was selected.
 const timelineLines = 40
 
-func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
+func runSeed(t *testing.T, seed uint64, service *Service, whole bool, repeat string) {
 	var timeline bytes.Buffer
 	p := plan.New(seed)
 	p.SnapshotBytes = 16 << 10 // the commands are few, and most restarts should restore a snapshot
@@ -115,7 +119,7 @@ func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
 		return
 	}
 	lines := strings.SplitAfter(timeline.String(), "\n")
-	if os.Getenv(seedVariable) == "" || os.Getenv(workerVariable) == "brief" {
+	if !whole {
 		lines = lines[max(0, len(lines)-timelineLines):]
 	}
 	again := "repeat it, with the whole timeline"
@@ -123,34 +127,13 @@ func runSeed(t *testing.T, pattern string, seed uint64, service *Service) {
 		again = "run its plan again, with the whole timeline (the order of goroutines will differ, so it may pass)"
 	}
 	t.Errorf("seed %d violates %s: %s\n%s\n\nthe timeline ends with:\n%s\nto %s:\n%s", seed, r.Property,
-		p.Meaning(r.Property), r.Detail, strings.Join(lines, ""), again, repeatCommand(pattern, seed))
+		p.Meaning(r.Property), r.Detail, strings.Join(lines, ""), again, repeat)
 }
 
-func repeatCommand(pattern string, seed uint64) string {
-	return fmt.Sprintf("%s=%d simrun server test -run %s", seedVariable, seed, cmdline.Quote(pattern))
+func repeatCommand(pattern string, seed uint64, exact bool) string {
+	command := "simrun server test"
+	if exact {
+		command = "go test"
+	}
+	return fmt.Sprintf("%s %s -run %s", testseeds.Select(seed), command, cmdline.Quote(pattern))
 }
-
-// workerVariable is set in the process that runAlone starts.
-const workerVariable = "SEAWORTHY_SERVER_WORKER"
-
-// runAlone runs a seed in a new process, because earlier runs would affect it through caches and pools.
-func runAlone(t *testing.T, pattern string, seed uint64) {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	detail := "brief"
-	if os.Getenv(seedVariable) != "" {
-		detail = "full"
-	}
-	cmd := exec.CommandContext(t.Context(), self, "-test.run", pattern, "-test.v")
-	cmd.Env = append(append(os.Environ(), toolchain.RunEnvironment...), fmt.Sprint(seedVariable, "=", seed), workerVariable+"="+detail)
-	out, err := cmd.CombinedOutput()
-	if t.Logf("%s", testFraming.ReplaceAll(out, nil)); err != nil {
-		t.Errorf("seed %d has failed: %v\n%s", seed, err, repeatCommand(pattern, seed))
-	} else if bytes.Contains(out, []byte("--- SKIP: "+t.Name()+" ")) {
-		t.SkipNow()
-	}
-}
-
-var testFraming = regexp.MustCompile(`(?m)^(=== .*| *--- (PASS|FAIL|SKIP): .*|PASS|FAIL)\n`)

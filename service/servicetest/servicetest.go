@@ -40,6 +40,9 @@ type Options[S any] struct {
 	// State, if not nil, returns what to compare instead of the S, for data that reflection cannot reach; see
 	// simtest.Spec. Without it, only the Digest of a service.Durable is compared.
 	State func(*S) any
+	// Exact makes the seeds of the whole server repeat exactly under go test; see [servertest.Service.Exact]. Those of
+	// the other simulation always do.
+	Exact bool
 }
 
 // Simulate tests a service under faults, in both simulations.
@@ -57,7 +60,11 @@ func Simulate[S any](t *testing.T, s *service.Service[S], o Options[S]) {
 	if err := calls.definition.CheckEmbedding(); err != nil {
 		t.Log("warning:", err)
 	}
-	t.Run("server", func(t *testing.T) { servertest.Simulate(t, cmp.Or(o.Seeds, 5), serverOf(t, calls)) })
+	t.Run("server", func(t *testing.T) {
+		whole := serverOf(t, calls)
+		whole.Exact = o.Exact
+		servertest.Simulate(t, cmp.Or(o.Seeds, 5), whole)
+	})
 	simulateReplicas(t, calls) // not in a subtest, where simtest would not find the caller's package
 }
 

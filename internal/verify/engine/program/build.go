@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -54,6 +55,18 @@ func (t *Test) Build(ctx context.Context, tmp string, flags ...string) (*runner.
 	}
 	r.Identity, r.Args = IdentityPrefix+t.Name+" of "+r.Identity, []string{"-test.v", "-test.run", t.Pattern()}
 	return r, nil
+}
+
+// OwnTags returns the flag for the build tags of this program, if it has any.
+func OwnTags() []string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "-tags" {
+				return []string{"-tags", s.Value}
+			}
+		}
+	}
+	return nil
 }
 
 var testName = regexp.MustCompile(`(?m)^Test\S*$`)
