@@ -121,6 +121,7 @@ func Start(c Config) (_ *Server, err error) {
 		}
 		return nil, err
 	}
+	s.dir.NoteStarted(s.logger)
 	l.chunks = transport.NewChunkSource(s.storage, s.chunkFailed)
 	st := l.replica.Core().Status()
 	s.empty.Store(st.Term == 0 && st.Last.Index == 0)

@@ -9,6 +9,7 @@
 //	log-0000000000000001   a preallocated log segment: a sequence of frames
 //	snapshot-1             a snapshot, in checksummed and optionally compressed blocks
 //	damaged-...            corrupt segments and snapshots, quarantined until their contents are recovered
+//	unclaimed-snapshot-1   an intact snapshot that does not belong to this log, kept for the operator
 //
 // Appends are buffered, and Sync writes them as a frame and calls fsync. Each frame starts in a new block, so a torn
 // write cannot damage earlier frames, and has checksums and a parity block.
@@ -38,6 +39,7 @@
 //	format.go record.go        the formats of frames, state files and records
 //	blocks.go founding.go      the formats of snapshot files and of the initial configuration
 //	recover.go read.go         Open, and the rules of recovery
+//	unclaimed.go               which files recovery may remove
 //	repair.go headers.go       rebuilding blocks; finding frames after corruption
 //	journal.go                 sharing fsyncs with the other logs of a host
 //	trail.go                   the positions of entries, in memory

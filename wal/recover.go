@@ -117,6 +117,11 @@ func (l *Log) open() (replica.Opened, error) {
 
 // read loads the log and the snapshots.
 func (l *Log) read(names []string, journal uint64, tail *logtail.Tail) error {
+	l.wasClosed = l.state.phase == phaseClosed
+	if err := l.checkUnclaimed(names); err != nil {
+		return err
+	}
+
 	lost, err := l.readLog(names)
 	if err != nil {
 		return err
@@ -315,7 +320,8 @@ func lifeOf(data []byte) (life Life) {
 	return life
 }
 
-// initialize sets up an empty directory for a new replica.
+// initialize sets up an empty directory for a new replica. Its files, if any, are from an interrupted initialization:
+// the state has never recorded a boot, so nothing was acknowledged.
 func (l *Log) initialize() error {
 	if err := l.closeFiles(); err != nil { // from an interrupted initialization
 		return err
@@ -555,7 +561,7 @@ func (l *Log) write(name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// replace atomically replaces segment n with data.
+// replace atomically replaces segment n with data, which holds all of its frames that recovery has accepted.
 func (l *Log) replace(n uint64, data []byte) error {
 	if err := l.write(newName, data); err != nil {
 		return err
@@ -566,6 +572,8 @@ func (l *Log) replace(n uint64, data []byte) error {
 	return l.dir.Sync()
 }
 
+// removeDamaged removes the quarantined files. Either nothing is missing, or a leader, which has every committed entry,
+// is sending its snapshot.
 func (l *Log) removeDamaged() error {
 	names, err := l.dir.Names()
 	if err != nil {
@@ -582,7 +590,8 @@ func (l *Log) removeDamaged() error {
 	return nil
 }
 
-// removeOthers removes orphaned files: segments and snapshots whose creation or removal a crash interrupted.
+// removeOthers removes orphaned files: segments and snapshots whose creation or removal a crash interrupted. See
+// unclaimed.go for why nothing needs them.
 func (l *Log) removeOthers() error {
 	keep := []string{stateNames[0], stateNames[1], foundingName, snapshotName(l.image.latest.file)}
 	names, err := l.dir.Names()
@@ -598,17 +607,14 @@ func (l *Log) removeOthers() error {
 			continue
 		}
 		k, snapshot := snapshotNumber(name)
-		if snapshot && k != l.corruptSnapshot {
-			if _, err := l.verify(k); errors.Is(err, replica.ErrCorrupt) {
-				l.noteRepair(replica.RepairTorn, name, 0, "a snapshot was cut short")
-			}
-		}
 		switch {
 		case segment && n < l.state.firstSegment:
 			err = l.setFree(n)
 		case snapshot && k == l.corruptSnapshot:
 			l.damaged = true
 			err = l.dir.Rename(name, damagedPrefix+name)
+		case snapshot:
+			err = l.disposeSnapshot(k)
 		default:
 			err = l.dir.Remove(name)
 		}

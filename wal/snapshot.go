@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -87,7 +88,7 @@ func (l *Log) SaveSnapshot(s *core.Snapshot, src io.WriterTo) error {
 	if failed != nil {
 		return failed
 	}
-	if old != nil {
+	if old != nil { // it was never published, so the log does not depend on it
 		if err := l.dir.Remove(snapshotName(old.file)); err != nil {
 			return err
 		}
@@ -204,13 +205,14 @@ func (l *Log) release(s *core.Snapshot) {
 	}
 }
 
+// removeReleased removes the released snapshots. The log has been synced, so it durably names a later one.
 func (l *Log) removeReleased() error {
 	for _, n := range l.released {
 		if n == 0 {
 			continue // the founding snapshot
 		}
 		l.keepSending(l.takeSending()) // an open file would keep its disk space
-		if err := l.dir.Remove(snapshotName(n)); err != nil {
+		if err := l.dir.Remove(snapshotName(n)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -45,7 +45,8 @@ func (l *Log) dropSpare() error {
 	return err
 }
 
-// preallocate creates the file newName with that size. After an error the file is removed.
+// preallocate creates the file newName with that size. After an error the file is removed. A file of that name never
+// holds anything that the log needs, because it is renamed before it is used.
 func preallocate(dir vfs.Dir, size int64) (vfs.File, error) {
 	if err := dir.Remove(newName); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -32,6 +32,12 @@ type Verdict struct {
 	Missing string   `json:"missing,omitempty"`
 	Kept    []string `json:"kept,omitempty"` // corrupt files that an earlier recovery quarantined
 	Damage  []Damage `json:"damage,omitempty"`
+
+	// Unclaimed lists the intact snapshots that cannot have come from this log: they belong to another directory, or lie
+	// beyond the end of a log that was closed cleanly. Recovery renames them to unclaimed-snapshot-N.
+	Unclaimed []string `json:"unclaimed,omitempty"`
+	// Unpublished lists the other intact snapshots that are newer than the latest one. Recovery removes them.
+	Unpublished []string `json:"unpublished,omitempty"`
 }
 
 // Start is the predicted outcome of starting a replica.
@@ -62,6 +68,7 @@ const (
 	remedySnapshot = "recovery removes it: the log refers to another snapshot"
 	remedyMissing  = "the replica gets the missing entries from a leader"
 	remedyFounding = "the replica starts without them and learns the members from a leader"
+	remedyAside    = "recovery sets it aside"
 	remedyNone     = "the replica refuses to start"
 
 	nextNew = "if this replica is new, start it as a new one; if it has run before, " + nextReplace
@@ -188,6 +195,12 @@ func (v *Verdict) found(l *Log, o *replica.Opened) error {
 		}
 		v.damage(r.File, r.Offset, what, remedy)
 	}
+	v.Unclaimed = l.unclaimed
+	v.Unpublished = l.unpublished
+	for _, name := range l.unclaimed {
+		v.damage(name, 0, "the snapshot does not belong to this log", remedyAside)
+	}
+
 	s := &o.State
 	v.Commit, v.Dropped = max(s.HardState.Commit, s.Snapshot.Index), o.DroppedEntries
 	if m := s.HardState.Missing; m != (core.EntryID{}) {

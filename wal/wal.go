@@ -76,6 +76,9 @@ type Log struct {
 	corruptSnapshot uint64           // the snapshot file that this recovery found corrupt
 	missed          bool             // this recovery found that entries are missing
 	second          []byte           // what recovery must write to the second state file before anything else, or nil
+	wasClosed       bool             // this recovery follows a clean shutdown
+	unclaimed       []string         // see Verdict
+	unpublished     []string         // likewise
 	founding        core.Configuration
 	// here is the part of the log and snapshots that survived. image is what the files record, including references to
 	// data that is now unreadable.

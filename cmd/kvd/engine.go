@@ -111,6 +111,7 @@ func openInMemory(dir string) (*kv.Machine, io.Closer, error) {
 		if err := errors.Join(err, engine.Close()); err != nil {
 			return nil, nil, fmt.Errorf("switch from --engine bbolt: %w", err)
 		}
+		// Detach has made sure that the log holds everything that the file does.
 		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, nil, err
 		}
@@ -140,6 +141,7 @@ func openBolt(dir string) (*kv.Machine, io.Closer, error) {
 			return nil, nil, errors.Join(failed, fmt.Errorf("%w: %w: %w", server.ErrDirectory, replica.ErrStateLost, err))
 		}
 		slog.Warn("the engine's file is corrupt, and is rebuilt from the log", "error", err, "kept", file+damagedSuffix)
+		// This replaces only an earlier corrupt file, which has been rebuilt since.
 		if err := os.Rename(file, file+damagedSuffix); err != nil {
 			return nil, nil, err
 		}

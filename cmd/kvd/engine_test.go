@@ -246,3 +246,21 @@ func TestCorruptEngineFileIsRebuiltFromAWholeLog(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestSwitchKeepsAFileThatIsAheadOfTheLog(t *testing.T) {
+	r := engineCluster(t, 1)[0]
+	log, earlier := filepath.Join(r.config.Dir, "log"), filepath.Join(t.TempDir(), "log")
+	r.start("bbolt")
+	r.wantKeys(0)
+	r.stop()
+	r.must(os.CopyFS(earlier, os.DirFS(log)))
+	r.start("bbolt")
+	r.put("key0")
+	r.stop()
+
+	r.must(os.RemoveAll(log))
+	r.must(os.Rename(earlier, log))
+	if _, _, err := newStore(memory, r.config.Dir); err == nil || !isBolt(filepath.Join(r.config.Dir, keysFile)) {
+		t.Errorf("the switch ends with %v, or the only copy of the key is gone", err)
+	}
+}

@@ -49,6 +49,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 	default:
 		fmt.Fprintf(stderr, "waldump: %v\n", err)
 	}
+	if errors.Is(err, system.ErrOutdated) {
+		return exitRefused
+	}
 	return exitUsage
 }
 
@@ -192,6 +195,9 @@ func (p *program) addSnapshots(data string, log system.LogDir) (system.LogDir, e
 	snapshots, err := osfs.OpenReadOnly(path)
 	if err != nil {
 		return nil, err
+	}
+	if _, err := system.CheckGeneration(log, snapshots, path); err != nil {
+		return nil, errors.Join(err, snapshots.Close())
 	}
 	return system.JoinSnapshots(log, snapshots), nil
 }

@@ -23,6 +23,9 @@ type SnapshotDir struct {
 // path at the last start, or empty if that contains the snapshot directory.
 const OwnerName = "snapshots.owner"
 
+// UnclaimedPrefix starts the name of a snapshot that was set aside, as in package wal.
+const UnclaimedPrefix = "unclaimed-"
+
 // In returns the path of the snapshot directory of the data directory data.
 func (s *SnapshotDir) In(data string) string {
 	if filepath.IsAbs(s.Path) {
@@ -52,7 +55,9 @@ type joined struct {
 }
 
 func isSnapshot(name string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(name, "damaged-"), "snapshot-")
+	name = strings.TrimPrefix(name, "damaged-")
+	name = strings.TrimPrefix(name, UnclaimedPrefix)
+	return strings.HasPrefix(name, "snapshot-")
 }
 
 // on calls f with the directory that holds name, or would hold it.

@@ -205,8 +205,8 @@ func (e *Engine) finishCompaction() {
 		return
 	}
 	var err error
-	e.unlocked(func() { err = os.Rename(next.name, e.name) })
-	if err == nil { // Windows cannot rename an open file, so there the two names alternate
+	e.unlocked(func() { err = os.Rename(next.name, e.name) }) // seal has made the copy complete and durable
+	if err == nil {                                           // Windows cannot rename an open file, so there the two names alternate
 		old.name, next.name = "", e.name
 	}
 }

@@ -218,7 +218,12 @@ func recoverFile(name string) (*file, error) {
 	if copyErr != nil && !errors.Is(copyErr, fs.ErrNotExist) && !errors.Is(copyErr, kv.ErrDamaged) {
 		return nil, errors.Join(copyErr, f.release())
 	}
-	if f != nil && (copied == nil || copied.saves <= f.saves) {
+	if f == nil && errors.Is(copyErr, kv.ErrDamaged) { // it may be all that is left of the state
+		if err := os.Rename(other, other+".damaged"); err != nil {
+			return nil, err
+		}
+	}
+	if f != nil && (copied == nil || copied.saves <= f.saves) { // the copy is unfinished, or holds nothing newer
 		if err := errors.Join(copied.release(), remove(other)); err != nil {
 			return nil, errors.Join(err, f.release())
 		}
@@ -238,6 +243,7 @@ func recoverFile(name string) (*file, error) {
 			return nil, err
 		}
 	}
+	// A file that this replaces has fewer saves.
 	if err := errors.Join(os.Rename(other, name), osfs.SyncDir(filepath.Dir(name))); err != nil {
 		return nil, err
 	}

@@ -172,6 +172,12 @@ func (p *Program) discardState(dir string, out io.Writer) error {
 	if _, err := os.Lstat(state + ".old"); err == nil {
 		return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", state)
 	}
+	if other := filepath.Join(dir, p.StateCopy); p.StateCopy != "" {
+		_, currentErr := os.Lstat(other)
+		if _, err := os.Lstat(other + ".old"); err == nil && currentErr == nil {
+			return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", other)
+		}
+	}
 	if err := server.Refetch(dir); err != nil {
 		return err
 	}

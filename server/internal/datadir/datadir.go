@@ -56,8 +56,10 @@ const (
 
 // Dir is a locked data directory. Its methods are safe for concurrent use, except for Storage, Fork and Close.
 type Dir struct {
-	path  string
-	files system.LogDir // holds the lock
+	path    string
+	files   system.LogDir // holds the lock
+	paired  *pairedDir    // nil without a separate snapshot directory
+	started bool          // see NoteStarted
 
 	// What open has found.
 	isNew      bool          // there was no identity
@@ -275,7 +277,12 @@ func (d *Dir) MarkSuperseded(why string) error {
 }
 
 // Close releases the lock.
-func (d *Dir) Close() error { return d.files.Close() }
+func (d *Dir) Close() error {
+	if d.started && d.paired != nil {
+		_ = d.paired.advance() // on failure, a copy from this run merely goes unnoticed, as after a crash
+	}
+	return d.files.Close()
+}
 
 func (d *Dir) name(file string) string { return filepath.Join(d.path, file) }
 

@@ -43,12 +43,22 @@ func Detach(path string, machine replica.Persistent) error {
 		if err := d.withLog(func(_ *wal.Log, opened *replica.Opened) error {
 			var options replica.Options
 			options.Resume(machine)
-			return cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, &opened.State))
+			return cmp.Or(d.CheckState(machine, options.Applied), options.CheckState(d.identity.Cluster, &opened.State),
+				d.checkCovered(&opened.State, options.Applied))
 		}); err != nil {
 			return err
 		}
 		return d.removeMarker(func(log *wal.Log, opened *replica.Opened) error { return d.replaceMarker(log, opened, machine) })
 	})
+}
+
+// checkCovered returns an error if a state machine has applied entries that the log lacks. Its files may be the only copy.
+func (d *Dir) checkCovered(st *core.State, applied core.EntryID) error {
+	if applied.Index <= st.Snapshot.Index || continues(st, applied) {
+		return nil
+	}
+	return fmt.Errorf("server: the state machine has applied entry %v, which a crash has kept out of the log in %s. "+
+		"Start the replica as before, let it catch up, and shut it down first", applied, d.path)
 }
 
 // Refetch implements server.Refetch.
@@ -134,10 +144,6 @@ func (d *Dir) replaceMarker(log *wal.Log, opened *replica.Opened, machine replic
 	st := &opened.State
 	if st.Applied = options.Applied; st.Applied.Index <= st.Snapshot.Index {
 		return fmt.Errorf("%w: it has applied entry %d, and had synced entry %d", replica.ErrStateLost, st.Applied.Index, st.Snapshot.Index+1)
-	}
-	if !continues(st, st.Applied) {
-		return fmt.Errorf("server: the state machine has applied entry %v, which a crash has kept out of the log in %s. "+
-			"Start the replica as before, let it catch up, and shut it down first", st.Applied, d.path)
 	}
 	c, err := d.coreOf(opened)
 	if err != nil {

@@ -45,7 +45,7 @@ func Restore(path string, cluster core.ClusterID, first core.Member, from *Sourc
 		err = restoreLog(files, sys.SegmentBytes(), first, from)
 	}
 	if err != nil {
-		return errors.Join(err, files.Close(), sys.RemoveAll(part))
+		return errors.Join(err, files.Close(), sys.RemoveAll(part)) // it holds at most a part of a backup
 	}
 	i := Identity{Cluster: cluster, ID: first.ID, Tick: from.Tick,
 		Fork: &ForkPlan{After: from.Last.Index, Voters: []core.ReplicaID{first.ID}, Restored: true}}
@@ -55,7 +55,7 @@ func Restore(path string, cluster core.ClusterID, first core.Member, from *Sourc
 	if err := sys.Rename(filepath.Join(part, logName), filepath.Join(path, logName)); err != nil {
 		return err
 	}
-	return errors.Join(sys.RemoveAll(part), sys.SyncDir(path))
+	return errors.Join(sys.RemoveAll(part), sys.SyncDir(path)) // part is empty now
 }
 
 // checkEmpty returns an error if the directory holds more than an unfinished restore.

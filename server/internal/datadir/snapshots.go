@@ -64,7 +64,7 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 		return nil, err
 	}
 	if owner != "" && (!strings.HasPrefix(owner, own) || data != p.data) || slices.ContainsFunc(files, func(f system.Entry) bool {
-		return f.Name != "LOCK" && f.Name != "lost+found" && !strings.Contains(f.Name, system.OwnerName)
+		return f.Name != "LOCK" && f.Name != "lost+found" && f.Name != system.OwnerName && f.Name != system.OwnerName+".new"
 	}) {
 		return nil, refusef("the snapshot directory %s holds other files, or belongs to another data directory; give each "+
 			"replica an empty one of its own", p.path)
@@ -78,18 +78,26 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 	if err != nil || p == nil {
 		return err
 	}
+	log, snapshots := d.files, d.files
 	if p.record.Path != logName {
-		files, err := system.At(p.path).OpenLog(p.path)
+		snapshots, err = system.At(p.path).OpenLog(p.path)
 		if err != nil {
 			return err
 		}
-		d.files = system.JoinSnapshots(d.files, files)
+		d.paired = &pairedDir{LogDir: snapshots, log: log, advancing: make(chan struct{}, 1)}
+		d.files = system.JoinSnapshots(log, d.paired)
 		if p, err = d.place(c); err != nil { // only what was read under the lock counts
 			return err
 		}
 	}
 	if d.identity.Snapshots != nil {
-		if err := d.checkCurrent(p); err != nil {
+		known, err := system.CheckGeneration(log, snapshots, p.path)
+		if errors.Is(err, system.ErrOutdated) {
+			return refusef("%s: %w", d.path, err)
+		} else if err != nil {
+			return err
+		}
+		if err := d.checkCurrent(p, known); err != nil {
 			return err
 		}
 	}
@@ -101,7 +109,7 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 		if err := d.Update(func(i *Identity) { i.Snapshots = nil }); err != nil {
 			return err
 		}
-		return sys.RemoveAll(ownerFile)
+		return sys.RemoveAll(ownerFile) // the identity no longer refers to it
 	}
 	if err := sys.ReplaceFile(ownerFile, []byte(p.record.Owner+"\n"+p.data+"\n")); err != nil || d.isNew {
 		d.identity.Snapshots = &p.record // the first Update saves it
@@ -111,13 +119,18 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 }
 
 // checkCurrent refuses an incomplete move, and an outdated copy of either directory. If neither has moved, a snapshot that
-// is newer than the log's means that the log is damaged, which a leader can repair.
-func (d *Dir) checkCurrent(p *placement) error {
+// is newer than the log's means that the log is damaged, which a leader can repair. logIsCurrent says that the
+// generations have shown that already.
+func (d *Dir) checkCurrent(p *placement, logIsCurrent bool) error {
 	v, err := wal.Verify(d.files)
 	if err != nil {
 		return err
 	}
 	names, err := d.files.Names()
+	if err != nil {
+		return err
+	}
+
 	isSnapshot := func(name string) bool { return strings.HasPrefix(name, "snapshot-") }
 	missing := func(f wal.Damage) bool {
 		return isSnapshot(f.File) && !slices.ContainsFunc(names, func(name string) bool {
@@ -125,9 +138,20 @@ func (d *Dir) checkCurrent(p *placement) error {
 			return name == f.File || !p.moved && isSnapshot(name) && newer
 		})
 	}
-	if err == nil && (slices.ContainsFunc(v.Damage, missing) || p.moved && v.Snapshot == nil && slices.ContainsFunc(names, isSnapshot)) {
+	surplus := len(v.Unclaimed) > 0 || p.moved && v.Snapshot == nil && len(v.Unpublished) > 0
+	if slices.ContainsFunc(v.Damage, missing) || surplus && !logIsCurrent {
 		return refusef("the snapshots in %s do not match the log in %s. One of the two is an incomplete or outdated copy; "+
 			"start the replica on the originals, at their previous paths", p.path, d.path)
 	}
-	return err
+	if logIsCurrent {
+		return nil
+	}
+
+	// Without a generation, nothing tells an interrupted publication from one that only a later log records.
+	for _, name := range v.Unpublished {
+		if err := d.files.Rename(name, system.UnclaimedPrefix+name); err != nil {
+			return err
+		}
+	}
+	return nil
 }

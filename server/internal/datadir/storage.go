@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"regexp"
 	"sync"
 
 	"github.com/seaworthy-raft/seaworthy/core"
@@ -169,14 +170,19 @@ func (d *Dir) migrate(o *StorageOptions) (err error) {
 		return err
 	}
 	o.Logger.Info("the log has moved to the application's storage")
+
+	// The storage has synced its copy, and the identity names it. Files that were not copied stay.
 	names, err := d.files.Names()
 	for _, name := range names {
-		if name != "LOCK" {
+		if logFile.MatchString(name) {
 			err = errors.Join(err, d.files.Remove(name))
 		}
 	}
 	return err
 }
+
+// logFile matches the files that hold the content of a write-ahead log.
+var logFile = regexp.MustCompile(`^(vote-[01]|founding|log-[0-9a-f]{16}|snapshot-[0-9]+)$`)
 
 // copyLog writes st, the content of from, into the empty storage to.
 func copyLog(to, from replica.Storage, st *core.State) error {

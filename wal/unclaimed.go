@@ -1,0 +1,83 @@
+package wal
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/seaworthy-raft/seaworthy/replica"
+)
+
+// Recovery removes a file that the log does not name only if a crash explains it:
+//
+//   - A snapshot that is incomplete, or older than the latest one.
+//   - A newer snapshot whose publication was interrupted. Nothing depends on it: the log is compacted, and a leader's
+//     snapshot is acknowledged, only once the log names the snapshot.
+//   - A segment before the first one, whose entries the latest snapshot covers.
+//   - A segment after the last one that has only its first frame, or that an earlier recovery has cut off.
+//
+// Anything else means that files from different times or replicas were mixed. Such a segment makes Open fail, because
+// the term and vote are then outdated. Such a snapshot is set aside.
+
+// unclaimedPrefix starts the names of the snapshots that were set aside. Only an operator removes them.
+const unclaimedPrefix = "unclaimed-"
+
+// checkUnclaimed returns an error if the log continues beyond the segments that the state names. It also reserves the
+// numbers of the snapshots that were set aside, so that none of them is replaced.
+func (l *Log) checkUnclaimed(names []string) error {
+	for _, name := range names {
+		if original, ok := strings.CutPrefix(name, unclaimedPrefix); ok {
+			n, _ := snapshotNumber(original)
+			l.files = max(l.files, n)
+		}
+
+		n, ok := segmentNumber(name)
+		if !ok || n <= l.state.segments || l.state.phase == phaseCut {
+			continue
+		}
+		data, err := readAll(l.dir, name)
+		if err != nil {
+			return err
+		}
+		for f := range l.headersFrom(n, data, l.block) {
+			if f.offset > 0 && f.boot >= uint64(l.state.boot) {
+				return &DamageError{stateNames[0], 0, "it is older than " + name,
+					"put back the files that were replaced by earlier copies; if they are lost, " + nextReplace}
+			}
+		}
+	}
+	return nil
+}
+
+// disposeSnapshot removes or sets aside snapshot file n, which the recovered log does not name.
+func (l *Log) disposeSnapshot(n uint64) error {
+	name := snapshotName(n)
+	s, err := l.verify(n)
+	if inaccessible(err) {
+		return err
+	}
+
+	corrupt := errors.Is(err, replica.ErrCorrupt)
+	if corrupt && l.isForeignSnapshot(n) || err == nil && l.wasClosed && s.Index > l.here.end().Index {
+		l.unclaimed = append(l.unclaimed, name)
+		return l.dir.Rename(name, unclaimedPrefix+name)
+	}
+
+	if corrupt {
+		l.noteRepair(replica.RepairTorn, name, 0, "a snapshot was cut short")
+	} else if s.Index > l.here.latest.Index {
+		l.unpublished = append(l.unpublished, name)
+	}
+	return l.dir.Remove(name)
+}
+
+// isForeignSnapshot reports whether file n is an intact snapshot of another directory.
+func (l *Log) isForeignSnapshot(n uint64) bool {
+	life, err := lifeOfSnapshot(l.dir, snapshotName(n))
+	if err != nil || life == l.state.life {
+		return false
+	}
+
+	other := Log{dir: l.dir, state: state{life: life}}
+	_, err = other.verify(n)
+	return err == nil
+}

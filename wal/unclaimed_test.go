@@ -1,0 +1,60 @@
+package wal
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/vfs"
+)
+
+func TestSnapshotThatNoCrashExplainsIsSetAside(t *testing.T) {
+	for what, life := range map[string]Life{"of a later time": testOptions.Life, "of another directory": {9}} {
+		options, source := testOptions, vfs.NewMem()
+		options.Life = life
+		other := New(source, options)
+		must(other.Open())
+		at := core.Snapshot{EntryID: core.EntryID{Term: 1, Index: 5}, Configuration: options.Founding}
+		must(nil, other.SaveSnapshot(&at, strings.NewReader("state")))
+
+		files := vfs.NewMem()
+		for start := range 3 {
+			if start == 1 {
+				content, err := source.Read("snapshot-1")
+				must(nil, err)
+				files.Put("snapshot-1", content)
+			}
+			log := New(files, testOptions)
+			must(log.Open())
+			must(nil, log.Close())
+		}
+		if names, _ := files.Names(); !slices.Contains(names, "unclaimed-snapshot-1") {
+			t.Errorf("a snapshot %s is not among %v", what, names)
+		}
+	}
+}
+
+func TestEarlierCopyOverALongerLogIsRefused(t *testing.T) {
+	w := newWorkload()
+	w.log = New(w.files, w.options)
+	must(w.log.Open())
+	earlier := w.files.Clone()
+	for w.log.next.segment < 3 {
+		must(nil, w.write(replica.Write{Entries: w.entries(1, 100)}))
+		must(nil, w.sync())
+	}
+	must(nil, w.log.Close())
+
+	for _, name := range stateNames {
+		content, err := earlier.Read(name)
+		must(nil, err)
+		w.files.Put(name, content)
+	}
+	_, err := New(w.files, w.options).Open()
+	if names, _ := w.files.Names(); !errors.As(err, new(*DamageError)) || !slices.Contains(names, segmentName(3)) {
+		t.Errorf("Open returns %v, and leaves %v", err, names)
+	}
+}
