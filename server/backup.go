@@ -129,6 +129,8 @@ func (s *Server) offerSnapshot(at core.Snapshot) {
 
 // retainSnapshots copies new snapshots to backup files until the server is closed.
 func (s *Server) retainSnapshots() {
+	backups := backupfile.Dir{Path: filepath.Join(s.config.snapshotDir(), backupsName), Cluster: s.config.Cluster,
+		CheckPath: s.dir.CheckPaths}
 	for {
 		select {
 		case <-s.context.Done():
@@ -138,8 +140,7 @@ func (s *Server) retainSnapshots() {
 			if at.IsMarker() { // Tune has turned retention on; the snapshot with data is offered in its turn
 				_, err = s.awaitSnapshot(s.context, true)
 			} else if keep := s.Tuning().RetainSnapshots; keep > 0 { // otherwise the existing files stay
-				err = backupfile.Retain(filepath.Join(s.config.snapshotDir(), backupsName), at.Index, keep,
-					func(w io.Writer) error { return s.writeBackup(w, &at) })
+				err = backups.Retain(at.Index, keep, func(w io.Writer) error { return s.writeBackup(w, &at) })
 			}
 			if err != nil && !errors.Is(err, replica.ErrNoSnapshot) && !isClosed(s.closed) {
 				s.logger.Error("cannot retain a snapshot as a backup file", "index", at.Index, "error", err)

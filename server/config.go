@@ -28,7 +28,7 @@ type Config struct {
 	// SnapshotDir, if set, keeps this replica's snapshots apart from its log, for example on a larger disk. It must be empty
 	// or not exist when it is first set. Dir records it: Start then refuses a directory that lacks this replica's snapshots,
 	// and the operations on a stopped replica find them by themselves. To change or unset it, first move all its files to
-	// the new directory, or to the subdirectory log of Dir.
+	// the new directory, or to the subdirectory log of Dir. A copy of Dir needs its own copy of them; see Offline.
 	SnapshotDir string
 	// Founding lists the initial voters that bootstrap the cluster, including this replica. It must be the same on all
 	// of them. Leave it empty to join an existing cluster: the replica then waits until it is added with Server.Change.

@@ -57,6 +57,10 @@ func (m *machine) save(t *replica.Task) {
 		t.Run(nil)
 		m.s.measures.Snapshots.Add(time.Since(begin), 1)
 		m.s.inbox.apply(t)
+
+		if err := m.s.dir.CheckPaths(); err != nil {
+			m.s.logger.Error("this replica keeps using its own files, but would not find them at its next start", "error", err)
+		}
 	})
 }
 

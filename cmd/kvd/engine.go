@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,7 +25,7 @@ const memory = "btree"
 
 // engines maps the values of --engine to functions that open a store in a data directory, and return what to close
 // afterwards. To add an engine, add it here; see docs/embedding.md.
-var engines = map[string]func(dir string) (*kv.Machine, io.Closer, error){
+var engines = map[string]func(at server.Offline) (*kv.Machine, io.Closer, error){
 	memory:  openInMemory,
 	"bbolt": openBolt,
 }
@@ -86,8 +87,8 @@ func reportEngine(name string, c *server.Config) {
 }
 
 // newStore opens the store on the named engine, and returns it with the engine to close afterwards.
-func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
-	file := filepath.Join(dir, engineFile)
+func newStore(name string, c *server.Config) (*kv.Machine, io.Closer, error) {
+	file := filepath.Join(c.Dir, engineFile)
 	for _, file := range []string{file, file + bolt.CompactSuffix} {
 		if isScratch(file) {
 			if err := os.Remove(file); err != nil {
@@ -95,17 +96,19 @@ func newStore(name, dir string) (*kv.Machine, io.Closer, error) {
 			}
 		}
 	}
-	return engines[name](dir)
+
+	// The snapshots are where this start will look for them, which may not be where the last one did.
+	return engines[name](server.Offline{Dir: c.Dir, SnapshotDir: cmp.Or(c.SnapshotDir, filepath.Join(c.Dir, "log"))})
 }
 
 // openInMemory returns an empty store. If the replica has used bbolt so far, its keys first move into the log.
-func openInMemory(dir string) (*kv.Machine, io.Closer, error) {
-	if file := filepath.Join(dir, keysFile); isBolt(file) || isBolt(file+bolt.CompactSuffix) {
-		m, engine, err := openBolt(dir)
+func openInMemory(at server.Offline) (*kv.Machine, io.Closer, error) {
+	if file := filepath.Join(at.Dir, keysFile); isBolt(file) || isBolt(file+bolt.CompactSuffix) {
+		m, engine, err := openBolt(at)
 		if err != nil {
 			return nil, nil, err
 		}
-		if err = server.Detach(dir, m); errors.Is(err, fs.ErrNotExist) && m.Index() == 0 {
+		if err = at.Detach(m); errors.Is(err, fs.ErrNotExist) && m.Index() == 0 {
 			err = nil // the first start was interrupted
 		}
 		if err := errors.Join(err, engine.Close()); err != nil {
@@ -122,7 +125,8 @@ func openInMemory(dir string) (*kv.Machine, io.Closer, error) {
 // openBolt resumes the store in the data directory. If its file is missing or corrupt, the store is rebuilt from the log
 // if that is possible. Otherwise the replica refuses to start, and nothing changes: the same mistake may have hit every
 // replica, so only an operator can decide to discard the log.
-func openBolt(dir string) (*kv.Machine, io.Closer, error) {
+func openBolt(at server.Offline) (*kv.Machine, io.Closer, error) {
+	dir := at.Dir
 	file := filepath.Join(dir, keysFile)
 	_, err := os.Stat(filepath.Join(dir, "log", "LOCK"))
 	used := err == nil
@@ -137,7 +141,7 @@ func openBolt(dir string) (*kv.Machine, io.Closer, error) {
 	}
 	m, engine, err := resumeBolt(file)
 	if errors.Is(err, kv.ErrDamaged) && used {
-		if needed, failed := server.NeedsState(dir); needed || failed != nil {
+		if needed, failed := at.NeedsState(); needed || failed != nil {
 			return nil, nil, errors.Join(failed, fmt.Errorf("%w: %w: %w", server.ErrDirectory, replica.ErrStateLost, err))
 		}
 		slog.Warn("the engine's file is corrupt, and is rebuilt from the log", "error", err, "kept", file+damagedSuffix)

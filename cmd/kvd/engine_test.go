@@ -35,7 +35,7 @@ func TestForeignEngineFilesSurvive(t *testing.T) {
 			if write(t, filepath.Join(dir, name), "precious"); !taken {
 				write(t, filepath.Join(dir, "log", "LOCK"), "")
 			}
-			_, closer, err := newStore(engine, dir)
+			_, closer, err := newStore(engine, &server.Config{Dir: dir})
 			if text, _ := os.ReadFile(filepath.Join(dir, name)); string(text) != "precious" || (err != nil) != (taken && engine != memory) {
 				t.Errorf("%s with %s: the file has %q; %v", name, engine, text, err)
 			}
@@ -86,7 +86,7 @@ func (r *engineReplica) must(err error) {
 
 func (r *engineReplica) start(engine string) {
 	r.t.Helper()
-	m, closer, err := newStore(engine, r.config.Dir)
+	m, closer, err := newStore(engine, &r.config)
 	r.must(err)
 	r.resumed, _, _ = m.Applied()
 	r.engine, r.config.Machine = closer, m
@@ -171,7 +171,7 @@ func TestEnginesResumeAndSwitch(t *testing.T) {
 // wantRefused checks that the replica does not start without its state.
 func (r *engineReplica) wantRefused(engine string) {
 	r.t.Helper()
-	m, closer, err := newStore(engine, r.config.Dir)
+	m, closer, err := newStore(engine, &r.config)
 	if err == nil {
 		defer closer.Close()
 		r.config.Machine = m
@@ -260,7 +260,7 @@ func TestSwitchKeepsAFileThatIsAheadOfTheLog(t *testing.T) {
 
 	r.must(os.RemoveAll(log))
 	r.must(os.Rename(earlier, log))
-	if _, _, err := newStore(memory, r.config.Dir); err == nil || !isBolt(filepath.Join(r.config.Dir, keysFile)) {
+	if _, _, err := newStore(memory, &r.config); err == nil || !isBolt(filepath.Join(r.config.Dir, keysFile)) {
 		t.Errorf("the switch ends with %v, or the only copy of the key is gone", err)
 	}
 }

@@ -94,7 +94,7 @@ func TestCopyOfAnInterruptedCompactionIsRemoved(t *testing.T) {
 	copied := filepath.Join(dir, engineFile+bolt.CompactSuffix)
 	write(t, filepath.Join(dir, "log", "LOCK"), "")
 	write(t, copied, "")
-	if _, _, err := newStore(memory, dir); err != nil {
+	if _, _, err := newStore(memory, &server.Config{Dir: dir}); err != nil {
 		t.Fatal(err)
 	}
 	if left, _ := filepath.Glob(copied); left != nil {

@@ -53,7 +53,7 @@ type store struct {
 
 func (o storeOptions) open(c *server.Config) (daemon.Instance, error) {
 	reportEngine(o.engine, c)
-	machine, engine, err := newStore(o.engine, c.Dir)
+	machine, engine, err := newStore(o.engine, c)
 	if err != nil {
 		return nil, err
 	}

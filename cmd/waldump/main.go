@@ -185,8 +185,12 @@ func (p *program) addSnapshots(data string, log system.LogDir) (system.LogDir, e
 	path := p.snapshotDir
 	if json.Unmarshal(text, &identity) == nil && identity.Snapshots != nil {
 		path = cmp.Or(path, identity.Snapshots.In(data))
-		if owner, _, err := system.ReadOwner(path); err != nil || owner != identity.Snapshots.Owner {
+		owner, last, err := system.ReadOwner(path)
+		if err != nil || owner != identity.Snapshots.Owner {
 			return nil, cmp.Or(err, fmt.Errorf("the snapshots of %s are not in %s; mount them, or give --snapshot-dir", data, path))
+		}
+		if p.snapshotDir == "" && last != "" && !system.SameDir(last, data) {
+			return nil, fmt.Errorf("the snapshots in %s belong to %s; give those of %s as --snapshot-dir", path, last, data)
 		}
 	}
 	if path == "" {

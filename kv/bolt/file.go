@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/bits"
 	"os"
+	"path/filepath"
 	"runtime"
 
 	"go.etcd.io/bbolt"
@@ -24,7 +25,8 @@ type file struct {
 	unverified *unverified
 
 	system   system.System
-	wasteMin int64 // see wasteBytesMin
+	dir      system.Pin // bbolt reaches files by path
+	wasteMin int64      // see wasteBytesMin
 
 	// Every commit to a durable file is synced. saves counts the calls to Durable.Save, and header is that of the last.
 	durable bool
@@ -77,7 +79,8 @@ var bucket = []byte("keys")
 
 func newFile(name string, durable bool) *file {
 	s := system.At(name)
-	return &file{name: name, system: s, wasteMin: cmp.Or(s.SegmentBytes()/4, wasteBytesMin), durable: durable, spans: spans{{}}}
+	return &file{name: name, system: s, dir: system.NewPin(filepath.Dir(name)),
+		wasteMin: cmp.Or(s.SegmentBytes()/4, wasteBytesMin), durable: durable, spans: spans{{}}}
 }
 
 // create creates an empty file, and maps mapSize bytes of it.
@@ -113,7 +116,8 @@ func mapBytes() int {
 	return 1 << (bits.UintSize - 26) // 256 GiB
 }
 
-// close closes and removes the file.
+// close closes the file. It removes one that still has its name: scratch space, a file without a save, an unfinished copy,
+// or a file that its copy has replaced.
 func (f *file) close() error {
 	var err error
 	if f.tx != nil && !f.stuck {
@@ -122,7 +126,7 @@ func (f *file) close() error {
 	if !f.stuck { // otherwise the file stays open until the process exits
 		err = errors.Join(err, f.db.Close())
 	}
-	if f.name != "" {
+	if f.name != "" && f.dir.Check() == nil {
 		err = errors.Join(err, remove(f.name))
 	}
 	return err

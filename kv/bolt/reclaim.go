@@ -148,8 +148,11 @@ func (e *Engine) beginCompaction() {
 	}
 	var next *file
 	var err error
-	durable := e.file.durable
+	durable, dir := e.file.durable, e.file.dir
 	e.unlocked(func() {
+		if err = dir.Check(); err != nil {
+			return
+		}
 		if next, err = create(name, mapBytes(), durable); err != nil {
 			next, err = create(name, 0, durable) // a middling map could take the address space that the heap needs
 		}
@@ -201,7 +204,7 @@ func (e *Engine) finishCompaction() {
 	}
 	old, next := e.file, r.next
 	e.file, r.retired, r.next = next, old, nil
-	if next.name == e.name {
+	if next.name == e.name || next.dir.Check() != nil {
 		return
 	}
 	var err error

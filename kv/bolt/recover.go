@@ -266,7 +266,7 @@ func (e *Engine) seal() error {
 		return nil
 	}
 	return guarded(e.name, nil, func() error {
-		if err := errors.Join(next.begin(), osfs.SyncDir(filepath.Dir(e.name))); err != nil {
+		if err := errors.Join(next.begin(), osfs.SyncDir(filepath.Dir(e.name)), old.dir.Check()); err != nil {
 			return err
 		}
 		if err := next.save(old.saves, old.header, old.anchor); err != nil {

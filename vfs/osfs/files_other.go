@@ -6,12 +6,8 @@ import "os"
 
 // These functions have the semantics of POSIX, which system_windows.go imitates.
 
-func openFile(path string, flags int) (*os.File, error) { return os.OpenFile(path, flags, 0o600) }
-
 func openDir(path string) (*os.File, error) { return os.Open(path) }
 
 func syncDir(d *os.File) error { return d.Sync() }
 
 func rename(from, to string) error { return os.Rename(from, to) }
-
-func remove(path string) error { return os.Remove(path) }

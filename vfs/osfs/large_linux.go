@@ -2,7 +2,6 @@ package osfs
 
 import (
 	"os"
-	"path/filepath"
 	"syscall"
 	"time"
 )
@@ -17,15 +16,15 @@ const (
 )
 
 // removeGradually removes a file, and frees the blocks of a large one in the background. Close waits for that.
-func (d *Dir) removeGradually(path string) error {
-	if s, err := os.Lstat(path); err != nil || !s.Mode().IsRegular() || s.Size() <= largeBytes {
-		return remove(path)
+func (d *Dir) removeGradually(name string) error {
+	if regular, size, err := d.statAt(name); err != nil || !regular || size <= largeBytes {
+		return d.removeAt(name)
 	}
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	f, err := d.openAt(name, os.O_RDWR|syscall.O_NOFOLLOW)
 	if err != nil {
-		return remove(path)
+		return d.removeAt(name)
 	}
-	if err := remove(path); err != nil {
+	if err := d.removeAt(name); err != nil {
 		_ = f.Close() // nothing was written
 		return err
 	}
@@ -34,7 +33,7 @@ func (d *Dir) removeGradually(path string) error {
 		defer func() { <-d.freeingOne }()
 		defer f.Close() // which frees whatever is left
 		// A crash must not bring the file back with a part missing.
-		if syncPath(filepath.Dir(path)) != nil {
+		if d.syncApart() != nil {
 			return
 		}
 		for size := unsharedSize(f) - stepBytes; size > 0 && !d.closing.Load() && f.Truncate(size) == nil; size -= stepBytes {
@@ -44,9 +43,9 @@ func (d *Dir) removeGradually(path string) error {
 	return nil
 }
 
-// syncPath syncs a directory through a descriptor of its own, so that Dir.Sync still sees any error.
-func syncPath(path string) error {
-	dir, err := openDir(path)
+// syncApart syncs the directory through a descriptor of its own, so that Dir.Sync still sees any error.
+func (d *Dir) syncApart() error {
+	dir, err := d.reopen()
 	if err != nil {
 		return err
 	}

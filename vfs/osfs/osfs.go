@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,9 +30,10 @@ const removedPrefix = ".osfs-removed-"
 var ErrLocked = errors.New("osfs: another process uses this directory; stop it first")
 
 // Dir is a directory on disk. The directories and files that it creates are accessible only to the current user.
+// On Unix it remains the directory that was opened, even if that is renamed, unmounted or hidden by another mount.
 type Dir struct {
 	path     string
-	self     *os.File // for syncing the directory
+	self     *os.File
 	lock     *os.File // nil if a read-only directory has no lock file
 	readOnly bool
 	syncing  sync.Mutex // snapshots are saved on another goroutine
@@ -48,26 +50,28 @@ func Open(path string) (*Dir, error) {
 	if err := MakeDir(path); err != nil {
 		return nil, err
 	}
-	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, full(err)
-	}
-	if err := takeLock(lock); err != nil {
-		_ = lock.Close()
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
 	self, err := openDir(path)
 	if err != nil {
-		_ = lock.Close()
 		return nil, err
 	}
-	entries, _ := os.ReadDir(path) // Names reports a failure
+	d := &Dir{path: path, self: self, freeingOne: make(chan struct{}, 1)}
+
+	if d.lock, err = d.openLock(); err != nil {
+		_ = d.Close()
+		return nil, full(err)
+	}
+	if err := takeLock(d.lock); err != nil {
+		_ = d.Close()
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+
+	entries, _ := d.entries() // Names reports a failure
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), removedPrefix) { // left by a crash
-			_ = os.Remove(filepath.Join(path, e.Name()))
+		if strings.HasPrefix(e.Name(), removedPrefix) { // a crash has interrupted its removal
+			_ = d.removeAt(e.Name())
 		}
 	}
-	return &Dir{path: path, self: self, lock: lock, freeingOne: make(chan struct{}, 1)}, nil
+	return d, nil
 }
 
 // OpenReadOnly opens a directory for reading. It does not even create the lock file, so it works on read-only media. If
@@ -81,7 +85,7 @@ func OpenReadOnly(path string) (*Dir, error) {
 	if _, err := self.Readdirnames(1); err != nil && err != io.EOF {
 		return nil, errors.Join(err, d.Close())
 	}
-	switch d.lock, err = openToRead(filepath.Join(path, lockName)); {
+	switch d.lock, err = d.openToRead(lockName); {
 	case errors.Is(err, fs.ErrNotExist):
 		return d, nil
 	case err == nil:
@@ -94,14 +98,14 @@ func OpenReadOnly(path string) (*Dir, error) {
 }
 
 // openToRead opens a regular file. Other kinds of file could block forever or never reach EOF.
-func openToRead(path string) (*os.File, error) {
-	switch s, err := os.Stat(path); {
+func (d *Dir) openToRead(name string) (*os.File, error) {
+	switch regular, _, err := d.statAt(name); {
 	case err != nil:
 		return nil, err
-	case !s.Mode().IsRegular():
-		return nil, &fs.PathError{Op: "open", Path: path, Err: errors.New("not a regular file")}
+	case !regular:
+		return nil, &fs.PathError{Op: "open", Path: filepath.Join(d.path, name), Err: errors.New("not a regular file")}
 	}
-	return openFile(path, os.O_RDONLY)
+	return d.openAt(name, os.O_RDONLY)
 }
 
 // Close releases the directory and its lock. It does not close the files that were opened in it.
@@ -114,15 +118,15 @@ func (d *Dir) Close() error {
 	return errors.Join(d.self.Close(), d.lock.Close())
 }
 
-// name returns the path of a file. It returns an error if name is invalid, or if op would modify a read-only directory.
-func (d *Dir) name(op, name string) (string, error) {
+// check returns an error if name is invalid, or if op would modify a read-only directory.
+func (d *Dir) check(op, name string) error {
 	if d.readOnly && op != "open" {
-		return "", &fs.PathError{Op: op, Path: name, Err: fs.ErrPermission}
+		return &fs.PathError{Op: op, Path: name, Err: fs.ErrPermission}
 	}
 	if name == "" || name == "." || name == ".." || isReserved(name) || strings.ContainsAny(name, `/\`) {
-		return "", &fs.PathError{Op: op, Path: name, Err: fs.ErrInvalid}
+		return &fs.PathError{Op: op, Path: name, Err: fs.ErrInvalid}
 	}
-	return filepath.Join(d.path, name), nil
+	return nil
 }
 
 func isReserved(name string) bool { return name == lockName || strings.HasPrefix(name, removedPrefix) }
@@ -136,15 +140,15 @@ func (d *Dir) Create(name string) (vfs.File, error) {
 func (d *Dir) Open(name string) (vfs.File, error) { return d.open("open", name, 0) }
 
 func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
-	path, err := d.name(op, name)
+	err := d.check(op, name)
 	if err != nil {
 		return nil, err
 	}
 	var f *os.File
 	if d.readOnly {
-		f, err = openToRead(path)
+		f, err = d.openToRead(name)
 	} else {
-		f, err = openFile(path, os.O_RDWR|flags)
+		f, err = d.openAt(name, os.O_RDWR|flags)
 	}
 	if err != nil {
 		return nil, full(err)
@@ -154,45 +158,48 @@ func (d *Dir) open(op, name string, flags int) (vfs.File, error) {
 
 // Rename implements vfs.Dir.
 func (d *Dir) Rename(from, to string) error {
-	a, err := d.name("rename", from)
-	if err != nil {
+	if err := cmp.Or(d.check("rename", from), d.check("rename", to)); err != nil {
 		return err
 	}
-	b, err := d.name("rename", to)
-	if err != nil {
-		return err
-	}
-	return full(rename(a, b))
+	return full(d.renameAt(from, to))
 }
 
 // Remove implements vfs.Dir.
 func (d *Dir) Remove(name string) error {
-	path, err := d.name("remove", name)
-	if err != nil {
+	if err := d.check("remove", name); err != nil {
 		return err
 	}
-	return d.removeGradually(path)
+	return d.removeGradually(name)
 }
 
 // Names implements vfs.Dir.
 func (d *Dir) Names() ([]string, error) {
-	entries, err := os.ReadDir(d.path) // sorted
+	entries, err := d.entries()
 	if err != nil {
 		return nil, err
 	}
+
 	var names []string
 	for _, e := range entries {
-		mode := e.Type()
-		if mode&fs.ModeSymlink != 0 { // Open follows it too
-			if s, err := os.Stat(filepath.Join(d.path, e.Name())); err == nil {
-				mode = s.Mode()
-			}
+		regular := e.Type().IsRegular()
+		if e.Type()&fs.ModeSymlink != 0 { // Open follows it too
+			regular, _, _ = d.statAt(e.Name())
 		}
-		if mode.IsRegular() && !isReserved(e.Name()) {
+		if regular && !isReserved(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}
+	slices.Sort(names)
 	return names, nil
+}
+
+func (d *Dir) entries() ([]fs.DirEntry, error) {
+	dir, err := d.reopen()
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	return dir.ReadDir(-1)
 }
 
 // Sync implements vfs.Dir.

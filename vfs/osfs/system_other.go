@@ -10,3 +10,7 @@ func takeLock(*os.File) error { return nil }
 func shareLock(*os.File) error { return nil }
 
 func isFull(error) bool { return false }
+
+func openFile(path string, flags int) (*os.File, error) { return os.OpenFile(path, flags, 0o600) }
+
+func remove(path string) error { return os.Remove(path) }

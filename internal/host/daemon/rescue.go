@@ -74,7 +74,7 @@ have issued. Sessions expire, and watches fail with "compacted".`,
 }
 
 func (p *Program) recover() *cobra.Command {
-	var dir string
+	var dir, snapshotDir string
 	var voters []uint
 	accepted := false
 	cmd := &cobra.Command{
@@ -109,9 +109,10 @@ expire, and watches fail with "compacted".`,
 				ids = append(ids, core.ReplicaID(v))
 			}
 			var id core.ReplicaID
+			at := server.Offline{Dir: dir, SnapshotDir: snapshotDir}
 			if err := whileLocked(dir, func() (err error) {
-				if err = p.checkState(dir); err == nil {
-					id, err = server.Rescue(dir, ids)
+				if err = p.checkState(at); err == nil {
+					id, err = at.Rescue(ids)
 				}
 				return err
 			}); err != nil {
@@ -123,26 +124,29 @@ expire, and watches fail with "compacted".`,
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "data `directory` of the replica with the newest log")
+	cmd.Flags().StringVar(&snapshotDir, "snapshot-dir", "", snapshotDirUsage)
 	cmd.Flags().UintSliceVar(&voters, "voters", nil, "`ids` of the surviving replicas (default: only the one in --dir)")
 	cmd.Flags().Lookup("voters").DefValue = ""
 	cmd.Flags().BoolVar(&accepted, "accept-lost-writes", false, "confirm that acknowledged writes may be lost")
 	return cmd
 }
 
+const snapshotDirUsage = "its snapshot `directory`, if either directory was copied or moved since the last start"
+
 // checkState refuses a data directory whose log is useless, because the state machine's files are missing.
-func (p *Program) checkState(dir string) error {
-	state := filepath.Join(dir, p.StateDir)
+func (p *Program) checkState(at server.Offline) error {
+	state := filepath.Join(at.Dir, p.StateDir)
 	if _, err := os.Lstat(state); p.StateDir == "" || err == nil {
 		return nil
 	}
-	if needed, _ := server.NeedsState(dir); needed { // Rescue reports why a log cannot be opened
+	if needed, _ := at.NeedsState(); needed { // Rescue reports why a log cannot be opened
 		return fmt.Errorf("%w: %s is missing; put it back, or recover another survivor", server.ErrDirectory, state)
 	}
 	return nil
 }
 
 func (p *Program) refetch() *cobra.Command {
-	var dir string
+	var dir, snapshotDir string
 	cmd := &cobra.Command{
 		Use:   "refetch",
 		Short: "Prepare a replica whose state is lost or corrupt to get it from the leader",
@@ -159,15 +163,16 @@ majority refetches, the cluster needs restore or recover.`,
 			if dir == "" {
 				return cli.Usage(errors.New("--dir is missing"))
 			}
-			return whileLocked(dir, func() error { return p.discardState(dir, cmd.OutOrStdout()) })
+			return whileLocked(dir, func() error { return p.discardState(dir, snapshotDir, cmd.OutOrStdout()) })
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "data `directory` of the replica")
+	cmd.Flags().StringVar(&snapshotDir, "snapshot-dir", "", snapshotDirUsage)
 	return cmd
 }
 
 // discardState sets the state machine's files aside, and discards a log that depends on them.
-func (p *Program) discardState(dir string, out io.Writer) error {
+func (p *Program) discardState(dir, snapshotDir string, out io.Writer) error {
 	state := filepath.Join(dir, p.StateDir)
 	if _, err := os.Lstat(state + ".old"); err == nil {
 		return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", state)
@@ -178,7 +183,8 @@ func (p *Program) discardState(dir string, out io.Writer) error {
 			return fmt.Errorf("%s.old is left from an earlier refetch; remove it first", other)
 		}
 	}
-	if err := server.Refetch(dir); err != nil {
+	at := server.Offline{Dir: dir, SnapshotDir: snapshotDir}
+	if err := at.Refetch(); err != nil {
 		return err
 	}
 	if other := filepath.Join(dir, p.StateCopy); p.StateCopy != "" {

@@ -9,15 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/vfs/osfs"
 )
 
 // Format 2 adds the tick.
@@ -86,36 +81,6 @@ func Write(w io.Writer, cluster core.ClusterID, tick time.Duration, at *core.Sna
 	}
 	if _, err = w.Write(head); err == nil {
 		_, err = io.Copy(w, from)
-	}
-	return err
-}
-
-// retainedName matches the names of the files that Retain writes, which sort by index.
-var retainedName = regexp.MustCompile(`^snapshot-[0-9]{20}\.backup$`)
-
-// Retain has write fill the file for the snapshot at index in dir, unless that exists, and keeps only the latest files.
-func Retain(dir string, index core.Index, filesMax int, write func(io.Writer) error) error {
-	name, part := filepath.Join(dir, fmt.Sprintf("snapshot-%020d.backup", index)), filepath.Join(dir, "snapshot.part")
-	if _, err := os.Lstat(name); err == nil { // from before a restart
-		return nil
-	}
-	if err := osfs.MakeDir(dir); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(write(f), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(part))
-	}
-	if err := errors.Join(os.Rename(part, name), osfs.SyncDir(dir)); err != nil {
-		return err
-	}
-	files, err := os.ReadDir(dir) // sorted
-	files = slices.DeleteFunc(files, func(f os.DirEntry) bool { return !retainedName.MatchString(f.Name()) })
-	for ; err == nil && len(files) > filesMax; files = files[1:] {
-		err = os.Remove(filepath.Join(dir, files[0].Name()))
 	}
 	return err
 }

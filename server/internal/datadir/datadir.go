@@ -14,6 +14,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -56,10 +57,13 @@ const (
 
 // Dir is a locked data directory. Its methods are safe for concurrent use, except for Storage, Fork and Close.
 type Dir struct {
+	given   string // the snapshot directory that the caller has named, or empty
 	path    string
 	files   system.LogDir // holds the lock
 	paired  *pairedDir    // nil without a separate snapshot directory
 	started bool          // see NoteStarted
+
+	pin, snapshotsPin system.Pin // of the data directory, and of the one with the snapshots and backups
 
 	// What open has found.
 	isNew      bool          // there was no identity
@@ -92,7 +96,10 @@ type Claim struct {
 
 // Open locks the directory for a replica that starts, and creates it if necessary. A refusal changes nothing. The identity
 // of a new directory is saved by the first Update.
-func Open(path string, c Claim) (*Dir, error) { return open(path, useStart, &c) }
+func Open(path string, c Claim) (*Dir, error) { return open(Paths{path, c.SnapshotDir}, useStart, &c) }
+
+// Paths is server.Offline.
+type Paths struct{ Dir, SnapshotDir string }
 
 // A use is what a directory is opened for.
 type use uint8
@@ -105,10 +112,12 @@ const (
 )
 
 // open returns the locked directory, if it admits the use. Only useStart has a claim.
-func open(path string, u use, c *Claim) (*Dir, error) {
+func open(at Paths, u use, c *Claim) (*Dir, error) {
+	path := at.Dir
+
 	// Taking the lock may create files, which a refusal must not leave behind. So the directory is judged twice, and
 	// only what was read under the lock is kept.
-	if _, err := examine(path, u, c); err != nil {
+	if _, err := examine(at, u, c); err != nil {
 		return nil, err
 	}
 	sys := system.At(path)
@@ -119,19 +128,21 @@ func open(path string, u use, c *Claim) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := examine(path, u, c)
+	d, err := examine(at, u, c)
 	if err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
 	d.files = files
+	d.pin = system.NewPin(path)
+	d.snapshotsPin = d.pin
 	if err := d.joinSnapshots(c); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }
 
-func examine(path string, u use, c *Claim) (*Dir, error) {
-	d := &Dir{path: path}
+func examine(at Paths, u use, c *Claim) (*Dir, error) {
+	d := &Dir{path: at.Dir, given: at.SnapshotDir}
 	if err := d.read(); err != nil {
 		return nil, err
 	}
@@ -265,15 +276,15 @@ func (d *Dir) Diverged() core.Index { return d.diverged }
 // MarkDiverged records the checkpoint at which the state has diverged. Zero removes the mark.
 func (d *Dir) MarkDiverged(at core.Index) error {
 	if at == 0 {
-		return system.At(d.path).RemoveAll(d.name(divergedName))
+		return d.remove(divergedName)
 	}
-	return system.At(d.path).ReplaceFile(d.name(divergedName), fmt.Appendln(nil, uint64(at)))
+	return d.replace(divergedName, fmt.Appendln(nil, uint64(at)))
 }
 
 // MarkSuperseded prevents further starts, and records why. Otherwise a supervisor would restart the replica until the
 // peer that knows better happens to be down.
 func (d *Dir) MarkSuperseded(why string) error {
-	return system.At(d.path).ReplaceFile(d.name(supersededName), []byte(why+"\n"))
+	return d.replace(supersededName, []byte(why+"\n"))
 }
 
 // Close releases the lock.
@@ -285,6 +296,25 @@ func (d *Dir) Close() error {
 }
 
 func (d *Dir) name(file string) string { return filepath.Join(d.path, file) }
+
+// replace sets the content of a file in the directory.
+func (d *Dir) replace(file string, content []byte) error {
+	if err := d.pin.Check(); err != nil {
+		return err
+	}
+	return system.At(d.path).ReplaceFile(d.name(file), content)
+}
+
+// remove removes a mark whose reason has ended.
+func (d *Dir) remove(file string) error {
+	if err := d.pin.Check(); err != nil {
+		return err
+	}
+	return system.At(d.path).RemoveAll(d.name(file))
+}
+
+// CheckPaths returns an error if the path of the data directory or of the snapshot directory leads elsewhere by now.
+func (d *Dir) CheckPaths() error { return cmp.Or(d.pin.Check(), d.snapshotsPin.Check()) }
 
 func refusef(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrRefused, fmt.Errorf(format, args...))

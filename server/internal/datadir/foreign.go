@@ -37,7 +37,7 @@ func (d *Dir) MarkForeign(at core.EntryID) error {
 	if d.diverged != 0 {
 		return nil
 	}
-	return system.At(d.path).ReplaceFile(d.name(divergedName), fmt.Appendln(nil, foreignWord, uint64(at.Index), uint64(at.Term)))
+	return d.replace(divergedName, fmt.Appendln(nil, foreignWord, uint64(at.Index), uint64(at.Term)))
 }
 
 // ClearForeign removes the mark, once another state has been accepted.
@@ -76,5 +76,5 @@ func (d *Dir) CheckState(machine replica.StateMachine, applied core.EntryID) err
 
 // RecordHistory stores the replica.Versioned history ID of a state that the log has confirmed.
 func (d *Dir) RecordHistory(history uint64) error {
-	return system.At(d.path).ReplaceFile(d.name(historyName), fmt.Appendf(nil, "%016x\n", history))
+	return d.replace(historyName, fmt.Appendf(nil, "%016x\n", history))
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/confchange"
 	"github.com/seaworthy-raft/seaworthy/core/digest"
-	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/replica"
 )
 
@@ -91,7 +90,7 @@ func (d *Dir) plan(p *ForkPlan) error {
 	if err := d.Update(func(i *Identity) { i.Fork = p }); err != nil {
 		return err
 	}
-	return system.At(d.path).RemoveAll(d.name(supersededName))
+	return d.remove(supersededName)
 }
 
 // endOf returns the last entry of a state, and its log time.

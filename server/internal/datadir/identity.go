@@ -111,6 +111,9 @@ func (d *Dir) Update(change func(*Identity)) error {
 	if change(&i); d.saved && reflect.DeepEqual(i, d.identity) {
 		return nil
 	}
+	if err := d.pin.Check(); err != nil {
+		return err
+	}
 	if err := i.save(d.path); err != nil {
 		return err
 	}

@@ -13,13 +13,13 @@ import (
 )
 
 // Rescue implements server.Rescue.
-func Rescue(path string, voters []core.ReplicaID) (id core.ReplicaID, err error) {
-	err = offline(path, useRescue, func(d *Dir) error {
+func Rescue(at Paths, voters []core.ReplicaID) (id core.ReplicaID, err error) {
+	err = offline(at, useRescue, func(d *Dir) error {
 		if id = d.identity.ID; len(voters) == 0 {
 			voters = []core.ReplicaID{id}
 		}
 		if !slices.Contains(voters, id) {
-			return fmt.Errorf("server: %s belongs to replica %d, which must be among the voters %v", path, id, voters)
+			return fmt.Errorf("server: %s belongs to replica %d, which must be among the voters %v", at.Dir, id, voters)
 		}
 		if d.identity.Storage != nil { // only Start can open it
 			return d.plan(&ForkPlan{Voters: voters})
@@ -30,8 +30,8 @@ func Rescue(path string, voters []core.ReplicaID) (id core.ReplicaID, err error)
 }
 
 // Detach implements server.Detach.
-func Detach(path string, machine replica.Persistent) error {
-	return offline(path, useRewrite, func(d *Dir) error {
+func Detach(at Paths, machine replica.Persistent) error {
+	return offline(at, useRewrite, func(d *Dir) error {
 		supported := uint32(1)
 		if v, ok := machine.(replica.Versioned); ok {
 			_, supported = v.Versions()
@@ -62,13 +62,13 @@ func (d *Dir) checkCovered(st *core.State, applied core.EntryID) error {
 }
 
 // Refetch implements server.Refetch.
-func Refetch(path string) error {
-	return offline(path, useRewrite, func(d *Dir) error { return d.removeMarker(d.discardMarker) })
+func Refetch(at Paths) error {
+	return offline(at, useRewrite, func(d *Dir) error { return d.removeMarker(d.discardMarker) })
 }
 
 // NeedsState implements server.NeedsState.
-func NeedsState(path string) (needed bool, err error) {
-	err = offline(path, useInspect, func(d *Dir) error {
+func NeedsState(at Paths) (needed bool, err error) {
+	err = offline(at, useInspect, func(d *Dir) error {
 		return d.withLog(func(_ *wal.Log, opened *replica.Opened) error {
 			needed = opened.State.Snapshot.IsMarker()
 			return nil
@@ -81,8 +81,8 @@ func NeedsState(path string) (needed bool, err error) {
 }
 
 // offline calls f while it holds the directory of a stopped replica.
-func offline(path string, u use, f func(*Dir) error) error {
-	d, err := open(path, u, nil)
+func offline(at Paths, u use, f func(*Dir) error) error {
+	d, err := open(at, u, nil)
 	if err != nil {
 		return err
 	}

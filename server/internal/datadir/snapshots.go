@@ -30,8 +30,8 @@ type placement struct {
 func (d *Dir) place(c *Claim) (*placement, error) {
 	kept, p := d.identity.Snapshots, &placement{path: d.name(logName)}
 	switch {
-	case c != nil && c.SnapshotDir != "":
-		p.path = c.SnapshotDir
+	case d.given != "" && (c != nil || kept != nil): // only a start adopts a new directory
+		p.path = d.given
 	case kept == nil:
 		return nil, nil
 	case c == nil:
@@ -41,7 +41,10 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 	p.record.Path, pathErr = filepath.Abs(p.path)
 	p.data, dataErr = filepath.Abs(d.path)
 	if within, err := filepath.Rel(p.data, p.record.Path); err == nil && filepath.IsLocal(within) {
-		p.record.Path, p.data = within, ""
+		p.record.Path = within
+		if within == logName || !linksOut(p.data, within) { // a copy of the data directory has its own snapshots
+			p.data = ""
+		}
 	}
 	owner, data, err := system.ReadOwner(p.path)
 	switch err = errors.Join(pathErr, dataErr, err); {
@@ -50,11 +53,12 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 	case kept != nil && owner != kept.Owner:
 		return nil, refusef("%s has kept its snapshots in %s, and they are not in %s, which is missing, empty or another "+
 			"replica's. Mount the right directory, and give it as the snapshot directory; to change it, move all its files "+
-			"first. If they are lost, replace replica %d by one with a new id, or restore a backup",
+			"first. If a volume was mounted there after the replica had started, look under the mount. "+
+			"If they are lost, replace replica %d by one with a new id, or restore a backup",
 			d.path, kept.In(d.path), p.path, d.identity.ID)
 	case kept != nil:
 		p.record.Owner, p.moved = owner, p.record.Path != kept.Path || p.data != data
-		return p, nil
+		return p, d.checkOwner(p, data)
 	}
 	// An interrupted start of this replica may have left an owner file, but no snapshot.
 	own := fmt.Sprintf("cluster %016x, replica %d, ", uint64(c.Cluster), c.ID)
@@ -72,6 +76,44 @@ func (d *Dir) place(c *Claim) (*placement, error) {
 	return p, nil
 }
 
+// linksOut reports whether a symbolic link leads from a path within a directory to the outside.
+func linksOut(dir, within string) bool {
+	root, rootErr := filepath.EvalSymlinks(dir)
+	for ; rootErr == nil && within != "."; within = filepath.Dir(within) {
+		if target, err := filepath.EvalSymlinks(filepath.Join(dir, within)); err == nil {
+			relative, err := filepath.Rel(root, target)
+			return err != nil || !filepath.IsLocal(relative)
+		}
+	}
+	return false
+}
+
+// checkOwner refuses the snapshots of the original to a copy of a data directory, whose identity matches them just as
+// well. last is the data directory that the owner file names.
+func (d *Dir) checkOwner(p *placement, last string) error {
+	kept := d.identity.Snapshots
+	if last == "" && filepath.IsAbs(p.record.Path) && !filepath.IsAbs(kept.Path) { // they were within their data directory
+		last = strings.TrimSuffix(p.record.Path, kept.Path)
+	}
+	own, err := filepath.Abs(d.path)
+	if err != nil || last == "" || p.record.Path == logName || system.SameDir(last, own) {
+		return err
+	}
+
+	// The original may merely be unmounted, so only the operator can say that it has moved.
+	if d.given == "" {
+		return refusef("the snapshots in %s belong to the data directory %s. If %s is a copy of that, name its own copy of "+
+			"the snapshots (--snapshot-dir, or server.Offline); if it was moved, name these", p.path, last, d.path)
+	}
+
+	other, err := ReadIdentity(last)
+	if err != nil || other.Snapshots == nil || other.Snapshots.Owner != kept.Owner || !system.SameDir(other.Snapshots.In(last), p.path) {
+		return nil // no replica there can start with these snapshots
+	}
+	return refusef("the snapshots in %s belong to the data directory %s, of which %s is a copy, possibly an outdated copy. "+
+		"Give it its own copy of the snapshots. If it is to replace the original, rename or remove that first", p.path, last, d.path)
+}
+
 // joinSnapshots locks the snapshot directory, and adds it to the log's files. A start records where it is.
 func (d *Dir) joinSnapshots(c *Claim) error {
 	p, err := d.place(c)
@@ -84,6 +126,7 @@ func (d *Dir) joinSnapshots(c *Claim) error {
 		if err != nil {
 			return err
 		}
+		d.snapshotsPin = system.NewPin(p.path)
 		d.paired = &pairedDir{LogDir: snapshots, log: log, advancing: make(chan struct{}, 1)}
 		d.files = system.JoinSnapshots(log, d.paired)
 		if p, err = d.place(c); err != nil { // only what was read under the lock counts
