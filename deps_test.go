@@ -88,6 +88,7 @@ core < server/internal/revision < server
 server/internal/revision, server/internal/datadir, server/internal/transport < server/internal/intro < server
 recording, internal/system < server/internal/recorder < server
 vfs, internal/resources < server/internal/shortage < server
+core < server/internal/fitness < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server
 internal/address, internal/system < server < server/servertest

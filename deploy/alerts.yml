@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full; its writes wait until space is freed"
 
+      - alert: SeaworthyUnfit
+        expr: seaworthy_unfit == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot do its work; kvctl status says why"
+
       - alert: SeaworthyRefusingWrites
         expr: seaworthy_refusing_writes_seconds > 10
         labels: {severity: critical}

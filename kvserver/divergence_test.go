@@ -71,6 +71,8 @@ func TestDivergedReplicaRefusesClients(t *testing.T) {
 		wantPrefix(t, request, testkit.Ask(t, webs[2].URL, request, nil, ""), refusal)
 	}
 	await(3, "GET /metrics", "seaworthy_diverged 1")
+	await(3, "GET /metrics", "seaworthy_unfit 1")
+	await(3, "GET /v1/status", `"unfit"`)
 	await(1, "GET /metrics", "seaworthy_divergence_alarm 1")
 	await(1, "GET /readyz", "200 ok\nalarm")
 	await(1, "GET /", "Run kvctl repair 3.")

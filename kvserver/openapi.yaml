@@ -434,7 +434,8 @@ paths:
     get:
       operationId: checkReady
       tags: [monitoring]
-      summary: Readiness check; succeeds if this replica has a quorum and has applied every acknowledged write
+      summary: Readiness check; succeeds if this replica is fit, has a quorum and has applied every acknowledged write
+      description: With the query exclude=fitness, it succeeds whenever the replica can serve a linearizable read.
       security: []
       responses:
         "200": {$ref: "#/components/responses/Text"}
@@ -802,6 +803,7 @@ components:
             index: {type: integer, format: int64, description: The checkpoint that raised the alarm.}
             verified: {type: integer, format: int64, description: The latest checkpoint at which this replica agreed with a majority.}
         tick_ns: {type: integer, format: int64, description: The unit of log time.}
+        unfit: {type: string, description: "Why the replica cannot do its work, such as a failing disk. It is absent if the replica can."}
         refusing_writes_ns: {type: integer, format: int64, description: How long this leader has been refusing writes because its log is full or its disk has stalled.}
         digest_ns: {type: integer, format: int64, description: How long commands wait for each digest of the state.}
         admin_token: {type: boolean, description: "The replica requires an admin token for administration."}

@@ -56,7 +56,7 @@ type loop struct {
 	revise    upgrade
 	upgrade   upgrade
 	promotion promotion
-	fitness   fitness
+	fitness   health
 	patience  patience.Estimator
 	freshness freshness
 	retention retention
@@ -157,6 +157,7 @@ func (l *loop) deliverTicks() {
 func (l *loop) step(b *batch) {
 	l.time = l.replica.Core().Status().Clock
 	if b.failed != nil || b.completed > 0 {
+		l.fitness.writes.Ended = b.completed
 		l.complete(b.completed, b.failed)
 	}
 	for _, t := range b.applied {
@@ -413,6 +414,7 @@ func (l *loop) Send(m *core.Message) {
 
 // Submit implements replica.Host.
 func (l *loop) Submit(w *replica.Write) {
+	l.fitness.writes.Begun = w.Seq
 	l.s.versions.noteEntries(w.Entries)
 	if w.PublishSet {
 		l.retention.publishing, l.retention.published = w.Seq, w.Publish.Index

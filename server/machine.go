@@ -19,6 +19,8 @@ type machine struct {
 	readBytes atomic.Uint64
 	// stateBytes is the latest size of a Sized state machine.
 	stateBytes atomic.Uint64
+	// failure is the error of a state machine that has failed outside a task.
+	failure atomic.Pointer[error]
 }
 
 // queuedReadBytes bounds machine.readBytes; one read always fits.
@@ -81,6 +83,7 @@ func (m *machine) runTask(t *replica.Task) {
 		}
 	}
 	if t.Err() == nil && (kind == replica.TaskApply || kind == replica.TaskRestore) {
+		m.failure.Store(nil) // a restore may have cured it
 		s.versions.noteState()
 		if sized, ok := s.config.Machine.(Sized); ok {
 			m.stateBytes.Store(sized.StateBytes())
@@ -115,7 +118,8 @@ func (m *machine) query(r *request) {
 			result.Age += time.Since(r.queued)
 		}
 	}
-	if replica.Failure(state) != nil { // the replica halts at its next task
+	if err := replica.Failure(state); err != nil { // the replica halts at its next task
+		m.failure.Store(new(err))
 		r.done(Result{}, &RefusedError{Reason: core.RefusedHalted})
 		return
 	}

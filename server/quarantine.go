@@ -6,6 +6,7 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
 
 // A replica whose state has diverged keeps that state from clients and peers. Its log is intact, so it still votes and
@@ -49,7 +50,7 @@ func (l *loop) withholds(m *core.Message) bool {
 	if !l.s.comparison.stopped() {
 		return false
 	}
-	lastResort := l.now-l.lastContact >= leaderLagElections*l.electionTimeout()
+	lastResort := l.now-l.lastContact >= fitness.LagElections*l.electionTimeout()
 	return m.Kind == core.KindInstallSnapshot || m.Kind == core.KindRequestVote && m.RequestVote.Pre && !lastResort
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/core/progress"
 	"github.com/seaworthy-raft/seaworthy/replica"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
 
 // The core keeps the whole log since the latest snapshot in memory. Config.LogMemoryBytes is divided like this:
@@ -18,7 +19,7 @@ import (
 const (
 	logMemoryDefault = 160 << 20
 	// holdMax is how long a proposal waits for a snapshot before it is refused with ErrBusy.
-	holdMax = 3 * time.Second
+	holdMax = fitness.HoldMax
 	// smallCommandBytes is the size up to which a command may use the reserve while snapshots fail. Commands that delete
 	// data are small, and may be what lets the next snapshot succeed.
 	smallCommandBytes = 1 << 10

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"io/fs"
 	"log/slog"
 	"strings"
@@ -23,7 +24,13 @@ type scarceDir struct {
 	failure atomic.Pointer[error]
 }
 
+// errHangs is a failure that blocks the calls instead.
+var errHangs = errors.New("the disk hangs")
+
 func (d *scarceDir) err(name string) error {
+	for valueOf(&d.failure) == errHangs && strings.HasPrefix(name, d.prefix) {
+		time.Sleep(time.Second)
+	}
 	if err := d.failure.Load(); err != nil && strings.HasPrefix(name, d.prefix) {
 		return *err
 	}

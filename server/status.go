@@ -19,6 +19,8 @@ type Status struct {
 	Silence time.Duration
 	// UnappliedBytes is the size of the entries that the state machine has not applied yet.
 	UnappliedBytes uint64
+	// Unfit says why this replica cannot do its work, and is empty if it can; see Server.Unfit.
+	Unfit string
 	// RefusingWrites is how long this leader has been refusing writes because its log is full or its disk has stalled.
 	// It is zero until that has lasted for a second.
 	RefusingWrites time.Duration
@@ -65,6 +67,7 @@ func (s *Server) Status(ctx context.Context) (Status, error) {
 	}
 	st := <-out
 	st.Silence, st.Divergence = inspected.Age, s.Divergence()
+	st.Unfit = s.Unfit()
 	st.RefusingWrites = time.Duration(s.measures.refusing.Load())
 	st.Disk, st.Events = s.disk.status(), s.observers.recent()
 	members := s.membership.Load()

@@ -1,58 +1,120 @@
 package server
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/core/progress"
+	"github.com/seaworthy-raft/seaworthy/server/internal/fitness"
 )
 
-// A leader whose state machine is stuck, restoring or far behind answers no client, although Raft sees nothing wrong.
-// Such a replica therefore declines transfers, and transfers leadership away if it leads. It still campaigns, because
-// it may be the only one whose log can win. A replica whose state has diverged is unfit in the same way.
+// Package fitness decides whether this replica can work. This file supplies its inputs, and carries out its verdict.
 
-// leaderLagElections is how many election timeouts a leader's state machine may lag. Followers decline after one, so a
-// command that is slow on every replica causes no transfer.
-const leaderLagElections = 4
-
-// fitness tracks how far the state machine lags behind the commit index.
-type fitness struct {
-	target   core.Index    // the commit index at since
-	since    time.Duration // when the state machine last reached its target
+// health is the loop's part of that.
+type health struct {
+	judge    fitness.Judge
+	verdict  fitness.Verdict
 	restores int           // that the state machine has not finished
-	unfit    bool
+	writes   fitness.Work  // the Seq of the latest writes that were submitted and completed
 	tried    time.Duration // the last transfer
 }
 
-// checkFitness compares states, updates the lag, and starts a transfer if this replica should not lead.
+// Unfit returns why this replica cannot do its work, or "" if it can. The causes are local: a disk that is full, failing
+// or hung, or a state machine that is stuck or wrong. An unfit replica declines leadership, and transfers it to a fit voter
+// if there is one. The text is meant for people. Unfit does not block.
+func (s *Server) Unfit() string { return valueOf(&s.unfit) }
+
+// valueOf returns what p points to, or the zero value.
+func valueOf[T any](p *atomic.Pointer[T]) (v T) {
+	if stored := p.Load(); stored != nil {
+		v = *stored
+	}
+	return v
+}
+
+// checkFitness compares states, updates the verdict, and starts a transfer if this replica should not lead.
 func (l *loop) checkFitness() {
 	l.compareStates()
-	f, st, diverged := &l.fitness, &l.seen, l.s.comparison.stopped()
-	if st.Applied >= f.target && f.restores == 0 {
-		f.target, f.since = st.Commit, l.now
-	}
-	lag, timeout := l.now-f.since, l.electionTimeout()
-	if f.restores > 0 { // a restore that is not over at once may take minutes
-		lag *= 2 * leaderLagElections
-	}
-	f.unfit = diverged || lag >= timeout
-	l.s.seat.NoteFitness(f.unfit)
-	resigns := diverged || lag >= leaderLagElections*timeout+time.Duration(l.patience.Ticks())*l.tick
-	if st.Role != core.RoleLeader || st.Successor != 0 || !resigns || l.now-f.tried < timeout/2 {
+
+	f, st, in := &l.fitness, &l.seen, l.condition()
+	f.verdict = f.judge.Step(&in)
+	l.publishFitness()
+
+	if st.Role != core.RoleLeader || st.Successor != 0 || !f.verdict.Resigns || l.now-f.tried < in.ElectionTimeout/2 {
 		return
 	}
 	f.tried = l.now
+	reason := f.verdict.Reason()
 	// The core refuses the transfer, and nothing happens, unless another voter is fit.
 	l.replica.Transfer(l.wait(&request{kind: requestTransfer, done: func(r Result, err error) {
 		if err == nil {
-			l.s.logger.Warn("transferred leadership, because the state machine is stuck, far behind or wrong",
-				"to", r.Leader)
+			l.s.logger.Warn("transferred leadership, because this replica cannot do its work", "to", r.Leader, "reason", reason)
 		}
 	}}), 0)
 }
 
+func (l *loop) condition() fitness.Input {
+	s := l.s
+	in := fitness.Input{
+		Now:             l.now,
+		ElectionTimeout: l.electionTimeout(),
+		Patience:        time.Duration(l.patience.Ticks()) * l.tick,
+		Term:            l.seen.Term,
+		Applied:         l.seen.Applied,
+		Commit:          l.seen.Commit,
+		Restoring:       l.fitness.restores > 0,
+		Diverged:        s.comparison.stopped(),
+		MachineErr:      valueOf(&s.machine.failure),
+		LogWrites:       l.fitness.writes,
+		DiskFull:        s.shortages.BlocksLog(),
+		LogFull:         l.freeMemory(0) == 0,
+		SaveErr:         l.replica.SnapshotErr(false),
+		SendErr:         l.sendErr(),
+	}
+	in.SnapshotIO.Begun, in.SnapshotIO.Ended = s.files.SnapshotCalls()
+	return in
+}
+
+// sendErr returns why this leader has only a marker for a peer that needs a snapshot, or nil.
+func (l *loop) sendErr() (err error) {
+	failure := l.replica.SnapshotErr(true)
+	if failure == nil || l.seen.Role != core.RoleLeader {
+		return nil
+	}
+
+	latest := l.replica.Core().Snapshot()
+	l.replica.Core().Peers(func(p *progress.Progress) {
+		if p.State == progress.Snapshot && latest.IsMarker() {
+			err = failure
+		}
+	})
+	return err
+}
+
+// publishFitness updates the result of Server.Unfit, and logs when the replica becomes unfit and fit again.
+func (l *loop) publishFitness() {
+	s, v := l.s, &l.fitness.verdict
+	s.seat.NoteFitness(v.Declines)
+
+	before, reason := s.Unfit(), ""
+	if v.Unfit {
+		reason = v.Reason()
+	}
+	if reason == before {
+		return
+	}
+	s.unfit.Store(new(reason))
+	if before == "" {
+		s.logger.Warn("this replica is not ready, and avoids leadership", "reason", reason)
+	} else if reason == "" {
+		s.logger.Info("this replica can do its work again")
+	}
+}
+
 // reportFitness tells the leader, in a response, whether this replica can take over.
 func (l *loop) reportFitness(m *core.Message) {
-	if l.fitness.unfit && m.Kind == core.KindAppendEntriesResponse {
+	if l.fitness.verdict.Declines && m.Kind == core.KindAppendEntriesResponse {
 		m.AppendEntriesResponse.Unfit = true
 	}
 }
@@ -60,5 +122,5 @@ func (l *loop) reportFitness(m *core.Message) {
 // declines reports whether m must be ignored, because of a repair, a tie, or because it asks an unfit replica to take over. The
 // leader learns of the latter from the next response.
 func (l *loop) declines(m *core.Message) bool {
-	return l.fitness.unfit && m.Kind == core.KindTimeoutNow || l.s.comparison.repair.drops(m) || l.s.seat.Yields(m, l.electionTimeout)
+	return l.fitness.verdict.Declines && m.Kind == core.KindTimeoutNow || l.s.comparison.repair.drops(m) || l.s.seat.Yields(m, l.electionTimeout)
 }

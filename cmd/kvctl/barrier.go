@@ -71,7 +71,7 @@ func (p *program) barrierAt(ctx context.Context, at string) (o caughtUp) {
 	}
 	defer c.Close()
 	var status []byte
-	if _, o.err = c.Call(ctx, http.MethodGet, "/readyz", nil); o.err == nil {
+	if _, o.err = c.Call(ctx, http.MethodGet, "/readyz?exclude=fitness", nil); o.err == nil {
 		status, o.err = c.Call(ctx, http.MethodGet, "/v1/status", nil)
 	}
 	if o.err == nil {

@@ -37,6 +37,7 @@ type replica struct {
 
 	Divergence     server.Divergence   `json:"divergence"`
 	AdminToken     bool                `json:"admin_token"`
+	Unfit          string              `json:"unfit"`
 	RefusingWrites time.Duration       `json:"refusing_writes_ns"`
 	Peers          []server.LinkStatus `json:"peers"`
 }
@@ -117,6 +118,9 @@ func printNotes(w io.Writer, all []replica) {
 			len(answering), len(all))
 	}
 	for _, r := range answering {
+		if r.Unfit != "" && !r.Divergence.Stopped {
+			fmt.Fprintf(w, "warning: replica %d cannot do its work: %q\n", r.Replica, r.Unfit)
+		}
 		if r.RefusingWrites > 0 {
 			fmt.Fprintf(w, "warning: replica %d has been refusing writes for %v; its log says why\n", r.Replica,
 				r.RefusingWrites.Round(time.Second))
@@ -234,7 +238,7 @@ func (p *program) probe(ctx context.Context, at string) (r replica, ready bool) 
 	if !status() {
 		return replica{}, false
 	}
-	_, err = c.Call(ctx, http.MethodGet, "/readyz", nil)
+	_, err = c.Call(ctx, http.MethodGet, "/readyz?exclude=fitness", nil)
 	ready = err == nil && status()
 	return r, ready
 }

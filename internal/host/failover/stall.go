@@ -79,7 +79,7 @@ func (c *Client) openGuarded(ctx context.Context, at, method, path string) (io.R
 func (c *Client) Stream(ctx context.Context, method, path string) (io.ReadCloser, error) {
 	var failed []error
 	for _, at := range c.addressOrder() {
-		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, "/readyz", nil); err != nil {
+		if _, err := c.attempt(ctx, c.patience(ctx, attemptTimeoutMax), nil, at, http.MethodGet, "/readyz?exclude=fitness", nil); err != nil {
 			c.avoid(at)
 			failed = append(failed, err)
 			continue

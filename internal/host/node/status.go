@@ -65,6 +65,8 @@ type Status struct {
 	// Divergence is the result of comparing the replicas' states. It is zero before the first comparison.
 	Divergence server.Divergence `json:"divergence,omitzero"`
 
+	// Unfit says why the replica cannot do its work; see server.Server.Unfit.
+	Unfit string `json:"unfit,omitempty"`
 	// RefusingWrites is how long this leader has been refusing writes because its log is full or its disk has stalled.
 	RefusingWrites time.Duration `json:"refusing_writes_ns,omitempty"`
 
@@ -150,7 +152,7 @@ func (s *Node) statusOf(ctx context.Context, st *server.Status, detail StatusDet
 		Disk: &Disk{Full: st.Disk.Full, UsedBytes: usage.UsedBytes, FreeBytes: usage.FreeBytes,
 			SnapshotBytes: st.Disk.SnapshotBytes, Snapshots: measures.Snapshots.Read().Count,
 			SnapshotsFailed: measures.SnapshotsFailed.Load()},
-		Activity: samples, DigestTime: st.DigestTime.Truncate(time.Millisecond),
+		Unfit: st.Unfit, Activity: samples, DigestTime: st.DigestTime.Truncate(time.Millisecond),
 	}
 }
 

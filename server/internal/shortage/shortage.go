@@ -63,6 +63,11 @@ func (s *Tracker) Any() bool {
 	return false
 }
 
+// BlocksLog reports whether there is a shortage that writes to the log may have to wait for.
+func (s *Tracker) BlocksLog() bool {
+	return s.active[Log].Load() || s.active[overwrite].Load() || s.active[descriptors].Load()
+}
+
 // Retry is the interval between attempts during a shortage.
 const Retry = 100 * time.Millisecond
 
@@ -76,7 +81,20 @@ type Dir struct {
 	ErrClosed error           // what snapshot files return then
 	// SnapshotsFull counts the operations on snapshot files that have failed for lack of space.
 	SnapshotsFull atomic.Uint64
+
+	begun, ended atomic.Uint64
 }
+
+// SnapshotCalls returns how many calls on snapshot files have begun and ended, which reveals a disk that hangs.
+func (d *Dir) SnapshotCalls() (begun, ended uint64) { return d.begun.Load(), d.ended.Load() }
+
+// beginCall counts a call on a snapshot file. The caller passes the result to endCall.
+func (d *Dir) beginCall() *atomic.Uint64 {
+	d.begun.Add(1)
+	return &d.ended
+}
+
+func endCall(ended *atomic.Uint64) { ended.Add(1) }
 
 // retry repeats op while it fails for lack of a descriptor or, if space is set, of disk space.
 func (d *Dir) retry(space bool, op func() error) error {
@@ -103,11 +121,15 @@ func (d *Dir) retry(space bool, op func() error) error {
 }
 
 func (d *Dir) open(name string, open func(string) (vfs.File, error)) (f vfs.File, err error) {
+	snapshot := strings.HasPrefix(name, "snapshot-")
 	err = d.retry(false, func() (err error) {
+		if snapshot {
+			defer endCall(d.beginCall())
+		}
 		f, err = open(name)
 		return err
 	})
-	switch snapshot := strings.HasPrefix(name, "snapshot-"); {
+	switch {
 	case err != nil && snapshot:
 		return nil, d.countFull(err)
 	case err != nil:
@@ -177,6 +199,7 @@ func (f *snapshotFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.dir.isClosed() {
 		return 0, f.dir.ErrClosed
 	}
+	defer endCall(f.dir.beginCall())
 	return f.File.ReadAt(p, off)
 }
 
@@ -184,11 +207,15 @@ func (f *snapshotFile) WriteAt(p []byte, off int64) (int, error) {
 	if f.dir.isClosed() {
 		return 0, f.dir.ErrClosed
 	}
+	defer endCall(f.dir.beginCall())
 	n, err := f.File.WriteAt(p, off)
 	return n, f.dir.countFull(err)
 }
 
-func (f *snapshotFile) Sync() error { return f.dir.countFull(f.File.Sync()) }
+func (f *snapshotFile) Sync() error {
+	defer endCall(f.dir.beginCall())
+	return f.dir.countFull(f.File.Sync())
+}
 
 // After a snapshot from the leader has not fit, the next attempt begins when more space is free. In case free space is
 // misreported, it also begins after a pause that doubles from receivePauseMin to receivePauseMax.

@@ -144,6 +144,12 @@ func (h *Handler) live(q *web.Request) error {
 
 // ready succeeds if the replica is in touch with a leader, and has applied everything that was acknowledged before.
 func (h *Handler) ready(q *web.Request) error {
+	// A diverged replica has an error code of its own, which the barrier yields.
+	unfit := h.node.Server.Unfit()
+	if unfit != "" && !h.node.Server.Divergence().Stopped && q.URL.Query().Get("exclude") != "fitness" {
+		return node.NewError("no_leader", "not ready: this replica cannot do its work, because "+unfit)
+	}
+
 	ctx, cancel := context.WithTimeout(q.Context(), node.RetryTime)
 	defer cancel()
 	if err := h.node.Server.Barrier(ctx); errors.Is(err, server.ErrDiverged) {

@@ -45,6 +45,8 @@ var gauges = []gauge{
 		func(s *server.Status) float64 { return flag(s.Missing != core.EntryID{}) }},
 	{Describe("disk_full", "1 while the disk is full and writes wait."),
 		func(s *server.Status) float64 { return flag(s.Disk.Full) }},
+	{Describe("unfit", "1 while a local problem keeps this replica from its work; its status names the problem."),
+		func(s *server.Status) float64 { return flag(s.Unfit != "") }},
 	{Describe("refusing_writes_seconds", "How long this leader has been refusing writes because its log is full or its disk has stalled."),
 		func(s *server.Status) float64 { return s.RefusingWrites.Seconds() }},
 	{Describe("divergence_alarm", "1 while this replica knows that the states of some replicas differ."),

@@ -124,6 +124,9 @@ func (c *Cluster) checkReplication(p *problems, name string, s *node.Status) {
 	if own := c.Own.History; s.History != "" && own != "" && s.History != own {
 		p.add(critical, name, "has the history", s.History+", and this replica has", own+".", "They are not one cluster.")
 	}
+	if s.Unfit != "" && !s.Divergence.Stopped { // checkState reports that
+		p.add(critical, name, "cannot do its work, because", s.Unfit+".")
+	}
 	if d := s.RefusingWrites; d > 0 {
 		p.add(critical, name, "has been refusing writes for", d.Round(time.Second).String()+".", "Its log says why.")
 	}

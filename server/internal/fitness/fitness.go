@@ -1,0 +1,149 @@
+// Package fitness decides whether a replica can do its work, from every local reason that it may have to refuse it.
+// Leadership, readiness, status and metrics all follow its verdict.
+//
+// Raft sees nothing wrong with a leader that still sends heartbeats. A replica with a problem therefore first declines to
+// take over, and if the problem lasts, it is unfit and transfers leadership away. Followers decline earlier than a leader
+// resigns, so a problem that all replicas share causes no transfer. An unfit replica still campaigns, because it may be
+// the only one whose log can win.
+package fitness
+
+import (
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/core"
+)
+
+const (
+	// LagElections is how many election timeouts a leader's state machine may lag.
+	LagElections = 4
+	// HoldMax is how long proposals wait for memory in the log before they are refused.
+	HoldMax = 3 * time.Second
+	// stallElections is how many election timeouts a write to the log may take. The core, which can compare the disks,
+	// moves leadership earlier than that.
+	stallElections = 10
+	// hangMin is how long one operation on a snapshot file may take. It may be the fsync of a whole snapshot.
+	hangMin = 10 * time.Second
+	// yieldInterval is the time between two leaderships that a replica gives up for the sake of a peer. The next leader
+	// may be no better.
+	yieldInterval = time.Minute
+)
+
+// Work counts operations. If the numbers differ, some are in progress.
+type Work struct{ Begun, Ended uint64 }
+
+// Input is the condition of a replica.
+type Input struct {
+	// Now never decreases. Patience is the addition to the election timeout under overload.
+	Now, ElectionTimeout, Patience time.Duration
+	Term                           core.Term
+
+	Applied, Commit     core.Index
+	Restoring, Diverged bool
+	// MachineErr is the failure of the state machine, if a read has met one.
+	MachineErr error
+
+	LogWrites, SnapshotIO Work
+	// DiskFull is set while the log waits for disk space or a file descriptor.
+	DiskFull bool
+	// LogFull is set while the log has used up its memory, which only a snapshot can free.
+	LogFull bool
+	// SaveErr and ReceiveErr are the errors of the latest attempts to save and to receive a snapshot, or nil. SendErr is
+	// that of a snapshot that a peer of this leader waits for.
+	SaveErr, ReceiveErr, SendErr error
+}
+
+// Verdict says what a replica must do. It is zero for a healthy one.
+type Verdict struct {
+	// Declines means that the replica does not take over leadership, and Resigns that it transfers leadership away.
+	Declines, Resigns bool
+	// Unfit means that it cannot serve its clients. It implies the other two.
+	Unfit bool
+
+	problem string
+	cause   error
+}
+
+// Reason returns why the replica resigns, or "".
+func (v Verdict) Reason() string {
+	if v.cause != nil {
+		return v.problem + ": " + v.cause.Error()
+	}
+	return v.problem
+}
+
+// Judge remembers for how long each problem has lasted. The zero value is ready for use.
+type Judge struct {
+	target                              core.Index // the commit index when the state machine last reached its target
+	lag, logWrites, snapshotIO, logFull stopwatch
+
+	yieldTerm core.Term
+	nextYield time.Duration
+}
+
+// Step returns the verdict on the current condition. It does not allocate.
+func (j *Judge) Step(in *Input) Verdict {
+	if in.Applied >= j.target && !in.Restoring {
+		j.target = in.Commit
+	}
+	lag := j.lag.read(in.Now, in.Applied < j.target || in.Restoring, uint64(j.target))
+	if in.Restoring { // a restore that is not over at once may take minutes
+		lag *= 2 * LagElections
+	}
+	stall := j.logWrites.read(in.Now, in.LogWrites.Begun != in.LogWrites.Ended, in.LogWrites.Ended)
+	hang := j.snapshotIO.read(in.Now, in.SnapshotIO.Begun != in.SnapshotIO.Ended, in.SnapshotIO.Ended)
+	full := j.logFull.read(in.Now, in.LogFull, 0)
+
+	timeout := in.ElectionTimeout
+	lagMax := LagElections*timeout + in.Patience
+	stallMax := stallElections*timeout + in.Patience
+	switch {
+	case in.MachineErr != nil:
+		return unfit("its state machine has failed", in.MachineErr)
+	case in.Diverged:
+		return unfit("its state has diverged from the majority's", nil)
+	case in.DiskFull && stall >= lagMax:
+		return unfit("its log waits for disk space or file descriptors", nil)
+	case hang >= max(hangMin, stallMax):
+		return unfit("the disk of its snapshots does not respond", nil)
+	case stall >= stallMax:
+		return unfit("a write to its disk does not finish", nil)
+	case in.LogFull && in.SaveErr != nil:
+		return unfit("its log is full, and it cannot save a snapshot", in.SaveErr)
+	case in.ReceiveErr != nil:
+		return unfit("it cannot store the leader's snapshot", in.ReceiveErr)
+	case lag >= lagMax && in.Restoring:
+		return unfit("its state machine is being restored from a snapshot", nil)
+	case lag >= lagMax:
+		return unfit("its state machine is stuck or far behind", nil)
+	case full >= max(HoldMax, 2*timeout):
+		return unfit("its log is full, and its snapshot does not finish", nil)
+	}
+
+	v := Verdict{Declines: lag >= timeout || full >= timeout || in.DiskFull && stall >= timeout}
+	if in.SendErr != nil && (in.Term == j.yieldTerm || in.Now >= j.nextYield) {
+		j.yieldTerm = in.Term
+		j.nextYield = in.Now + yieldInterval
+		v.Resigns = true
+		v.problem = "it cannot save the snapshot that a peer needs"
+		v.cause = in.SendErr
+	}
+	return v
+}
+
+func unfit(problem string, cause error) Verdict {
+	return Verdict{Declines: true, Resigns: true, Unfit: true, problem: problem, cause: cause}
+}
+
+// stopwatch measures for how long something has been waiting without progress.
+type stopwatch struct {
+	running  bool
+	progress uint64
+	since    time.Duration
+}
+
+func (s *stopwatch) read(now time.Duration, waiting bool, progress uint64) time.Duration {
+	if !waiting || !s.running || progress != s.progress {
+		*s = stopwatch{waiting, progress, now}
+	}
+	return now - s.since
+}
