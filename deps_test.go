@@ -87,7 +87,7 @@ replica < server/internal/patience < server
 core < server/internal/revision < server
 server/internal/revision, server/internal/datadir, server/internal/transport < server/internal/intro < server
 recording, internal/system < server/internal/recorder < server
-vfs, internal/resources < server/internal/shortage < server
+core, vfs, internal/resources < server/internal/shortage < server
 core < server/internal/fitness < server
 core, vfs/osfs < server/internal/backupfile < server
 core, internal/address < server/internal/membercheck < server

@@ -155,7 +155,7 @@ var (
 )
 
 // Write is one write to the storage: either the output of one core step or the publication of a local snapshot. The
-// replica sets every field except SnapshotFailed. The host and the storage must not modify them.
+// replica sets every field except SnapshotFailed and ChunkErr. The host and the storage must not modify them.
 type Write struct {
 	// Seq numbers the writes consecutively in order of submission. It restarts at 1 after each Open.
 	Seq uint64
@@ -190,6 +190,8 @@ type Write struct {
 	// SnapshotFailed is set by Append when Chunk was the last one and the bytes received do not
 	// match the snapshot's size and checksum.
 	SnapshotFailed bool
+	// ChunkErr may be set by Append to the reason why it cannot store the snapshot of Chunk, for the host to report.
+	ChunkErr error
 
 	// core is set if the write came from a core step, so that its completion must be reported to the core.
 	core bool

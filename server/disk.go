@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,9 +30,10 @@ type disk struct {
 
 	history         atomic.Uint64 // see loop.noteHistory
 	historyRecorded uint64
+	historyRetry    time.Time // after a failure
 
-	gate    shortage.Gate
-	starved bool // a chunk of the snapshot that is being received did not fit
+	gate       shortage.Gate
+	receiveErr atomic.Pointer[error] // of the latest snapshot from a leader, while the replica needs one
 }
 
 // DiskStatus describes a replica's disk.
@@ -51,6 +54,7 @@ func (d *disk) run() {
 		if writes, open = d.queue.take(writes); !open {
 			return
 		}
+		var pause time.Duration
 		for left := writes; len(left) > 0; {
 			n, err := d.write(left)
 			if left = left[n:]; err == nil {
@@ -61,7 +65,11 @@ func (d *disk) run() {
 				return
 			}
 			d.s.shortages.Set(shortage.Log, true)
-			if !d.queue.pause(shortage.Retry) {
+			if pause == 0 {
+				d.s.logger.Warn("a write to the log waits", "error", err)
+			}
+			pause = shortage.Retry(pause)
+			if !d.queue.pause(pause) {
 				return
 			}
 		}
@@ -73,7 +81,7 @@ func (d *disk) run() {
 func (d *disk) write(writes []*replica.Write) (n int, err error) {
 	s := d.s
 	if err := d.recordIdentity(writes); errors.Is(err, vfs.ErrFull) || resources.OutOfDescriptors(err) {
-		return 0, replica.ErrFull
+		return 0, fmt.Errorf("%w: %w", replica.ErrFull, err)
 	} else if err != nil {
 		return 0, err
 	}
@@ -124,9 +132,7 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 			return err
 		}
 	}
-	if history := d.history.Load(); history != d.historyRecorded && d.s.dir.RecordHistory(history) == nil { // or next time
-		d.historyRecorded = history
-	}
+	d.recordHistory()
 	// Until a leader has accepted this replica, its tick may be a mistake that the operator can still correct.
 	if d.tickKept || !slices.ContainsFunc(writes, (*replica.Write).ChangesLog) {
 		return nil
@@ -136,31 +142,66 @@ func (d *disk) recordIdentity(writes []*replica.Write) error {
 	return err
 }
 
-// append appends a write, and notices if a snapshot from the leader does not fit.
+// historyPause follows a failure to record the history ID, which the log does not depend on.
+const historyPause = 10 * time.Second
+
+func (d *disk) recordHistory() {
+	history := d.history.Load()
+	if history == d.historyRecorded || time.Now().Before(d.historyRetry) {
+		return
+	}
+
+	if err := d.s.dir.RecordHistory(history); err != nil {
+		d.s.logger.Warn("cannot record the history ID", "error", err, "retry", historyPause)
+		d.historyRetry = time.Now().Add(historyPause)
+		return
+	}
+	d.historyRecorded = history
+}
+
+// append appends a write, and notices if a snapshot from the leader cannot be stored.
 func (d *disk) append(w *replica.Write) error {
 	s := d.s
 	if !w.ChunkSet {
-		if len(w.Entries) > 0 { // this replica no longer needs a snapshot
-			s.shortages.Set(shortage.Receive, false)
+		if len(w.Entries) > 0 {
+			d.needsNoSnapshot()
 		}
 		if w.PublishSet {
 			d.written = s.storage.Written()
 		}
 		return s.storage.Append(w)
 	}
-	before := s.files.SnapshotsFull.Load()
-	err := s.storage.Append(w)
-	if d.starved = d.starved && w.Chunk.Offset > 0; !d.starved && s.files.SnapshotsFull.Load() != before {
-		d.starved = true
+
+	if err := s.storage.Append(w); err != nil {
+		return err
+	}
+	if w.Chunk.Offset == 0 {
+		d.gate.Begin()
+	}
+	if errors.Is(w.ChunkErr, vfs.ErrFull) {
 		d.gate.Starve(w.Chunk.Offset + uint64(len(w.Chunk.Data)))
+		s.shortages.Set(shortage.Receive, true)
 	}
-	if d.starved && w.SnapshotFailed {
-		d.gate.Close()
+
+	switch {
+	case w.SnapshotFailed:
+		cause := cmp.Or(w.ChunkErr, errSnapshotRejected)
+		d.receiveErr.Store(&cause)
+		pause := d.gate.Close(w.Chunk.Snapshot.Size)
+		s.logger.Error("cannot store the leader's snapshot", "error", cause, "retry", pause)
+	case w.Chunk.Last:
+		d.needsNoSnapshot()
 	}
-	if installed := w.Chunk.Last && !w.SnapshotFailed; d.starved || installed {
-		s.shortages.Set(shortage.Receive, !installed)
-	}
-	return err
+	return nil
+}
+
+var errSnapshotRejected = errors.New("the storage has rejected it; it may not match its checksum")
+
+// needsNoSnapshot forgets the failures to receive one.
+func (d *disk) needsNoSnapshot() {
+	d.s.shortages.Set(shortage.Receive, false)
+	d.receiveErr.Store(nil)
+	d.gate.Reset()
 }
 
 // queue passes items from the loop to one other goroutine, which takes them in batches.

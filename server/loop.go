@@ -8,6 +8,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/replica"
 	"github.com/seaworthy-raft/seaworthy/server/internal/patience"
+	"github.com/seaworthy-raft/seaworthy/server/internal/shortage"
 	"github.com/seaworthy-raft/seaworthy/server/internal/transport"
 )
 
@@ -61,6 +62,7 @@ type loop struct {
 	freshness freshness
 	retention retention
 	refusals  refusals
+	resends   shortage.Resends
 	// founded is set once the replica may vote and serve; see founding.go. Until then it gets no ticks and no messages.
 	founded bool
 	stopped bool  // batch will not be processed
@@ -209,6 +211,8 @@ func (l *loop) receive(m *core.Message) {
 		if !l.limitEntries(m) {
 			return
 		}
+	case m.Kind == core.KindAppendEntriesResponse && m.Term == l.seen.Term:
+		l.resends.NoteResponse(m)
 	case m.Kind == core.KindInstallSnapshotResponse:
 		if k := l.link(m.From); k != nil {
 			k.NoteChunkAnswered(&m.InstallSnapshotResponse)
@@ -405,7 +409,7 @@ func (l *loop) Send(m *core.Message) {
 		a.send(l.replica.Core(), m)
 	}
 	k := l.link(m.To)
-	if k == nil || l.withholds(m) || l.s.seat.Withholds(m) {
+	if k == nil || l.withholds(m) || l.s.seat.Withholds(m) || l.resends.Withholds(m, l.now) {
 		return
 	}
 	l.reportFitness(m)

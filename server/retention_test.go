@@ -165,11 +165,11 @@ func TestFullFollowerCausesNoRetransmissionStorm(t *testing.T) {
 		for range 30 {
 			l.write(leader, 100_000)
 		}
-		time.Sleep(time.Second)
+		time.Sleep(10 * time.Second)
 		before := sent.Load()
-		time.Sleep(time.Second)
-		if bytes := sent.Load() - before; bytes > 80<<20 { // twice the backlog per heartbeat
-			t.Errorf("the leader has sent %d bytes in a second to a follower that can take none", bytes)
+		time.Sleep(10 * time.Second)
+		if bytes := sent.Load() - before; bytes > 6<<20 { // three times the backlog
+			t.Errorf("the leader has sent %d bytes in ten seconds to a follower that can take none", bytes)
 		}
 		disk.failure.Store(nil)
 		time.Sleep(10 * time.Second)

@@ -180,3 +180,31 @@ func TestFailingSnapshotsLeaveAReserve(t *testing.T) {
 		l.write(s, 100_000)
 	})
 }
+
+func TestSnapshotThatCannotBeStoredIsResentSlowly(t *testing.T) {
+	const size = 4 << 20
+	inLab(t, func(l *lab) {
+		var sent atomic.Int64
+		leader := l.start(1, foundedBy(1), padded(size), narrowTo("2", 10<<20, &sent))
+		for range 3 {
+			l.write(leader, 1_000_000)
+		}
+		_, err := leader.Snapshot(l.t.Context())
+		l.must(err)
+
+		dir, log, m := &scarceDir{prefix: "snapshot-"}, &logBuffer{}, &hooked{}
+		dir.failure.Store(&errReadOnly)
+		s := l.start(2, joining, running(m), l.on(dir), log.install)
+		l.must(l.reconfigure(leader, op(confchange.AddLearner, 2, "2")))
+		time.Sleep(time.Minute)
+		if !strings.Contains(s.Unfit(), "read-only") || !log.has("read-only") || sent.Load() > 9*size {
+			l.t.Errorf("the replica reports %q after %d bytes", s.Unfit(), sent.Load())
+		}
+
+		dir.failure.Store(nil)
+		time.Sleep(40 * time.Second)
+		if s.Unfit() != "" || m.count.Load() != 3 {
+			l.t.Errorf("the replica reports %q, and has applied %d commands", s.Unfit(), m.count.Load())
+		}
+	})
+}

@@ -70,6 +70,7 @@ func (l *loop) condition() fitness.Input {
 		DiskFull:        s.shortages.BlocksLog(),
 		LogFull:         l.freeMemory(0) == 0,
 		SaveErr:         l.replica.SnapshotErr(false),
+		ReceiveErr:      valueOf(&s.disk.receiveErr),
 		SendErr:         l.sendErr(),
 	}
 	in.SnapshotIO.Begun, in.SnapshotIO.Ended = s.files.SnapshotCalls()

@@ -17,8 +17,8 @@ import (
 type incoming struct {
 	stored
 	to writer
-	// failed is set after a write error. The remaining chunks are ignored, and the last one reports SnapshotFailed.
-	failed bool
+	// failed is the first write error. The remaining chunks are ignored, and the last one reports SnapshotFailed.
+	failed error
 }
 
 func snapshotName(n uint64) string { return "snapshot-" + strconv.FormatUint(n, 10) }
@@ -156,22 +156,26 @@ func (l *Log) receive(w *replica.Write) (*stored, error) {
 			}
 		}
 		k, to, err := l.create(&c.Snapshot, &l.receiving)
-		l.incoming = &incoming{stored: k, to: to, failed: err != nil}
+		l.incoming = &incoming{stored: k, to: to, failed: err}
 	}
 	in := l.incoming
-	if in == nil || !in.Same(&c.Snapshot) || !in.failed && c.Offset != in.to.sum.Size() {
+	if in == nil || !in.Same(&c.Snapshot) || in.failed == nil && c.Offset != in.to.sum.Size() {
 		return nil, fmt.Errorf("%w: chunk of snapshot %v at offset %d does not continue the previous one",
 			replica.ErrWriteOrder, c.Snapshot.EntryID, c.Offset)
 	}
-	if !in.failed {
-		_, err := in.to.Write(c.Data)
-		in.failed = err != nil
+	if in.failed == nil {
+		_, in.failed = in.to.Write(c.Data)
 	}
+	w.ChunkErr = in.failed
 	if !c.Last {
 		return nil, nil
 	}
 	l.incoming = nil
-	if in.failed || in.to.sum.Size() != in.Size || in.to.sum.Sum64() != in.Checksum || l.finish(&in.to, &in.Snapshot) != nil {
+	intact := in.failed == nil && in.to.sum.Size() == in.Size && in.to.sum.Sum64() == in.Checksum
+	if intact {
+		w.ChunkErr = l.finish(&in.to, &in.Snapshot)
+	}
+	if !intact || w.ChunkErr != nil {
 		w.SnapshotFailed = true
 		l.drop(&in.to)
 		return nil, nil

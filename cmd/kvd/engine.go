@@ -166,6 +166,14 @@ func resumeBolt(file string) (*kv.Machine, io.Closer, error) {
 	return m, engine, nil
 }
 
+func logFailedCompactions(engine io.Closer, logger *slog.Logger) {
+	if e, ok := engine.(*bolt.Durable); ok {
+		e.OnCompactionFailure(func(err error, retry time.Duration) {
+			logger.Warn("cannot compact the engine's file", "error", err, "retry", retry)
+		})
+	}
+}
+
 // waitWhenFull makes an engine wait for disk space instead of failing, until ctx is done.
 func waitWhenFull(ctx context.Context, engine io.Closer, logger *slog.Logger) {
 	e, ok := engine.(interface{ OnFull(wait func() bool) })

@@ -70,6 +70,7 @@ func (s *store) Serve(replica *server.Server, setup *daemon.Setup) (daemon.Front
 	o.AdminTokens = access.AdminTokens
 	o.Secrets = func() kvserver.SecretsStatus { return kvserver.SecretsStatus(setup.Secrets.Status()) }
 	running, stop := context.WithCancel(context.Background())
+	logFailedCompactions(s.Closer, setup.Logger)
 	waitWhenFull(running, s.Closer, setup.Logger)
 	redis := kvserver.NewRedis(replica, o)
 	return daemon.Frontend{HTTP: redis.Web(), Redis: redis, Drain: o.Changes.Close, Stop: stop,

@@ -20,9 +20,11 @@ type reclaimer struct {
 	retired *file  // the previous file, until its views are closed
 
 	// A compaction waits until deletions have paused for settle. waitedAt is file.used when that wait began.
-	settle   time.Duration
-	waitedAt int64
-	failed   time.Time // when a compaction last failed
+	settle    time.Duration
+	waitedAt  int64
+	failed    time.Time                            // when a compaction last failed
+	failures  int                                  // in a row
+	onFailure func(err error, retry time.Duration) // or nil
 }
 
 const (
@@ -34,8 +36,10 @@ const (
 	spanBytes = 64 << 10
 
 	settleTime = 500 * time.Millisecond
-	// retryTime is the pause after a failure, which is usually a full disk.
-	retryTime = 30 * time.Second
+	// retryTime is the pause after a failure, which is usually a full disk. For a compaction it doubles
+	// retryDoublings times.
+	retryTime      = 30 * time.Second
+	retryDoublings = 4
 )
 
 func (f *file) wasteful() bool {
@@ -83,7 +87,7 @@ func (e *Engine) step() (pause time.Duration, more bool) {
 	if r.running = e.hasWork(); !r.running {
 		return 0, false
 	}
-	mayCompact := r.retired == nil && time.Since(r.failed) >= retryTime
+	mayCompact := r.retired == nil && time.Since(r.failed) >= r.retryAfter()
 	var err error
 	switch {
 	case r.retired != nil && len(r.retired.views) == 0:
@@ -158,7 +162,7 @@ func (e *Engine) beginCompaction() {
 		}
 	})
 	if r.next, r.copied, r.waitedAt = next, nil, 0; err != nil {
-		r.failed = time.Now()
+		r.fail(err)
 	}
 }
 
@@ -179,8 +183,11 @@ func (e *Engine) copySome() error {
 		err = r.next.set(key, bytes.Clone(value))
 		return err == nil
 	})
-	if err != nil || r.next.commit() != nil {
-		e.failCompaction()
+	if err == nil {
+		err = r.next.commit()
+	}
+	if err != nil {
+		e.failCompaction(err)
 	}
 	return nil
 }
@@ -191,17 +198,22 @@ func (e *Engine) mirror(key, value []byte) {
 	if next == nil || bytes.Compare(key, e.reclaim.copied) >= 0 {
 		return
 	}
-	if next.set(key, value) != nil || next.due() && next.commit() != nil {
-		e.failCompaction()
+	err := next.set(key, value)
+	if err == nil && next.due() {
+		err = next.commit()
+	}
+	if err != nil {
+		e.failCompaction(err)
 	}
 }
 
 func (e *Engine) finishCompaction() {
 	r := &e.reclaim
-	if e.seal() != nil {
-		e.failCompaction()
+	if err := e.seal(); err != nil {
+		e.failCompaction(err)
 		return
 	}
+	r.failures = 0
 	old, next := e.file, r.next
 	e.file, r.retired, r.next = next, old, nil
 	if next.name == e.name || next.dir.Check() != nil {
@@ -224,10 +236,30 @@ func (e *Engine) abandonCompaction() bool {
 }
 
 // failCompaction abandons the compaction, and postpones the next one.
-func (e *Engine) failCompaction() bool {
+func (e *Engine) failCompaction(cause error) bool {
 	if !e.abandonCompaction() {
 		return false
 	}
-	e.reclaim.failed = time.Now()
+	e.reclaim.fail(cause)
 	return true
+}
+
+func (r *reclaimer) fail(cause error) {
+	r.failed = time.Now()
+	r.failures++
+	if r.onFailure != nil {
+		r.onFailure(cause, r.retryAfter())
+	}
+}
+
+func (r *reclaimer) retryAfter() time.Duration {
+	return retryTime << min(max(r.failures-1, 0), retryDoublings)
+}
+
+// OnCompactionFailure has report called with the cause of each failed compaction, and the pause before the next. The
+// engine keeps working meanwhile. report must not call the engine.
+func (d *Durable) OnCompactionFailure(report func(err error, retry time.Duration)) {
+	d.engine.mu.Lock()
+	defer d.engine.mu.Unlock()
+	d.engine.reclaim.onFailure = report
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -68,8 +67,10 @@ func (s *Tracker) BlocksLog() bool {
 	return s.active[Log].Load() || s.active[overwrite].Load() || s.active[descriptors].Load()
 }
 
-// Retry is the interval between attempts during a shortage.
-const Retry = 100 * time.Millisecond
+// Retry returns the pause that follows the given one, or zero, between attempts during a shortage.
+func Retry(previous time.Duration) time.Duration {
+	return min(max(2*previous, 100*time.Millisecond), time.Second)
+}
 
 // Dir is the log's directory. It retries the calls whose failure the log could not survive: opening a file
 // without a free descriptor, and overwriting allocated space, which can fail on a copy-on-write file system.
@@ -79,8 +80,6 @@ type Dir struct {
 	Started   atomic.Bool     // during startup, errors are returned
 	Closed    <-chan struct{} // ends all waiting, and all use of snapshots
 	ErrClosed error           // what snapshot files return then
-	// SnapshotsFull counts the operations on snapshot files that have failed for lack of space.
-	SnapshotsFull atomic.Uint64
 
 	begun, ended atomic.Uint64
 }
@@ -98,7 +97,7 @@ func endCall(ended *atomic.Uint64) { ended.Add(1) }
 
 // retry repeats op while it fails for lack of a descriptor or, if space is set, of disk space.
 func (d *Dir) retry(space bool, op func() error) error {
-	for {
+	for pause := Retry(0); ; pause = Retry(pause) {
 		err, kind := op(), overwrite
 		if resources.OutOfDescriptors(err) {
 			kind = descriptors
@@ -115,7 +114,7 @@ func (d *Dir) retry(space bool, op func() error) error {
 		select {
 		case <-d.Closed:
 			return err
-		case <-time.After(Retry):
+		case <-time.After(pause):
 		}
 	}
 }
@@ -130,8 +129,6 @@ func (d *Dir) open(name string, open func(string) (vfs.File, error)) (f vfs.File
 		return err
 	})
 	switch {
-	case err != nil && snapshot:
-		return nil, d.countFull(err)
 	case err != nil:
 		return nil, err
 	case snapshot:
@@ -168,13 +165,6 @@ func (d *Dir) isClosed() bool {
 	}
 }
 
-func (d *Dir) countFull(err error) error {
-	if errors.Is(err, vfs.ErrFull) {
-		d.SnapshotsFull.Add(1)
-	}
-	return err
-}
-
 // patientFile is a segment or a state file. A failed fsync is never retried; see vfs.File.
 type patientFile struct {
 	vfs.File
@@ -208,54 +198,10 @@ func (f *snapshotFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, f.dir.ErrClosed
 	}
 	defer endCall(f.dir.beginCall())
-	n, err := f.File.WriteAt(p, off)
-	return n, f.dir.countFull(err)
+	return f.File.WriteAt(p, off)
 }
 
 func (f *snapshotFile) Sync() error {
 	defer endCall(f.dir.beginCall())
-	return f.dir.countFull(f.File.Sync())
-}
-
-// After a snapshot from the leader has not fit, the next attempt begins when more space is free. In case free space is
-// misreported, it also begins after a pause that doubles from receivePauseMin to receivePauseMax.
-const (
-	receivePauseMin = 30 * time.Second
-	receivePauseMax = 8 * time.Minute
-)
-
-// Gate keeps the leader from sending a snapshot again and again to a disk that it does not fit on.
-type Gate struct {
-	DiskFree func() int64
-
-	mu    sync.Mutex
-	until time.Time // zero: open
-	pause time.Duration
-	free  int64 // space that is known not to be enough
-}
-
-// Starve notes that a chunk has not fit after received bytes. The transfer fails only at its last chunk, and space that
-// is freed until then must count as new. The space of the discarded chunks must not.
-func (g *Gate) Starve(received uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.free = g.DiskFree() + int64(received)
-}
-
-// Close begins a pause, after a transfer has failed.
-func (g *Gate) Close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.pause = min(max(2*g.pause, receivePauseMin), receivePauseMax)
-	g.until, g.free = time.Now().Add(g.pause), min(g.free, g.DiskFree())
-}
-
-// IsOpen reports whether a snapshot may be received.
-func (g *Gate) IsOpen() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.until.IsZero() && (time.Now().After(g.until) || g.DiskFree() > g.free+max(1<<20, g.free/16)) {
-		g.until = time.Time{}
-	}
-	return g.until.IsZero()
+	return f.File.Sync()
 }

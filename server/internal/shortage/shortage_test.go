@@ -17,7 +17,7 @@ func TestReceiveGateCountsSpaceFromTheFailedChunk(t *testing.T) {
 		g := Gate{DiskFree: func() int64 { return free }}
 		g.Starve(received)
 		free = c.freeAtEnd
-		if g.Close(); g.IsOpen() != c.open {
+		if g.Close(received); g.IsOpen() != c.open {
 			t.Errorf("%s: the gate is open: %t", what, !c.open)
 		}
 		if free = 1 << 30; !g.IsOpen() {
