@@ -29,6 +29,28 @@ type AnchoredEngine interface {
 	Anchor() []byte
 }
 
+// SuspectEngine is a DurableEngine that remembers across restarts that damage was found in it. Resume then verifies all of
+// it, and so reports the damage, instead of returning a machine that fails again at the same key.
+type SuspectEngine interface {
+	DurableEngine
+	// SetSuspect durably sets the result of Suspect. It must work after the engine has failed, and on any goroutine.
+	SetSuspect(suspect bool) error
+	// Suspect returns what had been set when the engine was opened.
+	Suspect() bool
+}
+
+// noteDamage makes the engine, which may be nil, suspect if err reports damage. It returns err, with what follows from it.
+func noteDamage(engine DurableEngine, err error) error {
+	e, ok := engine.(SuspectEngine)
+	if !ok || !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	if failed := e.SetSuspect(true); failed != nil {
+		return fmt.Errorf("%w (which cannot be recorded for the next start: %v)", err, failed)
+	}
+	return fmt.Errorf("%w (the next start verifies the whole store)", err)
+}
+
 // A header holds all of the state except the records:
 //
 //	u64(index) u64(term)   of the last Commit
@@ -59,9 +81,9 @@ type durability struct {
 }
 
 // Resume is like NewOn, but continues from the state that e has saved, and returns a store that is a replica.Persistent.
-// It writes nothing. Of a large store it reads only a sparse index, and the keys near those that have a deadline. Other
+// It saves nothing. Of a large store it reads only a sparse index, and the keys near those that have a deadline. Other
 // keys are verified when they or their neighbors are first used, and the machine fails if they are corrupt. The error
-// wraps ErrDamaged if what Resume has read is corrupt.
+// wraps ErrDamaged if what Resume has read is corrupt. After such a failure it reads all of a SuspectEngine.
 func Resume(limits Limits, e DurableEngine) (*Machine, error) {
 	header := e.Saved()
 	if len(header) == 0 {
@@ -71,6 +93,13 @@ func Resume(limits Limits, e DurableEngine) (*Machine, error) {
 	}
 	if len(header) < headerPrefixBytes {
 		return nil, fmt.Errorf("%w: its header is truncated", ErrDamaged)
+	}
+	if suspect, ok := e.(SuspectEngine); ok && suspect.Suspect() {
+		m, err := resume(limits, e, false)
+		if err == nil { // it has been repaired or replaced
+			_ = suspect.SetSuspect(false) // on failure, the next start merely verifies it again
+		}
+		return m, err
 	}
 	if m, err := resume(limits, e, true); !errors.Is(err, ErrDamaged) {
 		return m, err

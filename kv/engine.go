@@ -112,8 +112,16 @@ func newEngineRecords(e Engine) *engineRecords {
 
 func (s *engineRecords) note(err error) {
 	if err != nil && s.err == nil {
-		s.err = fmt.Errorf("kv: the engine has failed: %w", err)
+		s.err = fmt.Errorf("kv: the engine has failed: %w", s.noteDamage(err))
 	}
+}
+
+// noteDamage records damage for the next start, unless Resume itself is about to report it.
+func (s *engineRecords) noteDamage(err error) error {
+	if s.loading {
+		return err
+	}
+	return noteDamage(s.durable, err)
 }
 
 // name returns the engine's key for a record. The result is valid until the next call.

@@ -271,10 +271,11 @@ func (s *records) clone() records {
 
 // recordsView is a point-in-time view of records.
 type recordsView struct {
-	leaves index
-	view   View // nil: the records are in leaves
-	n      int
-	err    error
+	leaves  index
+	view    View          // nil: the records are in leaves
+	durable DurableEngine // of view, or nil
+	n       int
+	err     error
 }
 
 // view returns a view of the current records.
@@ -285,6 +286,7 @@ func (s *records) view() (v recordsView) {
 	}
 	if v.err = s.engine.err; v.err == nil {
 		v.n = s.total.n
+		v.durable = s.engine.durable
 		v.view, v.err = s.engine.engine.View()
 		s.engine.note(v.err)
 	}

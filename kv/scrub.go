@@ -36,6 +36,12 @@ func (m *Machine) Scrub(from []byte) (next []byte, err error) {
 		items, size = items+l.n+1, size+l.bytes
 		return err == nil && items < scrubItems && size < scrubBytes
 	})
+	if e := m.records.engine; err != nil && e != nil && e.err == nil { // otherwise the failure has been noted
+		if !errors.Is(err, ErrDamaged) {
+			err = fmt.Errorf("%w: %w", err, ErrDamaged)
+		}
+		err = e.noteDamage(err)
+	}
 	return next, err
 }
 

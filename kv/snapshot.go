@@ -160,11 +160,11 @@ func (s *Snapshot) WriteTo(dst io.Writer) (int64, error) {
 		return w.n, w.err
 	}
 	if err != nil {
-		return w.n, err
+		return w.n, noteDamage(s.records.durable, err)
 	}
 	if full := stateDigest(s.limits, s.time, s.revision, keySum, sessionSum); full != s.digest {
 		if s.records.view != nil {
-			return w.n, ErrDamaged
+			return w.n, noteDamage(s.records.durable, ErrDamaged)
 		}
 		panic(fmt.Sprintf("kv: corrupt state at index %d, revision %d: its digest is %#x, but computed again it is %#x",
 			s.index, s.revision, s.digest, full))

@@ -192,6 +192,10 @@ func (s *Server) loopExited(halted error) {
 	if errors.Is(halted, replica.ErrForeignState) {
 		halted = s.refuse(halted, s.resumed.Applied)
 	}
+	if h, ok := errors.AsType[*replica.HaltError](halted); ok && h.Reason == replica.HaltStateMachine && s.resumed.Persistent {
+		halted = fmt.Errorf("%w. If the state machine's files are corrupt, and a restart does not rebuild them, get the state "+
+			"from the other replicas (the command refetch, or server.Refetch)", halted)
+	}
 	if halted != nil {
 		s.err = fmt.Errorf("server: replica %d has failed: %w", s.config.ID, halted)
 		s.logger.Error("the replica has failed", "error", halted)

@@ -3,16 +3,20 @@ package bolt
 import (
 	"bytes"
 	"fmt"
+	"math"
 
 	"github.com/google/btree"
 
+	"github.com/seaworthy-raft/seaworthy/internal/system"
 	"github.com/seaworthy-raft/seaworthy/kv"
 )
 
-// Durable is a kv.AnchoredEngine and a kv.RangeDeleter. It holds changes in memory until Save writes them in one
-// transaction, so the file always has the state of some Save, whenever the background work commits.
+// Durable is a kv.AnchoredEngine, a kv.SuspectEngine and a kv.RangeDeleter. It holds changes in memory until Save writes
+// them in one transaction, so the file always has the state of some Save, whenever the background work commits.
 type Durable struct {
 	engine  *Engine
+	dir     system.Pin
+	suspect bool
 	header  []byte
 	anchor  []byte // for the next Save
 	pending pending
@@ -26,18 +30,29 @@ type Durable struct {
 
 var _ interface {
 	kv.AnchoredEngine
+	kv.SuspectEngine
 	kv.RangeDeleter
 } = (*Durable)(nil)
 
 // OpenDurable opens the engine in file, and creates it if it does not exist. Only one process can have it open. The error
 // wraps kv.ErrDamaged if the file is corrupt. Of a large file only the free list and the header are verified at once, and
 // the rest in the background. Reads verify what they need meanwhile, and Save waits. Damage then makes the engine fail.
+// A file that is suspect is verified at once.
 func OpenDurable(file string) (*Durable, error) {
-	f, err := recoverFile(file)
+	suspect, deferFrom := isSuspect(file), int64(backgroundBytesMin)
+	if suspect {
+		deferFrom = math.MaxInt64
+	}
+	f, err := recoverFile(file, deferFrom)
 	if err != nil {
 		return nil, fmt.Errorf("bolt: %s: %w", file, err)
 	}
 	d := newDurable(file, f)
+	d.suspect = suspect && f.saves > 0
+	if suspect && !d.suspect { // the damaged file is gone
+		_ = d.SetSuspect(false) // on failure, the next start merely verifies the new one
+	}
+
 	e := d.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -53,7 +68,7 @@ func newDurable(name string, f *file) *Durable {
 	if f.unverified != nil {
 		e.verified = make(chan struct{})
 	}
-	return &Durable{engine: e, header: f.header, anchor: f.anchor, largest: f.largest, pending: newPending()}
+	return &Durable{engine: e, dir: f.dir, header: f.header, anchor: f.anchor, largest: f.largest, pending: newPending()}
 }
 
 // OnFull is as for an Engine.

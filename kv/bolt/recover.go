@@ -201,10 +201,11 @@ func openError(err error) error {
 	return fmt.Errorf("%w: %w", kv.ErrDamaged, err)
 }
 
-// recoverFile opens the current file of a durable engine, or creates it, and removes what a compaction has left.
-func recoverFile(name string) (*file, error) {
+// recoverFile opens the current file of a durable engine, or creates it, and removes what a compaction has left. deferFrom is
+// as for reopen.
+func recoverFile(name string, deferFrom int64) (*file, error) {
 	other := name + CompactSuffix
-	f, err := reopen(name, backgroundBytesMin)
+	f, err := reopen(name, deferFrom)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -247,7 +248,7 @@ func recoverFile(name string) (*file, error) {
 	if err := errors.Join(os.Rename(other, name), osfs.SyncDir(filepath.Dir(name))); err != nil {
 		return nil, err
 	}
-	return reopen(name, backgroundBytesMin)
+	return reopen(name, deferFrom)
 }
 
 // release closes a file, which may be nil, without removing it.
