@@ -33,7 +33,10 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 // Greet implements transport.Handler.
 func (s peerHandler) Greet(to core.ReplicaID) (transport.Hello, []byte) {
 	life, boot := s.storage.Identity()
-	text, _ := json.Marshal(s.introduction(to)) // its types cannot fail
+	ours := s.introduction(to)
+	ours.Capable = ours.Supported
+	ours.Supported = s.announcedVersion()
+	text, _ := json.Marshal(ours) // its types cannot fail
 	return transport.Hello{Cluster: s.config.Cluster, From: s.config.ID, Boot: boot, Process: s.process, Life: life,
 		Founders: s.founders}, text
 }
@@ -82,6 +85,9 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 	if what := s.introduction(peer).Conflict(theirs); what != "" {
 		return b, &HelloError{Peer: peer, What: what}
 	}
+	if theirs.Required > s.versions.heard.Load() {
+		s.versions.heard.Store(theirs.Required)
+	}
 	switch adopted, err := s.dir.Follow(theirs.Recovery); {
 	case errors.Is(err, datadir.ErrRival):
 		return b, &HelloError{Peer: peer, What: err.Error()}
@@ -97,7 +103,7 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 	s.addresses.learn(peer, s.config.ID, theirs.Moves, s.membership.Load())
 	s.addresses.learnLeader(theirs.Leader, theirs.LeaderAt, s.membership.Load())
 	return transport.Build{Name: theirs.Build, Supported: theirs.Supported, VersionMax: theirs.VersionMax,
-		Revision: theirs.Revision.Supported}, nil
+		Revision: theirs.Revision.Supported, Underrates: theirs.Capable == 0 && s.announcedVersion() < s.versions.supported}, nil
 }
 
 func (s *Server) otherFounders(h *transport.Hello) bool {

@@ -192,7 +192,8 @@ func (l *loop) noteDamage(err error) {
 
 // comparable reports whether a peer's build computes digests as this one does. c may be nil.
 func (s *Server) comparable(c *transport.Conn) bool {
-	return c != nil && c.Build.Supported == s.versions.supported && c.Build.Revision == s.versions.revision.Supported
+	return c != nil && !c.Build.Underrates && c.Build.Supported == s.versions.supported &&
+		c.Build.Revision == s.versions.revision.Supported
 }
 
 func (s *Server) handleDigest(c *transport.Conn, index core.Index, sum uint64) {

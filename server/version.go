@@ -40,6 +40,7 @@ type versions struct {
 	machine   replica.Versioned // nil: the version is always 1
 	supported uint32
 	required  atomic.Uint32 // of peers, and of builds that open the data directory
+	heard     atomic.Uint32 // what peers have required of this replica
 	applied   atomic.Pointer[Version]
 	revision  revision.Gate
 }
@@ -105,6 +106,13 @@ func (v *versions) checkState() error {
 
 // allowedVersion applies Config.ClusterVersionMax to the highest version of a build.
 func allowedVersion(supported, limit uint32) uint32 { return min(supported, cmp.Or(limit, supported)) }
+
+// announcedVersion returns what older builds take for this one's highest version. It is never below a version that the
+// cluster is known to have reached, or they would refuse this replica.
+func (s *Server) announcedVersion() uint32 {
+	v := &s.versions
+	return max(allowedVersion(v.supported, s.Tuning().ClusterVersionMax), v.required.Load(), v.heard.Load())
+}
 
 // upgrade is a leader's progress in raising the cluster version or the revision.
 type upgrade struct {

@@ -141,3 +141,25 @@ func TestOldBuildRefusesNewerData(t *testing.T) {
 		}
 	})
 }
+
+// A leader of v0.2.0 reads only the supported version from an introduction.
+func TestVersionLimitBindsBuildsThatDoNotKnowIt(t *testing.T) {
+	t.Parallel()
+	inLab(t, func(l *lab) {
+		s := peerHandler{l.start(1, func(c *Config) { c.ClusterVersionMax = 1 })}
+		announced := func() uint32 {
+			var old struct{ Supported uint32 }
+			_, text := s.Greet(2)
+			l.must(json.Unmarshal(text, &old))
+			return old.Supported
+		}
+		before := announced()
+
+		// The limit must not lock the replica out of a cluster that is beyond it.
+		_, err := s.Admit(&transport.Handshake{Hello: &transport.Hello{From: 2}, Introduction: []byte(`{"supported":4,"required":3}`)})
+		l.must(err)
+		if after := announced(); before != 1 || after != 3 {
+			t.Errorf("the replica announces version %d, and then %d", before, after)
+		}
+	})
+}

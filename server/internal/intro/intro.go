@@ -22,7 +22,9 @@ type Text struct {
 	// its peers must support. See replica.Versioned.
 	Supported uint32 `json:"supported"`
 	Required  uint32 `json:"required"`
-	// VersionMax is Config.ClusterVersionMax. A leader that ignores it still stops at the version of its own build.
+	// Capable, if set, is the true value of Supported. That is sent lowered to VersionMax, which v0.2.0 does not read.
+	Capable uint32 `json:"capable,omitempty"`
+	// VersionMax is Config.ClusterVersionMax.
 	VersionMax uint32         `json:"version_max,omitempty"`
 	Revision   revision.Offer `json:"revision,omitzero"`
 	// Empty is set while the sender has neither a term nor an entry.
@@ -49,6 +51,7 @@ func Of(h *transport.Handshake) (*Text, error) {
 	if json.Unmarshal(h.Introduction, i) != nil {
 		return nil, transport.ErrIntroduction
 	}
+	i.Supported = max(i.Supported, i.Capable)
 	return i, nil
 }
 
