@@ -127,6 +127,22 @@ func (s *Server) offerSnapshot(at core.Snapshot) {
 	s.retaining.Do(func() { s.running.Go(s.retainSnapshots) })
 }
 
+// noteRetention has the surplus backups removed at startup, and when their number is changed. That must not wait for the
+// next snapshot, which may need their space.
+func (l *loop) noteRetention(keep int) {
+	if keep == l.retention.backups {
+		return
+	}
+	l.retention.backups = keep
+
+	s := l.s
+	select {
+	case s.prune <- struct{}{}:
+	default:
+	}
+	s.retaining.Do(func() { s.running.Go(s.retainSnapshots) })
+}
+
 // retainSnapshots copies new snapshots to backup files until the server is closed.
 func (s *Server) retainSnapshots() {
 	backups := backupfile.Dir{Path: filepath.Join(s.config.snapshotDir(), backupsName), Cluster: s.config.Cluster,
@@ -135,6 +151,12 @@ func (s *Server) retainSnapshots() {
 		select {
 		case <-s.context.Done():
 			return
+		case <-s.prune:
+			if keep := s.Tuning().RetainSnapshots; keep > 0 {
+				if err := backups.Prune(keep); err != nil {
+					s.logger.Error("cannot remove old backup files", "error", err)
+				}
+			}
 		case at := <-s.retained:
 			var err error
 			if at.IsMarker() { // Tune has turned retention on; the snapshot with data is offered in its turn

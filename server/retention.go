@@ -46,6 +46,7 @@ type retention struct {
 	peakBytes  uint64        // the largest size of the state since it last caused a snapshot by shrinking
 	shrunk     core.Index    // of that snapshot, until it is published
 	idle       idleLog
+	backups    int // the latest value of Config.RetainSnapshots
 
 	held      []*request // proposals that wait for memory, oldest first
 	heldBytes uint64
@@ -59,6 +60,7 @@ func (r *retention) reserve() uint64 { return r.bytesMax / 8 }
 // disk goroutine watches the log on disk.
 func (l *loop) maybeSnapshot() {
 	t := l.s.tuning.Load()
+	l.noteRetention(t.RetainSnapshots)
 	r, interval := &l.retention, t.SnapshotInterval
 	size := l.s.machine.stateBytes.Load()
 	r.bytesMax = max(l.s.seat.LogMemory(t.LogMemoryBytes), size/100*uint64(t.LogMemoryPercent))

@@ -203,3 +203,33 @@ func TestReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
 		})
 	}
 }
+
+func TestLowerRetentionNeedsNoSnapshot(t *testing.T) {
+	inLab(t, func(l *lab) {
+		keeping := func(n int) func(*Config) { return func(c *Config) { c.RetainSnapshots = n } }
+		want := func(n int) {
+			time.Sleep(time.Second)
+			if files := l.glob("1/backups/*"); len(files) != n {
+				l.t.Fatalf("want %d files: %v", n, files)
+			}
+		}
+		s := l.start(1, foundedBy(1), smallSegments, keeping(9))
+		for n := range 4 {
+			l.play("ws")
+			want(n + 1)
+		}
+
+		// The backup of another cluster is not made obsolete by any of these.
+		other := l.start(2, foundedBy(2), smallSegments, keeping(1), func(c *Config) { c.Cluster = 2 })
+		l.submit(other, incrementN)
+		l.backupOf(other)
+		want(4)
+		l.must(os.Rename(l.glob("2/backups/*")[0], l.path("1/backups/snapshot-00000000000000000001.backup")))
+
+		l.must(s.Tune(Tuning{RetainSnapshots: 3}))
+		want(3 + 1)
+		l.stop(1)
+		l.start(1, foundedBy(1), keeping(1))
+		want(1 + 1)
+	})
+}

@@ -49,6 +49,7 @@ type Server struct {
 	addresses  addressBook
 	shortages  shortage.Tracker
 	retaining  sync.Once          // starts retainSnapshots
+	prune      chan struct{}      // there may be too many backup files; capacity 1
 	retained   chan core.Snapshot // the latest snapshot that is not yet a backup file; capacity 1
 
 	tuning      atomic.Pointer[Tuning] // replaces those fields of config
@@ -91,7 +92,7 @@ func Start(c Config) (_ *Server, err error) {
 	c.setDefaults()
 	c.env.System = system.At(c.Dir)
 	s := &Server{
-		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1),
+		dialsTCP: dialsTCP, retained: make(chan core.Snapshot, 1), prune: make(chan struct{}, 1),
 		config: c, logger: c.Logger.With("replica", c.ID), process: rand.Uint64(), clock: startClock(c.env.System),
 		closed: make(chan struct{}), done: make(chan struct{}), marked: make(chan struct{}),
 	}

@@ -33,6 +33,7 @@ func (d Dir) Retain(index core.Index, filesMax int, write func(io.Writer) error)
 	if err := d.CheckPath(); err != nil {
 		return err
 	}
+	_ = d.Prune(filesMax) // the new file may need the space; a failure is reported below
 	if err := osfs.MakeDir(d.Path); err != nil {
 		return err
 	}
@@ -73,6 +74,7 @@ func (d Dir) Prune(filesMax int) error {
 		return err
 	}
 
+	_ = root.Remove(partName)                // a crash may have left it
 	files, err := fs.ReadDir(root.FS(), ".") // sorted
 	files = slices.DeleteFunc(files, func(f fs.DirEntry) bool { return !d.owns(root, f) })
 	for ; err == nil && len(files) > filesMax; files = files[1:] {
