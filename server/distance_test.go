@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -250,6 +251,69 @@ func TestSnapshotIsReadOutsideTheLoop(t *testing.T) {
 		time.Sleep(time.Second)
 		if halt, ok := errors.AsType[*replica.HaltError](leader.Err()); !ok || halt.Reason != replica.HaltRead {
 			t.Errorf("after a failed read, the leader's error is %v", leader.Err())
+		}
+	})
+}
+
+// bottleneck delivers writes in order at a limited rate, from a buffer that is large enough for all of them.
+type bottleneck struct {
+	bytesPerSecond time.Duration
+	mu             sync.Mutex
+	idleAt         time.Time
+}
+
+type behindBottleneck struct {
+	net.Conn
+	*bottleneck
+}
+
+func (c behindBottleneck) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for packet := range slices.Chunk(slices.Clone(b), 4<<10) {
+		wait := max(time.Until(c.idleAt), 0) + time.Duration(len(packet))*time.Second/c.bytesPerSecond
+		c.idleAt = time.Now().Add(wait)
+		time.AfterFunc(wait, func() { _, _ = c.Conn.Write(packet) })
+	}
+	return len(b), nil
+}
+
+type bottleneckListener struct {
+	net.Listener
+	*bottleneck
+}
+
+func (l bottleneckListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return behindBottleneck{conn, l.bottleneck}, err
+}
+
+// install sends all of a replica's traffic through b.
+func (b *bottleneck) install(c *Config) {
+	dial := c.Dial
+	c.Listener = bottleneckListener{c.Listener, b}
+	c.Dial = func(ctx context.Context, to string) (net.Conn, error) {
+		conn, err := dial(ctx, to)
+		return behindBottleneck{conn, b}, err
+	}
+}
+
+func TestSlowSnapshotIsNotTakenForDistance(t *testing.T) {
+	inLab(t, func(l *lab) {
+		n, log, slow := newWAN(40*time.Millisecond), &logBuffer{}, &bottleneck{bytesPerSecond: 40_000}
+		leader := l.start(1, foundedBy(1), padded(1<<20), n.connect, slow.install, log.install)
+		for range 3 {
+			l.write(leader, 1_000_000)
+		}
+		_, err := leader.Snapshot(l.t.Context())
+		l.must(err)
+
+		m := &hooked{}
+		l.start(2, joining, running(m), n.connect, log.install)
+		l.must(l.reconfigure(leader, op(confchange.AddLearner, 2, "2")))
+		time.Sleep(3 * time.Minute)
+		if advised := log.has("Raise ElectionTicks"); advised || m.count.Load() != 3 {
+			l.t.Errorf("a longer timeout is advised: %t; %d commands are applied", advised, m.count.Load())
 		}
 	})
 }

@@ -69,6 +69,7 @@ func (k *Sender) sendChunk(m *core.Message, now time.Duration) {
 		k.lost.Add(1)
 		return
 	}
+	k.noteBulk()
 	if path == sent.path && sent.from <= c.Offset && end <= sent.to && now-sent.at < chunkRepeatMin {
 		return
 	}
@@ -137,6 +138,7 @@ func (q *chunkQueue) pop() (m core.Message, over *Conn) {
 
 // NoteChunkAnswered records what is no longer in flight. If the follower has nothing, any chunk may be sent again.
 func (k *Sender) NoteChunkAnswered(a *core.InstallSnapshotResponse) {
+	k.noteBulk()
 	switch sent := &k.chunks; {
 	case a.Snapshot != sent.path.snapshot:
 	case a.Received == 0:

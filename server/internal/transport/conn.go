@@ -91,6 +91,9 @@ func (c *Conn) outdated() bool {
 // previous read.
 func (c *Conn) Read(p []byte) (int, error) {
 	c.link.t.handler.Flush()
+	if c.unframed >= bulkBytes/4 { // a long frame is still arriving
+		c.link.noteBulk()
+	}
 	n, err := c.Conn.Read(p)
 	if c.stream != nil && errors.Is(err, os.ErrDeadlineExceeded) {
 		return c.readQuiet(p)
@@ -239,6 +242,7 @@ func (c *Conn) DecodeMessage(frame []byte, m *core.Message) error {
 		return fmt.Errorf("unexpected message from %d to %d on the connection of replica %d", m.From, m.To, c.link.id)
 	}
 	if i := m.InstallSnapshot; i != nil {
+		c.link.noteBulk()
 		i.Data = append(*receivedChunks.Get().(*[]byte), i.Data...) // frame is valid only until the next one
 	}
 	if m.Kind == core.KindAppendEntries {

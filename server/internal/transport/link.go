@@ -59,6 +59,7 @@ type Link struct {
 	wake      chan struct{}  // signals messages to send, or a change of address or connection; capacity 1
 	roundTrip atomic.Int64   // nanoseconds
 	distance  atomic.Int64   // the shortest of trips
+	bulkUntil atomic.Int64   // see noteBulk
 	drift     driftEstimator // since the peer's latest start
 	driftPPM  float64        // the latest estimate of drift
 	lost      atomic.Uint64  // batches of messages that were dropped
@@ -236,6 +237,9 @@ func (k *Link) serve(ctx context.Context, c *Conn) {
 		k.draining = true
 		moved := k.address != address
 		k.mu.Unlock()
+		if len(sending) >= bulkBytes {
+			k.noteBulk()
+		}
 		if c.outdated() || c.send(sending) != nil {
 			_ = c.Close()
 			return

@@ -28,6 +28,17 @@ func (k *Link) Distance() time.Duration {
 	return time.Duration(k.distance.Load())
 }
 
+// Pings queue behind snapshot chunks and other bulk data, also in buffers that the transport cannot see. Their round trip
+// then shows the bandwidth, which a longer election timeout does not improve.
+const (
+	bulkBytes = 64 << 10
+	// bulkDrainTime is how long after bulk data a ping may still meet it.
+	bulkDrainTime = 2 * chunkRepeatMin
+)
+
+// noteBulk records that bulk data is on its way in either direction.
+func (k *Link) noteBulk() { k.bulkUntil.Store(int64(k.t.config.Uptime() + bulkDrainTime)) }
+
 // noteRoundTrip records the round trip of a ping, and reports if it has become too long for the election timeout. A read
 // at a follower takes up to three round trips and is refused after two timeouts, and votes begin to split.
 func (k *Link) noteRoundTrip(d time.Duration) {
@@ -39,6 +50,9 @@ func (k *Link) noteRoundTrip(d time.Duration) {
 	k.wantedTicks = 0
 	if configured > 0 && k.trips.count >= len(k.trips.latest) && 5*shortest > 3*time.Duration(configured)*tick {
 		k.wantedTicks = uint32(min(4*shortest/tick+9, 1<<20) / 10 * 10)
+		if sent := k.t.config.Uptime() - d; sent < time.Duration(k.bulkUntil.Load()) {
+			k.wantedTicks = min(k.wantedTicks, before)
+		}
 	}
 	wanted := k.wantedTicks
 	k.mu.Unlock()
