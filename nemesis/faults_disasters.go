@@ -146,7 +146,7 @@ func (r *run) fork(i int, disaster func(context.Context) error) (err error) {
 
 // wipe restarts replicas on empty directories, and returns an error unless all of them refuse to run.
 func (c *Cluster) wipe(ctx context.Context, who []int) error {
-	err := each(who, func(i int) error { return errors.Join(c.Kill(i), os.RemoveAll(c.replicas[i].data(c.dir, i))) })
+	err := each(who, func(i int) error { return errors.Join(c.Kill(i), removeData(c.replicas[i].data(c.dir, i))) })
 	if err := errors.Join(err, each(who, c.Start)); err != nil {
 		return err
 	}

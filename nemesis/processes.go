@@ -31,6 +31,8 @@ type Cluster struct {
 	dir   string
 	last  core.ReplicaID // the highest ID assigned so far
 
+	separateSnapshots bool // see Options
+
 	credentials *credentials      // nil without TLS
 	transport   http.RoundTripper // for single requests
 
@@ -124,6 +126,14 @@ func (p *process) data(dir string, i int) string {
 	return filepath.Join(disk(dir, i), fmt.Sprint(p.id))
 }
 
+// snapshotsSuffix turns the name of a data directory into that of its separate snapshot directory.
+const snapshotsSuffix = "-snapshots"
+
+// removeData removes a data directory with its snapshots.
+func removeData(data string) error {
+	return errors.Join(os.RemoveAll(data), os.RemoveAll(data+snapshotsSuffix))
+}
+
 // Start starts the replica at place i, unless it is running. Its output is appended to the file "log" in its output
 // directory.
 func (c *Cluster) Start(i int) error {
@@ -137,6 +147,9 @@ func (c *Cluster) Start(i int) error {
 	args := append([]string{cmp.Or(p.program, c.program), "start", fmt.Sprintf("--id=%d", p.id), "--dir=" + data, p.listen,
 		"--listen-redis=" + p.redis}, p.members...)
 	args = append(args, c.credentials.flags(i)...)
+	if c.separateSnapshots {
+		args = append(args, "--snapshot-dir="+data+snapshotsSuffix)
+	}
 	for _, f := range c.flags {
 		args = append(args, strings.ReplaceAll(f, "DIR", dir))
 	}
@@ -187,7 +200,7 @@ func (c *Cluster) renew(i int) (p *process, member string, err error) {
 	gone := c.replicas[i].data(c.dir, i)
 	c.replicas[i] = p
 	c.mu.Unlock()
-	return p, member, os.RemoveAll(gone)
+	return p, member, removeData(gone)
 }
 
 // join starts a new replica at place i, and waits until it is a voter.

@@ -22,7 +22,10 @@ type Options struct {
 	// Other, if set, is an older kvd binary. It founds the cluster, which is then upgraded to Program under faults.
 	Other string
 	// Engine is kvd's storage engine: "btree", which is the default, or "bbolt".
-	Engine   string
+	Engine string
+	// SeparateSnapshots gives each replica a snapshot directory beside its data directory. Other must support that.
+	SeparateSnapshots bool
+
 	Dir      string   // directory for the replicas' data and logs
 	Flags    []string // additional flags of kvd, as for NewCluster
 	Replicas int      // number of replicas; the default is 3
@@ -120,6 +123,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if r.cluster, err = NewCluster(o.Program, o.Dir, r.n, flags...); err != nil {
 		return nil, err
 	}
+	r.cluster.separateSnapshots = o.SeparateSnapshots
 	if slices.ContainsFunc(choice, func(f fault) bool { return f.secure }) {
 		if err := r.cluster.secure(); err != nil {
 			return nil, errors.Join(err, r.cluster.Close())

@@ -111,6 +111,7 @@ Disk faults need root, and some need strace.
 	f.StringVar(&o.Other, "other", "",
 		"an older kvd, as a binary or a git commit; it founds the cluster, which is then upgraded under faults")
 	f.StringVar(&o.Engine, "engine", "", "storage engine of kvd: btree (the default) or bbolt")
+	f.BoolVar(&o.SeparateSnapshots, "separate-snapshots", false, "run kvd with --snapshot-dir; --other must be v0.3.0 or later")
 	f.StringVar(&p.bug, "bug", "", "id of a bug from the bug bank to build into kvd")
 	f.StringVar(&p.out, "out", "nemesis-out", "directory for the files of a failed run")
 	f.BoolVar(&p.quiet, "quiet", false, "do not print each fault")
@@ -190,6 +191,9 @@ func (p *program) repeatCommand() string {
 		if flag.value != "" {
 			command += " --" + flag.name + " " + cmdline.Quote(flag.value)
 		}
+	}
+	if o.SeparateSnapshots {
+		command += " --separate-snapshots"
 	}
 	return command
 }
