@@ -66,6 +66,7 @@ core/digest < simtest/internal/deep
 replica, linearizability, simtest/internal/deep, simtest/internal/watchdog < simtest/internal/calls < simtest
 campaign < campaign/bugbank < campaign/mutation < cmd/bugbank
 internal/verify/gocmd < campaign/bugbank, internal/cmd/apicheck
+internal/verify/gocmd < internal/verify/patchset < cmd/bugbank
 campaign/mutation/mutant < campaign/mutation
 internal/verify/loopback, internal/verify/procs < internal/cmd/apicheck, nemesis
 wal, internal/system < cmd/waldump

@@ -1,21 +1,194 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seaworthy-raft/seaworthy/campaign"
 	"github.com/seaworthy-raft/seaworthy/campaign/bugbank"
+	"github.com/seaworthy-raft/seaworthy/internal/verify/patchset"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/plan"
 	"github.com/seaworthy-raft/seaworthy/internal/verify/serversim/worker"
 )
 
-// serverLine is the result for one bug, and a line of --json.
+type serverOptions struct {
+	dir          string
+	base         uint64
+	cpu          time.Duration
+	sample, jobs int
+	asJSON       bool
+}
+
+func serverBugs() *cobra.Command {
+	var o serverOptions
+	cmd := &cobra.Command{
+		Use:   "server [BUG...]",
+		Short: "Hunt for the bugs of the runtime in the simulation of the whole server",
+		Long: `server plants each bug of the runtime in the simulation of the whole server, and runs
+the seeds of a plain simrun server hunt until one fails. For each miss, it says
+whether the simulation lacks the situation or the check.
+
+A bug is a file BUG.patch that changes one file. One build holds all the bugs behind
+a switch, and a seed is rerun only with the bugs that could change it. The CPU time
+is still that of a plain hunt, without the build.
+
+The exit code is 1 if a bug is not found, or if a seed fails without any bug.`,
+		Example: `  bugbank server M01 M02 --cpu 30s --json
+  bugbank server --sample 30 --cpu 20s
+  bugbank server --bank my-patches --cpu 45s`,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if o.cpu < 0 || o.sample < 0 || o.jobs < 0 {
+				return errors.New("--cpu, --sample and --jobs must not be negative")
+			}
+			ids, err := selectPatches(o.dir, names)
+			if err != nil {
+				return err
+			}
+			if o.sample > 0 {
+				ids = sampleIDs(ids, o.sample)
+			}
+			return internal(o.measure(cmd.Context(), ids, buildServer, cmd.OutOrStdout()))
+		},
+	}
+
+	f := cmd.Flags()
+	f.StringVar(&o.dir, "bank", filepath.FromSlash(bugbank.ServerDir), "the `directory` with the patches")
+	f.Uint64Var(&o.base, "base", 1, "the first `seed`")
+	f.DurationVar(&o.cpu, "cpu", 2*time.Minute, "CPU `time` for each bug")
+	f.IntVar(&o.sample, "sample", 0, "hunt for a random subset of `N` bugs, the same each time (default: all)")
+	f.IntVar(&o.jobs, "jobs", 0, "number of `bugs` hunted concurrently (default: one per core)")
+	f.BoolVar(&o.asJSON, "json", false, "write one line of JSON per bug")
+	return cmd
+}
+
+// buildServer is the patchset.Builder for the simulation of the whole server.
+func buildServer(ctx context.Context, dir string, replace map[string]string) (patchset.Program, error) {
+	r, err := worker.Build(ctx, dir, replace)
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, seed uint64, env ...string) (patchset.Run, error) {
+		run, err := r.RunContext(ctx, plan.Draw(seed), env...)
+		if err != nil {
+			return patchset.Run{}, err
+		}
+		return patchset.Run{
+			Property: string(run.Property),
+			Detail:   run.Detail,
+			Hash:     run.Hash,
+			Exact:    run.Exact,
+			CPU:      run.CPU,
+		}, nil
+	}, nil
+}
+
+// serverHunt is a finished hunt.
+type serverHunt struct {
+	result patchset.Result
+	err    error
+}
+
+// measure hunts for the bugs, and writes their results in the order of ids.
+func (o *serverOptions) measure(ctx context.Context, ids []string, builder patchset.Builder, out io.Writer) error {
+	var patches []patchset.Patch
+	for _, id := range ids {
+		p, err := loadPatch(o.dir, id)
+		if err != nil {
+			return fmt.Errorf("%s.patch: %w", id, err)
+		}
+		patches = append(patches, p)
+	}
+
+	tmp, err := os.MkdirTemp("", "bugbank-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(tmp)
+	set, err := patchset.Build(ctx, ".", tmp, patches, builder)
+	if err != nil {
+		return err
+	}
+
+	queue := make(chan int, len(ids))
+	hunts := make([]chan serverHunt, len(ids))
+	for i := range ids {
+		queue <- i
+		hunts[i] = make(chan serverHunt, 1)
+	}
+	close(queue)
+
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for range min(cmp.Or(o.jobs, runtime.GOMAXPROCS(0)), len(ids)) {
+		workers.Go(func() {
+			for i := range queue {
+				result, err := set.Hunt(ctx, i, o.base, o.cpu)
+				hunts[i] <- serverHunt{result, err}
+			}
+		})
+	}
+	return o.report(ctx, ids, hunts, out)
+}
+
+// report writes each result when it arrives. A patch that does not compile is an error, but the other hunts continue.
+func (o *serverOptions) report(ctx context.Context, ids []string, hunts []chan serverHunt, out io.Writer) error {
+	var problems []error
+	missed := 0
+	failsClean := map[uint64]bool{}
+	for i, id := range ids {
+		hunt := <-hunts[i]
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if hunt.err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", id, hunt.err))
+			continue
+		}
+
+		if err := o.write(out, newServerLine(id, hunt.result)); err != nil {
+			return err
+		}
+		if !hunt.result.Found {
+			missed++
+		}
+		for _, seed := range hunt.result.FailsClean {
+			failsClean[seed] = true
+		}
+	}
+
+	if missed > 0 {
+		problems = append(problems, fmt.Errorf("%d of %d bugs were not found", missed, len(ids)))
+	}
+	if len(failsClean) > 0 {
+		seeds := slices.Sorted(maps.Keys(failsClean))
+		problems = append(problems, fmt.Errorf("the seeds %v fail without any bug, and did not count as finds", seeds))
+	}
+	return errors.Join(problems...)
+}
+
+func (o *serverOptions) write(out io.Writer, line serverLine) error {
+	if o.asJSON {
+		return campaign.WriteLine(out, line)
+	}
+	_, err := fmt.Fprintln(out, line)
+	return err
+}
+
+// serverLine is the result for one bug, and a line of --json. See patchset.Result for the counts.
 type serverLine struct {
 	Bug        string  `json:"row"`
 	Found      bool    `json:"found"`
@@ -23,84 +196,62 @@ type serverLine struct {
 	Property   string  `json:"property,omitempty"`
 	Detail     string  `json:"detail,omitempty"`
 	CPUSeconds float64 `json:"cpu_seconds"`
+	// Lacking is "situation", "check" or "unknown" for a miss, and Reason gives the evidence.
+	Lacking         string   `json:"lacking,omitempty"`
+	Reason          string   `json:"reason,omitempty"`
+	Seeds           int      `json:"seeds"`
+	Reached         int      `json:"reached"`
+	Rerun           int      `json:"rerun"`
+	Differed        int      `json:"differed"`
+	FailsWithoutBug []uint64 `json:"fails_without_bug,omitempty"`
+	OwnBuild        string   `json:"own_build,omitempty"`
 }
 
-func serverBugs() *cobra.Command {
-	var dir string
-	var base uint64
-	var cpu time.Duration
-	var asJSON bool
-	cmd := &cobra.Command{
-		Use:   "server [BUG...]",
-		Short: "Hunt for the bugs of the runtime in the simulation of the whole server",
-		Long: `server plants each bug of the runtime in the simulation of the whole server, and runs
-the seeds of a plain simrun server hunt until one fails. The CPU time excludes the
-build. The exit code is 1 if a bug is not found.`,
-		Example: "  bugbank server\n  bugbank server S01 S02 --cpu 30s --json",
-		RunE: func(cmd *cobra.Command, names []string) error {
-			return withBugsOf(dir, names, func(bugs []*bugbank.Bug, tmp string) error {
-				missed := 0
-				for _, bug := range bugs {
-					line, err := huntServerBug(cmd.Context(), bug, tmp, base, cpu)
-					if err == nil && asJSON {
-						err = campaign.WriteLine(os.Stdout, line)
-					} else if err == nil {
-						_, err = fmt.Println(line)
-					}
-					if err != nil {
-						return internal(err)
-					}
-					if !line.Found {
-						missed++
-					}
-				}
-				if missed > 0 {
-					return internal(fmt.Errorf("%d of %d bugs were not found", missed, len(bugs)))
-				}
-				return nil
-			})
-		},
+func newServerLine(id string, r patchset.Result) serverLine {
+	line := serverLine{
+		Bug:             id,
+		Found:           r.Found,
+		Seed:            r.Seed,
+		Property:        r.Property,
+		Detail:          r.Detail,
+		CPUSeconds:      r.CPU.Seconds(),
+		Seeds:           r.Seeds,
+		Reached:         r.Reached,
+		Rerun:           r.Rerun,
+		Differed:        r.Differed,
+		FailsWithoutBug: r.FailsClean,
+		OwnBuild:        r.OwnBuild,
 	}
-	f := cmd.Flags()
-	f.StringVar(&dir, "bank", filepath.FromSlash(bugbank.ServerDir), "the `directory` with the manifest and the patches")
-	f.Uint64Var(&base, "base", 1, "the first `seed`")
-	f.DurationVar(&cpu, "cpu", 2*time.Minute, "CPU `time` for each bug")
-	f.BoolVar(&asJSON, "json", false, "write one line of JSON per bug")
-	return cmd
+	if !r.Found {
+		line.Lacking, line.Reason = explainMiss(r)
+	}
+	return line
+}
+
+func explainMiss(r patchset.Result) (lacking, reason string) {
+	seeds := r.Seeds - len(r.FailsClean)
+	switch {
+	case seeds == 0:
+		return "unknown", "every seed fails without the bug"
+	case r.Inexact:
+		return "unknown", "runs do not repeat exactly with this toolchain"
+	case r.Differed > 0:
+		return "check", fmt.Sprintf("%d of %d seeds behaved differently and passed", r.Differed, seeds)
+	case r.OwnBuild != "":
+		return "situation", fmt.Sprintf("none of %d seeds behaved differently", seeds)
+	case r.Reached == 0:
+		return "situation", fmt.Sprintf("the changed code never ran in %d seeds", seeds)
+	}
+	return "situation", fmt.Sprintf("the changed code ran in %d of %d seeds, but changed no hash", r.Reached, seeds)
 }
 
 func (l serverLine) String() string {
-	if !l.Found {
-		return fmt.Sprintf("%s  not found in %.0f CPU s", l.Bug, l.CPUSeconds)
+	text := fmt.Sprintf("%s  not found in %.0f CPU s; lacking: %s (%s)", l.Bug, l.CPUSeconds, l.Lacking, l.Reason)
+	if l.Found {
+		text = fmt.Sprintf("%s  found in %.1f CPU s by seed %d: %s", l.Bug, l.CPUSeconds, l.Seed, l.Property)
 	}
-	return fmt.Sprintf("%s  found in %.1f CPU s by seed %d: %s", l.Bug, l.CPUSeconds, l.Seed, l.Property)
-}
-
-func huntServerBug(ctx context.Context, bug *bugbank.Bug, tmp string, base uint64, cpu time.Duration) (serverLine, error) {
-	line := serverLine{Bug: bug.ID}
-	replace, err := bug.Replace(tmp)
-	if err != nil {
-		return line, err
+	if l.OwnBuild != "" {
+		text += "; built separately, because " + l.OwnBuild
 	}
-	r, err := worker.Build(ctx, tmp, replace)
-	if err != nil {
-		return line, fmt.Errorf("%s: %w", bug.ID, err)
-	}
-	hunting, stop := context.WithCancel(ctx)
-	defer stop()
-	s, err := campaign.Run(hunting, campaign.Options{Base: base, FailuresMax: 1,
-		Execute: func(seed uint64) *campaign.Outcome { return r.Run(plan.Draw(seed)).Outcome() },
-		Each: func(*campaign.Outcome) {
-			if r.CPU() > cpu {
-				stop()
-			}
-		}})
-	if err != nil {
-		return line, err
-	}
-	if line.CPUSeconds = r.CPU().Seconds(); len(s.Failed) > 0 {
-		f := s.Failed[0]
-		line.Found, line.Seed, line.Property, line.Detail = true, f.Seed, f.Property(), f.Failure.Detail
-	}
-	return line, ctx.Err()
+	return text
 }

@@ -93,9 +93,10 @@ type Run struct {
 // Run runs a plan. A worker that crashes or exceeds its budget violates engine.NoCrash.
 func (r *Runner) Run(p engine.Plan) *Run { return r.run(context.Background(), p) }
 
-// RunContext is like Run, but kills the worker and returns an error if ctx is done first.
-func (r *Runner) RunContext(ctx context.Context, p engine.Plan) (*Run, error) {
-	run := r.run(ctx, p)
+// RunContext is like Run, but kills the worker and returns an error if ctx is done first. It adds env to the worker's
+// environment.
+func (r *Runner) RunContext(ctx context.Context, p engine.Plan, env ...string) (*Run, error) {
+	run := r.run(ctx, p, env...)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
