@@ -19,6 +19,10 @@ import (
 // The roll has the tickets before the caller's, and all that were never called. One call thus removes all waiters that
 // have crashed so far, and costs each of the others one entry. To keep later calls short, waiters near the front call
 // first.
+//
+// Every call of Lock may be shorter than the wait before a roll call, and each may be in a new process. So a waiter that
+// arrives at a stalled queue does not leave without calling the roll. An early call costs entries, but nobody's place,
+// and the TTLs finish the work after the caller has gone.
 const (
 	// stallTime is how long the first waiter may leave the lock free before it is called. Each further place in the
 	// queue adds stallStep, so that only one waiter calls.
@@ -28,13 +32,16 @@ const (
 	answerTime = 3 * time.Second
 	// Only the first reachMin waiters call. That number grows by the same factor for each poll in which none has.
 	reachMin = 8
+	// rollTimeout bounds a roll call, which outlives the context of its caller.
+	rollTimeout = 10 * time.Second
 )
 
 // stall is what a waiter has seen of a free lock that is another's to take. The zero value is nothing.
 type stall struct {
-	first uint64    // the version of the first ticket
-	until time.Time // when its waiter is overdue
-	reach uint32
+	first   uint64    // the version of the first ticket
+	until   time.Time // when its waiter is overdue
+	reach   uint32
+	hurried bool // until was brought forward for a deadline
 }
 
 // reach returns how many tickets the waiter reads from the front of the queue.
@@ -53,31 +60,104 @@ func (w *waiter) examineStall(ctx context.Context, front *Reply) (time.Duration,
 	switch {
 	case stateOf(first) == kvapi.TicketCalled:
 		*s = stall{first: first.Version}
+		w.owesRoll = false
 		return poll, nil
 	case first.Version != s.first && s.first != 0 && !w.patient: // the queue moves
+		w.owesRoll = false
 		return 0, ErrLocked
 	case first.Version != s.first:
 		*s = stall{first: first.Version}
+		w.owesRoll = !w.contended
 	case time.Now().Before(s.until):
 		return min(time.Until(s.until), poll), nil
-	case !front.More || w.reach() >= kv.ScanItemsMax:
-		return poll, w.callRoll(ctx)
+	case !front.More || w.reach() >= kv.ScanItemsMax || s.hurried:
+		w.startRoll(ctx)
+		return poll, w.awaitRoll(ctx)
 	}
+
 	wait := stallTime + stallStep*time.Duration(min(len(front.Items), reachMin))
 	if front.More && w.patient {
 		wait, s.reach = wait+pollInterval, min(w.reach()*reachMin, kv.ScanItemsMax)
+	}
+	if deadline, ok := ctx.Deadline(); ok && w.owesRoll && time.Until(deadline) < 2*wait {
+		wait = time.Until(deadline) / 4 // the rest is for the roll call
+		s.hurried = true
 	}
 	s.until = time.Now().Add(wait)
 	return min(wait, poll), nil
 }
 
-// callRoll marks tickets as called, unless the lock has been taken or another waiter has called first.
-func (w *waiter) callRoll(ctx context.Context) error {
-	var roll []kv.Item
-	for from, more := w.queue, true; more; {
-		page, err := w.scan(ctx, from, kv.PrefixEnd(w.queue), 0, false)
-		if err != nil || len(page.Items) == 0 {
+// startRoll begins a roll call that continues if ctx is done, so that a long queue is not left half called.
+func (w *waiter) startRoll(ctx context.Context) {
+	first := w.stall.first
+	result := make(chan error, 1)
+	w.roll = result
+	w.owesRoll = false
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollTimeout)
+		defer cancel()
+		err := w.callRoll(ctx, first)
+		if ctx.Err() != nil {
+			err = nil // that is not the caller's deadline, and its next step tries again
+		}
+		result <- err
+	}()
+}
+
+// awaitRoll waits for the roll call in progress, if there is one.
+func (w *waiter) awaitRoll(ctx context.Context) error {
+	if w.roll == nil {
+		return nil
+	}
+	select {
+	case err := <-w.roll:
+		w.roll = nil
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// callRoll marks tickets as called, unless the first one no longer has that version: then its waiter has taken the lock,
+// or another waiter has called first.
+func (w *waiter) callRoll(ctx context.Context, first uint64) error {
+	roll, err := w.readRoll(ctx)
+	if err != nil {
+		return err
+	}
+
+	for begun := false; len(roll) > 0 && (begun || roll[0].Version == first); {
+		batch := roll[:min(len(roll), kv.TxnConditionsMax-1)]
+		version, _, err := w.lock.client.transact(ctx, callOf(batch))
+		if err != nil {
 			return err
+		}
+		if version != 0 {
+			begun = true
+			roll = roll[len(batch):]
+			continue
+		}
+
+		// Waiters that come and go must not keep the others from being called. The roll only shrinks, so this ends.
+		current, err := w.readRoll(ctx)
+		if err != nil {
+			return err
+		}
+		versions := map[string]uint64{}
+		for _, t := range current {
+			versions[string(t.Key)] = t.Version
+		}
+		roll = slices.DeleteFunc(roll, func(t kv.Item) bool { return versions[string(t.Key)] != t.Version })
+	}
+	return nil
+}
+
+// readRoll returns the tickets that a roll call is for, in the order of the queue.
+func (w *waiter) readRoll(ctx context.Context) (roll []kv.Item, _ error) {
+	for from := w.queue; ; {
+		page, err := w.scan(ctx, from, kv.PrefixEnd(w.queue), 0, false)
+		if err != nil {
+			return nil, err
 		}
 		for _, t := range page.Items {
 			order, state := bytes.Compare(t.Key, w.ticket), stateOf(&t)
@@ -85,25 +165,21 @@ func (w *waiter) callRoll(ctx context.Context) error {
 				roll = append(roll, t)
 			}
 		}
-		from, more = kv.NextKey(page.Items[len(page.Items)-1].Key), page.More
-	}
-	if len(roll) == 0 || roll[0].Version != w.stall.first {
-		return nil
-	}
-	guard := []condition{{w.lock.key, 0}}
-	for batch := range slices.Chunk(roll, kv.TxnConditionsMax-1) {
-		call := transaction{If: guard}
-		for _, t := range batch {
-			value := bytes.Repeat([]byte{' '}, min(max(len(t.Value), 1), ticketPaddingMax))
-			value[0] = kvapi.TicketCalled
-			call.If = append(call.If, condition{t.Key, t.Version})
-			call.Write = append(call.Write, write{Key: t.Key, Put: value, TTL: answerTime.String()})
+		if !page.More || len(page.Items) == 0 {
+			return roll, nil
 		}
-		version, _, err := w.lock.client.transact(ctx, &call)
-		if err != nil || version == 0 && guard != nil {
-			return err
-		}
-		guard = nil // a later batch that fails is left to a later call
+		from = kv.NextKey(page.Items[len(page.Items)-1].Key)
 	}
-	return nil
+}
+
+// callOf returns the transaction that marks tickets as called, if none of them has changed.
+func callOf(tickets []kv.Item) *transaction {
+	var call transaction
+	for _, t := range tickets {
+		value := bytes.Repeat([]byte{' '}, min(max(len(t.Value), 1), ticketPaddingMax))
+		value[0] = kvapi.TicketCalled
+		call.If = append(call.If, condition{t.Key, t.Version})
+		call.Write = append(call.Write, write{Key: t.Key, Put: value, TTL: answerTime.String()})
+	}
+	return &call
 }

@@ -37,7 +37,8 @@ const (
 	fullPause = 10 * time.Second
 	// refusalTime is how long a waiter bears with a refused token, in case its own is just being replaced.
 	refusalTime = 5 * time.Second
-	// leaveWait is how long a call that has failed waits for its ticket to be deleted: the process may be about to exit.
+	// leaveWait is how long a call that has failed waits for its ticket to be deleted, and for its roll call: the
+	// process may be about to exit.
 	leaveWait = 200 * time.Millisecond
 )
 
@@ -59,7 +60,9 @@ type waiter struct {
 	unwatch context.CancelFunc
 	wake    chan struct{}
 
-	stall stall
+	stall    stall
+	owesRoll bool         // the queue has stalled since the waiter arrived, and nobody has called the roll
+	roll     <-chan error // the result of its roll call, while that is in progress
 }
 
 // wait returns nil when the lock is held.
@@ -155,7 +158,10 @@ func (w *waiter) step(ctx context.Context) (next time.Duration, err error) {
 	case holder.Version != 0 && !w.patient:
 		return 0, ErrLocked
 	case holder.Version != 0:
-		w.contended, w.stall = true, stall{}
+		w.contended = true
+		if !w.owesRoll { // otherwise the holder may be a client that ignores the queue
+			w.stall = stall{}
+		}
 	default:
 		front, err := w.scan(ctx, w.queue, w.ticket, w.reach(), false)
 		if err != nil {
@@ -164,9 +170,10 @@ func (w *waiter) step(ctx context.Context) (next time.Duration, err error) {
 		if len(front.Items) == 0 {
 			return 0, w.take(ctx, own.Version)
 		}
+		next, err = w.examineStall(ctx, &front)
 		w.contended = true
-		if next, err = w.examineStall(ctx, &front); err != nil || !w.patient {
-			return tryInterval, err
+		if err != nil || !w.patient {
+			return min(next, tryInterval), err
 		}
 	}
 	if err := w.keepTicket(ctx, &own); err != nil {
@@ -251,7 +258,7 @@ func stateOf(ticket *kv.Item) byte {
 }
 
 // follow wakes the waiter when, after an index, a key is removed or its own ticket is called. The first waiter watches
-// only the lock: it is not called unless that is free.
+// only the lock: it is rarely called while that is held, and then answers at its next poll.
 func (w *waiter) follow(ctx context.Context, key []byte, index uint64) {
 	w.unwatch()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a deadline would make the watch switch replicas
@@ -275,17 +282,28 @@ func (w *waiter) follow(ctx context.Context, key []byte, index uint64) {
 }
 
 // leave removes what a waiter that has given up may have written, so that the others need not wait for it to expire.
+// It also calls the roll if it owes that.
 func (w *waiter) leave(ctx context.Context) {
-	if !w.ticketed && !w.uncertain {
-		return
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveWait)
+	defer cancel()
+
+	if w.owesRoll {
+		w.startRoll(ctx)
 	}
-	done, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	go func() {
-		defer cancel()
-		w.cleanUp(ctx, w.uncertain)
-	}()
+	cleaned := make(chan struct{})
+	if w.ticketed || w.uncertain {
+		go func() {
+			defer close(cleaned)
+			w.cleanUp(ctx, w.uncertain)
+		}()
+	}
+
+	_ = w.awaitRoll(limit) // after a failure, the next waiter calls
 	if w.ticketed {
-		pause(done, leaveWait)
+		select {
+		case <-cleaned:
+		case <-limit.Done():
+		}
 	}
 }
 

@@ -66,6 +66,36 @@ func (c *Contest) Check(floor uint64) (highest uint64, err error) {
 	return highest, errors.Join(err, redis)
 }
 
+// Attempt tries once to take and release the native lock, in a new process that then exits. If wait is set it calls Lock,
+// and otherwise TryLock. Whatever Run has left behind, repeated attempts must succeed if timeout is long enough for an
+// unused lock.
+func (c *Contest) Attempt(ctx context.Context, wait bool, timeout time.Duration) error {
+	link := &link{dial: c.Dial}
+	cl, err := c.NewClient(link.Dial)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	defer link.cut.Store(true)
+
+	// The search for a replica that answers does not count against the timeout.
+	if _, err := cl.Holder(ctx, c.NativeKey()); err != nil {
+		return err
+	}
+
+	lock := cl.TryLock
+	if wait {
+		lock = cl.Lock
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	l, err := lock(limited, c.NativeKey(), client.LockOptions{TTL: c.TTL})
+	if err != nil {
+		return fmt.Errorf("calls of %v do not get a lock that nobody else wants: %w", timeout, err)
+	}
+	return l.Unlock(ctx)
+}
+
 // NativeKey returns the name of the native lock.
 func (c *Contest) NativeKey() string { return KeyPrefix + c.Name + ":native" }
 
@@ -94,6 +124,10 @@ func (c *Contest) contendNatively(ctx context.Context, name string) error {
 		return err
 	}
 	defer cl.Close()
+	if rand.IntN(2) == 0 { // the client ends with a crash, whatever it is doing then
+		link.crashed = ctx.Done()
+	}
+
 	for ; c.Pause(ctx); link.heal() {
 		waiting, cancel := context.WithTimeout(ctx, rand.N(4*c.TTL))
 		lock, asked := cl.Lock, c.Now()
@@ -202,6 +236,17 @@ type link struct {
 	dial DialFunc
 	cut  atomic.Bool
 	lag  atomic.Int64 // if set, the next answer is that late, and the last before a cut
+
+	crashed <-chan struct{} // if it is closed, the link is cut permanently
+}
+
+func (l *link) down() bool {
+	select {
+	case <-l.crashed:
+		return true
+	default:
+		return l.cut.Load()
+	}
 }
 
 func (l *link) heal() {
@@ -212,7 +257,7 @@ func (l *link) heal() {
 var errCut = errors.New("lockload: this client is partitioned")
 
 func (l *link) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if l.cut.Load() {
+	if l.down() {
 		return nil, errCut
 	}
 	conn, err := l.dial(ctx, network, address)
@@ -237,7 +282,7 @@ func (c linkConn) Read(b []byte) (int, error) {
 }
 
 func (c linkConn) Write(b []byte) (int, error) {
-	if c.link.cut.Load() {
+	if c.link.down() {
 		return 0, errCut
 	}
 	return c.Conn.Write(b)

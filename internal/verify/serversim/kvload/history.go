@@ -1,6 +1,7 @@
 package kvload
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sort"
@@ -49,6 +50,8 @@ type history struct {
 	epoch    uint64   // the index of its fork
 	restored uint64   // the highest index at which a replica's feed of changes has begun
 	expiring []*write // the acknowledged writes of new keys with a TTL
+	// attemptLock is set until a client has taken the lock after all others have stopped.
+	attemptLock func(context.Context) error
 }
 
 func (l *workload) historyOf(c *serversim.Cluster) *history {

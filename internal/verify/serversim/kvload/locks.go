@@ -44,6 +44,14 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 			return false
 		},
 	}
+
+	// The last client keeps one habit, because a single patient call could clean up for all others.
+	wait := random.IntN(2) == 0
+	timeout := 40*l.world.Plan.Latency + 10*l.world.Plan.SyncTime + 50*time.Millisecond<<random.IntN(6)
+	l.mu.Lock()
+	h.attemptLock = func(ctx context.Context) error { return contest.Attempt(ctx, wait, timeout) }
+	l.mu.Unlock()
+
 	l.world.Go(func() {
 		var err error
 		for err == nil && ctx.Err() == nil && !h.cluster.Ended() {
@@ -58,6 +66,27 @@ func (l *workload) startLocks(ctx context.Context, h *history) {
 			l.world.Fail(plan.MutualExclusion, err.Error())
 		}
 	})
+}
+
+// takeFreeLock returns nil once a client has taken the lock that the others have abandoned.
+func (l *workload) takeFreeLock(h *history) error {
+	l.mu.Lock()
+	attempt := h.attemptLock
+	l.mu.Unlock()
+	if attempt == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(l.world.Context(), 10*time.Second)
+	defer cancel()
+	if err := attempt(ctx); err != nil {
+		return err
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h.attemptLock = nil
+	return nil
 }
 
 // checkOrder checks that no client has overtaken a waiter whose ticket was in the queue before the client arrived.

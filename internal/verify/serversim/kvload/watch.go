@@ -133,6 +133,14 @@ func (w *watcher) poll(ctx context.Context, from uint64) error {
 // all callbacks have been called.
 func (l *workload) Settled(c *serversim.Cluster) error {
 	h := l.historyOf(c)
+	if err := l.caughtUp(h); err != nil {
+		return err
+	}
+	return l.takeFreeLock(h) // last, because its writes would hide whatever waits for the next entry
+}
+
+// caughtUp returns nil once keys have expired, and all clients have been notified.
+func (l *workload) caughtUp(h *history) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	gone := map[string]bool{}

@@ -1,0 +1,113 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/seaworthy-raft/seaworthy/client"
+	"github.com/seaworthy-raft/seaworthy/internal/kvapi"
+	"github.com/seaworthy-raft/seaworthy/kvserver"
+)
+
+type lockFunc func(*client.Client, context.Context, string, client.LockOptions) (*client.Lock, error)
+
+// attempt makes one call in a process that exits afterwards, and reports whether it has got the lock. Unless announced
+// is set, its context ends without a deadline, as at a signal.
+func (c *cluster) attempt(lock lockFunc, timeout time.Duration, announced bool) bool {
+	cl, exit := c.client(client.Config{})
+	defer exit()
+	ctx, cancel := context.WithCancel(c.t.Context())
+	defer cancel()
+	if announced {
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	} else {
+		defer time.AfterFunc(timeout, cancel).Stop()
+	}
+
+	l, err := lock(cl, ctx, "helm", client.LockOptions{})
+	return err == nil && l.Unlock(c.t.Context()) == nil
+}
+
+// abandonTickets leaves the tickets of n crashed waiters at the front of the queue.
+func (c *cluster) abandonTickets(n int) {
+	for i := range n {
+		key := fmt.Sprintf("%s%016x.%d", kvapi.LockQueue([]byte("helm")), 0, i)
+		state := []byte{kvapi.TicketNew, kvapi.TicketAnswered}[i%2]
+		if _, err := c.operator.Put(c.t.Context(), key, []byte{state}); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+func TestOneShortCallClearsCrashedWaiters(t *testing.T) {
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		for name, lock := range map[string]lockFunc{"Lock": (*client.Client).Lock, "TryLock": (*client.Client).TryLock} {
+			for crashed, timeout := range map[int]time.Duration{1: 500 * time.Millisecond, 10: 2 * time.Second, 150: 20 * time.Millisecond} {
+				for _, announced := range []bool{false, true} {
+					c.abandonTickets(crashed)
+					c.attempt(lock, timeout, announced)
+					time.Sleep(3500 * time.Millisecond)
+					if !c.attempt(lock, timeout, announced) {
+						t.Fatalf("%s of %v (deadline: %t) has left %d of %d tickets", name, timeout, announced, c.tickets(), crashed)
+					}
+				}
+			}
+		}
+	})
+}
+
+// The tickets of other short calls change while the roll is called.
+func TestOverlappingShortCallsClearCrashedWaiters(t *testing.T) {
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		c.abandonTickets(150)
+		var callers sync.WaitGroup
+		for range 30 {
+			callers.Go(func() { c.attempt((*client.Client).Lock, 8*time.Millisecond, false) })
+			time.Sleep(300 * time.Microsecond)
+		}
+		callers.Wait()
+		time.Sleep(3500 * time.Millisecond)
+		if n := c.tickets(); n != 0 {
+			t.Errorf("%d tickets are left", n)
+		}
+	})
+}
+
+func TestShortCallClearsCrashedWaitersBesideAReleasedClient(t *testing.T) {
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		c.abandonTickets(1)
+		time.AfterFunc(50*time.Millisecond, func() { _, _ = lockAsReleased(t.Context(), c.operator, "helm", 0) })
+		c.attempt((*client.Client).TryLock, time.Minute, true)
+		time.Sleep(3500 * time.Millisecond)
+		if n := c.tickets(); n != 0 {
+			t.Errorf("%d tickets are left", n)
+		}
+	})
+}
+
+func TestShortCallsCostNobodyTheirPlace(t *testing.T) {
+	inCluster(t, kvserver.Options{}, func(t *testing.T, c *cluster) {
+		const n = 20
+		q := &queue{cluster: c}
+		first := c.lock(c.operator, client.LockOptions{})
+		before := c.entries()
+		q.add(n, client.LockOptions{}, nil)
+		q.crash[0]()
+		_ = first.Unlock(t.Context())
+
+		for !c.attempt((*client.Client).TryLock, 20*time.Millisecond, true) {
+		}
+		q.mu.Lock()
+		served := slices.Clone(q.served)
+		q.mu.Unlock()
+		q.waiting.Wait()
+		if cost := c.entries() - before; len(served) != n-1 || !slices.IsSorted(served) || cost > 5*n {
+			t.Errorf("%v were served before TryLock, with %d entries", served, cost)
+		}
+	})
+}
