@@ -1,8 +1,6 @@
 package failover
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -118,32 +116,24 @@ func (f *follower) stream(ctx context.Context, at string) (progressed bool, err 
 		return false, err
 	}
 	defer body.Close()
-	var id uint64
-	var data []byte
-	for in := bufio.NewReader(body); ; {
-		line, err := in.ReadBytes('\n')
+
+	events := newEventReader(body, func() { idle.Reset(silence()) })
+	for {
+		id, data, err := events.next()
 		if err != nil {
 			return progressed, err
 		}
-		idle.Reset(silence())
-		name, text, _ := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(": "))
-		switch string(name) {
-		case "id":
-			if id, err = strconv.ParseUint(string(text), 10, 64); err != nil {
+
+		idle.Stop() // the caller may be slow
+		if len(data) > len("[]") {
+			more, err := f.deliver(id, data)
+			f.stopped = !more
+			if f.stopped || err != nil {
 				return progressed, err
 			}
-		case "data":
-			data = append(data, text...)
-		case "": // the event is complete
-			idle.Stop() // the caller may be slow
-			if len(data) > len("[]") {
-				more, err := f.deliver(id, data)
-				if f.stopped = !more; f.stopped || err != nil {
-					return progressed, err
-				}
-			}
-			progressed, data, f.from = true, nil, id+1
-			idle.Reset(silence())
 		}
+		progressed = true
+		f.from = id + 1
+		idle.Reset(silence())
 	}
 }
