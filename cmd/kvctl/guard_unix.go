@@ -54,12 +54,13 @@ type guard struct {
 	orders chan order // closed when kvctl is gone
 	ttl    time.Duration
 
-	asked    time.Time           // zero if the latest question has its answer
-	deadline time.Time           // when the job must be told to exit
-	lost     bool                // the deadline has passed
-	killAt   time.Time           // zero until the job has been told to exit
-	status   *syscall.WaitStatus // of the command, once it has exited
-	warn     sync.Once
+	asked     time.Time           // zero if the latest question has its answer
+	deadline  time.Time           // when the job must be told to exit
+	lost      bool                // the deadline has passed
+	killAt    time.Time           // zero until the job has been told to exit
+	status    *syscall.WaitStatus // of the command, once it has exited
+	lingerEnd time.Time           // until when the processes that it has left may finish; zero until it has exited
+	warn      sync.Once
 }
 
 // runGuard returns nil or a *lockError.
@@ -94,6 +95,9 @@ func runGuard(descriptor, ttlText string, command []string) error {
 		g.obey(o, true)
 	}
 	g.watch(exits)
+	if !g.killAt.IsZero() && !g.lost { // only now, because the write may block
+		fmt.Fprintln(os.Stderr, leftoverWarning)
+	}
 	if g.status == nil {
 		return &lockError{code: exitLockLost}
 	}
@@ -163,7 +167,10 @@ func (g *guard) watch(exits <-chan os.Signal) {
 		if !g.lost && !now.Before(g.deadline) {
 			g.giveUp()
 		}
-		if g.killAt.IsZero() && (g.lost || g.status != nil) {
+		if g.status != nil && g.lingerEnd.IsZero() {
+			g.lingerEnd = now.Add(lingerTime)
+		}
+		if g.killAt.IsZero() && (g.lost || g.status != nil && !now.Before(g.lingerEnd)) {
 			if g.killAt = now.Add(g.ttl / 10); g.lost { // the guard may have noticed late
 				g.killAt = g.deadline.Add(g.ttl / 10)
 			}
@@ -192,6 +199,9 @@ func (g *guard) pause(killed bool) time.Duration {
 	d := min(g.ttl/20, time.Second)
 	if !g.lost {
 		d = min(d, max(time.Until(g.deadline)/2, time.Millisecond))
+	}
+	if g.status != nil && g.killAt.IsZero() {
+		d = min(d, lingerPoll)
 	}
 	if !g.killAt.IsZero() && !killed {
 		if d = min(d, time.Until(g.killAt)); !g.adopts { // no signal reports the end of an orphan

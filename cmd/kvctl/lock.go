@@ -27,6 +27,16 @@ const (
 	exitNoSuchBinary = 127
 )
 
+// A command may exit before processes that do a part of its work, as in "dump > >(gzip > file)". Others, such as an agent,
+// never exit. They get lingerTime to finish, during which kvctl looks every lingerPoll.
+const (
+	lingerTime = 2 * time.Second
+	lingerPoll = 20 * time.Millisecond
+
+	leftoverWarning = "kvctl: warning: processes that the command left running were terminated, so their output may be " +
+		"incomplete; make the command wait for them"
+)
+
 // lockRun holds the flags and arguments of kvctl lock.
 type lockRun struct {
 	*program
@@ -46,9 +56,10 @@ KVCTL_LOCK_TOKEN. kvctl forwards the signals INT, QUIT, TERM, HUP, USR1 and USR2
 
 If the lock cannot be renewed, or kvctl is stopped, COMMAND and all its descendants get
 SIGTERM a fifth of --ttl before the lock can expire, and SIGKILL a tenth before. If kvctl
-is killed, or COMMAND exits and leaves processes behind, they get SIGTERM at once and
-SIGKILL a tenth of --ttl later. The lock is released when all have exited. Only Linux
-finds every descendant; docs/http-api.md has the limits of each system.
+is killed, they get SIGTERM at once and SIGKILL a tenth of --ttl later. Processes that
+COMMAND leaves behind get two seconds to finish, and are then ended in the same way,
+with a warning. The lock is released when all have exited. Only Linux finds every
+descendant; docs/http-api.md has the limits of each system.
 
 The exit code is that of COMMAND, or:
     4  cluster unavailable; COMMAND has not run

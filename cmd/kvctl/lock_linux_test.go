@@ -16,6 +16,8 @@ func TestLockRunsACommand(t *testing.T) {
 	c.want("input", 0, `input 1\n`, sh(`echo $(cat) $KVCTL_LOCK_TOKEN`)...)
 	c.want("", 42, `3\n`, sh(`echo $KVCTL_LOCK_TOKEN; exit 42`)...)
 	c.want("", 128+9, ``, sh(`kill -9 $$`)...)
+	c.want("", 0, `late\n`, sh(`(sleep 0.1; echo late) &`)...)
+	c.want("", 0, `kvctl: warning: .* were terminated.*\n`, sh(`setsid sleep 3600 &`)...)
 	c.want("", exitNoSuchBinary, `kvctl: .*not found.*\n`, "lock", "helm", "--", "no-such-command")
 	c.want("", exitCannotRun, `kvctl: .*\n`, "lock", "helm", "--", t.TempDir())
 	for _, line := range []string{"lock helm true", "lock helm --", "lock -- true", "lock helm --ttl 1ms -- true"} {

@@ -3,8 +3,10 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
+	"time"
 
 	"github.com/seaworthy-raft/seaworthy/client"
 )
@@ -18,7 +20,7 @@ func (r *lockRun) supervise(l *client.Lock, child *exec.Cmd, _ <-chan os.Signal)
 	if err := child.Start(); err != nil {
 		return startError(err)
 	}
-	kill := contain(child.Process)
+	kill, running := contain(child.Process)
 	exited := make(chan error, 1)
 	go func() { exited <- child.Wait() }()
 	var err error
@@ -27,7 +29,14 @@ func (r *lockRun) supervise(l *client.Lock, child *exec.Cmd, _ <-chan os.Signal)
 		kill()
 		err = <-exited
 	case err = <-exited:
+		for end := time.Now().Add(lingerTime); running() && l.Context().Err() == nil && time.Now().Before(end); {
+			time.Sleep(min(lingerPoll, r.ttl/20))
+		}
+		left := running()
 		kill()
+		if left {
+			fmt.Fprintln(child.Stderr, leftoverWarning)
+		}
 	}
 	if child.ProcessState == nil {
 		return err
