@@ -127,7 +127,7 @@ func (s *Server) Address() (address string, moving bool) { return s.config.Addre
 
 // noteOwnAddress compares Config.Address with that of the previous start, and reports whether the replica has moved.
 // An unchanged setting never overrides the membership, which an operator may have updated.
-func (s *Server) noteOwnAddress() (moved bool, err error) {
+func (s *Server) noteOwnAddress(members *core.Configuration) (moved bool, err error) {
 	own, before := s.config.Address, s.dir.Identity().Address
 	if founders := s.storage.Founding(); before == "" {
 		before = founders.Member(s.config.ID).Address
@@ -140,6 +140,13 @@ func (s *Server) noteOwnAddress() (moved bool, err error) {
 		s.logger.Warn("ignoring this replica's new address, which others cannot dial", "address", own)
 		return false, nil
 	}
+	if check := s.config.env.CheckMove; check != nil {
+		if err := check(members); err != nil {
+			s.logger.Error("ignoring this replica's new address; correct it and restart", "address", own, "error", err)
+			return false, nil
+		}
+	}
+
 	s.addresses.announced[s.config.ID] = peerAddress(own)
 	// The move may be committed just before a crash. If the replica then returns to its old address, that is a move too.
 	return true, s.dir.Update(func(i *datadir.Identity) { i.Address = addressUnsettled })

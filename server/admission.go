@@ -27,6 +27,7 @@ func (s *Server) introduction(to core.ReplicaID) *introduction {
 	return &introduction{Build: buildinfo.Version(), Supported: s.versions.supported, Required: s.versions.required.Load(),
 		Empty: s.empty.Load(), Lives: lives, Recovery: identity.Recovery, Tick: s.config.Tick, VersionMax: s.Tuning().ClusterVersionMax,
 		Revision: s.versions.revision.Offer(),
+		Founders: identity.Founders,
 		Moves:    s.addresses.moves(s.config.ID), Leader: leader, LeaderAt: peerAddress(members.latest.Member(leader).Address)}
 }
 
@@ -50,7 +51,7 @@ func (s peerHandler) Check(h *transport.Hello, c net.Conn) transport.Refusal {
 		return transport.RefusedSelf
 	case h.To != s.config.ID:
 		return transport.RefusedTo
-	case s.otherFounders(h):
+	case s.otherFounders(h), s.mistakenFounder(h):
 		return transport.RefusedFounders
 	case !s.certified(c, h.From):
 		return transport.RefusedCertificate
@@ -100,6 +101,7 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 	if err := s.dir.LearnPeers(theirs.Lives, transport.LinksMax); err != nil {
 		s.logger.Warn("cannot record the data directories that a peer knows", "peer", peer, "error", err)
 	}
+	s.learnFounders(h.Hello, theirs)
 	s.addresses.learn(peer, s.config.ID, theirs.Moves, s.membership.Load())
 	s.addresses.learnLeader(theirs.Leader, theirs.LeaderAt, s.membership.Load())
 	return transport.Build{Name: theirs.Build, Supported: theirs.Supported, VersionMax: theirs.VersionMax,
@@ -107,7 +109,7 @@ func (s peerHandler) Admit(h *transport.Handshake) (b transport.Build, err error
 }
 
 func (s *Server) otherFounders(h *transport.Hello) bool {
-	return h.Founders != 0 && s.founders != 0 && h.Founders != s.founders
+	return foundersDiffer(h.Founders, s.founders)
 }
 
 // removed reports whether id has left the cluster permanently. Only a committed configuration proves that: a later one

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"sync"
@@ -92,10 +93,34 @@ func (s *Server) checkOwnLife(theirs *transport.Hello, intro *introduction, c ne
 	case empty && refused == transport.RefusedRemoved:
 		s.supersede(fmt.Sprintf("replica %d reports that id %d was used before or removed. Join the cluster under a new id",
 			theirs.From, s.config.ID))
-	case empty && !intro.Empty && s.otherFounders(theirs):
+	case empty && !intro.Empty && (s.otherFounders(theirs) || foundersDiffer(intro.Founders, s.founders)):
 		s.supersede(fmt.Sprintf("replica %d belongs to a running cluster of this name with other founding members, as after "+
-			"a restore. Start this replica on an empty directory and join that cluster instead of founding one", theirs.From))
+			"a restore or a change to the list of members. Start this replica on an empty directory and join that cluster "+
+			"instead of founding one", theirs.From))
 	}
+}
+
+// foundersDiffer compares two hashes of founders, of which zero means unknown.
+func foundersDiffer(a, b uint32) bool { return a != 0 && b != 0 && a != b }
+
+// learnFounders lets a replica that has joined record the founders, from an admitted peer that has data.
+func (s *Server) learnFounders(h *transport.Hello, theirs *introduction) {
+	founders := cmp.Or(h.Founders, theirs.Founders)
+	credible := s.empty.Load() || s.dir.Identity().Founders == 0 && s.membership.Load().has(h.From)
+	if s.founders != 0 || founders == 0 || theirs.Empty || !credible {
+		return
+	}
+	if err := s.dir.Update(func(i *datadir.Identity) { i.Founders = founders }); err != nil {
+		s.logger.Warn("cannot record the cluster's founders", "error", err)
+	}
+}
+
+// mistakenFounder reports whether a replica that has joined must refuse a peer as the founders would. Otherwise it would
+// record the peer's directory, and might give it entries, although the peer must start again with an empty one. What the
+// replica has only heard never shuts out a peer that the cluster has met.
+func (s *Server) mistakenFounder(h *transport.Hello) bool {
+	identity := s.dir.Identity()
+	return !s.empty.Load() && identity.Met[h.From] == "" && foundersDiffer(h.Founders, identity.Founders)
 }
 
 // credible reports whether a peer's claim may stop this replica. A peer that this replica refuses as removed or wiped

@@ -44,6 +44,29 @@ func TestMajorityFounds(t *testing.T) {
 	})
 }
 
+// A founder first starts with a list of members that has changed, and reaches only replicas that have joined.
+func TestLateFounderWithAnotherListCanJoin(t *testing.T) {
+	t.Parallel()
+	for _, list := range [][]core.ReplicaID{{1, 2, 3, 4}, {2, 3}} {
+		inLab(t, func(l *lab) {
+			l.start(2)
+			l.submit(l.start(1), put("k", "v"))
+			l.join(l.servers[1], 4)
+			l.stop(1, 2, 4)
+			l.start(4, foundedBy())
+			wantContains(t, stopsWith(l.t, l.config(3, foundedBy(list...))), "join that cluster")
+
+			l.must(os.RemoveAll(l.dirOf(3)))
+			l.start(1)
+			late := l.start(3, foundedBy())
+			time.Sleep(10 * time.Second)
+			if got := l.get(late, "k"); got != "v" {
+				t.Errorf("with the list %v, the late founder reads %q", list, got)
+			}
+		})
+	}
+}
+
 func TestWipedMajorityDoesNotFoundAgain(t *testing.T) {
 	t.Parallel()
 	inLab(t, func(l *lab) {

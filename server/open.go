@@ -70,12 +70,12 @@ func (s *Server) open(host replica.Host) (_ *replica.Replica, err error) {
 		// This marks the directory as used. If the log is missing later, the replica has lost its votes.
 		return r, s.dir.Update(func(i *datadir.Identity) { i.Address = c.Address })
 	}
-	moved, err := s.noteOwnAddress()
+	members := r.Core().Configuration()
+	moved, err := s.noteOwnAddress(&members)
 	if err != nil {
 		return nil, err
 	}
 	s.moving.Store(moved)
-	members := r.Core().Configuration()
 	membercheck.ReportOverridden(s.logger, core.Member{ID: c.ID, Address: c.Address}, c.Founding, &members, moved)
 	return r, nil
 }

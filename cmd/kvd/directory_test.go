@@ -118,6 +118,7 @@ func TestFlagsThatContradictTheDirectory(t *testing.T) {
 		{start + own + " --join " + ownClients + "," + otherClients, "a new history begins", 0},
 		{start + own + " --join " + otherClients, "--join names none of its other members", 0},
 		{start + own + " --member 3=" + other, "founders are not members", 0},
+		{start + own + ", --listen-clients " + ownClients, "ignoring this replica's new address", 0},
 		{start + own + " --engine bbolt", "has no file of --engine bbolt", 0},
 	} {
 		ctx, stop := context.WithCancel(t.Context())

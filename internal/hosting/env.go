@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"github.com/seaworthy-raft/seaworthy/core"
 	"github.com/seaworthy-raft/seaworthy/internal/audit"
 	"github.com/seaworthy-raft/seaworthy/internal/journal"
 	"github.com/seaworthy-raft/seaworthy/internal/system"
@@ -17,6 +18,9 @@ type Env struct {
 	// Seat, if not nil, has the budgets and the time base of a multiraft.Host. The host then also supplies the inbound
 	// streams, and the server has no listener.
 	Seat *Seat
+	// CheckMove, if not nil, returns an error if Config.Address has changed to one that must stay out of the membership.
+	// The server itself understands only the part that peers dial.
+	CheckMove func(members *core.Configuration) error
 	// Audit is nil outside a simulation.
 	Audit *audit.Trail
 }

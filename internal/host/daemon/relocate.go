@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seaworthy-raft/seaworthy/core"
+	"github.com/seaworthy-raft/seaworthy/internal/address"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -86,4 +88,33 @@ func (p *Process) askForHelp(ctx context.Context, at string, self node.Member, g
 
 func hasHistory(s *node.Status, history uint64) bool {
 	return strings.HasPrefix(s.History, fmt.Sprintf("%016x-", history))
+}
+
+// checkMove applies the rules of a first start to those addresses of a replica that differ from the membership's. given
+// are the members in its settings, which may include some that have moved too, or were removed.
+func checkMove(self node.Member, given []core.Member, members *core.Configuration) error {
+	oldPeers, oldClients := server.SplitAddress(members.Member(self.ID).Address)
+	var changed, taken []string
+	if self.Address == oldPeers {
+		taken = append(taken, oldPeers)
+	} else {
+		changed = append(changed, self.Address)
+	}
+	if self.Client == oldClients {
+		taken = append(taken, oldClients)
+	} else {
+		changed = append(changed, self.Client)
+	}
+
+	for _, m := range members.Members {
+		at := slices.IndexFunc(given, func(g core.Member) bool { return g.ID == m.ID })
+		switch {
+		case m.ID == self.ID:
+		case at >= 0:
+			taken = append(taken, strings.Fields(given[at].Address)...)
+		case self.Address == oldPeers: // otherwise this replica may be on a machine that m has left
+			taken = append(taken, strings.Fields(m.Address)...)
+		}
+	}
+	return address.CheckNew(taken, changed...)
 }

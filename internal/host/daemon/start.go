@@ -25,6 +25,7 @@ import (
 	"github.com/seaworthy-raft/seaworthy/internal/host/failover"
 	"github.com/seaworthy-raft/seaworthy/internal/host/node"
 	"github.com/seaworthy-raft/seaworthy/internal/host/secrets"
+	"github.com/seaworthy-raft/seaworthy/internal/hosting"
 	"github.com/seaworthy-raft/seaworthy/internal/textfile"
 	"github.com/seaworthy-raft/seaworthy/server"
 )
@@ -233,6 +234,8 @@ func (o *startOptions) config() (c server.Config, err error) {
 				Cluster: node.ClusterText(c.Cluster)}
 		}
 	}
+	self, given := o.self, c.Founding
+	hosting.EnvOf(&c).CheckMove = func(members *core.Configuration) error { return checkMove(self, given, members) }
 	if o.join != "" {
 		if len(c.Founding) != 1 || o.self.ID == 0 {
 			return c, fmt.Errorf("--join needs exactly one --member %d=HOST:PORT,HOST:PORT, with this replica's addresses", c.ID)
@@ -310,7 +313,8 @@ func (o *startOptions) checkRanges() error {
 // readMembers returns the members of --member and --member-file. A replica that joins takes only itself from the file, so
 // that all replicas can have the same one.
 func (o *startOptions) readMembers() (members []core.Member, err error) {
-	// Addresses that an older build has accepted must not prevent a restart. A lone replica may listen on any port.
+	// Addresses that an older build has accepted must not prevent a restart; checkMove sees the new ones.
+	// A lone replica may listen on any port.
 	lone, restart := len(o.members) == 1 && o.join == "" && o.memberFile == "", hasReplica(o.base.Dir)
 	add := func(text string) error {
 		m, err := parseMember(text)

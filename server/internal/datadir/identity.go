@@ -22,6 +22,8 @@ type Identity struct {
 	// Met holds the directory IDs (wal.Life) of the peers that this replica has talked to. A peer that returns with
 	// another ID has lost its disk, and with it its votes.
 	Met map[core.ReplicaID]string `json:"met,omitempty"`
+	// Founders is the hash of the cluster's founders, in a replica that has joined and has heard it from a peer.
+	Founders uint32 `json:"founders,omitempty"`
 	// Version is the cluster version that a build must support to open the directory; zero: 1.
 	Version uint32 `json:"version,omitempty"`
 	// Revision is the revision that a build must support to open the directory; see package revision.

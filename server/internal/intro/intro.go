@@ -31,6 +31,8 @@ type Text struct {
 	Empty bool `json:"empty,omitempty"`
 	// Lives are the directory IDs (wal.Life) that the sender knows for the members and for the receiver.
 	Lives map[core.ReplicaID]string `json:"lives,omitempty"`
+	// Founders is what a sender that has joined has heard of transport.Hello.Founders, which is zero in its own hello.
+	Founders uint32 `json:"founders,omitempty"`
 	// Recovery is the latest one that the sender has made, or has learned of from a peer.
 	Recovery datadir.Recovery `json:"recovery,omitzero"`
 	// Tick is Config.Tick, from protocol 3 on.
