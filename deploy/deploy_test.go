@@ -179,8 +179,19 @@ func TestUnit(t *testing.T) {
 	}
 }
 
+// The unit waits for each directory that the settings suggest, and can write to it.
+func TestUnitCoversTheDirectories(t *testing.T) {
+	for _, dir := range find(t, "systemd/kvd.toml", `dir = "/var/lib/([^/"]+)`) {
+		find(t, "systemd/kvd.service", `(?m)^RequiresMountsFor=.*/var/lib/`+dir[1]+`\s`)
+		find(t, "systemd/kvd.service", `(?m)^(StateDirectory=|ReadWritePaths=-?/var/lib/)`+dir[1]+`\s`)
+	}
+}
+
 // The CA of an earlier version of the script, which strict clients refuse, is repaired without a rotation.
 func TestCertificatesRepairOldCA(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the script needs a Unix shell")
+	}
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
 	}
@@ -210,6 +221,9 @@ func TestComposeBuildsOnce(t *testing.T) {
 }
 
 func TestCertificates(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the script needs a Unix shell")
+	}
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip(err)
 	}
