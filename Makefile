@@ -29,12 +29,13 @@ staticcheck:
 	@[ -x "$(STATICCHECK)" ] || \
 		GOBIN="$$(dirname "$(STATICCHECK)")" $(GO) install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
 
-# The quick checks: format, vet, staticcheck, the import table and the determinism
+# The quick checks: format, vet, staticcheck, types on Windows and macOS, the import table and the determinism
 # rules, the released API (testdata/api), and every patch of the bug bank.
 check: staticcheck
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then \
 		echo "not formatted (make fix):"; echo "$$unformatted"; exit 1; fi
 	$(LINT)
+	$(GO) run ./internal/cmd/crosscheck
 	$(GO) test .
 	$(GO) run ./internal/cmd/apicheck
 	$(GO) run ./cmd/bugbank check

@@ -1,9 +1,10 @@
 package sim
 
 import (
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/seaworthy-raft/seaworthy/internal/cputime"
 )
 
 // BenchmarkSimulation runs the scenario Bench with a new seed each time, and reports simulated seconds and deliveries
@@ -62,10 +63,4 @@ func benchmarkSimulation(b *testing.B, checksOff bool) {
 
 // cpuNanos returns the CPU time of this process, including garbage collection. On a busy machine it is more meaningful
 // than wall time.
-func cpuNanos() int64 {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return u.Utime.Nano() + u.Stime.Nano()
-}
+func cpuNanos() int64 { return cputime.Process().Nanoseconds() }

@@ -103,7 +103,7 @@ func main() { s, err := Judge(2, 4, nil); println(s, err != nil) }
 	if err := os.WriteFile(name, []byte(program), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	built := filepath.Join(dir, "example")
+	built := filepath.Join(dir, "example.exe") // Windows needs the extension
 	if out, err := exec.Command("go", "build", "-o", built, name).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, program)
 	}

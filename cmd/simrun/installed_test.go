@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -14,6 +15,9 @@ import (
 // A binary that runs outside the checkout, and is not in PATH, prints a replay command that works there.
 func TestInstalledBinary(t *testing.T) {
 	testsize.VerySlow(t)
+	if runtime.GOOS == "windows" {
+		t.Skip("the printed command is run in a Unix shell")
+	}
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "go bin", "simrun")
 	if out, err := exec.Command("go", "build", "-pgo=off", "-o", binary, ".").CombinedOutput(); err != nil {

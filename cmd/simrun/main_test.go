@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -89,6 +90,9 @@ func sameFields(ts *testscript.TestScript, neg bool, args []string) {
 
 // TestInterrupt: the first Ctrl-C ends a campaign with its summary.
 func TestInterrupt(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows cannot send an interrupt to one process")
+	}
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -145,7 +145,7 @@ func (f fixture) checkKeys(t *testing.T, scan kv.Reply) {
 // build builds the program in a directory of the module, and returns its path.
 func build(t *testing.T, dir string) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), path.Base(dir))
+	program := filepath.Join(t.TempDir(), path.Base(dir)+".exe") // Windows needs the extension
 	cmd := exec.Command("go", "build", "-pgo=off", "-o", program, "github.com/seaworthy-raft/seaworthy/"+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)

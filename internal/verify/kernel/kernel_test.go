@@ -24,7 +24,7 @@ func TestPatched(t *testing.T) {
 	} else if tools.Inexact != nil {
 		t.Skip(tools.Inexact)
 	}
-	program := filepath.Join(t.TempDir(), "kernel.test")
+	program := filepath.Join(t.TempDir(), "kernel.test.exe") // Windows needs the extension
 	if out, err := tools.Command(t.Context(), "test", "-vet=off", "-c", "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
