@@ -21,7 +21,7 @@ PACKAGES ?= ./...
 .PHONY: all staticcheck check fix test race newer-go adapter sqlite modules progsim-examples progsim-peers campaign \
 	vuln actionlint release tags fuzz nemesis kills hunt soak server-hunt server-coverage arch openapi wine scale states bugs ablation stopping \
 	situations bench profile speed peers clusters groups performance clients clients-libraries clients-hot-key damage \
-	damage-page syncs
+	damage-page syncs release-tests
 
 all: check test
 
@@ -111,6 +111,11 @@ actionlint:
 # make release VERSION=v0.4.0; see docs/releases.md.
 release:
 	.ci/release $(VERSION)
+
+# Run the examples and public-API tests of earlier releases against this tree. An empty DIRS selects all packages.
+DIRS = service client
+release-tests:
+	$(GO) run ./internal/cmd/releasetests $(DIRS)
 
 # Create the tags of earlier releases in a clone that lacks them.
 tags:

@@ -28,6 +28,7 @@ jobs:
         targets:
         - check actionlint
         - test
+        - release-tests
         - adapter
         - sqlite openapi progsim-examples
         - modules
@@ -39,7 +40,7 @@ jobs:
     steps:
     - uses: actions/checkout@v5
       with:
-        fetch-depth: 0 # The installation test and the upgrade under faults need earlier commits.
+        fetch-depth: 0 # The released tests, the installation test and the upgrade under faults need earlier commits.
     - uses: actions/setup-go@v6
       with:
         go-version: 1.26.x

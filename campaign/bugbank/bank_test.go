@@ -512,12 +512,12 @@ func standIns(t *testing.T) (program, unmutated string) {
 	}
 	unmutated = filepath.Join(t.TempDir(), unmutatedName)
 	if err := os.Symlink(program, unmutated); err != nil {
-		t.Fatal(err)
+		t.Skip(err)
 	}
 	return program, unmutated
 }
 
-const unmutatedName = "unmutated"
+const unmutatedName = "unmutated.exe" // Windows needs the extension
 
 // TestMain lets the test binary act as a stub for simrun. SIMRUN is its output, and SIMRUN_EXIT its exit code.
 func TestMain(m *testing.M) {
