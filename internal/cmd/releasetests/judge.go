@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -13,32 +12,6 @@ import (
 
 	"github.com/seaworthy-raft/seaworthy/internal/verify/gocmd"
 )
-
-const differencesFile = "internal/cmd/releasetests/differences.json"
-
-// difference is a released test that is meant to fail today.
-type difference struct {
-	Releases      []string
-	Package, Test string
-	Output        string // a part of what it prints, so that the entry does not excuse every failure
-	Reason        string
-}
-
-func readDifferences(name string) (all []difference, _ error) {
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(text, &all); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	for i, d := range all {
-		if len(d.Releases) == 0 || d.Package == "" || d.Test == "" || d.Output == "" || d.Reason == "" {
-			return nil, fmt.Errorf("%s: entry %d needs releases, package, test, output and reason", name, i+1)
-		}
-	}
-	return all, nil
-}
 
 // judge runs released tests, and decides which of their failures count.
 type judge struct {
@@ -74,6 +47,15 @@ func (j *judge) testModule(ctx context.Context, version, commit, module string, 
 	w, err := newWorkspace(scratch, tree, module)
 	if err != nil {
 		return err
+	}
+
+	for _, d := range j.intended {
+		if d.Edit != nil && slices.Contains(d.Releases, version) && slices.Contains(dirs, d.Package) {
+			if err := d.Edit.apply(filepath.Join(w.user, d.Package)); err != nil {
+				return err
+			}
+			fmt.Fprintf(j.out, "%s %s: %s is edited: %s\n", version, d.Package, d.Edit.File, d.Reason)
+		}
 	}
 
 	var patterns []string
@@ -134,7 +116,7 @@ func (j *judge) testPackage(ctx context.Context, w *workspace, version, dir stri
 	for _, d := range j.intended {
 		output, fails := failed[d.Test]
 		switch {
-		case d.Package != dir || !slices.Contains(d.Releases, version):
+		case d.Edit != nil || d.Package != dir || !slices.Contains(d.Releases, version):
 		case !fails:
 			j.fail("%s %s: %s is listed as a difference, but does not fail", version, dir, d.Test)
 		case strings.Contains(output, d.Output):
