@@ -33,7 +33,7 @@ type Options struct {
 // failed itself. If ctx is done, Run returns the best run so far. Size is measured by Bulk, so a run with far fewer
 // decisions may be longer.
 func Run(ctx context.Context, failed *sim.Result, o Options) *sim.Result {
-	s := &shrinker{Options: o, ctx: ctx, best: failed, chances: chances}
+	s := &shrinker{Options: o, ctx: ctx, best: failed, chances: chances, runStepsMax: 2*failed.Steps + runStepsFree}
 	// From here on the scenario is given, so remove the decisions that drew it.
 	tape := failed.Tape.Clone()
 	if n := ScenarioDecisions(tape); n > 0 {
@@ -122,6 +122,10 @@ func (s *shrinker) leaveOut(plainer func()) {
 // recovers, therefore gets fewer attempts.
 const stepsMax = 150_000_000
 
+// runStepsFree is how many steps an attempt may have beyond twice those of the original run. Without that bound, the
+// best run could double again and again, and its memory with it.
+const runStepsFree = 100_000
+
 type shrinker struct {
 	Options
 	ctx      context.Context
@@ -130,6 +134,8 @@ type shrinker struct {
 	chances  int // fresh seeds per simplified scenario
 	attempts int
 	steps    uint64
+
+	runStepsMax uint64
 }
 
 // attempt is a candidate run, which may fail like the best one.
@@ -149,7 +155,7 @@ func (s *shrinker) hasBudget() bool {
 // run executes an attempt. It stops an attempt that takes much longer than the best run, because that cannot be better.
 func (s *shrinker) run(a *attempt) *sim.Result {
 	o := s.Run
-	o.Focus, o.Scenario, o.Until = "", &a.scenario, 2*s.best.Steps+1000
+	o.Focus, o.Scenario, o.Until = "", &a.scenario, min(2*s.best.Steps+1000, s.runStepsMax)
 	o.Stop = func() bool { return s.ctx.Err() != nil }
 	if a.tape != nil {
 		o.Source = choice.Replay(a.tape)

@@ -74,7 +74,7 @@ func TestFragileRunLeavesAttempts(t *testing.T) {
 	o := Options{Run: sim.Options{Scenario: &scenario, Workload: func() sim.Workload { return exact{faulty.Counter(), first} }}, Runs: 300}
 	run := o.Run
 	run.Source = choice.NewRecording(1)
-	s := &shrinker{Options: o, ctx: t.Context(), best: sim.Run(&run)}
+	s := &shrinker{Options: o, ctx: t.Context(), best: sim.Run(&run), runStepsMax: stepsMax}
 	if s.leaveOut(nil); s.best.Failure == nil || s.size() <= fragile || s.attempts == o.Runs {
 		t.Errorf("%v with %d decisions, after %d of %d attempts", s.best.Verdict, s.size(), s.attempts, o.Runs)
 	}
@@ -99,7 +99,7 @@ func TestScenarioComesToRest(t *testing.T) {
 	first.Source = choice.NewRecording(1)
 	failed := sim.Run(&first)
 	for round := range uint64(10) {
-		s := &shrinker{Options: o, ctx: t.Context(), best: failed, round: round, chances: chances}
+		s := &shrinker{Options: o, ctx: t.Context(), best: failed, round: round, chances: chances, runStepsMax: stepsMax}
 		if s.shrinkScenario(); s.attempts == 0 || s.attempts == o.Runs {
 			t.Errorf("round %d takes %d of %d attempts", round, s.attempts, o.Runs)
 		}
