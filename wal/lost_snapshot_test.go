@@ -31,3 +31,20 @@ func TestCommitIndexOfALostSnapshot(t *testing.T) {
 		}
 	}
 }
+
+// The oldest segment begins after entry 2 of term 1. The frame that replaces this entry is lost, and a snapshot ends at
+// the new one. The log must begin at that snapshot, and not count as corrupt beyond repair.
+func TestLostFrameReplacedTheBase(t *testing.T) {
+	w := newWorkload()
+	s := core.Snapshot{EntryID: core.EntryID{Term: 2, Index: 2}, Digest: 1, Configuration: storagetest.Founding}
+	all(t, w.begin, func() error { return w.log.SaveSnapshot(&s, strings.NewReader("state")) })
+	names, err := w.files.Names()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	w.log.here = image{begun: true, base: position{EntryID: core.EntryID{Term: 1, Index: 2}}}
+	if err := w.log.findSnapshot(names, true); err != nil || w.log.here.base != atSnapshot(&s) {
+		t.Errorf("the log begins after %v (%v), want %v", w.log.here.base.EntryID, err, s.EntryID)
+	}
+}

@@ -427,7 +427,9 @@ func (l *Log) findSnapshot(names []string, lost bool) error {
 	if !m.begun && m.latest.file == 0 {
 		m.latest = stored{Snapshot: core.Snapshot{Configuration: l.founding}}
 	}
-	if !m.begun || m.hole || m.base.Index > m.latest.Index {
+	// The oldest segment may begin after an entry that was never committed, and that the lost part of the log replaced.
+	replaced := m.base.Index == m.latest.Index && m.base.Term != m.latest.Term
+	if !m.begun || m.hole || m.base.Index > m.latest.Index || replaced {
 		m.trail, m.begun = trail{}, true // l.image keeps the old trail
 		m.beginAt(atSnapshot(&m.latest.Snapshot), false)
 		l.state.hard.Commit = min(l.state.hard.Commit, m.base.Index)
