@@ -26,6 +26,7 @@ func TestDriftSuspendsLeaseReads(t *testing.T) {
 		leader := l.start(1, foundedBy(1), func(c *Config) { c.LeaseDriftPPM = 1000 })
 		var ahead atomic.Int64
 		l.t.Cleanup(system.Mount(l.dirOf(2), jumpingSystem{ahead: &ahead}))
+		time.Sleep(100 * time.Millisecond) // an echo is dropped if it coincides with a ping
 		l.start(2, joining)
 		l.submit(leader, incrementN)
 		l.must(l.reconfigure(leader, op(confchange.AddLearner, 2, "2")))
